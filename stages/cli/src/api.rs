@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 use vivace_api::messages::SearchResponse;
-use vivace_api::{ApiError, Client, Response};
+use vivace_api::{ApiError, Client, PROTOBUF, Request, Response};
 use vivace_model::{ErrorCode, TraceId};
 
 use super::certificates::TOKEN_VARIABLE;
@@ -128,7 +128,12 @@ impl Api {
 
     /// The output that was rendered from the answers so far. It is partial if any of them was.
     pub(super) fn output(&self, text: String, page: Option<Url>) -> Output {
-        Output { text, page, is_partial: self.is_partial.load(Relaxed) }
+        Output { text, page, is_partial: self.is_partial() }
+    }
+
+    /// Whether any answer so far has lacked something.
+    pub(super) fn is_partial(&self) -> bool {
+        self.is_partial.load(Relaxed)
     }
 
     /// Notes a gap that no header names. The caller says what is missing.
@@ -155,6 +160,11 @@ impl Api {
     /// Prints the server's response for `--json`, with the fields that no type has.
     pub(super) async fn print_json(&self, path: &[&str], parameters: &Parameters) -> Result<()> {
         print_indented(&self.get(path, parameters, JSON).await?)
+    }
+
+    /// The request for a trace in protobuf.
+    pub(super) fn trace_request(&self, id: TraceId) -> Request {
+        self.client.get(&format!("/api/v2/traces/{id}")).header("accept", PROTOBUF)
     }
 
     /// Prints a trace for `--json`. Without any span, it prints the response, which says why, and fails.

@@ -13,7 +13,7 @@ use anyhow::{Context, Result, ensure};
 use clap::Args;
 use futures::{StreamExt, stream};
 use vivace_api::messages::SearchResponse;
-use vivace_api::{PROTOBUF, Request, Response};
+use vivace_api::{Request, Response};
 use vivace_model::{TraceId, UnixNanos, counted};
 use vivace_proto::otlp::trace::TracesData;
 use vivace_proto::tempopb::TraceByIdResponse;
@@ -74,7 +74,7 @@ struct Export<'a> {
 pub(super) async fn run(asked: ExportOptions) -> Result<ExitCode> {
     let api = &Api::new(QUERY_API, &asked.options)?;
     // This is not retried, so that a wrong address, token, query or id fails at once and does not overwrite the file.
-    let selection = select(api, asked.query, asked.period).await?;
+    let selection = select(api, &asked.query, asked.period).await?;
     let mut out = Destination::create(asked.output.as_deref())?;
 
     let progress = &Progress::of_traces("exporting");
@@ -97,12 +97,14 @@ pub(super) async fn run(asked: ExportOptions) -> Result<ExitCode> {
         written => written.with_context(|| format!("the export stopped after {traces}"))?,
     }
 
+    // Words that were misunderstood may have missed traces.
+    let is_partial = !export.reasons.is_empty() || api.is_partial();
     let period = match &selection {
         Selection::Ids(_) => String::new(),
         Selection::Search { range, .. } => format!(" {}", times::during(range)),
     };
     let remark = match asked.limit {
-        _ if !export.reasons.is_empty() => "; the export is partial",
+        _ if is_partial => "; the export is partial",
         _ if matches!(selection, Selection::Ids(_)) => "",
         Some(limit) if export.traces >= limit as usize => "; more may match without --limit",
         _ if export.traces == 0 => "; --since sets a longer period",
@@ -111,23 +113,20 @@ pub(super) async fn run(asked: ExportOptions) -> Result<ExitCode> {
 
     progress.clear();
     crate::print_error(&format!("exported {traces} with {}{period}{remark}", counted(export.spans, "span")));
-    Ok(if export.reasons.is_empty() { ExitCode::SUCCESS } else { CODE_PARTIAL.into() })
+    Ok(if is_partial { CODE_PARTIAL.into() } else { ExitCode::SUCCESS })
 }
 
-/// Words are ids if one of them names a trace. Otherwise they are searched, as a message may have the same digits.
-async fn select(api: &Api, query: Vec<String>, period: Period) -> Result<Selection> {
-    let ids = query::trace_ids_of(&query);
-    for id in &ids {
-        if may_exist(api, *id).await? {
-            return Ok(Selection::Ids(ids));
-        }
+async fn select(api: &Api, words: &[String], period: Period) -> Result<Selection> {
+    let meaning = query::meaning_of(api, words, &period, None).await?;
+    if !meaning.traces.is_empty() {
+        return Ok(Selection::Ids(meaning.traces));
     }
 
-    let (search, range) = query::search_of(api, query, period).await?;
+    let (search, range) = query::search_of(api, &meaning, period).await?;
     let trial = Page { range: range.clone(), limit: 1 };
     let response = request(api, &search, &trial).send().await.map_err(|error| api.explain(error))?;
 
-    if let Some(id) = ids.first() {
+    if let Some(id) = meaning.absent_trace {
         let SearchResponse { traces, .. } = response.json()?;
         ensure!(
             !traces.is_empty(),
@@ -137,18 +136,6 @@ async fn select(api: &Api, query: Vec<String>, period: Period) -> Result<Selecti
     }
 
     Ok(Selection::Search { search, range })
-}
-
-async fn may_exist(api: &Api, id: TraceId) -> Result<bool> {
-    let found = memory::decode_trace(&lookup(api, id).send().await.map_err(|error| api.explain(error))?)?;
-    let exists = found.trace.is_some_and(|trace| !trace.resource_spans.is_empty());
-    // The trace may be in a damaged block.
-    let is_unknown = found.status != 0;
-    Ok(exists || is_unknown)
-}
-
-fn lookup(api: &Api, id: TraceId) -> Request {
-    api.client.get(&format!("/api/v2/traces/{id}")).header("accept", PROTOBUF)
 }
 
 fn request(api: &Api, search: &Parameters, page: &Page) -> Request {
@@ -192,7 +179,7 @@ impl Export<'_> {
 
     async fn write_traces(&mut self, ids: Vec<TraceId>, out: &mut Destination) -> Result<()> {
         let (api, retry) = (self.api, self.retry);
-        let fetch_trace = async |id: TraceId| (id, fetch(api, retry, lookup(api, id)).await);
+        let fetch_trace = async |id: TraceId| (id, fetch(api, retry, api.trace_request(id)).await);
         let lookups = (memory::budget() / LOOKUP_BYTES).clamp(1, LOOKUPS_MAX);
         let mut responses = stream::iter(ids).map(fetch_trace).buffered(lookups);
         while let Some((id, response)) = responses.next().await {

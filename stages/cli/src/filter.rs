@@ -1,18 +1,15 @@
-//! Makes TraceQL of what people type: a query or words, and an environment.
+//! The conditions that options make: of a span filter, of an environment, and for requests.
 
 use std::ops::Range;
 
 use anyhow::{Context, Result, bail};
 use serde::Deserialize;
-use vivace_api::messages::TagsResponse;
-use vivace_input::Words;
 use vivace_model::UnixNanos;
 use vivace_traceql::ast::{BinaryOp, Body, Field, FieldExpr, Intrinsic, Kind, SpansetExpr, Stage};
 use vivace_traceql::parse;
 
 use super::api::Api;
 use super::period::parameters;
-use super::suggestions;
 use crate::times::during;
 
 #[derive(Deserialize)]
@@ -24,21 +21,6 @@ struct Environments {
 struct Environment {
     name: String,
     condition: String,
-}
-
-/// What a text means as words; none if it is valid TraceQL. If it is neither, the error has the server's advice.
-pub(super) async fn words(api: &Api, text: &str, range: Option<&Range<UnixNanos>>) -> Result<Option<Words>> {
-    if parse(text).is_ok() || Words::read(text, &[]).is_none() {
-        return suggestions::check(api, text).await.map(|()| None);
-    }
-    let path = ["api", "v2", "search", "tag", "resource.service.name", "values"];
-    let services: TagsResponse = api.json(&path, &parameters(range)).await?;
-    Ok(Words::read(text, &services.tag_values.into_iter().map(|it| it.value).collect::<Vec<_>>()))
-}
-
-/// The condition of words, or of a query that is one span filter.
-pub(super) async fn condition(api: &Api, text: &str, range: &Range<UnixNanos>) -> Result<FieldExpr> {
-    words(api, text, Some(range)).await?.map_or_else(|| single(text), |it| Ok(FieldExpr::all(it.conditions)))
 }
 
 /// The condition of a query that is one span filter.

@@ -13,6 +13,7 @@ mod filter;
 mod generator_status;
 mod import;
 mod indented;
+mod meaning;
 mod measure;
 mod memory;
 mod output;
@@ -84,7 +85,8 @@ pub enum ClientCommand {
     /// errors, traffic and versions, and for services that fell silent.
     ///
     /// With a filter, an operation or a baseline, it makes one comparison, by default
-    /// of the last 15 minutes with the 15 before.
+    /// of the last 15 minutes with the 15 before. A filter for failed or slow requests
+    /// compares them with the others.
     #[command(verbatim_doc_comment)]
     Why {
         #[command(flatten)]
@@ -102,7 +104,7 @@ pub enum ClientCommand {
     /// Finds traces by words, options or TraceQL, or draws the series of a metrics query.
     ///
     /// For example: `vivace query checkout slow`, or `vivace query --service checkout --slower-than 500ms --errors`.
-    /// The TraceQL that words and options make goes to standard error.
+    /// The TraceQL that words and options make goes to standard error. A trace id shows that trace.
     ///
     /// Of `compare()`, it lists the attributes that differ most. Charts end a few seconds ago, as later spans may still
     /// arrive, and leave out series without any value.

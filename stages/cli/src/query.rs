@@ -11,9 +11,10 @@ use anyhow::{Result, ensure};
 use clap::Args;
 use reqwest::Url;
 use vivace_api::messages::SearchResponse;
-use vivace_input::{PastedTrace, SimpleSearch, narrow};
-use vivace_model::{Clock, SystemClock, TraceId, UnixNanos};
-use vivace_traceql::ast::{Body, Pipeline};
+use vivace_api::resolve::TypedKind;
+use vivace_input::{SimpleSearch, narrow};
+use vivace_model::{Clock, SystemClock, UnixNanos};
+use vivace_traceql::ast::Body;
 
 use self::table::Table;
 use super::api::{Api, Parameters};
@@ -21,7 +22,8 @@ use super::period::{Period, page_range, parameters};
 use super::series::{self, MetricsQuery};
 use super::suggestions;
 use super::terminal::{Terminal, printable};
-use crate::{filter, plan, times};
+use crate::meaning::{Meaning, Search};
+use crate::{filter, plan, times, trace};
 
 /// Spans of each trace that a query in TraceQL shows.
 const SPANS_DEFAULT: u32 = 3;
@@ -32,8 +34,8 @@ const ALL: &str = "{ }";
 /// Arguments of a query.
 #[derive(Args, Clone, Debug, Default)]
 pub struct QueryOptions {
-    /// Words such as `checkout slow`, or TraceQL such as `{ status = error }` or `{ } | rate() by (name)`. By default
-    /// all spans match.
+    /// Words such as `checkout slow`, a trace id, or TraceQL such as `{ status = error }` or `{ } | rate() by (name)`.
+    /// By default all spans match.
     query: Vec<String>,
     /// Only spans of this service. This and the next three options must match the same span.
     #[arg(long, value_name = "NAME")]
@@ -80,8 +82,19 @@ pub(super) async fn run(
     mut options: QueryOptions,
     terminal: Terminal,
 ) -> Result<(String, Option<Url>)> {
+    let meaning = meaning_of(api, &options.query, &options.period, options.environment.as_deref()).await?;
+
+    // Scripts get the answer of a search, whatever they have asked for.
+    if let [id] = meaning.traces[..]
+        && !api.json
+        && !needs_search(&options)
+    {
+        return trace::show(api, id, terminal).await;
+    }
+
     let now = SystemClock.now();
-    let (traceql, is_written) = translate(api, &mut options, now).await?;
+    let traceql = translate(api, &meaning, &mut options, now).await?;
+    let is_written = meaning.kind == TypedKind::Traceql && !options.query.is_empty();
     let options = &options;
 
     // The parsed query decides between a search and a metrics request.
@@ -107,7 +120,7 @@ pub(super) async fn run(
     let mut parameters = search_parameters(&traceql, options, range.as_ref());
 
     // Words try several attributes and types on purpose, which the server would take for mistakes.
-    let has_words = !is_written && !options.query.is_empty();
+    let has_words = meaning.kind == TypedKind::Words;
     if !has_words && !api.json {
         parameters.push(suggestions::parameter());
     }
@@ -122,8 +135,8 @@ pub(super) async fn run(
 
     let mut answer = api.search(&parameters).await?;
     if has_words && answer.traces.is_empty() {
-        answer.hints.push(match trace_ids_of(&options.query).first() {
-            Some(id) => format!("Words do not match ids. `vivace trace {id}` shows that trace."),
+        answer.hints.push(match meaning.absent_trace {
+            Some(id) => format!("There is no trace {id}, so this was searched as text."),
             None => "One span must match all words. `vivace services` lists the services.".into(),
         });
     }
@@ -147,64 +160,73 @@ fn search_parameters(traceql: &str, options: &QueryOptions, range: Option<&Range
     parameters
 }
 
-/// The TraceQL of all arguments, and whether they had some. Words may also set the order and the period.
-async fn translate(api: &Api, options: &mut QueryOptions, now: UnixNanos) -> Result<(String, bool)> {
-    let typed = if options.query.is_empty() { ALL.to_owned() } else { options.query.join(" ") };
-    let words = filter::words(api, &typed, options.period.range(now)?.as_ref()).await?;
-    let (mut traceql, is_written) = (typed.clone(), words.is_none() && !options.query.is_empty());
-    if let Some(words) = words {
-        options.slowest |= words.slowest && options.compare.is_none();
-        options.period = options.period.or_last(words.last);
-        traceql = if words.conditions.is_empty() {
-            ALL.into()
-        } else {
-            Pipeline::filter(words.conditions).to_string()
-        };
+/// What the words of the command line mean; without any, all spans.
+pub(super) async fn meaning_of(
+    api: &Api,
+    words: &[String],
+    period: &Period,
+    environment: Option<&str>,
+) -> Result<Meaning> {
+    if words.is_empty() {
+        return Ok(Meaning::of_traceql(ALL));
     }
-    let QueryOptions { service, operation, slower_than, errors, environment, .. } = options.clone();
-    let mut conditions = SimpleSearch { service, operation, slower_than, errors }.conditions();
+
+    let range = period.range(SystemClock.now())?;
+    let keeps_range = range.is_some();
+    Meaning::read(api, &words.join(" "), Search { range, keeps_range, environment }).await
+}
+
+/// The TraceQL of all arguments. Words may also set the order and the period.
+async fn translate(
+    api: &Api,
+    meaning: &Meaning,
+    options: &mut QueryOptions,
+    now: UnixNanos,
+) -> Result<String> {
+    options.slowest |= meaning.slowest && options.compare.is_none();
+    options.period = options.period.or_last(meaning.last);
+
     let range = options.period.range_or_hour(now)?;
-    conditions.extend(filter::environment(api, environment.as_deref(), &range).await?);
-    traceql = narrow(&traceql, conditions)?;
+    let environment = options.environment.as_deref();
+    let mut conditions = simple_search(options).conditions();
+    conditions.extend(filter::environment(api, environment, &range).await?);
+
+    let mut traceql = narrow(&meaning.query, conditions)?;
     if let Some(selection) = &options.compare {
-        traceql = comparison::query(api, &traceql, selection, &range).await?;
+        traceql = comparison::query(api, &traceql, selection, &range, environment).await?;
     }
-    if traceql != typed {
+
+    if meaning.kind != TypedKind::Traceql || traceql != meaning.query {
         // This goes to stderr, because scripts read stdout.
         crate::print_error(&printable(&traceql));
     }
-    Ok((traceql, is_written))
+    Ok(traceql)
+}
+
+fn simple_search(options: &QueryOptions) -> SimpleSearch {
+    let QueryOptions { service, operation, slower_than, errors, .. } = options.clone();
+    SimpleSearch { service, operation, slower_than, errors }
 }
 
 /// The search that words or TraceQL mean, as its parameters but for the time range, and that range.
 pub(super) async fn search_of(
     api: &Api,
-    query: Vec<String>,
+    meaning: &Meaning,
     period: Period,
 ) -> Result<(Parameters, Range<UnixNanos>)> {
-    let (mut options, now) = (QueryOptions { query, period, ..QueryOptions::default() }, SystemClock.now());
-    let (traceql, _) = translate(api, &mut options, now).await?;
+    let mut options = QueryOptions { period, ..QueryOptions::default() };
+    let now = SystemClock.now();
+    let traceql = translate(api, meaning, &mut options, now).await?;
+
     let is_metrics = matches!(vivace_traceql::parse(&traceql)?.body, Body::Metrics(_));
     ensure!(!is_metrics, "this query returns series, not traces: leave out its metrics function");
     Ok(([("q", traceql)].into_iter().chain(order(&options)).collect(), options.period.range_or_hour(now)?))
 }
 
-/// The traces that the words name, each once; none unless every word is a full id, or a URL or header with one.
-pub(super) fn trace_ids_of(query: &[String]) -> Vec<TraceId> {
-    let mut ids = Vec::new();
-
-    for word in query {
-        // TraceQL may name a trace beside other conditions.
-        let is_one_word = !word.contains(|character: char| character == '{' || character.is_whitespace());
-        let pasted = PastedTrace::read(word).ok().filter(|pasted| is_one_word && pasted.is_certain());
-        let Some(pasted) = pasted else { return Vec::new() };
-
-        if !ids.contains(&pasted.id()) {
-            ids.push(pasted.id());
-        }
-    }
-
-    ids
+/// Whether an option asks for more than to see what the words name.
+fn needs_search(options: &QueryOptions) -> bool {
+    let has_conditions = !simple_search(options).is_empty() || options.environment.is_some();
+    has_conditions || options.compare.is_some() || options.plan
 }
 
 fn order(options: &QueryOptions) -> Option<(&'static str, String)> {
@@ -264,8 +286,11 @@ mod tests {
         let requests = Arc::new(Mutex::new(Vec::new()));
         let recorded = Arc::clone(&requests);
         let record = move |uri: Uri| {
-            let is_comparison = uri.path().ends_with("differences");
-            let answer = if is_comparison { json!(Comparison::default()) } else { json!({}) };
+            let answer = match uri.path() {
+                "/api/metrics/differences" => json!(Comparison::default()),
+                "/api/search/resolve" => json!({"kind": "words", "query": "{ }", "slowest": true}),
+                _ => json!({}),
+            };
             recorded.lock().unwrap().push(uri);
             std::future::ready(answer.to_string())
         };

@@ -10,6 +10,7 @@ mod tree;
 
 use anyhow::{Context, Result, bail};
 use clap::Args;
+use reqwest::Url;
 use vivace_api::PROTOBUF;
 use vivace_api::messages::{NO_TRACE_ADVICE, SearchResponse};
 use vivace_input::{PastedTrace, read_span_id};
@@ -64,6 +65,17 @@ pub(super) async fn run(asked: TraceOptions, terminal: Terminal) -> Result<Outpu
         return Ok(api.output(String::new(), None));
     }
     let answer = if let Some(answer) = fetched { answer } else { fetch(&api, id).await? };
+    let (shown, page) = draw(&api, id, answer, view)?;
+    Ok(api.output(shown, page))
+}
+
+/// Fetches a trace and draws it as without options; also returns its URL on the web page.
+pub(super) async fn show(api: &Api, id: TraceId, terminal: Terminal) -> Result<(String, Option<Url>)> {
+    let view = View { terminal, attributes: false, all: terminal.columns.is_none(), span: None };
+    draw(api, id, fetch(api, id).await?, view)
+}
+
+fn draw(api: &Api, id: TraceId, answer: TraceByIdResponse, view: View) -> Result<(String, Option<Url>)> {
     if !has_spans(&answer) {
         // A partial answer says which spans were not read, and the trace may be among them.
         let is_partial = answer.status != 0 && !answer.message.is_empty();
@@ -75,8 +87,9 @@ pub(super) async fn run(asked: TraceOptions, terminal: Terminal) -> Result<Outpu
         api.note_partial();
     }
     let resources: Vec<ResourceSpans> = answer.trace.map(|trace| trace.resource_spans).unwrap_or_default();
-    let shown = Tree::new(&resources).draw(id, view)? + &partial(&answer.message, terminal.uncut());
-    Ok(api.output(shown, api.page(&["trace", &id.to_string()], &Vec::new())))
+    let terminal = view.terminal.uncut();
+    let shown = Tree::new(&resources).draw(id, view)? + &partial(&answer.message, terminal);
+    Ok((shown, api.page(&["trace", &id.to_string()], &Vec::new())))
 }
 
 /// The server, if this is the URL of a trace on its web page or in one of its APIs.

@@ -22,6 +22,10 @@ use super::series::partial;
 use super::terminal::{Line, Style, Terminal};
 use super::{filter, response};
 
+/// How Vivace 0.4 refuses the name of a later baseline, alone and beside a time. It has no code for that.
+const REFUSALS_OF_0_4: [&str; 2] =
+    ["baseline must be before, yesterday, lastWeek or none", "give either baseline"];
+
 /// Renders the answer; also returns its URL on the web page.
 pub(super) async fn run(
     api: &Api,
@@ -36,8 +40,16 @@ pub(super) async fn run(
             api.page(&[view], &parameters),
         ));
     }
-    let question = options.comparison(api, now).await?;
-    let answer = explain(api, &question).await?;
+
+    let mut question = options.comparison(api, now).await?;
+    let answer = match explain(api, &question).await {
+        Err(error) if REFUSALS_OF_0_4.iter().any(|refusal| error.to_string().starts_with(refusal)) => {
+            question = options.for_earlier_release(question)?;
+            explain(api, &question).await?
+        }
+        answer => answer?,
+    };
+
     if api.json {
         return Ok((response::json(&answer), None));
     }

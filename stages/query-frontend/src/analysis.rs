@@ -2,6 +2,7 @@
 //! Does not own: what is counted (vivace-analysis).
 
 mod explain;
+mod resolve;
 
 use std::sync::Arc;
 
@@ -41,6 +42,7 @@ pub(crate) fn routes() -> Vec<Route> {
         ("/api/explain", get(explain::explain)),
         ("/api/search/facets", get(facets)),
         ("/api/search/check", get(check)),
+        ("/api/search/resolve", get(resolve::resolve)),
         ("/api/metrics/differences", get(differences)),
         ("/api/metrics/peers", get(peers)),
         ("/api/metrics/services", get(services)),

@@ -17,6 +17,7 @@ mod playbooks;
 mod protocol;
 mod tool;
 mod tools;
+mod words;
 
 use std::sync::Arc;
 

@@ -4,17 +4,19 @@
 //! | --- | --- |
 //! | `q` | one span filter; the topmost spans that match it are the requests. Default: all roots |
 //! | `start`, `end`, `since` | the window |
-//! | `baseline` | another time: `before`, `yesterday` or `lastWeek`; or `none` |
+//! | `baseline` | the name of a [`Baseline`], or of a time and a group: `yesterday,succeeded` |
 //! | `baselineStart`, `baselineEnd` | any other time |
 //! | `baselineQuery` | other requests, in place of `q`; of the window, unless another time is given |
 //! | `minDuration`, `maxDuration` | with the window, a box in a heatmap; the baseline is what lies outside it |
 //!
 //! Without a baseline, the answer describes the mean request. All strings are plain text, and may come from spans.
 
+mod baseline;
 mod sentence;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::baseline::{Baseline, UnknownBaseline};
 pub use self::sentence::{PartKind, SentencePart};
 use crate::differences::Comparison;
 
@@ -33,6 +35,12 @@ pub struct Explanation {
     /// The requests that they are compared with.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub baseline: Option<Side>,
+    /// The name of the baseline that was used, never `auto`. Without a name, it is `box` for durations, `others` for
+    /// `baselineQuery`, and `time` for `baselineStart`. Earlier releases send none.
+    pub baseline_name: String,
+    /// The requests of the window take at least this long, if a box or the baseline `usual` has chosen them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub min_duration_ms: Option<f64>,
     /// Significant findings first, and the likeliest cause first among them.
     pub findings: Vec<Finding>,
     /// The change of the mean duration that no finding accounts for.

@@ -14,6 +14,7 @@ pub mod json;
 pub mod messages;
 pub mod otlp_json;
 pub mod plan;
+pub mod resolve;
 mod response;
 mod suggestion;
 mod value;

@@ -1,12 +1,14 @@
 //! Ids in what people paste: the id in any spelling, a header, a line of a log, or a URL.
 //! Guarantee: a text that names several traces is refused. Nothing takes longer than reading the text.
 
+use std::str::FromStr;
 use std::sync::LazyLock;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use regex::{Captures, Regex};
 use vivace_model::{IdError, SpanId, TraceId};
+use vivace_traceql::ast::{Field, FieldExpr, Intrinsic};
 
 /// Hexadecimal digits of a trace id.
 const DIGITS: usize = 32;
@@ -14,27 +16,47 @@ const DIGITS: usize = 32;
 const AROUND: [char; 17] =
     ['"', '\'', '`', '“', '”', '‘', '’', '<', '>', '[', ']', '(', ')', ',', ';', '.', '…'];
 
-/// Where ids stand, in lower case, the surest first. The first group, or the first two of X-Ray, are the id.
-const PLACES: [&str; 8] = [
+/// Fewer digits alone may be a word or a number. Ids of 64 bits have 16, or fewer without their leading zeros.
+const MIXED_DIGITS_MIN: usize = 13;
+
+/// Where an id stands, the surest first.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Place {
+    Header,
+    Url,
+    Label,
+    /// That is a guess: other things have 32 digits, too.
+    Anywhere,
+}
+
+/// In lower case. The first group, or the first two of X-Ray, are the id.
+const PLACES: [(Place, &str); 8] = [
     // W3C's `traceparent`, Jaeger's header, B3, X-Ray.
-    r"\b[0-9a-f]{2}-([0-9a-f]{32})-[0-9a-f]{16}-[0-9a-f]{2}\b",
-    r"\b([0-9a-f]{15,32}):[0-9a-f]{1,16}:[0-9a-f]{1,16}:[0-9a-f]{1,2}\b",
-    r"^(?:b3:\s*)?([0-9a-f]{32}|[0-9a-f]{16})-[0-9a-f]{16}(?:-[01d](?:-[0-9a-f]{16})?)?$",
-    r"(?:^|root=)1-([0-9a-f]{8})-([0-9a-f]{24})\b",
+    (Place::Header, r"\b[0-9a-f]{2}-([0-9a-f]{32})-[0-9a-f]{16}-[0-9a-f]{2}\b"),
+    (Place::Header, r"\b([0-9a-f]{15,32}):[0-9a-f]{1,16}:[0-9a-f]{1,16}:[0-9a-f]{1,2}\b"),
+    (Place::Header, r"^(?:b3:\s*)?([0-9a-f]{32}|[0-9a-f]{16})-[0-9a-f]{16}(?:-[01d](?:-[0-9a-f]{16})?)?$"),
+    (Place::Header, r"(?:^|root=)1-([0-9a-f]{8})-([0-9a-f]{24})\b"),
     // The URLs of the web page, of the APIs, of Jaeger and Zipkin; of Grafana.
-    r"/traces?/([0-9a-f]{1,32})(?:$|[/?#\s])",
-    r#""query":\s*"([0-9a-f]{15,32})""#,
-    r#"trace[_. -]?id\\?["']?\s*[=:]\s*\\?["']?(?:0x)?([0-9a-f]{1,32})(?:$|[\s"'\\,;&#)\]}])"#,
-    // Anywhere. That is a guess: other things have 32 digits, too.
-    r"\b([0-9a-f]{32})\b",
+    (Place::Url, r"/traces?/([0-9a-f]{1,32})(?:$|[/?#\s])"),
+    (Place::Url, r#""query":\s*"([0-9a-f]{15,32})""#),
+    (
+        Place::Label,
+        r#"trace[_. -]?id\\?["']?\s*[=:]\s*\\?["']?(?:0x)?([0-9a-f]{1,32})(?:$|(?u:[^0-9a-z_+/=-]))"#,
+    ),
+    (Place::Anywhere, r"\b([0-9a-f]{32})\b"),
 ];
-static PATTERNS: LazyLock<[Regex; PLACES.len()]> = LazyLock::new(|| PLACES.map(pattern));
+static PATTERNS: LazyLock<[(Place, Regex); PLACES.len()]> =
+    LazyLock::new(|| PLACES.map(|(place, text)| (place, pattern(text))));
+static URL: LazyLock<Regex> = LazyLock::new(|| pattern(r"(?i)^(?:https?://|/)(?u:\S)+$"));
+/// JSON of protobuf has ids in base64.
+static LABELLED_BASE64: LazyLock<Regex> =
+    LazyLock::new(|| pattern(r#"((?i:trace[_. -]?id)\\?["']?\s*[=:]\s*\\?["']?)([\w+/-]{21}[AQgw]==)"#));
 static UUID: LazyLock<Regex> =
     LazyLock::new(|| pattern(r"\b([0-9a-f]{8})-([0-9a-f]{4})-([0-9a-f]{4})-([0-9a-f]{4})-([0-9a-f]{12})\b"));
 static ESCAPE: LazyLock<Regex> = LazyLock::new(|| pattern("%([0-7][0-9a-f])"));
 static SPAN: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
-        r#"(?:span[_. -]?id\\?["']?\s*[=:]\s*\\?["']?|[?&](?:span|uifind)=|\b[0-9a-f]{32}[-:])(?:0x)?([0-9a-f]{1,16})\b"#,
+        r#"(?:span[_. -]?id\\?["']?\s*[=:]\s*\\?["']?|[?&](?:span|uifind)=|\b[0-9a-f]{15,32}[-:])(?:0x)?([0-9a-f]{1,16})\b"#,
     )
 });
 
@@ -49,6 +71,15 @@ pub struct PastedTrace {
     digits: String,
     /// Nothing in the text says that they are a trace id, or it has another id beside them.
     is_guess: bool,
+}
+
+/// A trace that a search names, and perhaps one of its spans.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NamedTrace {
+    /// The trace.
+    pub trace_id: TraceId,
+    /// The span, if a header, a link or a line of a log has its id, too.
+    pub span_id: Option<SpanId>,
 }
 
 /// Why a text names no trace.
@@ -88,20 +119,18 @@ impl PastedTrace {
         if let Some(digits) = spelled(text, DIGITS) {
             return Ok(Self { digits, is_guess: false });
         }
+
         let text = plain(text);
-        let joined = |found: Captures<'_>| found.iter().skip(1).flatten().map(|part| part.as_str()).collect();
-        let (sure, anywhere) = PATTERNS.split_at(PLACES.len() - 1);
-        for (patterns, is_guess) in [(sure, false), (anywhere, true)] {
-            let mut all = patterns.iter().flat_map(|pattern| pattern.captures_iter(&text)).map(joined);
-            let Some(digits): Option<String> = all.next() else { continue };
-            let differs = |other: &str| other.trim_start_matches('0') != digits.trim_start_matches('0');
-            if let Some(other) = all.find(|other| differs(other)) {
-                return Err(PastedError::Several(digits, other));
+        match only_id(&text, &[Place::Header, Place::Url, Place::Label]) {
+            Ok(digits) => {
+                let is_guess = ids(&text, &[Place::Anywhere]).any(|other| differ(&digits, &other));
+                Ok(Self { digits, is_guess })
             }
-            let is_guess = is_guess || anywhere[0].find_iter(&text).any(|other| differs(other.as_str()));
-            return Ok(Self { digits, is_guess });
+            Err(PastedError::None) => {
+                Ok(Self { digits: only_id(&text, &[Place::Anywhere])?, is_guess: true })
+            }
+            Err(several) => Err(several),
         }
-        Err(PastedError::None)
     }
 
     /// The id. Fewer than 32 digits get zeros on the left, as in Tempo.
@@ -147,6 +176,67 @@ impl PastedTrace {
     }
 }
 
+impl NamedTrace {
+    /// The condition that a span belongs to one of the traces.
+    #[must_use]
+    pub fn any_of(traces: &[Self]) -> FieldExpr {
+        FieldExpr::any(
+            traces.iter().map(|trace| Intrinsic::TraceId.equals(trace.trace_id.to_string().as_str())),
+        )
+    }
+
+    /// Finds the id in a string that might also be words. Unlike [`PastedTrace::read`], it does not guess.
+    pub(crate) fn in_search(text: &str) -> Option<Self> {
+        let text = bare(text);
+        if let Some(digits) = spelled(text, DIGITS) {
+            let has_letter = text.contains(|char: char| char.is_ascii_alphabetic());
+            let has_digit = text.contains(|char: char| char.is_ascii_digit());
+            let digits_min = if has_letter && has_digit { MIXED_DIGITS_MIN } else { DIGITS / 2 };
+
+            let trace_id = nonzero(&digits).filter(|_| digits.len() >= digits_min)?;
+            return Some(Self { trace_id, span_id: None });
+        }
+
+        // `GET /api/traces/17` is a request to search for.
+        let places: &[Place] = if URL.is_match(text) {
+            &[Place::Header, Place::Url, Place::Label]
+        } else {
+            &[Place::Header, Place::Label]
+        };
+        let text = plain(text);
+        let digits = places.iter().find_map(|place| only_id(&text, &[*place]).ok())?;
+
+        let span_id = SPAN.captures(&text).and_then(|found| nonzero(&found[1]));
+        Some(Self { trace_id: nonzero(&digits)?, span_id })
+    }
+}
+
+/// Logs have zeros where there was no span.
+fn nonzero<Id: FromStr>(digits: &str) -> Option<Id> {
+    digits.parse().ok().filter(|_| digits.contains(|digit| digit != '0'))
+}
+
+/// The digits of the one id that stands in these places of a [`plain`] string.
+fn only_id(text: &str, places: &[Place]) -> Result<String, PastedError> {
+    let mut all = ids(text, places);
+    let digits = all.next().ok_or(PastedError::None)?;
+
+    match all.find(|other| differ(&digits, other)) {
+        Some(other) => Err(PastedError::Several(digits, other)),
+        None => Ok(digits),
+    }
+}
+
+fn ids(text: &str, places: &[Place]) -> impl Iterator<Item = String> {
+    let joined = |found: Captures<'_>| found.iter().skip(1).flatten().map(|part| part.as_str()).collect();
+    let patterns = PATTERNS.iter().filter(move |(place, _)| places.contains(place));
+    patterns.flat_map(move |(_, pattern)| pattern.captures_iter(text)).map(joined)
+}
+
+fn differ(digits: &str, other: &str) -> bool {
+    digits.trim_start_matches('0') != other.trim_start_matches('0')
+}
+
 /// Finds the id of a span in a text. Fewer than 16 digits get zeros on the left.
 ///
 /// # Errors
@@ -175,8 +265,12 @@ fn spelled(text: &str, digits_max: usize) -> Option<String> {
     is_id.then_some(digits)
 }
 
-/// In lower case, without the escapes of URLs and the dashes of UUIDs.
+/// In lower case, with ids in hexadecimal, and without the escapes of URLs and the dashes of UUIDs.
 fn plain(text: &str) -> String {
+    let in_hex =
+        |found: &Captures<'_>| format!("{}{}", &found[1], spelled(&found[2], DIGITS).unwrap_or_default());
+    let text = LABELLED_BASE64.replace_all(text, in_hex);
+
     let ascii =
         |escape: &Captures<'_>| u8::from_str_radix(&escape[1], 16).map_or('%', char::from).to_string();
     without_dashes(&ESCAPE.replace_all(&text.to_ascii_lowercase(), ascii).to_ascii_lowercase())
@@ -189,15 +283,12 @@ fn without_dashes(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::id_cases as texts;
 
     const ID: &str = "0bf92f3577b34da6a3ce929d0e0e4736";
 
-    fn texts(kind: &str) -> Vec<String> {
-        serde_json::from_value(crate::cases("ids")[kind].take()).unwrap()
-    }
-
     #[test]
-    fn the_cases_of_the_page_have_the_same_meaning() {
+    fn where_an_id_is_asked_for_any_string_with_one_id_names_it() {
         let read = |text: &str| PastedTrace::read(text).map(|pasted| pasted.id().to_string());
         for text in [texts("traces"), texts("spans"), texts("guesses")].concat() {
             assert_eq!(read(&text).as_deref(), Ok(ID), "{text}");

@@ -1,24 +1,32 @@
-//! Parses what people type, the same in the terminal, in all APIs and for agents.
+//! Parses what people type, the same on the web page, in the terminal, in all APIs and for agents.
 //! Owns: the spellings of times, durations and ids; searches without TraceQL.
-//! Does not own: the clock and the time zone, which are arguments.
+//! Does not own: the clock, the time zone and the names that spans have, which are arguments.
 //!
-//! The web page has twins of the readers of times and ids. `cases.json` tests both.
+//! The web page has a twin of the reader of times. `cases.json` tests both.
 
 mod duration;
 mod id;
 mod simple_search;
 mod time;
+mod typed;
 mod words;
 
 pub use self::duration::{read_duration, read_seconds_or_duration};
-pub use self::id::{PastedError, PastedTrace, PrefixError, read_span_id};
+pub use self::id::{NamedTrace, PastedError, PastedTrace, PrefixError, read_span_id};
 pub use self::simple_search::{SimpleSearch, SimpleSearchError, narrow};
 pub use self::time::{TimeError, read_time, time_of_number};
-pub use self::words::Words;
+pub use self::typed::Typed;
+pub use self::words::{KnownNames, Lookup, TooManyWords, Words};
 
 /// A section of `cases.json`.
 #[cfg(test)]
 fn cases(section: &str) -> serde_json::Value {
     let mut all: serde_json::Value = serde_json::from_str(include_str!("../cases.json")).unwrap();
     all[section].take()
+}
+
+/// The pasted ids of one kind in `cases.json`.
+#[cfg(test)]
+fn id_cases(kind: &str) -> Vec<String> {
+    serde_json::from_value(cases("ids")[kind].take()).unwrap()
 }

@@ -9,6 +9,7 @@
 //! Guarantee: the answer is a pure function of the question and its samples. What was found is a typed value (`fact`)
 //! until `wording` puts it into words, and nothing changes those words afterwards.
 
+mod baseline;
 mod call_site;
 mod calls;
 mod candidate;
@@ -34,26 +35,35 @@ mod wording;
 
 use std::sync::Arc;
 
-use vivace_api::explain::Explanation;
+use vivace_api::explain::{Baseline, Explanation};
+use vivace_model::time_units::MILLISECOND;
 use vivace_query::{Answer, Caller, Engine, QueryError, SampleRequest, compute};
 use vivace_traceql::ast::Query;
 
+pub use self::baseline::requests_of;
 use self::question::Selection;
-pub use self::question::{Question, earlier, filter, filter_of, roots};
+pub use self::question::{Question, filter, filter_of, roots};
+use crate::Scope;
 
 /// The size of each sample. It bounds the cost of an explanation.
 const SPANS_MAX: usize = 15_000;
 
-/// Samples the window and the baseline as one query, and compares them.
+/// Samples the window and the baseline as one query, and compares them. Named `baselines` complete the question.
 pub async fn explain(
     engine: &Arc<Engine>,
     caller: &Caller,
-    question: Question,
+    mut question: Question,
+    baselines: &[Baseline],
 ) -> Result<Answer<Explanation>, QueryError> {
-    question.validate()?;
-
     let work = |caller: Caller| async move {
+        let scope = Scope::new(engine, &caller, question.range.clone());
+        let asked = &mut question;
+        let apply = |scope: Scope| async move { baseline::apply(&scope, asked, baselines).await };
+
         let mut answer = Answer::new(());
+        let baseline_name = answer.absorb(scope.run("baseline", apply).await?);
+        question.validate()?;
+
         let mut samples = Vec::new();
         for Selection { filter, range } in question.selections() {
             let request = SampleRequest::new(Query::of_filter(Some(filter)).into(), range);
@@ -65,7 +75,10 @@ pub async fn explain(
         compute(move || {
             let message = answer.warnings.message();
             let explanation = report::report(&question, &samples, caller.is_masked());
-            Ok(answer.map(|()| Explanation { message, ..explanation }))
+
+            let min_duration = question.durations.map(|durations| durations.start).filter(|nanos| *nanos > 0);
+            let min_duration_ms = min_duration.map(|nanos| nanos as f64 / MILLISECOND as f64);
+            Ok(answer.map(|()| Explanation { baseline_name, min_duration_ms, message, ..explanation }))
         })
         .await
     };

@@ -2,8 +2,11 @@
 //! Guarantee: a quantile is that of `quantile_over_time()`, but never beyond the shortest or the longest span.
 
 use serde::Serialize;
-use vivace_query::Stats;
+use vivace_query::{Groups, Measures, QueryError, Stats};
+use vivace_traceql::ast::Pipeline;
 use vivace_traceql::quantile;
+
+use crate::scope::Scope;
 
 /// The requests, errors and durations of a group. All numbers are 0 if it has no spans.
 #[derive(Debug, Serialize)]
@@ -28,6 +31,20 @@ impl Latency {
             p95: bounded_quantile(stats, 0.95),
         }
     }
+}
+
+/// Measures some spans of a scope.
+pub(crate) async fn latency_of(scope: &Scope, spans: Pipeline) -> Result<Latency, QueryError> {
+    let mut aggregate = scope.aggregate();
+    let all = aggregate.group(spans, &[], Measures::latency());
+    scope.read(aggregate, move |groups: &Groups| Latency::of(&groups.total(all))).await
+}
+
+/// A duration with so many significant digits, for a condition that people read.
+pub(crate) fn rounded_down(nanos: u64, digits: u32) -> u64 {
+    let all_digits = nanos.checked_ilog10().map_or(0, |log| log + 1);
+    let step = 10_u64.pow(all_digits.saturating_sub(digits));
+    nanos / step * step
 }
 
 /// A sketch rounds durations, so its quantile may lie beyond the shortest or the longest span.

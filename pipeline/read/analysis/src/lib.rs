@@ -17,6 +17,7 @@ mod name;
 pub mod pattern;
 pub mod peers;
 pub mod plain;
+pub mod resolve;
 mod samples;
 mod scope;
 pub mod service_map;

@@ -9,6 +9,7 @@ use vivace_traceql::ast::{BinaryOp, Body, Field, FieldExpr, Intrinsic, Literal, 
 
 use crate::api::Api;
 use crate::filter;
+use crate::meaning::{Meaning, Search};
 use crate::period::parameters;
 
 /// The query that compares some spans of a search with its others. `selection` is words or a span filter.
@@ -17,16 +18,20 @@ pub(super) async fn query(
     search: &str,
     selection: &str,
     range: &Range<UnixNanos>,
+    environment: Option<&str>,
 ) -> Result<String> {
     let Query { body: Body::Spans(spans), hints } = vivace_traceql::parse(search)? else {
         bail!("--compare needs a search, but this query returns series: leave it out")
     };
-    let selection = match filter::words(api, selection, Some(range)).await? {
-        Some(words) if words.slowest => [words.conditions, vec![is_slow(api, &spans, range).await?]].concat(),
-        Some(words) => words.conditions,
-        None => vec![filter::single(selection)?],
-    };
-    let comparison = vivace_traceql::parse(&format!("{spans} | compare({})", Pipeline::filter(selection)))?;
+
+    let within = Search { range: Some(range.clone()), keeps_range: true, environment };
+    let meaning = Meaning::read(api, selection, within).await?;
+    let mut selection = Pipeline::filter([meaning.condition()?]);
+    if meaning.slowest {
+        selection = selection.and(is_slow(api, &spans, range).await?);
+    }
+
+    let comparison = vivace_traceql::parse(&format!("{spans} | compare({selection})"))?;
     Ok(Query { hints, ..comparison }.to_string())
 }
 

@@ -2,15 +2,16 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
-use clap::{Args, ValueEnum};
-use vivace_api::explain::Explanation;
+use anyhow::{Result, bail, ensure};
+use clap::Args;
+use vivace_api::explain::{Baseline, Explanation};
 use vivace_input::SimpleSearch;
 use vivace_model::{UnixNanos, go_duration};
 use vivace_traceql::ast::{BinaryOp, Field, FieldExpr, Intrinsic, Pipeline, Status};
 
 use crate::api::{Api, Parameters};
 use crate::changes::Subject;
+use crate::meaning::{Meaning, Search};
 use crate::period::{Period, page_range, parameters};
 use crate::{filter, times};
 
@@ -20,9 +21,9 @@ const WINDOW: Duration = Duration::from_mins(15);
 /// Arguments of `vivace why`.
 #[derive(Args, Clone, Debug)]
 pub struct WhyOptions {
-    /// A service, or a span filter such as `{ name = "GET /orders" }`.
+    /// A service, several words such as `checkout errors`, or a span filter such as `{ name = "GET /orders" }`.
     #[arg(value_name = "SERVICE|FILTER")]
-    requests: Option<String>,
+    requests: Vec<String>,
     /// Only requests to this service.
     #[arg(long, value_name = "NAME")]
     service: Option<String>,
@@ -34,8 +35,9 @@ pub struct WhyOptions {
     environment: Option<String>,
     #[command(flatten)]
     period: Period,
-    /// Compare with an earlier time; `none` shows where the time goes.
-    #[arg(long, help_heading = "Baseline", value_name = "WHEN", conflicts_with = "baseline_start")]
+    /// Compare with `before`, `yesterday`, `last-week` or `version:NAME`, slow requests with the `usual` ones, or
+    /// failed ones with those that `succeeded`. `none` shows where the time goes.
+    #[arg(long, help_heading = "Baseline", value_name = "NAME", conflicts_with = "baseline_start")]
     baseline: Option<Baseline>,
     /// Compare with the time from here on.
     #[arg(long, help_heading = "Baseline", value_name = "TIME", value_parser = times::time, allow_hyphen_values = true)]
@@ -61,24 +63,16 @@ pub struct WhyOptions {
     pub(super) limit: usize,
 }
 
-#[derive(Clone, Copy, Debug, ValueEnum)]
-enum Baseline {
-    Before,
-    Yesterday,
-    #[value(alias = "lastWeek")]
-    LastWeek,
-    None,
-}
-
 impl WhyOptions {
-    /// The service and the filter.
-    fn requests(&self) -> Result<(Option<&str>, Option<&str>)> {
-        match self.requests.as_deref() {
-            Some(name) if !name.contains(['{', '=']) => {
+    /// The service, and the words or the filter. One word is a name, as a silent service is not among the known ones.
+    fn requests(&self) -> Result<(Option<&str>, Option<String>)> {
+        match &self.requests[..] {
+            [] => Ok((self.service.as_deref(), None)),
+            [name] if !name.contains(['{', '=']) => {
                 ensure!(self.service.is_none(), "{name:?} and --service both name a service: leave one out");
                 Ok((Some(name), None))
             }
-            filter => Ok((self.service.as_deref(), filter)),
+            words => Ok((self.service.as_deref(), Some(words.join(" ")))),
         }
     }
 
@@ -97,41 +91,75 @@ impl WhyOptions {
     /// The parameters of `/api/explain`.
     pub(super) async fn comparison(&self, api: &Api, now: UnixNanos) -> Result<Parameters> {
         let (service, written) = self.requests()?;
-        let range = self.period.or_last(Some(WINDOW)).range_or_hour(now)?;
-        let (service, operation) = (service.map(str::to_owned), self.operation.clone());
-        let mut common = SimpleSearch { service, operation, ..SimpleSearch::default() }.conditions();
-        if self.errors && self.operation.is_none() && written.is_none() {
-            // Or else the calls within a request would count as requests of the other side.
-            common.push(if common.is_empty() { filter::is_root() } else { filter::is_request() });
-        }
-        common.extend(filter::environment(api, self.environment.as_deref(), &range).await?);
-        let query = |own: &[FieldExpr]| Pipeline::filter([&common[..], own].concat()).to_string();
-        let (mut question, mut own) = (parameters(Some(&range)), Vec::new());
-        if let Some(text) = written {
-            own.push(filter::condition(api, text, &range).await?);
-        }
-        if let Some(text) = &self.baseline_query {
-            question.push(("baselineQuery", query(&[filter::condition(api, text, &range).await?])));
-        } else if self.errors {
-            let succeeded = Intrinsic::Status.op(BinaryOp::NotEqual, Status::Error);
-            question.push(("baselineQuery", query(&[own.clone(), vec![succeeded]].concat())));
-            own.push(Intrinsic::Status.equals(Status::Error));
-        }
-        question.push(("q", query(&own)));
-        question.extend(self.slower_than.map(|least| ("minDuration", go_duration(least))));
-        if let Some(start) = self.baseline_start {
-            let end =
-                self.baseline_end.map_or(start.0.saturating_add(range.end.0 - range.start.0), |it| it.0);
-            question.extend([("baselineStart", start.0.to_string()), ("baselineEnd", end.to_string())]);
-        }
-        let name = match self.baseline {
-            None if self.has_baseline() => return Ok(question),
-            None | Some(Baseline::Before) => "before",
-            Some(Baseline::Yesterday) => "yesterday",
-            Some(Baseline::LastWeek) => "lastWeek",
-            Some(Baseline::None) => "none",
+        let environment = self.environment.as_deref();
+        let window = |last: Option<Duration>| self.period.or_last(last.or(Some(WINDOW))).range_or_hour(now);
+
+        let keeps_range = self.period.range(now)?.is_some();
+        let meaning = match written {
+            Some(text) => {
+                Meaning::read(api, &text, Search { range: Some(window(None)?), keeps_range, environment })
+                    .await?
+            }
+            None => Meaning::of_traceql("{ }"),
         };
-        question.push(("baseline", name.into()));
+        let range = window(meaning.last)?;
+
+        let service = service.map(str::to_owned);
+        let options = SimpleSearch { service, operation: self.operation.clone(), ..SimpleSearch::default() };
+        let mut common = options.conditions();
+        common.extend(filter::environment(api, environment, &range).await?);
+        let query = |meaning: &Meaning| -> Result<String> {
+            let own = Some(meaning.condition()?).filter(|own| *own != FieldExpr::all([]));
+            Ok(Pipeline::filter(common.iter().cloned().chain(own)).to_string())
+        };
+
+        let mut question = parameters(Some(&range));
+        question.push(("q", query(&meaning)?));
+        if let Some(text) = &self.baseline_query {
+            let search = Search { range: Some(range.clone()), keeps_range: true, environment };
+            question.push(("baselineQuery", query(&Meaning::read(api, text, search).await?)?));
+        }
+        question.extend(self.slower_than.map(|least| ("minDuration", go_duration(least))));
+
+        if let Some(start) = self.baseline_start {
+            let end = self.baseline_end.unwrap_or_else(|| start.after(range.end.since(range.start)));
+            question.extend([("baselineStart", start.0.to_string()), ("baselineEnd", end.0.to_string())]);
+        }
+
+        let mut names: Vec<_> = self.baseline.iter().map(Baseline::to_string).collect();
+        names.extend(self.errors.then(|| Baseline::Succeeded.to_string()));
+        names.extend((!self.has_baseline()).then(|| Baseline::Auto.to_string()));
+        names.dedup();
+        question.extend((!names.is_empty()).then(|| ("baseline", names.join(","))));
+        Ok(question)
+    }
+
+    /// The comparison for Vivace 0.4, which knows only the names of times.
+    pub(super) fn for_earlier_release(&self, mut question: Parameters) -> Result<Parameters> {
+        let mut divides_by_status = self.errors;
+        question.retain(|(name, _)| *name != "baseline");
+        match &self.baseline {
+            None if self.has_baseline() => {}
+            None | Some(Baseline::Auto) => question.push(("baseline", Baseline::Before.to_string())),
+            Some(Baseline::Succeeded) => divides_by_status = true,
+            Some(group) if group.is_group() => {
+                bail!("--baseline {group} needs a server of version 0.5 or later")
+            }
+            Some(time) => question.push(("baseline", time.to_string())),
+        }
+
+        let query = question.iter_mut().find(|(name, _)| *name == "q");
+        let Some((_, query)) = query.filter(|_| divides_by_status) else { return Ok(question) };
+        let mut requests = Pipeline::filter([filter::single(query)?]);
+        if let (service, None) = self.requests()?
+            && self.operation.is_none()
+        {
+            requests = requests.and(if service.is_some() { filter::is_request() } else { filter::is_root() });
+        }
+
+        let side = |op| requests.clone().and(Intrinsic::Status.op(op, Status::Error)).to_string();
+        *query = side(BinaryOp::Equal);
+        question.push(("baselineQuery", side(BinaryOp::NotEqual)));
         Ok(question)
     }
 }
@@ -141,4 +169,37 @@ pub(super) fn for_page(mut question: Parameters, Explanation { window, .. }: &Ex
     question.retain(|(name, _)| !["start", "end"].contains(name));
     [question, page_range(&(UnixNanos::from_millis(window.start_ms)..UnixNanos::from_millis(window.end_ms)))]
         .concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Command {
+        #[command(flatten)]
+        why: WhyOptions,
+    }
+
+    fn for_earlier_release(arguments: &str) -> Result<String> {
+        let options = Command::try_parse_from(arguments.split(' '))?.why;
+        let question =
+            options.for_earlier_release(vec![("q", "{ true }".into()), ("baseline", "new".into())])?;
+        Ok(question.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(", "))
+    }
+
+    #[test]
+    fn an_earlier_release_gets_the_parameters_that_it_knows() {
+        assert_eq!(for_earlier_release("why --operation a").unwrap(), "q={ true }, baseline=before");
+        assert_eq!(
+            for_earlier_release("why --errors --baseline last-week").unwrap(),
+            "q={ nestedSetParent < 0 && status = error }, baseline=lastWeek, \
+             baselineQuery={ nestedSetParent < 0 && status != error }"
+        );
+
+        let refusal = for_earlier_release("why --baseline usual").unwrap_err();
+        assert_eq!(refusal.to_string(), "--baseline usual needs a server of version 0.5 or later");
+    }
 }

@@ -19,13 +19,23 @@ pub(super) struct Parameter {
 #[derive(Clone, Copy)]
 enum Values {
     Text,
+    /// TraceQL, words or ids.
+    Query,
     OneOf(&'static [&'static str]),
-    Number { least: u32, most: u32, default: Option<u32> },
+    Number {
+        least: u32,
+        most: u32,
+        default: Option<u32>,
+    },
 }
 
 impl Parameter {
     pub(super) const fn text(name: &'static str, description: &'static str) -> Self {
         Self { name, required: false, description, values: Values::Text }
+    }
+
+    pub(super) const fn query(name: &'static str, description: &'static str) -> Self {
+        Self { values: Values::Query, ..Self::text(name, description) }
     }
 
     pub(super) const fn one_of(
@@ -61,10 +71,14 @@ impl Parameter {
         Self { required: true, ..self }
     }
 
+    pub(super) const fn takes_words(self) -> bool {
+        matches!(self.values, Values::Query)
+    }
+
     /// Its JSON Schema.
     pub(super) fn schema(&self) -> Value {
         let mut schema = match self.values {
-            Values::Text => json!({"type": "string"}),
+            Values::Text | Values::Query => json!({"type": "string"}),
             Values::OneOf(words) => json!({"type": "string", "enum": words}),
             Values::Number { least, default: None, .. } => json!({"type": "integer", "minimum": least}),
             Values::Number { least, most, default } => {
@@ -82,7 +96,7 @@ impl Parameter {
             (None, _) if self.required => Err(wrong(format!("is missing: {}", self.description))),
             (None, Values::Number { default, .. }) => Ok(default.map(|number| number.to_string())),
             (None, _) => Ok(None),
-            (Some(text), Values::Text) => Ok(Some(text)),
+            (Some(text), Values::Text | Values::Query) => Ok(Some(text)),
             (Some(text), Values::OneOf(words)) => match words.iter().find(|word| plain(word) == plain(&text))
             {
                 Some(word) => Ok(Some((*word).to_owned())),
@@ -134,6 +148,10 @@ impl Arguments {
 
     pub(super) fn text(&self, parameter: Parameter) -> Option<&str> {
         self.0.get(parameter.name).map(String::as_str)
+    }
+
+    pub(super) fn set(&mut self, parameter: Parameter, text: String) {
+        self.0.insert(parameter.name, text);
     }
 
     /// 0 for a position that is not given.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use vivace_analysis::Scope;
 use vivace_analysis::suggestions::Outcome;
 use vivace_api::Suggestion;
+use vivace_api::resolve::Resolution;
 use vivace_input::PastedTrace;
 use vivace_model::{SpanId, TraceId, UnixNanos};
 use vivace_query::{
@@ -15,7 +16,9 @@ use vivace_trace::outline::{Outline, WaitRows};
 use vivace_traceql::ast::{Body, FieldExpr, Pipeline, Query, SpansetExpr, Stage};
 use vivace_traceql::{TraceOrder, compile_bytes, parse};
 
+use super::answer::ToolOutput;
 use super::arguments::{Arguments, Parameter};
+use super::data::sentence;
 use super::measure::during;
 use crate::api::Api;
 use crate::request::lookup::{pasted_trace, span_id};
@@ -37,9 +40,24 @@ pub(super) struct Call {
     pub(super) arguments: Arguments,
     /// When it began.
     pub(super) now: UnixNanos,
+    /// What the words and ids among the arguments meant. Those arguments are TraceQL now.
+    pub(super) resolutions: Vec<(Parameter, Resolution)>,
 }
 
 impl Call {
+    /// Begins the answer, and says in it what was searched for words and ids.
+    pub(super) fn output(&self, title: &str, partial: Option<String>) -> ToolOutput {
+        let mut output = ToolOutput::new(title, partial);
+
+        for (parameter, resolution) in &self.resolutions {
+            output.add(&format!("Searched as {}: {}", parameter.name, sentence(&resolution.query)));
+            if let Some(message) = &resolution.message {
+                output.note_partial(message.clone());
+            }
+        }
+        output
+    }
+
     pub(super) fn time(&self, parameter: Parameter) -> Result<Option<UnixNanos>, QueryError> {
         let read = |text: &str| match text.parse::<u32>() {
             // More likely minutes or a year than a time in 1970.
@@ -69,8 +87,8 @@ impl Call {
             .in_environment(self.arguments.text(ENVIRONMENT)))
     }
 
-    /// Any query; by default that for all spans. A condition may come without its braces.
-    pub(super) async fn query(&self, parameter: Parameter) -> Result<Query, QueryError> {
+    /// As [`Self::query`], but the error has no advice.
+    pub(super) async fn parse(&self, parameter: Parameter) -> Result<Query, QueryError> {
         let query = self.arguments.text(parameter).unwrap_or("{ }");
         let text = query.to_owned();
         let read = move || {
@@ -78,8 +96,15 @@ impl Call {
             parsed
                 .map_err(|error| InvalidQuery { parameter: Some(parameter.name), error, advice: None }.into())
         };
-        let sent = self.api.sent(&self.caller, query, Some(self.range()?));
-        match compute_over(compile_bytes(query), read).await {
+        compute_over(compile_bytes(query), read).await
+    }
+
+    /// Any query; by default that for all spans. A condition may come without its braces.
+    pub(super) async fn query(&self, parameter: Parameter) -> Result<Query, QueryError> {
+        let text = self.arguments.text(parameter).unwrap_or_default();
+        let sent = self.api.sent(&self.caller, text, Some(self.range()?));
+
+        match self.parse(parameter).await {
             Err(error) => Err(sent.with_advice(error).await),
             parsed => parsed,
         }
@@ -91,6 +116,11 @@ impl Call {
         query: &str,
         outcome: Outcome<'_>,
     ) -> Result<Vec<Suggestion>, QueryError> {
+        // Words try several attributes and types on purpose, which would be taken for mistakes.
+        if !self.resolutions.is_empty() {
+            return Ok(Vec::new());
+        }
+
         Ok(self.api.sent(&self.caller, query, Some(self.range()?)).suggestions(outcome).await)
     }
 

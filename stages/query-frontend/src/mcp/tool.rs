@@ -10,6 +10,7 @@ use vivace_query::QueryError;
 use super::answer::ToolOutput;
 use super::arguments::{Arguments, Parameter};
 use super::call::Call;
+use super::words;
 use crate::api::Api;
 
 /// A tool.
@@ -38,9 +39,14 @@ impl Tool {
         arguments: Map<String, Value>,
     ) -> Result<String, QueryError> {
         let caller = api.caller(&head.headers, &head.extensions)?;
-        let (arguments, now) = (Arguments::new(self.parameters, arguments)?, api.now());
+        let arguments = Arguments::new(self.parameters, arguments)?;
+        let now = api.now();
         let masked = caller.is_masked();
-        let answer = (self.run)(Call { api: Arc::clone(api), caller, arguments, now }).await?;
+
+        let mut call = Call { api: Arc::clone(api), caller, arguments, now, resolutions: Vec::new() };
+        Box::pin(words::translate(&mut call, self.parameters)).await?;
+
+        let answer = (self.run)(call).await?;
         Ok(answer.finish(now, masked))
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use axum::extract::Query;
 use axum::http::Uri;
 use jiff::tz::TimeZone;
+use vivace_api::explain::Baseline;
 use vivace_input::{SimpleSearch, SimpleSearchError, read_duration, read_seconds_or_duration, read_time};
 use vivace_model::UnixNanos;
 use vivace_query::{QueryError, compute_over};
@@ -171,6 +172,11 @@ impl Params {
 pub(crate) fn time(name: &str, text: &str, now: UnixNanos) -> Result<UnixNanos, QueryError> {
     read_time(text, now, &TimeZone::UTC)
         .map_err(|error| QueryError::Invalid(format!("{name} {error}, not {text:?}")))
+}
+
+/// The baselines that a parameter names.
+pub(crate) fn baselines(names: &str) -> Result<Vec<Baseline>, QueryError> {
+    Baseline::read_list(names).map_err(|error| QueryError::Invalid(error.to_string()))
 }
 
 /// The order of this name; empty: the default.

@@ -8,6 +8,7 @@ mod facets;
 mod llm;
 mod plans;
 mod refresh;
+mod resolve;
 mod rollups;
 mod sampled;
 mod services;
@@ -54,6 +55,7 @@ pub(super) fn examples(path: &str) -> Option<(bool, Vec<String>)> {
         ),
         "/api/explain" => (true, &["q=%7Bduration%3E=0s%7D", "q=%7Bduration%3E=0s%7D&baselineQuery=%7B%7D"]),
         "/api/search/check" => (false, &["q=%7B%7D"]),
+        "/api/search/resolve" => (false, &["q=%7B%7D", "q=shop+slow", "q=name+status+5xx"]),
         "/api/metrics/differences" => (false, &["q=%7B%7D%7Ccompare(%7Bfalse%7D)"]),
         "/api/metrics/peers" => (false, &["service=shop&name=&duration=1s", "service=&name=&duration=1s"]),
         "/api/metrics/services" | "/api/metrics/service-map" => (false, &[""]),

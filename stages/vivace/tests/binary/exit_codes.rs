@@ -119,7 +119,8 @@ async fn an_export_takes_a_trace_id_and_needs_all_of_its_output() {
     server.send_spans(&trace(&["pay"], 7200)).await;
     let export = format!("export {TRACE}");
     ends(&mut ask(&server, &export), 0, "exported 1 trace with 1 span\n");
-    ends(&mut ask(&server, &format!("query {TRACE}")), 0, &format!("`vivace trace {TRACE}`"));
+    ends(&mut ask(&server, &format!("query {TRACE}")), 0, &format!("/trace/{TRACE}"));
+    ends(&mut ask(&server, &format!("query {MISSING}")), 0, &format!("There is no trace {MISSING}"));
 
     let full = || File::options().write(true).open("/dev/full").unwrap();
     let closed = || io::pipe().unwrap().1;

@@ -25,3 +25,4 @@ mod status;
 mod terminal;
 mod trace_files;
 mod unread_log;
+mod words;

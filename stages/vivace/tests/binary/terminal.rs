@@ -70,7 +70,7 @@ async fn a_slow_request_is_found_and_shown_without_traceql() {
         let [none, _] = run(&["query", "{ duration < 1 }", "--since", "30d"]);
         assert!(none.starts_with("no traces found\nsearched { duration < 1 } from 20"), "{none}");
         assert!(none.ends_with("1 means 1ns.\nDid you mean:\n    { duration < 1s }\n"), "{none}");
-        let [_, refused] = run(&["query", "status == 'error'", "--errors"]);
+        let [_, refused] = run(&["query", "{ status == 'error' }", "--errors"]);
         assert!(
             refused.contains("\nDid you mean:\n    { status = error }\nSee docs/guides/traceql.md"),
             "{refused}"
@@ -118,6 +118,9 @@ async fn an_incident_is_found_explained_and_searched_in_words() {
             ("why orders --environment prod", "service.version = 2"),
             ("why --environment test", "There are no spans in the environment test"),
             ("why --since 3m --errors", "customer.id = c-0"),
+            ("why orders errors --since 3m", "customer.id = c-0"),
+            ("why orders --baseline usual", "Baseline: 420 requests"),
+            ("why orders --since 3m --baseline version:1", "Baseline: 180 requests"),
             ("why --since 3m --baseline before", "+280 ms"),
             ("why --slower-than 100ms", "Baseline: 420 requests"),
             ("why service.version=2 --baseline-query service.version=1", "Baseline: 420 requests"),

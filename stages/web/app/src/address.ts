@@ -52,7 +52,8 @@ function relative(params: URLSearchParams): number | undefined {
   return Number(count) * (UNITS[unit] ?? 0) || undefined;
 }
 
-function spelled(length: number): string {
+/** A length in milliseconds, as the parameter `last` has it. */
+export function spelled(length: number): string {
   const [unit, size] = Object.entries(UNITS).findLast(([, size]) => length % size === 0) ?? ["m", MINUTE];
   return `${length / size}${unit}`;
 }

@@ -3,7 +3,7 @@
 import type { Locator, Page } from "@playwright/test";
 import type { Facets, Services } from "../src/api/summaries";
 import { slowerThan } from "../src/query/slow";
-import { expect, expectAccessible, test } from "./fixtures";
+import { answerOnce, expect, expectAccessible, holdBack, test } from "./fixtures";
 
 const CHECKOUT = '{ resource.service.name = "checkout" }';
 
@@ -89,4 +89,32 @@ test("an address may have words, and typing needs no editor", async ({ page, dem
   await expect(box(page)).toHaveAttribute("contenteditable");
   await page.keyboard.type("error\n");
   await expect.poll(() => asked(page).q).toBe('{ resource.service.name = "payment" && status = error }');
+});
+
+test("the box waits for the meaning of words, and drops it if the user has gone on", async ({ page, demo }) => {
+  await open(page, `${demo.server.url}/search?${demo.times}`);
+  const release = await holdBack(page, "search/resolve");
+  await type(page, "payment error\n");
+  await expect(page.getByRole("search")).toContainText("Reading names…");
+  await type(page, "checkout in the last 2 hours\n");
+  release();
+
+  await expect.poll(() => asked(page).q).toBe(CHECKOUT);
+  expect(Number(asked(page).to) - Number(asked(page).from)).toBe(2 * 3_600_000);
+  await expect(page.getByRole("search")).not.toContainText("Reading names…");
+  await page.goBack();
+  expect(asked(page).q).toBeUndefined();
+});
+
+test("it says when words could not be read, and reads them again", async ({ page, demo }) => {
+  await answerOnce(page, "search/resolve", 503, "no querier answers");
+  await open(page, `${demo.server.url}/search?${demo.times}&q=checkout`);
+  await expect(page.getByRole("region", { name: "What is wrong" })).toHaveText(
+    "The words could not be read: no querier answers",
+  );
+  await expect(page.locator("[data-state=loading]")).toBeHidden();
+
+  await box(page).press("Enter");
+  await expect.poll(() => asked(page)).toMatchObject({ q: CHECKOUT, words: "checkout" });
+  await expect(page.getByRole("region", { name: "What is wrong" })).toBeHidden();
 });

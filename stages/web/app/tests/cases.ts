@@ -4,7 +4,6 @@ import { readFileSync } from "node:fs";
 
 interface Cases {
   times: { zone: string; now: string; meanings: Record<string, string[]> };
-  ids: Record<"traceId" | "spanId", string> & Record<"traces" | "spans" | "guesses" | "several" | "none", string[]>;
 }
 
 export const CASES: Cases = JSON.parse(

@@ -121,6 +121,11 @@ impl Intrinsic {
         TABLE.iter().find(|row| row.names.contains(&name)).map(|row| row.intrinsic)
     }
 
+    /// All spellings of those that have a value.
+    pub fn spellings() -> impl Iterator<Item = &'static str> {
+        TABLE.iter().filter(|row| row.intrinsic != Self::Parent).flat_map(|row| row.names).copied()
+    }
+
     /// The spellings that are listed as tags, sorted. Numbers of the tree and times are not listed.
     #[must_use]
     pub fn tag_names() -> Vec<&'static str> {

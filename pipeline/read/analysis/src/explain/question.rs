@@ -1,7 +1,6 @@
 //! What is to be explained: which requests, and against which baseline.
 
 use std::ops::Range;
-use std::time::Duration;
 
 use vivace_model::UnixNanos;
 use vivace_query::QueryError;
@@ -102,21 +101,6 @@ fn duration_bound(op: BinaryOp, nanos: u64) -> Option<FieldExpr> {
 /// The requests of a question that names none.
 pub fn roots() -> FieldExpr {
     Intrinsic::NestedSetParent.op(BinaryOp::Less, 0)
-}
-
-/// The time of a named baseline.
-pub fn earlier(name: &str, window: &Range<UnixNanos>) -> Result<Option<Range<UnixNanos>>, QueryError> {
-    let offset = match name {
-        "none" => return Ok(None),
-        "before" => window.end.since(window.start),
-        "yesterday" => Duration::from_hours(24),
-        "lastWeek" => Duration::from_hours(7 * 24),
-        _ => {
-            let advice = format!("baseline must be before, yesterday, lastWeek or none, not {name:?}");
-            return Err(QueryError::Invalid(advice));
-        }
-    };
-    Ok(Some(window.start.before(offset)..window.end.before(offset)))
 }
 
 /// Parses a query that selects requests; none if it is blank.

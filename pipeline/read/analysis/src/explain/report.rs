@@ -89,7 +89,7 @@ pub(super) fn report(question: &Question, samples: &[Sample], is_masked: bool) -
         tree: tree.nodes,
         attributes,
         notes: wording::notes(samples, significant.saturating_sub(FINDINGS_MAX)),
-        message: None,
+        ..Explanation::default()
     }
 }
 

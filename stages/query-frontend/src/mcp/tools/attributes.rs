@@ -15,10 +15,12 @@ use crate::mcp::data::data;
 use crate::mcp::measure::during;
 use crate::mcp::tool::Tool;
 
-const FILTER: Parameter = Parameter::text("query", "Only of spans that match this TraceQL filter");
+const FILTER: Parameter =
+    Parameter::query("query", "Only of spans that match these words or this TraceQL filter");
 const SCOPE: Parameter = Parameter::one_of("scope", &Tags::SCOPES, "Default: all");
 const CONTAINS: Parameter = Parameter::text("contains", "Only names that contain this text");
-const QUERY: Parameter = Parameter::text("query", "Only of the spans that this TraceQL query finds");
+const QUERY: Parameter =
+    Parameter::query("query", "Only of the spans that these words or this TraceQL query find");
 const ATTRIBUTE: Parameter = Parameter::text(
     "attribute",
     "Such as span.http.route, name or statusMessage. Default: the attributes that divide the spans best",
@@ -54,7 +56,7 @@ async fn names(call: Call) -> Result<ToolOutput, QueryError> {
             all.map(|(scope, key)| written(scope, key)).filter(|name| name.to_lowercase().contains(&part));
         let count = names.clone().count();
         let title = format!("{} {}.", counted(count, "attribute"), during(&range));
-        let mut answer = ToolOutput::new(&title, found.warnings.message());
+        let mut answer = call.output(&title, found.warnings.message());
         answer.add("All spans also have name, kind, status, statusMessage and duration.");
         answer.list(names.map(|name| data(&name)), count, "names; choose some with contains or scope");
         if found.value.truncated {
@@ -83,7 +85,7 @@ async fn values(call: Call) -> Result<ToolOutput, QueryError> {
     let found = call.scope()?.run(&query, count).await?;
     let Facets { spans, facets } = &found.value;
     let title = format!("{} {}.", counted(*spans, "span"), during(&call.range()?));
-    let mut answer = ToolOutput::new(&title, found.warnings.message());
+    let mut answer = call.output(&title, found.warnings.message());
     answer.suggestions(&match &facets[..] {
         [Facet { spans: 0, .. }] if *spans > 0 => {
             let having = Pipeline::filter(attribute.map(|it| it.is_present()));

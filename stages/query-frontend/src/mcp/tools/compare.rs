@@ -18,10 +18,12 @@ use crate::mcp::data::data;
 use crate::mcp::measure::{during, percent};
 use crate::mcp::tool::Tool;
 
-const QUERY: Parameter =
-    Parameter::text("query", "TraceQL for all spans to look at, best those of one operation or service");
+const QUERY: Parameter = Parameter::query(
+    "query",
+    "Words or TraceQL for all spans to look at, best those of one operation or service",
+);
 const SELECTION: Parameter =
-    Parameter::text("selection", "A filter for the odd ones among them, such as { duration > 1s }");
+    Parameter::query("selection", "Words or a filter for the odd ones among them, such as errors or > 1s");
 const SELECTION_START: Parameter = Parameter::text(
     "selection_start",
     "Select the spans from this time on, to compare them with earlier ones",
@@ -73,7 +75,7 @@ async fn compare(call: Call) -> Result<ToolOutput, QueryError> {
     let Comparison { spans: all, differences, message, .. } = found.value;
     let title =
         format!("{} selected, {} others, {}.", counted(all.selected, "span"), all.others, during(&range));
-    let mut answer = ToolOutput::new(&title, message);
+    let mut answer = call.output(&title, message);
     if let Some(window) = selected_time.filter(|it| *it != range) {
         let absent = absent_services(&call, &spans, window).await?;
         answer.list(absent.iter().take(ABSENT_MAX).cloned(), absent.len(), "absent services; call why");

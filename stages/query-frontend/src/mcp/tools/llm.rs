@@ -15,11 +15,11 @@ use crate::mcp::measure::{during, number};
 use crate::mcp::tool::Tool;
 
 const WITH_TRACE: Parameter =
-    Parameter::text("query", "Only sessions with a trace that this TraceQL query finds");
+    Parameter::query("query", "Only sessions with a trace that these words or this TraceQL query find");
 const TEXT: Parameter = Parameter::text("text", "Only sessions with this text in a prompt or an answer");
 const BY: Parameter = Parameter::one_of("by", &["model", "user", "service", "session"], "Default: model");
 const WITHIN: Parameter =
-    Parameter::text("query", "Only calls that this TraceQL query finds, or below what it finds");
+    Parameter::query("query", "Only calls that these words or this TraceQL query find, or below those");
 const LIMIT: Parameter = Parameter::count("limit", 20, 200, "Rows");
 /// The query that finds the spans of a session.
 const QUERY_BYTES_MAX: usize = 1000;
@@ -48,7 +48,7 @@ async fn list_sessions(call: Call) -> Result<ToolOutput, QueryError> {
     let found = call.scope()?.run("llm sessions", |scope| sessions(scope, mapping, request)).await?;
     let rows = &found.value.sessions;
     let title = format!("{} {}, the latest first.", counted(rows.len(), "session"), during(&call.range()?));
-    let mut answer = ToolOutput::new(&title, found.warnings.message());
+    let mut answer = call.output(&title, found.warnings.message());
     let line = |Session { id, first, last, traces, totals, query }: &Session| {
         let (id, traces, totals) = (data(id), counted(*traces, "trace"), numbers(totals));
         format!("{id} from {first} to {last}: {traces}, {totals}; its spans: {}", offered(query))
@@ -66,7 +66,7 @@ async fn list_usage(call: Call) -> Result<ToolOutput, QueryError> {
     let request = UsageRequest { by: by.parse()?, query, limit: call.arguments.number(LIMIT) };
     let found = call.scope()?.run("llm usage", |scope| usage(scope, mapping, request)).await?;
     let title = format!("{} {}. By {by}:", numbers(&found.value.total), during(&call.range()?));
-    let mut answer = ToolOutput::new(&title, found.warnings.message());
+    let mut answer = call.output(&title, found.warnings.message());
     let rows = &found.value.groups;
     let lines = rows.iter().map(|row| {
         format!("{}: {}", row.name.as_deref().map_or_else(|| format!("no {by}"), data), numbers(&row.totals))

@@ -1,6 +1,7 @@
 //! The tool `search`.
 
 use vivace_analysis::suggestions::Outcome;
+use vivace_api::resolve::TypedKind;
 use vivace_model::{TraceId, UnixNanos, counted};
 use vivace_proto::internal::label_value::Value;
 use vivace_proto::internal::{FoundSpan, FoundSpanset, FoundTrace, Label, TraceSummary};
@@ -17,9 +18,9 @@ use crate::mcp::measure::{duration, during, time};
 use crate::mcp::tool::Tool;
 use crate::request::params::trace_order;
 
-const QUERY: Parameter = Parameter::text(
+const QUERY: Parameter = Parameter::query(
     "query",
-    "TraceQL, such as { resource.service.name = \"cart\" && status = error } | select(statusMessage)",
+    "Words such as cart errors or payment slow, a trace id, or TraceQL such as { status = error } | select(name)",
 );
 const ORDER: Parameter =
     Parameter::one_of("order", &["newest", "slowest"], "By the whole trace. Default: newest");
@@ -41,20 +42,30 @@ pub(super) const SEARCH: Tool = Tool {
 };
 
 async fn search(call: Call) -> Result<ToolOutput, QueryError> {
-    let (range, limit) = (call.range()?, call.arguments.number(LIMIT));
-    let order = call.arguments.text(ORDER).unwrap_or("newest");
+    let limit = call.arguments.number(LIMIT);
+    let resolution = call.resolutions.first().map(|(_, resolution)| resolution);
+    let asks_for_slowest = resolution.is_some_and(|resolution| resolution.slowest);
+    let order = call.arguments.text(ORDER).unwrap_or(if asks_for_slowest { "slowest" } else { "newest" });
+
+    // An id finds its trace at any age.
+    let names_traces = resolution.is_some_and(|resolution| resolution.kind == TypedKind::Traces);
+    let has_range = call.arguments.text(START).or(call.arguments.text(END)).is_some();
+    let range = if names_traces && !has_range { None } else { Some(call.range()?) };
+
     let request = SearchRequest {
         query: call.search(QUERY).await?.into(),
         order: trace_order(order)?,
         // One more tells whether there are more.
         limit: limit as u32 + 1,
         spans_max: call.arguments.number(SPANS) as u32,
-        range: Some(range.clone()),
+        range: range.clone(),
     };
     let found = call.api.engine.search(&call.caller, request.clone(), Reports::none()).await?;
     let traces = &found.value[..found.value.len().min(limit)];
-    let title = format!("{} {}, the {order} first.", counted(traces.len(), "trace"), during(&range));
-    let mut answer = ToolOutput::new(&title, found.warnings.message());
+
+    let period = range.as_ref().map_or_else(|| "at any time".to_owned(), during);
+    let title = format!("{} {period}, the {order} first.", counted(traces.len(), "trace"));
+    let mut answer = call.output(&title, found.warnings.message());
     answer.suggestions(&call.suggestions(request.query.text(), Outcome::Count(traces.len())).await?);
     let mut listed: Vec<String> = traces.iter().map(lines).collect();
     for (trace, lines) in traces.iter().zip(&mut listed).take(LOOKUPS_MAX) {

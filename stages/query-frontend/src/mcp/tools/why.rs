@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use vivace_analysis::changes::changes;
 use vivace_analysis::environments;
-use vivace_analysis::explain::{Question, earlier, explain, filter, filter_of, roots};
+use vivace_analysis::explain::{Question, explain, filter, filter_of, roots};
 use vivace_analysis::suggestions::Outcome;
 use vivace_api::changes::{Change, ExplainParameters};
-use vivace_api::explain::{Explanation, Finding, Side};
+use vivace_api::explain::{Baseline, Explanation, Finding, Side};
 use vivace_model::quantity::percent;
 use vivace_model::time_units::MILLISECOND;
 use vivace_model::{UnixNanos, counted};
@@ -20,23 +20,20 @@ use vivace_traceql::ast::{Attribute, Field, FieldExpr, Query};
 use crate::mcp::answer::{ToolOutput, refusal};
 use crate::mcp::arguments::Parameter;
 use crate::mcp::call::{Call, END, ENVIRONMENT};
-use crate::mcp::data::sentence;
+use crate::mcp::data::{data, sentence};
 use crate::mcp::measure::{duration, during, time};
 use crate::mcp::tool::Tool;
 use crate::request::params;
 
 const SERVICE: Parameter = Parameter::text("service", "Only requests to this service");
-const QUERY: Parameter = Parameter::text(
-    "query",
-    "Compare the requests of this span filter, by default with the time before start",
-);
-const BASELINE: Parameter = Parameter::one_of(
+const QUERY: Parameter = Parameter::query("query", "Compare the requests of these words or this span filter");
+const BASELINE: Parameter = Parameter::text(
     "baseline",
-    &["before", "yesterday", "lastWeek", "none"],
-    "Compare start..end with this time; none shows where requests spend their time",
+    "What to compare with: before, yesterday, lastWeek, version:NAME, usual (against slow), succeeded (against \
+     failed); none shows where requests spend their time. Default: what suits query",
 );
 const BASELINE_QUERY: Parameter =
-    Parameter::text("baseline_query", "Compare with the requests of this filter, such as another version");
+    Parameter::query("baseline_query", "Compare with the requests of these words or this filter");
 const START: Parameter = Parameter::text(
     "start",
     "now-15m, 2d or 2026-01-31T12:00:00Z. Default: an hour before end, or 15m to compare",
@@ -78,9 +75,8 @@ async fn what_changed(call: Call) -> Result<ToolOutput, QueryError> {
         if shown < explained {
             // Each change that follows keeps its share of the room.
             let room = answer.room() / (all.len().min(explained + 1) - shown);
-            match Box::pin(explain(&call.api.engine, &call.caller, question(&all[shown].explain, call.now)?))
-                .await
-            {
+            let question = question(&all[shown].explain, call.now)?;
+            match Box::pin(explain(&call.api.engine, &call.caller, question, &[])).await {
                 Ok(found) => add_explanation(&mut answer, &found.value, room),
                 Err(error) => {
                     answer.note_partial(format!("a change is not explained: {}", refusal(&error).1))
@@ -100,7 +96,8 @@ async fn what_changed(call: Call) -> Result<ToolOutput, QueryError> {
         );
     } else if all.is_empty() && service.is_some() {
         // It may always have been slow.
-        let found = Box::pin(explain(&call.api.engine, &call.caller, against(requests, range, None))).await?;
+        let found =
+            Box::pin(explain(&call.api.engine, &call.caller, against(requests, range, None), &[])).await?;
         add_explanation(&mut answer, &found.value, usize::MAX);
     }
     Ok(answer)
@@ -115,14 +112,19 @@ async fn comparison(call: Call) -> Result<ToolOutput, QueryError> {
     if call.arguments.text(START).is_none() {
         range.start = range.end.before(WINDOW);
     }
-    let (baseline_requests, default) = match call.arguments.text(BASELINE_QUERY) {
-        Some(_) => (Some(requests(&call, BASELINE_QUERY).await?.unwrap_or_else(roots)), "none"),
-        None => (None, "before"),
+
+    let baselines = call.arguments.text(BASELINE).map_or(Ok(vec![Baseline::Auto]), params::baselines)?;
+    let baseline_requests = match call.arguments.text(BASELINE_QUERY) {
+        Some(_) => Some(requests(&call, BASELINE_QUERY).await?.unwrap_or_else(roots)),
+        None => None,
     };
-    let baseline = earlier(call.arguments.text(BASELINE).unwrap_or(default), &range)?;
-    let mut answer = ToolOutput::new(&format!("The requests {}.", during(&range)), None);
-    let question = Question { baseline_requests, ..against(requests(&call, QUERY).await?, range, baseline) };
-    let found = Box::pin(explain(&call.api.engine, &call.caller, question)).await?;
+    let question =
+        Question { baseline_requests, ..against(requests(&call, QUERY).await?, range.clone(), None) };
+    let found = Box::pin(explain(&call.api.engine, &call.caller, question, &baselines)).await?;
+
+    let title =
+        format!("The requests {}, with the baseline {}.", during(&range), data(&found.value.baseline_name));
+    let mut answer = call.output(&title, None);
     add_explanation(&mut answer, &found.value, usize::MAX);
     if found.value.window.sampled == 0 {
         answer.suggestions(&call.suggestions(&found.value.window.query, Outcome::Count(0)).await?);

@@ -51,3 +51,28 @@ async fn checks_and_differences_know_only_what_the_caller_sees() {
         }
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn words_are_read_with_the_names_that_the_caller_sees() {
+    let guarded = Guarded::new("").await;
+    let resolved = async |text: &str, caller: &str| {
+        let request = Request::get(format!("/api/search/resolve?{}", query(text))).body(Body::empty());
+        let (status, answer) = guarded.ask(Port::Http, request.unwrap(), Some(caller)).await;
+        assert_eq!(status, 200, "{text} for {caller}: {answer}");
+        answer
+    };
+
+    // A misspelt attribute, and the name of a span in another case.
+    for text in ["hiden-key=x", "HIDDEN-NAME", "name=HIDDEN-NAME"] {
+        for (caller, sees) in [("all-of-one", true), ("some-of-one", false), ("other", false)] {
+            let answer = resolved(text, caller).await;
+            assert_eq!(answer.contains(HIDDEN), sees, "{text} for {caller}: {answer}");
+        }
+    }
+
+    for template in ["MARK-name", "MARK-key:x", "\"MARK-name\""] {
+        let answer =
+            async |mark| resolved(&template.replace("MARK", mark), "some-of-one").await.replace(mark, "MARK");
+        assert_eq!(answer("hidden").await, answer("absent").await);
+    }
+}

@@ -27,6 +27,7 @@ fn examples() -> Vec<(&'static str, bool, Json)> {
         ("metrics", true, json!({"query": "{} | compare({ status = error })", "limit": 500, "step": "30m"})),
         ("search", true, json!({"query": "{} | select(.note, statusMessage)", "spans": 20})),
         ("search", true, json!({"query": "{} >> {} | by(name)", "spans": 20, "order": "slowest"})),
+        ("search", true, json!({"query": "shop errors", "spans": 20})),
         ("trace_outline", true, json!({"trace_id": TRACE_HEX})),
         ("trace_outline", true, json!({"trace_id": TRACE_HEX, "span_id": "0101010101010101", "offset": 0})),
         ("span_details", true, span),

@@ -81,7 +81,7 @@ async fn tools_give_hints_marked_as_data() {
     }
     let values = agent.call("attribute_values", json!({"attribute": "resource.db.system"})).await;
     assert!(values.contains("in another scope, as `span.db.system`"), "{values}");
-    let error = agent.try_call("search", json!({"query": "service = payment"})).await.unwrap_err();
+    let error = agent.try_call("search", json!({"query": "{ service = payment }"})).await.unwrap_err();
     assert!(error.contains("\nHint: «Did you mean `{ resource.service.name = \"payment\" }`?»\n"), "{error}");
 }
 
@@ -203,4 +203,35 @@ async fn an_answer_without_a_damaged_block_says_so() {
         let answer = agent.call(tool, arguments).await;
         assert!(answer.lines().last().unwrap().starts_with("Partial: spans are missing"), "{tool}: {answer}");
     }
+}
+
+#[tokio::test]
+async fn tools_take_words_and_say_what_they_have_searched() {
+    let agent = Agent::of(order()).await;
+
+    let meant = r#"«{ resource.service.name = "payment" && status = error }»"#;
+    for (tool, parameter) in [
+        ("search", "query"),
+        ("why", "query"),
+        ("why", "baseline_query"),
+        ("compare", "selection"),
+        ("attribute_names", "query"),
+        ("attribute_values", "query"),
+        ("llm_sessions", "query"),
+        ("llm_usage", "query"),
+    ] {
+        let answer = agent.call(tool, json!({parameter: "paymnt errors"})).await;
+        assert_eq!(lines(&answer)[0], format!("Searched as {parameter}: {meant}"), "{tool}");
+    }
+
+    let slowest = agent.call("search", json!({"query": "slow in the last 15 minutes"})).await;
+    assert!(
+        slowest.starts_with("1 trace from 2026-05-28T20:11:40Z to 2026-05-28T20:26:40Z, the slowest"),
+        "{slowest}"
+    );
+    let kept = agent.call("search", json!({"query": "slow in the last 15 minutes", "start": "5m"})).await;
+    assert!(kept.starts_with("0 traces"), "{kept}");
+
+    let failed = agent.call("why", json!({"query": "payment errors"})).await;
+    assert!(failed.lines().next().unwrap().ends_with("with the baseline «succeeded»."), "{failed}");
 }

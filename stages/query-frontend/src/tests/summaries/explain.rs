@@ -1,7 +1,7 @@
 //! Tests of `/api/explain` with the engine: its parameters, and that its queries find the spans.
 
-use vivace_proto::otlp::trace::{ResourceSpans, Span};
-use vivace_testkit::{attribute, of_service};
+use vivace_proto::otlp::trace::{ResourceSpans, Span, Status};
+use vivace_testkit::{attribute, of_resource, of_service};
 
 use super::{BEGIN, Caller, S, encoded, list, span};
 
@@ -52,4 +52,67 @@ async fn each_kind_of_baseline_gives_findings_whose_queries_find_their_spans() {
     caller.mask = Some(r#"{ resource.service.name = "web" }"#);
     let answer = caller.get("/api/explain?").await;
     assert!(answer["window"]["meanMs"] == 170.0 && !answer.to_string().contains("SELECT"), "{answer}");
+}
+
+/// A request of `web` with a call. After a minute, version 2 runs; there every fifth request fails, and is slow.
+fn versioned_request(second: u64) -> ResourceSpans {
+    let version = if second < 60 { "1" } else { "2" };
+    let fails = version == "2" && second.is_multiple_of(5);
+    let span = |id, kind, millis: u64| Span {
+        trace_id: [second as u8 + 1; 16].into(),
+        start_time_unix_nano: BEGIN + second * S,
+        end_time_unix_nano: BEGIN + second * S + millis * MS,
+        ..span(id, id - 1, kind, Vec::new())
+    };
+
+    let status = fails.then(|| Status { code: 2, ..Status::default() });
+    let root = Span { status, ..span(1, 2, if fails { 500 } else { 20 }) };
+    of_resource(
+        vec![attribute("service.name", "web"), attribute("service.version", version)],
+        vec![root, span(2, 3, 10)],
+    )
+}
+
+#[tokio::test]
+async fn names_of_baselines_choose_both_sides() {
+    const WEB: &str = r#"resource.service.name = "web""#;
+    let mut caller = Caller::of_block((0..120).map(versioned_request).collect()).await;
+    caller.range = BEGIN + 60 * S..BEGIN + 120 * S;
+
+    // The query and the parameters; the name in the answer, and the requests of the window and of the baseline.
+    let cases = [
+        ("{}".to_owned(), "", "none", 60, 0),
+        ("{}".to_owned(), "baseline=auto", "before", 60, 60),
+        ("{}".to_owned(), "baseline=yesterday", "yesterday", 60, 0),
+        ("{}".to_owned(), "baseline=succeeded", "succeeded", 12, 48),
+        ("{}".to_owned(), "baseline=before,succeeded", "succeeded", 12, 60),
+        ("{}".to_owned(), "baseline=version:1", "version:1", 60, 60),
+        ("{}".to_owned(), "baseline=auto&minDuration=100ms", "box", 12, 48),
+        ("{ status = error }".to_owned(), "baseline=auto&baselineQuery=%7B%7D", "others", 12, 60),
+        ("{ status = error }".to_owned(), "baseline=before", "before", 12, 0),
+        ("{ duration > 100ms }".to_owned(), "baseline=auto", "usual", 12, 48),
+        ("{ .service.version = `2` }".to_owned(), "baseline=version:1", "version:1", 60, 60),
+        // The calls within failed requests are no requests that succeeded.
+        (format!("{{ {WEB} && status = error }}"), "baseline=auto", "succeeded", 12, 48),
+        (format!("{{ {WEB} && status != error }}"), "baseline=succeeded", "succeeded", 12, 48),
+        (format!("{{ {WEB} }}"), "baseline=usual", "usual", 12, 48),
+        ("{ kind = client } < { status = error } | rate()".to_owned(), "baseline=auto", "succeeded", 12, 48),
+    ];
+    for (query, parameters, name, window, baseline) in cases {
+        let answer = caller.get(&format!("/api/explain?q={}&{parameters}", encoded(&query))).await;
+        let requests = |side: &str| answer[side]["requests"].as_u64().unwrap_or(0);
+
+        let found = (answer["baselineName"].as_str().unwrap(), requests("window"), requests("baseline"));
+        assert_eq!(found, (name, window, baseline), "{query} {parameters}");
+    }
+
+    assert_eq!(caller.get("/api/explain?baseline=usual").await["minDurationMs"], 490.0);
+    for wrong in [
+        "baseline=tomorrow",
+        "baseline=before&baselineStart=1&baselineEnd=2",
+        "baseline=succeeded&baselineQuery=%7B%7D",
+        "baseline=auto&q=%7B%7D%3E%7B%7D",
+    ] {
+        assert_eq!(caller.send(&format!("/api/explain?{wrong}")).await.0, 400, "{wrong}");
+    }
 }

@@ -59,6 +59,15 @@ fn examples(route: &str, tenants: [&Words; 2], now: u64) -> Vec<Request> {
             traces.map(|trace| Request { path: path(trace), ..Request::default() }).collect()
         }
         "/api/search" | "/api/search/check" => searches(filters).map(with).collect(),
+        "/api/search/resolve" => {
+            // Each word is a service, and the name of a span and of an attribute.
+            let typed = |words: &Words| ["", " slow", "=a"].map(|more| format!("{}{more}", words.word));
+            tenants
+                .into_iter()
+                .flat_map(typed)
+                .map(|text| with([&range[..], &[("q", text)]].concat()))
+                .collect()
+        }
         "/api/search/tags" | "/api/v2/search/tags" => {
             filters.into_iter().map(|filter| vec![("q", filter)]).chain([vec![]]).map(with).collect()
         }

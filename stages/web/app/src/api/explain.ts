@@ -14,6 +14,8 @@ export interface Explanation {
   verdict: "changed" | "unchanged" | "tooFew" | "described";
   window: Side;
   baseline?: Side;
+  baselineName: string;
+  minDurationMs?: number;
   findings: Finding[];
   restMs: number;
   suspects: { service: string; score: number }[];

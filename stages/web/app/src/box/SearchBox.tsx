@@ -3,6 +3,7 @@
 
 import { createEffect, createSignal, For, type JSX, Match, onCleanup, Show, Switch } from "solid-js";
 import { hrefWith, param } from "../address";
+import { capitalized } from "../format";
 import { onKeys } from "../keys";
 import { progress } from "../load";
 import { ALL_INTRINSICS } from "../query/known";
@@ -12,7 +13,7 @@ import { withCode } from "../ui/Suggestions";
 import "./box.css";
 import { finding, query, words } from "./check";
 import type { Editor } from "./editor";
-import { draft, followAddress, guessed, search, setDraft, waiting } from "./state";
+import { doubt, draft, followAddress, search, setDraft, waiting } from "./state";
 
 /** Milliseconds. */
 const EDITOR_DELAY = 700;
@@ -149,6 +150,13 @@ export function Understood(): JSX.Element {
         </section>
       </Show>
       <Switch>
+        <Match when={doubt()?.text === (words() || query()) && doubt()}>
+          {(shown) => (
+            <section class="understood" aria-label="What is wrong">
+              <p role="status">{capitalized(shown().message)}</p>
+            </section>
+          )}
+        </Match>
         <Match when={finding()}>
           {(found) => (
             <section class="understood" aria-label="What is wrong">
@@ -170,13 +178,6 @@ export function Understood(): JSX.Element {
               </p>
             </section>
           )}
-        </Match>
-        <Match when={words() && guessed()?.words === words()}>
-          <section class="understood" aria-label="What is wrong">
-            <p role="status">
-              The names of services could not be read, so the words are searched as text. {guessed()?.reason}
-            </p>
-          </section>
         </Match>
       </Switch>
     </>

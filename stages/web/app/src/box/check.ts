@@ -1,6 +1,6 @@
 // The query of the URL, and what the server finds wrong with it: docs/reference/api/search.md#checking-a-query.
 
-import { createRoot } from "solid-js";
+import { createRoot, createSignal } from "solid-js";
 import { param, path, range } from "../address";
 import { during, getJson, hasCode } from "../api/http";
 import { createLoad } from "../load";
@@ -13,11 +13,19 @@ export const hasQuery = (): boolean => QUERY_VIEWS.includes(path());
 export const query = (): string => (hasQuery() && param("q")?.trim()) || "";
 export const words = (): string => (hasQuery() && param("words")) || "";
 
+/** A string that looks like words, but goes to the views as it is: the server takes it for TraceQL, or has failed. */
+export const [verbatim, setVerbatim] = createSignal<string>();
+
+/** The words or the id that the URL has in place of a query. Views wait until the search box has resolved them. */
+export function unresolved(): string {
+  if (!query()) return words();
+  return isWords(query()) && query() !== verbatim() ? query() : "";
+}
+
 // The view reports a server that fails. Without a check there is only no correction.
 const check = createRoot(() =>
   createLoad(
-    () =>
-      query() && !words() && !isWords(query()) ? { q: query(), range: range(), tenant: param("tenant") } : undefined,
+    () => (query() && !words() && !unresolved() ? { q: query(), range: range(), tenant: param("tenant") } : undefined),
     async ({ q, range }, signal) => findingOf(q, await getJson<Check>("search/check", { q, ...during(range) }, signal)),
   ),
 );

@@ -7,10 +7,10 @@ import {
   startCompletion,
 } from "@codemirror/autocomplete";
 import { brief } from "../format";
-import { quote, withCondition } from "../query/conditions";
+import { escaped, quote, withCondition } from "../query/conditions";
 import { type Gap, gapAt } from "../query/cursor";
-import { constantsOf, FUNCTIONS, INTRINSICS, isDuration, keyOf, NOTHING_KNOWN, nameFor, SERVICE } from "../query/known";
-import { escaped, isWords } from "../query/words";
+import { constantsOf, FUNCTIONS, INTRINSICS, isDuration, keyOf, nameFor, SERVICE } from "../query/known";
+import { isWords } from "../query/words";
 import { attributes, frequent, valuesOf } from "./names";
 
 /** The number of completions that fit without scrolling. */
@@ -87,7 +87,7 @@ async function optionsFor(gap: Gap, isLast: boolean): Promise<Completion[]> {
 
 async function forWords(before: string, explicit: boolean): Promise<CompletionResult | null> {
   const [, key, value = ""] = /([\w.:]+)\s*!?=\s*"?([^\s"]*)$/.exec(before) ?? [];
-  const attribute = key && nameFor(key, { ...NOTHING_KNOWN, attributes: await attributes() });
+  const attribute = key && nameFor(key, await attributes());
   if (attribute) {
     const from = before.length - value.length;
     return result(await values(attribute, "{ }", value), value, from - Number(before[from - 1] === '"'), before.length);

@@ -2,10 +2,8 @@
 
 import { last, param, type Range, range } from "../address";
 import { during, getJson, isSignedIn } from "../api/http";
-import { type Facet, facets, type Services, services } from "../api/summaries";
+import { type Facet, facets } from "../api/summaries";
 import { attributeName, type Scope } from "../query/conditions";
-import { type Known, NOTHING_KNOWN, SERVICE } from "../query/known";
-import { needsOnlyServices } from "../query/words";
 
 const KEPT_MILLIS = 20_000;
 const NAMES_MAX = 5000;
@@ -27,7 +25,7 @@ function keep<T>(question: unknown[], ask: () => Promise<T>): Promise<T> {
 }
 
 /** A range that ends now has moved on since the view was loaded, and a search will move it. */
-function present(): Range {
+export function present(): Range {
   const length = last();
   return length ? { from: Date.now() - length, to: Date.now() } : range();
 }
@@ -46,30 +44,6 @@ export async function attributes(): Promise<string[]> {
 export async function valuesOf(attribute: string): Promise<string[]> {
   const { tagValues = [] } = await tags<{ tagValues?: { value?: string }[] }>(`tag/${attribute}/values`);
   return tagValues.flatMap(({ value }) => value || []);
-}
-
-/** The requests of each service. */
-export async function requests(): Promise<Services["services"]> {
-  return (await keep(["requests"], () => services(present(), { points: 1 }))).services;
-}
-
-/** The names and values that these words may refer to. */
-export async function knownTo(words: string): Promise<Known> {
-  const services = await valuesOf(SERVICE);
-  if (needsOnlyServices(words, services)) return { ...NOTHING_KNOWN, services };
-  const [names, spanNames, exceptionTypes, systems] = await Promise.all([
-    attributes(),
-    valuesOf("name"),
-    valuesOf("event.exception.type"),
-    systemsInData(),
-  ]);
-  return { attributes: names, services, spanNames, exceptionTypes, systems };
-}
-
-async function systemsInData(): Promise<Known["systems"]> {
-  const names = (await attributes()).filter((name) => /^span\.(db|messaging)\.system(\.name)?$/.test(name));
-  const found = names.map(async (attribute) => (await valuesOf(attribute)).map((value) => ({ attribute, value })));
-  return (await Promise.all(found)).flat();
 }
 
 /** The most frequent values of an attribute among the spans of a query. */

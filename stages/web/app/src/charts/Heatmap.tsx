@@ -6,10 +6,9 @@ import { href, hrefWith, path, type Range } from "../address";
 import { explainHref } from "../api/explain";
 import { type Heatmap as Cells, heatmap } from "../api/heatmap";
 import { withoutEnvironment } from "../environment";
-import { requestsOf } from "../explain/question";
 import { brief, counted, duration, time } from "../format";
 import { createLoad } from "../load";
-import { filterOf, queryOf, withCondition } from "../query/conditions";
+import { conditionsOf, filterOf, queryOf, withCondition } from "../query/conditions";
 import { durationLiteral } from "../query/slow";
 import { paint } from "../theme";
 import { Loaded, Partial } from "../ui/states";
@@ -131,6 +130,11 @@ export function Heatmap(props: Look & { heatmap: Cells }): JSX.Element {
       />
     </Show>
   );
+}
+
+/** The query, or that of all roots if it has no condition. */
+function requestsOf(query: string | undefined): string {
+  return !query || conditionsOf(query)?.length === 0 ? "{ nestedSetParent < 0 }" : query;
 }
 
 /** The heatmap of a query with its caption; without a condition, that of all requests. */

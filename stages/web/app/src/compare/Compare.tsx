@@ -3,11 +3,10 @@
 import { createMemo, type JSX, Match, Show, Switch } from "solid-js";
 import { href, hrefWith, param, type Range, range } from "../address";
 import { type Comparison, differences, instant } from "../api/summaries";
-import { isExplained } from "../box/check";
+import { isExplained, unresolved } from "../box/check";
 import { count, counted } from "../format";
 import { createLoad } from "../load";
 import { isMetrics, withCondition, withSampling, withStage } from "../query/conditions";
-import { isWords } from "../query/words";
 import { Choices, useTitle } from "../ui/parts";
 import { Empty, Loaded, Partial } from "../ui/states";
 import { Differences } from "./Differences";
@@ -52,7 +51,7 @@ export default function Compare(): JSX.Element {
   useTitle(() => "Compare");
   const query = createMemo(() => param("q")?.trim() ?? "");
   // The search box is about to turn them into a query.
-  const hasWords = (): boolean => (query() ? isWords(query()) : param("words") !== undefined);
+  const hasWords = (): boolean => unresolved() !== "";
   // The word `slow` becomes an order, not a condition.
   const selection = createMemo(() =>
     selectionOf(query(), param("by"), param("order") === "slowest" ? SLOWEST : FAILED),

@@ -49,7 +49,7 @@ export function slowerThan(seconds: number): string {
 }
 
 /** Where the slowest spans begin. Those that take as long as the p95 are among them, unless most spans do. */
-export function slowestFrom(p50: number, p95: number): number {
+function slowestFrom(p50: number, p95: number): number {
   return Math.max(p95 * (1 - QUANTILE_ERROR), p50 * (1 + QUANTILE_ERROR));
 }
 

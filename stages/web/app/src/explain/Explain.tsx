@@ -1,18 +1,15 @@
 // The view "why?": the answer in a sentence, its findings, and their evidence. Owns: its requests and its states.
 
-import { createMemo, For, type JSX, Show } from "solid-js";
+import { For, type JSX, Show } from "solid-js";
 import { href, hrefWith, param, type Range, range } from "../address";
 import { changes } from "../api/changes";
 import { type Explanation, explain } from "../api/explain";
-import { instant } from "../api/summaries";
-import { isExplained } from "../box/check";
+import { isExplained, unresolved } from "../box/check";
 import { Durations } from "../charts/Heatmap";
-import { slowestFrom } from "../compare/selection";
 import { count, millis, percent, period } from "../format";
 import { createLoad } from "../load";
-import { filterOf, withStage } from "../query/conditions";
-import { durationLiteral, nanosOf } from "../query/slow";
-import { isWords } from "../query/words";
+import { filterOf } from "../query/conditions";
+import { nanosOf } from "../query/slow";
 import { sentence } from "../sentence";
 import { Choices, Copy, useTitle } from "../ui/parts";
 import { Loaded, Partial } from "../ui/states";
@@ -22,12 +19,10 @@ import type { Sides } from "./operations";
 import {
   BASELINE_PARAMETERS,
   baselinesOf,
-  defaultBaseline,
+  linkedBaseline,
   type Question,
   questionOf,
-  requestsOf,
   startBefore,
-  VERSION,
   versionOf,
 } from "./question";
 import "./explain.css";
@@ -35,11 +30,13 @@ import "./explain.css";
 interface Asked {
   question: Question;
   range: Range;
-  against: string;
+  /** None if the server chooses. */
+  against: string | undefined;
 }
 
 type Answered = Explanation & Asked;
 
+const VERSION = "resource.service.version";
 const LABELS: Record<string, Sides<string>> = {
   before: { baseline: "Before", window: "After" },
   yesterday: { baseline: "Yesterday", window: "These" },
@@ -55,20 +52,16 @@ const ADVICE: Record<string, string> = {
 };
 
 const linked = (): Question => Object.fromEntries(["q", ...BASELINE_PARAMETERS].map((name) => [name, param(name)]));
-const against = (): string => param("against") ?? defaultBaseline(linked(), range());
-const labelsOf = ({ against }: Asked): Sides<string> => LABELS[against] ?? { baseline: "Baseline", window: "These" };
+const against = (): string | undefined => param("against") ?? linkedBaseline(linked(), range());
+const labelsOf = ({ against, baselineName }: Answered): Sides<string> =>
+  LABELS[against ?? baselineName] ?? { baseline: "Baseline", window: "These" };
 
 async function answer(asked: Asked, signal: AbortSignal): Promise<Answered> {
-  const question = { ...asked.question };
-  if (asked.against === "usual" && !question.minDuration) {
-    const q = withStage(requestsOf(question.q), "quantile_over_time(duration, 0.5, 0.95)");
-    const { series } = await instant(asked.range, { q }, signal);
-    question.minDuration = durationLiteral(slowestFrom(series[0]?.value ?? 0, series[1]?.value ?? 0) * 1e9);
-  }
-  return { ...asked, question, ...(await explain(asked.range, question, signal)) };
+  return { ...asked, ...(await explain(asked.range, asked.question, signal)) };
 }
 
-function Baselines(): JSX.Element {
+/** `used` is the baseline of the last answer. */
+function Baselines(props: { used: string | undefined }): JSX.Element {
   // The view reports a server that fails. Without the versions there is only one choice less.
   const previous = createLoad(
     () => {
@@ -89,7 +82,7 @@ function Baselines(): JSX.Element {
         choices={baselinesOf(linked(), range(), versionOf(against()) ?? previous.value()).map(([name, label]) => ({
           label,
           href: hrefWith({ against: name }),
-          on: name === against(),
+          on: name === (against() ?? props.used),
         }))}
       />
     </div>
@@ -146,7 +139,8 @@ function asText({ summary, findings, notes, message }: Explanation): string {
 
 function Answer(props: { answer: Answered }): JSX.Element {
   const { answer } = props;
-  const [low, high] = [answer.question.minDuration, answer.question.maxDuration].map(nanosOf);
+  const low = answer.minDurationMs && answer.minDurationMs * 1e6;
+  const high = nanosOf(answer.question.maxDuration);
   return (
     <>
       <Partial message={answer.message} />
@@ -184,11 +178,9 @@ function Answer(props: { answer: Answered }): JSX.Element {
 }
 
 export default function Explain(): JSX.Element {
-  // The search box is about to turn words into a query.
-  const hasWords = createMemo(() => isWords(param("q") || param("words") || ""));
   const load = createLoad(
     () =>
-      hasWords()
+      unresolved()
         ? undefined
         : { question: questionOf(linked(), range(), against()), range: range(), against: against() },
     answer,
@@ -201,7 +193,7 @@ export default function Explain(): JSX.Element {
         {headline() || "What changed, and why?"}
       </h1>
       <div class="heading">
-        <Baselines />
+        <Baselines used={load.value()?.baselineName} />
         <Show when={load.value()}>
           {(answer) => <Copy label="Copy as text" text={() => asText(answer())} button />}
         </Show>

@@ -1,24 +1,29 @@
 // The questions that drags and baselines ask.
 
 import { expect, test } from "vitest";
-import { defaultBaseline, type Question, questionOf, questionOfPart } from "./question";
+import { linkedBaseline, type Question, questionOf, questionOfPart } from "./question";
 
 const RANGE = { from: 1_800_000_600_000, to: 1_800_000_900_000 };
 const EARLIER = { baselineStart: "1800000000000", baselineEnd: "1800000600000" };
 
-test.each<[Question, string, Question]>([
-  [{}, "before", { baseline: "before" }],
+test.each<[Question, string | undefined, Question]>([
+  [{ q: "{ status = error }" }, undefined, { q: "{ status = error }", baseline: "auto" }],
+  [{ baseline: "auto" }, undefined, { baseline: "auto" }],
+  [{ baseline: "succeeded" }, "succeeded", { baseline: "succeeded" }],
   [EARLIER, "before", EARLIER],
   [{ minDuration: "1s" }, "box", { minDuration: "1s" }],
-  [{ q: '{ name = "a" && duration >= 1.5s }' }, "usual", { q: '{ name = "a" }', minDuration: "1.5s" }],
-  [
-    { q: "{ status=error }" },
-    "succeeded",
-    { q: "{ nestedSetParent < 0 && status = error }", baselineQuery: "{ nestedSetParent < 0 && status != error }" },
-  ],
-])("%o has the baseline %s", (linked, baseline, question) => {
-  expect(defaultBaseline(linked, RANGE)).toBe(baseline);
+])("the link %o has the baseline %s", (linked, baseline, question) => {
+  expect(linkedBaseline(linked, RANGE)).toBe(baseline);
   expect(questionOf(linked, RANGE, baseline)).toEqual(question);
+});
+
+test("an earlier version is looked for in the time of the link, too", () => {
+  expect(questionOf({}, RANGE, "version:1")).toEqual({ baseline: "version:1" });
+  expect(questionOf(EARLIER, RANGE, "version:1")).toEqual({
+    ...EARLIER,
+    baseline: "version:1",
+    baselineEnd: `${RANGE.to}`,
+  });
 });
 
 test("a chosen baseline replaces that of the link", () => {
@@ -26,7 +31,7 @@ test("a chosen baseline replaces that of the link", () => {
 });
 
 test("a drag over a chart of errors asks about all requests, against the chart before it", () => {
-  const query = '{ name = "a" && status = error } | rate()';
+  const query = '{ name = "a" && status=error && span:duration >= 1s200ms } | rate()';
   expect(questionOfPart(query, RANGE, { ...RANGE, from: 1.8e12 })).toMatchObject({ q: '{ name = "a" }', ...EARLIER });
   expect(questionOfPart(query, RANGE, RANGE).baseline).toBe("before");
 });

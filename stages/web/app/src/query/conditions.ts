@@ -16,6 +16,11 @@ export function quote(text: string): string {
   return JSON.stringify(text.replace(/\p{Surrogate}/gu, "\ufffd"));
 }
 
+/** A string as a regular expression. */
+export function escaped(text: string): string {
+  return text.replace(/[\\.+*?()|[\]{}^$]/g, "\\$&");
+}
+
 export function attributeName(scope: Scope, key: string): string {
   const bare = /^[^\s\u0085{}()=~!<>&|^,"]+$/.test(key);
   return `${scope}.${bare ? key : `"${key.replace(/["\\]/g, "\\$&")}"`}`;
@@ -89,6 +94,13 @@ export function withoutCondition(query: string, condition: string): string {
 export function hasCondition(query: string, condition: string): boolean {
   const present = filterOf(query);
   return partsOf(condition).every((part) => present.some((old) => same(old, part)));
+}
+
+/** The filter of a query, but for the conditions that its spans have failed or are slow. */
+export function withAnyOutcome(query: string): string {
+  const isOutcome = (condition: string): boolean =>
+    same(condition, "status = error") || /^duration >=? \S+$/.test(spelled(condition).join(" "));
+  return queryOf(filterOf(query).filter((condition) => !isOutcome(condition)));
 }
 
 /** Whether a query returns series, not spans. */

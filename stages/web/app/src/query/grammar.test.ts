@@ -25,6 +25,11 @@ test("none of them is taken for words", () => {
   expect(validQueries().filter(isWords)).toEqual([]);
 });
 
+test("an attempt at TraceQL does not look like words", () => {
+  expect(["", "{ name", "name = 1 }", ".a || .b", "count() > 2"].filter(isWords)).toEqual([]);
+  expect(isWords("GET /product/{id}")).toBe(true);
+});
+
 test("names, values and functions are told apart", () => {
   expect(nodes('{ span."a b".c = .5 && .5xx && kind = server } | rate()', /Attr|Intr|Num|Const|Func/)).toEqual([
     'Attribute span."a b".c',

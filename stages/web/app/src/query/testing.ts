@@ -1,22 +1,6 @@
-// For tests: the names of a small shop, and the valid queries that the tests of the server's parser have.
+// For tests: the valid queries that the tests of the server's parser have.
 
 import { readFileSync } from "node:fs";
-import type { Known } from "./known";
-
-export const SHOP: Known = {
-  attributes: [
-    "span.http.response.status_code",
-    "span.http.route",
-    "span.url.path",
-    "span.user.id",
-    "resource.service.name",
-    "resource.service.version",
-  ],
-  services: ["cart", "checkout", "payment-service", "recommendation"],
-  spanNames: ["GET", "GET /", "GET /cart", "shop.v1.CheckoutService/PlaceOrder"],
-  exceptionTypes: ["shop.CardDeclined"],
-  systems: [{ attribute: "span.db.system.name", value: "postgresql" }],
-};
 
 /** The string literals of an item of a Rust file, from its name to the end of its first list. */
 function literals(file: string, item: string): string[] {

@@ -6,13 +6,12 @@ import { hasCode } from "../api/http";
 import { type Found, type Search as SearchRequest, search, searchPlan } from "../api/search";
 import type { Suggestion } from "../api/sentence";
 import { facets } from "../api/summaries";
-import { isExplained } from "../box/check";
+import { isExplained, unresolved } from "../box/check";
 import { Durations } from "../charts/Heatmap";
 import { count, counted } from "../format";
 import { createLoad } from "../load";
 import { conditionsOf, isMetrics, withStage } from "../query/conditions";
 import { SERVICE } from "../query/known";
-import { isWords } from "../query/words";
 import { suggestionsOf } from "../sentence";
 import { createNewest, Earlier } from "../ui/Earlier";
 import { Choices, useTitle } from "../ui/parts";
@@ -189,7 +188,7 @@ export default function Search(): JSX.Element {
     <>
       <h1 class="unseen">Search</h1>
       <Switch fallback={<Traces />}>
-        <Match when={isWords(param("q") || param("words") || "")}>
+        <Match when={unresolved()}>
           <Waiting doing="Reading the words" />
         </Match>
         <Match when={isMetrics(query())}>

@@ -2,13 +2,13 @@
 
 import { createSignal, For, type JSX, Show } from "solid-js";
 import { go, href, hrefWith, MINUTE, param } from "../address";
+import { traceIdOf } from "../api/resolve";
 import { countOf, durationOf, type FoundTrace, search, startOf } from "../api/search";
 import { instant } from "../api/summaries";
 import { count, counted, duration, shortName } from "../format";
 import { createLoad } from "../load";
 import { quote, withCondition, withStage } from "../query/conditions";
 import { durationLiteral, QUANTILE_ERROR } from "../query/slow";
-import { traceIdOf } from "../query/traceId";
 import { Failed, Service, Time } from "../ui/parts";
 import { Loaded, Partial } from "../ui/states";
 import { fetchTrace } from "./fetchTrace";
@@ -45,15 +45,18 @@ async function othersOf(trace: Trace, signal: AbortSignal): Promise<(FoundTrace 
 }
 
 function Choose(props: { trace: Trace }): JSX.Element {
-  const [wrong, setWrong] = createSignal(false);
+  const [wrong, setWrong] = createSignal<string>();
   const others = createLoad(
     () => props.trace.traceId,
     (_, signal) => othersOf(props.trace, signal),
   );
   const submit = (event: SubmitEvent): void => {
     event.preventDefault();
-    const found = traceIdOf(String(new FormData(event.target as HTMLFormElement).get("id")));
-    if (!setWrong(!found)) go(hrefWith({ with: found }));
+    const from = location.href;
+    traceIdOf(String(new FormData(event.target as HTMLFormElement).get("id"))).then(
+      (id) => (id ? from === location.href && go(hrefWith({ with: id })) : setWrong("That has no trace id in it.")),
+      (error: Error) => setWrong(error.message),
+    );
   };
   return (
     <section class="sheet choose">
@@ -70,7 +73,7 @@ function Choose(props: { trace: Trace }): JSX.Element {
       </form>
       <Show when={wrong()}>
         <p class="error" role="alert">
-          That has no trace id in it.
+          {wrong()}
         </p>
       </Show>
       <Loaded load={others} doing="Looking for requests of the same name">

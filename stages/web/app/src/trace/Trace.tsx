@@ -11,7 +11,7 @@ import { Empty, Loaded, Partial } from "../ui/states";
 import { Beside } from "./Beside";
 import { Events } from "./Events";
 import { Flame } from "./Flame";
-import { fetchTrace, idInAddress, isTraceId } from "./fetchTrace";
+import { fetchTrace, idInAddress, NotAnId } from "./fetchTrace";
 import type { Trace as Data } from "./layout";
 import { Minimap } from "./Minimap";
 import { countWith, FAILED, HIDDEN, has, idOf, labelOf, millisOf, ORPHAN, spanCount, spanOf } from "./outline";
@@ -257,7 +257,7 @@ export default function Trace(): JSX.Element {
       >
         {(error) => (
           <Empty title={capitalized(error().message)}>
-            <Show when={isTraceId(id)}>
+            <Show when={!(error() instanceof NotAnId)}>
               <p>
                 Senders wait some seconds before they send; this page shows the trace when it arrives. It may also have
                 been sampled out, have expired, or belong to another tenant.

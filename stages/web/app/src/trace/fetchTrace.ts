@@ -2,12 +2,16 @@
 
 import { path } from "../address";
 import { ApiError, apiHeaders, request } from "../api/http";
-import { traceIdOf } from "../query/traceId";
+import { traceIdOf } from "../api/resolve";
 import type { Layout, Trace } from "./layout";
 import { readOutline } from "./outline";
 
-const hexOf = (id: string): string | undefined => (/^[\da-f]{1,32}$/i.test(id) ? id : traceIdOf(id));
-export const isTraceId = (id: string): boolean => hexOf(id) !== undefined;
+/** No trace will arrive with this id. */
+export class NotAnId extends ApiError {
+  constructor(text: string) {
+    super(404, `"${text}" is not the id of a trace, which has 32 hexadecimal digits`);
+  }
+}
 
 export const idInAddress = (): string => decodeURIComponent(path().slice("trace/".length));
 
@@ -37,8 +41,8 @@ export function fetchTrace(id: string, signal: AbortSignal): Promise<Trace> {
 }
 
 async function fetchAndLayOut(id: string, signal: AbortSignal): Promise<Trace> {
-  const traceId = hexOf(id);
-  if (!traceId) throw new ApiError(404, `"${id}" is not the id of a trace, which has 32 hexadecimal digits`);
+  const traceId = await traceIdOf(id, signal);
+  if (!traceId) throw new NotAnId(id);
   const response = request(`traces/${traceId}/outline`, { waits: "true" }, signal, "application/vnd.vivace.outline");
   return layOutInWorker(response.then((response) => response.arrayBuffer()));
 }

@@ -1,0 +1,56 @@
+//! The response of `/api/search/resolve`: what a string that somebody has typed into a search means.
+//!
+//! | parameter | meaning |
+//! | --- | --- |
+//! | `q` | the string |
+//! | `start`, `end`, `since` | where names are looked up, unless the words say. Default: the newest data |
+//! | `keepRange` | `true`: words do not replace that range |
+//! | `environment` | the p95 for `slow` is that of this environment. It does not become a part of `query` |
+//! | `onlyId` | `true`: the string must name one trace, so short ids and ids without a label count, too |
+
+use serde::{Deserialize, Serialize};
+
+/// What a typed string means.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Resolution {
+    /// What it was taken for.
+    pub kind: TypedKind,
+    /// TraceQL that finds its spans. It is not checked: a search refuses an invalid query, with advice.
+    pub query: String,
+    /// Whether the words ask for the slowest traces first.
+    pub slowest: bool,
+    /// The length of the time range that the words name, which ends now.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_seconds: Option<u64>,
+    /// The traces that it names, whether they exist or not.
+    pub traces: Vec<TraceReference>,
+    /// Which lookup has failed, so that the words may be misunderstood.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+}
+
+/// What a search takes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum TypedKind {
+    /// Words, such as `checkout slow`.
+    Words,
+    /// Ids of traces, or a header, a link or a line of a log with one.
+    Traces,
+    /// TraceQL, or an attempt at it.
+    #[default]
+    #[serde(other)]
+    Traceql,
+}
+
+/// A trace, and perhaps one of its spans.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct TraceReference {
+    /// 32 hexadecimal digits.
+    pub trace_id: String,
+    /// 16 hexadecimal digits.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub span_id: Option<String>,
+}

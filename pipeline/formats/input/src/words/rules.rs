@@ -1,0 +1,205 @@
+//! The rules that take words from left to right. The first that fits wins, and the last fits any word.
+
+use std::sync::LazyLock;
+
+use regex::{Captures, Regex};
+use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Status};
+
+use super::comparison::{comparison, operator};
+use super::conditions::{contains, equals_or_mentions, has_failed, mentions, status_code};
+use super::known::{Names, Value};
+use super::matching::{attribute_named, services_for};
+use super::reading::{Reading, Term};
+use super::single_word::single_word;
+use super::syntax::{DURATION, PHRASE, duration, literals, regex, unquoted};
+use crate::read_duration;
+
+const FAILED: &str = "(?:errors?|errored|err|fail(?:s|ed|ing|ures?)?|broken|exceptions?)";
+const STATUS_CODE: &str = "[1-5](?:[0-9]{2}|xx)";
+const FILLERS: &str = "&&|a|all|an|and|any|are|at|by|calls?|find|for|from|in|is|me|not|of|on|or|requests?|services?|\
+                       show|spans?|that|the|to|took|traces?|was|what|where|which|why|with";
+/// The name of an attribute. It begins with a digit only if it has several parts, so that it is no number.
+const KEY: &str = r"(?:[\p{L}_.]|[0-9][a-z0-9]*[._][a-z])[\p{L}0-9_.:-]*";
+/// What follows the words of a rule. `errors>1s` needs no blank; the group `next` belongs to the next rule.
+const END: &str = r"[,;:?!.]*(?:\s+|$|(?<next>[<>]=?\s*[0-9]))";
+/// After so many unknown words, a duration may be a part of a message.
+const MESSAGE_WORDS_MIN: usize = 2;
+
+/// Gets the groups of its pattern. Returns none if the words are not for it after all.
+type Rule = fn(&Captures<'_>, &Reading<'_>) -> Option<Term>;
+
+static RULES: LazyLock<Vec<(Regex, Rule)>> = LazyLock::new(|| {
+    let rule = |pattern: &str, rule: Rule| (regex(&format!("(?i)^(?:{pattern}){END}")), rule);
+    vec![
+        rule(&format!("({PHRASE})"), phrase),
+        rule(r"(?:last|past)\s+([1-9][0-9]{0,3})?\s*(m|h|d)(?:ins?|inutes?|ours?|ays?)?", time_range),
+        rule(&format!(r"between\s+({DURATION})\s+and\s+({DURATION})"), |groups, _| {
+            let from = takes(BinaryOp::GreaterOrEqual, &groups[1])?;
+            let to = takes(BinaryOp::LessOrEqual, &groups[2])?;
+            Some(Term::Conditions(vec![from, to]))
+        }),
+        rule(
+            &format!(r"(?:(?:duration|latency)\s*)?([<>]=?)\s*({DURATION}|[0-9]*\.?[0-9]+)"),
+            |groups, _| takes(operator(&groups[1])?, &groups[2]).map(Term::Condition),
+        ),
+        rule(&format!(r"(?:(?:faster|shorter|less)\s+than|under|below)\s*({DURATION})"), |groups, _| {
+            takes(BinaryOp::Less, &groups[1]).map(Term::Condition)
+        }),
+        rule(&format!(r"(?:(?:slower|longer|more)\s+than|over|above)\s*({DURATION})"), |groups, _| {
+            takes(BinaryOp::Greater, &groups[1]).map(Term::Condition)
+        }),
+        rule(&format!("({DURATION})"), bare_duration),
+        rule(&format!(r"(?:(?:http|status|code)[\s=:]+)*({STATUS_CODE})"), |groups, reading| {
+            status_code(&groups[1], &reading.names).map(Term::Condition)
+        }),
+        rule(&format!(r"({KEY})\s*(=~|!~|[!<>=]=|[=<>])\s*({PHRASE}|{DURATION}|[^\s,]+)"), with_operator),
+        rule(&format!(r"([a-z0-9_.]+):({PHRASE}|[^\s,]+)"), with_colon),
+        rule(
+            &format!(r"([a-z0-9_]+)\s+(?:id\s+)?(?:{STATUS_CODE}|{DURATION}|#?([a-z_-]*[0-9][a-z0-9_-]*))"),
+            id_of_owner,
+        ),
+        rule("slow(?:est|er|ly|ness)?|longest|latency", |_, _| Some(Term::Slowest)),
+        rule(&format!(r"(?:no|not|without)\s+{FAILED}|ok|success(?:ful)?"), |_, _| {
+            Some(Term::Condition(Intrinsic::Status.op(BinaryOp::NotEqual, Status::Error)))
+        }),
+        rule(FAILED, |_, _| Some(Term::Condition(has_failed()))),
+        rule(r"(?:(?:not|without|except)\s+|[-!])(\S+?)", other_services),
+        rule(FILLERS, |_, _| Some(Term::Filler)),
+        rule(r"(?:(GET|POST|PUT|PATCH|DELETE|HEAD)\s+)?(?:https?://[^/\s]+)?(/[^\s?]*?)(?:\?\S*)?", request),
+        rule(r"(\S+?)", |groups, reading| Some(single_word(&groups[1], reading))),
+    ]
+});
+
+static SLOW_OR_FAILED: LazyLock<Regex> = LazyLock::new(|| regex(&format!("(?i)^(?:slow|{FAILED})$")));
+
+/// Adds the terms of all words to the reading.
+pub(super) fn apply(text: &str, reading: &mut Reading<'_>) {
+    let mut rest = text.trim();
+    let may_name_span = rest.contains(' ') && !is_about_services(rest, &reading.names);
+
+    while !rest.is_empty() {
+        let span_name = if may_name_span { long_span_name(rest, &reading.names) } else { None };
+        let (length, term) =
+            span_name.or_else(|| first_rule(rest, reading)).expect("the last rule fits any word");
+
+        reading.add(term);
+        rest = rest[length..].trim_start();
+    }
+}
+
+/// The commonest searches, such as `checkout errors`, need not wait for the names of spans.
+fn is_about_services(text: &str, names: &Names<'_>) -> bool {
+    let is_service =
+        |word: &str| names.values(&Attribute::service()).iter().any(|service| service.text == word);
+    text.split_whitespace().all(|word| SLOW_OR_FAILED.is_match(word) || is_service(word))
+}
+
+/// The term of the first rule that fits, and how many bytes it takes.
+fn first_rule(rest: &str, reading: &Reading<'_>) -> Option<(usize, Term)> {
+    RULES.iter().find_map(|(pattern, rule)| {
+        let groups = pattern.captures(rest)?;
+        let length = groups.name("next").map_or(groups[0].len(), |next| next.start());
+        Some((length, rule(&groups, reading)?))
+    })
+}
+
+/// The longest name of a span that has several words and begins the rest.
+fn long_span_name(rest: &str, names: &Names<'_>) -> Option<(usize, Term)> {
+    let lower_case = rest.to_lowercase();
+    let begins_rest = |name: &&Value| {
+        let after = rest.get(name.text.len()..);
+        let ends_word = after.is_some_and(|after| after.is_empty() || after.starts_with(' '));
+        ends_word && lower_case.starts_with(&name.lower_case) && name.text.trim().contains(' ')
+    };
+
+    let fitting = names.values(&Intrinsic::Name.into()).iter().filter(begins_rest);
+    let name = fitting.max_by_key(|name| (name.text.len(), rest.starts_with(&name.text)))?;
+    Some((name.text.len(), Term::Condition(Intrinsic::Name.equals(name.text.as_str()))))
+}
+
+fn phrase(groups: &Captures<'_>, reading: &Reading<'_>) -> Option<Term> {
+    let names = &reading.names;
+    let text = unquoted(&groups[1]);
+    if text.is_empty() {
+        return Some(Term::Filler);
+    }
+    if names.values(&Attribute::service()).iter().any(|service| service.text == text) {
+        return Some(Term::Services(vec![text]));
+    }
+
+    let lower_case = text.to_lowercase();
+    let attribute = Attribute::from(Intrinsic::Name);
+    let condition = match names.values(&attribute).iter().find(|name| name.lower_case == lower_case) {
+        Some(name) => equals_or_mentions(&attribute, &name.text, &text, names),
+        None => mentions(&[&text], names),
+    };
+    Some(Term::Condition(condition))
+}
+
+fn time_range(groups: &Captures<'_>, _: &Reading<'_>) -> Option<Term> {
+    let count = groups.get(1).map_or("1", |count| count.as_str());
+    read_duration(&format!("{count}{}", groups[2].to_lowercase())).map(Term::Last)
+}
+
+fn takes(op: BinaryOp, length: &str) -> Option<FieldExpr> {
+    Some(Intrinsic::Duration.op(op, duration(length)?))
+}
+
+fn bare_duration(groups: &Captures<'_>, reading: &Reading<'_>) -> Option<Term> {
+    let takes_as_long = takes(BinaryOp::GreaterOrEqual, &groups[1])?;
+    if reading.unknown_words.len() < MESSAGE_WORDS_MIN {
+        return Some(Term::Condition(takes_as_long));
+    }
+    Some(Term::Condition(FieldExpr::any([takes_as_long, mentions(&[&groups[1]], &reading.names)])))
+}
+
+fn with_operator(groups: &Captures<'_>, reading: &Reading<'_>) -> Option<Term> {
+    let name = &groups[1];
+    let op = operator(&groups[2])?;
+    let value = &groups[3];
+
+    // `checkout > 1s` is a word and a duration.
+    let may_be_word = op.is_ordering() && duration(value).is_some() && !name.contains('.');
+    if may_be_word && attribute_named(name, &reading.names).is_none() {
+        return None;
+    }
+    Some(Term::Condition(comparison(name, op, value, &reading.names)))
+}
+
+/// Messages and URLs have colons, too, so this takes only attributes that exist.
+fn with_colon(groups: &Captures<'_>, reading: &Reading<'_>) -> Option<Term> {
+    attribute_named(&groups[1], &reading.names)?;
+    Some(Term::Condition(comparison(&groups[1], BinaryOp::Equal, &groups[2], &reading.names)))
+}
+
+/// `user u-17` or `order id 4711`. A status code or a duration is no id, and leaves the group empty.
+fn id_of_owner(groups: &Captures<'_>, reading: &Reading<'_>) -> Option<Term> {
+    let id = groups.get(2)?.as_str();
+    let owner = groups[1].to_lowercase();
+    let endings = ["id", ".id", "_id"].map(|suffix| format!(".{owner}{suffix}"));
+
+    let attribute = reading.names.attributes().iter().find(|attribute| {
+        let name = attribute.written.to_lowercase();
+        endings.iter().any(|ending| name.ends_with(ending))
+    })?;
+    Some(Term::Condition(FieldExpr::any(literals(id).into_iter().map(|value| attribute.equals(value)))))
+}
+
+fn other_services(groups: &Captures<'_>, reading: &Reading<'_>) -> Option<Term> {
+    let services = services_for(&groups[1], &reading.names);
+    let is_other = |name: &String| Attribute::service().op(BinaryOp::NotEqual, name.as_str());
+    (!services.is_empty()).then(|| Term::Conditions(services.iter().map(is_other).collect()))
+}
+
+/// A path or a URL, perhaps after a method.
+fn request(groups: &Captures<'_>, reading: &Reading<'_>) -> Option<Term> {
+    let mut conditions = Vec::new();
+    if let Some(method) = groups.get(1) {
+        let pattern = format!("{}.*", method.as_str().to_uppercase());
+        conditions.push(Intrinsic::Name.op(BinaryOp::Matches, pattern.as_str()));
+    }
+
+    let attributes = [Intrinsic::Name.into(), Attribute::span("url.path"), Attribute::span("http.target")];
+    conditions.push(contains(&reading.names.possible(attributes), &[&groups[2]]));
+    Some(Term::Conditions(conditions))
+}

@@ -1,0 +1,270 @@
+//! Words, and the TraceQL that they mean.
+
+use std::time::Duration;
+
+use vivace_traceql::ast::{Attribute, Pipeline, Query};
+
+use super::{KnownNames, Lookup, TooManyWords, Words};
+use crate::Typed;
+
+const ATTRIBUTES: [&str; 8] = [
+    "span.db.system.name",
+    "span.http.response.status_code",
+    "span.http.route",
+    "span.url.path",
+    "span.user.id",
+    "resource.service.name",
+    "resource.service.version",
+    "event.exception.type",
+];
+
+/// The spans of a small shop.
+struct Shop {
+    attributes: Vec<&'static str>,
+    services: Vec<&'static str>,
+    messages: Vec<&'static str>,
+}
+
+impl Shop {
+    fn new() -> Self {
+        let services = vec!["cart", "checkout", "payment-service", "recommendation"];
+        Self { attributes: ATTRIBUTES.to_vec(), services, messages: Vec::new() }
+    }
+
+    fn values(&self, attribute: &Attribute) -> Vec<&'static str> {
+        match &*attribute.written {
+            "resource.service.name" => self.services.clone(),
+            "statusMessage" => self.messages.clone(),
+            "name" => vec!["GET", "GET /", "GET /cart", "shop.v1.CheckoutService/PlaceOrder"],
+            "event.exception.type" => vec!["shop.CardDeclined"],
+            "span.db.system.name" => vec!["postgresql"],
+            other => panic!("no span has {other}"),
+        }
+    }
+
+    /// Reads words as the server does. Also returns what they have looked up.
+    fn read(&self, text: &str) -> (Words, Vec<String>) {
+        assert_eq!(Typed::read(text), Typed::Words, "{text}");
+        let mut known = KnownNames::default();
+        let mut lookups = Vec::new();
+
+        loop {
+            let words = Words::read(text, &known).unwrap();
+            match words.missing.clone() {
+                None => return (words, lookups),
+                Some(Lookup::Attributes) => {
+                    lookups.push("attributes".to_owned());
+                    let attributes = self.attributes.iter().map(|name| Attribute::parse(name).unwrap());
+                    known.set_attributes(attributes.collect(), true);
+                }
+                Some(Lookup::Values(attribute)) => {
+                    lookups.push(attribute.to_string());
+                    let values = self.values(&attribute).into_iter().map(String::from);
+                    known.set_values(attribute, values);
+                }
+            }
+        }
+    }
+
+    fn assert_meanings(&self, cases: &[(&str, &str)]) {
+        for (text, expected) in cases {
+            let (words, _) = self.read(text);
+            assert_eq!(shortened(&words), *expected, "{text}");
+            assert!(!words.slowest && words.last.is_none(), "{text}");
+        }
+    }
+}
+
+/// The conditions, with `SERVICE` and `CODE` for long names, and `TEXT(x)` for the search of a string.
+fn shortened(words: &Words) -> String {
+    let query = words.to_string();
+    assert_eq!(vivace_traceql::parse(&query).map(|query| flat(&query)), Ok(flat(&tree(words))), "{query}");
+
+    let text = r#"\(?name =~ "\(\?is\)\.\*([^"]*)\.\*" \|\| statusMessage =~ "[^"]*" \|\| event.exception.type =~ "[^"]*"\)"#;
+    let conditions = query.strip_prefix("{ ").unwrap().trim_end_matches('}').trim_end();
+    let conditions = regex::Regex::new(text).unwrap().replace_all(conditions, "TEXT($1)");
+    conditions.replace("resource.service.name", "SERVICE").replace("span.http.response.status_code", "CODE")
+}
+
+fn tree(words: &Words) -> Query {
+    Pipeline::filter(words.conditions.clone()).into()
+}
+
+/// Chains of one operator may nest in either direction.
+fn flat(query: &Query) -> String {
+    query.to_string().replace(['(', ')'], "")
+}
+
+#[test]
+fn services_and_failures() {
+    Shop::new().assert_meanings(&[
+        ("Payment ERRORS", r#"SERVICE = "payment-service" && status = error"#),
+        ("Payments", r#"SERVICE = "payment-service""#),
+        ("show me the failed requests in chekout", r#"SERVICE = "checkout" && status = error"#),
+        ("recom", r#"SERVICE = "recommendation""#),
+        ("\"cart\" cart", r#"SERVICE = "cart""#),
+        ("cart or checkout", r#"(SERVICE = "cart" || SERVICE = "checkout")"#),
+        ("cart or check > 1s", r#"(SERVICE = "cart" || SERVICE = "checkout") && duration > 1s"#),
+        ("not cart, no errors", r#"SERVICE != "cart" && status != error"#),
+        ("-cart ok", r#"SERVICE != "cart" && status != error"#),
+    ]);
+
+    let shop = Shop { services: vec!["adservice", "cart-db", "cart-service", "shop"], ..Shop::new() };
+    shop.assert_meanings(&[
+        ("ad", r#"SERVICE = "adservice""#),
+        ("carts", r#"(SERVICE = "cart-db" || SERVICE = "cart-service")"#),
+        ("shot", "TEXT(shot)"),
+    ]);
+}
+
+#[test]
+fn durations() {
+    Shop::new().assert_meanings(&[
+        ("> 500ms", "duration > 500ms"),
+        ("latency <= 20", "duration <= 20ms"),
+        ("slower than 1.5 seconds", "duration > 1.5s"),
+        ("over.5s", "duration > 500ms"),
+        ("cart > 1s", r#"SERVICE = "cart" && duration > 1s"#),
+        ("errors>1s", "status = error && duration > 1s"),
+        ("under 2 min", "duration < 2m"),
+        ("between 1s and 2s", "duration >= 1s && duration <= 2s"),
+        ("user 250 millis", "duration >= 250ms && TEXT(user)"),
+        ("99999999999h", "(span.user.id = \"99999999999h\" || TEXT(99999999999h))"),
+    ]);
+}
+
+#[test]
+fn names_in_the_data() {
+    Shop::new().assert_meanings(&[
+        ("Postgres", r#"span.db.system.name = "postgresql""#),
+        ("user u-17", r#"span.user.id = "u-17""#),
+        ("u-17", r#"(span.user.id = "u-17" || TEXT(u-17))"#),
+        ("placeorder", r#"name = "shop.v1.CheckoutService/PlaceOrder""#),
+        ("'get /CART'", r#"name = "GET /cart""#),
+        ("CardDeclined", r#"event.exception.type = "shop.CardDeclined""#),
+    ]);
+
+    let shop = Shop { attributes: [&ATTRIBUTES[..], &["span.server.address"]].concat(), ..Shop::new() };
+    shop.assert_meanings(&[("a.example", r#"(span.server.address = "a.example" || TEXT(a\\.example))"#)]);
+}
+
+#[test]
+fn a_name_does_not_hide_the_messages_that_have_the_same_word() {
+    let messages = vec!["postgres is down", "PlaceOrder: CardDeclined", "no such chart"];
+    Shop { messages, ..Shop::new() }.assert_meanings(&[
+        ("postgres", r#"(span.db.system.name = "postgresql" || TEXT(postgres))"#),
+        ("placeorder", "TEXT(placeorder)"),
+        ("CardDeclined", "TEXT(CardDeclined)"),
+        ("chart", r#"(SERVICE = "cart" || TEXT(chart))"#),
+    ]);
+}
+
+#[test]
+fn requests_and_status_codes() {
+    Shop::new().assert_meanings(&[
+        ("get /cart 500", r#"name = "GET /cart" && (CODE = 500 || CODE = "500")"#),
+        ("http 5xx", r#"(CODE >= 500 && CODE < 600 || CODE =~ "5..")"#),
+        (
+            "GET /cart/7?a=b",
+            r#"name =~ "GET.*" && (name =~ "(?is).*/cart/7.*" || span.url.path =~ "(?is).*/cart/7.*")"#,
+        ),
+    ]);
+}
+
+#[test]
+fn comparisons() {
+    Shop::new().assert_meanings(&[
+        ("user.id=17", r#"(span.user.id = 17 || span.user.id = "17")"#),
+        ("user_id:u-1", r#"span.user.id = "u-1""#),
+        ("service == Cart && kind=SERVER", r#"SERVICE = "cart" && kind = server"#),
+        ("status == 'eror'", "status = error"),
+        ("error=true", "status = error"),
+        ("http.status_code>=400", "CODE >= 400"),
+        ("route=/a* other='b c'", r#"span.http.route =~ "/a.*" && .other = "b c""#),
+        ("operation=get selftime>1s", r#"name = "GET" && span:selfTime > 1s"#),
+        (
+            "user.id!=nil 3ds.done=true",
+            r#"span.user.id != nil && (."3ds.done" = true || ."3ds.done" = "true")"#,
+        ),
+    ]);
+
+    let shop = Shop { attributes: [&ATTRIBUTES[..], &["resource.user.id"]].concat(), ..Shop::new() };
+    shop.assert_meanings(&[("user.id=a", r#".user.id = "a""#), ("span.user.id=a", r#"span.user.id = "a""#)]);
+}
+
+#[test]
+fn other_words_are_text() {
+    Shop::new().assert_meanings(&[
+        ("card declined", "TEXT(card) && TEXT(declined)"),
+        (r#""cart is (slow)""#, r"TEXT(cart is \\(slow\\))"),
+        (
+            "no answer within 0.25s",
+            r"(duration >= 250ms || TEXT(0\\.25s)) && TEXT(no) && TEXT(answer) && TEXT(within)",
+        ),
+        ("one two three four five six seven", "TEXT(one.*two.*three.*four.*five.*six.*seven)"),
+    ]);
+}
+
+#[test]
+fn slow_is_an_order_and_the_last_hours_are_a_time_range() {
+    let (words, _) = Shop::new().read("checkout slow");
+    assert_eq!((words.only_service(), words.slowest, words.last), (Some("checkout"), true, None));
+
+    let (words, _) = Shop::new().read("slow in the last 2 hours");
+    assert_eq!(words.to_string(), "{ }");
+    assert_eq!(
+        (words.only_service(), words.slowest, words.last),
+        (None, true, Some(Duration::from_hours(2)))
+    );
+}
+
+#[test]
+fn only_the_names_that_the_words_need_are_looked_up() {
+    let lookups = |text| Shop::new().read(text).1;
+
+    assert_eq!(lookups("slow errors"), [""; 0]);
+    assert_eq!(lookups("kind=server"), [""; 0]);
+    assert_eq!(lookups("checkout errors"), ["resource.service.name"]);
+    assert_eq!(lookups("5xx"), ["attributes"]);
+}
+
+#[test]
+fn without_the_names_of_attributes_all_that_may_fit_are_tried() {
+    let mut known = KnownNames::default();
+    known.set_values(Attribute::service(), ["checkout".to_owned()]);
+    let query = |text| Words::read(text, &known).unwrap().to_string();
+
+    assert_eq!(query("chekout user.id=a"), r#"{ resource.service.name = "checkout" && .user.id = "a" }"#);
+    for (text, parts) in [
+        ("5xx", [r#"span.http.response.status_code =~ "5..""#, "span.http.status_code >= 500"]),
+        ("/cart", ["span.url.path", "span.http.target"]),
+        ("declined", ["event.exception.type", "event.exception.message"]),
+        ("trace_id=17", [r#"trace:id = "17""#, ".trace_id = 17"]),
+    ] {
+        assert!(parts.iter().all(|part| query(text).contains(part)), "{}", query(text));
+    }
+}
+
+#[test]
+fn any_characters_stay_text() {
+    let pieces =
+        ["\"", "\\", "} ", "İ", "ẞ ", "“", "”", "(", "\u{85}", "\u{1b}", "/", "?", "-", ".", " ", "7", "a"];
+    let shop = Shop { services: vec!["İ \" }", "a\\"], ..Shop::new() };
+
+    for first in pieces {
+        for second in pieces {
+            for third in pieces {
+                let text = format!("a{first}{second}{third}a");
+                let (words, _) = shop.read(&text);
+                assert!(vivace_traceql::parse(&words.to_string()).is_ok(), "{text:?} is {words}");
+            }
+        }
+    }
+}
+
+#[test]
+fn long_strings_are_refused() {
+    for text in ["word ".repeat(129), "w".repeat(4097)] {
+        assert_eq!(Words::read(&text, &KnownNames::default()).unwrap_err(), TooManyWords);
+    }
+}

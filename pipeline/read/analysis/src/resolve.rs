@@ -1,0 +1,187 @@
+//! What a string that somebody has typed into a search means: TraceQL, traces, or words.
+//! Owns: looking up the names that words need, and how slow `payment slow` is.
+//! Does not own: the rules of words and ids (vivace-input).
+//! Guarantee: it knows only what the engine shows the caller. If a lookup fails, the answer says so, and has what the
+//! words mean without it.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use vivace_api::resolve::{Resolution, TraceReference, TypedKind};
+use vivace_input::{KnownNames, Lookup, NamedTrace, Typed, Words};
+use vivace_model::UnixNanos;
+use vivace_model::schema::AttributeScope;
+use vivace_proto::internal::label_value::Value;
+use vivace_proto::internal::{FoundTagScope, FoundTags};
+use vivace_query::{Answer, Caller, Engine, QueryError, Reports, Tags, TagsRequest, Warnings, compute};
+use vivace_traceql::TEXT_BYTES_MAX;
+use vivace_traceql::ast::{Attribute, BinaryOp, Field, Intrinsic, Literal, Pipeline, Target};
+
+use crate::latency::{latency_of, rounded_down};
+use crate::{Scope, services};
+
+/// Words are compared with so many attributes of each scope, and so many values of an attribute.
+const NAMES_MAX: u32 = 5000;
+/// Where the p95 comes from if the search has no time range.
+const LATENCY_LOOKBACK: Duration = Duration::from_hours(1);
+/// A quantile is only within 2 %, so more digits would be noise.
+const THRESHOLD_DIGITS: u32 = 2;
+
+const WITHOUT_NAMES: &str = "not all names could be read, so some words may be searched as text";
+const WITHOUT_P95: &str = "the p95 of the service could not be read, so its quick spans match, too";
+
+/// A string, and the search that it was typed for.
+#[derive(Clone, Debug)]
+pub struct TypedSearch<'a> {
+    /// The string.
+    pub text: &'a str,
+    /// None: all times, with the names of the newest data.
+    pub range: Option<Range<UnixNanos>>,
+    /// Whether the range holds even if the words name another.
+    pub keeps_range: bool,
+    /// The environment to which the client narrows the search.
+    pub environment: Option<&'a str>,
+}
+
+/// Only words cost a query.
+pub async fn resolve(
+    engine: &Arc<Engine>,
+    caller: &Caller,
+    search: TypedSearch<'_>,
+) -> Result<Resolution, QueryError> {
+    if search.text.len() > TEXT_BYTES_MAX {
+        return Err(QueryError::Invalid(format!("a search takes at most {TEXT_BYTES_MAX} bytes")));
+    }
+
+    let text = search.text.to_owned();
+    match compute(move || Ok(Typed::read(&text))).await? {
+        Typed::TraceQl => Ok(Resolution { query: search.text.to_owned(), ..Resolution::default() }),
+        Typed::Traces(traces) => Ok(of_traces(&traces)),
+        Typed::Words => Box::pin(of_words(engine, caller, search)).await,
+    }
+}
+
+/// The answer for a string that names these traces.
+pub fn of_traces(traces: &[NamedTrace]) -> Resolution {
+    let reference = |trace: &NamedTrace| TraceReference {
+        trace_id: trace.trace_id.to_string(),
+        span_id: trace.span_id.map(|span_id| span_id.to_string()),
+    };
+
+    Resolution {
+        kind: TypedKind::Traces,
+        query: Pipeline::filter([NamedTrace::any_of(traces)]).to_string(),
+        traces: traces.iter().map(reference).collect(),
+        ..Resolution::default()
+    }
+}
+
+async fn of_words(
+    engine: &Arc<Engine>,
+    caller: &Caller,
+    search: TypedSearch<'_>,
+) -> Result<Resolution, QueryError> {
+    let TypedSearch { text, range, keeps_range, environment } = search;
+
+    // The words may name the time range, which is needed before any name is looked up.
+    let owned_text = text.to_owned();
+    let mut words = compute(move || read(&owned_text, &KnownNames::default())).await?;
+    let last = words.last.filter(|_| !keeps_range);
+    let now = engine.now();
+    let range = last.map(|length| now.before(length)..now).or(range);
+
+    let latency_range = range.clone().unwrap_or_else(|| now.before(LATENCY_LOOKBACK)..now);
+    let scope = Scope::new(engine, caller, latency_range).in_environment(environment).extrapolating(true);
+    let understand = |scope: Scope| async move {
+        scope.optional(WITHOUT_NAMES, read_with_names(&scope, range, text, &mut words)).await;
+        scope.optional(WITHOUT_P95, narrow_to_slow_spans(&scope, &mut words)).await;
+        Ok(words)
+    };
+    let Answer { value: words, warnings, .. } = scope.run("resolve", understand).await?;
+
+    Ok(Resolution {
+        kind: TypedKind::Words,
+        query: words.to_string(),
+        slowest: words.slowest,
+        last_seconds: last.map(|length| length.as_secs()),
+        traces: Vec::new(),
+        // The search itself reports the other warnings, such as damaged blocks.
+        message: Warnings { omitted: warnings.omitted, ..Warnings::default() }.message(),
+    })
+}
+
+fn read(text: &str, known: &KnownNames) -> Result<Words, QueryError> {
+    Words::read(text, known).map_err(|error| QueryError::Invalid(error.to_string()))
+}
+
+/// Reads the words again with each lookup that they miss. If one fails, `words` has the last reading.
+async fn read_with_names(
+    scope: &Scope,
+    range: Option<Range<UnixNanos>>,
+    text: &str,
+    words: &mut Words,
+) -> Result<(), QueryError> {
+    let mut known = KnownNames::default();
+
+    while let Some(lookup) = words.missing.clone() {
+        let tags = match &lookup {
+            Lookup::Attributes => Tags::Names(None),
+            Lookup::Values(attribute) => Tags::Values(attribute.clone()),
+        };
+        let request = TagsRequest { tags, filter: None, range: range.clone(), limit: NAMES_MAX };
+        let answer = scope.engine.tags(&scope.caller, request, Reports::none()).await?;
+
+        // A search without a range also reads data that is older than these names.
+        let is_complete = range.is_some() && answer.warnings.is_empty() && !answer.value.truncated;
+        let FoundTags { scopes, values, .. } = scope.note(answer);
+
+        let text = text.to_owned();
+        let read_again = move || {
+            match lookup {
+                Lookup::Attributes => known.set_attributes(attributes(&scopes), is_complete),
+                Lookup::Values(attribute) => {
+                    known.set_values(attribute, values.into_iter().filter_map(|value| string(value.value?)));
+                }
+            }
+            let words = read(&text, &known)?;
+            Ok((known, words))
+        };
+        (known, *words) = compute(read_again).await?;
+    }
+
+    Ok(())
+}
+
+/// Those of spans come first, as a word most likely means them.
+fn attributes(scopes: &[FoundTagScope]) -> Vec<Attribute> {
+    let of_scope = |name: &str, target: fn(Arc<str>) -> Target| -> Vec<Attribute> {
+        let keys = scopes.iter().filter(|scope| scope.name == name).flat_map(|scope| &scope.tags);
+        keys.filter(|key| !key.is_empty()).map(|key| Attribute::new(target(key.as_str().into()))).collect()
+    };
+
+    let by_scope = [
+        of_scope("span", |key| Target::Scoped(AttributeScope::Span, key)),
+        of_scope("resource", |key| Target::Scoped(AttributeScope::Resource, key)),
+        of_scope("event", Target::Event),
+        of_scope("link", Target::Link),
+        of_scope("instrumentation", |key| Target::Scoped(AttributeScope::Instrumentation, key)),
+    ];
+    by_scope.into_iter().flatten().collect()
+}
+
+fn string(value: Value) -> Option<String> {
+    if let Value::Text(text) = value { Some(text) } else { None }
+}
+
+/// `payment slow` is about the requests in which that service was slow, not about slow ones that passed through it.
+async fn narrow_to_slow_spans(scope: &Scope, words: &mut Words) -> Result<(), QueryError> {
+    let Some(service) = words.only_service().filter(|_| words.slowest) else { return Ok(()) };
+    let latency = latency_of(scope, services::requests_of(service)).await?;
+
+    if latency.p95 > 0 {
+        let threshold = Literal::Duration(rounded_down(latency.p95, THRESHOLD_DIGITS).cast_signed());
+        words.conditions.push(Intrinsic::Duration.op(BinaryOp::GreaterOrEqual, threshold));
+    }
+    Ok(())
+}

@@ -1,0 +1,156 @@
+//! What somebody has typed as a query: TraceQL, ids of traces, or words.
+//! Does not own: the rules (vivace-input). Words need the names in the data, so the server reads them.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use vivace_api::messages::TagsResponse;
+use vivace_api::resolve::{Resolution, TypedKind};
+use vivace_input::{KnownNames, NamedTrace, Typed, Words};
+use vivace_model::{TraceId, UnixNanos};
+use vivace_traceql::ast::{Attribute, FieldExpr, Pipeline};
+
+use crate::api::{Api, UnknownRoute};
+use crate::period::parameters;
+use crate::terminal::printable;
+use crate::{filter, memory, suggestions};
+
+/// What a typed string asks for.
+#[derive(Debug, Default)]
+pub(super) struct Meaning {
+    pub(super) kind: TypedKind,
+    /// The TraceQL that finds its spans.
+    pub(super) query: String,
+    pub(super) slowest: bool,
+    /// The length of the period, if the words name it.
+    pub(super) last: Option<Duration>,
+    /// The traces that it names, if at least one of them exists.
+    pub(super) traces: Vec<TraceId>,
+    /// It looks like this id, but there is no such trace. So it is searched as words: a message may have the digits.
+    pub(super) absent_trace: Option<TraceId>,
+}
+
+/// The search that a string was typed for.
+#[derive(Clone, Debug)]
+pub(super) struct Search<'a> {
+    /// None: all times.
+    pub(super) range: Option<Range<UnixNanos>>,
+    /// Whether options have set the range, so that words do not.
+    pub(super) keeps_range: bool,
+    pub(super) environment: Option<&'a str>,
+}
+
+impl Meaning {
+    /// A query as it was written.
+    pub(super) fn of_traceql(query: &str) -> Self {
+        Self { query: query.to_owned(), ..Self::default() }
+    }
+
+    /// If the TraceQL is invalid, the error has the server's advice.
+    pub(super) async fn read(api: &Api, text: &str, search: Search<'_>) -> Result<Self> {
+        let meaning = match Typed::read(text) {
+            Typed::TraceQl => Self::of_traceql(text),
+            Typed::Traces(traces) => return Self::of_ids(api, text, &traces).await,
+            Typed::Words => Self::resolved(api, text, search).await?,
+        };
+
+        suggestions::check(api, &meaning.query).await?;
+        Ok(meaning)
+    }
+
+    /// Its condition, if it is one span filter.
+    pub(super) fn condition(&self) -> Result<FieldExpr> {
+        filter::single(&self.query)
+    }
+
+    async fn of_ids(api: &Api, text: &str, traces: &[NamedTrace]) -> Result<Self> {
+        let ids: Vec<_> = traces.iter().map(|trace| trace.trace_id).collect();
+        for id in &ids {
+            if may_exist(api, *id).await? {
+                let query = Pipeline::filter([NamedTrace::any_of(traces)]).to_string();
+                return Ok(Self { kind: TypedKind::Traces, query, traces: ids, ..Self::default() });
+            }
+        }
+
+        // Any line of a log has an id, but not every line is a valid search.
+        let words = Words::read(text, &KnownNames::default()).ok();
+        let words = words.filter(|words| vivace_traceql::parse(&words.to_string()).is_ok());
+        let words =
+            words.with_context(|| format!("there is no trace {}: check the id and the tenant", ids[0]))?;
+        Ok(Self { absent_trace: Some(ids[0]), ..Self::of_words(&words) })
+    }
+
+    async fn resolved(api: &Api, text: &str, search: Search<'_>) -> Result<Self> {
+        let range = search.range.as_ref();
+        let mut question = parameters(range);
+        question.push(("keepRange", search.keeps_range.to_string()));
+        question.push(("q", text.to_owned()));
+        question.extend(search.environment.map(|name| ("environment", name.to_owned())));
+
+        let Resolution { kind, query, slowest, last_seconds, message, .. } = match api
+            .json(&["api", "search", "resolve"], &question)
+            .await
+        {
+            Err(error) if error.is::<UnknownRoute>() => return Self::with_services(api, text, range).await,
+            resolution => resolution?,
+        };
+
+        if let Some(message) = message {
+            crate::print_error(&format!("vivace: {}", printable(&message)));
+            api.note_partial();
+        }
+        Ok(Self { kind, query, slowest, last: last_seconds.map(Duration::from_secs), ..Self::default() })
+    }
+
+    /// Tempo and Vivace 0.4 do not read words, but they list their services.
+    async fn with_services(api: &Api, text: &str, range: Option<&Range<UnixNanos>>) -> Result<Self> {
+        let path = ["api", "v2", "search", "tag", "resource.service.name", "values"];
+        let services: TagsResponse = api.json(&path, &parameters(range)).await?;
+
+        let mut known = KnownNames::default();
+        known.set_values(Attribute::service(), services.tag_values.into_iter().map(|service| service.value));
+        Ok(Self::of_words(&Words::read(text, &known)?))
+    }
+
+    fn of_words(words: &Words) -> Self {
+        let query = words.to_string();
+        Self { kind: TypedKind::Words, query, slowest: words.slowest, last: words.last, ..Self::default() }
+    }
+}
+
+async fn may_exist(api: &Api, id: TraceId) -> Result<bool> {
+    let response = api.trace_request(id).send().await.map_err(|error| api.explain(error))?;
+    let found = memory::decode_trace(&response)?;
+    let exists = found.trace.is_some_and(|trace| !trace.resource_spans.is_empty());
+
+    // The trace may be in a damaged block.
+    let is_unknown = found.status != 0;
+    Ok(exists || is_unknown)
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::routing::get;
+
+    use super::*;
+    use crate::{Options, QUERY_API};
+
+    #[tokio::test]
+    async fn words_work_with_a_server_that_only_lists_its_services() {
+        let services = get(async || r#"{"tagValues": [{"type": "string", "value": "checkout"}]}"#);
+        let routes = axum::Router::new().route("/api/v2/search/tag/resource.service.name/values", services);
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let endpoint = Some(listener.local_addr().unwrap().to_string());
+        let api = Api::new(QUERY_API, &Options { endpoint, ..Options::default() }).unwrap();
+
+        let search = Search { range: None, keeps_range: false, environment: None };
+        let meaning = tokio::select! {
+            meaning = Box::pin(Meaning::read(&api, "chekout errors last 2h", search)) => meaning.unwrap(),
+            ended = axum::serve(listener, routes) => panic!("{ended:?}"),
+        };
+
+        assert_eq!(meaning.query, r#"{ resource.service.name = "checkout" && status = error }"#);
+        assert_eq!(meaning.last, Some(Duration::from_hours(2)));
+    }
+}

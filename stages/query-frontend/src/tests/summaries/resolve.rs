@@ -1,0 +1,92 @@
+//! `/api/search/resolve`: the kinds of strings, the time range of names, and lookups that fail.
+
+use serde_json::{Value as Json, json};
+use vivace_proto::otlp::trace::{Span, TracesData};
+use vivace_testkit::of_service;
+
+use super::{BEGIN, Caller, NOW, S, encoded, span};
+use crate::Config;
+use crate::tests::scripted::with_range_limits;
+
+const TRACE: &str = "0bf92f3577b34da6a3ce929d0e0e4736";
+const CHECKOUT: &str = r#"{ resource.service.name = "checkout" }"#;
+
+/// Ten minutes ago, `checkout` had a request of 1.234 seconds.
+async fn shop(config: Config) -> Caller {
+    let times = Span {
+        start_time_unix_nano: BEGIN,
+        end_time_unix_nano: BEGIN + 1_234_000_000,
+        ..span(1, 0, 2, vec![])
+    };
+    let block = TracesData { resource_spans: vec![of_service("checkout", vec![times])] };
+    Caller::new(config, &[block], TracesData::default()).await
+}
+
+async fn resolve(caller: &Caller, text: &str, more: &str) -> Json {
+    caller.get(&format!("/api/search/resolve?q={}{more}", encoded(text))).await
+}
+
+#[tokio::test]
+async fn a_string_is_traceql_traces_or_words() {
+    let caller = shop(Config::default()).await;
+
+    for traceql in ["", "{status=error}", "{ name = "] {
+        let expected = json!({"kind": "traceql", "query": traceql, "slowest": false, "traces": []});
+        assert_eq!(resolve(&caller, traceql, "").await, expected);
+    }
+
+    let answer = resolve(&caller, &format!("traceparent: 00-{TRACE}-00f067aa0ba902b7-01"), "").await;
+    assert_eq!(answer["kind"], "traces");
+    assert_eq!(answer["query"], format!("{{ trace:id = \"{TRACE}\" }}"));
+    assert_eq!(answer["traces"], json!([{"traceId": TRACE, "spanId": "00f067aa0ba902b7"}]));
+
+    let query = r#"{ resource.service.name = "checkout" && duration >= 1.2s }"#;
+    let expected = json!({"kind": "words", "query": query, "slowest": true, "traces": []});
+    assert_eq!(resolve(&caller, "Chekout slow", "").await, expected);
+    assert_eq!(resolve(&caller, "checkout slow", "&environment=other").await["query"], CHECKOUT);
+}
+
+#[tokio::test]
+async fn an_id_without_a_label_counts_only_where_an_id_is_asked_for() {
+    let caller = shop(Config::default()).await;
+    let line = format!("INFO [shop,{TRACE}] paid");
+
+    assert_eq!(resolve(&caller, &line, "").await["kind"], "words");
+    assert_eq!(resolve(&caller, &line, "&onlyId=true").await["traces"], json!([{"traceId": TRACE}]));
+    assert_eq!(caller.send("/api/search/resolve?q=checkout&onlyId=true").await.0, 400);
+}
+
+#[tokio::test]
+async fn names_come_from_the_time_range_that_the_words_name() {
+    let mut caller = shop(Config::default()).await;
+    caller.range = NOW.0 - 60 * S..NOW.0;
+
+    let answer = resolve(&caller, "checkout in the last hour", "").await;
+    assert_eq!((&answer["query"], &answer["lastSeconds"]), (&json!(CHECKOUT), &json!(3600)));
+
+    let answer = resolve(&caller, "checkout in the last hour", "&keepRange=true").await;
+    assert!(answer["query"].as_str().unwrap().starts_with("{ (name =~ "), "{answer}");
+    assert_eq!(answer["lastSeconds"], Json::Null);
+}
+
+#[tokio::test]
+async fn the_answer_says_which_lookups_have_failed() {
+    let caller = shop(with_range_limits(Config::default())).await;
+    let has = |answer: &Json, field: &str, part: &str| answer[field].as_str().unwrap().contains(part);
+
+    let answer = resolve(&caller, "checkout errors last 8 days", "").await;
+    assert!(has(&answer, "query", "status = error && (name =~ \"(?is).*checkout.*\""), "{answer}");
+    assert!(has(&answer, "message", "some words may be searched as text: "), "{answer}");
+
+    let answer = resolve(&caller, "checkout slow last 2 days", "").await;
+    assert!(answer["query"] == CHECKOUT && has(&answer, "message", "the p95 of the service"), "{answer}");
+}
+
+#[tokio::test]
+async fn too_many_words_are_refused() {
+    let caller = shop(Config::default()).await;
+    let (status, message) = caller.send(&format!("/api/search/resolve?q={}", "word+".repeat(200))).await;
+
+    assert_eq!(status, 400);
+    assert!(message.contains("at most 128 words"), "{message}");
+}

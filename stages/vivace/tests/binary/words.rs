@@ -1,0 +1,119 @@
+//! The same words and ids find the same spans through the API, in the terminal and for agents.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use reqwest::Url;
+use serde_json::{Value, json};
+use vivace_model::{Clock, SystemClock};
+
+use crate::running::{Running, http, vivace};
+
+/// The trace whose request to `checkout` has the status code 503.
+const UNAVAILABLE: u64 = 7;
+/// The traces in which `payment` is slow.
+const SLOW_PAYMENTS: [u64; 3] = [11, 12, 13];
+/// The slowest trace, in which `payment` is quick.
+const SLOW_CHECKOUT: u64 = 20;
+/// It is two hours old.
+const OLD: u64 = 40;
+
+/// A trace id and a span id.
+type Spans = BTreeSet<(u128, u64)>;
+
+fn trace_id(number: u64) -> u128 {
+    (0xabc << 116) + u128::from(number)
+}
+
+/// Span 1 of `checkout` calls span 2 of `payment`. Zipkin's tags are strings.
+fn request(number: u64) -> [Value; 2] {
+    let age_seconds = if number == OLD { 7200 } else { 120 };
+    let span = |id: u64, service: &str, millis: u64, code: &str| {
+        json!({"traceId": format!("{:032x}", trace_id(number)), "id": format!("{id:016x}"), "name": "work",
+            "parentId": (id > 1).then_some("0000000000000001"), "kind": "SERVER", "duration": millis * 1000,
+            "timestamp": (SystemClock.now().as_secs() - age_seconds) * 1_000_000,
+            "localEndpoint": {"serviceName": service}, "tags": {"http.status_code": code}})
+    };
+
+    let checkout_millis = if number == SLOW_CHECKOUT { 5000 } else { 900 };
+    let payment_millis = if SLOW_PAYMENTS.contains(&number) { 800 } else { 10 };
+    let code = if number == UNAVAILABLE { "503" } else { "200" };
+    [span(1, "checkout", checkout_millis, code), span(2, "payment", payment_millis, "200")]
+}
+
+fn spans_of_search(answer: &Value) -> Spans {
+    let mut spans = Spans::new();
+    for trace in answer["traces"].as_array().unwrap() {
+        let trace_id = u128::from_str_radix(trace["traceID"].as_str().unwrap(), 16).unwrap();
+        for span in trace["spanSets"][0]["spans"].as_array().unwrap() {
+            spans.insert((trace_id, u64::from_str_radix(span["spanID"].as_str().unwrap(), 16).unwrap()));
+        }
+    }
+    spans
+}
+
+/// As the web page asks.
+async fn by_route(server: &str, text: &str) -> Spans {
+    let get = async |route: &str, query: &str| {
+        let url = Url::parse_with_params(&format!("{server}/api/{route}"), [("q", query), ("since", "3h")]);
+        http().get(url.unwrap()).send().await.unwrap().json::<Value>().await.unwrap()
+    };
+
+    let resolution = get("search/resolve", text).await;
+    spans_of_search(&get("search", resolution["query"].as_str().unwrap()).await)
+}
+
+fn by_terminal(server: &str, text: &str) -> Spans {
+    let mut command = vivace(Path::new("unused"));
+    let output =
+        command.args(["query", "--json", "--endpoint", server]).args(text.split(' ')).output().unwrap();
+
+    assert!(output.status.success(), "{output:?}");
+    spans_of_search(&serde_json::from_slice(&output.stdout).unwrap())
+}
+
+async fn by_agent(server: &str, text: &str) -> Spans {
+    let call = json!({"name": "search", "arguments": {"query": text}});
+    let message = json!({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": call});
+    let response = http().post(format!("{server}/api/mcp")).json(&message).send().await.unwrap();
+    let answer: Value = response.json().await.unwrap();
+    let answer = answer["result"]["content"][0]["text"].as_str().unwrap();
+    assert!(answer.contains("\nSearched as query: «{ "), "{answer}");
+
+    let mut spans = Spans::new();
+    let mut trace_id = 0;
+    for line in answer.lines() {
+        match line.split_whitespace().collect::<Vec<_>>()[..] {
+            ["trace", id, ..] => trace_id = u128::from_str_radix(id, 16).unwrap(),
+            ["span", id, ..] => drop(spans.insert((trace_id, u64::from_str_radix(id, 16).unwrap()))),
+            _ => {}
+        }
+    }
+    spans
+}
+
+#[tokio::test]
+async fn words_and_ids_mean_the_same_everywhere() {
+    let data = tempfile::tempdir().unwrap();
+    let process = Running::start(vivace(data.path()).env("VIVACE_QUERY_FRONTEND_MCP_ENABLED", "true")).await;
+    let server = format!("http://{}", process.ports()["http"].address);
+
+    let spans: Vec<_> = (1..=OLD).flat_map(request).collect();
+    let zipkin = format!("http://{}/api/v2/spans", process.ports()["zipkin"].address);
+    assert_eq!(http().post(zipkin).json(&spans).send().await.unwrap().status(), 202);
+
+    let log_line = format!("ERROR no answer trace_id={:032x}", trace_id(OLD));
+    for (text, expected) in [
+        ("5xx", vec![(UNAVAILABLE, 1)]),
+        ("http 503 in the last 10 minutes", vec![(UNAVAILABLE, 1)]),
+        ("chekout > 1s", vec![(SLOW_CHECKOUT, 1)]),
+        ("payment slow", SLOW_PAYMENTS.map(|number| (number, 2)).to_vec()),
+        (&log_line, vec![(OLD, 1), (OLD, 2)]),
+    ] {
+        let expected: Spans = expected.into_iter().map(|(number, span)| (trace_id(number), span)).collect();
+
+        assert_eq!(by_route(&server, text).await, expected, "{text} by the route");
+        assert_eq!(by_terminal(&server, text), expected, "{text} in the terminal");
+        assert_eq!(by_agent(&server, text).await, expected, "{text} for agents");
+    }
+}
