@@ -6,9 +6,7 @@ mod resolve;
 
 use std::sync::Arc;
 
-use axum::Json;
-use axum::response::{IntoResponse, Response};
-use axum::routing::get;
+use schemars::JsonSchema;
 use serde::Serialize;
 use vivace_analysis::breakdown::{self, By};
 use vivace_analysis::llm::{self, SessionsRequest, UsageRequest};
@@ -17,14 +15,19 @@ use vivace_analysis::suggestions::Outcome;
 use vivace_analysis::{
     Scope, changes, differences, environments, errors, facets, heatmap, peers, service_map, services,
 };
+use vivace_api::QueryCheck;
+use vivace_api::changes::{Breakdown, Heatmap, Overview};
+use vivace_api::differences::Comparison;
 use vivace_query::QueryError;
 use vivace_traceql::ast::{Attribute, Body, Kind, MetricsExpr, Pipeline};
 
 use crate::error::ApiError;
+use crate::openapi::{Operation, Parameter};
 use crate::request::ApiRequest;
-use crate::response::encoded_body::encode_json;
+use crate::request::params::{END, SINCE, SINCE_OR_HOUR, START};
 use crate::response::headers::describe;
-use crate::serving::Route;
+use crate::response::reply::Reply;
+use crate::serving::endpoint::Endpoint;
 
 const FACETS_DEFAULT: u32 = 12;
 const FACETS_MAX: u32 = 50;
@@ -33,45 +36,87 @@ const VALUES_MAX: u32 = 1000;
 const POINTS_DEFAULT: u32 = 30;
 const ERRORS_MAX: u32 = 500;
 const BREAKDOWN_ROWS_MAX: u32 = 500;
-const BREAKDOWN_COLUMNS_MAX: usize = 3;
+const BREAKDOWN_COLUMNS_MAX: u32 = 3;
 const ROWS_DEFAULT: u32 = 50;
 const ROWS_MAX: u32 = 10_000;
 
-pub(crate) fn routes() -> Vec<Route> {
+const ENVIRONMENT: Parameter = Parameter::text(
+    "environment",
+    "Only the spans with this `deployment.environment.name` or `deployment.environment`.",
+);
+const EXTRAPOLATE: Parameter =
+    Parameter::flag("extrapolate", "Counts a sampled span for all that it stands for.");
+/// For [`requests`].
+const REQUESTS_OF: Parameter =
+    Parameter::text("service", "Only the requests of this service, in place of `q`.");
+const SPANS: Parameter =
+    Parameter::text("q", "A search in TraceQL for the spans that count. Default: all spans.");
+/// For [`rows`].
+const ROWS: Parameter = Parameter::count("limit", ROWS_DEFAULT, ROWS_MAX, "The number of rows.");
+
+pub(crate) fn endpoints() -> Vec<Endpoint> {
     vec![
-        ("/api/explain", get(explain::explain)),
-        ("/api/search/facets", get(facets)),
-        ("/api/search/check", get(check)),
-        ("/api/search/resolve", get(resolve::resolve)),
-        ("/api/metrics/differences", get(differences)),
-        ("/api/metrics/peers", get(peers)),
-        ("/api/metrics/services", get(services)),
-        ("/api/metrics/service-map", get(service_map)),
-        ("/api/metrics/errors", get(errors)),
-        ("/api/changes", get(changes)),
-        ("/api/metrics/breakdown", get(breakdown)),
-        ("/api/metrics/heatmap", get(heatmap)),
-        ("/api/metrics/environments", get(environments)),
-        ("/api/status/page", get(page_settings)),
-        ("/api/llm/sessions", get(llm_sessions)),
-        ("/api/llm/usage", get(llm_usage)),
+        Endpoint::json(explain::EXPLAIN, explain::explain),
+        Endpoint::json(resolve::RESOLVE, resolve::resolve),
+        Endpoint::json(FACETS, facets),
+        Endpoint::json(CHECK, check),
+        Endpoint::json(DIFFERENCES, differences),
+        Endpoint::json(PEERS, peers),
+        Endpoint::json(SERVICES, services),
+        Endpoint::json(SERVICE_MAP, service_map),
+        Endpoint::json(ERRORS, errors),
+        Endpoint::json(CHANGES, changes),
+        Endpoint::json(BREAKDOWN, breakdown),
+        Endpoint::json(HEATMAP, heatmap),
+        Endpoint::json(ENVIRONMENTS, environments),
+        Endpoint::json(PAGE_SETTINGS, page_settings),
+        Endpoint::json(LLM_SESSIONS, llm_sessions),
+        Endpoint::json(LLM_USAGE, llm_usage),
     ]
 }
 
-#[derive(Serialize)]
-struct Envelope<T> {
+/// What the handler of a summary returns.
+type Summary<T> = Result<Reply<Envelope<T>>, ApiError>;
+
+// Without a description, its schema has that of the summary.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "{T}")]
+pub(crate) struct Envelope<T> {
     #[serde(flatten)]
     summary: T,
+    /// Why the answer is partial.
     #[serde(skip_serializing_if = "Option::is_none")]
     message: Option<String>,
     /// Whether `message` says only that the numbers are from a sample, so that nothing is missing.
     #[serde(rename = "onlySampled", skip_serializing_if = "std::ops::Not::not")]
     only_sampled: bool,
+    /// Whether sampled spans count for all that they stand for.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     extrapolated: bool,
 }
 
-async fn facets(request: ApiRequest) -> Result<Response, ApiError> {
+const FACETS: Operation = Operation {
+    path: "/api/search/facets",
+    summary: "The attributes that best divide some spans, with their most frequent values",
+    parameters: &[
+        SPANS,
+        START,
+        END,
+        SINCE_OR_HOUR,
+        ENVIRONMENT,
+        Parameter::count("limit", FACETS_DEFAULT, FACETS_MAX, "The number of attributes."),
+        Parameter::count("values", VALUES_DEFAULT, VALUES_MAX, "The number of values of each."),
+        Parameter::repeated(
+            "attribute",
+            FACETS_MAX,
+            "The attributes to count, in place of those that divide best.",
+        ),
+        Parameter::flag("sample", "Allows estimates, from a million spans on."),
+    ],
+    ..Operation::GET
+};
+
+async fn facets(request: ApiRequest) -> Summary<facets::Facets> {
     let params = &request.params;
     let limit = params.count("limit", FACETS_DEFAULT, FACETS_MAX)? as usize;
     let values = params.count("values", VALUES_DEFAULT, VALUES_MAX)? as usize;
@@ -87,13 +132,38 @@ async fn facets(request: ApiRequest) -> Result<Response, ApiError> {
     respond(&request, name, |scope| facets::facets(scope, spans, attributes, limit, values, sample)).await
 }
 
-async fn check(ApiRequest { api, caller, params, .. }: ApiRequest) -> Result<Response, ApiError> {
+const CHECK: Operation = Operation {
+    path: "/api/search/check",
+    summary: "The mistakes of a query, without running it",
+    description: "An invalid query gets 200, too. Similar names and values come from the time range.",
+    parameters: &[Parameter::text("q", "A query in TraceQL.").required(), START, END, SINCE],
+    ..Operation::GET
+};
+
+async fn check(ApiRequest { api, caller, params, .. }: ApiRequest) -> Result<Reply<QueryCheck>, ApiError> {
     let text = params.get("q").ok_or_else(|| invalid("q is missing".into()))?;
     let checked = api.sent(&caller, text, params.range_or_since(api.now())?).check().await?;
-    Ok(encode_json(checked, &api).await?)
+    Ok(Reply::new(checked, &api).await?)
 }
 
-async fn differences(ApiRequest { api, caller, params, .. }: ApiRequest) -> Result<Response, ApiError> {
+const DIFFERENCES: Operation = Operation {
+    path: "/api/metrics/differences",
+    summary: "The attributes that distinguish selected spans from the others",
+    parameters: &[
+        Parameter::text("q", "A query in TraceQL that ends with `compare()`.").required(),
+        START,
+        END,
+        SINCE_OR_HOUR,
+        ENVIRONMENT,
+        Parameter::flag("alike", "Compares only within the main operations of the selection."),
+        Parameter::flag("hints", "Explains an empty or suspicious result."),
+    ],
+    ..Operation::GET
+};
+
+async fn differences(
+    ApiRequest { api, caller, params, .. }: ApiRequest,
+) -> Result<Reply<Comparison>, ApiError> {
     let (text, range) = (params.get("q").unwrap_or("{ }"), params.range_or_last_hour(api.now())?);
     let sent = params.flag("hints")?.then(|| api.sent(&caller, text, Some(range.clone())));
     let mut query = api.parse(&caller, text, Some(range.clone())).await?.ast().clone();
@@ -113,10 +183,28 @@ async fn differences(ApiRequest { api, caller, params, .. }: ApiRequest) -> Resu
             answer.value.suggest(suggestion);
         }
     }
-    Ok((describe(&answer), encode_json(answer.value, &api).await?).into_response())
+
+    let headers = describe(&answer);
+    Ok(Reply::new(answer.value, &api).await?.with_headers(headers))
 }
 
-async fn peers(request: ApiRequest) -> Result<Response, ApiError> {
+const PEERS: Operation = Operation {
+    path: "/api/metrics/peers",
+    summary: "Whether a duration is usual for an operation",
+    parameters: &[
+        Parameter::text("service", "The service of the operation; it may be empty.").required(),
+        Parameter::text("name", "The name of its spans; it may be empty.").required(),
+        Parameter::text("kind", "Their kind, as in TraceQL. Default: all kinds."),
+        Parameter::text("duration", "Nanoseconds, or a duration such as `250ms`.").required(),
+        START,
+        END,
+        SINCE_OR_HOUR,
+        ENVIRONMENT,
+    ],
+    ..Operation::GET
+};
+
+async fn peers(request: ApiRequest) -> Summary<peers::Peers> {
     let (params, missing) = (&request.params, |name| invalid(format!("{name} is missing")));
     // Spans may have an empty name, and no service.
     let text = |name| params.all(name).next().ok_or_else(|| missing(name));
@@ -131,7 +219,27 @@ async fn peers(request: ApiRequest) -> Result<Response, ApiError> {
     respond(&request, "peers", |scope| peers::peers(scope, service, name, kind, nanos)).await
 }
 
-pub(crate) async fn services(request: ApiRequest) -> Result<Response, ApiError> {
+pub(crate) const SERVICES: Operation = Operation {
+    path: "/api/metrics/services",
+    summary: "The services, with their requests, errors and durations",
+    parameters: &[
+        START,
+        END,
+        SINCE_OR_HOUR,
+        ENVIRONMENT,
+        EXTRAPOLATE,
+        Parameter::count(
+            "points",
+            POINTS_DEFAULT,
+            POINTS_MAX,
+            "The number of equal intervals in each series.",
+        ),
+        Parameter::text("step", "In place of `points`: the length of aligned intervals, such as `30s`."),
+    ],
+    ..Operation::GET
+};
+
+pub(crate) async fn services(request: ApiRequest) -> Summary<services::Services> {
     let extrapolate = request.params.flag("extrapolate")?;
     let parts = match request.params.step()? {
         0 => Parts::Equal(request.params.count("points", POINTS_DEFAULT, POINTS_MAX)?),
@@ -143,56 +251,174 @@ pub(crate) async fn services(request: ApiRequest) -> Result<Response, ApiError> 
     respond(&request, "services", |scope| services::services(scope.extrapolating(extrapolate), parts)).await
 }
 
-pub(crate) async fn service_map(request: ApiRequest) -> Result<Response, ApiError> {
+pub(crate) const SERVICE_MAP: Operation = Operation {
+    path: "/api/metrics/service-map",
+    summary: "The calls between services, databases, queues and external hosts",
+    parameters: &[START, END, SINCE_OR_HOUR, ENVIRONMENT, EXTRAPOLATE],
+    ..Operation::GET
+};
+
+pub(crate) async fn service_map(request: ApiRequest) -> Summary<service_map::ServiceMap> {
     let extrapolate = request.params.flag("extrapolate")?;
     respond(&request, "service map", |scope| service_map::service_map(scope.extrapolating(extrapolate))).await
 }
 
-pub(crate) async fn errors(request: ApiRequest) -> Result<Response, ApiError> {
+pub(crate) const ERRORS: Operation = Operation {
+    path: "/api/metrics/errors",
+    summary: "The errors, grouped by where and why they began",
+    parameters: &[
+        START,
+        END,
+        SINCE_OR_HOUR,
+        ENVIRONMENT,
+        Parameter::text("service", "Only the errors that began in this service."),
+        Parameter::count("limit", ROWS_DEFAULT, ERRORS_MAX, "The number of groups."),
+    ],
+    ..Operation::GET
+};
+
+pub(crate) async fn errors(request: ApiRequest) -> Summary<errors::Errors> {
     let limit = request.params.count("limit", ROWS_DEFAULT, ERRORS_MAX)? as usize;
     respond(&request, "errors", |scope| errors::errors(scope, request.params.get("service"), limit)).await
 }
 
-async fn changes(request: ApiRequest) -> Result<Response, ApiError> {
+const CHANGES: Operation = Operation {
+    path: "/api/changes",
+    summary: "What changed, and how each service is doing",
+    description: "Times are Unix milliseconds.",
+    parameters: &[
+        START,
+        END,
+        SINCE_OR_HOUR,
+        ENVIRONMENT,
+        EXTRAPOLATE,
+        Parameter::text("service", "Only this service and its changes."),
+    ],
+    ..Operation::GET
+};
+
+async fn changes(request: ApiRequest) -> Summary<Overview> {
     let (extrapolate, service) = (request.params.flag("extrapolate")?, request.params.get("service"));
     respond(&request, "changes", |scope| changes::changes(scope.extrapolating(extrapolate), service)).await
 }
 
-async fn breakdown(request: ApiRequest) -> Result<Response, ApiError> {
+const BREAKDOWN: Operation = Operation {
+    path: "/api/metrics/breakdown",
+    summary: "Requests, errors and durations over time, by the values of attributes",
+    parameters: &[
+        SPANS,
+        REQUESTS_OF,
+        START,
+        END,
+        SINCE_OR_HOUR,
+        ENVIRONMENT,
+        EXTRAPOLATE,
+        Parameter::repeated(
+            "by",
+            BREAKDOWN_COLUMNS_MAX,
+            "`operation` (the default), `service`, `version`, `pod`, `caller` or an attribute.",
+        ),
+        Parameter::count("limit", ROWS_DEFAULT, BREAKDOWN_ROWS_MAX, "The number of rows."),
+    ],
+    ..Operation::GET
+};
+
+async fn breakdown(request: ApiRequest) -> Summary<Breakdown> {
     let (params, spans) = (&request.params, requests(&request).await?);
     let limit = params.count("limit", ROWS_DEFAULT, BREAKDOWN_ROWS_MAX)? as usize;
     let names =
         params.all("by").filter(|it| !it.is_empty()).chain(params.get("by").is_none().then_some("operation"));
     let (by, extrapolate) =
         (names.map(By::parse).collect::<Result<Vec<_>, _>>()?, params.flag("extrapolate")?);
-    if by.len() > BREAKDOWN_COLUMNS_MAX {
+    if by.len() > BREAKDOWN_COLUMNS_MAX as usize {
         return Err(invalid(format!("by may be given at most {BREAKDOWN_COLUMNS_MAX} times")));
     }
     let run = |scope: Scope| breakdown::breakdown(scope.extrapolating(extrapolate), spans, by, limit);
     respond(&request, "breakdown", run).await
 }
 
-async fn heatmap(request: ApiRequest) -> Result<Response, ApiError> {
+const HEATMAP: Operation = Operation {
+    path: "/api/metrics/heatmap",
+    summary: "Spans by their start and duration",
+    parameters: &[SPANS, REQUESTS_OF, START, END, SINCE_OR_HOUR, ENVIRONMENT, EXTRAPOLATE],
+    ..Operation::GET
+};
+
+async fn heatmap(request: ApiRequest) -> Summary<Heatmap> {
     let (extrapolate, spans) = (request.params.flag("extrapolate")?, requests(&request).await?);
     respond(&request, "heatmap", |scope| heatmap::heatmap(scope.extrapolating(extrapolate), spans)).await
 }
 
-async fn environments(request: ApiRequest) -> Result<Response, ApiError> {
+const ENVIRONMENTS: Operation = Operation {
+    path: "/api/metrics/environments",
+    summary: "The environments that have spans",
+    parameters: &[START, END, SINCE_OR_HOUR],
+    ..Operation::GET
+};
+
+async fn environments(request: ApiRequest) -> Summary<environments::Environments> {
     respond(&request, "environments", |scope| environments::environments(scope.in_environment(None))).await
 }
 
-async fn page_settings(ApiRequest { api, .. }: ApiRequest) -> Json<serde_json::Value> {
-    let url = &api.engine.config().logs_url;
-    Json(serde_json::json!({ "logsUrl": (!url.is_empty()).then_some(url) }))
+const PAGE_SETTINGS: Operation =
+    Operation { path: "/api/status/page", summary: "The settings of the web page", ..Operation::GET };
+
+/// What operators have set for the web page.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+struct PageSettings {
+    /// The template of links from spans to their logs: `VIVACE_QUERY_FRONTEND_LOGS_URL`.
+    logs_url: Option<String>,
 }
 
-async fn llm_sessions(request: ApiRequest) -> Result<Response, ApiError> {
+async fn page_settings(ApiRequest { api, .. }: ApiRequest) -> Result<Reply<PageSettings>, ApiError> {
+    let url = &api.engine.config().logs_url;
+    let settings = PageSettings { logs_url: (!url.is_empty()).then(|| url.clone()) };
+    Ok(Reply::new(settings, &api).await?)
+}
+
+const LLM_SESSIONS: Operation = Operation {
+    path: "/api/llm/sessions",
+    summary: "The conversations with language models, with their tokens and cost",
+    parameters: &[
+        Parameter::text("q", "A search in TraceQL that finds a trace of each session."),
+        Parameter::text("text", "What a prompt or an answer of each session contains."),
+        START,
+        END,
+        SINCE_OR_HOUR,
+        ENVIRONMENT,
+        ROWS,
+    ],
+    ..Operation::GET
+};
+
+async fn llm_sessions(request: ApiRequest) -> Summary<llm::Sessions> {
     let (text, mapping) = (request.params.get("text"), Arc::clone(&request.api.llm_mapping));
     let sessions = SessionsRequest { limit: rows(&request)?, text, query: search(&request).await? };
     respond(&request, "llm sessions", |scope| llm::sessions(scope, mapping, sessions)).await
 }
 
-async fn llm_usage(request: ApiRequest) -> Result<Response, ApiError> {
+const LLM_USAGE: Operation = Operation {
+    path: "/api/llm/usage",
+    summary: "The tokens and cost of the calls of language models",
+    parameters: &[
+        Parameter::choice(
+            "by",
+            &["model", "user", "service", "session"],
+            Some("model"),
+            "What calls are grouped by.",
+        ),
+        Parameter::text("q", "A search in TraceQL. Only calls at or below its spans count."),
+        START,
+        END,
+        SINCE_OR_HOUR,
+        ENVIRONMENT,
+        ROWS,
+    ],
+    ..Operation::GET
+};
+
+async fn llm_usage(request: ApiRequest) -> Summary<llm::Usage> {
     let (by, mapping) = (request.params.get("by").unwrap_or("model"), Arc::clone(&request.api.llm_mapping));
     let usage = UsageRequest { by: by.parse()?, limit: rows(&request)?, query: search(&request).await? };
     respond(&request, "llm usage", |scope| llm::usage(scope, mapping, usage)).await
@@ -203,7 +429,7 @@ async fn respond<T: Serialize + Send + 'static, F: Future<Output = Result<T, Que
     ApiRequest { api, caller, params, .. }: &ApiRequest,
     name: &str,
     analysis: impl FnOnce(Scope) -> F + Send,
-) -> Result<Response, ApiError> {
+) -> Summary<T> {
     let scope = Scope::new(&api.engine, caller, params.range_or_last_hour(api.now())?);
     let scope = scope.in_environment(params.get("environment"));
     let answer = scope.run(name, analysis).await?;
@@ -215,9 +441,7 @@ async fn respond<T: Serialize + Send + 'static, F: Future<Output = Result<T, Que
         only_sampled: answer.warnings.is_only_sampled(),
         extrapolated: scope.is_extrapolated(),
     };
-    let mut response = encode_json(envelope, api).await?;
-    response.headers_mut().extend(headers);
-    Ok(response)
+    Ok(Reply::new(envelope, api).await?.with_headers(headers))
 }
 
 /// The spans of the parameter `q`; none if it is absent or blank.

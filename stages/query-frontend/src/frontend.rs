@@ -3,13 +3,19 @@
 use std::fmt;
 use std::sync::Arc;
 
+use axum::extract::State;
+use axum::http::header;
+use axum::routing::get;
 use vivace_access::Routes;
 use vivace_proto::tempopb::streaming_querier_server::StreamingQuerierServer;
-use vivace_query::{Config, Engine};
+use vivace_query::{Config, Engine, compute};
 use vivace_runtime::{BuildInfo, WebPages};
 
 use crate::api::Api;
+use crate::error::ApiError;
+use crate::openapi::{self, Operation};
 use crate::request::tenants::Tenancy;
+use crate::serving::serve;
 use crate::{JaegerApi, Metrics, StreamingApi, jaeger, mcp, tempo};
 
 /// The dependencies of a query-frontend.
@@ -46,6 +52,18 @@ impl QueryFrontend {
         tempo::routes(&self.0).merge(jaeger::routes(&self.0)).merge(mcp::routes(&self.0))
     }
 
+    /// The route of the OpenAPI document of these operations.
+    pub fn document_route(&self, operations: Vec<Operation>) -> Routes {
+        let operations: Arc<[Operation]> = operations.into();
+        let show = |State(api): State<Arc<Api>>| async move {
+            let document = compute(move || Ok(openapi::document(&operations, &api.config.http_api_prefix)));
+            Ok::<_, ApiError>(([(header::CONTENT_TYPE, "application/json")], document.await?))
+        };
+
+        let prefixes = std::slice::from_ref(&self.0.config.http_api_prefix);
+        serve(&self.0, prefixes, vec![(openapi::PATH, get(show))])
+    }
+
     /// The streams of the API as a gRPC service.
     #[must_use]
     pub fn streaming_server(&self) -> StreamingQuerierServer<StreamingApi> {
@@ -72,7 +90,7 @@ impl QueryFrontend {
 /// The web pages that may use the APIs. The server of their port must apply it, as it also refuses requests.
 #[must_use]
 pub fn web_pages(config: &Config) -> Option<WebPages> {
-    let paths = tempo::paths().into_iter().chain([jaeger::PATH, mcp::PATH]).map(|route| {
+    let paths = tempo::paths().into_iter().chain([jaeger::PATH, mcp::PATH, openapi::PATH]).map(|route| {
         let start = route.split('{').next().unwrap_or(route);
         format!("{}{start}", config.http_api_prefix)
     });

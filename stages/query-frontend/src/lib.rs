@@ -7,7 +7,7 @@
 //!                                            vivace-analysis, or vivace-query directly
 //! ```
 //!
-//! Owns: routes, parameters, encodings, and the status of errors.
+//! Owns: routes and their OpenAPI document, parameters, encodings, and the status of errors.
 //! Does not own: running queries and applying masks (vivace-query), analyses (vivace-analysis), ports (vivace).
 
 mod analysis;
@@ -17,6 +17,7 @@ mod frontend;
 mod jaeger;
 mod mcp;
 mod metrics;
+pub mod openapi;
 mod request;
 mod response;
 mod serving;
@@ -27,6 +28,6 @@ mod tests;
 pub use frontend::{Dependencies, QueryFrontend, web_pages};
 pub use jaeger::JaegerApi;
 pub use metrics::Metrics;
-pub use tempo::StreamingApi;
+pub use tempo::{StreamingApi, operations};
 pub use vivace_analysis::llm::LlmMapping;
 pub use vivace_query::Config;

@@ -2,6 +2,7 @@
 //! Owns: the right that they need, their metrics, their tenant context, and compression.
 
 pub(crate) mod apart;
+pub(crate) mod endpoint;
 
 use std::sync::Arc;
 

@@ -18,6 +18,7 @@ use vivace_access::{Need, Routes};
 use vivace_proto::tempopb::streaming_querier_server::StreamingQuerierServer;
 
 pub use self::grpc::StreamingApi;
+pub use self::http::operations;
 pub(crate) use self::http::paths;
 use crate::api::Api;
 

@@ -20,6 +20,7 @@ mod long_traces;
 mod mcp;
 mod memory;
 mod metrics_queries;
+mod openapi;
 mod outline_times;
 mod outlines;
 mod rare_values;

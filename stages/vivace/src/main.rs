@@ -18,6 +18,7 @@ mod logins;
 mod memory;
 mod monitored_log;
 mod moved;
+mod openapi;
 mod operator;
 mod overrides;
 mod own_traces;

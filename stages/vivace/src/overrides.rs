@@ -28,7 +28,7 @@ use vivace_compactor::Retention;
 use vivace_model::{Limits, Overrides, QueryLimits, RetentionLimits, TenantLimits, TenantOverrides};
 use vivace_runtime::{Environment, Readiness, Watched, from_yaml};
 
-pub(crate) use self::api::routes;
+pub(crate) use self::api::{OPERATIONS, routes};
 pub(crate) use self::config::LimitsConfig;
 pub(crate) use self::status_pages::status_pages;
 use self::stored::StoredOverrides;

@@ -1,4 +1,4 @@
-//! Generates `docs/reference/settings.md`, `docs/reference/metrics.md` and the keys in
+//! Generates `docs/reference/settings.md`, `docs/reference/metrics.md`, `docs/reference/openapi.json` and the keys in
 //! `docs/reference/limits.md` from the code, and checks them.
 //! Owns: these pages below their mark. `make pages` writes them, and the tests here compare them.
 //! Does not own: what is above the mark, and the type and labels of a metric with labels, which nobody can read from a
@@ -30,6 +30,7 @@ use crate::version::BUILD;
 
 const SETTINGS_PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/settings.md");
 const METRICS_PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/metrics.md");
+const OPENAPI_DOCUMENT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/openapi.json");
 const MARK: &str = "<!-- table -->\n";
 /// Placeholder for a type and labels that must be written by hand.
 const UNKNOWN: &str = "?";
@@ -55,6 +56,18 @@ fn check(page: &str, render: impl FnOnce(&str) -> String) {
         std::fs::write(page, format!("{head}{MARK}{rendered}")).unwrap();
     } else {
         assert_eq!(known, rendered, "{page} is out of date: run `make pages`");
+    }
+}
+
+#[test]
+fn the_openapi_document_is_up_to_date() {
+    let document = vivace_query_frontend::openapi::document(&crate::openapi::operations(), "");
+
+    if std::env::var_os("VIVACE_TEST_WRITE_PAGES").is_some() {
+        std::fs::write(OPENAPI_DOCUMENT, document).unwrap();
+    } else {
+        let is_current = std::fs::read_to_string(OPENAPI_DOCUMENT).unwrap() == document;
+        assert!(is_current, "{OPENAPI_DOCUMENT} is out of date: run `make pages`");
     }
 }
 

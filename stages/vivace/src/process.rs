@@ -5,14 +5,11 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use anyhow::{Result, bail};
-use axum::Json;
 use axum::http::StatusCode;
-use axum::routing::get;
-use serde_json::json;
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use tracing::info;
-use vivace_access::{Access, Need, Port};
+use vivace_access::{Access, Port};
 use vivace_distributor::Receiver;
 use vivace_ledger::{LayoutKeeper, LedgerMemory};
 use vivace_memory::{Governor, MemoryCollector};
@@ -34,6 +31,7 @@ use crate::settings::{ProcessConfig, Settings};
 use crate::stages::{Offers, Phase, STAGES, Stages, Wiring, names};
 use crate::start::OpenLog;
 use crate::start_gates::StartGates;
+use crate::status::receivers;
 use crate::store_check::open_stores;
 use crate::version::BUILD;
 use crate::{access, demo, disk, memory, servers, start, start_checks};
@@ -304,12 +302,6 @@ async fn serve_offers(
     let page = page_address(&wiring, http);
     log_endpoints(&wiring, http, &page);
     let Wiring { settings, mut supervisor, clock, ports, queries, offers, limits, .. } = wiring;
-    // For the page, which tells where to send spans.
-    let receivers = format!("{}/api/status/receivers", settings.query_frontend.http_api_prefix);
-    let otlp_ports = json!({
-        "grpcPort": offers.otlp.map(|otlp| otlp.grpc.port()),
-        "httpPort": offers.otlp.map(|otlp| otlp.http.port()),
-    });
     if let (Some(say), Some(otlp)) = (demo, offers.otlp) {
         supervisor.spawn_ordered(Phase::Intake as u8, "demo", move |shutdown| {
             demo::run(otlp.grpc, page, clock, say, shutdown)
@@ -324,7 +316,8 @@ async fn serve_offers(
         let serve = |shutdown| servers::serve(server, shutdown);
         supervisor.spawn_on(&queries, Phase::Serve as u8, "grpc", serve);
     }
-    let api = offers.api.map(|api| api.route(&receivers, Need::READ, get(Json(otlp_ports))));
+    let api =
+        offers.api.map(|api| api.merge(receivers::routes(&settings.query_frontend.http_api_prefix, otlp)));
     let elsewhere = (StatusCode::NOT_FOUND, no_such_path(&settings, api.is_some()));
     let all = api.unwrap_or_default().layered(traced).merge(offers.pages);
     routes.http.set(servers::with_advice_for_senders(ports.access.serve(all).fallback(elsewhere), otlp));

@@ -6,6 +6,7 @@
 mod counts;
 mod log_state;
 mod overview;
+pub(crate) mod receivers;
 mod samples;
 mod sources;
 
@@ -29,6 +30,7 @@ use vivace_disk::DiskReport;
 use vivace_log::{SharedLog, TopicsConfig};
 use vivace_model::Clock;
 use vivace_query_frontend::QueryFrontend;
+use vivace_query_frontend::openapi::{Content, Operation};
 use vivace_runtime::{GrpcClient, Readiness, SharedRegistry};
 
 use self::overview::{Inputs, Overview};
@@ -42,6 +44,17 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 const KEEP: Duration = Duration::from_secs(3);
 const SWITCHED_OFF: &str = "the overview tells about all tenants, and is switched off: set \
                             VIVACE_QUERY_FRONTEND_STATUS_ENABLED=true if only operators can reach it\n";
+
+pub(crate) const OVERVIEW: Operation = Operation {
+    path: "/api/status/overview",
+    summary: "The state of the whole installation",
+    description: "It needs an admin of all tenants. An answer is cached for three seconds.",
+    response: Some(Content::json::<Overview>()),
+    errors: &[(403, "The caller is no admin of all tenants, or the overview is switched off.")],
+    need: Need::Operator,
+    has_tenant: false,
+    ..Operation::GET
+};
 
 /// What the overview looks at.
 pub(crate) struct Observed {
@@ -72,10 +85,10 @@ struct Status {
 /// The route, below the prefix of the query API.
 pub(crate) fn routes(settings: &Settings, observed: Observed) -> Routes {
     let Settings { query_frontend: config, process, access, topics, .. } = settings;
-    let path = format!("{}/api/status/overview", config.http_api_prefix);
+    let path = format!("{}{}", config.http_api_prefix, OVERVIEW.path);
     // A proxy that checks callers lets each of them use the whole API.
     if !config.status_enabled.unwrap_or(access.is_on() || !process.multitenancy_enabled) {
-        return Routes::default().route(&path, Need::Operator, get((StatusCode::FORBIDDEN, SWITCHED_OFF)));
+        return Routes::default().route(&path, OVERVIEW.need, get((StatusCode::FORBIDDEN, SWITCHED_OFF)));
     }
     let sources = Sources {
         names: config.status_sources.clone(),
@@ -83,7 +96,7 @@ pub(crate) fn routes(settings: &Settings, observed: Observed) -> Routes {
         own: process.http_listen,
     };
     let status = Status { observed, topics: topics.clone(), sources, last: Mutex::default() };
-    Routes::default().route(&path, Need::Operator, get(show).with_state(Arc::new(status)))
+    Routes::default().route(&path, OVERVIEW.need, get(show).with_state(Arc::new(status)))
 }
 
 async fn show(State(status): State<Arc<Status>>) -> Response {

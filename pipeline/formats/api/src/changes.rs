@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::explain::SentencePart;
@@ -12,8 +13,9 @@ use crate::explain::SentencePart;
 pub type ExplainParameters = BTreeMap<String, String>;
 
 /// What changed, and how each service is doing.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
+#[schemars(!default)]
 pub struct Overview {
     /// The times of all curves.
     pub timeline: Timeline,
@@ -28,9 +30,10 @@ pub struct Overview {
     pub message: Option<String>,
 }
 
-/// Point `i` of a curve covers `step_ms` from `start_ms + i * step_ms`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// Point `i` of a curve covers `stepMs` from `startMs + i * stepMs`. Times are Unix milliseconds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
+#[schemars(!default)]
 pub struct Timeline {
     /// The start of the range, rounded down to a step.
     pub start_ms: u64,
@@ -43,8 +46,9 @@ pub struct Timeline {
 }
 
 /// A change. It reads "`summary` since TIME. `detail`", or "`summary` from TIME to TIME. `detail`" if it is over.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
+#[schemars(!default)]
 pub struct Change {
     /// What changed.
     pub kind: ChangeKind,
@@ -76,12 +80,12 @@ pub struct Change {
     pub curve: Vec<Option<f64>>,
     /// TraceQL that finds its requests.
     pub query: String,
-    /// The question that explains it.
+    /// The parameters of `/api/explain` that explain it.
     pub explain: ExplainParameters,
 }
 
 /// What changed, the worst kind first.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum ChangeKind {
     /// More requests fail.
@@ -105,8 +109,9 @@ pub enum ChangeKind {
 }
 
 /// A service with spans in the range, or in the time that the range is compared with.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
+#[schemars(rename = "ServiceHealth", !default)]
 pub struct Service {
     /// Its `service.name`.
     pub name: String,
@@ -122,8 +127,9 @@ pub struct Service {
 }
 
 /// The numbers and curves of some spans.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
+#[schemars(!default)]
 pub struct Numbers {
     /// The number of spans.
     pub requests: u64,
@@ -131,35 +137,37 @@ pub struct Numbers {
     pub rate: f64,
     /// The number of failed spans.
     pub errors: u64,
-    /// The median duration.
+    /// The median duration, in nanoseconds.
     pub p50: u64,
-    /// The 95th percentile.
+    /// The 95th percentile, in nanoseconds.
     pub p95: u64,
-    /// The longest duration.
+    /// The longest duration, in nanoseconds.
     pub max: u64,
-    /// The same for each step.
+    /// Rate, errors and durations for each step.
     pub curves: Curves,
     /// TraceQL that finds the spans.
     pub query: String,
 }
 
 /// A value for each step; none where it is unknown.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
+#[schemars(!default)]
 pub struct Curves {
     /// Spans per second. It is unknown before the first data, and while spans are still arriving.
     pub rate: Vec<Option<f64>>,
     /// The share of failed spans, from 0 to 1.
     pub error_share: Vec<Option<f64>>,
-    /// The median duration.
+    /// The median duration, in nanoseconds.
     pub p50: Vec<Option<u64>>,
-    /// The 95th percentile.
+    /// The 95th percentile, in nanoseconds.
     pub p95: Vec<Option<u64>>,
 }
 
 /// A change that is not over, in a few words for a table.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
+#[schemars(!default)]
 pub struct Trend {
     /// What changed.
     pub kind: ChangeKind,
@@ -167,13 +175,14 @@ pub struct Trend {
     pub figure: String,
     /// When it began.
     pub since_ms: u64,
-    /// The question that explains it.
+    /// The parameters of `/api/explain` that explain it.
     pub explain: ExplainParameters,
 }
 
 /// A value of `service.version`.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
+#[schemars(!default)]
 pub struct Version {
     /// The value, such as `1.5.0`.
     pub name: String,
@@ -184,8 +193,9 @@ pub struct Version {
 }
 
 /// Spans by the values of some attributes.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
+#[schemars(!default)]
 pub struct Breakdown {
     /// The times of all curves.
     pub timeline: Timeline,
@@ -202,8 +212,9 @@ pub struct Breakdown {
 }
 
 /// The spans that have the same values.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
+#[schemars(rename = "BreakdownRow", !default)]
 pub struct Row {
     /// One for each parameter `by`; none if the spans lack the attribute.
     pub values: Vec<Option<String>>,
@@ -217,12 +228,13 @@ pub struct Row {
 }
 
 /// Spans by their start and duration.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
+#[schemars(!default)]
 pub struct Heatmap {
     /// The times of the columns.
     pub timeline: Timeline,
-    /// Row `j` has the durations from `bounds[j]` to `bounds[j + 1]`, on a logarithmic scale. Empty without spans.
+    /// Row `j` has the nanoseconds from `bounds[j]` to `bounds[j + 1]`, on a logarithmic scale. Empty without spans.
     pub bounds: Vec<u64>,
     /// For each step, the spans of each row.
     pub counts: Vec<Vec<u64>>,

@@ -1,11 +1,12 @@
 //! The response of `/api/search/check`.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::suggestion::Suggestion;
 
 /// What is wrong with a query, and what was probably meant.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct QueryCheck {
     /// Whether the query is valid TraceQL.
     pub valid: bool,
@@ -20,7 +21,7 @@ pub struct QueryCheck {
 }
 
 /// A position in a query.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct QueryPosition {
     /// From 1.
     pub line: usize,

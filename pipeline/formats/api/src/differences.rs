@@ -1,11 +1,12 @@
 //! The response of `/api/metrics/differences`.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::suggestion::Suggestion;
 
 /// What distinguishes selected spans from the others.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Comparison {
     /// The first difference in a sentence, and which operations were compared if not all. Empty if there is neither.
     #[serde(default)]
@@ -41,7 +42,7 @@ impl Comparison {
 }
 
 /// Numbers of spans.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Sides {
     /// In the selection.
     pub selected: u64,
@@ -50,7 +51,7 @@ pub struct Sides {
 }
 
 /// An attribute whose values differ between the sides.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Difference {
     /// The name, with its scope.
     pub attribute: String,
@@ -65,7 +66,7 @@ pub struct Difference {
 }
 
 /// The spans that have a value.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ValueCount {
     /// The value for display.
     pub text: String,

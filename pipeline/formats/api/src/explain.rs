@@ -1,19 +1,11 @@
 //! The response of `/api/explain`: how requests differ from a baseline, and why.
 //!
-//! | parameter | meaning |
-//! | --- | --- |
-//! | `q` | one span filter; the topmost spans that match it are the requests. Default: all roots |
-//! | `start`, `end`, `since` | the window |
-//! | `baseline` | the name of a [`Baseline`], or of a time and a group: `yesterday,succeeded` |
-//! | `baselineStart`, `baselineEnd` | any other time |
-//! | `baselineQuery` | other requests, in place of `q`; of the window, unless another time is given |
-//! | `minDuration`, `maxDuration` | with the window, a box in a heatmap; the baseline is what lies outside it |
-//!
 //! Without a baseline, the answer describes the mean request. All strings are plain text, and may come from spans.
 
 mod baseline;
 mod sentence;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use self::baseline::{Baseline, UnknownBaseline};
@@ -21,8 +13,9 @@ pub use self::sentence::{PartKind, SentencePart};
 use crate::differences::Comparison;
 
 /// How requests differ from a baseline, and why.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
+#[schemars(!default)]
 pub struct Explanation {
     /// The answer in one sentence, without a full stop.
     pub summary: String,
@@ -59,7 +52,7 @@ pub struct Explanation {
 }
 
 /// What kind of answer an explanation is.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Verdict {
     /// At least one finding is significant, or the mean has clearly changed.
@@ -75,8 +68,9 @@ pub enum Verdict {
 }
 
 /// The requests of the window or of the baseline.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
+#[schemars(!default)]
 pub struct Side {
     /// TraceQL that finds them.
     pub query: String,
@@ -95,8 +89,9 @@ pub struct Side {
 }
 
 /// One change, or without a baseline one large part of the mean request.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
+#[schemars(!default)]
 pub struct Finding {
     /// What has changed.
     pub kind: FindingKind,
@@ -136,7 +131,7 @@ pub struct Finding {
 }
 
 /// What has changed.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum FindingKind {
     /// An operation spends more time itself.
@@ -168,8 +163,9 @@ pub enum FindingKind {
 }
 
 /// The value of an attribute that accounts for a finding.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(!default)]
 pub struct Who {
     /// The name, with its scope.
     pub attribute: String,
@@ -182,8 +178,9 @@ pub struct Who {
 }
 
 /// A span of a trace.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
+#[schemars(!default)]
 pub struct Example {
     /// The id of the trace, in hex.
     pub trace_id: String,
@@ -192,8 +189,9 @@ pub struct Example {
 }
 
 /// A service that may be the cause.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(!default)]
 pub struct Suspect {
     /// Its `service.name`.
     pub service: String,
@@ -202,8 +200,9 @@ pub struct Suspect {
 }
 
 /// A row of the mean request.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
+#[schemars(rename = "TreeNode", !default)]
 pub struct Node {
     /// 0 for the operation of a request.
     pub depth: usize,
@@ -223,7 +222,7 @@ pub struct Node {
 }
 
 /// What a row of the mean request stands for.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum NodeKind {
     /// A statement for a database.
@@ -241,8 +240,9 @@ pub enum NodeKind {
 }
 
 /// Means over all requests of a side. Divided by the `calls` of its root, they are means over that operation.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
+#[schemars(!default)]
 pub struct NodeValues {
     /// Calls per request.
     pub calls: f64,

@@ -2,6 +2,9 @@
 //! Owns: building requests, reading responses into types, errors, and writing spans as JSON.
 //! Does not own: TLS and credentials, which come with the caller's HTTP client; retries; what to advise users.
 //! Guarantee: unknown fields are ignored and absent ones have defaults, so Tempo and other releases can be read.
+//!
+//! The comments of types with `JsonSchema` are their descriptions in the OpenAPI document. That describes what the
+//! server writes, so `!default` keeps the defaults of readers out of it.
 
 pub mod changes;
 mod check;

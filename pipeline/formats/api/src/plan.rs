@@ -1,10 +1,12 @@
 //! The response of the routes below `/api/plan`: what a query will read, from where, and what would make it cheaper.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The plan of a query. A caller with a mask gets only the obstacles that follow from its own request.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
+#[schemars(!default)]
 pub struct Plan {
     /// What the query reads and why, in one sentence.
     pub summary: String,
@@ -20,7 +22,7 @@ pub struct Plan {
 }
 
 /// A way to get at spans.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum AccessPath {
     /// The spans that are not in blocks yet.
@@ -47,7 +49,7 @@ pub enum AccessPath {
 }
 
 /// What a query reads by one access path.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PathRead {
     /// The access path.
@@ -68,7 +70,7 @@ pub struct PathRead {
 }
 
 /// Why an access path does not answer for some spans.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Obstacle {
     /// The path that does not apply.

@@ -1,18 +1,12 @@
 //! The response of `/api/search/resolve`: what a string that somebody has typed into a search means.
-//!
-//! | parameter | meaning |
-//! | --- | --- |
-//! | `q` | the string |
-//! | `start`, `end`, `since` | where names are looked up, unless the words say. Default: the newest data |
-//! | `keepRange` | `true`: words do not replace that range |
-//! | `environment` | the p95 for `slow` is that of this environment. It does not become a part of `query` |
-//! | `onlyId` | `true`: the string must name one trace, so short ids and ids without a label count, too |
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// What a typed string means.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
+#[schemars(!default)]
 pub struct Resolution {
     /// What it was taken for.
     pub kind: TypedKind,
@@ -31,7 +25,7 @@ pub struct Resolution {
 }
 
 /// What a search takes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum TypedKind {
     /// Words, such as `checkout slow`.
@@ -45,8 +39,9 @@ pub enum TypedKind {
 }
 
 /// A trace, and perhaps one of its spans.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
+#[schemars(!default)]
 pub struct TraceReference {
     /// 32 hexadecimal digits.
     pub trace_id: String,

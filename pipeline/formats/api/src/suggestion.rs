@@ -2,14 +2,16 @@
 
 use std::fmt;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Ends the advice on an invalid query, for those who have the manual.
 pub const SEE_DOCS: &str = "See docs/guides/traceql.md for examples.";
 
-/// What is wrong with a query or a request, and what to ask instead. It displays as its item of `hints`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// What is wrong with a query or a request, and what to ask instead.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(!default)]
 pub struct Suggestion {
     /// Whole sentences, with code in backticks. It is empty if `query` or `example` says it all.
     pub text: String,

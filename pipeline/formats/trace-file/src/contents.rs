@@ -3,6 +3,7 @@
 use indexmap::IndexMap;
 use prost::bytes::Bytes;
 use prost::{DecodeError, Message};
+use schemars::JsonSchema;
 use serde::Serialize;
 use vivace_model::TraceId;
 use vivace_model::span_time::is_timed;
@@ -51,16 +52,23 @@ impl EncodedTrace {
 }
 
 /// A trace in a list. Service and name are those of its root, or else of its earliest span.
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Default, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[allow(missing_docs, reason = "the names say it")]
+#[schemars(rename = "ListedTrace")]
 pub struct TraceSummary {
+    /// Its id, in hex.
     pub trace_id: String,
+    /// The service of its root.
     pub service: String,
+    /// The name of its root.
     pub name: String,
+    /// The start of its earliest span.
     pub start_unix_nano: u64,
+    /// The time from then until its last span ends.
     pub duration_nanos: u64,
+    /// The number of its spans.
     pub spans: u32,
+    /// The number of its failed spans.
     pub errors: u32,
     /// Of the span that gave the name: whether it has a parent, and its start.
     #[serde(skip)]

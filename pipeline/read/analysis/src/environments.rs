@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 
+use schemars::JsonSchema;
 use serde::Serialize;
 use vivace_query::{Group, Groups, QueryError};
 use vivace_traceql::LabelKey;
@@ -11,17 +12,21 @@ use crate::Scope;
 use crate::scope::ENVIRONMENT_KEYS;
 pub use crate::scope::is_in_environment as condition;
 
-/// The environments of a time range, those with most spans first.
-#[derive(Debug, Serialize)]
+/// The environments of a time range.
+#[derive(Debug, Serialize, JsonSchema)]
 pub struct Environments {
+    /// Those with most spans come first.
     environments: Vec<Environment>,
 }
 
-#[derive(Debug, Serialize)]
+/// A value of `deployment.environment.name` or `deployment.environment`.
+#[derive(Debug, Serialize, JsonSchema)]
 struct Environment {
+    /// The value.
     name: String,
+    /// The number of its spans.
     spans: u64,
-    /// It has parentheses, so that clients can join it with other conditions.
+    /// Its condition in TraceQL. It has parentheses, so that clients can join it with other conditions.
     condition: String,
 }
 

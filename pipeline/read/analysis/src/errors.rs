@@ -10,6 +10,7 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
+use schemars::JsonSchema;
 use serde::Serialize;
 use vivace_api::changes::Timeline;
 use vivace_memory::{Part, Permit};
@@ -62,31 +63,47 @@ static HOSTS: LazyLock<[Attribute; 2]> =
 const HOSTS_MAX: usize = 3;
 
 /// The errors of a time range.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 pub struct Errors {
     /// The origins in all groups, listed or not.
     total: u64,
+    /// The most frequent come first.
     groups: Vec<ErrorGroup>,
+    /// Whether there are more groups than the limit.
     more: bool,
+    /// The times of all series.
     timeline: Timeline,
 }
 
-#[derive(Debug, Serialize)]
+/// Errors that began in the same operation for the same reason.
+#[derive(Debug, Serialize, JsonSchema)]
 struct ErrorGroup {
+    /// The service in which they began.
     service: String,
+    /// The name of their spans.
     operation: String,
+    /// Their reason. Ids and numbers that differ among them are `*`.
     message: String,
+    /// The hosts that were called, if there are at most three.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     hosts: BTreeSet<String>,
+    /// The number of errors.
     count: u64,
+    /// How many of them belong to requests that still succeeded.
     healed: u64,
+    /// The count for each step.
     series: Vec<u64>,
+    /// The time of the first, in RFC 3339.
     first: String,
+    /// The time of the last, in RFC 3339.
     last: String,
+    /// The trace of an example, in hex. It may be none while older queriers run.
     #[serde(rename = "traceID")]
     trace_id: Option<String>,
+    /// The span of that example.
     #[serde(rename = "spanID")]
     span_id: Option<String>,
+    /// TraceQL that finds their spans.
     query: String,
 }
 

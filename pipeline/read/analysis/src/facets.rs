@@ -5,6 +5,7 @@
 mod counts;
 mod ranking;
 
+use schemars::JsonSchema;
 use serde::Serialize;
 use vivace_query::{GroupingId, Groups, QueryError, compute};
 use vivace_traceql::ast::{Attribute, Field, Literal, Pipeline};
@@ -20,7 +21,7 @@ const REPEATED_BYTES_MAX: usize = 24 << 10;
 const RECOUNTED_BYTES_MAX: usize = 512;
 
 /// The facets of some spans.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 pub struct Facets {
     /// The number of spans.
     pub spans: u64,
@@ -29,7 +30,7 @@ pub struct Facets {
 }
 
 /// The values of one attribute.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 pub struct Facet {
     /// The attribute, as in queries.
     pub attribute: String,
@@ -42,7 +43,7 @@ pub struct Facet {
 }
 
 /// One value of an attribute.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 pub struct FacetValue {
     /// The value as plain text.
     pub value: String,

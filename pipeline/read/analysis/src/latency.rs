@@ -1,6 +1,7 @@
 //! The requests, errors and quantiles of a group of spans, as answers have them.
 //! Guarantee: a quantile is that of `quantile_over_time()`, but never beyond the shortest or the longest span.
 
+use schemars::JsonSchema;
 use serde::Serialize;
 use vivace_query::{Groups, Measures, QueryError, Stats};
 use vivace_traceql::ast::Pipeline;
@@ -9,7 +10,7 @@ use vivace_traceql::quantile;
 use crate::scope::Scope;
 
 /// The requests, errors and durations of a group. All numbers are 0 if it has no spans.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 pub struct Latency {
     /// The number of spans.
     pub requests: u64,
@@ -17,7 +18,7 @@ pub struct Latency {
     pub errors: u64,
     /// The median duration, in nanoseconds.
     pub p50: u64,
-    /// The 95th percentile.
+    /// The 95th percentile, in nanoseconds.
     pub p95: u64,
 }
 

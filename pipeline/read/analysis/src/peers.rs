@@ -1,5 +1,6 @@
 //! Where a duration lies among the spans of the same service and name.
 
+use schemars::JsonSchema;
 use serde::Serialize;
 use vivace_query::{Groups, Measures, QueryError};
 use vivace_traceql::ast::{Attribute, BinaryOp, Field, Intrinsic, Kind, Literal, Pipeline};
@@ -7,12 +8,17 @@ use vivace_traceql::ast::{Attribute, BinaryOp, Field, Intrinsic, Kind, Literal, 
 use crate::{Latency, Scope};
 
 /// The spans of an operation, and how many of them are faster than a duration.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 pub struct Peers {
+    /// The number of spans.
     peers: u64,
+    /// How many of them are shorter than `duration`.
     faster: u64,
+    /// Their median duration, in nanoseconds.
     p50: u64,
+    /// Their 95th percentile, in nanoseconds.
     p95: u64,
+    /// TraceQL that finds them.
     query: String,
 }
 

@@ -9,6 +9,7 @@ mod url_hosts;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::Serialize;
 use vivace_query::{Groups, QueryError, Stats};
 use vivace_traceql::ast::{Attribute, Pipeline, Relation};
@@ -23,8 +24,9 @@ use crate::{Latency, Scope};
 const TARGETS_MAX: usize = 200;
 
 /// The calls of a time range.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 pub struct ServiceMap {
+    /// The length of the time range.
     seconds: f64,
     /// Services come first.
     pub nodes: Vec<Node>,
@@ -33,7 +35,8 @@ pub struct ServiceMap {
 }
 
 /// Something that calls or is called.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "MapNode")]
 pub struct Node {
     /// No other node has this name.
     pub name: String,
@@ -42,11 +45,13 @@ pub struct Node {
     pub kind: &'static str,
     #[serde(flatten)]
     latency: Latency,
+    /// TraceQL that finds its requests.
     query: String,
 }
 
 /// The calls from one node to another.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "MapEdge")]
 pub struct Edge {
     /// The name of the caller.
     pub from: String,
@@ -58,6 +63,7 @@ pub struct Edge {
     /// Its calls.
     #[serde(flatten)]
     pub latency: Latency,
+    /// TraceQL that finds its calls.
     query: String,
 }
 

@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use schemars::JsonSchema;
 use serde::Serialize;
 use vivace_model::time_units::MINUTE;
 use vivace_query::{Aggregate, Group, GroupingId, Groups, Measures, QueryError, Stats};
@@ -15,22 +16,26 @@ use crate::name::{Name, UniqueNames};
 use crate::{Latency, Scope};
 
 /// The services of a time range.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 pub struct Services {
+    /// The length of the time range.
     seconds: f64,
     /// Those with most requests come first.
     pub services: Vec<Service>,
 }
 
 /// A service that has spans.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "ServiceRequests")]
 pub struct Service {
     /// No other service of the answer has this name.
     pub name: String,
     /// Its requests.
     #[serde(flatten)]
     pub latency: Latency,
+    /// Its requests in each interval of `points` or `step`.
     series: Vec<u64>,
+    /// TraceQL that finds its requests.
     pub(crate) query: String,
     /// The value of `service.name`, with its type.
     #[serde(skip)]

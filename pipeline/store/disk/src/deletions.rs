@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::Serialize;
 use tracing::{info, warn};
 use vivace_model::{TenantId, UnixNanos};
@@ -12,19 +13,24 @@ use crate::eviction::{Stored, end_of};
 const TENANTS_MAX: usize = 20;
 
 /// The tenants that have lost traces, the most recent first.
-#[derive(Clone, Debug, Default, Serialize)]
+#[derive(Clone, Debug, Default, Serialize, JsonSchema)]
 #[serde(transparent)]
 pub(crate) struct Deletions(pub(crate) Vec<TenantDeletions>);
 
-#[derive(Clone, Debug, Serialize)]
+/// What a tenant has lost to the limit.
+#[derive(Clone, Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct TenantDeletions {
+    /// Its name.
+    #[schemars(with = "String")]
     pub(crate) tenant: TenantId,
+    /// The number of deleted spans.
     pub(crate) spans: u64,
     /// Those of them that went on arrival, because they were older than what the limit keeps.
     pub(crate) imported_spans: u64,
     /// The end of the newest deleted span.
     newest_unix_ms: u64,
+    /// The time of the last deletion.
     at_unix_ms: u64,
 }
 

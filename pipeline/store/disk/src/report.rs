@@ -1,5 +1,6 @@
 //! What the status and the log say about the disk. Pure functions of a measurement.
 
+use schemars::JsonSchema;
 use serde::Serialize;
 use vivace_model::quantity::bytes;
 use vivace_model::{ByteSize, counted};
@@ -11,19 +12,25 @@ use crate::limit::DiskLimit;
 use crate::record::Hold;
 use crate::usage::Usage;
 
-/// The state of the disk, as `/api/status/overview` has it.
-#[derive(Clone, Debug, Serialize)]
+/// The state of the data folder of a single server.
+#[derive(Clone, Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DiskReport {
+    /// The size of Vivace's files in it.
     pub(crate) used_bytes: u64,
+    /// The size of the other files in it.
     pub(crate) foreign_bytes: u64,
+    /// The limit of the folder; none if it has none.
     pub(crate) limit_bytes: Option<u64>,
+    /// The free space of its volume.
     pub(crate) available_bytes: u64,
+    /// The days of traces that fit, at the current rate.
     pub(crate) estimated_days: Option<f64>,
     /// The estimate as a sentence.
     pub(crate) estimate: Option<String>,
     /// What an operator should do before spans are refused.
     pub(crate) warning: Option<String>,
+    /// The last tenants that have lost traces to the limit, the most recent first.
     pub(crate) deleted: Deletions,
 }
 

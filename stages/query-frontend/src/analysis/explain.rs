@@ -1,20 +1,57 @@
 //! The parameters of `/api/explain`.
 
-use axum::response::{IntoResponse, Response};
 use vivace_analysis::environments;
 use vivace_analysis::explain::{self, Question, requests_of};
-use vivace_api::explain::Baseline;
+use vivace_api::explain::{Baseline, Explanation};
 use vivace_model::nanos;
 use vivace_query::QueryError;
 use vivace_traceql::ast::FieldExpr;
 
+use super::ENVIRONMENT;
 use crate::error::ApiError;
+use crate::openapi::{Operation, Parameter};
 use crate::request::ApiRequest;
-use crate::request::params::{baselines, time};
-use crate::response::encoded_body::encode_json;
+use crate::request::params::{END, SINCE_OR_HOUR, START, baselines, time};
 use crate::response::headers::describe;
+use crate::response::reply::Reply;
 
-pub(super) async fn explain(request: ApiRequest) -> Result<Response, ApiError> {
+pub(super) const EXPLAIN: Operation = Operation {
+    path: "/api/explain",
+    summary: "How the requests of a window differ from a baseline, and why",
+    description: "Without a baseline, the answer says where the mean request spends its time.",
+    parameters: &[
+        Parameter::text(
+            "q",
+            "A span filter. The topmost spans that match it are the requests. Default: all roots.",
+        ),
+        START,
+        END,
+        SINCE_OR_HOUR,
+        ENVIRONMENT,
+        Parameter::text(
+            "baseline",
+            "A time: `before`, `yesterday`, `lastWeek` or `none` (the default). A group: `succeeded`, `usual` or \
+             `version:NAME`. Both, as in `yesterday,succeeded`. Or `auto`, which chooses one that suits `q`.",
+        ),
+        Parameter::text(
+            "baselineStart",
+            "The start of any other time. Requests of the window are left out of it.",
+        ),
+        Parameter::text("baselineEnd", "The end of that time."),
+        Parameter::text(
+            "baselineQuery",
+            "Other requests to compare with; of the window, unless another time is given.",
+        ),
+        Parameter::text(
+            "minDuration",
+            "The shortest request of a box in a heatmap. The baseline lies outside it.",
+        ),
+        Parameter::text("maxDuration", "The longest request of that box."),
+    ],
+    ..Operation::GET
+};
+
+pub(super) async fn explain(request: ApiRequest) -> Result<Reply<Explanation>, ApiError> {
     let ApiRequest { api, caller, params, .. } = &request;
     let now = api.now();
     let mut range = params.range_or_last_hour(now)?;
@@ -52,7 +89,9 @@ pub(super) async fn explain(request: ApiRequest) -> Result<Response, ApiError> {
     }
 
     let answer = explain::explain(&api.engine, caller, question, &baselines).await?;
-    Ok((describe(&answer), encode_json(answer.value, api).await?).into_response())
+
+    let headers = describe(&answer);
+    Ok(Reply::new(answer.value, api).await?.with_headers(headers))
 }
 
 async fn requests(

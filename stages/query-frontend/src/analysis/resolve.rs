@@ -1,18 +1,42 @@
 //! The parameters of `/api/search/resolve`.
 
-use axum::response::Response;
 use vivace_analysis::resolve::{self, TypedSearch};
+use vivace_api::resolve::Resolution;
 use vivace_input::NamedTrace;
 use vivace_query::compute;
 
 use crate::error::ApiError;
+use crate::openapi::{Operation, Parameter};
 use crate::request::ApiRequest;
 use crate::request::lookup::pasted_trace;
-use crate::response::encoded_body::encode_json;
+use crate::request::params::{END, SINCE, START};
+use crate::response::reply::Reply;
+
+pub(super) const RESOLVE: Operation = Operation {
+    path: "/api/search/resolve",
+    summary: "What a string means that somebody has typed into a search",
+    description: "Names are looked up in the time range, unless the words name another. Default: the newest data.",
+    parameters: &[
+        Parameter::text("q", "Words, TraceQL, or a string with ids of traces."),
+        START,
+        END,
+        SINCE,
+        Parameter::flag("keepRange", "Words do not replace the time range."),
+        Parameter::text(
+            "environment",
+            "The environment whose p95 `slow` stands for. It is not added to `query`.",
+        ),
+        Parameter::flag(
+            "onlyId",
+            "`q` must name one trace, so short ids and ids without a label count, too.",
+        ),
+    ],
+    ..Operation::GET
+};
 
 pub(super) async fn resolve(
     ApiRequest { api, caller, params, .. }: ApiRequest,
-) -> Result<Response, ApiError> {
+) -> Result<Reply<Resolution>, ApiError> {
     let text = params.get("q").unwrap_or_default();
 
     let resolution = if params.flag("onlyId")? {
@@ -29,5 +53,5 @@ pub(super) async fn resolve(
         resolve::resolve(&api.engine, &caller, search).await?
     };
 
-    Ok(encode_json(resolution, &api).await?)
+    Ok(Reply::new(resolution, &api).await?)
 }

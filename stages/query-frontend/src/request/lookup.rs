@@ -6,6 +6,16 @@ use vivace_model::{SpanId, UnixNanos};
 use vivace_query::{QueryError, TraceRequest};
 
 use super::params::Params;
+use crate::openapi::Parameter;
+
+pub(crate) const TRACE_ID: Parameter = Parameter::path("id", "The id of the trace, in hex.");
+pub(crate) const LOOKUP_START: Parameter = Parameter::text(
+    "start",
+    "With `end`, the time range in which to look first. Times are written as for a search.",
+);
+pub(crate) const LOOKUP_END: Parameter = Parameter::text("end", "The end of that time range.");
+pub(crate) const CROP: Parameter =
+    Parameter::flag("crop", "Leaves out the spans outside of `start` and `end`.");
 
 /// What an answer without a trace says. Grafana knows such a text by its first words.
 pub(crate) fn trace_not_found() -> String {

@@ -12,11 +12,30 @@ use vivace_model::UnixNanos;
 use vivace_query::{QueryError, compute_over};
 use vivace_traceql::{TraceOrder, compile_bytes, parse};
 
+use crate::openapi::Parameter;
+
 /// Time range of a metrics query without one.
 pub(crate) const DEFAULT_LOOKBACK: Duration = Duration::from_hours(1);
 
 /// Default number of traces of a search.
 pub(crate) const LIMIT_DEFAULT: u32 = 20;
+
+pub(crate) const START: Parameter = Parameter::text(
+    "start",
+    "The start of the time range: a Unix time in seconds, milliseconds, microseconds or nanoseconds, RFC 3339, or a \
+     time such as `now-15m`. Without an offset, it is in UTC.",
+);
+pub(crate) const END: Parameter = Parameter::text("end", "The end of the time range, written as `start` is.");
+/// For [`Params::range_or_since`].
+pub(crate) const SINCE: Parameter = Parameter::text(
+    "since",
+    "The length of a time range that ends now, such as `15m`, in place of `start` and `end`.",
+);
+/// For [`Params::range_or_last_hour`].
+pub(crate) const SINCE_OR_HOUR: Parameter = Parameter::text(
+    "since",
+    "The length of the time range, such as `15m`, in place of `start`. Default: an hour. `end` is now by default.",
+);
 
 /// The parameters of a request, in order.
 #[derive(Debug, Default)]
@@ -37,12 +56,18 @@ impl Params {
 
     /// The first parameter of that name, unless it is empty.
     pub(crate) fn get(&self, name: &str) -> Option<&str> {
+        #[cfg(test)]
+        reads::note(name);
+
         let (_, value) = self.0.iter().find(|(key, _)| key == name)?;
         (!value.is_empty()).then_some(value)
     }
 
     /// All parameters of that name, also empty ones.
     pub(crate) fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
+        #[cfg(test)]
+        reads::note(name);
+
         self.0.iter().filter(move |(key, _)| key == name).map(|(_, value)| value.as_str())
     }
 
@@ -185,6 +210,23 @@ pub(crate) fn trace_order(name: &str) -> Result<TraceOrder, QueryError> {
         "" | "newest" => Ok(TraceOrder::Newest),
         "slowest" => Ok(TraceOrder::Slowest),
         _ => Err(QueryError::Invalid("order must be newest or slowest".into())),
+    }
+}
+
+/// The names that handlers have asked for on this thread. A test compares them with the OpenAPI document.
+#[cfg(test)]
+pub(crate) mod reads {
+    use std::cell::RefCell;
+    use std::collections::BTreeSet;
+
+    thread_local!(static NAMES: RefCell<BTreeSet<String>> = RefCell::default());
+
+    pub(super) fn note(name: &str) {
+        NAMES.with_borrow_mut(|names| names.insert(name.to_owned()));
+    }
+
+    pub(crate) fn take() -> BTreeSet<String> {
+        NAMES.take()
     }
 }
 

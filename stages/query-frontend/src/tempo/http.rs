@@ -4,14 +4,19 @@
 
 use std::sync::Arc;
 
+use axum::Json;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use schemars::JsonSchema;
+use serde::Serialize;
 use vivace_access::Routes;
 
 use crate::api::Api;
-use crate::serving::{Route, serve};
+use crate::openapi::{Content, Operation};
+use crate::serving::endpoint::Endpoint;
+use crate::serving::serve;
 
 mod accept;
 mod diff_handler;
@@ -23,51 +28,87 @@ mod plan_handler;
 mod search_handlers;
 mod trace_handlers;
 
-/// Tempo's routes, and our own.
-fn table() -> Vec<Route> {
-    let plans = vec![("/api/plan/{*route}", get(plan_handler::plan))];
-    let own = [outline_handlers::routes(), file_handler::routes(), crate::analysis::routes(), plans];
-    tempo_routes().into_iter().chain(own.into_iter().flatten()).collect()
+const STATUS: Operation = Operation { has_tenant: false, response: Some(Content::TEXT), ..Operation::GET };
+const ECHO: Operation =
+    Operation { path: "/api/echo", summary: "The word `echo`, to test a connection", ..STATUS };
+const SERVICES: Operation =
+    Operation { path: "/api/status/services", summary: "The stages of the process, one a line", ..STATUS };
+const BUILD_INFO: Operation = Operation {
+    path: "/api/status/buildinfo",
+    summary: "The version and the build",
+    response: Some(Content::json::<BuildInfo>()),
+    ..STATUS
+};
+
+/// Which build of Vivace answers.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+struct BuildInfo {
+    /// The branch that it was built from.
+    branch: &'static str,
+    /// The date of the build, or of its commit.
+    build_date: &'static str,
+    /// Who built it.
+    build_user: &'static str,
+    /// The version of the Rust compiler, under the name that Tempo's clients know.
+    go_version: &'static str,
+    /// Its commit.
+    revision: &'static str,
+    /// A version of Tempo, by which clients enable features.
+    version: String,
+    /// The version of Vivace.
+    vivace_version: &'static str,
 }
 
-fn tempo_routes() -> [Route; 14] {
-    [
-        ("/api/echo", get("echo")),
-        ("/api/status/buildinfo", get(build_info)),
-        ("/api/status/services", get(services)),
+/// Tempo's routes, and our own.
+fn table() -> Vec<Endpoint> {
+    let mut table = vec![
+        Endpoint::new(ECHO, get("echo")),
+        Endpoint::new(BUILD_INFO, get(build_info)),
+        Endpoint::new(SERVICES, get(services)),
         // Tempo's path, by which Kiali sees that tracing is up.
-        ("/status/services", get(services)),
-        ("/api/traces/{id}", get(trace_handlers::v1)),
-        ("/api/v2/traces/{id}", get(trace_handlers::v2)),
-        ("/api/v2/traces/diff", diff_handler::route()),
-        ("/api/search", get(search_handlers::traces)),
-        ("/api/search/tags", get(search_handlers::tag_names_v1)),
-        ("/api/v2/search/tags", get(search_handlers::tag_names_v2)),
-        ("/api/search/tag/{*tag}", get(search_handlers::tag_values_v1)),
-        ("/api/v2/search/tag/{*tag}", get(search_handlers::tag_values_v2)),
-        ("/api/metrics/query_range", get(search_handlers::range)),
-        ("/api/metrics/query", get(search_handlers::instant)),
-    ]
+        Endpoint::new(Operation { path: "/status/services", ..SERVICES }, get(services)),
+        diff_handler::endpoint(),
+        file_handler::endpoint(),
+        plan_handler::endpoint(),
+    ];
+    table.extend(trace_handlers::endpoints());
+    table.extend(outline_handlers::endpoints());
+    table.extend(search_handlers::endpoints());
+    table.extend(crate::analysis::endpoints());
+    table
 }
 
 /// The paths of all routes, without the prefix.
 pub(crate) fn paths() -> Vec<&'static str> {
-    table().into_iter().map(|(path, _)| path).collect()
+    table().into_iter().map(|endpoint| endpoint.path).collect()
+}
+
+/// The routes of Tempo's API and of the analyses, for the OpenAPI document.
+#[must_use]
+pub fn operations() -> Vec<Operation> {
+    table().into_iter().flat_map(|endpoint| endpoint.operations).collect()
 }
 
 /// All routes, below the configured prefix. All but the diff and the trace file accept GET only (405).
 pub(crate) fn routes(api: &Arc<Api>) -> Routes {
+    let routes = table().into_iter().map(|endpoint| (endpoint.path, endpoint.handler)).collect();
+
     // The configured URL of a data source may end with a slash.
     let prefix = &api.config.http_api_prefix;
-    serve(api, &[prefix.clone(), format!("{prefix}/")], table())
+    serve(api, &[prefix.clone(), format!("{prefix}/")], routes)
 }
 
-/// Clients enable features by `version`, so our own version is a field of its own.
-async fn build_info(State(api): State<Arc<Api>>) -> impl IntoResponse {
-    let mut build = serde_json::json!(api.build);
-    build["vivaceVersion"] = api.build.version.into();
-    build["version"] = api.config.tempo_version.as_str().into();
-    axum::Json(build)
+async fn build_info(State(api): State<Arc<Api>>) -> Json<BuildInfo> {
+    Json(BuildInfo {
+        branch: api.build.branch,
+        build_date: api.build.build_date,
+        build_user: api.build.build_user,
+        go_version: api.build.compiler,
+        revision: api.build.revision,
+        version: api.config.tempo_version.clone(),
+        vivace_version: api.build.version,
+    })
 }
 
 async fn services(State(api): State<Arc<Api>>) -> String {

@@ -11,10 +11,12 @@ use axum::extract::{DefaultBodyLimit, State};
 use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde_json::{Map, Value, json};
 use tracing::info;
 use vivace_access::{Need, Routes, Verb};
 use vivace_model::{TenantError, TenantId, causes};
+use vivace_query_frontend::openapi::{Content, Operation, Parameter, omit_none};
 
 use super::LimitSources;
 use super::stored::{ChangeError, OfTenant};
@@ -23,6 +25,70 @@ use crate::settings::Settings;
 
 /// Largest request, and so about the largest overrides of a tenant.
 const BODY_BYTES_MAX: usize = 64 * 1024;
+
+pub(crate) const OPERATIONS: [Operation; 4] = [SHOW, REPLACE, MERGE, REMOVE];
+
+const IF_MATCH: Parameter = Parameter::header(
+    "If-Match",
+    "The `ETag` of the overrides that the caller knows, or `0` if there are none yet.",
+);
+const NONE_YET: (u16, &str) = (404, "The tenant has no overrides of its own.");
+const OUTDATED: (u16, &str) = (412, "The overrides have changed since that `ETag`.");
+const UNCONDITIONAL: (u16, &str) = (428, "`If-Match` is missing.");
+
+const SHOW: Operation = Operation {
+    path: "/api/overrides",
+    summary: "The overrides of a tenant, with their version in the header `ETag`",
+    parameters: &[Parameter::choice(
+        "scope",
+        &["merged"],
+        None,
+        "Shows what is in force, whoever has set it.",
+    )],
+    response: Some(Content::json::<Overrides>()),
+    errors: &[NONE_YET],
+    need: Need::Caller(Verb::Admin),
+    ..Operation::GET
+};
+
+const REPLACE: Operation = Operation {
+    method: "post",
+    summary: "Replaces the overrides of a tenant",
+    parameters: &[IF_MATCH.required()],
+    body: Some(Content::json::<Overrides>()),
+    errors: &[OUTDATED, UNCONDITIONAL],
+    ..SHOW
+};
+
+const MERGE: Operation = Operation {
+    method: "patch",
+    summary: "Changes some overrides of a tenant",
+    description: "The body is a JSON merge patch of the overrides: `null` removes a key.",
+    parameters: &[IF_MATCH],
+    body: Some(Content::json::<Map<String, Value>>()),
+    errors: &[OUTDATED],
+    ..SHOW
+};
+
+const REMOVE: Operation = Operation {
+    method: "delete",
+    summary: "Removes the overrides of a tenant",
+    parameters: &[IF_MATCH.required()],
+    response: None,
+    errors: &[NONE_YET, OUTDATED, UNCONDITIONAL],
+    ..SHOW
+};
+
+/// The limits that users set for their tenant. docs/reference/limits.md lists the keys of each group.
+#[derive(JsonSchema)]
+#[schemars(transform = omit_none)]
+#[allow(dead_code, reason = "it describes JSON that is kept as it was sent")]
+struct Overrides {
+    /// How the usage of the tenant is counted.
+    cost_attribution: Option<Map<String, Value>>,
+    /// Which metrics are made of its spans.
+    metrics_generator: Option<Map<String, Value>>,
+}
 
 #[derive(Clone, Debug)]
 struct Api {
@@ -39,10 +105,10 @@ type HandlerResult = Result<Response, Refusal>;
 /// The route, below the prefix of the query API.
 pub(crate) fn routes(settings: &Settings, sources: Arc<LimitSources>) -> Routes {
     let api = Api { sources, multitenancy_enabled: settings.process.multitenancy_enabled };
-    let path = format!("{}/api/overrides", settings.query_frontend.http_api_prefix);
+    let path = format!("{}{}", settings.query_frontend.http_api_prefix, SHOW.path);
     let methods = get(show).post(replace).patch(merge).delete(remove);
     let handler = methods.layer(DefaultBodyLimit::max(BODY_BYTES_MAX)).with_state(api);
-    Routes::default().route(&path, Need::Caller(Verb::Admin), handler)
+    Routes::default().route(&path, SHOW.need, handler)
 }
 
 /// With `scope=merged`, what is in force, whoever has set it.

@@ -13,10 +13,10 @@ use vivace_runtime::serve_on_runtime;
 use super::metrics_generator::METRICS_GENERATOR;
 use super::{GROUPS, LEDGER, LIMIT, Phase, RunsOn, StageSpec, Wiring, demand, names, scale_all};
 use crate::folder_requests::FolderRequests;
-use crate::overrides;
 use crate::settings::Settings;
 use crate::status::{self, Observed};
 use crate::version::BUILD;
+use crate::{openapi, overrides};
 
 pub(super) static QUERY_FRONTEND: StageSpec = StageSpec {
     name: "query-frontend",
@@ -106,7 +106,9 @@ fn start(wiring: &mut Wiring) -> anyhow::Result<()> {
         clock: Arc::clone(&wiring.clock),
     };
     let status = status::routes(&wiring.settings, observed);
-    let api = frontend.routes().merge(status).layered(|api| serve_on_runtime(wiring.queries.clone(), api));
+    let document = frontend.document_route(openapi::operations());
+    let api = frontend.routes().merge(status).merge(document);
+    let api = api.layered(|api| serve_on_runtime(wiring.queries.clone(), api));
     let prefix = &wiring.settings.query_frontend.http_api_prefix;
     wiring.offers.api = Some(api.merge(overrides));
     wiring.offers.pages = take(&mut wiring.offers.pages).merge(vivace_web::routes(prefix));

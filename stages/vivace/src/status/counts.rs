@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::samples::{self as metrics, Samples};
@@ -12,36 +13,54 @@ const NOT_REFUSED: [&str; 3] = ["accepted", "partial", "cancelled"];
 const REFUSED_QUERIES: [(&str, &str); 4] =
     [("422", "too_large"), ("429", "busy"), ("503", "unavailable"), ("504", "timeout")];
 
-#[derive(Debug, PartialEq, Serialize)]
+/// Quantiles of a time, in seconds.
+#[derive(Debug, PartialEq, Serialize, JsonSchema)]
 pub(super) struct Quantiles {
+    /// The median.
     p50: f64,
+    /// The 99th percentile.
     p99: f64,
 }
 
-#[derive(Debug, Serialize)]
+/// The blocks that await compaction.
+#[derive(Debug, Serialize, JsonSchema)]
 pub(super) struct Backlog {
+    /// Their number.
     blocks: u64,
+    /// The age of the oldest.
     seconds: u64,
 }
 
-#[derive(Debug, Serialize)]
+/// How often something was refused for one reason.
+#[derive(Debug, Serialize, JsonSchema)]
 pub(super) struct Refusal {
+    /// `spans`, `queries`, `access` or `memory`.
     what: &'static str,
+    /// The reason. One that ends in `(whole requests)` counts requests, not spans.
     reason: String,
+    /// The number of refusals.
     count: u64,
 }
 
-#[derive(Debug, Serialize)]
+/// How often spans were repaired in one way.
+#[derive(Debug, Serialize, JsonSchema)]
 pub(super) struct Repair {
+    /// What was wrong.
     reason: String,
+    /// The number of repairs.
     count: u64,
 }
 
-#[derive(Debug, Serialize)]
+/// The use of a cache.
+#[derive(Debug, Serialize, JsonSchema)]
 pub(super) struct Cache {
+    /// What it holds, or where it is.
     name: String,
+    /// The lookups that it has answered.
     hits: u64,
+    /// The other lookups.
     misses: u64,
+    /// The size of what it holds.
     bytes: Option<u64>,
 }
 

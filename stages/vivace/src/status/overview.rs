@@ -1,9 +1,10 @@
-//! The answer of `/api/status/overview`, as a pure function of the inputs. docs/reference/api/status.md describes it.
+//! The answer of `/api/status/overview`, as a pure function of the inputs.
 //! Guarantee: what is unknown is null, never zero, and `missing` says why.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
+use schemars::JsonSchema;
 use serde::Serialize;
 use vivace_disk::DiskReport;
 use vivace_ledger::{BlockMeta, PartitionState};
@@ -36,69 +37,109 @@ pub(super) struct Inputs {
     pub(super) missing: Vec<String>,
 }
 
-#[derive(Debug, Serialize)]
+/// The state of an installation. What is unknown is null. Counters restart with their process.
+#[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(rename = "StatusOverview")]
 pub(super) struct Overview {
+    /// The version of the process that answers.
     version: &'static str,
+    /// When the answer was made.
     at_unix_ms: u64,
+    /// The stages of that process.
     stages: Vec<&'static str>,
+    /// What is wrong with that process, and the deletions that are held.
     problems: Vec<Problem>,
+    /// The partitions of the spans topic.
     partitions: Vec<PartitionRow>,
+    /// The time from the acknowledgement until a search finds a trace. It needs the prober.
     queryable_seconds: Option<Quantiles>,
+    /// The blocks by size class.
     blocks: Option<Vec<SizeClass>>,
+    /// The blocks that await compaction.
     backlog: Option<Backlog>,
+    /// The data folder; none on Kafka.
     disk: Option<DiskReport>,
+    /// What was refused, by reason.
     refusals: Vec<Refusal>,
+    /// What was repaired in spans, by reason.
     repairs: Option<Vec<Repair>>,
+    /// The caches of results and of blocks.
     caches: Vec<Cache>,
+    /// The tenants that have blocks or have sent spans.
     tenants: Option<Vec<TenantRow>>,
+    /// Sentences that say why values are unknown.
     missing: Vec<String>,
     /// The sentence of `missing` that says how to run a prober. To run none is a choice, not a fault.
     prober_advice: Option<String>,
 }
 
-#[derive(Debug, Serialize)]
+/// Something that needs an operator.
+#[derive(Debug, Serialize, JsonSchema)]
 struct Problem {
+    /// The stage or dependency, `process` or `retention`.
     name: String,
+    /// What is wrong.
     message: String,
 }
 
-#[derive(Debug, Serialize)]
+/// A partition of the spans topic.
+#[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(rename = "PartitionStatus")]
 struct PartitionRow {
+    /// Its number.
     partition: u32,
+    /// Its ingester. One that has crashed shows for two more minutes.
     owner: Option<String>,
+    /// The offset at which its log ends.
     log_end: Option<u64>,
+    /// The offset at which its blocks end.
     stored_end: Option<u64>,
+    /// The records that its ingester has not read, measured twice a minute.
     lag: Option<u64>,
+    /// The number of its blocks.
     blocks: Option<usize>,
+    /// The size of its blocks.
     bytes: Option<u64>,
+    /// When its newest block was written.
     newest_block_unix_ms: Option<u64>,
 }
 
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Default, Serialize, JsonSchema)]
 struct Stored {
+    /// The number of blocks.
     blocks: u64,
+    /// The size of these blocks.
     bytes: u64,
+    /// The spans in these blocks.
     spans: u64,
 }
 
-#[derive(Debug, Serialize)]
+/// The blocks that are larger than those of the previous class.
+#[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 struct SizeClass {
+    /// The size of the largest block that it may have; none for the last class.
     bytes_max: Option<u64>,
     #[serde(flatten)]
     stored: Stored,
 }
 
-#[derive(Debug, Serialize)]
+/// What a tenant has stored and sent.
+#[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(rename = "TenantStatus")]
 struct TenantRow {
+    /// Its name.
     tenant: String,
     #[serde(flatten)]
     stored: Stored,
+    /// The start of its oldest stored span.
     oldest_unix_ms: Option<u64>,
+    /// The spans that distributors have received.
     received_spans: Option<u64>,
+    /// The size of these spans.
     received_bytes: Option<u64>,
 }
 

@@ -13,6 +13,7 @@ mod large_spans;
 mod layout;
 mod manual;
 mod memory;
+mod openapi;
 mod plan;
 mod real_traces;
 mod receivers;

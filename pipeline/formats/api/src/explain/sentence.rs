@@ -1,11 +1,13 @@
 //! The parts of a sentence, for clients that show its names and times in their own way.
 //! Guarantee: the texts of the parts, joined in their order, are the sentence.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Some words of a sentence, and what they stand for.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
+#[schemars(!default)]
 pub struct SentencePart {
     /// What the words stand for.
     pub kind: PartKind,
@@ -17,7 +19,7 @@ pub struct SentencePart {
 }
 
 /// What a part of a sentence stands for.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum PartKind {
     /// The name of an operation. A client may leave out the package of an RPC method.

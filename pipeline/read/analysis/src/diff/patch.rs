@@ -1,9 +1,11 @@
 //! The spans that were added, removed and modified.
 //! Owns: what counts as a change.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use prost::Message;
+use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Serialize, Serializer};
 use vivace_model::time_units::MILLISECOND;
 use vivace_proto::otlp::common::{AnyValue, KeyValue};
@@ -18,36 +20,56 @@ const NOISE_NANOS: u64 = 1_000_000;
 const NOISE_PERCENT: u64 = 20;
 
 /// All changes from the base trace to the other one. Parents come before their children.
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Default, Serialize, JsonSchema)]
+#[schemars(rename = "TracePatch")]
 pub struct Patch<'a> {
+    /// The spans that are in both traces, and differ.
     pub(super) modified: Vec<Entry<'a>>,
+    /// The spans that only the compared trace has.
     pub(super) added: Vec<Entry<'a>>,
+    /// The spans that only the base trace has.
     pub(super) removed: Vec<Entry<'a>>,
+    /// The number of spans that are the same in both.
     pub(super) unchanged: usize,
 }
 
-/// A span that was added, removed or modified.
-#[derive(Debug, Serialize)]
+/// A span that was added, removed or modified. It is described as in the compared trace, if that has it.
+#[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(rename = "SpanDiff")]
 pub(super) struct Entry<'a> {
+    /// Its service.
     pub(super) service: &'a str,
+    /// Its name.
     name: &'a str,
+    /// Its kind, as in TraceQL.
     kind: &'static str,
+    /// Its status, as in TraceQL.
     status: &'static str,
+    /// Its duration.
     duration_ms: Milliseconds,
+    /// Its id in the base trace, in hex.
     #[serde(skip_serializing_if = "Option::is_none")]
     base_span_id: Option<String>,
+    /// Its id in the compared trace, in hex.
     #[serde(skip_serializing_if = "Option::is_none")]
     compare_span_id: Option<String>,
+    /// What differs in a modified span.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     changes: Vec<Change<'a>>,
 }
 
 /// A field that differs between two spans.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "FieldChange")]
 pub(super) struct Change<'a> {
+    /// `name`, `kind`, `status`, `statusMessage`, `durationMs`, `events`, or an attribute with its scope.
     field: String,
+    /// Its value in the base trace; null if it has none.
+    #[schemars(with = "serde_json::Value")]
     base: FieldValue<'a>,
+    /// Its value in the compared trace; null if it has none.
+    #[schemars(with = "serde_json::Value")]
     compare: FieldValue<'a>,
 }
 
@@ -67,6 +89,20 @@ pub(super) struct Milliseconds(pub(super) u64);
 impl Serialize for Milliseconds {
     fn serialize<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
         out.serialize_f64(self.0 as f64 / MILLISECOND as f64)
+    }
+}
+
+impl JsonSchema for Milliseconds {
+    fn inline_schema() -> bool {
+        true
+    }
+
+    fn schema_name() -> Cow<'static, str> {
+        "Milliseconds".into()
+    }
+
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        f64::json_schema(generator)
     }
 }
 

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::Serialize;
 use vivace_traceql::ast::Status;
 
@@ -11,39 +12,54 @@ use super::patch::{Milliseconds, Patch};
 use crate::plain::status_of;
 
 /// The totals of a diff.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(rename = "DiffSummary")]
 pub struct Summary<'a> {
+    /// The duration of the trace.
     duration_ms: Sides<Milliseconds>,
     #[serde(flatten)]
     totals: Totals,
+    /// The names of the services that have changed.
     changed_services: Vec<&'a str>,
-    /// The changed ones. Those whose self time has changed most come first.
+    /// The services that have changed. Those whose self time has changed most come first.
     services: Vec<Service<'a>>,
 }
 
-#[derive(Debug, Serialize)]
+/// The totals of a service that has changed.
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "ServiceDiff")]
 struct Service<'a> {
+    /// Its `service.name`.
     name: &'a str,
     #[serde(flatten)]
     totals: Totals,
 }
 
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Default, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 struct Totals {
+    /// The number of spans.
     spans: Sides<usize>,
+    /// The number of failed spans.
     errors: Sides<usize>,
+    /// The sum of the times that spans spend outside their children.
     self_time_ms: Sides<Milliseconds>,
+    /// The spans that are in both traces, and differ.
     modified: usize,
+    /// The spans that only the compared trace has.
     added: usize,
+    /// The spans that only the base trace has.
     removed: usize,
 }
 
 /// A number of both traces.
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Default, Serialize, JsonSchema)]
+#[schemars(inline)]
 struct Sides<T> {
+    /// In the base trace.
     base: T,
+    /// In the compared trace.
     compare: T,
 }
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use schemars::JsonSchema;
 use serde::Serialize;
 use vivace_query::QueryError;
 use vivace_traceql::ast::{FieldExpr, Pipeline};
@@ -28,32 +29,34 @@ pub struct SessionsRequest<'a> {
 }
 
 /// The sessions of a time range.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "LlmSessions")]
 pub struct Sessions {
     /// Those that ended last come first.
     pub sessions: Vec<Session>,
-    /// There are others.
+    /// Whether there are more sessions than the limit.
     pub more: bool,
-    /// Finds the spans that have the text, also outside of sessions.
+    /// TraceQL that finds the spans that have the text, also outside of sessions.
     #[serde(rename = "textQuery", skip_serializing_if = "Option::is_none")]
     text_query: Option<String>,
 }
 
 /// One conversation.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "LlmSession")]
 pub struct Session {
     /// The id that its spans have.
     pub id: String,
     /// Its start, in RFC 3339.
     pub first: String,
-    /// Its end.
+    /// Its end, in RFC 3339.
     pub last: String,
     /// The number of its traces.
     pub traces: u32,
     /// What its calls have used.
     #[serde(flatten)]
     pub totals: Totals,
-    /// Finds its traces.
+    /// TraceQL that finds its traces.
     pub query: String,
 }
 

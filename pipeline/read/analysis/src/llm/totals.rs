@@ -1,6 +1,7 @@
 //! What calls have used, and what that costs.
 //! Guarantee: tokens without a price are counted as such, and never as free.
 
+use schemars::JsonSchema;
 use serde::{Serialize, Serializer};
 
 use super::mapping::{Meaning, Price};
@@ -11,8 +12,9 @@ const PRICED_TOKENS: f64 = 1e6;
 const COST_PARTS: f64 = 1e9;
 
 /// The numbers of a group of calls.
-#[derive(Clone, Copy, Debug, Default, Serialize)]
+#[derive(Clone, Copy, Debug, Default, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(rename = "LlmTotals")]
 pub struct Totals {
     /// All calls.
     pub calls: u64,
@@ -22,11 +24,11 @@ pub struct Totals {
     pub input_tokens: u64,
     /// The part of the input tokens that was read from a cache.
     pub cached_input_tokens: u64,
-    /// The part that was written to one.
+    /// The part of the input tokens that was written to a cache.
     pub cache_write_tokens: u64,
     /// The tokens of answers.
     pub output_tokens: u64,
-    /// None if nothing had a price.
+    /// What the calls cost; none if nothing had a price.
     #[serde(serialize_with = "rounded")]
     pub cost: Option<f64>,
     /// Tokens that are not in the cost.

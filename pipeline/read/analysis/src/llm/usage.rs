@@ -4,6 +4,7 @@ use std::cmp::Ordering;
 use std::str::FromStr;
 use std::sync::Arc;
 
+use schemars::JsonSchema;
 use serde::Serialize;
 use vivace_query::QueryError;
 use vivace_traceql::ast::Pipeline;
@@ -27,20 +28,22 @@ pub struct UsageRequest {
 }
 
 /// What the calls of a time range have used.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "LlmUsage")]
 pub struct Usage {
     /// The groups that cost most come first; then those with most tokens.
     pub groups: Vec<Row>,
-    /// There are others.
+    /// Whether there are more groups than the limit.
     pub more: bool,
-    /// Of all groups, listed or not.
+    /// The sum of all groups, listed or not.
     pub total: Totals,
 }
 
 /// A group of calls.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "LlmGroup")]
 pub struct Row {
-    /// None for the calls that have no such name.
+    /// The model, user, service or session; none for the calls that have none.
     pub name: Option<String>,
     /// What they have used.
     #[serde(flatten)]

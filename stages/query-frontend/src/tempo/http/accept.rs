@@ -5,9 +5,15 @@ use axum::response::Response;
 use vivace_api::PROTOBUF;
 
 use super::joined;
+use crate::openapi::Content;
 
 /// The content type of lines of JSON.
 pub(super) const JSON_LINES: &str = "application/x-ndjson";
+const SIMPLIFIED_JSON: &str = "application/vnd.grafana.llm+json";
+
+/// The formats that the OpenAPI document names beside JSON.
+pub(super) const AS_PROTOBUF: Content = Content::opaque(PROTOBUF);
+pub(super) const AS_SIMPLIFIED: Content = Content::opaque(SIMPLIFIED_JSON);
 
 /// Whether the client names lines of JSON.
 pub(super) fn accepts_lines(headers: &HeaderMap) -> bool {
@@ -23,9 +29,7 @@ pub(super) fn accepts_simplified(headers: &HeaderMap) -> bool {
 
 /// Gives a response the content type of simplified JSON.
 pub(super) fn as_simplified(mut response: Response) -> Response {
-    response
-        .headers_mut()
-        .insert(header::CONTENT_TYPE, HeaderValue::from_static("application/vnd.grafana.llm+json"));
+    response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(SIMPLIFIED_JSON));
     response
 }
 

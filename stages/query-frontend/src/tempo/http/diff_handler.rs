@@ -2,25 +2,25 @@
 //! Owns: the request, and the three formats. Does not own: what differs (vivace-analysis).
 
 use std::io::{self, Write};
-use std::sync::Arc;
 
 use axum::body::Bytes;
 use axum::extract::DefaultBodyLimit;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{MethodRouter, post};
-use serde::Deserialize;
-use serde_json::{json, to_writer};
+use axum::routing::post;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::to_writer;
 use vivace_analysis::diff::{Patch, Summary, diff};
 use vivace_model::UnixNanos;
 use vivace_query::{MemoryPermit, QueryError, TraceRequest, compute};
 
-use crate::api::Api;
 use crate::error::ApiError;
+use crate::openapi::{Content, Operation, omit_none};
 use crate::request::ApiRequest;
 use crate::request::lookup::{pasted_trace, trace_not_found};
 use crate::response::encoded_body::Encoded;
-use crate::response::json::Object;
+use crate::serving::endpoint::Endpoint;
 
 const USAGE: &str = r#"send POST with {"base": {"traceId": "…"}, "compare": {"traceId": "…"}}"#;
 const BODY_BYTES_MAX: usize = 16 << 10;
@@ -29,37 +29,89 @@ const ATTACHED_BYTES_MAX: usize = 64 << 10;
 /// A diff reserves at least this much at a time.
 const RESERVED_AT_ONCE: usize = 64 << 10;
 
-#[derive(Deserialize)]
+const DIFF: Operation = Operation {
+    method: "post",
+    path: "/api/v2/traces/diff",
+    summary: "The difference of two traces",
+    body: Some(Content::json::<Request>()),
+    response: Some(Content::json::<Diff<'static>>()),
+    errors: &[(404, "A trace is missing."), (422, "A trace is too large, and so partial.")],
+    ..Operation::GET
+};
+
+/// Two traces to compare.
+#[derive(Deserialize, JsonSchema)]
+#[schemars(rename = "DiffRequest", transform = omit_none)]
 struct Request {
+    /// The trace to compare with.
     base: Side,
+    /// The trace whose changes are listed.
     compare: Side,
+    /// The form of the answer. Default: `trace-patch-v0`.
     format: Option<Format>,
 }
 
-#[derive(Deserialize)]
+/// One of the two traces.
+#[derive(Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(rename = "DiffSide", transform = omit_none)]
 struct Side {
+    /// Its id, in hex.
     trace_id: String,
-    /// Unix seconds.
+    /// With `end`, the time range in which to look first, in Unix seconds.
     start: Option<u64>,
+    /// The end of that time range.
     end: Option<u64>,
 }
 
-#[derive(Clone, Copy, Default, Deserialize)]
+/// The form of a diff.
+#[derive(Clone, Copy, Default, Deserialize, JsonSchema)]
+#[schemars(rename = "DiffFormat")]
 enum Format {
+    /// The spans that differ.
     #[default]
     #[serde(rename = "trace-patch-v0")]
     Patch,
+    /// The totals of both traces.
     #[serde(rename = "trace-summary-v0-native")]
     Summary,
+    /// Both, unless the patch is large.
     #[serde(rename = "trace-summary-v0-composed")]
     Composed,
 }
 
-pub(super) fn route() -> MethodRouter<Arc<Api>> {
-    post(answer)
-        .fallback((StatusCode::METHOD_NOT_ALLOWED, USAGE))
-        .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
+/// The difference of two traces, in the requested format.
+#[derive(Serialize, JsonSchema)]
+#[serde(untagged, rename_all_fields = "camelCase")]
+enum Diff<'a> {
+    Patch(&'a Patch<'a>),
+    Summary(&'a Summary<'a>),
+    Composed {
+        /// The totals of both traces.
+        summary: &'a Summary<'a>,
+        /// The spans that differ.
+        patch: &'a Patch<'a>,
+    },
+    WithoutPatch {
+        /// The totals of both traces.
+        summary: &'a Summary<'a>,
+        /// Replaces a patch of over 64 KiB.
+        patch_omitted: OmittedPatch,
+    },
+}
+
+/// Why a composed diff has no patch.
+#[derive(Serialize, JsonSchema)]
+struct OmittedPatch {
+    /// The size of the patch.
+    bytes: usize,
+    /// Always `over_budget`.
+    reason: &'static str,
+}
+
+pub(super) fn endpoint() -> Endpoint {
+    let handler = post(answer).fallback((StatusCode::METHOD_NOT_ALLOWED, USAGE));
+    Endpoint::new(DIFF, handler.layer(DefaultBodyLimit::max(BODY_BYTES_MAX)))
 }
 
 async fn answer(ApiRequest { api, caller, .. }: ApiRequest, body: Bytes) -> Result<Response, ApiError> {
@@ -115,22 +167,22 @@ impl Side {
 
 impl Format {
     fn write(self, out: &mut Encoded, summary: &Summary<'_>, patch: &Patch<'_>) -> io::Result<()> {
-        match self {
-            Self::Patch => Ok(to_writer(out, patch)?),
-            Self::Summary => Ok(to_writer(out, summary)?),
-            Self::Composed => Object::write(out, |object| {
-                to_writer(object.field("summary")?, summary)?;
+        let diff = match self {
+            Self::Patch => Diff::Patch(patch),
+            Self::Summary => Diff::Summary(summary),
+            Self::Composed => {
                 let mut size = ByteCount(0);
                 to_writer(&mut size, patch)?;
+
                 if size.0 <= ATTACHED_BYTES_MAX {
-                    return Ok(to_writer(object.field("patch")?, patch)?);
+                    Diff::Composed { summary, patch }
+                } else {
+                    let patch_omitted = OmittedPatch { bytes: size.0, reason: "over_budget" };
+                    Diff::WithoutPatch { summary, patch_omitted }
                 }
-                Ok(to_writer(
-                    object.field("patchOmitted")?,
-                    &json!({"bytes": size.0, "reason": "over_budget"}),
-                )?)
-            }),
-        }
+            }
+        };
+        Ok(to_writer(out, &diff)?)
     }
 }
 

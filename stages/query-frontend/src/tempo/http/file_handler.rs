@@ -10,22 +10,25 @@ use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use futures::TryStreamExt;
+use schemars::JsonSchema;
 use vivace_input::PastedTrace;
 use vivace_memory::{MemoryExhausted, Part, Permit};
 use vivace_model::{ByteSize, TraceId, UnixNanos, WorkBudget};
 use vivace_proto::otlp::trace::TracesData;
 use vivace_query::{QueryError, compute};
 use vivace_trace::outline::{Outline, OutlineBuilder, WaitRows};
-use vivace_trace_file::{Contents, EncodedTrace, Limits, Report};
+use vivace_trace_file::{Contents, EncodedTrace, Limits, Report, TraceSummary};
 
 use super::outline_handlers::outline_format::{Format, OutlineAnswer};
 use crate::error::ApiError;
+use crate::openapi::{Content, Operation, Parameter, omit_none};
 use crate::request::ApiRequest;
 use crate::request::lookup::pasted_trace;
 use crate::response::encoded_body::Encoded;
 use crate::response::json::Object;
 use crate::response::otlp_json::{Dialect, resource_spans};
-use crate::serving::Route;
+use crate::serving::endpoint::Endpoint;
+use crate::tempo::json::trace_schemas::ResourceSpans;
 
 /// Largest file, also after decompression. The page has the same number.
 const FILE_BYTES_MAX: ByteSize = ByteSize::mib(64);
@@ -35,8 +38,37 @@ const LISTED_MAX: usize = 1000;
 /// Memory of a span in the outline.
 const OUTLINE_SPAN_BYTES: usize = 256;
 
-pub(super) fn routes() -> Vec<Route> {
-    vec![("/api/trace-file", post(answer))]
+const TRACE_FILE: Operation = Operation {
+    method: "post",
+    path: "/api/trace-file",
+    summary: "The traces of a file",
+    description: "The body is a saved trace file of any supported format. Nothing is stored.",
+    parameters: &[Parameter::text("id", "Reads only the trace with this id.")],
+    body: Some(Content::opaque("application/octet-stream")),
+    response: Some(Content::json::<TraceFile>()),
+    errors: &[(422, "The file has over 64 MiB, also after decompression, or needs too much memory.")],
+    ..Operation::GET
+};
+
+/// What a trace file contains.
+#[derive(JsonSchema)]
+#[schemars(rename_all = "camelCase", transform = omit_none)]
+#[allow(dead_code, reason = "it describes what `write` writes")]
+struct TraceFile {
+    /// Its first 1,000 traces.
+    traces: Vec<TraceSummary>,
+    /// Whether it has more.
+    has_more: bool,
+    /// What could not be read, in sentences.
+    problems: Vec<String>,
+    /// The spans, if there is only one trace.
+    resource_spans: Option<Vec<ResourceSpans>>,
+    /// The binary outline of that trace, in base64.
+    outline: Option<String>,
+}
+
+pub(super) fn endpoint() -> Endpoint {
+    Endpoint::new(TRACE_FILE, post(answer))
 }
 
 async fn answer(

@@ -1,6 +1,7 @@
 //! Parts of a trace: its outline, single spans, its events.
 
 pub(super) mod outline_format;
+mod schemas;
 
 use std::io::{self, Write};
 
@@ -12,30 +13,53 @@ use vivace_query::{Answer, QueryError, Trace, TraceEvents, TraceRequest};
 use vivace_trace::outline::WaitRows;
 
 use self::outline_format::{Format, OutlineAnswer};
+use self::schemas::{BinaryOutline, JsonOutline};
+use super::accept::{AS_PROTOBUF, AS_SIMPLIFIED};
 use super::joined;
 use super::trace_handlers::v2_response;
 use crate::api::Api;
 use crate::error::ApiError;
+use crate::openapi::{Content, Operation, Parameter};
 use crate::request::ApiRequest;
-use crate::request::lookup::{span_id, trace_request};
+use crate::request::lookup::{LOOKUP_END, LOOKUP_START, TRACE_ID, span_id, trace_request};
 use crate::request::params::Params;
 use crate::response::headers::describe_trace;
 use crate::response::json::{self, Object};
 use crate::response::otlp_json::key_value;
 use crate::response::streamed_body::written;
-use crate::serving::{OUTLINE, Route};
+use crate::serving;
+use crate::serving::endpoint::Endpoint;
+use crate::tempo::json::trace_schemas::TraceV2;
 
 /// Events in an answer, without a `limit` and at most.
 const EVENTS_DEFAULT: u32 = 1000;
 const EVENTS_MAX: u32 = 10_000;
 
-pub(super) fn routes() -> Vec<Route> {
-    vec![
-        ("/api/traces/{id}/outline", get(outline)),
-        ("/api/traces/{id}/spans/{spanId}", get(span)),
-        ("/api/traces/{id}/events", get(events)),
-    ]
+pub(super) fn endpoints() -> [Endpoint; 3] {
+    [Endpoint::new(OUTLINE, get(outline)), Endpoint::new(SPAN, get(span)), Endpoint::new(EVENTS, get(events))]
 }
+
+const OUTLINE: Operation = Operation {
+    path: "/api/traces/{id}/outline",
+    summary: "The tree and times of all spans of a trace, without attributes",
+    parameters: &[
+        TRACE_ID,
+        LOOKUP_START,
+        LOOKUP_END,
+        Parameter::choice(
+            "format",
+            &["json", "binary"],
+            None,
+            "Default: `json` if `Accept` names it, else `binary`.",
+        ),
+        Parameter::flag("summary", "Answers in JSON, without the rows."),
+        Parameter::flag("waits", "Adds rows for the waits of messages in queues."),
+    ],
+    response: Some(Content::json::<JsonOutline>()),
+    alternatives: &[Content::of::<BinaryOutline>(serving::OUTLINE)],
+    errors: &[(404, "There is no such trace.")],
+    ..Operation::GET
+};
 
 async fn outline(Path(id): Path<String>, request: ApiRequest) -> Result<Response, ApiError> {
     let ApiRequest { api, caller, params, headers } = request;
@@ -62,12 +86,27 @@ async fn outline(Path(id): Path<String>, request: ApiRequest) -> Result<Response
     };
     let mut response = written(found.value.spans, found.memory, move |out| answer.write(format, out))?;
     if format == Format::Binary {
-        let content_type = HeaderValue::from_static(OUTLINE);
+        let content_type = HeaderValue::from_static(serving::OUTLINE);
         response.headers_mut().insert(header::CONTENT_TYPE, content_type);
     }
     response.headers_mut().extend(description);
     Ok(response)
 }
+
+const SPAN: Operation = Operation {
+    path: "/api/traces/{id}/spans/{spanId}",
+    summary: "The spans of a trace that have this id",
+    parameters: &[
+        TRACE_ID,
+        Parameter::path("spanId", "The id of the span, in hex."),
+        LOOKUP_START,
+        LOOKUP_END,
+    ],
+    response: Some(Content::json::<TraceV2>()),
+    alternatives: &[AS_PROTOBUF, AS_SIMPLIFIED],
+    errors: &[(404, "There is no such span.")],
+    ..Operation::GET
+};
 
 async fn span(Path((id, span)): Path<(String, String)>, request: ApiRequest) -> Result<Response, ApiError> {
     let ApiRequest { api, caller, params, headers } = request;
@@ -78,6 +117,20 @@ async fn span(Path((id, span)): Path<(String, String)>, request: ApiRequest) -> 
     }
     Ok(v2_response(&api, found, &headers).await?)
 }
+
+const EVENTS: Operation = Operation {
+    path: "/api/traces/{id}/events",
+    summary: "The first events of a trace",
+    parameters: &[
+        TRACE_ID,
+        LOOKUP_START,
+        LOOKUP_END,
+        Parameter::integer("limit", 0, Some(EVENTS_DEFAULT), "The number of events, at most 10,000."),
+    ],
+    response: Some(Content::json::<schemas::TraceEvents>()),
+    errors: &[(404, "There is no such trace.")],
+    ..Operation::GET
+};
 
 async fn events(Path(id): Path<String>, request: ApiRequest) -> Result<Response, ApiError> {
     let ApiRequest { api, caller, params, .. } = request;

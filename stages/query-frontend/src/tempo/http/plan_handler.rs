@@ -5,21 +5,49 @@ use std::sync::Arc;
 
 use axum::extract::Path;
 use axum::http::HeaderMap;
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
 use vivace_api::plan::Plan;
 use vivace_query::QueryError;
 
 use super::{search_handlers, trace_handlers};
 use crate::analysis;
 use crate::error::ApiError;
+use crate::openapi::{Content, Operation};
 use crate::request::ApiRequest;
 use crate::response::encoded_body::encode_json;
+use crate::serving::endpoint::Endpoint;
 
 const TOO_LONG: &str = "Reads nothing, because the time range is longer than its limit.";
 const ROUTES: &str = "search, metrics/query_range, metrics/query, v2/search/tags, v2/search/tag/{tag}/values, \
                       v2/traces/{id}, metrics/services, metrics/service-map and metrics/errors";
 
-pub(super) async fn plan(Path(route): Path<String>, request: ApiRequest) -> Result<Response, ApiError> {
+/// The paths of plans, and the routes that they are of. [`answer`] has an arm for each.
+const PLANS: [(&str, Operation); 9] = [
+    ("/api/plan/search", search_handlers::SEARCH),
+    ("/api/plan/metrics/query_range", search_handlers::RANGE),
+    ("/api/plan/metrics/query", search_handlers::INSTANT),
+    ("/api/plan/v2/search/tags", search_handlers::TAG_NAMES_V2),
+    ("/api/plan/v2/search/tag/{tag}/values", search_handlers::TAG_VALUES_V2),
+    ("/api/plan/v2/traces/{id}", trace_handlers::V2),
+    ("/api/plan/metrics/services", analysis::SERVICES),
+    ("/api/plan/metrics/service-map", analysis::SERVICE_MAP),
+    ("/api/plan/metrics/errors", analysis::ERRORS),
+];
+
+pub(super) fn endpoint() -> Endpoint {
+    let operations = PLANS.map(|(path, planned)| Operation {
+        path,
+        summary: "What the same request without `/plan` would read",
+        description: "A query that would be refused gets 200 and a `refusal`.",
+        parameters: planned.parameters,
+        response: Some(Content::json::<Plan>()),
+        ..Operation::GET
+    });
+    Endpoint { path: "/api/plan/{*route}", handler: get(plan), operations: operations.into() }
+}
+
+async fn plan(Path(route): Path<String>, request: ApiRequest) -> Result<Response, ApiError> {
     let ApiRequest { api, caller, params, .. } = request;
 
     let run = |caller| {
@@ -54,9 +82,9 @@ async fn answer(route: &str, request: ApiRequest) -> Result<Response, ApiError> 
         "metrics/query_range" => search_handlers::range(request).await,
         "metrics/query" => search_handlers::instant(request).await,
         "v2/search/tags" => search_handlers::tag_names_v2(request).await,
-        "metrics/services" => analysis::services(request).await,
-        "metrics/service-map" => analysis::service_map(request).await,
-        "metrics/errors" => analysis::errors(request).await,
+        "metrics/services" => analysis::services(request).await.map(IntoResponse::into_response),
+        "metrics/service-map" => analysis::service_map(request).await.map(IntoResponse::into_response),
+        "metrics/errors" => analysis::errors(request).await.map(IntoResponse::into_response),
         _ => {
             Err(QueryError::Invalid(format!("there are plans only for these routes below /api: {ROUTES}"))
                 .into())

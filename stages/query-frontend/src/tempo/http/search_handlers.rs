@@ -5,23 +5,32 @@ use std::sync::Arc;
 
 use axum::extract::{Extension, Path};
 use axum::response::{IntoResponse, Response};
+use axum::routing::get;
 use prost::Message;
 use vivace_analysis::suggestions::Outcome;
 use vivace_proto::internal::FoundTags;
 use vivace_query::{Answer, ESTIMATED, QueryError, Reports, SearchRequest, SeriesRequest, TimeSeries};
 use vivace_traceql::ast::{Attribute, SpansetOp};
 
+use self::search_lines::SearchLine;
 use self::suggestions::Suggestions;
-use super::accept::{Format, accepts_lines, accepts_simplified, as_simplified};
+use super::accept::{
+    AS_PROTOBUF, AS_SIMPLIFIED, Format, JSON_LINES, accepts_lines, accepts_simplified, as_simplified,
+};
 use super::encoded_response::encode_answer;
 use super::logfmt;
 use crate::api::Api;
 use crate::error::ApiError;
+use crate::openapi::{Content, Operation, Parameter};
 use crate::request::ApiRequest;
-use crate::request::params::{LIMIT_DEFAULT, Params, trace_order};
+use crate::request::params::{END, LIMIT_DEFAULT, Params, SINCE, SINCE_OR_HOUR, START, trace_order};
 use crate::response::encoded_body::encode_json;
 use crate::response::headers::describe;
 use crate::serving::Uncounted;
+use crate::serving::endpoint::Endpoint;
+use crate::tempo::json::search_schemas::{
+    InstantResponse, RangeResponse, SearchResponse, TagNamesV1, TagNamesV2, TagValuesV1, TagValuesV2,
+};
 use crate::tempo::json::{Remarks, WriteJson};
 use crate::tempo::legacy_search::search_of_tags;
 use crate::tempo::responses::{
@@ -70,8 +79,73 @@ const SERIES_PARAMETERS: &[&str] = &[
     "extrapolate",
 ];
 
-/// `/api/search`.
-pub(super) async fn traces(
+const HINTS: Parameter = Parameter::flag("hints", "Explains an empty or suspicious result.");
+const METRICS_QUERY: Parameter = Parameter::text("q", "A metrics query in TraceQL.").required();
+const SERIES_MAX: Parameter = Parameter::integer(
+    "maxSeries",
+    0,
+    None,
+    "The number of series. Default, and at most: the server's limit.",
+);
+const EXTRAPOLATE: Parameter =
+    Parameter::flag("extrapolate", "Counts a sampled span for all that it stands for.");
+const TAG: Parameter = Parameter::path("tag", "An attribute or an intrinsic, as in TraceQL.");
+const TAG_FILTER: Parameter =
+    Parameter::text("q", "Only the spans that match this filter count, as far as it is valid.");
+const TAG_LIMIT: Parameter = Parameter::integer(
+    "limit",
+    0,
+    None,
+    "The number of values, or of names in each scope. Default: the server's limit.",
+);
+
+pub(super) fn endpoints() -> [Endpoint; 7] {
+    [
+        Endpoint::new(SEARCH, get(traces)),
+        Endpoint::new(RANGE, get(range)),
+        Endpoint::new(INSTANT, get(instant)),
+        Endpoint::new(TAG_NAMES_V1, get(tag_names_v1)),
+        Endpoint::new(TAG_NAMES_V2, get(tag_names_v2)),
+        // A tag may contain slashes.
+        Endpoint { path: "/api/search/tag/{*tag}", ..Endpoint::new(TAG_VALUES_V1, get(tag_values_v1)) },
+        Endpoint { path: "/api/v2/search/tag/{*tag}", ..Endpoint::new(TAG_VALUES_V2, get(tag_values_v2)) },
+    ]
+}
+
+pub(super) const SEARCH: Operation = Operation {
+    path: "/api/search",
+    summary: "The traces that match a query",
+    description: "With `Accept: application/x-ndjson`, lines of JSON bring the answer so far while the search runs. \
+                  Without `q`, `tags`, `start` and `end`, unknown parameters are attributes to search for.",
+    parameters: &[
+        Parameter::text("q", "A query in TraceQL."),
+        START,
+        END,
+        SINCE,
+        Parameter::text(
+            "service",
+            "The service of a span. Like the next three, it is added to the first filter of `q`.",
+        ),
+        Parameter::text("operation", "The name of that span."),
+        Parameter::text("slowerThan", "A duration that the span exceeds, such as `250ms`."),
+        Parameter::flag("errors", "Whether that span must have failed."),
+        Parameter::choice("order", &["newest", "slowest"], Some("newest"), "Which traces come first."),
+        Parameter::integer("limit", 1, Some(LIMIT_DEFAULT), "The number of traces."),
+        Parameter::integer("spss", 0, None, "The number of spans in each span set. Default: 3; at most 100."),
+        HINTS,
+        Parameter::text(
+            "tags",
+            "In place of `q`: attributes in logfmt. They match substrings, on any spans.",
+        ),
+        Parameter::text("minDuration", "Without `q`: the shortest duration of a trace."),
+        Parameter::text("maxDuration", "Without `q`: the longest duration of a trace."),
+    ],
+    response: Some(Content::json::<SearchResponse>()),
+    alternatives: &[Content::of::<SearchLine>(JSON_LINES), AS_PROTOBUF],
+    ..Operation::GET
+};
+
+async fn traces(
     Extension(uncounted): Extension<Uncounted>,
     request: ApiRequest,
 ) -> Result<Response, ApiError> {
@@ -148,14 +222,43 @@ fn others_are_tags(params: &Params) -> bool {
     ["q", "tags", "start", "end"].iter().all(|name| params.get(name).is_none())
 }
 
-/// `/api/metrics/query_range`.
+pub(super) const RANGE: Operation = Operation {
+    path: "/api/metrics/query_range",
+    summary: "Time series of a metrics query",
+    description: "Steps are aligned as in Tempo, so they cover up to two steps before `start` and one after `end`.",
+    parameters: &[
+        METRICS_QUERY,
+        START,
+        END,
+        SINCE_OR_HOUR,
+        Parameter::text(
+            "step",
+            "Seconds, or a duration such as `30s`. The default depends on the time range.",
+        ),
+        Parameter::integer("exemplars", 0, None, "The number of exemplars. Default: 100."),
+        SERIES_MAX,
+        EXTRAPOLATE,
+        HINTS,
+    ],
+    response: Some(Content::json::<RangeResponse>()),
+    alternatives: &[AS_PROTOBUF],
+    ..Operation::GET
+};
+
 pub(super) async fn range(request: ApiRequest) -> Result<Response, ApiError> {
     let (found, remarks) = series(&request, false).await?;
     let format = Format::of(&request.headers);
     Ok(encode_answer(format, found, range_response, remarks, &request.api).await?)
 }
 
-/// `/api/metrics/query`.
+pub(super) const INSTANT: Operation = Operation {
+    path: "/api/metrics/query",
+    summary: "One value for each series of a metrics query, for exactly the time range",
+    parameters: &[METRICS_QUERY, START, END, SINCE_OR_HOUR, SERIES_MAX, EXTRAPOLATE, HINTS],
+    response: Some(Content::json::<InstantResponse>()),
+    ..Operation::GET
+};
+
 pub(super) async fn instant(request: ApiRequest) -> Result<Response, ApiError> {
     let (found, remarks) = series(&request, true).await?;
     Ok(encode_answer(Format::Json, found, instant_response, remarks, &request.api).await?)
@@ -189,28 +292,66 @@ async fn series(request: &ApiRequest, instant: bool) -> Result<(Answer<TimeSerie
     Ok((found, Remarks { suggestions, only_sampled }))
 }
 
-/// `/api/search/tags`.
-pub(super) async fn tag_names_v1(request: ApiRequest) -> Result<Response, ApiError> {
+const TAG_NAMES_V1: Operation = Operation {
+    path: "/api/search/tags",
+    summary: "The names of attributes",
+    response: Some(Content::json::<TagNamesV1>()),
+    ..TAG_NAMES_V2
+};
+
+async fn tag_names_v1(request: ApiRequest) -> Result<Response, ApiError> {
     let scope = request.params.get("scope").unwrap_or_default().to_owned();
     tags(&request, Subject::Scope(scope.clone()), move |found| names_v1(&scope, found)).await
 }
 
-/// `/api/v2/search/tags`.
+pub(super) const TAG_NAMES_V2: Operation = Operation {
+    path: "/api/v2/search/tags",
+    summary: "The names of attributes, by scope",
+    parameters: &[
+        Parameter::choice(
+            "scope",
+            &["all", "resource", "span", "event", "link", "instrumentation", "intrinsic"],
+            Some("all"),
+            "The scope of the attributes.",
+        ),
+        TAG_FILTER,
+        START,
+        END,
+        SINCE,
+        TAG_LIMIT,
+    ],
+    response: Some(Content::json::<TagNamesV2>()),
+    alternatives: &[AS_PROTOBUF],
+    ..Operation::GET
+};
+
 pub(super) async fn tag_names_v2(request: ApiRequest) -> Result<Response, ApiError> {
     let scope = request.params.get("scope").unwrap_or_default().to_owned();
     tags(&request, Subject::Scope(scope.clone()), move |found| names_v2(&scope, found)).await
 }
 
-/// `/api/search/tag/{tag}/values`.
-pub(super) async fn tag_values_v1(
-    Path(path): Path<String>,
-    request: ApiRequest,
-) -> Result<Response, ApiError> {
+const TAG_VALUES_V1: Operation = Operation {
+    path: "/api/search/tag/{tag}/values",
+    summary: "The values of an attribute, whose name needs no scope",
+    response: Some(Content::json::<TagValuesV1>()),
+    alternatives: &[AS_PROTOBUF],
+    ..TAG_VALUES_V2
+};
+
+async fn tag_values_v1(Path(path): Path<String>, request: ApiRequest) -> Result<Response, ApiError> {
     let Some(tag) = tag_of(&path) else { return Ok(super::not_found()) };
     tags(&request, Subject::Tag(unscoped(tag)), values_v1).await
 }
 
-/// `/api/v2/search/tag/{tag}/values`.
+pub(super) const TAG_VALUES_V2: Operation = Operation {
+    path: "/api/v2/search/tag/{tag}/values",
+    summary: "The values of an attribute, with their types",
+    parameters: &[TAG, TAG_FILTER, START, END, SINCE, TAG_LIMIT],
+    response: Some(Content::json::<TagValuesV2>()),
+    alternatives: &[AS_PROTOBUF, AS_SIMPLIFIED],
+    ..Operation::GET
+};
+
 pub(super) async fn tag_values_v2(
     Path(path): Path<String>,
     request: ApiRequest,

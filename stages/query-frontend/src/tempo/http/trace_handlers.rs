@@ -3,23 +3,40 @@
 use axum::extract::Path;
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
+use axum::routing::get;
 use prost::Message;
 use vivace_proto::tempopb::{PartialStatus, Trace, TraceByIdMetrics, TraceByIdResponse};
 use vivace_query::{Answer, Hierarchy, MemoryPermit, QueryError, compute};
 
-use super::accept::{Format, accepts_simplified, as_simplified};
+use super::accept::{AS_PROTOBUF, AS_SIMPLIFIED, Format, accepts_simplified, as_simplified};
 use crate::api::Api;
 use crate::error::ApiError;
+use crate::openapi::{Content, Operation, Parameter};
 use crate::request::ApiRequest;
-use crate::request::lookup::{trace_not_found, trace_request};
+use crate::request::lookup::{CROP, LOOKUP_END, LOOKUP_START, TRACE_ID, trace_not_found, trace_request};
 use crate::request::params::Params;
 use crate::response::encoded_body::Encoded;
 use crate::response::headers::describe_trace;
 use crate::response::streamed_body::{is_small, written};
+use crate::serving::endpoint::Endpoint;
+use crate::tempo::json::trace_schemas::{TraceV1, TraceV2};
 use crate::tempo::{json, simplified};
 
-/// The trace alone; 404 if there is none, 422 if it is too large.
-pub(super) async fn v1(Path(id): Path<String>, request: ApiRequest) -> Result<Response, ApiError> {
+pub(super) fn endpoints() -> [Endpoint; 2] {
+    [Endpoint::new(V1, get(v1)), Endpoint::new(V2, get(v2))]
+}
+
+const V1: Operation = Operation {
+    path: "/api/traces/{id}",
+    summary: "A trace",
+    parameters: &[TRACE_ID, LOOKUP_START, LOOKUP_END, CROP],
+    response: Some(Content::json::<TraceV1>()),
+    alternatives: &[AS_PROTOBUF],
+    errors: &[(404, "There is no such trace."), (422, "The trace is too large.")],
+    ..Operation::GET
+};
+
+async fn v1(Path(id): Path<String>, request: ApiRequest) -> Result<Response, ApiError> {
     let ApiRequest { api, caller, params, headers } = request;
     let found = api.engine.trace(&caller, &trace_request(&id, &params, api.now())?).await?;
     // A trace that was not found may be in a damaged block or in Tempo, so 404 would be wrong.
@@ -40,8 +57,30 @@ pub(super) async fn v1(Path(id): Path<String>, request: ApiRequest) -> Result<Re
     Ok((description, response).into_response())
 }
 
-/// The trace with metrics and status: empty if there is no such trace, truncated if it is too large, with a filter only
-/// the spans that match.
+pub(super) const V2: Operation = Operation {
+    path: "/api/v2/traces/{id}",
+    summary: "A trace, or those of its spans that match a filter",
+    description: "A missing trace is empty, and one that is too large is partial.",
+    parameters: &[
+        TRACE_ID,
+        LOOKUP_START,
+        LOOKUP_END,
+        CROP,
+        Parameter::text("q", "A span filter in TraceQL."),
+        Parameter::flag("keep_hierarchy", "Adds the ancestors of the spans that match `q`."),
+        Parameter::integer(
+            "ancestor_depth",
+            -1,
+            None,
+            "The generations of these ancestors. Default, and -1: all.",
+        ),
+        Parameter::integer("match_depth", -1, Some(0), "The generations of descendants to add; -1: all."),
+    ],
+    response: Some(Content::json::<TraceV2>()),
+    alternatives: &[AS_PROTOBUF, AS_SIMPLIFIED],
+    ..Operation::GET
+};
+
 pub(super) async fn v2(Path(id): Path<String>, request: ApiRequest) -> Result<Response, ApiError> {
     let ApiRequest { api, caller, params, headers } = request;
     let lookup = trace_request(&id, &params, api.now())?;

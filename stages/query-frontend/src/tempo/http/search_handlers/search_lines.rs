@@ -8,6 +8,8 @@ use axum::body::Body;
 use axum::http::{HeaderName, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use futures::{StreamExt, TryFutureExt, TryStreamExt, stream};
+use schemars::JsonSchema;
+use serde::Serialize;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use vivace_compute::TenantContext;
@@ -20,6 +22,7 @@ use crate::serving::apart::run_apart;
 use crate::tempo::http::accept::{Format, JSON_LINES};
 use crate::tempo::http::encoded_response::encode_answer;
 use crate::tempo::json::Remarks;
+use crate::tempo::json::search_schemas::SearchProgress;
 use crate::tempo::responses::search_line;
 
 /// Reports that wait for a slow client.
@@ -28,6 +31,33 @@ const REPORTS_WAITING: usize = 1;
 const PROXY_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 
 type Traces = Answer<Vec<FoundTrace>>;
+
+/// One line of a search that is answered while it runs.
+#[derive(JsonSchema)]
+#[schemars(untagged)]
+#[allow(dead_code, reason = "it only describes the lines")]
+pub(super) enum SearchLine {
+    Progress(Box<SearchProgress>),
+    Failure(SearchFailure),
+}
+
+/// The last line of a search that has failed.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct SearchFailure {
+    /// Why it has failed.
+    error: SearchError,
+}
+
+/// An error that came after the response had begun.
+#[derive(Serialize, JsonSchema)]
+struct SearchError {
+    /// As in the header `X-Vivace-Error-Code`.
+    code: &'static str,
+    /// The error, for people.
+    message: String,
+    /// The HTTP status that it would have had.
+    status: u16,
+}
 
 /// The response begins with the first line, so that errors until then have their own status. `ended` gets that of
 /// the search.
@@ -72,7 +102,7 @@ async fn line(api: Arc<Api>, found: Traces, remarks: Option<Remarks>) -> Result<
 
 fn error_line(error: &QueryError) -> Body {
     let (status, message) = error.refusal();
-    let (status, code) = (status.as_u16(), error.code().name());
-    let line = serde_json::json!({ "error": { "status": status, "code": code, "message": message } });
+    let error = SearchError { code: error.code().name(), message, status: status.as_u16() };
+    let line = serde_json::to_string(&SearchFailure { error }).expect("strings and a number are valid JSON");
     format!("{line}\n").into()
 }

@@ -1,0 +1,83 @@
+//! The description of one method of a route.
+
+use schemars::{JsonSchema, Schema, SchemaGenerator};
+use vivace_access::Need;
+
+use super::parameter::Parameter;
+
+/// One method of a route. Its texts are Markdown.
+#[derive(Clone, Copy, Debug)]
+pub struct Operation {
+    /// In lower case.
+    pub method: &'static str,
+    /// Without the prefix of the API.
+    pub path: &'static str,
+    /// What it answers, in one line.
+    pub summary: &'static str,
+    /// What else a caller must know; may be empty.
+    pub description: &'static str,
+    /// Those of the path, the query and the headers, except for the tenant's header.
+    pub parameters: &'static [Parameter],
+    /// The body of a request.
+    pub body: Option<Content>,
+    /// The body of a successful response, unless the request asks for one of `alternatives`.
+    pub response: Option<Content>,
+    /// Other formats of that body.
+    pub alternatives: &'static [Content],
+    /// The error statuses that have a meaning of their own here.
+    pub errors: &'static [(u16, &'static str)],
+    /// What the credentials of a caller must permit.
+    pub need: Need,
+    /// Whether the answer depends on the tenant.
+    pub has_tenant: bool,
+    /// Whether the prefix of the API comes before its path.
+    pub has_prefix: bool,
+}
+
+impl Operation {
+    /// What most operations have in common: they read the spans of a tenant.
+    pub const GET: Self = Self {
+        method: "get",
+        path: "",
+        summary: "",
+        description: "",
+        parameters: &[],
+        body: None,
+        response: None,
+        alternatives: &[],
+        errors: &[],
+        need: Need::READ,
+        has_tenant: true,
+        has_prefix: true,
+    };
+}
+
+/// A body in one format.
+#[derive(Clone, Copy, Debug)]
+pub struct Content {
+    pub(super) media_type: &'static str,
+    pub(super) schema: Option<fn(&mut SchemaGenerator) -> Schema>,
+}
+
+impl Content {
+    /// Plain text.
+    pub const TEXT: Self = Self::of::<String>("text/plain");
+
+    /// The JSON of a type.
+    #[must_use]
+    pub const fn json<T: JsonSchema>() -> Self {
+        Self::of::<T>("application/json")
+    }
+
+    /// Another format that has the schema of a type.
+    #[must_use]
+    pub const fn of<T: JsonSchema>(media_type: &'static str) -> Self {
+        Self { media_type, schema: Some(SchemaGenerator::subschema_for::<T>) }
+    }
+
+    /// A format without a schema.
+    #[must_use]
+    pub const fn opaque(media_type: &'static str) -> Self {
+        Self { media_type, schema: None }
+    }
+}

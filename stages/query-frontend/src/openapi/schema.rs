@@ -1,0 +1,94 @@
+//! Makes the schemas of types. Owns: which fields may be absent, and which may be null.
+
+use schemars::generate::SchemaSettings;
+use schemars::transform::RecursiveTransform;
+use schemars::{Schema, SchemaGenerator};
+use serde_json::Value;
+
+/// Describes types as the server writes them.
+pub(super) fn generator() -> SchemaGenerator {
+    let mut settings = SchemaSettings::draft2020_12().for_serialize();
+    settings.definitions_path = "/components/schemas".into();
+    settings.with_transform(RecursiveTransform(absent_is_not_null)).into_generator()
+}
+
+/// For `#[schemars(transform = omit_none)]`: each `Option` of the struct is left out if it is none.
+pub fn omit_none(schema: &mut Schema) {
+    let properties = schema.get("properties").and_then(Value::as_object).into_iter().flatten();
+    let required = properties.filter(|(_, property)| without_null(property).is_none());
+    let names = required.map(|(name, _)| Value::from(name.as_str())).collect();
+    schema.insert("required".to_owned(), Value::Array(names));
+}
+
+/// Schemars lets every `Option` be null, also one that is left out if it is none.
+fn absent_is_not_null(schema: &mut Schema) {
+    let required = schema.get("required").and_then(Value::as_array).cloned().unwrap_or_default();
+    let Some(Value::Object(properties)) = schema.get_mut("properties") else { return };
+
+    for (name, property) in properties {
+        let may_be_absent = !required.iter().any(|required| required == name);
+        if may_be_absent && let Some(present) = without_null(property) {
+            *property = present;
+        }
+    }
+}
+
+/// The schema of `T`, if this is the schema of an `Option<T>`.
+fn without_null(schema: &Value) -> Option<Value> {
+    let mut keywords = schema.as_object()?.clone();
+
+    if let Some(Value::Array(types)) = keywords.get_mut("type") {
+        types.pop_if(|last| *last == "null")?;
+        if let [only] = types.as_slice() {
+            let only = only.clone();
+            keywords.insert("type".to_owned(), only);
+        }
+    } else {
+        let variants = keywords.remove("anyOf")?;
+        let [some, none] = variants.as_array()?.as_slice() else { return None };
+        if none["type"] != "null" {
+            return None;
+        }
+        keywords.extend(some.as_object()?.clone());
+    }
+    Some(keywords.into())
+}
+
+#[cfg(test)]
+#[allow(dead_code, reason = "only the schemas of the types are used")]
+mod tests {
+    use schemars::JsonSchema;
+    use serde_json::json;
+
+    use super::*;
+
+    #[derive(JsonSchema)]
+    struct Written {
+        nullable: Option<bool>,
+        #[schemars(skip_serializing_if = "Option::is_none")]
+        skipped: Option<Sparse>,
+    }
+
+    #[derive(JsonSchema)]
+    #[schemars(transform = omit_none)]
+    struct Sparse {
+        always: bool,
+        sometimes: Option<bool>,
+    }
+
+    #[test]
+    fn a_field_is_either_absent_or_null() {
+        let mut generator = generator();
+        generator.subschema_for::<Written>();
+        let schemas = generator.take_definitions(true);
+
+        let written = &schemas["Written"];
+        assert_eq!(written["required"], json!(["nullable"]));
+        assert_eq!(written["properties"]["nullable"], json!({"type": ["boolean", "null"]}));
+        assert_eq!(written["properties"]["skipped"], json!({"$ref": "#/components/schemas/Sparse"}));
+
+        let sparse = &schemas["Sparse"];
+        assert_eq!(sparse["required"], json!(["always"]));
+        assert_eq!(sparse["properties"]["sometimes"], json!({"type": "boolean"}));
+    }
+}

@@ -1,0 +1,103 @@
+//! The operations of the OpenAPI document: those of the query-frontend, and those that the binary adds.
+//! Owns: the descriptions of the document's own route, and of the routes that every process has (vivace-runtime).
+
+use schemars::JsonSchema;
+use serde_json::{Map, Value};
+use vivace_access::Need;
+use vivace_query_frontend::openapi::{self, Content, Operation, Parameter, omit_none};
+
+use crate::{overrides, status};
+
+const DOCUMENT: Operation = Operation {
+    path: openapi::PATH,
+    summary: "This document",
+    response: Some(Content::json::<Map<String, Value>>()),
+    has_tenant: false,
+    ..Operation::GET
+};
+
+const OF_PROCESS: Operation =
+    Operation { response: Some(Content::TEXT), has_tenant: false, has_prefix: false, ..Operation::GET };
+
+const LIVE: Operation =
+    Operation { path: "/live", summary: "Whether the process answers", need: Need::Nothing, ..OF_PROCESS };
+
+const READY: Operation = Operation {
+    path: "/ready",
+    summary: "Whether the process is ready",
+    description: "With `detail`, or if `Accept` names JSON, it reports each check. That needs an admin of all tenants.",
+    parameters: &[Parameter::text("detail", "Asks for the report, whatever its value is.")],
+    alternatives: &[Content::json::<Readiness>()],
+    errors: &[(503, "The process is not ready. A requested report comes in JSON, as for 200.")],
+    need: Need::Nothing,
+    ..OF_PROCESS
+};
+
+const METRICS: Operation = Operation {
+    path: "/metrics",
+    summary: "The metrics of the process, for Prometheus",
+    description: "It needs an admin of all tenants.",
+    response: Some(Content::opaque("application/openmetrics-text")),
+    need: Need::OperatorOrStage,
+    ..OF_PROCESS
+};
+
+const VERSION: Operation = Operation {
+    path: "/status/version",
+    summary: "The build of the process",
+    description: "It needs an admin of all tenants.",
+    need: Need::Operator,
+    ..OF_PROCESS
+};
+
+/// Whether a process is ready, and why not.
+#[derive(JsonSchema)]
+#[schemars(transform = omit_none)]
+#[allow(dead_code, reason = "it describes the report of vivace-runtime")]
+struct Readiness {
+    /// Whether it is ready.
+    ready: bool,
+    /// The reason, if it is none of the checks.
+    detail: Option<String>,
+    /// The checks, in the order of the start.
+    checks: Vec<ReadinessCheck>,
+}
+
+/// The state of a stage or a dependency.
+#[derive(JsonSchema)]
+#[schemars(transform = omit_none)]
+#[allow(dead_code, reason = "it describes the report of vivace-runtime")]
+struct ReadinessCheck {
+    /// Its name.
+    name: String,
+    /// Whether it passes.
+    ready: bool,
+    /// Whether the process is not ready while it fails.
+    required: bool,
+    /// Why it does not pass.
+    detail: Option<String>,
+    /// The partitions of a stage.
+    partitions: Option<Vec<PartitionReadiness>>,
+}
+
+/// The state of one partition of a stage.
+#[derive(JsonSchema)]
+#[schemars(transform = omit_none)]
+#[allow(dead_code, reason = "it describes the report of vivace-runtime")]
+struct PartitionReadiness {
+    /// Its number.
+    partition: u32,
+    /// The state, in one word.
+    state: String,
+    /// Its problem.
+    detail: Option<String>,
+}
+
+/// All operations of the HTTP port that are not the contract of another project.
+pub(crate) fn operations() -> Vec<Operation> {
+    let mut operations = vivace_query_frontend::operations();
+    operations.extend(overrides::OPERATIONS);
+    operations.extend([status::OVERVIEW, status::receivers::RECEIVERS]);
+    operations.extend([DOCUMENT, LIVE, READY, METRICS, VERSION]);
+    operations
+}
