@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs a script of the web page's package.json, after installing its packages, and Chromium where a browser is needed.
-# Usage: scripts/web.sh check | format | unit | browser | bench | dev [ARGUMENT...]
+# Usage: scripts/web.sh check | types | format | unit | browser | bench | dev [ARGUMENT...]
 set -euo pipefail
 cd "$(dirname "$0")/.."
 PATH="$PWD/.tools/node/bin:$PATH"

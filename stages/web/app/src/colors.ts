@@ -36,8 +36,8 @@ let fetchedAt: number | undefined;
 
 async function learn(): Promise<void> {
   fetchedAt = Date.now();
-  const path = "v2/search/tag/resource.service.name/values";
-  const { tagValues } = await getJson<{ tagValues: { value?: string }[] }>(path, { since: "1h", limit: SERVICES_MAX });
+  const params = { tag: "resource.service.name", since: "1h", limit: SERVICES_MAX };
+  const { tagValues } = await getJson("/api/v2/search/tag/{tag}/values", params);
   const names = tagValues.flatMap(({ value }) => value || []);
   writeStorage("services", names.join("\n"));
   setColors(assigned(names));

@@ -1,7 +1,8 @@
 // Fills in the operator's template for links to logs: docs/guides/investigate.md#logs.
 
 import type { Range } from "./address";
-import { attribute, type KeyValue } from "./api/values";
+import type { KeyValue } from "./api/types";
+import { attribute } from "./api/values";
 
 /** A span, or a service during a time. */
 export interface Logged {

@@ -1,7 +1,7 @@
 // The server's sentences as the page writes them.
 
 import { expect, test } from "vitest";
-import type { SentencePart } from "./api/sentence";
+import type { SentencePart } from "./api/types";
 import { time } from "./format";
 import { sentence, suggestionsOf } from "./sentence";
 

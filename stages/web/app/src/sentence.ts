@@ -1,6 +1,6 @@
 // Writes the server's sentences from their parts: operations without their packages, times in the chosen zone.
 
-import type { SentencePart, Suggestion } from "./api/sentence";
+import type { SentencePart, Suggestion } from "./api/types";
 import { time, withShortNames } from "./format";
 
 /** The previous release, which may answer during a rolling update, sends no parts. Its sentence is then one part. */

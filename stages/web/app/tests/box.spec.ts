@@ -1,7 +1,7 @@
 // The search box, on the traces of the demo.
 
 import type { Locator, Page } from "@playwright/test";
-import type { Facets, Services } from "../src/api/summaries";
+import type { Facets, Services } from "../src/api/types";
 import { slowerThan } from "../src/query/slow";
 import { answerOnce, expect, expectAccessible, holdBack, test } from "./fixtures";
 

@@ -1,7 +1,7 @@
 // The start, with and without spans.
 
 import { execFileSync } from "node:child_process";
-import type { Errors, Overview } from "../src/api/changes";
+import type { Errors, Overview } from "../src/api/types";
 import { count, duration, percent, rate, withShortNames } from "../src/format";
 import { answerOnce, expect, expectAccessible, holdBack, settled, test } from "./fixtures";
 

@@ -3,8 +3,7 @@
 
 import { execFileSync } from "node:child_process";
 import type { Locator, Page } from "@playwright/test";
-import type { Overview } from "../src/api/changes";
-import type { Explanation } from "../src/api/explain";
+import type { Explanation, Overview } from "../src/api/types";
 import { expect, test } from "./fixtures";
 import { type Fault, MARKUP, Shop } from "./incidents";
 import { BINARY, type Server } from "./server";

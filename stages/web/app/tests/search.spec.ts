@@ -1,7 +1,7 @@
 // The search, on the traces of the demo.
 
 import type { Page } from "@playwright/test";
-import type { Facets } from "../src/api/summaries";
+import type { Facets } from "../src/api/types";
 import { brief, count } from "../src/format";
 import { drag, expect, expectAccessible, holdBack, reloadWithAnswer, settled, test } from "./fixtures";
 

@@ -1,6 +1,6 @@
 // The page of a service.
 
-import type { Breakdown, Overview } from "../src/api/changes";
+import type { Breakdown, Overview } from "../src/api/types";
 import { duration, percent, rate } from "../src/format";
 import { drag, expect, expectAccessible, reloadWithAnswer, settled, test } from "./fixtures";
 import { otlp, traceId } from "./spans";

@@ -1,6 +1,6 @@
 // The map of services and its table of calls.
 
-import type { ServiceMap } from "../src/api/summaries";
+import type { ServiceMap } from "../src/api/types";
 import { count, digits, duration, percent, rate } from "../src/format";
 import { answerOnce, expect, expectAccessible, holdBack, reloadWithAnswer, test } from "./fixtures";
 import { otlp, traceId } from "./spans";

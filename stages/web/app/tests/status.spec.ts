@@ -1,6 +1,6 @@
 // The status for operators.
 
-import type { Overview } from "../src/status/overview";
+import type { StatusOverview } from "../src/api/types";
 import { expect, expectAccessible, holdBack, test } from "./fixtures";
 import { otlp, traceId } from "./spans";
 
@@ -13,7 +13,7 @@ test("it says that all is well, and follows the counts of the server", async ({ 
   await expect(page.getByRole("definition").first()).toContainText(/without a limit\. The volume has .* free/);
   await expect(page.getByRole("definition").nth(1)).toContainText("run vivace probe");
   await expect(page.getByRole("definition").last()).not.toContainText("metrics-generator");
-  const { partitions } = await server.api<Overview>(ROUTE);
+  const { partitions } = await server.api<StatusOverview>(ROUTE);
   await expect(page.getByRole("table", { name: "Partitions" }).locator("td:nth-child(-n + 2)")).toHaveText(
     partitions.flatMap(({ partition, owner }) => [`${partition}`, `${owner}`]),
   );
@@ -45,7 +45,12 @@ test("loading, error, and problems with what is not known", async ({ page, plain
 
   const problems = [{ name: "store", message: "object store does not answer" }];
   answer = {
-    json: { ...(await plain.api<Overview>(ROUTE)), problems, tenants: null, missing: ["The ledger is not read."] },
+    json: {
+      ...(await plain.api<StatusOverview>(ROUTE)),
+      problems,
+      tenants: null,
+      missing: ["The ledger is not read."],
+    },
   };
   await expect(page.getByRole("heading", { level: 1 })).toHaveText("1 problem needs attention");
   await expect(page.locator(".problem")).toHaveText("store object store does not answer");
@@ -55,7 +60,7 @@ test("loading, error, and problems with what is not known", async ({ page, plain
 });
 
 test("it names held deletions, and the tenants that lost traces to the disk limit", async ({ page, plain }) => {
-  const overview = await plain.api<Overview>(ROUTE);
+  const overview = await plain.api<StatusOverview>(ROUTE);
   const problems = [{ name: "retention", message: "To delete them now, run `vivace retention --confirm`." }];
   const deleted = [{ tenant: "shop", spans: 1570, importedSpans: 20, newestUnixMs: 1000, atUnixMs: 2000 }];
   const disk = { usedBytes: 200, limitBytes: 256, availableBytes: 900, estimate: null, warning: null, deleted };

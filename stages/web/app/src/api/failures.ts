@@ -1,7 +1,8 @@
 // Why a trace in a list failed. A search reads only matching spans, and the cause is often in another.
 
 import { apiHeaders, getJson } from "./http";
-import { countOf, type FoundTrace } from "./search";
+import { countOf } from "./search";
+import type { FoundTrace, OutlineSummary } from "./types";
 
 /** The lookup of a larger trace costs too much for one row. */
 const SPANS_MAX = 10_000;
@@ -14,8 +15,8 @@ let last: Promise<unknown> = Promise.resolve();
 export async function failureOf(trace: FoundTrace, signal: AbortSignal): Promise<string | undefined> {
   const key = JSON.stringify([trace.traceID, countOf(trace, "spanCount"), apiHeaders()]);
   if (known.has(key) || countOf(trace, "spanCount") > SPANS_MAX) return known.get(key);
-  const ask = (): Promise<{ failure?: string }> =>
-    getJson(`traces/${trace.traceID}/outline`, { summary: "true" }, signal);
+  const ask = (): Promise<OutlineSummary> =>
+    getJson("/api/traces/{id}/outline", { id: trace.traceID, summary: true }, signal);
   const answer = last.then(ask, ask);
   last = answer;
   const { failure } = await answer;

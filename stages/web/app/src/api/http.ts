@@ -3,8 +3,13 @@
 import { createSignal } from "solid-js";
 import { BASE, param, type Range } from "../address";
 import { readStorage, writeStorage } from "../storage";
+import type { Routes } from "./types";
 
-export type Params = Record<string, string | number | string[] | undefined>;
+/** A path of the OpenAPI document. */
+export type Route = keyof Routes;
+/** Those of its path and of its query. */
+export type Params<R extends Route> = Routes[R]["parameters"];
+export type Json<R extends Route> = Routes[R]["response"];
 
 /** An answer other than 200; status 0 if there was none. docs/reference/api.md lists the codes; proxies send none. */
 export class ApiError extends Error {
@@ -39,13 +44,21 @@ export function signIn(value: string | undefined): void {
 }
 
 /** `start` and `end` of the API, in nanoseconds. */
-export function during(range: Range): Params {
+export function during(range: Range): { start: string; end: string } {
   return { start: `${Math.floor(range.from)}000000`, end: `${Math.ceil(range.to)}000000` };
 }
 
-export function apiUrl(path: string, params: Params = {}): string {
-  const url = new URL(`api/${path}`, BASE);
-  for (const [name, value] of Object.entries(params)) {
+function apiUrl(route: Route, params: object): string {
+  const query = new Map(Object.entries(params));
+  const path = route.replace(/\{(\w+)\}/g, (_, name) => {
+    const segment = encodeURIComponent(query.get(name));
+    query.delete(name);
+    return segment;
+  });
+
+  // The path is relative, so that it works below any prefix.
+  const url = new URL(`.${path}`, BASE);
+  for (const [name, value] of query) {
     for (const item of [value ?? []].flat()) url.searchParams.append(name, String(item));
   }
   return url.href;
@@ -62,16 +75,16 @@ export function apiHeaders(): Record<string, string> {
 }
 
 /** A successful response. Throws an `ApiError`. */
-export async function request(
-  path: string,
-  params: Params,
+export async function request<R extends Route>(
+  route: R,
+  params: Params<R>,
   signal?: AbortSignal,
   accept?: string,
   body?: Blob,
 ): Promise<Response> {
   const headers = { ...apiHeaders(), Accept: accept ?? "application/json" };
   const method = body ? "POST" : "GET";
-  const response = await fetch(apiUrl(path, params), { method, headers, signal, body }).catch((error: unknown) => {
+  const response = await fetch(apiUrl(route, params), { method, headers, signal, body }).catch((error: unknown) => {
     throw signal?.aborted ? error : new ApiError(0, "The server does not answer");
   });
   if (response.ok) return response;
@@ -84,6 +97,6 @@ export async function request(
   throw new ApiError(response.status, message, response.headers.get("X-Vivace-Error-Code") ?? undefined);
 }
 
-export async function getJson<T>(path: string, params: Params, signal?: AbortSignal): Promise<T> {
-  return (await request(path, params, signal)).json();
+export async function getJson<R extends Route>(route: R, params: Params<R>, signal?: AbortSignal): Promise<Json<R>> {
+  return (await request(route, params, signal)).json();
 }

@@ -4,48 +4,14 @@ import type { Range } from "../address";
 import { inEnvironment } from "../environment";
 import type { Report } from "../load";
 import { ApiError, during, getJson, type Params, request } from "./http";
-import type { Plan } from "./plan";
-import type { Suggestion } from "./sentence";
-import type { KeyValue } from "./values";
-
-export interface FoundSpan {
-  spanID: string;
-  name?: string;
-  startTimeUnixNano?: string;
-  durationNanos?: string;
-  attributes?: KeyValue[];
-}
-
-export interface FoundTrace {
-  traceID: string;
-  rootServiceName?: string;
-  rootTraceName?: string;
-  /** Absent if no span has a start. */
-  startTimeUnixNano?: string;
-  durationNanos: string;
-  rootDurationNanos?: string;
-  rootFailed?: boolean;
-  spanSets: { spans: FoundSpan[]; matched?: number }[];
-  serviceStats?: Record<string, { spanCount?: number; errorCount?: number }>;
-}
-
-export interface Found {
-  traces: FoundTrace[];
-  metrics?: { completedJobs?: number; totalJobs?: number };
-  done?: boolean;
-  /** Why the answer is partial. */
-  message?: string;
-  hints?: string[];
-  suggestions?: Suggestion[];
-  error?: { status: number; code?: string; message: string };
-}
+import type { FoundTrace, Plan, SearchLine, SearchProgress } from "./types";
 
 export interface Search {
   q: string;
   range: Range;
   order: "newest" | "slowest";
   limit: number;
-  hints?: "true";
+  hints?: true;
 }
 
 async function* lines(response: Response): AsyncGenerator<string> {
@@ -58,23 +24,26 @@ async function* lines(response: Response): AsyncGenerator<string> {
   }
 }
 
-function paramsOf({ range, ...params }: Search): Params {
+function paramsOf({ range, ...params }: Search): Params<"/api/search"> {
   return { ...params, q: inEnvironment(params.q), ...during(range), spss: 1 };
 }
 
 export function searchPlan(question: Search, signal: AbortSignal): Promise<Plan> {
-  return getJson("plan/search", paramsOf(question), signal);
+  return getJson("/api/plan/search", paramsOf(question), signal);
 }
 
-export async function search(question: Search, signal: AbortSignal, report?: Report<Found>): Promise<Found> {
-  const response = await request("search", paramsOf(question), signal, "application/x-ndjson");
-  let answer: Found | undefined;
+export async function search(
+  question: Search,
+  signal: AbortSignal,
+  report?: Report<SearchProgress>,
+): Promise<SearchProgress> {
+  const response = await request("/api/search", paramsOf(question), signal, "application/x-ndjson");
+  let answer: SearchProgress | undefined;
   for await (const line of lines(response)) {
-    const found: Found = JSON.parse(line);
-    if (found.error) throw new ApiError(found.error.status, found.error.message, found.error.code);
+    const found: SearchLine = JSON.parse(line);
+    if ("error" in found) throw new ApiError(found.error.status, found.error.message, found.error.code);
     if (found.done) answer = found;
-    else if (found.traces.length)
-      report?.(found, (found.metrics?.completedJobs ?? 0) / (found.metrics?.totalJobs || 1));
+    else if (found.traces.length) report?.(found, (found.metrics.completedJobs ?? 0) / (found.metrics.totalJobs || 1));
   }
   if (!answer) throw new ApiError(0, "The answer broke off");
   return answer;

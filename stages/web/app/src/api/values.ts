@@ -1,19 +1,6 @@
 // Values of attributes, as the API's JSON has them.
 
-export interface AnyValue {
-  stringValue?: string;
-  intValue?: string;
-  doubleValue?: number | string;
-  boolValue?: boolean;
-  bytesValue?: string;
-  arrayValue?: { values?: AnyValue[] };
-  kvlistValue?: { values?: KeyValue[] };
-}
-
-export interface KeyValue {
-  key: string;
-  value?: AnyValue;
-}
+import type { AnyValue, KeyValue } from "./types";
 
 export function hexOfBase64(text: string): string {
   return Array.from(atob(text), (byte) => byte.charCodeAt(0).toString(16).padStart(2, "0")).join("");
@@ -42,7 +29,9 @@ export function attribute(attributes: KeyValue[] | undefined, key: string): stri
   return found && textOf(found.value);
 }
 
+export type Keyed = KeyValue & { key: string };
+
 /** The API's JSON leaves an empty key out. */
-export function withKeys(attributes: Partial<KeyValue>[] = []): KeyValue[] {
+export function withKeys(attributes: KeyValue[] = []): Keyed[] {
   return attributes.map(({ key = "", value }) => ({ key, value }));
 }

@@ -4,7 +4,7 @@ import { createRoot, createSignal } from "solid-js";
 import { param, path, range } from "../address";
 import { during, getJson, hasCode } from "../api/http";
 import { createLoad } from "../load";
-import { type Check, type Finding, findingOf } from "../query/finding";
+import { type Finding, findingOf } from "../query/finding";
 import { isWords } from "../query/words";
 
 /** The views of the query in the search box. */
@@ -26,7 +26,7 @@ export function unresolved(): string {
 const check = createRoot(() =>
   createLoad(
     () => (query() && !words() && !unresolved() ? { q: query(), range: range(), tenant: param("tenant") } : undefined),
-    async ({ q, range }, signal) => findingOf(q, await getJson<Check>("search/check", { q, ...during(range) }, signal)),
+    async ({ q, range }, signal) => findingOf(q, await getJson("/api/search/check", { q, ...during(range) }, signal)),
   ),
 );
 

@@ -2,7 +2,8 @@
 
 import { last, param, type Range, range } from "../address";
 import { during, getJson, isSignedIn } from "../api/http";
-import { type Facet, facets } from "../api/summaries";
+import { facets } from "../api/summaries";
+import type { Facet } from "../api/types";
 import { attributeName, type Scope } from "../query/conditions";
 
 const KEPT_MILLIS = 20_000;
@@ -30,23 +31,23 @@ export function present(): Range {
   return length ? { from: Date.now() - length, to: Date.now() } : range();
 }
 
-function tags<T>(path: string): Promise<T> {
-  return keep([path], () => getJson<T>(`v2/search/${path}`, { ...during(present()), limit: NAMES_MAX }));
-}
+const lookup = () => ({ ...during(present()), limit: NAMES_MAX });
 
 export async function attributes(): Promise<string[]> {
-  const { scopes = [] } = await tags<{ scopes?: { name: string; tags?: string[] }[] }>("tags");
+  const { scopes } = await keep(["tags"], () => getJson("/api/v2/search/tags", lookup()));
   return SCOPES.flatMap((scope) =>
     (scopes.find(({ name }) => name === scope)?.tags ?? []).map((key) => attributeName(scope, key)),
   );
 }
 
 export async function valuesOf(attribute: string): Promise<string[]> {
-  const { tagValues = [] } = await tags<{ tagValues?: { value?: string }[] }>(`tag/${attribute}/values`);
+  const ask = () => getJson("/api/v2/search/tag/{tag}/values", { tag: attribute, ...lookup() });
+  const { tagValues } = await keep(["values", attribute], ask);
   return tagValues.flatMap(({ value }) => value || []);
 }
 
 /** The most frequent values of an attribute among the spans of a query. */
 export async function frequent(attribute: string, q: string): Promise<Facet | undefined> {
-  return (await keep([attribute, q], () => facets(present(), { attribute, q, values: VALUES_MAX }))).facets[0];
+  return (await keep([attribute, q], () => facets(present(), { attribute: [attribute], q, values: VALUES_MAX })))
+    .facets[0];
 }

@@ -3,7 +3,8 @@
 import { createEffect, createMemo, createSignal, on } from "solid-js";
 import { amend, type Changes, go, href, hrefWith, param, path, refresh, spelled } from "../address";
 import { challenge } from "../api/http";
-import { type Resolution, resolve } from "../api/resolve";
+import { resolve } from "../api/resolve";
+import type { Resolution } from "../api/types";
 import { isMetrics } from "../query/conditions";
 import { isWords } from "../query/words";
 import { hasQuery, query, setVerbatim, unresolved, words } from "./check";
@@ -30,7 +31,7 @@ async function meaningOf(text: string, keepRange: boolean): Promise<Resolution |
   setWaiting(isWords(text));
   setDoubt(undefined);
 
-  const question = { q: text, keepRange: String(keepRange) };
+  const question = { q: text, keepRange };
   const meaning = await resolve(present(), question).catch((error: Error) => unread(text, error));
   if (search !== searches) return undefined;
 

@@ -2,7 +2,7 @@
 
 import type { JSX } from "solid-js";
 import type { Range } from "../address";
-import type { Timeline } from "../api/summaries";
+import type { Timeline } from "../api/types";
 import { time } from "../format";
 import { paint } from "../theme";
 import { offersOfPart } from "./Offer";

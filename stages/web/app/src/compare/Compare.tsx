@@ -2,7 +2,8 @@
 
 import { createMemo, type JSX, Match, Show, Switch } from "solid-js";
 import { href, hrefWith, param, type Range, range } from "../address";
-import { type Comparison, differences, instant } from "../api/summaries";
+import { differences, instant } from "../api/summaries";
+import type { Comparison } from "../api/types";
 import { isExplained, unresolved } from "../box/check";
 import { count, counted } from "../format";
 import { createLoad } from "../load";
@@ -33,7 +34,7 @@ const selectedOf = (compared: Compared): string => withCondition(countedOf(compa
 async function slowest(population: string, range: Range, signal: AbortSignal): Promise<string> {
   const q = withStage(population, "quantile_over_time(duration, 0.5, 0.95)");
   const { series } = await instant(range, { q }, signal);
-  return slowestOf(series[0]?.value ?? 0, series[1]?.value ?? 0);
+  return slowestOf(Number(series[0]?.value ?? 0), Number(series[1]?.value ?? 0));
 }
 
 async function compare({ query, selection, range }: Question, signal: AbortSignal): Promise<Compared> {
@@ -41,7 +42,7 @@ async function compare({ query, selection, range }: Question, signal: AbortSigna
   const q = withStage(selection.population, `compare({ ${condition} })`);
   return {
     ...selection,
-    ...(await differences(range, { q: withSampling(q), alike: "true" }, signal)),
+    ...(await differences(range, { q: withSampling(q), alike: true }, signal)),
     query,
     condition,
   };

@@ -1,7 +1,7 @@
 // The table of a comparison: for each value its share of both sides, as paired bars.
 
 import { createSignal, For, type JSX, Show } from "solid-js";
-import type { Comparison, Difference, Value } from "../api/summaries";
+import type { Comparison, Difference, ValueCount } from "../api/types";
 import { count, counted, percent } from "../format";
 import { excluding } from "../query/conditions";
 import { Service } from "../ui/parts";
@@ -13,7 +13,7 @@ interface Table {
   /** What the selected spans are called. */
   label: string;
   /** The search for the spans that have a value. */
-  spansHref: (condition: string, value: Value) => string;
+  spansHref: (condition: string, value: ValueCount) => string;
   /** The same comparison with one more condition. */
   narrowedHref?: (condition: string) => string;
 }
@@ -106,7 +106,7 @@ function Attribute(props: { difference: Difference; table: Table }): JSX.Element
   );
 }
 
-function Cells(props: { value: Value; difference: Difference; table: Table }): JSX.Element {
+function Cells(props: { value: ValueCount; difference: Difference; table: Table }): JSX.Element {
   const name = (): string => props.difference.attribute;
   const literal = (): string | null => props.value.literal;
   const equal = (): string => `${name()} ${literal() ? `= ${literal()}` : "!= nil"}`;

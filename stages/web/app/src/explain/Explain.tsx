@@ -3,7 +3,8 @@
 import { For, type JSX, Show } from "solid-js";
 import { href, hrefWith, param, type Range, range } from "../address";
 import { changes } from "../api/changes";
-import { type Explanation, explain } from "../api/explain";
+import { explain } from "../api/explain";
+import type { Explanation } from "../api/types";
 import { isExplained, unresolved } from "../box/check";
 import { Durations } from "../charts/Heatmap";
 import { count, millis, percent, period } from "../format";

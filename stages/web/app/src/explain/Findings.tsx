@@ -2,7 +2,7 @@
 
 import { For, type JSX, Show } from "solid-js";
 import { href } from "../address";
-import type { Explanation, Finding, Side } from "../api/explain";
+import type { Explanation, Finding, Side } from "../api/types";
 import { withoutEnvironment } from "../environment";
 import { change, counted } from "../format";
 import { sentence } from "../sentence";

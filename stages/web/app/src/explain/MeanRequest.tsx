@@ -3,7 +3,7 @@
 import { createMemo, For, type JSX, Show } from "solid-js";
 import { Dynamic } from "solid-js/web";
 import { amend, hrefWith, param } from "../address";
-import type { Explanation } from "../api/explain";
+import type { Explanation } from "../api/types";
 import { Differences } from "../compare/Differences";
 import { percent, shortName } from "../format";
 import { onKeys } from "../keys";

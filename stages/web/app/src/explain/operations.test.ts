@@ -1,10 +1,10 @@
 // The mean request of each operation.
 
 import { expect, test } from "vitest";
-import type { Finding, Node } from "../api/explain";
+import type { Finding, TreeNode } from "../api/types";
 import { operationsOf, rowsOf } from "./operations";
 
-function node(depth: number, name: string, calls: number, ms: number, background = false): Node {
+function node(depth: number, name: string, calls: number, ms: number, background = false): TreeNode {
   return { depth, name, kind: "operation", service: "shop", background, window: { calls, ms, errors: 0 } };
 }
 

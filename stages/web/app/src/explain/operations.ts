@@ -1,12 +1,12 @@
 // The mean request of each operation. The API's values are means over all requests; these are over one operation.
 
-import type { Explanation, Finding, Node, NodeValues } from "../api/explain";
+import type { Explanation, Finding, NodeValues, TreeNode } from "../api/types";
 
 export type SideName = "baseline" | "window";
 export type Sides<T> = Record<SideName, T>;
 
 export interface Call {
-  node: Node;
+  node: TreeNode;
   children: Call[];
   own: Sides<NodeValues>;
   /** With the time and errors of its descendants, but without the time of those that it does not wait for. */
@@ -23,12 +23,12 @@ const both = <T>(of: (side: SideName) => T): Sides<T> => ({ baseline: of("baseli
 /** The root of each operation, that of the first finding first. */
 export function operationsOf({ tree, findings }: Pick<Explanation, "tree" | "findings">): Call[] {
   let next = 0;
-  const siblings = (depth: number, root?: Node): Call[] => {
+  const siblings = (depth: number, root?: TreeNode): Call[] => {
     const calls: Call[] = [];
     for (let node = tree[next]; node && node.depth >= depth; node = tree[next]) calls.push(call(node, root ?? node));
     return calls;
   };
-  const call = (node: Node, root: Node): Call => {
+  const call = (node: TreeNode, root: TreeNode): Call => {
     const place = findings.findIndex(({ significant, nodes }) => significant && nodes.includes(next));
     next += 1;
     const children = siblings(node.depth + 1, root);

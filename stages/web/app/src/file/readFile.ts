@@ -1,25 +1,13 @@
 // Has the server read a trace file.
 
 import { request } from "../api/http";
+import type { TraceFile } from "../api/types";
 import { layOutInWorker } from "../trace/fetchTrace";
 import type { Trace } from "../trace/layout";
 import { FILE_MIB_MAX } from "./Drop";
 
-interface ListedTrace {
-  traceId: string;
-  service: string;
+export interface Contents extends Omit<TraceFile, "outline" | "resourceSpans"> {
   name: string;
-  startUnixNano: number;
-  durationNanos: number;
-  spans: number;
-  errors: number;
-}
-
-export interface Contents {
-  name: string;
-  traces: ListedTrace[];
-  hasMore: boolean;
-  problems: string[];
   /** The chosen trace, or the only one. */
   trace?: Trace;
 }
@@ -37,9 +25,9 @@ export async function readFile(
     .catch(() => {
       throw new Error(`The file ${file.name} cannot be read: it is a folder, or it has changed`);
     });
-  const response = await request("trace-file", { id }, signal, "application/json", file);
-  const { outline, resourceSpans, ...listed } = await response.json();
+  const response = await request("/api/trace-file", { id }, signal, "application/json", file);
+  const { outline, resourceSpans, ...listed }: TraceFile = await response.json();
   const bytes = Uint8Array.from(atob(outline ?? ""), (byte) => byte.charCodeAt(0));
-  const trace = outline && { ...(await layOutInWorker(bytes.buffer)), ofFile: { resourceSpans } };
+  const trace = outline ? { ...(await layOutInWorker(bytes.buffer)), ofFile: { resourceSpans } } : undefined;
   return { ...listed, name: file.name, trace };
 }

@@ -2,8 +2,8 @@
 
 import { createSignal, Index, type JSX, Match, Show, Switch } from "solid-js";
 import { href } from "../address";
-import type { Change, Timeline } from "../api/changes";
 import { explainHref } from "../api/explain";
+import type { Change, Timeline } from "../api/types";
 import { partsOf, sentence, wordsOf } from "../sentence";
 import { Dot } from "../ui/parts";
 import { Minute } from "./parts";

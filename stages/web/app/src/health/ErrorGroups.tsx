@@ -2,7 +2,8 @@
 
 import { createSignal, Index, type JSX, Show } from "solid-js";
 import { href, MINUTE, range } from "../address";
-import { type ErrorGroup, type Errors, errors, type Timeline } from "../api/changes";
+import { errors } from "../api/changes";
+import type { ErrorGroup, Errors, Timeline } from "../api/types";
 import { brief, lasting, shortName } from "../format";
 import { Service } from "../ui/parts";
 import { Loaded, Partial } from "../ui/states";

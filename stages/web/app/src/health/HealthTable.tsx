@@ -2,8 +2,9 @@
 
 import { Index, type JSX, Show } from "solid-js";
 import { href } from "../address";
-import type { Numbers, Timeline } from "../api/changes";
+import type { Numbers } from "../api/changes";
 import { explainHref } from "../api/explain";
+import type { Timeline } from "../api/types";
 import { duration, ESTIMATED, percent, rate } from "../format";
 import { withCondition } from "../query/conditions";
 import { QUANTILE_ERROR, slowerThan } from "../query/slow";

@@ -1,7 +1,8 @@
 // A curve without axes, from zero, as large as CSS makes it. The numbers beside it are its text alternative.
 
 import { createMemo, type JSX } from "solid-js";
-import type { Curve, Timeline } from "../api/changes";
+import type { Curve } from "../api/changes";
+import type { Timeline } from "../api/types";
 import type { Tone } from "./trouble";
 
 interface Props {

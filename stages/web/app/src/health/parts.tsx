@@ -2,7 +2,7 @@
 
 import { type JSX, Show } from "solid-js";
 import { href } from "../address";
-import type { ServiceHealth } from "../api/changes";
+import type { ServiceHealth } from "../api/types";
 import { minute, utc } from "../format";
 import "./health.css";
 

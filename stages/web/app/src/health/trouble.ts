@@ -1,6 +1,7 @@
 // Which numbers stand out. Colour marks a change: most systems always have a few errors and some slow requests.
 
-import type { Numbers, ServiceHealth, Trend } from "../api/changes";
+import type { Numbers } from "../api/changes";
+import type { ServiceHealth, Trend } from "../api/types";
 
 /** A CSS class. */
 export type Tone = "failing" | "changed" | undefined;

@@ -2,7 +2,8 @@
 
 import { createSignal, type JSX, Show } from "solid-js";
 import { last, param, refresh } from "../address";
-import { changes, type Overview, type ServiceHealth } from "../api/changes";
+import { changes } from "../api/changes";
+import type { Overview, ServiceHealth } from "../api/types";
 import { count } from "../format";
 import { Changes } from "../health/Changes";
 import { ErrorGroups } from "../health/ErrorGroups";

@@ -2,8 +2,9 @@
 
 import { createSignal, Index, type JSX, Show } from "solid-js";
 import { href } from "../address";
-import { breakdown, type Row } from "../api/changes";
-import { type Explanation, explain, explainHref } from "../api/explain";
+import { breakdown } from "../api/changes";
+import { explain, explainHref } from "../api/explain";
+import type { BreakdownRow, Explanation } from "../api/types";
 import { serviceColor } from "../colors";
 import { duration, ESTIMATED, percent, shortName } from "../format";
 import { Figure } from "../health/HealthTable";
@@ -36,7 +37,7 @@ function Shares(props: { spent: Spent }): JSX.Element {
   );
 }
 
-function Kind(props: { row: Row; tree: Explanation["tree"] }): JSX.Element {
+function Kind(props: { row: BreakdownRow; tree: Explanation["tree"] }): JSX.Element {
   const [service, operation] = [(): string => props.row.values[0] ?? "", (): string => props.row.values[1] ?? ""];
   return (
     <tr>

@@ -6,12 +6,6 @@ import { getJson, isSignedIn } from "../api/http";
 import { createLoad } from "../load";
 import { Copy } from "../ui/parts";
 
-/** The ports of the distributor; none if it is another process. */
-interface Receivers {
-  grpcPort: number | null;
-  httpPort: number | null;
-}
-
 function Lines(props: { title: string; text: string }): JSX.Element {
   return (
     <section>
@@ -27,7 +21,7 @@ function Lines(props: { title: string; text: string }): JSX.Element {
 export function Welcome(): JSX.Element {
   const receivers = createLoad(
     () => true,
-    (_, signal) => getJson<Receivers>("status/receivers", {}, signal),
+    (_, signal) => getJson("/api/status/receivers", {}, signal),
   );
   const port = (): number | null | undefined => receivers.value()?.httpPort;
   // Where stages run apart, a gateway has both behind one address.

@@ -1,6 +1,6 @@
 // Where one kind of request spends its time, from the tree of the mean request.
 
-import type { Explanation } from "../api/explain";
+import type { Explanation } from "../api/types";
 
 type Node = Explanation["tree"][number];
 

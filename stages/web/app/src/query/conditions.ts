@@ -1,6 +1,7 @@
 // Writes TraceQL and changes it: literals, names, and the conditions that views add to a query or take from it.
 
-import { type AnyValue, textOf } from "../api/values";
+import type { AnyValue } from "../api/types";
+import { textOf } from "../api/values";
 import { spanned, split, type Token, tokensOf } from "./tokens";
 
 export type Scope = "span" | "resource" | "event" | "link" | "instrumentation";

@@ -1,10 +1,11 @@
 // What the search box marks and offers.
 
 import { expect, test } from "vitest";
-import { type Check, findingOf } from "./finding";
+import type { QueryCheck } from "../api/types";
+import { findingOf } from "./finding";
 
-function shown(query: string, correction: string | null, position: Check["position"] = null): unknown[] {
-  const found = findingOf(query, { valid: false, problem: "wrong.", position, correction });
+function shown(query: string, correction: string | null, position: QueryCheck["position"] = null): unknown[] {
+  const found = findingOf(query, { valid: false, problem: "wrong.", position, correction, advice: null });
   return [query.slice(found?.place?.from, found?.place?.to), found?.correction?.label];
 }
 

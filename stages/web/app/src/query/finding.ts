@@ -1,15 +1,8 @@
 // Turns the server's check of a query into what the search box marks and offers. Does not own: any guessing.
 
+import type { QueryCheck } from "../api/types";
 import { capitalized } from "../format";
 import { spanned, type Token, tokensOf } from "./tokens";
-
-/** The answer of `/api/search/check`. */
-export interface Check {
-  valid: boolean;
-  problem: string | null;
-  position: { line: number; column: number } | null;
-  correction: string | null;
-}
 
 /** Characters `[from, to)` of a query. */
 export interface Place {
@@ -28,7 +21,7 @@ export interface Finding {
   correction?: { query: string; label: string };
 }
 
-export function findingOf(query: string, { valid, problem, position, correction }: Check): Finding | undefined {
+export function findingOf(query: string, { valid, problem, position, correction }: QueryCheck): Finding | undefined {
   if (!problem) return undefined;
   const [removed, added] = changed(tokensOf(query), tokensOf(correction ?? query));
   const [old, part] = [spanned(query, removed), spanned(correction ?? "", added)];
@@ -55,7 +48,7 @@ function changed(before: Token[], after: Token[]): [Token[], Token[]] {
 }
 
 /** The token at a position, or else the last one. The server counts code points, not UTF-16 units. */
-function tokenAt(query: string, { line, column }: NonNullable<Check["position"]>): Token[] {
+function tokenAt(query: string, { line, column }: NonNullable<QueryCheck["position"]>): Token[] {
   const lines = query.split("\n");
   const at = [...lines.slice(0, line - 1), [...(lines[line - 1] ?? "")].slice(0, column - 1).join("")].join(
     "\n",

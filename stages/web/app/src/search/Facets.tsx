@@ -2,7 +2,7 @@
 
 import { Index, type JSX, Show } from "solid-js";
 import { hrefWith } from "../address";
-import type { Facets as Answer, Facet } from "../api/summaries";
+import type { Facets as Answer, Facet } from "../api/types";
 import { brief, counted, shortName } from "../format";
 import type { Load } from "../load";
 import { excluding, hasCondition, withCondition, withoutCondition } from "../query/conditions";

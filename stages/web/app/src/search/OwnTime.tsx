@@ -14,7 +14,7 @@ export function OwnTime(props: { query: string }): JSX.Element {
     () =>
       isOffered() ? { q: withStage(props.query, "quantile_over_time(duration, 0.95)"), range: range() } : undefined,
     async ({ q, range }, signal) =>
-      ((await instant(range, { q }, signal)).series[0]?.value ?? 0) * 1e9 * (1 - QUANTILE_ERROR),
+      Number((await instant(range, { q }, signal)).series[0]?.value ?? 0) * 1e9 * (1 - QUANTILE_ERROR),
   );
   return (
     <p class="soft own-time">

@@ -1,7 +1,7 @@
 // The plan beside a slow or refused query: why it is costly, what would make it cheaper, and what it reads.
 
 import { createSignal, For, type JSX, Show } from "solid-js";
-import type { PathRead, Plan } from "../api/plan";
+import type { PathRead, Plan } from "../api/types";
 import { brief, bytes, count } from "../format";
 import { createLoad, type Load, type Report } from "../load";
 import { withCode } from "../ui/Suggestions";

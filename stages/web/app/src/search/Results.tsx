@@ -1,7 +1,8 @@
 // Traces as a table. Where a query matches a span below the root, that span has a column.
 
 import { createMemo, Index, type JSX, Show } from "solid-js";
-import { countOf, durationOf, type FoundSpan, type FoundTrace, startOf } from "../api/search";
+import { countOf, durationOf, startOf } from "../api/search";
+import type { FoundSpan, FoundTrace } from "../api/types";
 import { attribute, textOf } from "../api/values";
 import { count, duration, shortName } from "../format";
 import { conditionsOf } from "../query/conditions";

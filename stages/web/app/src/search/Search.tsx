@@ -3,9 +3,9 @@
 import { createEffect, createSignal, type JSX, Match, on, Show, Switch } from "solid-js";
 import { href, hrefWith, param, range } from "../address";
 import { hasCode } from "../api/http";
-import { type Found, type Search as SearchRequest, search, searchPlan } from "../api/search";
-import type { Suggestion } from "../api/sentence";
+import { type Search as SearchRequest, search, searchPlan } from "../api/search";
 import { facets } from "../api/summaries";
+import type { SearchProgress, Suggestion } from "../api/types";
 import { isExplained, unresolved } from "../box/check";
 import { Durations } from "../charts/Heatmap";
 import { count, counted } from "../format";
@@ -87,14 +87,14 @@ function Traces(): JSX.Element {
   const [step, setStep] = createSignal(0);
   createEffect(on(query, () => setStep(0)));
   const limit = (): number => (isScatter() ? POINTS : (LIMITS[step()] ?? POINTS));
-  const found = createPlannedLoad<SearchRequest, Found>(
-    () => ({ q: withColumns(query()), order: order(), range: range(), limit: limit(), hints: "true" }),
+  const found = createPlannedLoad<SearchRequest, SearchProgress>(
+    () => ({ q: withColumns(query()), order: order(), range: range(), limit: limit(), hints: true }),
     search,
     searchPlan,
   );
   const summary = createLoad(
     () => ({ q: query(), range: range() }),
-    ({ q, range }, signal) => facets(range, { q, sample: "true" }, signal),
+    ({ q, range }, signal) => facets(range, { q, sample: true }, signal),
   );
   // Counts are limited to a shorter time range than searches.
   const isCounted = (): boolean => !hasCode(summary.error(), "range_too_long");

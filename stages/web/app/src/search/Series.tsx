@@ -2,9 +2,9 @@
 
 import { createMemo, Index, type JSX, Show } from "solid-js";
 import { type Range, range } from "../address";
-import type { Heatmap as Cells } from "../api/heatmap";
 import type { Params } from "../api/http";
-import { type OverTime, overTime, overTimePlan } from "../api/summaries";
+import { overTime, overTimePlan } from "../api/summaries";
+import type { Heatmap as Cells, RangeResponse } from "../api/types";
 import { attribute } from "../api/values";
 import { Heatmap } from "../charts/Heatmap";
 import { offersOfPart } from "../charts/Offer";
@@ -30,11 +30,11 @@ interface Question {
   stepMs: number;
 }
 
-interface Answered extends OverTime, Question {}
+interface Answered extends RangeResponse, Question {}
 
-function paramsOf({ q, stepMs }: Question): Params {
+function paramsOf({ q, stepMs }: Question): Params<"/api/metrics/query_range"> {
   // A suggestion says so if spans were sampled.
-  return { q, step: `${stepMs / 1000}s`, exemplars: 1, hints: "true", extrapolate: "true" };
+  return { q, step: `${stepMs / 1000}s`, exemplars: 1, hints: true, extrapolate: true };
 }
 
 export function createSeries(query: () => string): PlannedLoad<Answered> {

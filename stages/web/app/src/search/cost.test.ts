@@ -1,7 +1,7 @@
 // When the plan of a query is asked for, and shown.
 
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import type { Plan } from "../api/plan";
+import type { AccessPath, Obstacle, Plan } from "../api/types";
 import { adviceOf, explainsCost, SLOW_MILLIS, watchCost } from "./cost";
 
 beforeEach(() => {
@@ -58,8 +58,9 @@ test("a query that another has replaced is not reported", async () => {
   expect(reports).toEqual([]);
 });
 
-function planWith(paths: string[], obstacles: Plan["obstacles"] = []): Plan {
+function planWith(paths: AccessPath[], sentences: Pick<Obstacle, "text" | "advice">[] = []): Plan {
   const reads = paths.map((path) => ({ path, title: path, jobs: 1 }));
+  const obstacles = sentences.map((sentence): Obstacle => ({ path: "rollups", reason: "any", ...sentence }));
   return { summary: "A summary.", reads, obstacles, asksHistory: false };
 }
 

@@ -1,6 +1,6 @@
 // When a query is costly enough to ask for its plan, and what of a plan is worth showing.
 
-import type { Plan } from "../api/plan";
+import type { Plan } from "../api/types";
 
 /** A query that still runs after this time is slow. */
 export const SLOW_MILLIS = 3000;

@@ -1,6 +1,7 @@
 // The unit of a metrics query, and the names of its series. The API gives durations in seconds.
 
-import { type KeyValue, textOf } from "../api/values";
+import type { KeyValue } from "../api/types";
+import { textOf } from "../api/values";
 import { digits, duration, rate } from "../format";
 import { isDuration } from "../query/known";
 import { tokensOf } from "../query/tokens";

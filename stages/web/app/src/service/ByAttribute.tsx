@@ -2,8 +2,9 @@
 
 import { createSignal, For, type JSX, Show } from "solid-js";
 import { go, href, hrefWith, param } from "../address";
-import { breakdown, type Row, type ServiceHealth } from "../api/changes";
+import { breakdown } from "../api/changes";
 import { explainHref } from "../api/explain";
+import type { BreakdownRow, ServiceHealth } from "../api/types";
 import { attributes } from "../box/names";
 import { shortName } from "../format";
 import { HealthTable } from "../health/HealthTable";
@@ -43,7 +44,7 @@ function AnyAttribute(): JSX.Element {
   );
 }
 
-function Since(props: { row: Row }): JSX.Element {
+function Since(props: { row: BreakdownRow }): JSX.Element {
   return (
     <Show when={props.row.sinceMs}>
       {(since) => (
@@ -56,15 +57,19 @@ function Since(props: { row: Row }): JSX.Element {
 }
 
 /** The other requests of the service; nothing if no single filter selects them. */
-function othersThan(row: Row, service: ServiceHealth): string | undefined {
+function othersThan(row: BreakdownRow, service: ServiceHealth): string | undefined {
   const own = conditionsOf(row.query)?.filter((it) => !conditionsOf(service.query)?.includes(it));
   return own?.length ? withCondition(service.query, `!(${own.join(" && ")})`) : undefined;
 }
 
 export function ByAttribute(props: { service: ServiceHealth }): JSX.Element {
   const [limit, setLimit] = createSignal(FIRST);
-  const load = createPacedLoad("counts", () => ({ service: props.service.name, by: by(), limit: limit() }), breakdown);
-  const Explain = (it: { row: Row }): JSX.Element => {
+  const load = createPacedLoad(
+    "counts",
+    () => ({ service: props.service.name, by: [by()], limit: limit() }),
+    breakdown,
+  );
+  const Explain = (it: { row: BreakdownRow }): JSX.Element => {
     // Operations do different work, so one is no baseline for another.
     const others = (): string | undefined =>
       by() === "operation" || load.value()?.rows.length === 1 ? undefined : othersThan(it.row, props.service);

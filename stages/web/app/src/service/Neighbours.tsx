@@ -2,8 +2,8 @@
 
 import { For, type JSX, Show } from "solid-js";
 import { href } from "../address";
-import type { Overview } from "../api/changes";
 import { serviceMap } from "../api/summaries";
+import type { Overview } from "../api/types";
 import { brief, ESTIMATED, percent } from "../format";
 import { createPacedLoad } from "../health/paced";
 import { errorShare, isFailing } from "../health/trouble";

@@ -2,9 +2,10 @@
 
 import { type JSX, Show } from "solid-js";
 import { href, param, range } from "../address";
-import { type Change, changes, type Overview, type ServiceHealth, type Timeline } from "../api/changes";
+import { changes } from "../api/changes";
 import { explainHref } from "../api/explain";
 import { heatmap } from "../api/heatmap";
+import type { Change, Overview, ServiceHealth, Timeline } from "../api/types";
 import { Heatmap } from "../charts/Heatmap";
 import { TimeChart } from "../charts/TimeChart";
 import { duration, ESTIMATED, percent, rate } from "../format";

@@ -2,7 +2,6 @@
 
 import { createEffect, createMemo, createSignal, For, type JSX, Show } from "solid-js";
 import { href } from "../address";
-import type { Requests } from "../api/summaries";
 import { serviceColor } from "../colors";
 import { count, percent, rate } from "../format";
 import { serviceHref } from "../health/parts";
@@ -10,7 +9,17 @@ import { errorShare, isFailing } from "../health/trouble";
 import { createLoad } from "../load";
 import { createSize } from "../ui/parts";
 import { Loaded } from "../ui/states";
-import { callsPerRequest, described, drawnPart, type Edge, type Graph, type Node, REPEATED, timeOf } from "./calls";
+import {
+  callsPerRequest,
+  described,
+  drawnPart,
+  type Edge,
+  type Graph,
+  type Node,
+  REPEATED,
+  type Requests,
+  timeOf,
+} from "./calls";
 import type { Layout, Point, Shape } from "./layout";
 import { NODE_HEIGHT, SCALE_MIN } from "./sizes";
 

@@ -1,18 +1,22 @@
 // What the map and the table of calls share. Owns: what is noted on nodes and edges, and which part of a map is shown.
 
-import type { Overview } from "../api/changes";
-import type { Requests, ServiceMap } from "../api/summaries";
+import type { MapEdge, MapNode, Overview, ServiceMap } from "../api/types";
 import { digits, duration, percent, rate } from "../format";
 import { errorShare, isFailing, type Tone, toneOf } from "../health/trouble";
 
+/** The page adds nodes and edges that have fallen silent. They have no durations. */
+type MaybeSilent<T> = Omit<T, "p50" | "p95"> & Record<"p50" | "p95", number | null>;
+/** What nodes and edges have in common. */
+export type Requests = Pick<Edge, "requests" | "errors" | "p50" | "p95" | "query">;
+
 /** `change` says how a service has changed; `isSource` that no other service is the cause. */
-export type Node = ServiceMap["nodes"][number] & {
+export type Node = MaybeSilent<MapNode> & {
   change?: string;
   tone?: Tone;
   isSource?: boolean;
   isSilent?: boolean;
 };
-export type Edge = ServiceMap["edges"][number] & {
+export type Edge = MaybeSilent<MapEdge> & {
   /** The number of calls for each request that the caller served. */
   perRequest?: number;
   /** The same before a change and now, if it has risen. */
@@ -23,7 +27,7 @@ export type Edge = ServiceMap["edges"][number] & {
   tone?: Tone;
 };
 
-export interface Graph extends ServiceMap {
+export interface Graph extends Omit<ServiceMap, "nodes" | "edges"> {
   nodes: Node[];
   edges: Edge[];
 }

@@ -2,8 +2,8 @@
 
 import { createMemo } from "solid-js";
 import { MINUTE, type Range, range } from "../address";
-import type { Overview } from "../api/changes";
-import { instant, type ServiceMap, serviceMap } from "../api/summaries";
+import { instant, serviceMap } from "../api/summaries";
+import type { Overview, ServiceMap } from "../api/types";
 import { attribute } from "../api/values";
 import { createLoad, type Load } from "../load";
 import { SERVICE } from "../query/known";

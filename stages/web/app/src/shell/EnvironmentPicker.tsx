@@ -8,7 +8,7 @@ import { createLoad } from "../load";
 
 /** The header has no error boundary, so an answer of an unexpected shape must fail here, while it is loaded. */
 async function environmentNames(signal: AbortSignal): Promise<string[]> {
-  const answer = await getJson<{ environments: { name: string }[] }>("metrics/environments", during(range()), signal);
+  const answer = await getJson("/api/metrics/environments", during(range()), signal);
   return answer.environments.map(({ name }) => name);
 }
 

@@ -3,21 +3,13 @@
 import { Index, type JSX, Show } from "solid-js";
 import { href } from "../address";
 import { ApiError } from "../api/http";
+import type { DiskReport, PartitionStatus, StatusOverview, TenantDeletions, TenantStatus } from "../api/types";
 import { bytes, count, counted, duration, percent } from "../format";
 import { createLoad, poll } from "../load";
 import { Failed, Time, useTitle } from "../ui/parts";
 import { withCode } from "../ui/Suggestions";
 import { Empty, Loaded, Partial } from "../ui/states";
-import {
-  type Deletion,
-  type Disk,
-  gaps,
-  type Overview,
-  overview,
-  type Partition,
-  type Tenant,
-  verdict,
-} from "./overview";
+import { gaps, overview, verdict } from "./overview";
 import { type Column, Table } from "./Table";
 import "./status.css";
 
@@ -28,7 +20,7 @@ const known = (value: number | null, shown: (value: number) => JSX.Element): JSX
 const moment = (millis: number): JSX.Element => <Time millis={millis} />;
 const seconds = (value: number): string => duration(value * 1e9);
 
-const PARTITIONS: Column<Partition>[] = [
+const PARTITIONS: Column<PartitionStatus>[] = [
   { name: "Partition", text: true, cell: (row) => row.partition },
   {
     name: "Owner",
@@ -49,7 +41,7 @@ const PARTITIONS: Column<Partition>[] = [
   { name: "Newest block", cell: (row) => known(row.newestBlockUnixMs, moment) },
 ];
 
-const TENANTS: Column<Tenant>[] = [
+const TENANTS: Column<TenantStatus>[] = [
   { name: "Tenant", text: true, cell: (row) => row.tenant },
   { name: "Spans received", cell: (row) => known(row.receivedSpans, count) },
   { name: "Bytes received", cell: (row) => known(row.receivedBytes, bytes) },
@@ -59,7 +51,7 @@ const TENANTS: Column<Tenant>[] = [
   { name: "Oldest span", cell: (row) => known(row.oldestUnixMs, moment) },
 ];
 
-const DELETIONS: Column<Deletion>[] = [
+const DELETIONS: Column<TenantDeletions>[] = [
   { name: "Tenant", text: true, cell: (row) => row.tenant },
   { name: "Spans deleted", cell: (row) => count(row.spans) },
   { name: "On arrival", hint: "Imported spans that were too old to fit", cell: (row) => count(row.importedSpans) },
@@ -102,7 +94,7 @@ export default function Status(): JSX.Element {
   );
 }
 
-function Report(props: { overview: Overview }): JSX.Element {
+function Report(props: { overview: StatusOverview }): JSX.Element {
   return (
     <>
       <div class="heading">
@@ -139,7 +131,7 @@ function Report(props: { overview: Overview }): JSX.Element {
   );
 }
 
-function Facts(props: { overview: Overview }): JSX.Element {
+function Facts(props: { overview: StatusOverview }): JSX.Element {
   return (
     <dl>
       <Show when={props.overview.disk}>{(disk) => <DiskFacts disk={disk()} />}</Show>
@@ -179,7 +171,7 @@ function Facts(props: { overview: Overview }): JSX.Element {
   );
 }
 
-function DiskFacts(props: { disk: Disk }): JSX.Element {
+function DiskFacts(props: { disk: DiskReport }): JSX.Element {
   const limit = (): string => (props.disk.limitBytes ? ` of ${bytes(props.disk.limitBytes)}` : ", without a limit");
   return (
     <>
@@ -195,7 +187,7 @@ function DiskFacts(props: { disk: Disk }): JSX.Element {
   );
 }
 
-function Counts(props: { overview: Overview }): JSX.Element {
+function Counts(props: { overview: StatusOverview }): JSX.Element {
   const size = (most: number): string => bytes(most, 0);
   const largest = (): number => props.overview.blocks?.at(-2)?.bytesMax ?? 0;
   return (

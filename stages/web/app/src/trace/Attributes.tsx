@@ -2,7 +2,8 @@
 
 import { createMemo, createSignal, For, type JSX, lazy, Show, Suspense } from "solid-js";
 import { href, MINUTE, type Range, range } from "../address";
-import { type KeyValue, textOf, withKeys } from "../api/values";
+import type { KeyValue } from "../api/types";
+import { type Keyed, textOf, withKeys } from "../api/values";
 import { bytes } from "../format";
 import { attributeName, excluding, literalOf } from "../query/conditions";
 import { Copy } from "../ui/parts";
@@ -55,7 +56,7 @@ export function LongText(props: { name: string; text: string }): JSX.Element {
   );
 }
 
-function Attribute(props: { attribute: KeyValue; scope: Scope; millis: number }): JSX.Element {
+function Attribute(props: { attribute: Keyed; scope: Scope; millis: number }): JSX.Element {
   const text = textOf(props.attribute.value);
   const isLong = text.length > BESIDE_MAX || text.includes("\n") || languageOf(props.attribute.key, text) === "sql";
   const literal = props.attribute.value && text.length <= SEARCHED_MAX ? literalOf(props.attribute.value) : undefined;

@@ -3,8 +3,9 @@
 import { createSignal, For, type JSX, Show } from "solid-js";
 import { go, href, hrefWith, MINUTE, param } from "../address";
 import { traceIdOf } from "../api/resolve";
-import { countOf, durationOf, type FoundTrace, search, startOf } from "../api/search";
+import { countOf, durationOf, search, startOf } from "../api/search";
 import { instant } from "../api/summaries";
+import type { FoundTrace } from "../api/types";
 import { count, counted, duration, shortName } from "../format";
 import { createLoad } from "../load";
 import { quote, withCondition, withStage } from "../query/conditions";
@@ -33,7 +34,7 @@ async function othersOf(trace: Trace, signal: AbortSignal): Promise<(FoundTrace 
   const succeeded = withCondition(all, "status != error");
   const { series } = await instant(range, { q: withStage(succeeded, "quantile_over_time(duration, 0.5)") }, signal);
   const [least, most] = [-2, 2].map((errors) =>
-    durationLiteral((series[0]?.value ?? 0) * 1e9 * (1 + errors * QUANTILE_ERROR)),
+    durationLiteral(Number(series[0]?.value ?? 0) * 1e9 * (1 + errors * QUANTILE_ERROR)),
   );
   const [median, newest] = await Promise.all([
     find(withCondition(succeeded, `duration >= ${least} && duration <= ${most}`), 50),

@@ -1,13 +1,14 @@
 // The events of all spans, in time order.
 
 import { createSignal, For, type JSX, Show } from "solid-js";
+import type { SpanEvent, TraceEvents } from "../api/types";
 import { attribute, textOf, withKeys } from "../api/values";
 import { count, duration } from "../format";
 import { createLoad } from "../load";
 import { Failed } from "../ui/parts";
 import { Empty, Loaded, Partial } from "../ui/states";
 import { spanOf } from "./outline";
-import { fetchEvents, offsetOf, type SpanEvent, type TraceEvents } from "./spans";
+import { fetchEvents, offsetOf } from "./spans";
 import type { TraceView } from "./view";
 
 const LIMITS = [500, 10_000];

@@ -43,7 +43,8 @@ export function fetchTrace(id: string, signal: AbortSignal): Promise<Trace> {
 async function fetchAndLayOut(id: string, signal: AbortSignal): Promise<Trace> {
   const traceId = await traceIdOf(id, signal);
   if (!traceId) throw new NotAnId(id);
-  const response = request(`traces/${traceId}/outline`, { waits: "true" }, signal, "application/vnd.vivace.outline");
+  const params = { id: traceId, waits: true };
+  const response = request("/api/traces/{id}/outline", params, signal, "application/vnd.vivace.outline");
   return layOutInWorker(response.then((response) => response.arrayBuffer()));
 }
 

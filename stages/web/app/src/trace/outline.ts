@@ -1,5 +1,7 @@
 // A trace in columns, as the API sends it: docs/reference/api/traces.md. A span is its row; rows are in depth-first order.
 
+import type { OutlineHeader } from "../api/types";
+
 export const FAILED = 1;
 export const HIDDEN = 2;
 export const ORPHAN = 4;
@@ -11,25 +13,8 @@ export const KINDS = ["", "internal", "server", "client", "producer", "consumer"
 
 const ARRAYS = { u8: Uint8Array, i32: Int32Array, u32: Uint32Array, f64: Float64Array };
 
-interface Header {
-  traceId: string;
-  spans: number;
-  startUnixNano: string;
-  durationNanos: number;
-  message?: string;
-  services: string[];
-  /** Labels and reasons; the first is empty. */
-  texts: string[];
-  timing?: string;
-  failure?: string;
-  notes: string[];
-  /** The row in which the error began. */
-  origin?: number;
-  attempts: { rows: number[]; summary: string }[];
-}
-
 /** Times are nanoseconds since the start of the trace. */
-export interface Outline extends Header {
+export interface Outline extends Omit<OutlineHeader, "columns"> {
   id: Uint8Array;
   parent: Int32Array;
   start: Float64Array;
@@ -48,15 +33,13 @@ export interface Outline extends Header {
   criticalEnd: Float64Array;
 }
 
-type Columns = Record<string, { type: keyof typeof ARRAYS; offset: number; length: number }>;
-
 const decoder = new TextDecoder();
 
 /** Views of the buffer: nothing is copied. */
 export function readOutline(buffer: ArrayBuffer): Outline {
   const length = new DataView(buffer).getUint32(0, true);
   const { columns, ...header } = JSON.parse(decoder.decode(new Uint8Array(buffer, 4, length)));
-  for (const [name, column] of Object.entries(columns as Columns)) {
+  for (const [name, column] of Object.entries(columns as OutlineHeader["columns"])) {
     header[name] = new ARRAYS[column.type](buffer, 4 + length + column.offset, column.length);
   }
   return header;

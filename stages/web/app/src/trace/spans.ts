@@ -1,58 +1,31 @@
 // One span with all that was sent, and the groups in which its attributes are shown.
 
 import { getJson } from "../api/http";
-import { hexOfBase64, type KeyValue } from "../api/values";
+import type { InstrumentationScope, KeyValue, Span, SpanEvent, TraceEvents, TracesData } from "../api/types";
+import { hexOfBase64, type Keyed, withKeys } from "../api/values";
 import { has, idOf, KINDS, MERGED, nameOf, type Outline } from "./outline";
-
-export interface SpanEvent {
-  timeUnixNano?: string;
-  name?: string;
-  attributes?: KeyValue[];
-}
-
-interface Span {
-  spanId: string;
-  name?: string;
-  kind?: string;
-  startTimeUnixNano?: string;
-  status?: { message?: string };
-  attributes?: KeyValue[];
-  events?: SpanEvent[];
-  /** Ids are in base64. */
-  links?: { traceId?: string; spanId?: string; attributes?: KeyValue[] }[];
-}
-
-interface Scope {
-  name?: string;
-  version?: string;
-  attributes?: KeyValue[];
-}
-
-export interface Spans {
-  resourceSpans: { resource?: { attributes?: KeyValue[] }; scopeSpans: { scope?: Scope; spans: Span[] }[] }[];
-}
 
 export interface Source {
   /** All spans of a trace that is from a file. The server does not have them. */
-  ofFile?: Spans;
+  ofFile?: TracesData;
 }
 
 export interface Details extends Span {
   /** Its row in the outline. */
   row: number;
   resource: KeyValue[] | undefined;
-  scope: Scope | undefined;
+  scope: InstrumentationScope | undefined;
 }
 
 export async function fetchSpan(outline: Outline & Source, row: number, signal: AbortSignal): Promise<Details> {
-  const path = `traces/${outline.traceId}/spans/${idOf(outline, row)}`;
-  const trace = outline.ofFile ?? (await getJson<{ trace: Spans }>(path, {}, signal)).trace;
+  const params = { id: outline.traceId, spanId: idOf(outline, row) };
+  const trace = outline.ofFile ?? (await getJson("/api/traces/{id}/spans/{spanId}", params, signal)).trace;
   const id = btoa(String.fromCharCode(...outline.id.subarray(8 * row, 8 * row + 8)));
-  const all = trace.resourceSpans.flatMap(({ resource, scopeSpans }) =>
-    scopeSpans.flatMap(({ scope, spans }) =>
+  const all = (trace.resourceSpans ?? []).flatMap(({ resource, scopeSpans = [] }) =>
+    scopeSpans.flatMap(({ scope, spans = [] }) =>
       spans
         .filter((span) => span.spanId === id)
-        .map((span) => ({ ...span, row, scope, resource: resource?.attributes })),
+        .map((span) => ({ ...span, row, scope, resource: resource.attributes })),
     ),
   );
   // A client and its server may have the same id, and a span may have come in parts.
@@ -76,18 +49,17 @@ export async function fetchSpan(outline: Outline & Source, row: number, signal: 
   };
 }
 
-export interface TraceEvents {
-  events: (SpanEvent & { spanId: string })[];
-  total: number;
-  message?: string;
-}
+/** The JSON of a span leaves these out. */
+const EMPTY_EVENT = { name: "", timeUnixNano: "0", attributes: [] };
 
 /** The first events of all spans. */
 export async function fetchEvents(outline: Outline & Source, limit: number, signal: AbortSignal): Promise<TraceEvents> {
-  if (!outline.ofFile) return getJson(`traces/${outline.traceId}/events`, { limit }, signal);
-  const all = outline.ofFile.resourceSpans
-    .flatMap((resource) => resource.scopeSpans.flatMap((scope) => scope.spans))
-    .flatMap(({ spanId, events = [] }) => events.map((event) => ({ ...event, spanId: hexOfBase64(spanId) })))
+  if (!outline.ofFile) return getJson("/api/traces/{id}/events", { id: outline.traceId, limit }, signal);
+  const all = (outline.ofFile.resourceSpans ?? [])
+    .flatMap(({ scopeSpans = [] }) => scopeSpans.flatMap(({ spans = [] }) => spans))
+    .flatMap(({ spanId, events = [] }) =>
+      events.map((event) => ({ ...EMPTY_EVENT, ...event, spanId: hexOfBase64(spanId) })),
+    )
     .sort((a, b) => offsetOf(outline, a) - offsetOf(outline, b));
   return { events: all.slice(0, limit), total: all.length };
 }
@@ -105,8 +77,8 @@ const GROUPS: [string, RegExp][] = [
 const FIRST = /^(db\.(query\.text|statement)|url\.full|http\.url)$/;
 
 export function grouped(attributes: KeyValue[] = []): { title: string; attributes: KeyValue[] }[] {
-  const sorted = attributes.toSorted((a, b) => Number(FIRST.test(b.key)) - Number(FIRST.test(a.key)));
-  const titleOf = ({ key }: KeyValue): string => GROUPS.find(([, pattern]) => pattern.test(key))![0];
+  const sorted = withKeys(attributes).toSorted((a, b) => Number(FIRST.test(b.key)) - Number(FIRST.test(a.key)));
+  const titleOf = ({ key }: Keyed): string => GROUPS.find(([, pattern]) => pattern.test(key))![0];
   const groups = GROUPS.map(([title]) => ({
     title,
     attributes: sorted.filter((attribute) => titleOf(attribute) === title),

@@ -9,7 +9,7 @@ let isAsked = false;
 
 function fetchTemplate(): void {
   isAsked = true;
-  getJson<{ logsUrl: string | null }>("status/page", {}).then(
+  getJson("/api/status/page", {}).then(
     (page) => setTemplate(page.logsUrl),
     (error: unknown) => {
       isAsked = false;

@@ -3,7 +3,8 @@
 import { createEffect, createSignal, type JSX, onCleanup, Show } from "solid-js";
 import { href } from "../address";
 import { failureOf } from "../api/failures";
-import { countOf, type FoundTrace, shorterRootOf } from "../api/search";
+import { countOf, shorterRootOf } from "../api/search";
+import type { FoundTrace } from "../api/types";
 import { attribute } from "../api/values";
 import { duration, shortName } from "../format";
 import { Failed } from "./parts";

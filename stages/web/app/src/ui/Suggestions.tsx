@@ -2,7 +2,7 @@
 
 import { For, type JSX, Show } from "solid-js";
 import { hrefWith } from "../address";
-import type { Suggestion } from "../api/sentence";
+import type { Suggestion } from "../api/types";
 import { finding } from "../box/check";
 import { withoutEnvironment } from "../environment";
 
