@@ -31,7 +31,19 @@ const MINUTE = 60_000;
 const END = Date.now() - MINUTE;
 const ONSET = END - 3 * MINUTE;
 const START = END - 10 * MINUTE;
-const [RICH, SHORT, LONG] = [traceId(1), traceId(2), traceId(3)];
+const RICH = traceId(1);
+const SHORT = traceId(2);
+/** Its patch is too large for a composed diff. */
+const LONG = traceId(3);
+/** It exceeds the limit of spans, so its answers are partial. */
+const CUT = traceId(4);
+
+const SETTINGS = {
+  INGESTER_BLOCK_AGE_MAX: "1s",
+  QUERY_FRONTEND_LOGS_URL: "http://logs.test/",
+  QUERY_FRONTEND_SEARCH_RANGE_MAX: "7d",
+  QUERY_FRONTEND_TRACE_SPANS_MAX: "1100",
+};
 
 /** The document allows more fields, as later releases add some. This version must send none. */
 function closed(_key: string, value: { type?: unknown; properties?: unknown } | null): unknown {
@@ -75,7 +87,9 @@ function completeSpan(): object {
     droppedLinksCount: 1,
   };
   const scopeSpans = [{ scope: { name: "library", version: "1", ...described }, spans: [span], schemaUrl: "scope" }];
-  return { resourceSpans: [{ resource: described, scopeSpans, schemaUrl: "resource" }] };
+  const entityRefs = [{ schemaUrl: "entity", type: "host", idKeys: ["v0"], descriptionKeys: ["v1"] }];
+  const attributes = [...described.attributes, ...keyValues({ "deployment.environment.name": "test" })];
+  return { resourceSpans: [{ resource: { ...described, attributes, entityRefs }, scopeSpans, schemaUrl: "resource" }] };
 }
 
 /** A failed request with a retried call, and a call of a language model. */
@@ -93,18 +107,22 @@ function failedRequest(): object {
   return otlp(RICH, spans, ONSET);
 }
 
-/** A shop in which a deploy goes wrong, and three traces for lookups and diffs. */
-async function fill(server: Server): Promise<void> {
-  const root = { id: 1, service: "chat", name: "ask", from: 0, to: 10, attributes: { "deployment.environment": "x" } };
-  const children = Array.from({ length: 1000 }, (_, at) => ({ ...root, id: at + 2, parent: 1, name: "step" }));
+function flatTrace(id: string, children: number): object {
+  const root = { id: 1, service: "chat", name: "ask", from: 0, to: 10 };
+  const steps = Array.from({ length: children }, (_, at) => ({ ...root, id: at + 2, parent: 1, name: "step" }));
+  return otlp(id, [root, ...steps]);
+}
 
-  for (const traces of new Shop({ seed: 1, fault: "deploy", start: START, onset: ONSET, end: END }).exports()) {
-    await server.send(traces);
-  }
-  for (const traces of [completeSpan(), failedRequest(), otlp(SHORT, [root]), otlp(LONG, [root, ...children])]) {
-    await server.send(traces);
-  }
-  await until(async () => (await fetch(`${server.url}/api/traces/${LONG}`)).ok);
+/** Sends a shop in which a deploy goes wrong, and the traces for lookups. Waits until all is in blocks. */
+async function fill(server: Server): Promise<void> {
+  const shop = new Shop({ seed: 1, fault: "deploy", start: START, onset: ONSET, end: END });
+  const lookedUp = [completeSpan(), failedRequest(), flatTrace(SHORT, 0), flatTrace(LONG, 1000), flatTrace(CUT, 1200)];
+  for (const traces of [...shop.exports(), ...lookedUp]) await server.send(traces);
+
+  await until(async () => {
+    const { partitions } = await server.api<StatusOverview>("status/overview");
+    return partitions.every(({ logEnd, storedEnd }) => logEnd !== null && logEnd === storedEnd);
+  });
 }
 
 function get(path: string, parameters?: Example["parameters"], accept?: string): Example {
@@ -122,12 +140,14 @@ function diff(compare: string, format: string): Example {
 const PLANNED = [
   get("/api/search", { q: "{ status = error } | by(name) | select(name)", since: "15m" }),
   get("/api/search", { q: '{ resource.service.name = "ordres" }', since: "15m", hints: "true" }),
-  get("/api/search", { q: "{ }", since: "999d" }),
   get("/api/metrics/query_range", { q: "{ } | rate() by (name)" }),
   get("/api/metrics/query", { q: "{ } | max_over_time(duration) by (span.missing)", hints: "true" }),
+  get("/api/metrics/query_range", { q: "{ } | rate() by (name)", maxSeries: 1, stpe: "1m" }),
+  get("/api/metrics/query", { q: "{ } | rate() by (name)", maxSeries: 1 }),
   get("/api/v2/search/tags"),
   get("/api/v2/search/tag/{tag}/values", { tag: "name" }),
   get("/api/v2/traces/{id}", { id: RICH }),
+  get("/api/v2/traces/{id}", { id: CUT }),
   get("/api/v2/traces/{id}", { id: traceId(404) }),
   get("/api/metrics/services"),
   get("/api/metrics/service-map"),
@@ -139,7 +159,9 @@ const OVERRIDES = { metrics_generator: { processors: ["span-metrics"] } };
 const EXAMPLES: Example[] = [
   ...PLANNED,
   ...PLANNED.map((example) => ({ ...example, operation: example.operation.replace("/api/", "/api/plan/") })),
+  get("/api/plan/search", { q: "{ }", since: "99d" }),
   get("/api/search", { q: "{ status = error }", since: "15m" }, JSON_LINES),
+  get("/api/search", { q: '{ name = "aks" }', since: "15m", hints: "true" }, JSON_LINES),
   get("/api/search/check", { q: '{ service = "orders" }' }),
   get("/api/search/check", { q: "{ }" }),
   get("/api/search/resolve", { q: "orders slow last 15m" }),
@@ -165,7 +187,7 @@ const EXAMPLES: Example[] = [
   get("/api/explain"),
   get("/api/explain", { baseline: "usual" }),
   get("/api/metrics/breakdown", { service: "orders", start: START + MINUTE, end: END }),
-  get("/api/metrics/breakdown", { by: "service.vresion" }),
+  get("/api/metrics/breakdown", { by: "service.versions" }),
   get("/api/metrics/heatmap"),
   get("/api/metrics/environments"),
   get("/api/metrics/differences", { q: "{ } | compare({ duration > 100ms })", alike: "true" }),
@@ -214,7 +236,7 @@ async function check(server: Server, { operation, parameters = {}, headers, body
   }
 }
 
-test("the document is valid OpenAPI 3.1, and its references lead somewhere", async () => {
+test("the document is valid OpenAPI 3.1", async () => {
   const validator = new Validator();
   expect(await validator.validate(JSON.parse(DOCUMENT))).toEqual({ valid: true });
   expect(validator.version).toBe("3.1");
@@ -228,12 +250,8 @@ test("each operation has an example", () => {
 });
 
 test("answers are as the document says", async ({ start }) => {
-  const server = await start([], { INGESTER_BLOCK_AGE_MAX: "1s", QUERY_FRONTEND_LOGS_URL: "http://logs.test/" });
+  const server = await start([], SETTINGS);
   await fill(server);
-  await until(
-    async () =>
-      (await server.api<StatusOverview>("status/overview")).tenants?.some(({ blocks }) => blocks > 0) ?? false,
-  );
 
   for (const example of EXAMPLES) await check(server, example);
 });
