@@ -144,7 +144,7 @@ async fn suggestions_are_data_beside_their_sentences() {
     for (route, stage) in [
         ("search", ""),
         ("metrics/query", " | rate()"),
-        ("metrics/differences", " | compare({ status = error })"),
+        ("metrics/differences", " | compare({ status = error }, 10)"),
     ] {
         let typed = format!("{{ duration > 1 }}{stage}");
         let path = format!("/api/{route}?hints=true&q={}", utf8_percent_encode(&typed, NON_ALPHANUMERIC));
