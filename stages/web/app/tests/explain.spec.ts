@@ -77,7 +77,8 @@ test("each baseline gives its own answer", async ({ page }) => {
   for (const [baseline, requests] of Object.entries({
     "Version 1": ["300", "100"],
     Yesterday: ["0", "200"],
-    "Slow vs usual": ["100", "100"],
+    // Half of the requests are slow, so the quickest of them are the median, which is usual.
+    "Slow vs usual": ["120", "80"],
     "Failed vs OK": ["200", "0"],
     None: ["200"],
     Before: ["200", "200"],

@@ -1,11 +1,14 @@
 //! `/api/search/resolve`: the kinds of strings, the time range of names, and lookups that fail.
 
+use std::ops::Range;
+
 use serde_json::{Value as Json, json};
 use vivace_proto::otlp::trace::{Span, TracesData};
 use vivace_testkit::of_service;
 
 use super::{BEGIN, Caller, NOW, S, encoded, span};
 use crate::Config;
+use crate::tests::fixture::Answer;
 use crate::tests::scripted::with_range_limits;
 
 const TRACE: &str = "0bf92f3577b34da6a3ce929d0e0e4736";
@@ -22,8 +25,16 @@ async fn shop(config: Config) -> Caller {
     Caller::new(config, &[block], TracesData::default()).await
 }
 
+async fn send(caller: &Caller, text: &str, more: &str) -> Answer {
+    let Range { start, end } = caller.range;
+    let path = format!("/api/search/resolve?start={start}&end={end}&q={}{more}", encoded(text));
+    caller.fixture.get(&path, &[]).await
+}
+
 async fn resolve(caller: &Caller, text: &str, more: &str) -> Json {
-    caller.get(&format!("/api/search/resolve?q={}{more}", encoded(text))).await
+    let answer = send(caller, text, more).await;
+    assert_eq!(answer.status, 200, "{text}: {}", answer.text());
+    answer.json()
 }
 
 #[tokio::test]
@@ -53,7 +64,7 @@ async fn an_id_without_a_label_counts_only_where_an_id_is_asked_for() {
 
     assert_eq!(resolve(&caller, &line, "").await["kind"], "words");
     assert_eq!(resolve(&caller, &line, "&onlyId=true").await["traces"], json!([{"traceId": TRACE}]));
-    assert_eq!(caller.send("/api/search/resolve?q=checkout&onlyId=true").await.0, 400);
+    assert_eq!(send(&caller, "checkout", "&onlyId=true").await.status, 400);
 }
 
 #[tokio::test]
@@ -85,8 +96,8 @@ async fn the_answer_says_which_lookups_have_failed() {
 #[tokio::test]
 async fn too_many_words_are_refused() {
     let caller = shop(Config::default()).await;
-    let (status, message) = caller.send(&format!("/api/search/resolve?q={}", "word+".repeat(200))).await;
+    let answer = send(&caller, &"word ".repeat(200), "").await;
 
-    assert_eq!(status, 400);
-    assert!(message.contains("at most 128 words"), "{message}");
+    assert_eq!(answer.status, 400);
+    assert!(answer.text().contains("at most 128 words"), "{}", answer.text());
 }

@@ -7,8 +7,6 @@ export const resolve = ask("/api/search/resolve");
 
 /** For an input that takes only an id: its digits in any string that has one. */
 export async function traceIdOf(pasted: string, signal?: AbortSignal): Promise<string | undefined> {
-  if (/^[\da-f]{1,32}$/i.test(pasted)) return pasted;
-
   try {
     const { traces } = await getJson("/api/search/resolve", { q: pasted, onlyId: true }, signal);
     return traces[0]?.traceId;

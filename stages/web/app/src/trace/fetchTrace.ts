@@ -41,7 +41,8 @@ export function fetchTrace(id: string, signal: AbortSignal): Promise<Trace> {
 }
 
 async function fetchAndLayOut(id: string, signal: AbortSignal): Promise<Trace> {
-  const traceId = await traceIdOf(id, signal);
+  // Without an `await`, the request for the trace goes out before those of the page's header.
+  const traceId = /^[\da-f]{1,32}$/i.test(id) ? id : await traceIdOf(id, signal);
   if (!traceId) throw new NotAnId(id);
   const params = { id: traceId, waits: true };
   const response = request("/api/traces/{id}/outline", params, signal, "application/vnd.vivace.outline");
