@@ -1,5 +1,5 @@
 //! What somebody has typed as a query: TraceQL, ids of traces, or words.
-//! Does not own: the rules (vivace-input). Words need the names in the data, so the server reads them.
+//! Does not own: the rules (vivace-input). Words and ids need the data, so the server reads them.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -51,8 +51,23 @@ impl Meaning {
     pub(super) async fn read(api: &Api, text: &str, search: Search<'_>) -> Result<Self> {
         let meaning = match Typed::read(text) {
             Typed::TraceQl => Self::of_traceql(text),
-            Typed::Traces(traces) => return Self::of_ids(api, text, &traces).await,
-            Typed::Words => Self::resolved(api, text, search).await?,
+            Typed::Condition(query) => Self::of_traceql(&query),
+            // A long list of ids would not fit into a URL, and is no text to search for.
+            Typed::Traces(traces) if Words::in_place_of_id(text).is_none() => {
+                return Self::with_lookups(api, text, &traces).await;
+            }
+            Typed::Traces(traces) => {
+                return match Self::resolved(api, text, &search).await {
+                    Err(error) if error.is::<UnknownRoute>() => Self::with_lookups(api, text, &traces).await,
+                    meaning => meaning,
+                };
+            }
+            Typed::Words => match Self::resolved(api, text, &search).await {
+                Err(error) if error.is::<UnknownRoute>() => {
+                    Self::with_services(api, text, search.range.as_ref()).await?
+                }
+                meaning => meaning?,
+            },
         };
 
         suggestions::check(api, &meaning.query).await?;
@@ -64,7 +79,8 @@ impl Meaning {
         filter::single(&self.query)
     }
 
-    async fn of_ids(api: &Api, text: &str, traces: &[NamedTrace]) -> Result<Self> {
+    /// Tempo and Vivace 0.4 do not read ids, but they look up traces.
+    async fn with_lookups(api: &Api, text: &str, traces: &[NamedTrace]) -> Result<Self> {
         let ids: Vec<_> = traces.iter().map(|trace| trace.trace_id).collect();
         for id in &ids {
             if may_exist(api, *id).await? {
@@ -73,34 +89,36 @@ impl Meaning {
             }
         }
 
-        // Any line of a log has an id, but not every line is a valid search.
-        let words = Words::read(text, &KnownNames::default()).ok();
-        let words = words.filter(|words| vivace_traceql::parse(&words.to_string()).is_ok());
+        let words = Words::in_place_of_id(text);
         let words =
             words.with_context(|| format!("there is no trace {}: check the id and the tenant", ids[0]))?;
         Ok(Self { absent_trace: Some(ids[0]), ..Self::of_words(&words) })
     }
 
-    async fn resolved(api: &Api, text: &str, search: Search<'_>) -> Result<Self> {
-        let range = search.range.as_ref();
-        let mut question = parameters(range);
+    async fn resolved(api: &Api, text: &str, search: &Search<'_>) -> Result<Self> {
+        let mut question = parameters(search.range.as_ref());
         question.push(("keepRange", search.keeps_range.to_string()));
         question.push(("q", text.to_owned()));
         question.extend(search.environment.map(|name| ("environment", name.to_owned())));
 
-        let Resolution { kind, query, slowest, last_seconds, message, .. } = match api
-            .json(&["api", "search", "resolve"], &question)
-            .await
-        {
-            Err(error) if error.is::<UnknownRoute>() => return Self::with_services(api, text, range).await,
-            resolution => resolution?,
-        };
+        let Resolution { kind, query, slowest, last_seconds, traces, message } =
+            api.json(&["api", "search", "resolve"], &question).await?;
 
         if let Some(message) = message {
             crate::print_error(&format!("vivace: {}", printable(&message)));
             api.note_partial();
         }
-        Ok(Self { kind, query, slowest, last: last_seconds.map(Duration::from_secs), ..Self::default() })
+
+        let ids = traces.iter().map(|trace| trace.trace_id.parse());
+        let ids: Vec<TraceId> =
+            ids.collect::<Result<_, _>>().context("the server has sent an invalid trace id")?;
+        let meaning =
+            Self { kind, query, slowest, last: last_seconds.map(Duration::from_secs), ..Self::default() };
+
+        Ok(match kind {
+            TypedKind::Traces => Self { traces: ids, ..meaning },
+            _ => Self { absent_trace: ids.first().copied(), ..meaning },
+        })
     }
 
     /// Tempo and Vivace 0.4 do not read words, but they list their services.

@@ -89,6 +89,10 @@ pub(super) async fn run(
         && !api.json
         && !needs_search(&options)
     {
+        if options.plan {
+            let route = ["v2", "traces", &id.to_string()];
+            return Ok((plan::run(api, &route, &Parameters::new(), terminal).await?, None));
+        }
         return trace::show(api, id, terminal).await;
     }
 
@@ -226,7 +230,7 @@ pub(super) async fn search_of(
 /// Whether an option asks for more than to see what the words name.
 fn needs_search(options: &QueryOptions) -> bool {
     let has_conditions = !simple_search(options).is_empty() || options.environment.is_some();
-    has_conditions || options.compare.is_some() || options.plan
+    has_conditions || options.compare.is_some()
 }
 
 fn order(options: &QueryOptions) -> Option<(&'static str, String)> {
@@ -273,6 +277,8 @@ mod tests {
     use crate::api::QUERY_API;
     use crate::response::message;
 
+    const TRACE: &str = "0bf92f3577b34da6a3ce929d0e0e4736";
+
     #[derive(Parser)]
     struct Command {
         #[command(flatten)]
@@ -288,6 +294,9 @@ mod tests {
         let record = move |uri: Uri| {
             let answer = match uri.path() {
                 "/api/metrics/differences" => json!(Comparison::default()),
+                "/api/search/resolve" if uri.to_string().contains(TRACE) => {
+                    json!({"kind": "traces", "query": "{ }", "traces": [{"traceId": TRACE}]})
+                }
                 "/api/search/resolve" => json!({"kind": "words", "query": "{ }", "slowest": true}),
                 _ => json!({}),
             };
@@ -331,6 +340,15 @@ mod tests {
             assert_eq!(plan.query(), query.query());
             assert_eq!(of_plan, of_query, "words are looked up in the same way");
         }
+    }
+
+    #[tokio::test]
+    async fn the_plan_of_an_id_is_that_of_its_lookup_unless_an_option_needs_a_search() {
+        let lookup = requests_of(&[TRACE, "--plan"]).await.pop().unwrap();
+        assert_eq!(lookup.path(), format!("/api/plan/v2/traces/{TRACE}"));
+
+        let search = requests_of(&[TRACE, "--errors", "--plan"]).await.pop().unwrap();
+        assert_eq!(search.path(), "/api/plan/search");
     }
 
     #[test]

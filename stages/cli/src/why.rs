@@ -33,6 +33,8 @@ pub(super) async fn run(
     terminal: Terminal,
 ) -> Result<(String, Option<Url>)> {
     let (now, layout) = (SystemClock.now(), Layout { terminal, indent: 0, details: options.details });
+    let options = options.disambiguated(api, now).await?;
+
     if let Some(subject) = options.subject(now)? {
         let (view, parameters) = subject.view();
         return Ok((

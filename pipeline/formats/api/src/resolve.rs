@@ -17,7 +17,7 @@ pub struct Resolution {
     /// The length of the time range that the words name, which ends now.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_seconds: Option<u64>,
-    /// The traces that it names, whether they exist or not.
+    /// The traces that it names, whether they exist or not. If none does, `kind` is `words`: a search for the text.
     pub traces: Vec<TraceReference>,
     /// Which lookup has failed, so that the words may be misunderstood.
     #[serde(skip_serializing_if = "Option::is_none")]

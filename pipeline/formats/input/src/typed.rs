@@ -19,12 +19,22 @@ static TRACEQL_START: LazyLock<Regex> = LazyLock::new(|| {
 static JSON_START: LazyLock<Regex> = LazyLock::new(|| regex(r#"^\{\s*"[^"]*"\s*:"#));
 /// A route such as `/product/{id}` ends with a brace, too.
 static PLACEHOLDER_END: LazyLock<Regex> = LazyLock::new(|| regex(r"\{[A-Za-z0-9_:.*-]+\}$"));
+/// What a condition in TraceQL can say, and words cannot. Its strings are blanked.
+static BEYOND_WORDS: LazyLock<Regex> = LazyLock::new(|| {
+    let logic = r"\|\||\(|![a-z]*\.";
+    let arithmetic = r"\s[-+*/%^]\s|^[^=<>]*[+*/%^].*[=<>]";
+    let operands = r#"^[0-9"]\S*\s*[=<>!]|[=<>]\s*(?:span|resource)\.|[=<>]\s+\.[a-z]|[0-9][hms]+[0-9]"#;
+    let attributes = r#"\."|\bparent\."#;
+    regex(&[logic, arithmetic, operands, attributes].join("|"))
+});
 
 /// What somebody has typed into a search.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Typed {
     /// TraceQL, an attempt at it, or nothing.
     TraceQl,
+    /// A condition without its braces that words cannot express, as TraceQL with them.
+    Condition(String),
     /// At least one trace, and each only once.
     Traces(Vec<NamedTrace>),
     /// What [`Words::read`](crate::Words::read) takes.
@@ -36,6 +46,10 @@ impl Typed {
     #[must_use]
     pub fn read(text: &str) -> Self {
         let text = text.trim();
+
+        if is_condition(text) {
+            return Self::Condition(format!("{{ {text} }}"));
+        }
 
         // TraceQL may name a trace, and stays a query.
         if text.is_empty() || (TRACEQL_START.is_match(text) && !JSON_START.is_match(text)) {
@@ -53,6 +67,16 @@ impl Typed {
             Self::Words
         }
     }
+}
+
+/// Plain comparisons such as `span.user.id=7` are left to words, which also find the value in its other types.
+fn is_condition(text: &str) -> bool {
+    // Without its strings, it has no pattern of the user for the parser to compile.
+    let syntax = PHRASES.replace_all(text, "\"a\"");
+    let compares_with_id = || syntax.contains('=') && !syntax.contains("trace:id") && traces(text).is_some();
+
+    (BEYOND_WORDS.is_match(&syntax) || compares_with_id())
+        && vivace_traceql::parse(&format!("{{ {syntax} }}")).is_ok()
 }
 
 /// The traces of a list of ids, or the one trace of a longer string.
@@ -119,9 +143,31 @@ mod tests {
     }
 
     #[test]
+    fn a_condition_without_braces_is_traceql_only_if_words_cannot_express_it() {
+        let with_id = format!("span.trace_id = \"{TRACE}\"");
+        let conditions = [
+            ".a = 1 || .b = 2",
+            "!(status = error)",
+            "span.a + 1 > 2",
+            "span.a > span.b",
+            "1s < duration",
+            "duration > 1m30s",
+            "span.\"a b\" = 1",
+            &with_id,
+        ];
+
+        for text in conditions {
+            assert_eq!(Typed::read(text), Typed::Condition(format!("{{ {text} }}")), "{text}");
+        }
+        for text in ["span.user.id=7", "span.day=2026-01-05", "kind = server && duration > 1s", "a - b"] {
+            assert_eq!(Typed::read(text), Typed::Words, "{text}");
+        }
+    }
+
+    #[test]
     fn an_attempt_at_traceql_is_not_words() {
         let with_ids = [format!("{{ trace:id = \"{TRACE}\" }}"), format!("{{ .trace_id = \"{TRACE}\" }}")];
-        let attempts = ["", "{ name", "name = 1 }", ".a || .b", "count() > 2", "2 < count()", "{\"a\": 1,"];
+        let attempts = ["", "{ name", "name = 1 }", ".a || b", "count() > 2", "2 < count()", "{\"a\": 1,"];
 
         for text in attempts.map(String::from).into_iter().chain(with_ids) {
             assert_eq!(Typed::read(&text), Typed::TraceQl, "{text}");

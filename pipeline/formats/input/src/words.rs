@@ -65,6 +65,13 @@ impl Words {
         Ok(reading.finish())
     }
 
+    /// The search for a string whose id no trace has. Not every line of a log is a valid search.
+    #[must_use]
+    pub fn in_place_of_id(text: &str) -> Option<Self> {
+        let words = Self::read(text, &KnownNames::default()).ok()?;
+        vivace_traceql::parse(&words.to_string()).is_ok().then_some(words)
+    }
+
     /// The service, if the only condition is that a span belongs to it.
     #[must_use]
     pub fn only_service(&self) -> Option<&str> {

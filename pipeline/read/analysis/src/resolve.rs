@@ -1,5 +1,5 @@
 //! What a string that somebody has typed into a search means: TraceQL, traces, or words.
-//! Owns: looking up the names that words need, and how slow `payment slow` is.
+//! Owns: looking up the names that words need, whether an id has a trace, and how slow `payment slow` is.
 //! Does not own: the rules of words and ids (vivace-input).
 //! Guarantee: it knows only what the engine shows the caller. If a lookup fails, the answer says so, and has what the
 //! words mean without it.
@@ -14,7 +14,10 @@ use vivace_model::UnixNanos;
 use vivace_model::schema::AttributeScope;
 use vivace_proto::internal::label_value::Value;
 use vivace_proto::internal::{FoundTagScope, FoundTags};
-use vivace_query::{Answer, Caller, Engine, QueryError, Reports, Tags, TagsRequest, Warnings, compute};
+use vivace_query::{
+    Answer, Caller, Engine, QueryError, Reports, Tags, TagsRequest, TraceRequest, Warnings, compute,
+};
+use vivace_trace::outline::WaitRows;
 use vivace_traceql::TEXT_BYTES_MAX;
 use vivace_traceql::ast::{Attribute, BinaryOp, Field, Intrinsic, Literal, Pipeline, Target};
 
@@ -44,7 +47,7 @@ pub struct TypedSearch<'a> {
     pub environment: Option<&'a str>,
 }
 
-/// Only words cost a query.
+/// Only words and ids cost a query.
 pub async fn resolve(
     engine: &Arc<Engine>,
     caller: &Caller,
@@ -57,7 +60,8 @@ pub async fn resolve(
     let text = search.text.to_owned();
     match compute(move || Ok(Typed::read(&text))).await? {
         Typed::TraceQl => Ok(Resolution { query: search.text.to_owned(), ..Resolution::default() }),
-        Typed::Traces(traces) => Ok(of_traces(&traces)),
+        Typed::Condition(query) => Ok(Resolution { query, ..Resolution::default() }),
+        Typed::Traces(traces) => Box::pin(of_ids(engine, caller, search, &traces)).await,
         Typed::Words => Box::pin(of_words(engine, caller, search)).await,
     }
 }
@@ -75,6 +79,37 @@ pub fn of_traces(traces: &[NamedTrace]) -> Resolution {
         traces: traces.iter().map(reference).collect(),
         ..Resolution::default()
     }
+}
+
+/// What looks like an id may be the number of an order in a message. So without such a trace, it is searched as text.
+async fn of_ids(
+    engine: &Arc<Engine>,
+    caller: &Caller,
+    search: TypedSearch<'_>,
+    traces: &[NamedTrace],
+) -> Result<Resolution, QueryError> {
+    let named = of_traces(traces);
+
+    // The limit of words also bounds the lookups.
+    let text = search.text.to_owned();
+    let Some(words) = compute(move || Ok(Words::in_place_of_id(&text))).await? else { return Ok(named) };
+
+    for trace in traces {
+        let outline = engine.outline(caller, &TraceRequest::new(trace.trace_id), WaitRows::Included).await?;
+
+        // The trace may be in a damaged block.
+        if outline.value.spans > 0 || !outline.warnings.is_empty() {
+            return Ok(named);
+        }
+    }
+
+    Ok(Resolution {
+        kind: TypedKind::Words,
+        query: words.to_string(),
+        slowest: words.slowest,
+        last_seconds: words.last.filter(|_| !search.keeps_range).map(|length| length.as_secs()),
+        ..named
+    })
 }
 
 async fn of_words(

@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
 use clap::Args;
+use vivace_api::changes::Overview;
 use vivace_api::explain::{Baseline, Explanation};
-use vivace_input::SimpleSearch;
+use vivace_input::{KnownNames, SimpleSearch, Words};
 use vivace_model::{UnixNanos, go_duration};
 use vivace_traceql::ast::{BinaryOp, Field, FieldExpr, Intrinsic, Pipeline, Status};
 
 use crate::api::{Api, Parameters};
-use crate::changes::Subject;
+use crate::changes::{self, Subject};
 use crate::meaning::{Meaning, Search};
 use crate::period::{Period, page_range, parameters};
 use crate::{filter, times};
@@ -24,6 +25,9 @@ pub struct WhyOptions {
     /// A service, several words such as `checkout errors`, or a span filter such as `{ name = "GET /orders" }`.
     #[arg(value_name = "SERVICE|FILTER")]
     requests: Vec<String>,
+    /// Whether the only argument has turned out to be words, not a service.
+    #[arg(skip)]
+    has_words: bool,
     /// Only requests to this service.
     #[arg(long, value_name = "NAME")]
     service: Option<String>,
@@ -64,11 +68,31 @@ pub struct WhyOptions {
 }
 
 impl WhyOptions {
+    /// Takes one argument such as `"checkout errors"` or `slow` for words, unless a service has that name.
+    pub(super) async fn disambiguated(&self, api: &Api, now: UnixNanos) -> Result<Self> {
+        let [text] = &self.requests[..] else { return Ok(self.clone()) };
+        let asks_for_slowest = Words::read(text, &KnownNames::default()).is_ok_and(|words| words.slowest);
+        if is_filter(text) || !(asks_for_slowest || text.contains(' ')) {
+            return Ok(self.clone());
+        }
+
+        let has_words = self.service.is_some() || !self.has_service(api, text, now).await?;
+        Ok(Self { has_words, ..self.clone() })
+    }
+
+    /// Unlike the names of the period, its changes include a service that has fallen silent.
+    async fn has_service(&self, api: &Api, name: &str, now: UnixNanos) -> Result<bool> {
+        let subject =
+            Subject { service: Some(name), environment: None, range: self.period.range_or_hour(now)? };
+        let overview: Overview = api.json(&changes::PATH, &subject.parameters()).await?;
+        Ok(!overview.services.is_empty() || !overview.changes.is_empty())
+    }
+
     /// The service, and the words or the filter. One word is a name, as a silent service is not among the known ones.
     fn requests(&self) -> Result<(Option<&str>, Option<String>)> {
         match &self.requests[..] {
             [] => Ok((self.service.as_deref(), None)),
-            [name] if !name.contains(['{', '=']) => {
+            [name] if !self.has_words && !is_filter(name) => {
                 ensure!(self.service.is_none(), "{name:?} and --service both name a service: leave one out");
                 Ok((Some(name), None))
             }
@@ -128,7 +152,7 @@ impl WhyOptions {
 
         let mut names: Vec<_> = self.baseline.iter().map(Baseline::to_string).collect();
         names.extend(self.errors.then(|| Baseline::Succeeded.to_string()));
-        names.extend((!self.has_baseline()).then(|| Baseline::Auto.to_string()));
+        names.extend((!self.has_baseline()).then(|| Baseline::by_default(meaning.slowest).to_string()));
         names.dedup();
         question.extend((!names.is_empty()).then(|| ("baseline", names.join(","))));
         Ok(question)
@@ -162,6 +186,10 @@ impl WhyOptions {
         question.push(("baselineQuery", side(BinaryOp::NotEqual)));
         Ok(question)
     }
+}
+
+fn is_filter(argument: &str) -> bool {
+    argument.contains(['{', '='])
 }
 
 /// The same question in the parameters of the web page.

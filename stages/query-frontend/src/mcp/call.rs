@@ -6,7 +6,7 @@ use std::sync::Arc;
 use vivace_analysis::Scope;
 use vivace_analysis::suggestions::Outcome;
 use vivace_api::Suggestion;
-use vivace_api::resolve::Resolution;
+use vivace_api::resolve::{Resolution, TypedKind};
 use vivace_input::PastedTrace;
 use vivace_model::{SpanId, TraceId, UnixNanos};
 use vivace_query::{
@@ -51,6 +51,9 @@ impl Call {
 
         for (parameter, resolution) in &self.resolutions {
             output.add(&format!("Searched as {}: {}", parameter.name, sentence(&resolution.query)));
+            if let Some(absent) = resolution.traces.first().filter(|_| resolution.kind == TypedKind::Words) {
+                output.add(&format!("There is no trace {}, so this was searched as text.", absent.trace_id));
+            }
             if let Some(message) = &resolution.message {
                 output.note_partial(message.clone());
             }
@@ -88,7 +91,7 @@ impl Call {
     }
 
     /// As [`Self::query`], but the error has no advice.
-    pub(super) async fn parse(&self, parameter: Parameter) -> Result<Query, QueryError> {
+    async fn parse(&self, parameter: Parameter) -> Result<Query, QueryError> {
         let query = self.arguments.text(parameter).unwrap_or("{ }");
         let text = query.to_owned();
         let read = move || {

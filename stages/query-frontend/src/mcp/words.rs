@@ -13,11 +13,6 @@ pub(super) async fn translate(call: &mut Call, parameters: &[Parameter]) -> Resu
     for &parameter in parameters.iter().filter(|parameter| parameter.takes_words()) {
         let Some(text) = call.arguments.text(parameter) else { continue };
 
-        // A condition without its braces is TraceQL, although it may look like words.
-        if call.parse(parameter).await.is_ok() {
-            continue;
-        }
-
         let search = TypedSearch {
             text,
             range: Some(call.range()?),

@@ -15,6 +15,10 @@ const UNAVAILABLE: u64 = 7;
 const SLOW_PAYMENTS: [u64; 3] = [11, 12, 13];
 /// The slowest trace, in which `payment` is quick.
 const SLOW_CHECKOUT: u64 = 20;
+/// The trace whose spans have [`ORDER`] in their name.
+const ORDERED: u64 = 30;
+/// It looks like a trace id.
+const ORDER: &str = "4000123412341234";
 /// It is two hours old.
 const OLD: u64 = 40;
 
@@ -28,8 +32,9 @@ fn trace_id(number: u64) -> u128 {
 /// Span 1 of `checkout` calls span 2 of `payment`. Zipkin's tags are strings.
 fn request(number: u64) -> [Value; 2] {
     let age_seconds = if number == OLD { 7200 } else { 120 };
+    let name = if number == ORDERED { format!("order {ORDER}") } else { "work".to_owned() };
     let span = |id: u64, service: &str, millis: u64, code: &str| {
-        json!({"traceId": format!("{:032x}", trace_id(number)), "id": format!("{id:016x}"), "name": "work",
+        json!({"traceId": format!("{:032x}", trace_id(number)), "id": format!("{id:016x}"), "name": name,
             "parentId": (id > 1).then_some("0000000000000001"), "kind": "SERVER", "duration": millis * 1000,
             "timestamp": (SystemClock.now().as_secs() - age_seconds) * 1_000_000,
             "localEndpoint": {"serviceName": service}, "tags": {"http.status_code": code}})
@@ -92,6 +97,14 @@ async fn by_agent(server: &str, text: &str) -> Spans {
     spans
 }
 
+fn baseline_of_why(server: &str, arguments: &[&str]) -> Value {
+    let mut command = vivace(Path::new("unused"));
+    let output = command.args(["why", "--json", "--endpoint", server]).args(arguments).output().unwrap();
+
+    assert!(output.status.success(), "{output:?}");
+    serde_json::from_slice::<Value>(&output.stdout).unwrap()["baselineName"].take()
+}
+
 #[tokio::test]
 async fn words_and_ids_mean_the_same_everywhere() {
     let data = tempfile::tempdir().unwrap();
@@ -108,6 +121,8 @@ async fn words_and_ids_mean_the_same_everywhere() {
         ("http 503 in the last 10 minutes", vec![(UNAVAILABLE, 1)]),
         ("chekout > 1s", vec![(SLOW_CHECKOUT, 1)]),
         ("payment slow", SLOW_PAYMENTS.map(|number| (number, 2)).to_vec()),
+        ("span.http.status_code=503", vec![(UNAVAILABLE, 1)]),
+        (ORDER, vec![(ORDERED, 1), (ORDERED, 2)]),
         (&log_line, vec![(OLD, 1), (OLD, 2)]),
     ] {
         let expected: Spans = expected.into_iter().map(|(number, span)| (trace_id(number), span)).collect();
@@ -116,4 +131,9 @@ async fn words_and_ids_mean_the_same_everywhere() {
         assert_eq!(by_terminal(&server, text), expected, "{text} in the terminal");
         assert_eq!(by_agent(&server, text).await, expected, "{text} for agents");
     }
+
+    assert_eq!(baseline_of_why(&server, &["checkout", "work", "slow"]), "usual");
+    assert_eq!(baseline_of_why(&server, &["--service", "checkout", "slow"]), "usual");
+    assert_eq!(baseline_of_why(&server, &["checkout", "slow", "--baseline", "before"]), "before");
+    assert_eq!(baseline_of_why(&server, &["checkout errors"]), "succeeded");
 }

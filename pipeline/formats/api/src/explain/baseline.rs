@@ -43,6 +43,11 @@ impl Baseline {
         }
     }
 
+    /// The baseline if none is named. `slow` among words is no condition, so the query alone does not tell.
+    pub const fn by_default(asks_for_slowest: bool) -> Self {
+        if asks_for_slowest { Self::Usual } else { Self::Auto }
+    }
+
     /// Whether it divides requests into two groups, instead of choosing a time.
     pub const fn is_group(&self) -> bool {
         matches!(self, Self::Version(_) | Self::Usual | Self::Succeeded)

@@ -3,12 +3,12 @@
 use std::sync::LazyLock;
 
 use regex::{Captures, Regex};
-use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Status};
+use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Literal, Status};
 
 use super::comparison::{comparison, operator};
 use super::conditions::{contains, equals_or_mentions, has_failed, mentions, status_code};
 use super::known::{Names, Value};
-use super::matching::{attribute_named, services_for};
+use super::matching::{attribute_named, key, services_for};
 use super::reading::{Reading, Term};
 use super::single_word::single_word;
 use super::syntax::{DURATION, PHRASE, duration, literals, regex, unquoted};
@@ -66,6 +66,7 @@ static RULES: LazyLock<Vec<(Regex, Rule)>> = LazyLock::new(|| {
         rule(r"(?:(?:not|without|except)\s+|[-!])(\S+?)", other_services),
         rule(FILLERS, |_, _| Some(Term::Filler)),
         rule(r"(?:(GET|POST|PUT|PATCH|DELETE|HEAD)\s+)?(?:https?://[^/\s]+)?(/[^\s?]*?)(?:\?\S*)?", request),
+        rule(r"((?:span|resource)?\.[a-z][a-z0-9_.]*?)", flag),
         rule(r"(\S+?)", |groups, reading| Some(single_word(&groups[1], reading))),
     ]
 });
@@ -164,6 +165,16 @@ fn with_operator(groups: &Captures<'_>, reading: &Reading<'_>) -> Option<Term> {
         return None;
     }
     Some(Term::Condition(comparison(name, op, value, &reading.names)))
+}
+
+/// In TraceQL, an attribute alone asks whether it is true. A message may name it, too.
+fn flag(groups: &Captures<'_>, reading: &Reading<'_>) -> Option<Term> {
+    let word = &groups[1];
+    let attribute = Attribute::parse(word).ok()?;
+    let exists = reading.names.attributes().iter().any(|known| key(known) == key(&attribute));
+
+    let is_true = attribute.equals(Literal::Bool(true));
+    exists.then(|| Term::Condition(FieldExpr::any([is_true, mentions(&[word], &reading.names)])))
 }
 
 /// Messages and URLs have colons, too, so this takes only attributes that exist.

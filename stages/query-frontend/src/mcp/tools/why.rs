@@ -113,7 +113,11 @@ async fn comparison(call: Call) -> Result<ToolOutput, QueryError> {
         range.start = range.end.before(WINDOW);
     }
 
-    let baselines = call.arguments.text(BASELINE).map_or(Ok(vec![Baseline::Auto]), params::baselines)?;
+    let baselines = match call.arguments.text(BASELINE) {
+        Some(names) => params::baselines(names)?,
+        None if call.arguments.text(BASELINE_QUERY).is_some() => Vec::new(),
+        None => vec![Baseline::by_default(call.resolutions.iter().any(|(_, resolution)| resolution.slowest))],
+    };
     let baseline_requests = match call.arguments.text(BASELINE_QUERY) {
         Some(_) => Some(requests(&call, BASELINE_QUERY).await?.unwrap_or_else(roots)),
         None => None,

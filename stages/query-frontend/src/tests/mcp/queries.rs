@@ -118,7 +118,7 @@ async fn compare_names_the_cause_and_no_chance() {
         Span { attributes, ..span(number + 1, 0, "GET", start, start + took) }
     };
     let agent = Agent::of(vec![of_service("shop", (0..200).map(request).collect())]).await;
-    let slow = agent.call("compare", json!({"selection": "duration > 500ms"})).await;
+    let slow = agent.call("compare", json!({"selection": "{ duration > 500ms }"})).await;
     assert!(slow.starts_with("20 spans selected, 180 others"), "{slow}");
     assert_eq!(lines(&slow)[1..], ["«span.pod»: «pod-3» 100 % vs 0 %"]);
     let later =
@@ -185,7 +185,7 @@ async fn sessions_and_usage_of_language_models() {
         r#"2 traces, 2 calls, 200 tokens in, 14 out, cost unknown; its spans: «{ span.session.id = "a" }»"#;
     assert!(session.ends_with(numbers), "{session}");
     let usage = agent.call("llm_usage", json!({"query": "span.session.id = `b`"})).await;
-    assert_eq!(lines(&usage), ["«small»: 1 call, 100 tokens in, 7 out, cost unknown"]);
+    assert_eq!(lines(&usage)[1..], ["«small»: 1 call, 100 tokens in, 7 out, cost unknown"]);
     assert!(
         agent.call("llm_usage", json!({"by": "user"})).await.contains("\nno user: 3 calls, 300 tokens in")
     );

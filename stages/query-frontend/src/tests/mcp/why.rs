@@ -79,3 +79,19 @@ async fn services_and_compare_name_a_silent_service() {
     let absent: Vec<_> = compared.lines().filter(|line| line.starts_with("Absent")).collect();
     assert_eq!(absent, ["Absent: «mailer» has 0 spans in the selected time, and 360 outside it."]);
 }
+
+#[tokio::test]
+async fn slow_requests_are_compared_with_the_usual_ones_unless_a_baseline_is_named() {
+    let agent = incident("SELECT 1").await;
+
+    for (arguments, baseline) in [
+        (json!({"query": "slow"}), "usual"),
+        (json!({"query": "GET /orders slow"}), "usual"),
+        (json!({"service": "orders", "query": "slow"}), "usual"),
+        (json!({"query": "slow", "baseline": "before"}), "before"),
+        (json!({"query": "slow", "baseline_query": "mailer"}), "others"),
+    ] {
+        let answer = agent.call("why", arguments).await;
+        assert!(answer.contains(&format!("with the baseline «{baseline}»")), "{answer}");
+    }
+}

@@ -19,6 +19,7 @@ async fn shop(config: Config) -> Caller {
     let times = Span {
         start_time_unix_nano: BEGIN,
         end_time_unix_nano: BEGIN + 1_234_000_000,
+        trace_id: hex::decode(TRACE).unwrap(),
         ..span(1, 0, 2, vec![])
     };
     let block = TracesData { resource_spans: vec![of_service("checkout", vec![times])] };
@@ -55,6 +56,16 @@ async fn a_string_is_traceql_traces_or_words() {
     let expected = json!({"kind": "words", "query": query, "slowest": true, "traces": []});
     assert_eq!(resolve(&caller, "Chekout slow", "").await, expected);
     assert_eq!(resolve(&caller, "checkout slow", "&environment=other").await["query"], CHECKOUT);
+}
+
+#[tokio::test]
+async fn an_id_that_no_trace_has_is_searched_as_text() {
+    let caller = shop(Config::default()).await;
+    let answer = resolve(&caller, "4000123412341234", "").await;
+
+    assert_eq!(answer["kind"], "words");
+    assert!(answer["query"].as_str().unwrap().contains(".*4000123412341234.*"), "{answer}");
+    assert_eq!(answer["traces"], json!([{"traceId": "00000000000000004000123412341234"}]));
 }
 
 #[tokio::test]

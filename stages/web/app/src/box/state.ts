@@ -24,6 +24,10 @@ function unread(text: string, error: Error): Resolution {
   return { kind: "traceql", query: text, slowest: false, traces: [], message };
 }
 
+function doubtOf({ kind, traces: [absent], message }: Resolution): string | undefined {
+  return kind === "words" && absent ? `there is no trace ${absent.traceId}, so this was searched as text` : message;
+}
+
 /** What a string means, unless the user has gone on meanwhile. With `keepRange`, words do not name the time range. */
 async function meaningOf(text: string, keepRange: boolean): Promise<Resolution | undefined> {
   const search = ++searches;
@@ -36,19 +40,20 @@ async function meaningOf(text: string, keepRange: boolean): Promise<Resolution |
   if (search !== searches) return undefined;
 
   setWaiting(false);
-  if (meaning.message) setDoubt({ text, message: meaning.message });
+  const message = doubtOf(meaning);
+  if (message) setDoubt({ text, message });
   if (meaning.kind === "traceql") setVerbatim(text);
   return from === path() ? meaning : undefined;
 }
 
 function changesOf(text: string, meaning: Resolution): Changes {
-  if (meaning.kind === "traceql") return { q: text, words: undefined };
+  if (meaning.kind === "traceql") return { q: meaning.query, words: undefined };
   return { q: meaning.query, words: text, order: meaning.slowest ? "slowest" : undefined };
 }
 
 /** One trace opens. Several are listed by their query. */
-function traceHref({ traces: [trace, other] }: Resolution): string | undefined {
-  return trace && !other ? href(`trace/${trace.traceId}`, { span: trace.spanId }) : undefined;
+function traceHref({ kind, traces: [trace, other] }: Resolution): string | undefined {
+  return kind === "traces" && trace && !other ? href(`trace/${trace.traceId}`, { span: trace.spanId }) : undefined;
 }
 
 function searchHref(changes: Changes): string {

@@ -19,6 +19,7 @@ import { MeanRequest } from "./MeanRequest";
 import type { Sides } from "./operations";
 import {
   BASELINE_PARAMETERS,
+  baselineOfOrder,
   baselinesOf,
   linkedBaseline,
   type Question,
@@ -53,7 +54,10 @@ const ADVICE: Record<string, string> = {
 };
 
 const linked = (): Question => Object.fromEntries(["q", ...BASELINE_PARAMETERS].map((name) => [name, param(name)]));
-const against = (): string | undefined => param("against") ?? linkedBaseline(linked(), range());
+const against = (): string | undefined =>
+  param("against") ??
+  linkedBaseline(linked(), range()) ??
+  (param("words") ? baselineOfOrder(param("order")) : undefined);
 const labelsOf = ({ against, baselineName }: Answered): Sides<string> =>
   LABELS[against ?? baselineName] ?? { baseline: "Baseline", window: "These" };
 

@@ -1,7 +1,7 @@
 // The questions that drags and baselines ask.
 
 import { expect, test } from "vitest";
-import { linkedBaseline, type Question, questionOf, questionOfPart } from "./question";
+import { baselineOfOrder, linkedBaseline, type Question, questionOf, questionOfPart } from "./question";
 
 const RANGE = { from: 1_800_000_600_000, to: 1_800_000_900_000 };
 const EARLIER = { baselineStart: "1800000000000", baselineEnd: "1800000600000" };
@@ -34,4 +34,9 @@ test("a drag over a chart of errors asks about all requests, against the chart b
   const query = '{ name = "a" && status=error && span:duration >= 1s200ms } | rate()';
   expect(questionOfPart(query, RANGE, { ...RANGE, from: 1.8e12 })).toMatchObject({ q: '{ name = "a" }', ...EARLIER });
   expect(questionOfPart(query, RANGE, RANGE).baseline).toBe("before");
+});
+
+test("words that ask for the slowest are compared with the usual requests", () => {
+  expect(baselineOfOrder("slowest")).toBe("usual");
+  expect(baselineOfOrder(undefined)).toBeUndefined();
 });

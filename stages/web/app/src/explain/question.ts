@@ -43,6 +43,10 @@ export function linkedBaseline(linked: Question, range: Range): string | undefin
   return undefined;
 }
 
+/** The twin of the server's `Baseline::by_default`: `slow` among words is in the URL as an order. */
+export const baselineOfOrder = (order: string | undefined): string | undefined =>
+  order === "slowest" ? "usual" : undefined;
+
 /** Names and labels. `version` is the one that the service ran before its newest. */
 export function baselinesOf(linked: Question, range: Range, version: string | undefined): [string, string][] {
   const ofLinks = { box: "Outside the box", others: "Other requests", time: "Another time" };
