@@ -5,6 +5,9 @@ use std::path::{Path, PathBuf};
 use object_store::ObjectStoreScheme;
 use reqwest::Url;
 
+/// What messages call the URL of the installation's store.
+pub(crate) const STORAGE_URL: &str = "VIVACE_STORAGE_URL";
+
 /// Folder of blocks and ledger below the data folder, while no storage URL is set.
 pub(crate) const LOCAL_FOLDER: &str = "store";
 

@@ -20,6 +20,7 @@ use object_store::{
 use tracing::debug;
 use vivace_model::causes;
 
+use crate::address::STORAGE_URL;
 use crate::answer::ErrorResponse;
 use crate::lasting_problem::{self, cause};
 
@@ -97,7 +98,12 @@ impl ExplainedStore {
     }
 }
 
-pub(crate) fn explained(url: &str, error: Error) -> Error {
+fn explained(url: &str, error: Error) -> Error {
+    explained_as(STORAGE_URL, url, error)
+}
+
+/// Explains an error of the store at `url`, which the message calls `url_name`.
+pub(crate) fn explained_as(url_name: &str, url: &str, error: Error) -> Error {
     // "Not found" and "already exists" are expected answers.
     if !matches!(error, Error::NotFound { .. } | Error::AlreadyExists { .. } | Error::Precondition { .. }) {
         debug!(error = causes(&error), "request to the store failed");
@@ -106,7 +112,7 @@ pub(crate) fn explained(url: &str, error: Error) -> Error {
         let problem = format!("the file system has no hard links ({error})");
         return Error::Generic { store: "store", source: Explanation::Unsupported(problem).into() };
     }
-    if let Some(problem) = lasting_problem::find(url, &error) {
+    if let Some(problem) = lasting_problem::find(url_name, url, &error) {
         return Error::Generic { store: "store", source: Explanation::Lasting(problem).into() };
     }
     let Some(explanation) = Explanation::of(&error) else { return error };

@@ -34,10 +34,10 @@ const NEEDS_TLS: [&str; 2] = ["HTTP request to an HTTPS server", "HTTP request w
 const ENDPOINT: &str = "set AWS_ENDPOINT to the URL of the S3 server, without the bucket; only with \
                         AWS_VIRTUAL_HOSTED_STYLE_REQUEST=true its host name begins with the bucket";
 
-/// Why the store at `url` (`VIVACE_STORAGE_URL`) fails for as long as nobody changes anything, and what to change. None
+/// Why the store at `url` (called `url_name`) fails for as long as nobody changes anything, and what to change. None
 /// if the error may pass: no connection, no answer in time, a fault of the server, and all refusals that are not known
 /// to last. Services that give credentials refuse, too, such as while they start.
-pub(crate) fn find(url: &str, error: &Error) -> Option<String> {
+pub(crate) fn find(url_name: &str, url: &str, error: &Error) -> Option<String> {
     let text = causes(error);
     let allow_http = variables_of(url, ["AWS_ALLOW_HTTP", "GOOGLE_ALLOW_HTTP", "AZURE_ALLOW_HTTP"]);
     let (problem, advice) = if let Some(answer) = ErrorResponse::find(&text) {
@@ -69,7 +69,7 @@ pub(crate) fn find(url: &str, error: &Error) -> Option<String> {
     let store = if url.is_empty() {
         "the store in VIVACE_DATA_DIR".to_owned()
     } else {
-        format!("VIVACE_STORAGE_URL {url:?}")
+        format!("{url_name} {url:?}")
     };
     Some(format!("{store} cannot be used: {problem}. To do: {advice}"))
 }
@@ -178,6 +178,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
+    use crate::address::STORAGE_URL;
     use crate::requests::{CountingConnector, StoreRequests};
 
     const URL: &str = "s3://traces/prod";
@@ -209,7 +210,7 @@ mod tests {
         let ask = async {
             let listed = store.list_with_delimiter(None).await.unwrap_err();
             let put = store.put(&Path::from("a"), "".into()).await.unwrap_err();
-            [listed, put].map(|error| find(URL, &error))
+            [listed, put].map(|error| find(STORAGE_URL, URL, &error))
         };
         tokio::select! {
             () = serve(listener, answer.as_bytes()) => unreachable!("it serves until the test ends"),
@@ -293,7 +294,7 @@ mod tests {
             () = serve(listener, page) => unreachable!("it serves until the test ends"),
             listed = store.list_with_delimiter(None) => listed.unwrap_err(),
         };
-        let problem = find(URL, &error).unwrap();
+        let problem = find(STORAGE_URL, URL, &error).unwrap();
         assert!(problem.contains("no listing") && problem.contains("set AWS_ENDPOINT"), "{problem}");
     }
 
@@ -306,7 +307,7 @@ mod tests {
             () = serve(listener, b"HTTP/1.1 400 Bad Request\r\n\r\n") => unreachable!("it serves until the test ends"),
             listed = store.list_with_delimiter(None) => listed.unwrap_err(),
         };
-        let problem = find(URL, &error).unwrap();
+        let problem = find(STORAGE_URL, URL, &error).unwrap();
         assert!(problem.contains("does not speak TLS") && problem.contains("http://"), "{problem}");
     }
 
@@ -314,7 +315,7 @@ mod tests {
     fn certificates_must_be_accepted_unless_their_time_is_wrong() {
         let refused = |reason: &str| {
             let text = format!("error:0A000086:SSL routines::certificate verify failed:x.c:1889: ({reason})");
-            find(URL, &Error::Generic { store: "S3", source: text.into() })
+            find(STORAGE_URL, URL, &Error::Generic { store: "S3", source: text.into() })
         };
         let problem = refused("self-signed certificate").unwrap();
         assert!(
@@ -348,7 +349,7 @@ mod tests {
         }
         let nobody = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
         let error = client(format!("http://{nobody}"), true).list_with_delimiter(None).await.unwrap_err();
-        assert_eq!(find(URL, &error), None, "{error}");
+        assert_eq!(find(STORAGE_URL, URL, &error), None, "{error}");
     }
 
     #[tokio::test]
@@ -357,7 +358,7 @@ mod tests {
             .put(&Path::from("a"), "".into())
             .await
             .unwrap_err();
-        let problem = find(URL, &error).unwrap();
+        let problem = find(STORAGE_URL, URL, &error).unwrap();
         assert!(problem.contains("plain HTTP"), "{problem}");
     }
 
@@ -365,13 +366,15 @@ mod tests {
     fn a_folder_must_be_accessible() {
         let failed =
             |kind: ErrorKind| Error::Generic { store: "folder", source: Box::new(io::Error::from(kind)) };
-        let problem = find("file:///traces", &failed(ErrorKind::PermissionDenied)).unwrap();
+        let problem = find(STORAGE_URL, "file:///traces", &failed(ErrorKind::PermissionDenied)).unwrap();
         assert!(
             problem.contains("VIVACE_STORAGE_URL \"file:///traces\"") && problem.contains("the folder"),
             "{problem}"
         );
-        assert!(find("", &failed(ErrorKind::PermissionDenied)).unwrap().contains("VIVACE_DATA_DIR"));
-        assert_eq!(find("", &failed(ErrorKind::StorageFull)), None);
-        assert_eq!(find(URL, &failed(ErrorKind::PermissionDenied)), None, "of the network");
+        assert!(
+            find(STORAGE_URL, "", &failed(ErrorKind::PermissionDenied)).unwrap().contains("VIVACE_DATA_DIR")
+        );
+        assert_eq!(find(STORAGE_URL, "", &failed(ErrorKind::StorageFull)), None);
+        assert_eq!(find(STORAGE_URL, URL, &failed(ErrorKind::PermissionDenied)), None, "of the network");
     }
 }

@@ -59,4 +59,4 @@ pub use open::{StorageError, aws_credentials, base, check_url, open, open_counte
 #[cfg(feature = "process")]
 pub use requests::StoreRequests;
 #[cfg(feature = "process")]
-pub use transfer::{BACKUP_PREFIX, Keys, open_for_transfer};
+pub use transfer::{BACKUP_PREFIX, Keys, open_backup, open_for_transfer};

@@ -15,7 +15,7 @@ use object_store::{ObjectStore, ObjectStoreScheme, RetryConfig};
 use reqwest::Url;
 use vivace_model::has_credentials;
 
-use crate::address::{LOCAL_FOLDER, folder_of, local, variables_of};
+use crate::address::{LOCAL_FOLDER, STORAGE_URL, folder_of, local, variables_of};
 use crate::explained::ExplainedStore;
 use crate::remote::RemoteStore;
 use crate::requests::{CountingConnector, StoreRequests};
@@ -58,6 +58,8 @@ impl StorageError {
 
 /// How the client of a bucket is set up.
 pub(crate) struct Client {
+    /// What messages call the URL of the store.
+    pub(crate) url_name: &'static str,
     pub(crate) variables: Vec<Variable>,
     pub(crate) requests: StoreRequests,
     pub(crate) retry: RetryConfig,
@@ -69,7 +71,13 @@ impl Default for Client {
     fn default() -> Self {
         let retry =
             RetryConfig { max_retries: RETRIES_MAX, retry_timeout: RETRY_TIMEOUT, ..RetryConfig::default() };
-        Self { variables: of_process(), requests: StoreRequests::default(), retry, timeout: None }
+        Self {
+            url_name: STORAGE_URL,
+            variables: of_process(),
+            requests: StoreRequests::default(),
+            retry,
+            timeout: None,
+        }
     }
 }
 
@@ -94,19 +102,22 @@ pub(crate) fn open_plain(url: &str, data_dir: &Path, client: &Client) -> Result<
     if url.is_empty() {
         return folder(&data_dir.join(LOCAL_FOLDER));
     }
-    check_url(url).map_err(StorageError::Settings)?;
+
+    let url_name = client.url_name;
+    check_url_as(url_name, url).map_err(StorageError::Settings)?;
     if let Some(path) = folder_of(url) {
         // A typing mistake, or a volume that is not mounted: a fresh store there would look as if all data were gone.
         if !path.is_dir() {
             return Err(StorageError::Settings(format!(
-                "VIVACE_STORAGE_URL {url:?}: there is no folder {}; create it or mount it first",
+                "{url_name} {url:?}: there is no folder {}; create it or mount it first",
                 path.display()
             )));
         }
         return folder(&path);
     }
-    let parsed = Url::parse(url).map_err(StorageError::failed(opening(url)))?;
-    let (scheme, prefix) = ObjectStoreScheme::parse(&parsed).map_err(StorageError::failed(opening(url)))?;
+    let parsed = Url::parse(url).map_err(StorageError::failed(opening(url_name, url)))?;
+    let (scheme, prefix) =
+        ObjectStoreScheme::parse(&parsed).map_err(StorageError::failed(opening(url_name, url)))?;
     let store = shared(RemoteStore::new(cloud(&scheme, url, client)?, client.requests.hedges()));
     Ok(if prefix.as_ref().is_empty() { store } else { Arc::new(PrefixStore::new(store, prefix)) })
 }
@@ -130,6 +141,7 @@ macro_rules! built {
 }
 
 fn cloud(scheme: &ObjectStoreScheme, url: &str, client: &Client) -> Result<Arc<dyn ObjectStore>> {
+    let url_name = client.url_name;
     let of = |cloud: Cloud| cloud.select(&client.variables).map_err(StorageError::Settings);
     let built = match scheme {
         ObjectStoreScheme::AmazonS3 => {
@@ -138,7 +150,7 @@ fn cloud(scheme: &ObjectStoreScheme, url: &str, client: &Client) -> Result<Arc<d
                 && !has_any(&variables, &["AWS_SKIP_SIGNATURE"])
             {
                 return Err(StorageError::Settings(format!(
-                    "VIVACE_STORAGE_URL is in S3, but {problem}; for a bucket that is open to all AWS_SKIP_SIGNATURE=true"
+                    "{url_name} is in S3, but {problem}; for a bucket that is open to all AWS_SKIP_SIGNATURE=true"
                 )));
             }
             match built!(AmazonS3Builder::new(), url, variables, client).map(shared) {
@@ -157,18 +169,18 @@ fn cloud(scheme: &ObjectStoreScheme, url: &str, client: &Client) -> Result<Arc<d
         ObjectStoreScheme::MicrosoftAzure => {
             built!(MicrosoftAzureBuilder::new(), url, of(AZURE)?, client).map(shared)
         }
-        _ => return Err(StorageError::Settings(unknown(url))),
+        _ => return Err(StorageError::Settings(unknown(url_name, url))),
     };
     let variables = variables_of(url, ["AWS_*", "GOOGLE_*", "AZURE_*"]);
-    built.map_err(StorageError::failed(format!("{} with the variables {variables}", opening(url))))
+    built.map_err(StorageError::failed(format!("{} with the variables {variables}", opening(url_name, url))))
 }
 
 fn shared(store: impl ObjectStore) -> Arc<dyn ObjectStore> {
     Arc::new(store)
 }
 
-fn opening(url: &str) -> String {
-    format!("failed to open VIVACE_STORAGE_URL {url:?}")
+fn opening(url_name: &str, url: &str) -> String {
+    format!("failed to open {url_name} {url:?}")
 }
 
 /// The credentials that a store in S3 would have, for other services of AWS. Temporary ones renew themselves.
@@ -191,6 +203,10 @@ pub fn aws_credentials(region: &str) -> Result<AwsCredentialProvider> {
 /// # Errors
 /// What to do instead. The text does not repeat the secret.
 pub fn check_url(url: &str) -> std::result::Result<(), String> {
+    check_url_as(STORAGE_URL, url)
+}
+
+fn check_url_as(url_name: &str, url: &str) -> std::result::Result<(), String> {
     if url.is_empty() {
         return Ok(());
     }
@@ -198,41 +214,39 @@ pub fn check_url(url: &str) -> std::result::Result<(), String> {
         return match folder_of(url) {
             Some(folder) if folder.is_absolute() => Ok(()),
             _ => Err(format!(
-                "VIVACE_STORAGE_URL {url:?} names a host, not a folder: three slashes come before the path, as in \
+                "{url_name} {url:?} names a host, not a folder: three slashes come before the path, as in \
                  file:///{path}"
             )),
         };
     }
-    let Ok(parsed) = Url::parse(url) else { return Err(unknown(url)) };
+    let Ok(parsed) = Url::parse(url) else { return Err(unknown(url_name, url)) };
     // In Azure's URLs the user is the container.
     let azure = ["az", "adl", "azure", "abfs", "abfss"].contains(&parsed.scheme());
     let credentials = if azure { parsed.password().is_some() } else { has_credentials(url) };
     if credentials || parsed.query().is_some() {
-        return Err("VIVACE_STORAGE_URL must not have credentials or parameters in it; \
-                    use the variables AWS_*, GOOGLE_* and AZURE_*"
-            .into());
+        return Err(format!(
+            "{url_name} must not have credentials or parameters in it; use the variables AWS_*, GOOGLE_* and AZURE_*"
+        ));
     }
     let bucket = azure || ["s3", "s3a", "gs"].contains(&parsed.scheme());
     if bucket && !parsed.has_host() {
         let scheme = parsed.scheme();
-        return Err(format!(
-            "VIVACE_STORAGE_URL {url:?} names no bucket: it must be {scheme}://bucket/folder"
-        ));
+        return Err(format!("{url_name} {url:?} names no bucket: it must be {scheme}://bucket/folder"));
     }
     if bucket && parsed.port().is_some() {
         let scheme = parsed.scheme();
-        return Err(format!("VIVACE_STORAGE_URL {url:?} has a port, not {scheme}://bucket/folder; {SERVER}"));
+        return Err(format!("{url_name} {url:?} has a port, not {scheme}://bucket/folder; {SERVER}"));
     }
-    if bucket || parsed.scheme() == "https" { Ok(()) } else { Err(unknown(url)) }
+    if bucket || parsed.scheme() == "https" { Ok(()) } else { Err(unknown(url_name, url)) }
 }
 
 /// The message for a URL that is invalid, or of no known store.
-fn unknown(url: &str) -> String {
+fn unknown(url_name: &str, url: &str) -> String {
     // A mistyped URL could contain a secret.
     let shown = if url.contains(['@', '?']) { String::new() } else { format!(" {url:?}") };
     let is_server = url.starts_with("http://") || url.starts_with("https://");
     let server = if is_server { format!("; {SERVER}") } else { String::new() };
-    format!("VIVACE_STORAGE_URL{shown} must begin with s3://, gs://, az:// or file:///{server}")
+    format!("{url_name}{shown} must begin with s3://, gs://, az:// or file:///{server}")
 }
 
 /// As [`open`], for read-only commands: a missing folder is not created.

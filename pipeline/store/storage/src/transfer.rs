@@ -8,13 +8,17 @@ use std::time::Duration;
 
 use object_store::{BackoffConfig, ObjectStore, RetryConfig};
 
+use crate::address::STORAGE_URL;
 use crate::answer::ErrorResponse;
-use crate::explained::{ExplainedStore, explained};
+use crate::explained::{ExplainedStore, explained_as};
 use crate::open::{Client, StorageError, open_plain};
 use crate::variables::{Variable, of_process};
 
 /// Before the name of a cloud's variable, it makes that one apply to the bucket of a backup alone.
 pub const BACKUP_PREFIX: &str = "BACKUP_";
+
+/// What messages call the URL of a backup, which is no setting.
+const BACKUP_URL: &str = "the backup's URL";
 
 /// A part of 8 MiB takes this long at about 100 kbit/s.
 const REQUEST_TIMEOUT: &str = "10min";
@@ -69,8 +73,30 @@ pub async fn open_for_transfer(
     keys: Keys,
     probe: &object_store::path::Path,
 ) -> Result<Arc<dyn ObjectStore>, StorageError> {
+    open_patiently(STORAGE_URL, url, data_dir, keys, probe).await
+}
+
+/// As [`open_for_transfer`], for the folder or bucket of a backup.
+///
+/// # Errors
+/// As [`open_for_transfer`]. They name the backup's URL, not the setting of the store.
+pub async fn open_backup(
+    url: &str,
+    keys: Keys,
+    probe: &object_store::path::Path,
+) -> Result<Arc<dyn ObjectStore>, StorageError> {
+    open_patiently(BACKUP_URL, url, Path::new(""), keys, probe).await
+}
+
+async fn open_patiently(
+    url_name: &'static str,
+    url: &str,
+    data_dir: &Path,
+    keys: Keys,
+    probe: &object_store::path::Path,
+) -> Result<Arc<dyn ObjectStore>, StorageError> {
     crate::open::require_folder(url, data_dir)?;
-    let quick = Client { variables: keys.select(of_process()), ..Client::default() };
+    let quick = Client { url_name, variables: keys.select(of_process()), ..Client::default() };
 
     if let Err(error) = open_plain(url, data_dir, &quick)?.list_with_delimiter(Some(probe)).await {
         let text = error.to_string();
@@ -79,7 +105,7 @@ pub async fn open_for_transfer(
         if !is_busy {
             return Err(StorageError::Failed {
                 attempt: format!("failed to list {url}"),
-                source: explained(url, error).into(),
+                source: explained_as(url_name, url, error).into(),
             });
         }
     }
@@ -106,5 +132,36 @@ mod tests {
         ]);
         assert_eq!(Keys::Backup.select(all.clone()), variables(&[("AWS_ACCESS_KEY_ID", "backup")]));
         assert_eq!(Keys::Store.select(all.clone()), all);
+    }
+
+    #[tokio::test]
+    async fn errors_say_whose_url_is_wrong() {
+        let probe = "manifests".into();
+
+        // Each is refused before any request.
+        for (url, problem) in [
+            ("ftp://a", "\"ftp://a\" must begin with s3://, gs://, az:// or file:///"),
+            ("s3:///a", "\"s3:///a\" names no bucket: it must be s3://bucket/folder"),
+            (
+                "s3://key:secret@a",
+                "must not have credentials or parameters in it; use the variables AWS_*, GOOGLE_* and AZURE_*",
+            ),
+        ] {
+            let of_backup = open_backup(url, Keys::Store, &probe).await.unwrap_err();
+            assert_eq!(of_backup.to_string(), format!("the backup's URL {problem}"));
+
+            let of_store = open_for_transfer(url, Path::new(""), Keys::Store, &probe).await.unwrap_err();
+            assert_eq!(of_store.to_string(), format!("VIVACE_STORAGE_URL {problem}"));
+        }
+    }
+
+    #[test]
+    fn a_lasting_problem_names_the_backup() {
+        let refusal =
+            object_store::Error::Generic { store: "S3", source: "URL scheme is not allowed".into() };
+        let error = explained_as(BACKUP_URL, "s3://a", refusal);
+
+        let problem = crate::explained::lasting_problem(&error).unwrap();
+        assert!(problem.starts_with("the backup's URL \"s3://a\" cannot be used: "), "{problem}");
     }
 }

@@ -57,11 +57,11 @@ impl Location {
             Self::Bucket(url) => url.clone(),
         };
         let keys = Keys::of_backup();
-        let opened = vivace_storage::open_for_transfer(&url, Path::new(""), keys, &"manifests".into()).await;
+        let opened = vivace_storage::open_backup(&url, keys, &"manifests".into()).await;
 
-        // The errors of a store name the settings that it usually comes from.
+        // The errors of a store name the variables of its cloud without a prefix.
         opened.map_err(|error| {
-            let mut text = explain(&error.into()).replace("VIVACE_STORAGE_URL", "the backup's URL");
+            let mut text = explain(&error.into());
             if keys == Keys::Backup && self.folder().is_none() {
                 text += &format!(
                     ". The backup has variables of its own, so write {BACKUP_PREFIX} before each name"
