@@ -39,6 +39,7 @@ const BREAKDOWN_ROWS_MAX: u32 = 500;
 const BREAKDOWN_COLUMNS_MAX: u32 = 3;
 const ROWS_DEFAULT: u32 = 50;
 const ROWS_MAX: u32 = 10_000;
+const KINDS: &[&str] = &["unspecified", "internal", "server", "client", "producer", "consumer"];
 
 const ENVIRONMENT: Parameter = Parameter::text(
     "environment",
@@ -109,6 +110,7 @@ const FACETS: Operation = Operation {
         Parameter::repeated(
             "attribute",
             FACETS_MAX,
+            None,
             "The attributes to count, in place of those that divide best.",
         ),
         Parameter::flag("sample", "Allows estimates, from a million spans on."),
@@ -137,6 +139,7 @@ const CHECK: Operation = Operation {
     summary: "The mistakes of a query, without running it",
     description: "An invalid query gets 200, too. Similar names and values come from the time range.",
     parameters: &[Parameter::text("q", "A query in TraceQL.").required(), START, END, SINCE],
+    headers: &[],
     ..Operation::GET
 };
 
@@ -194,7 +197,7 @@ const PEERS: Operation = Operation {
     parameters: &[
         Parameter::text("service", "The service of the operation; it may be empty.").required(),
         Parameter::text("name", "The name of its spans; it may be empty.").required(),
-        Parameter::text("kind", "Their kind, as in TraceQL. Default: all kinds."),
+        Parameter::choice("kind", KINDS, None, "Their kind. Default: all kinds."),
         Parameter::text("duration", "Nanoseconds, or a duration such as `250ms`.").required(),
         START,
         END,
@@ -316,7 +319,8 @@ const BREAKDOWN: Operation = Operation {
         Parameter::repeated(
             "by",
             BREAKDOWN_COLUMNS_MAX,
-            "`operation` (the default), `service`, `version`, `pod`, `caller` or an attribute.",
+            Some("operation"),
+            "`operation`, `service`, `version`, `pod`, `caller` or an attribute.",
         ),
         Parameter::count("limit", ROWS_DEFAULT, BREAKDOWN_ROWS_MAX, "The number of rows."),
     ],
@@ -360,8 +364,12 @@ async fn environments(request: ApiRequest) -> Summary<environments::Environments
     respond(&request, "environments", |scope| environments::environments(scope.in_environment(None))).await
 }
 
-const PAGE_SETTINGS: Operation =
-    Operation { path: "/api/status/page", summary: "The settings of the web page", ..Operation::GET };
+const PAGE_SETTINGS: Operation = Operation {
+    path: "/api/status/page",
+    summary: "The settings of the web page",
+    headers: &[],
+    ..Operation::GET
+};
 
 /// What operators have set for the web page.
 #[derive(Serialize, JsonSchema)]

@@ -13,11 +13,17 @@ const DOCUMENT: Operation = Operation {
     summary: "This document",
     response: Some(Content::json::<Map<String, Value>>()),
     has_tenant: false,
+    headers: &[],
     ..Operation::GET
 };
 
-const OF_PROCESS: Operation =
-    Operation { response: Some(Content::TEXT), has_tenant: false, has_prefix: false, ..Operation::GET };
+const OF_PROCESS: Operation = Operation {
+    response: Some(Content::TEXT),
+    has_tenant: false,
+    has_prefix: false,
+    headers: &[],
+    ..Operation::GET
+};
 
 const LIVE: Operation =
     Operation { path: "/live", summary: "Whether the process answers", need: Need::Nothing, ..OF_PROCESS };

@@ -53,6 +53,7 @@ pub(crate) const OVERVIEW: Operation = Operation {
     errors: &[(403, "The caller is no admin of all tenants, or the overview is switched off.")],
     need: Need::Operator,
     has_tenant: false,
+    headers: &[],
     ..Operation::GET
 };
 

@@ -31,6 +31,7 @@ pub(super) const RESOLVE: Operation = Operation {
             "`q` must name one trace, so short ids and ids without a label count, too.",
         ),
     ],
+    headers: &[],
     ..Operation::GET
 };
 

@@ -3,8 +3,8 @@
 use schemars::SchemaGenerator;
 use serde_json::{Map, Value, json};
 use vivace_access::{Need, Verb};
-use vivace_model::ErrorCode;
 
+use super::header::Header;
 use super::operation::{Content, Operation};
 use super::parameter::Parameter;
 use super::schema::generator;
@@ -14,7 +14,8 @@ pub const PATH: &str = "/api/openapi.json";
 
 const INTRODUCTION: &str = "Vivace's own routes, and those of Tempo's query API with what Vivace adds to them. \
     Later releases may add fields and values of enums. A field that is \"none\" is null if it is required, and absent \
-    otherwise. Strings are plain text, and may come from spans. Credentials are needed only if access control is on; \
+    otherwise. Strings are plain text, and may come from spans. An answer with status 200 can be partial, and \
+    some say so only in their headers. Credentials are needed only if access control is on; \
     the role of a security scheme is the verb that they must have.";
 
 const TENANT: Parameter = Parameter::header(
@@ -32,6 +33,7 @@ pub fn document(operations: &[Operation], prefix: &str) -> String {
         paths[operation.path][operation.method] = describe(operation, &mut generator);
     }
 
+    let lookup_error_headers = [Header::OF_ERROR, Header::OF_LOOKUP].concat();
     let document = json!({
         "openapi": "3.1.0",
         "info": {
@@ -46,7 +48,11 @@ pub fn document(operations: &[Operation], prefix: &str) -> String {
         "components": {
             "schemas": generator.take_definitions(true),
             "parameters": {"Tenant": TENANT.to_json()},
-            "responses": {"Error": error_response()},
+            "headers": header_definitions(operations),
+            "responses": {
+                "Error": error_response(Header::OF_ERROR),
+                "LookupError": error_response(&lookup_error_headers),
+            },
             "securitySchemes": {
                 "bearer": {"type": "http", "scheme": "bearer", "description": "A credential's secret, or a JWT."},
                 "basic": {"type": "http", "scheme": "basic", "description": "A credential's name and secret."},
@@ -64,6 +70,7 @@ fn describe(operation: &Operation, generator: &mut SchemaGenerator) -> Value {
     }
 
     let mut described = json!({
+        "operationId": operation.id(),
         "summary": operation.summary,
         "parameters": parameters,
         "responses": responses(operation, generator),
@@ -86,18 +93,34 @@ fn describe(operation: &Operation, generator: &mut SchemaGenerator) -> Value {
 
 fn responses(operation: &Operation, generator: &mut SchemaGenerator) -> Value {
     let formats = [operation.response.as_slice(), operation.alternatives].concat();
-    let error = json!({"$ref": "#/components/responses/Error"});
     let mut responses = json!({
         "200": {"description": "Success.", "content": content(&formats, generator)},
-        "default": error,
+        "default": {"$ref": "#/components/responses/Error"},
     });
 
+    if !operation.headers.is_empty() {
+        responses["200"]["headers"] = header_references(operation.headers);
+    }
+
     for &(status, meaning) in operation.errors {
-        let mut response = error.clone();
-        response["description"] = meaning.into();
-        responses[status.to_string()] = response;
+        // A lookup that finds nothing still says what it has read.
+        let is_empty_lookup = status == 404 && operation.headers == Header::OF_LOOKUP;
+        let name = if is_empty_lookup { "LookupError" } else { "Error" };
+        responses[status.to_string()] =
+            json!({"$ref": format!("#/components/responses/{name}"), "description": meaning});
     }
     responses
+}
+
+fn header_definitions(operations: &[Operation]) -> Value {
+    let of_operations = operations.iter().flat_map(|operation| operation.headers);
+    let headers = of_operations.chain(Header::OF_LOOKUP).chain(Header::OF_ERROR);
+    headers.map(|header| (header.name, header.to_json())).collect()
+}
+
+fn header_references(headers: &[Header]) -> Value {
+    let reference = |name| json!({"$ref": format!("#/components/headers/{name}")});
+    headers.iter().map(|header| (header.name, reference(header.name))).collect()
 }
 
 fn content(formats: &[Content], generator: &mut SchemaGenerator) -> Value {
@@ -121,16 +144,10 @@ fn security(need: Need) -> Value {
     json!([{"bearer": roles}, {"basic": roles}, {"certificate": roles}, {}])
 }
 
-fn error_response() -> Value {
-    let codes = ErrorCode::ALL.map(ErrorCode::name);
+fn error_response(headers: &[Header]) -> Value {
     json!({
         "description": "An error, as a message for people. Retry later after 429 and 503.",
-        "headers": {
-            "X-Vivace-Error-Code": {
-                "description": "What programs should match. If it is missing or unknown, use the status.",
-                "schema": {"type": "string", "enum": codes},
-            },
-        },
+        "headers": header_references(headers),
         "content": {"text/plain": {"schema": {"type": "string"}}},
     })
 }

@@ -3,6 +3,7 @@
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use vivace_access::Need;
 
+use super::header::Header;
 use super::parameter::Parameter;
 
 /// One method of a route. Its texts are Markdown.
@@ -24,6 +25,8 @@ pub struct Operation {
     pub response: Option<Content>,
     /// Other formats of that body.
     pub alternatives: &'static [Content],
+    /// The headers that a successful response may have.
+    pub headers: &'static [Header],
     /// The error statuses that have a meaning of their own here.
     pub errors: &'static [(u16, &'static str)],
     /// What the credentials of a caller must permit.
@@ -45,11 +48,25 @@ impl Operation {
         body: None,
         response: None,
         alternatives: &[],
+        headers: Header::OF_QUERY,
         errors: &[],
         need: Need::READ,
         has_tenant: true,
         has_prefix: true,
     };
+
+    /// The name for generated clients: `getApiTracesById` for `GET /api/traces/{id}`.
+    pub(super) fn id(&self) -> String {
+        let path = self.path.replace('{', "by/");
+        let mut id = self.method.to_owned();
+
+        for word in path.split(|character: char| !character.is_ascii_alphanumeric()) {
+            let mut characters = word.chars();
+            id.extend(characters.next().map(|first| first.to_ascii_uppercase()));
+            id.extend(characters);
+        }
+        id
+    }
 }
 
 /// A body in one format.

@@ -16,10 +16,10 @@ pub struct Parameter {
 
 #[derive(Clone, Copy, Debug)]
 enum Values {
-    Text,
-    Repeated { times_max: u32 },
+    Text { default: Option<&'static str> },
+    Repeated { times_max: u32, default: Option<&'static str> },
     Flag,
-    Integer { min: i64, max: Option<u32>, default: Option<u32> },
+    Integer { min: i64, max: Option<u32>, default: Option<i64> },
     Choice { names: &'static [&'static str], default: Option<&'static str> },
 }
 
@@ -30,12 +30,22 @@ impl Parameter {
 
     /// A string.
     pub const fn text(name: &'static str, description: &'static str) -> Self {
-        Self::new(name, Values::Text, description)
+        Self::new(name, Values::Text { default: None }, description)
+    }
+
+    /// A string with a fixed default.
+    pub const fn text_or(name: &'static str, default: &'static str, description: &'static str) -> Self {
+        Self::new(name, Values::Text { default: Some(default) }, description)
     }
 
     /// A string that may be given several times.
-    pub const fn repeated(name: &'static str, times_max: u32, description: &'static str) -> Self {
-        Self::new(name, Values::Repeated { times_max }, description)
+    pub const fn repeated(
+        name: &'static str,
+        times_max: u32,
+        default: Option<&'static str>,
+        description: &'static str,
+    ) -> Self {
+        Self::new(name, Values::Repeated { times_max, default }, description)
     }
 
     /// A boolean that is false by default.
@@ -45,14 +55,27 @@ impl Parameter {
 
     /// A number from 1 to `max`.
     pub const fn count(name: &'static str, default: u32, max: u32, description: &'static str) -> Self {
-        Self::new(name, Values::Integer { min: 1, max: Some(max), default: Some(default) }, description)
+        Self::new(
+            name,
+            Values::Integer { min: 1, max: Some(max), default: Some(default as i64) },
+            description,
+        )
+    }
+
+    /// A number from 0 to `max`.
+    pub const fn up_to(name: &'static str, default: u32, max: u32, description: &'static str) -> Self {
+        Self::new(
+            name,
+            Values::Integer { min: 0, max: Some(max), default: Some(default as i64) },
+            description,
+        )
     }
 
     /// A number from `min` on.
     pub const fn integer(
         name: &'static str,
         min: i64,
-        default: Option<u32>,
+        default: Option<i64>,
         description: &'static str,
     ) -> Self {
         Self::new(name, Values::Integer { min, max: None, default }, description)
@@ -100,9 +123,10 @@ impl Parameter {
 impl Values {
     fn schema(self) -> Value {
         let mut schema = match self {
-            Self::Text => json!({"type": "string"}),
-            Self::Repeated { times_max } => {
-                json!({"type": "array", "items": {"type": "string"}, "maxItems": times_max})
+            Self::Text { default } => json!({"type": "string", "default": default}),
+            Self::Repeated { times_max, default } => {
+                let default = default.map(|value| [value]);
+                json!({"type": "array", "items": {"type": "string"}, "maxItems": times_max, "default": default})
             }
             Self::Flag => json!({"type": "boolean", "default": false}),
             Self::Integer { min, max, default } => {

@@ -32,9 +32,10 @@ pub(crate) const SINCE: Parameter = Parameter::text(
     "The length of a time range that ends now, such as `15m`, in place of `start` and `end`.",
 );
 /// For [`Params::range_or_last_hour`].
-pub(crate) const SINCE_OR_HOUR: Parameter = Parameter::text(
+pub(crate) const SINCE_OR_HOUR: Parameter = Parameter::text_or(
     "since",
-    "The length of the time range, such as `15m`, in place of `start`. Default: an hour. `end` is now by default.",
+    "1h",
+    "The length of the time range, such as `15m`, in place of `start`. `end` is now by default.",
 );
 
 /// The parameters of a request, in order.

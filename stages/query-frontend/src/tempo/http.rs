@@ -28,7 +28,8 @@ mod plan_handler;
 mod search_handlers;
 mod trace_handlers;
 
-const STATUS: Operation = Operation { has_tenant: false, response: Some(Content::TEXT), ..Operation::GET };
+const STATUS: Operation =
+    Operation { has_tenant: false, response: Some(Content::TEXT), headers: &[], ..Operation::GET };
 const ECHO: Operation =
     Operation { path: "/api/echo", summary: "The word `echo`, to test a connection", ..STATUS };
 const SERVICES: Operation =

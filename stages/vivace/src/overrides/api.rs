@@ -16,7 +16,7 @@ use serde_json::{Map, Value, json};
 use tracing::info;
 use vivace_access::{Need, Routes, Verb};
 use vivace_model::{TenantError, TenantId, causes};
-use vivace_query_frontend::openapi::{Content, Operation, Parameter, omit_none};
+use vivace_query_frontend::openapi::{Content, Header, Operation, Parameter, omit_none};
 
 use super::LimitSources;
 use super::stored::{ChangeError, OfTenant};
@@ -32,6 +32,8 @@ const IF_MATCH: Parameter = Parameter::header(
     "If-Match",
     "The `ETag` of the overrides that the caller knows, or `0` if there are none yet.",
 );
+const ETAG: Header =
+    Header::text("ETag", "The version of the overrides, for `If-Match`. `scope=merged` has none.");
 const NONE_YET: (u16, &str) = (404, "The tenant has no overrides of its own.");
 const OUTDATED: (u16, &str) = (412, "The overrides have changed since that `ETag`.");
 const UNCONDITIONAL: (u16, &str) = (428, "`If-Match` is missing.");
@@ -48,6 +50,7 @@ const SHOW: Operation = Operation {
     response: Some(Content::json::<Overrides>()),
     errors: &[NONE_YET],
     need: Need::Caller(Verb::Admin),
+    headers: &[ETAG],
     ..Operation::GET
 };
 
@@ -76,6 +79,7 @@ const REMOVE: Operation = Operation {
     parameters: &[IF_MATCH.required()],
     response: None,
     errors: &[NONE_YET, OUTDATED, UNCONDITIONAL],
+    headers: &[],
     ..SHOW
 };
 

@@ -12,6 +12,7 @@ pub(crate) const RECEIVERS: Operation = Operation {
     summary: "The ports at which this process receives OTLP",
     response: Some(Content::json::<Receivers>()),
     has_tenant: false,
+    headers: &[],
     ..Operation::GET
 };
 

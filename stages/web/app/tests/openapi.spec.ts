@@ -1,4 +1,5 @@
 // The OpenAPI document is valid, and the answers of all its operations are as it says, without a field that it lacks.
+// That includes the headers that say what an answer lacks or cost.
 
 import { readFileSync } from "node:fs";
 import { Validator } from "@seriousme/openapi-schema-validator";
@@ -9,8 +10,16 @@ import { Shop } from "./incidents";
 import { type Server, until } from "./server";
 import { keyValues, otlp, spanId, traceId } from "./spans";
 
+interface Described {
+  /** Of a response in the components. */
+  $ref?: string;
+  headers?: Record<string, object>;
+  content?: Record<string, { schema?: object }>;
+}
+
 interface Operation {
-  responses: { 200: { content: Record<string, { schema?: object }> } };
+  operationId: string;
+  responses: Record<string, Described>;
 }
 
 interface Example {
@@ -20,10 +29,15 @@ interface Example {
   parameters?: Record<string, string | number>;
   headers?: Record<string, string>;
   body?: object;
+  /** Default: 200. */
+  status?: number;
 }
 
 const DOCUMENT = readFileSync(new URL("../../../../docs/reference/openapi.json", import.meta.url), "utf8");
 const PATHS: Record<string, Record<string, Operation>> = JSON.parse(DOCUMENT).paths;
+const RESPONSES: Record<string, Described> = JSON.parse(DOCUMENT).components.responses;
+/** The headers that the document must declare. The others belong to the transport. */
+const OWN_HEADER = /^(x-vivace-.*|etag|retry-after|server-timing)$/;
 const JSON_LINES = "application/x-ndjson";
 const OUTLINE = "application/vnd.vivace.outline";
 
@@ -169,8 +183,11 @@ const EXAMPLES: Example[] = [
   get("/api/search/facets"),
   get("/api/search/tags"),
   get("/api/search/tag/{tag}/values", { tag: "name" }),
+  get("/api/search/tag/{tag}/values", { tag: "name", limit: 1 }),
+  { ...get("/api/search", { q: "{ }", spss: 101 }), status: 400 },
 
   get("/api/traces/{id}", { id: RICH }),
+  { ...get("/api/traces/{id}", { id: traceId(404) }), status: 404 },
   get("/api/traces/{id}/events", { id: RICH }),
   get("/api/traces/{id}/spans/{spanId}", { id: RICH, spanId: spanId(9) }),
   get("/api/traces/{id}/outline", { id: RICH, format: "json" }),
@@ -208,8 +225,22 @@ const EXAMPLES: Example[] = [
   get("/ready", { detail: "" }),
 ];
 
-/** Sends an example, and validates its answer by the schema of its content type. */
-async function check(server: Server, { operation, parameters = {}, headers, body }: Example): Promise<void> {
+function describedResponse(path: string, method: string, status: number): Described {
+  const responses = PATHS[path]?.[method]?.responses;
+  const response = responses?.[status] ?? responses?.default;
+  const described = response?.$ref ? RESPONSES[response.$ref.replace("#/components/responses/", "")] : response;
+  if (!described) throw new Error(`the document has no response ${status} for ${method} ${path}`);
+  return described;
+}
+
+function undeclaredHeaders(response: Response, described: Described): string[] {
+  const declared = Object.keys(described.headers ?? {}).map((name) => name.toLowerCase());
+  return [...response.headers.keys()].filter((name) => OWN_HEADER.test(name) && !declared.includes(name));
+}
+
+/** Sends an example, and validates its answer: the headers, and the body by the schema of its content type. */
+async function check(server: Server, example: Example): Promise<void> {
+  const { operation, parameters = {}, headers, body, status = 200 } = example;
   const [method = "", path = ""] = operation.split(" ");
   const url = new URL(server.url + path.replace(/\{(\w+)\}/g, (_, name) => String(parameters[name])));
   for (const [name, value] of Object.entries(parameters)) {
@@ -219,9 +250,12 @@ async function check(server: Server, { operation, parameters = {}, headers, body
   const response = await fetch(url, { method: method.toUpperCase(), headers, body: JSON.stringify(body) });
   const bytes = Buffer.from(await response.arrayBuffer());
   const context = `${method} ${url}`;
-  expect(response.status, `${context}: ${bytes.subarray(0, 500)}`).toBe(200);
+  expect(response.status, `${context}: ${bytes.subarray(0, 500)}`).toBe(status);
 
-  const content = PATHS[path]?.[method]?.responses[200].content ?? {};
+  const described = describedResponse(path, method, status);
+  expect.soft(undeclaredHeaders(response, described), `${context}: undeclared headers`).toEqual([]);
+
+  const content = described.content ?? {};
   const mediaType = response.headers.get("Content-Type")?.split(";")[0];
   if (mediaType === undefined) return expect(content, context).toEqual({});
   expect(Object.keys(content), context).toContain(mediaType);
@@ -247,6 +281,12 @@ test("each operation has an example", () => {
     Object.keys(methods).map((method) => `${method} ${path}`),
   );
   expect(new Set(EXAMPLES.map((example) => example.operation))).toEqual(new Set(operations));
+});
+
+test("each operation has an id of its own", () => {
+  const ids = Object.values(PATHS).flatMap((methods) => Object.values(methods).map(({ operationId }) => operationId));
+  for (const id of ids) expect(id).toMatch(/^[a-z][A-Za-z0-9]+$/);
+  expect([...new Set(ids)]).toEqual(ids);
 });
 
 test("answers are as the document says", async ({ start }) => {

@@ -36,6 +36,7 @@ const DIFF: Operation = Operation {
     body: Some(Content::json::<Request>()),
     response: Some(Content::json::<Diff<'static>>()),
     errors: &[(404, "A trace is missing."), (422, "A trace is too large, and so partial.")],
+    headers: &[],
     ..Operation::GET
 };
 

@@ -47,6 +47,7 @@ const TRACE_FILE: Operation = Operation {
     body: Some(Content::opaque("application/octet-stream")),
     response: Some(Content::json::<TraceFile>()),
     errors: &[(422, "The file has over 64 MiB, also after decompression, or needs too much memory.")],
+    headers: &[],
     ..Operation::GET
 };
 

@@ -19,7 +19,7 @@ use super::joined;
 use super::trace_handlers::v2_response;
 use crate::api::Api;
 use crate::error::ApiError;
-use crate::openapi::{Content, Operation, Parameter};
+use crate::openapi::{Content, Header, Operation, Parameter};
 use crate::request::ApiRequest;
 use crate::request::lookup::{LOOKUP_END, LOOKUP_START, TRACE_ID, span_id, trace_request};
 use crate::request::params::Params;
@@ -58,6 +58,7 @@ const OUTLINE: Operation = Operation {
     response: Some(Content::json::<JsonOutline>()),
     alternatives: &[Content::of::<BinaryOutline>(serving::OUTLINE)],
     errors: &[(404, "There is no such trace.")],
+    headers: Header::OF_LOOKUP,
     ..Operation::GET
 };
 
@@ -105,6 +106,7 @@ const SPAN: Operation = Operation {
     response: Some(Content::json::<TraceV2>()),
     alternatives: &[AS_PROTOBUF, AS_SIMPLIFIED],
     errors: &[(404, "There is no such span.")],
+    headers: Header::OF_LOOKUP,
     ..Operation::GET
 };
 
@@ -125,10 +127,11 @@ const EVENTS: Operation = Operation {
         TRACE_ID,
         LOOKUP_START,
         LOOKUP_END,
-        Parameter::integer("limit", 0, Some(EVENTS_DEFAULT), "The number of events, at most 10,000."),
+        Parameter::up_to("limit", EVENTS_DEFAULT, EVENTS_MAX, "The number of events."),
     ],
     response: Some(Content::json::<schemas::TraceEvents>()),
     errors: &[(404, "There is no such trace.")],
+    headers: Header::OF_LOOKUP,
     ..Operation::GET
 };
 

@@ -42,6 +42,7 @@ pub(super) fn endpoint() -> Endpoint {
         description: "A query that would be refused gets 200 and a `refusal`.",
         parameters: planned.parameters,
         response: Some(Content::json::<Plan>()),
+        headers: &[],
         ..Operation::GET
     });
     Endpoint { path: "/api/plan/{*route}", handler: get(plan), operations: operations.into() }

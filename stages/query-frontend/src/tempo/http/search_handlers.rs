@@ -85,7 +85,7 @@ const SERIES_MAX: Parameter = Parameter::integer(
     "maxSeries",
     0,
     None,
-    "The number of series. Default, and at most: the server's limit.",
+    "The number of series. Default, 0, and at most: `VIVACE_QUERY_FRONTEND_SERIES_MAX`.",
 );
 const EXTRAPOLATE: Parameter =
     Parameter::flag("extrapolate", "Counts a sampled span for all that it stands for.");
@@ -96,7 +96,7 @@ const TAG_LIMIT: Parameter = Parameter::integer(
     "limit",
     0,
     None,
-    "The number of values, or of names in each scope. Default: the server's limit.",
+    "The number of values, or of names in each scope. Default, 0, and at most: `VIVACE_QUERY_FRONTEND_TAGS_MAX`.",
 );
 
 pub(super) fn endpoints() -> [Endpoint; 7] {
@@ -116,7 +116,9 @@ pub(super) const SEARCH: Operation = Operation {
     path: "/api/search",
     summary: "The traces that match a query",
     description: "With `Accept: application/x-ndjson`, lines of JSON bring the answer so far while the search runs. \
-                  Without `q`, `tags`, `start` and `end`, unknown parameters are attributes to search for.",
+                  They come without the headers below. \
+                  Without `q`, `tags`, `start` and `end`, unknown parameters are attributes to search for. \
+                  `VIVACE_QUERY_FRONTEND_SEARCH_RANGE_MAX` limits the time range.",
     parameters: &[
         Parameter::text("q", "A query in TraceQL."),
         START,
@@ -130,8 +132,8 @@ pub(super) const SEARCH: Operation = Operation {
         Parameter::text("slowerThan", "A duration that the span exceeds, such as `250ms`."),
         Parameter::flag("errors", "Whether that span must have failed."),
         Parameter::choice("order", &["newest", "slowest"], Some("newest"), "Which traces come first."),
-        Parameter::integer("limit", 1, Some(LIMIT_DEFAULT), "The number of traces."),
-        Parameter::integer("spss", 0, None, "The number of spans in each span set. Default: 3; at most 100."),
+        Parameter::count("limit", LIMIT_DEFAULT, 262_144, "The number of traces."),
+        Parameter::up_to("spss", 3, 100, "The number of spans in each span set; 0: the default."),
         HINTS,
         Parameter::text(
             "tags",
@@ -225,7 +227,8 @@ fn others_are_tags(params: &Params) -> bool {
 pub(super) const RANGE: Operation = Operation {
     path: "/api/metrics/query_range",
     summary: "Time series of a metrics query",
-    description: "Steps are aligned as in Tempo, so they cover up to two steps before `start` and one after `end`.",
+    description: "Steps are aligned as in Tempo, so they cover up to two steps before `start` and one after `end`. \
+                  `VIVACE_QUERY_FRONTEND_METRICS_RANGE_MAX` limits the time range.",
     parameters: &[
         METRICS_QUERY,
         START,
@@ -233,9 +236,15 @@ pub(super) const RANGE: Operation = Operation {
         SINCE_OR_HOUR,
         Parameter::text(
             "step",
-            "Seconds, or a duration such as `30s`. The default depends on the time range.",
+            "Seconds, or a duration such as `30s`. The default depends on the time range. \
+             `VIVACE_QUERY_FRONTEND_METRICS_POINTS_MAX` limits the number of steps.",
         ),
-        Parameter::integer("exemplars", 0, None, "The number of exemplars. Default: 100."),
+        Parameter::integer(
+            "exemplars",
+            0,
+            Some(100),
+            "The number of exemplars; 0: the default. More than 10,000 count as 10,000.",
+        ),
         SERIES_MAX,
         EXTRAPOLATE,
         HINTS,
@@ -254,6 +263,7 @@ pub(super) async fn range(request: ApiRequest) -> Result<Response, ApiError> {
 pub(super) const INSTANT: Operation = Operation {
     path: "/api/metrics/query",
     summary: "One value for each series of a metrics query, for exactly the time range",
+    description: "`VIVACE_QUERY_FRONTEND_METRICS_RANGE_MAX` limits the time range.",
     parameters: &[METRICS_QUERY, START, END, SINCE_OR_HOUR, SERIES_MAX, EXTRAPOLATE, HINTS],
     response: Some(Content::json::<InstantResponse>()),
     ..Operation::GET

@@ -11,7 +11,7 @@ use vivace_query::{Answer, Hierarchy, MemoryPermit, QueryError, compute};
 use super::accept::{AS_PROTOBUF, AS_SIMPLIFIED, Format, accepts_simplified, as_simplified};
 use crate::api::Api;
 use crate::error::ApiError;
-use crate::openapi::{Content, Operation, Parameter};
+use crate::openapi::{Content, Header, Operation, Parameter};
 use crate::request::ApiRequest;
 use crate::request::lookup::{CROP, LOOKUP_END, LOOKUP_START, TRACE_ID, trace_not_found, trace_request};
 use crate::request::params::Params;
@@ -33,6 +33,7 @@ const V1: Operation = Operation {
     response: Some(Content::json::<TraceV1>()),
     alternatives: &[AS_PROTOBUF],
     errors: &[(404, "There is no such trace."), (422, "The trace is too large.")],
+    headers: Header::OF_LOOKUP,
     ..Operation::GET
 };
 
@@ -68,16 +69,12 @@ pub(super) const V2: Operation = Operation {
         CROP,
         Parameter::text("q", "A span filter in TraceQL."),
         Parameter::flag("keep_hierarchy", "Adds the ancestors of the spans that match `q`."),
-        Parameter::integer(
-            "ancestor_depth",
-            -1,
-            None,
-            "The generations of these ancestors. Default, and -1: all.",
-        ),
+        Parameter::integer("ancestor_depth", -1, Some(-1), "The generations of these ancestors; -1: all."),
         Parameter::integer("match_depth", -1, Some(0), "The generations of descendants to add; -1: all."),
     ],
     response: Some(Content::json::<TraceV2>()),
     alternatives: &[AS_PROTOBUF, AS_SIMPLIFIED],
+    headers: Header::OF_LOOKUP,
     ..Operation::GET
 };
 

@@ -1,0 +1,100 @@
+//! The descriptions of the headers of responses.
+//! Does not own: their values (`response::headers`, `error`, vivace-access).
+
+use serde_json::{Value, json};
+use vivace_model::ErrorCode;
+
+/// A header that a response may have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Header {
+    pub(super) name: &'static str,
+    description: &'static str,
+    values: Values,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Values {
+    Text,
+    Count,
+    True,
+    ErrorCode,
+}
+
+const DAMAGED_BLOCKS: Header = Header::text(
+    "X-Vivace-Damaged-Blocks",
+    "The answer is partial: it lacks these damaged or missing files. Commas separate them; the list ends at 4 KiB.",
+);
+const HISTORY_GAP: Header = Header::text(
+    "X-Vivace-History-Gap",
+    "The answer is partial: why it lacks spans of the Tempo at `VIVACE_QUERY_FRONTEND_HISTORY_URL`.",
+);
+const TRUNCATED: Header = Header {
+    name: "X-Vivace-Truncated",
+    description: "The answer is partial: a limit has cut it. Lists of tags say so only here.",
+    values: Values::True,
+};
+const WARNING: Header = Header::text("X-Vivace-Warning", "Why else the answer may be partial.");
+const SERVER_TIMING: Header = Header::text(
+    "Server-Timing",
+    "What the answer cost: processor time, requests to the object store, and bytes by their source.",
+);
+
+const COMPLETE_THROUGH: Header = Header::text(
+    "X-Vivace-Complete-Through",
+    "The offsets of the log below which the answer is complete, as `topic/partition@offset`. Commas separate them.",
+);
+const BLOCKS_INSPECTED: Header =
+    Header::count("X-Vivace-Blocks-Inspected", "The blocks that the lookup read.");
+const BLOCKS_SKIPPED: Header =
+    Header::count("X-Vivace-Blocks-Skipped", "The blocks that the lookup skipped.");
+const BYTES_READ: Header = Header::count("X-Vivace-Bytes-Read", "The bytes that the lookup read.");
+
+const ERROR_CODE: Header = Header {
+    name: "X-Vivace-Error-Code",
+    description: "What programs should match. If it is missing or unknown, use the status.",
+    values: Values::ErrorCode,
+};
+const RETRY_AFTER: Header = Header::count("Retry-After", "With 429: the seconds to wait before a retry.");
+const AUTHENTICATE: Header = Header::text("WWW-Authenticate", "With 401: the schemes of authentication.");
+const SCHEMES: Header =
+    Header::text("X-Vivace-Schemes", "Replaces `WWW-Authenticate` if the request has `X-Requested-With`.");
+
+impl Header {
+    /// What the answer of a query lacks, and what it cost.
+    pub(crate) const OF_QUERY: &[Self] = &[DAMAGED_BLOCKS, HISTORY_GAP, TRUNCATED, WARNING, SERVER_TIMING];
+
+    /// Those of a query, and what the lookup of a trace has read.
+    pub(crate) const OF_LOOKUP: &[Self] = &[
+        DAMAGED_BLOCKS,
+        HISTORY_GAP,
+        TRUNCATED,
+        WARNING,
+        SERVER_TIMING,
+        COMPLETE_THROUGH,
+        BLOCKS_INSPECTED,
+        BLOCKS_SKIPPED,
+        BYTES_READ,
+    ];
+
+    pub(super) const OF_ERROR: &[Self] = &[ERROR_CODE, RETRY_AFTER, AUTHENTICATE, SCHEMES];
+
+    /// A header whose value is a string.
+    #[must_use]
+    pub const fn text(name: &'static str, description: &'static str) -> Self {
+        Self { name, description, values: Values::Text }
+    }
+
+    const fn count(name: &'static str, description: &'static str) -> Self {
+        Self { name, description, values: Values::Count }
+    }
+
+    pub(super) fn to_json(self) -> Value {
+        let schema = match self.values {
+            Values::Text => json!({"type": "string"}),
+            Values::Count => json!({"type": "integer", "minimum": 0}),
+            Values::True => json!({"type": "boolean", "const": true}),
+            Values::ErrorCode => json!({"type": "string", "enum": ErrorCode::ALL.map(ErrorCode::name)}),
+        };
+        json!({"description": self.description, "schema": schema})
+    }
+}
