@@ -87,19 +87,32 @@ impl Explanation {
 #[derive(Debug)]
 pub struct ExplainedStore {
     inner: Arc<dyn ObjectStore>,
-    url: Arc<str>,
+    url: NamedUrl,
+}
+
+/// The URL of a store, and what messages call it.
+#[derive(Clone, Debug)]
+struct NamedUrl {
+    name: &'static str,
+    text: Arc<str>,
+}
+
+impl NamedUrl {
+    fn explain(&self, error: Error) -> Error {
+        explained_as(self.name, &self.text, error)
+    }
 }
 
 impl ExplainedStore {
     /// Explains the errors of the store at `url` (`VIVACE_STORAGE_URL`).
     #[must_use]
     pub fn new(inner: Arc<dyn ObjectStore>, url: &str) -> Self {
-        Self { inner, url: url.into() }
+        Self::named(inner, STORAGE_URL, url)
     }
-}
 
-fn explained(url: &str, error: Error) -> Error {
-    explained_as(STORAGE_URL, url, error)
+    pub(crate) fn named(inner: Arc<dyn ObjectStore>, url_name: &'static str, url: &str) -> Self {
+        Self { inner, url: NamedUrl { name: url_name, text: url.into() } }
+    }
 }
 
 /// Explains an error of the store at `url`, which the message calls `url_name`.
@@ -131,7 +144,7 @@ pub(crate) fn explained_as(url_name: &str, url: &str, error: Error) -> Error {
 #[async_trait]
 impl ObjectStore for ExplainedStore {
     async fn put_opts(&self, path: &Path, payload: PutPayload, options: PutOptions) -> Result<PutResult> {
-        self.inner.put_opts(path, payload, options).await.map_err(|error| explained(&self.url, error))
+        self.inner.put_opts(path, payload, options).await.map_err(|error| self.url.explain(error))
     }
 
     async fn put_multipart_opts(
@@ -140,26 +153,26 @@ impl ObjectStore for ExplainedStore {
         options: PutMultipartOptions,
     ) -> Result<Box<dyn MultipartUpload>> {
         let upload = self.inner.put_multipart_opts(path, options).await;
-        let inner = upload.map_err(|error| explained(&self.url, error))?;
-        Ok(Box::new(ExplainedUpload { inner, url: Arc::clone(&self.url) }))
+        let inner = upload.map_err(|error| self.url.explain(error))?;
+        Ok(Box::new(ExplainedUpload { inner, url: self.url.clone() }))
     }
 
     async fn get_opts(&self, path: &Path, options: GetOptions) -> Result<GetResult> {
-        self.inner.get_opts(path, options).await.map_err(|error| explained(&self.url, error))
+        self.inner.get_opts(path, options).await.map_err(|error| self.url.explain(error))
     }
 
     async fn get_ranges(&self, path: &Path, ranges: &[Range<u64>]) -> Result<Vec<Bytes>> {
-        self.inner.get_ranges(path, ranges).await.map_err(|error| explained(&self.url, error))
+        self.inner.get_ranges(path, ranges).await.map_err(|error| self.url.explain(error))
     }
 
     fn delete_stream(&self, paths: BoxStream<'static, Result<Path>>) -> BoxStream<'static, Result<Path>> {
-        let url = Arc::clone(&self.url);
-        self.inner.delete_stream(paths).map(move |path| path.map_err(|error| explained(&url, error))).boxed()
+        let url = self.url.clone();
+        self.inner.delete_stream(paths).map(move |path| path.map_err(|error| url.explain(error))).boxed()
     }
 
     fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
-        let url = Arc::clone(&self.url);
-        self.inner.list(prefix).map(move |file| file.map_err(|error| explained(&url, error))).boxed()
+        let url = self.url.clone();
+        self.inner.list(prefix).map(move |file| file.map_err(|error| url.explain(error))).boxed()
     }
 
     fn list_with_offset(
@@ -167,16 +180,16 @@ impl ObjectStore for ExplainedStore {
         prefix: Option<&Path>,
         offset: &Path,
     ) -> BoxStream<'static, Result<ObjectMeta>> {
-        let (files, url) = (self.inner.list_with_offset(prefix, offset), Arc::clone(&self.url));
-        files.map(move |file| file.map_err(|error| explained(&url, error))).boxed()
+        let (files, url) = (self.inner.list_with_offset(prefix, offset), self.url.clone());
+        files.map(move |file| file.map_err(|error| url.explain(error))).boxed()
     }
 
     async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {
-        self.inner.list_with_delimiter(prefix).await.map_err(|error| explained(&self.url, error))
+        self.inner.list_with_delimiter(prefix).await.map_err(|error| self.url.explain(error))
     }
 
     async fn copy_opts(&self, from: &Path, to: &Path, options: CopyOptions) -> Result<()> {
-        self.inner.copy_opts(from, to, options).await.map_err(|error| explained(&self.url, error))
+        self.inner.copy_opts(from, to, options).await.map_err(|error| self.url.explain(error))
     }
 }
 
@@ -189,22 +202,22 @@ impl fmt::Display for ExplainedStore {
 #[derive(Debug)]
 struct ExplainedUpload {
     inner: Box<dyn MultipartUpload>,
-    url: Arc<str>,
+    url: NamedUrl,
 }
 
 #[async_trait]
 impl MultipartUpload for ExplainedUpload {
     fn put_part(&mut self, data: PutPayload) -> UploadPart {
-        let (part, url) = (self.inner.put_part(data), Arc::clone(&self.url));
-        part.map(move |put| put.map_err(|error| explained(&url, error))).boxed()
+        let (part, url) = (self.inner.put_part(data), self.url.clone());
+        part.map(move |put| put.map_err(|error| url.explain(error))).boxed()
     }
 
     async fn complete(&mut self) -> Result<PutResult> {
-        self.inner.complete().await.map_err(|error| explained(&self.url, error))
+        self.inner.complete().await.map_err(|error| self.url.explain(error))
     }
 
     async fn abort(&mut self) -> Result<()> {
-        self.inner.abort().await.map_err(|error| explained(&self.url, error))
+        self.inner.abort().await.map_err(|error| self.url.explain(error))
     }
 }
 

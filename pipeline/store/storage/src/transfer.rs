@@ -111,7 +111,7 @@ async fn open_patiently(
     }
 
     let patient = Client { retry: RETRY, timeout: Some(REQUEST_TIMEOUT), ..quick };
-    Ok(Arc::new(ExplainedStore::new(open_plain(url, data_dir, &patient)?, url)))
+    Ok(Arc::new(ExplainedStore::named(open_plain(url, data_dir, &patient)?, url_name, url)))
 }
 
 #[cfg(test)]
