@@ -3,12 +3,13 @@
 # Usage: scripts/ask.sh 'Install …'
 set -eu
 
-if [ ! -t 0 ] || [ ! -t 2 ]; then
+if [ ! -t 0 ]; then
     echo "$1." >&2
     exit 0
 fi
 
-printf '%s? [Y/n] ' "$1" >&2
+# The output may go into a pipe or a file.
+printf '%s? [Y/n] ' "$1" >/dev/tty
 read -r answer || answer=no
 case "$answer" in
 "" | [yY] | [yY][eE][sS]) ;;

@@ -21,7 +21,8 @@ fn set_up(typed: Option<&str>) -> (bool, bool) {
 
     let mut command = Command::new(if typed.is_some() { "script" } else { SETUP });
     if typed.is_some() {
-        command.args(["--quiet", "--return", "--command", SETUP, "/dev/null"]);
+        let with_hidden_output = format!("'{SETUP}' >/dev/null 2>&1");
+        command.args(["--quiet", "--return", "--command", &with_hidden_output, "/dev/null"]);
     }
     let path = format!("{}:{}", folder.path().display(), std::env::var("PATH").unwrap());
     command.env("PATH", path).env("WITHOUT_WEB_PAGE", "1");
