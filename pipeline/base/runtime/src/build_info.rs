@@ -2,11 +2,8 @@
 
 use std::fmt;
 
-use serde::Serialize;
-
-/// Which build this is. Serialises to the JSON of `/api/status/buildinfo`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
-#[serde(rename_all = "camelCase")]
+/// Which build this is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct BuildInfo {
     /// Semantic version.
     pub version: &'static str,
@@ -18,8 +15,7 @@ pub struct BuildInfo {
     pub build_user: &'static str,
     /// Build date, from `BUILD_DATE`; else the date of the commit.
     pub build_date: &'static str,
-    /// Version of the compiler. Clients look for it under the name that Go programs use.
-    #[serde(rename = "goVersion")]
+    /// Version of the compiler.
     pub compiler: &'static str,
 }
 
@@ -105,15 +101,5 @@ mod tests {
         let known = unknown.of_commit("0f1e2d3c4b5a69788796a5b4c3d2e1f001234567", "2026-03-01");
         assert_eq!(known.summary(), "1.2.3 (0f1e2d3c4b5a, 2026-03-01)");
         assert_eq!(known.of_commit("other", "later"), known, "what is known stays");
-    }
-
-    #[test]
-    fn json_has_the_keys_that_clients_read() {
-        let json = serde_json::to_value(BuildInfo::new("1.2.3")).unwrap();
-        assert_eq!(json["version"], "1.2.3");
-        assert!(json["goVersion"].as_str().unwrap().starts_with("rustc 1."), "{json}");
-        for key in ["revision", "branch", "buildUser", "buildDate"] {
-            assert!(json[key].is_string(), "{key}");
-        }
     }
 }

@@ -144,7 +144,7 @@ impl ResultCache {
 }
 
 fn is_unweighted(found: &Found) -> bool {
-    matches!(found, Found::Series(found) if found.series.iter().any(|it| it.weighting() == Weighting::Stored))
+    matches!(found, Found::Series(found) if found.series.iter().any(|series| series.weighting() == Weighting::Stored))
 }
 
 fn decoded(mut bytes: Bytes) -> Option<Vec<Found>> {

@@ -24,7 +24,7 @@ pub struct Caller {
     pub(crate) remote: bool,
     /// Set once the query is admitted.
     pub(crate) deadline: Option<Deadline>,
-    /// Set while only the plan of a query is wanted.
+    /// Set while a query is only planned.
     pub(crate) dry_run: Option<Arc<DryRun>>,
 }
 
@@ -77,6 +77,11 @@ impl Caller {
     pub(crate) fn restrict(&self, parsed: ParsedQuery) -> Result<Restricted, QueryError> {
         let parsed = parsed.validated()?;
         let (query, text) = match &self.mask {
+            // The conditions of a mask are private, and would show in the reasons of a plan. Its refusals hold.
+            Some(mask) if self.dry_run.is_some() => {
+                mask.limit(parsed.query.clone())?;
+                (parsed.query, parsed.text)
+            }
             Some(mask) => mask.limit(parsed.query)?,
             None => (parsed.query, parsed.text),
         };
@@ -86,7 +91,10 @@ impl Caller {
     /// Applies the mask to the filter of a tag lookup.
     pub(crate) fn restrict_filter(&self, mut filter: Option<FieldExpr>) -> Result<Restricted, QueryError> {
         if let Some(mask) = &self.mask {
-            filter = Some(mask.limit_filter(filter)?);
+            let limited = mask.limit_filter(filter.clone())?;
+            if self.dry_run.is_none() {
+                filter = Some(limited);
+            }
         }
         let text = filter.as_ref().map_or_else(String::new, |filter| format!("{{ {filter} }}"));
         Ok(Restricted { query: Query::of_filter(filter), text })

@@ -20,10 +20,8 @@ impl Engine {
     where
         F: Future<Output = Result<(), E>>,
     {
-        // The conditions of a mask are private, and would show in the reasons. Without data, no mask is needed.
         let dry_run = Arc::new(DryRun::new(caller.is_masked()));
-        query(Caller { dry_run: Some(Arc::clone(&dry_run)), ..caller.without_mask().without_remote() })
-            .await?;
+        query(Caller { dry_run: Some(Arc::clone(&dry_run)), ..caller.without_remote() }).await?;
 
         let findings = dry_run.take_findings();
         let start = findings.start.unwrap_or_default();
@@ -39,10 +37,15 @@ pub(crate) fn plan_of(findings: Findings) -> Plan {
     rejections.sort_by(|(_, spans), (_, other_spans)| other_spans.total_cmp(spans));
     let main_rejection = rejections.first().map(|(rejection, _)| *rejection);
 
+    // A sample reads the same blocks, so the limits on their size refuse it, too.
+    let sample_helps = !findings.asks_for_sample && !findings.exceeds_size_limit;
+    let obstacles =
+        rejections.iter().map(|(rejection, spans)| obstacle(rejection, Some(**spans), sample_helps));
+
     Plan {
         summary: wording::summary(&findings, main_rejection),
         reads: findings.usage.reads.iter().map(|(path, amount)| path_read(*path, amount)).collect(),
-        obstacles: rejections.iter().map(|(rejection, spans)| obstacle(rejection, Some(**spans))).collect(),
+        obstacles: obstacles.collect(),
         refusal: findings.refusal,
         asks_history: false,
     }
@@ -53,14 +56,16 @@ fn plan_without_data(findings: &Findings) -> Plan {
 
     // Whether an index leaves much to scan depends on the data, so only rollups and calls are certain to be missed.
     let is_missed = |rejection: &&Rejection| {
-        findings.must_scan || matches!(rejection.path, AccessPath::Rollups | AccessPath::Calls)
+        let is_certain =
+            findings.must_scan || matches!(rejection.path, AccessPath::Rollups | AccessPath::Calls);
+        is_certain && rejection.reason != Reason::Mask
     };
     let missed: Vec<_> = findings.unsuitable.iter().filter(is_missed).collect();
     let rejections = missed.iter().copied().chain([&mask]);
 
     Plan {
         summary: wording::summary_without_data(missed.first().copied()),
-        obstacles: rejections.map(|rejection| obstacle(rejection, None)).collect(),
+        obstacles: rejections.map(|rejection| obstacle(rejection, None, !findings.asks_for_sample)).collect(),
         ..Plan::default()
     }
 }
@@ -77,12 +82,12 @@ fn path_read(path: AccessPath, amount: &Amount) -> PathRead {
     }
 }
 
-fn obstacle(rejection: &Rejection, spans: Option<f64>) -> Obstacle {
+fn obstacle(rejection: &Rejection, spans: Option<f64>, sample_helps: bool) -> Obstacle {
     Obstacle {
         path: rejection.path,
         reason: rejection.reason.code().to_owned(),
         spans: spans.map(|spans| spans.round() as u64),
         text: wording::reason_sentence(rejection),
-        advice: wording::advice(rejection),
+        advice: wording::advice(rejection, sample_helps),
     }
 }

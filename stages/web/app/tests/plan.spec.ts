@@ -37,9 +37,10 @@ test("a slow search shows its plan while it runs, and quietly after it", async (
   const note = page.locator(".plan");
 
   await page.goto(`${demo.server.url}/search?${demo.times}&q=${SEARCH}`);
-  await expect(note.getByRole("status")).toHaveText(
-    "Scans about 170 million spans, because .service.name is in no rollup. Write resource.service.name.",
-  );
+  await expect(note.getByRole("status").locator("p")).toHaveText([
+    "Scans about 170 million spans, because .service.name is in no rollup.",
+    "Write resource.service.name.",
+  ]);
   await expect(note.getByRole("status").locator("code")).toHaveText([".service.name", "resource.service.name"]);
   await expect(note).toHaveClass(/notice/);
   await expect(page.locator("[data-state=loading]")).toHaveText("Searching…");

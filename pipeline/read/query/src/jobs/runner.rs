@@ -493,7 +493,12 @@ impl Drop for JobRunner<'_> {
                 usage,
                 unsuitable: self.query.suits.rejections(),
                 must_scan: self.query.suits.is_none(),
-                stops_early: self.query.is_for_newest(),
+                stops_early: self.query.trace_order(),
+                asks_for_sample: self.query.search.sample_rate().is_some(),
+                exceeds_size_limit: self
+                    .engine
+                    .check_size(self.query, &self.totals(), self.bytes_max)
+                    .is_err(),
                 start: Some(UnixNanos(self.query.search.start)),
                 refusal: None,
             }),

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use parking_lot::Mutex;
 use vivace_model::UnixNanos;
+use vivace_traceql::TraceOrder;
 
 use super::reason::Rejection;
 use super::usage::Usage;
@@ -25,8 +26,11 @@ pub(crate) struct Findings {
     pub(crate) unsuitable: BTreeSet<Rejection>,
     /// Whether one of its searches suits no path but the scan.
     pub(crate) must_scan: bool,
-    /// Whether it ends as soon as it has the newest traces.
-    pub(crate) stops_early: bool,
+    /// The order in which it finds traces, if it ends as soon as it has the first ones.
+    pub(crate) stops_early: Option<TraceOrder>,
+    pub(crate) asks_for_sample: bool,
+    /// Whether it has too many jobs, or too large blocks.
+    pub(crate) exceeds_size_limit: bool,
     /// The earliest start of its time ranges; none if it is a lookup by id.
     pub(crate) start: Option<UnixNanos>,
     pub(crate) refusal: Option<String>,
@@ -43,7 +47,9 @@ impl DryRun {
         findings.usage.merge(&search.usage);
         findings.unsuitable.extend(search.unsuitable);
         findings.must_scan |= search.must_scan;
-        findings.stops_early |= search.stops_early;
+        findings.stops_early = findings.stops_early.or(search.stops_early);
+        findings.asks_for_sample |= search.asks_for_sample;
+        findings.exceeds_size_limit |= search.exceeds_size_limit;
         findings.start = findings.start.into_iter().chain(search.start).min();
     }
 

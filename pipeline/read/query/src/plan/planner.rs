@@ -11,6 +11,7 @@ use vivace_model::reach::ReachRule;
 use vivace_model::{TenantId, UnixNanos};
 use vivace_proto::internal::Search;
 use vivace_proto::internal::search::Kind;
+use vivace_traceql::TraceOrder;
 
 use super::reason::{Reason, Rejection};
 use super::scope::{Portion, Window};
@@ -63,6 +64,15 @@ impl SearchQuery {
 
     pub(crate) const fn is_for_slowest(&self) -> bool {
         matches!(self.search.kind, Some(Kind::SlowestTraces(_)))
+    }
+
+    /// The order of a search for traces.
+    pub(crate) const fn trace_order(&self) -> Option<TraceOrder> {
+        match self.search.kind {
+            Some(Kind::Traces(_)) => Some(TraceOrder::Newest),
+            Some(Kind::SlowestTraces(_)) => Some(TraceOrder::Slowest),
+            _ => None,
+        }
     }
 
     /// The same search for a part of a sample, which is chosen without regard to the query.

@@ -3,6 +3,7 @@
 use vivace_api::plan::AccessPath;
 use vivace_model::counted;
 use vivace_model::quantity::estimated_count;
+use vivace_traceql::TraceOrder;
 
 use crate::plan::{Findings, Reason, Rejection};
 
@@ -25,8 +26,11 @@ pub(super) fn summary(findings: &Findings, main_rejection: Option<&Rejection>) -
                 Some(format!("skips about {spans} by the {}", title(*path)))
             }
             AccessPath::Sample => Some(format!("scans a sample of about {spans}")),
-            AccessPath::Scan if findings.stops_early => Some(format!("scans up to {spans}, newest first")),
-            AccessPath::Scan => Some(format!("scans about {spans}")),
+            AccessPath::Scan => Some(match findings.stops_early {
+                Some(TraceOrder::Newest) => format!("scans up to {spans}, newest first"),
+                Some(TraceOrder::Slowest) => format!("scans up to {spans}, slowest first"),
+                None => format!("scans about {spans}"),
+            }),
         });
     }
 
@@ -47,7 +51,8 @@ pub(super) fn summary_without_data(main_rejection: Option<&Rejection>) -> String
     match main_rejection {
         Some(rejection) => format!("Has to scan, because {}.", reason(rejection)),
         None => {
-            "Nothing in the query itself makes it scan. Sizes are not shown to a caller with a mask.".into()
+            "May scan because of the conditions of your mask. Sizes are not shown to a caller with a mask."
+                .into()
         }
     }
 }
@@ -104,7 +109,9 @@ fn reason(Rejection { path, reason }: &Rejection) -> String {
         Reason::NoDigest => format!("the compactor has yet to make {source} of some blocks"),
         Reason::LateSpans => "too many late spans may have changed the counted calls".into(),
         Reason::Gaps if *path == AccessPath::Calls => "the calls of some hours are not counted".into(),
-        Reason::Gaps => "rollups lack cut minutes, and hours with too many values".into(),
+        Reason::Gaps => {
+            "the rollups of some hours are too coarse for the range or the step, or lack values".into()
+        }
         Reason::CommonValue => "the index finds possible matches in many row groups".into(),
         Reason::Declined if source == "indexes" => {
             "some indexes found too many row groups, or were unreadable".into()
@@ -115,7 +122,7 @@ fn reason(Rejection { path, reason }: &Rejection) -> String {
 }
 
 /// What would make the query cheaper, beside a shorter time range.
-pub(super) fn advice(Rejection { path, reason }: &Rejection) -> Option<String> {
+pub(super) fn advice(Rejection { path, reason }: &Rejection, sample_helps: bool) -> Option<String> {
     let advice = match (path, reason) {
         (_, Reason::Attribute { scoped: Some(scoped), .. }) => return Some(format!("Write `{scoped}`.")),
         (AccessPath::Rollups, Reason::Attribute { .. }) => {
@@ -124,10 +131,12 @@ pub(super) fn advice(Rejection { path, reason }: &Rejection) -> Option<String> {
         (AccessPath::Rollups, Reason::Duration) => {
             "Rollups answer `histogram_over_time(duration)` and `quantile_over_time(duration, …)`."
         }
+        (_, Reason::FullTraces | Reason::Comparison) if !sample_helps => return None,
         (_, Reason::FullTraces) => "Add `with(sample=0.1)` for an estimate from a tenth of the traces.",
         (_, Reason::Comparison) => "Add `with(sample=true)` for an estimate.",
         (AccessPath::Calls, Reason::Step) => "Use a step of whole hours.",
         (_, Reason::Step) => "Use a step of whole minutes.",
+        (AccessPath::Rollups, Reason::Gaps) => "Rollups fit best if the range and the step are whole hours.",
         (_, Reason::Filter) => "Look the values up without a filter.",
         (_, Reason::NoCondition) => "Add a condition on an id, or on another rare value.",
         (_, Reason::Tenants) => "Ask one tenant at a time.",

@@ -171,3 +171,32 @@ async fn the_plan_for_a_caller_with_a_mask_depends_neither_on_the_data_nor_on_th
     assert_eq!(plan.summary, "Has to scan, because `span.http.route` is in no rollup.");
     assert_eq!(plan.reads, []);
 }
+
+#[tokio::test]
+async fn what_a_mask_forbids_has_no_plan() {
+    let caller = with_digests(Config::default(), block(false)).await;
+    let caller = Caller { mask: Some("{ span.secret = 1 }"), ..caller };
+
+    let route = format!("search?q={}", encoded("{ rootName = \"work\" }"));
+    let error = caller.plan_or_error(&route).await.unwrap_err();
+    assert!(error.starts_with("403: "), "{error}");
+
+    for route in ["metrics/services?points=6", "metrics/service-map?", "metrics/errors?"] {
+        assert_eq!(caller.plan(route).await.reads, [], "{route}");
+    }
+}
+
+#[tokio::test]
+async fn a_sample_is_advised_only_where_it_helps() {
+    let by_root = "{ } | rate() by (rootName)";
+    let advice =
+        async |caller: &Caller, query: &str| caller.plan(&series(query)).await.obstacles[0].advice.clone();
+
+    let caller = with_digests(Config::default(), block(false)).await;
+    assert!(advice(&caller, by_root).await.unwrap().contains("with(sample=0.1)"));
+    assert_eq!(advice(&caller, &format!("{by_root} with(sample=0.1)")).await, None);
+
+    let config = Config { search_bytes_max: vivace_model::ByteSize(1), ..Config::default() };
+    let limited = with_digests(config, block(false)).await;
+    assert_eq!(advice(&limited, by_root).await, None);
+}

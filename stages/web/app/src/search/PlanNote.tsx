@@ -53,7 +53,7 @@ function Reads(props: { reads: PathRead[] }): JSX.Element {
       <tbody>
         <For each={props.reads}>
           {(read) => (
-            <tr>
+            <tr classList={{ wide: read.path === "recent" }}>
               <td>{read.title}</td>
               <td class="number wide">{count(read.jobs)}</td>
               <td class="number">{cell(read.spans, brief)}</td>
@@ -74,10 +74,10 @@ function PlanNote(props: { plan: Plan; isQuiet: boolean }): JSX.Element {
 
   return (
     <div class="plan" classList={{ notice: !props.isQuiet, soft: props.isQuiet }}>
-      <p role="status">
-        {withCode(props.plan.summary)}
-        <For each={adviceOf(props.plan)}>{(advice) => <> {withCode(advice)}</>}</For>
-      </p>
+      <div role="status">
+        <p>{withCode(props.plan.summary)}</p>
+        <For each={adviceOf(props.plan)}>{(advice) => <p>{withCode(advice)}</p>}</For>
+      </div>
       <Show when={hasDetails()}>
         <details>
           <summary class="soft">Query plan</summary>
