@@ -8,7 +8,7 @@ use vivace_testkit::of_service;
 
 use super::{BEGIN, Caller, NOW, S, encoded, span};
 use crate::Config;
-use crate::tests::fixture::Answer;
+use crate::tests::fixture::{Answer, TRACE_HEX};
 use crate::tests::scripted::with_range_limits;
 
 const TRACE: &str = "0bf92f3577b34da6a3ce929d0e0e4736";
@@ -19,7 +19,7 @@ async fn shop(config: Config) -> Caller {
     let times = Span {
         start_time_unix_nano: BEGIN,
         end_time_unix_nano: BEGIN + 1_234_000_000,
-        trace_id: hex::decode(TRACE).unwrap(),
+        trace_id: hex::decode(TRACE_HEX).unwrap(),
         ..span(1, 0, 2, vec![])
     };
     let block = TracesData { resource_spans: vec![of_service("checkout", vec![times])] };
@@ -47,10 +47,10 @@ async fn a_string_is_traceql_traces_or_words() {
         assert_eq!(resolve(&caller, traceql, "").await, expected);
     }
 
-    let answer = resolve(&caller, &format!("traceparent: 00-{TRACE}-00f067aa0ba902b7-01"), "").await;
+    let answer = resolve(&caller, &format!("traceparent: 00-{TRACE_HEX}-00f067aa0ba902b7-01"), "").await;
     assert_eq!(answer["kind"], "traces");
-    assert_eq!(answer["query"], format!("{{ trace:id = \"{TRACE}\" }}"));
-    assert_eq!(answer["traces"], json!([{"traceId": TRACE, "spanId": "00f067aa0ba902b7"}]));
+    assert_eq!(answer["query"], format!("{{ trace:id = \"{TRACE_HEX}\" }}"));
+    assert_eq!(answer["traces"], json!([{"traceId": TRACE_HEX, "spanId": "00f067aa0ba902b7"}]));
 
     let query = r#"{ resource.service.name = "checkout" && duration >= 1.2s }"#;
     let expected = json!({"kind": "words", "query": query, "slowest": true, "traces": []});
