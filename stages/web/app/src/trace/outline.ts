@@ -9,7 +9,7 @@ export const MOVED = 32;
 export const MERGED = 64;
 /** The row is not a span, but the wait of a message in a queue. */
 export const WAIT = 128;
-export const KINDS = ["", "internal", "server", "client", "producer", "consumer"];
+export const KINDS = ["", "internal", "server", "client", "producer", "consumer"] as const;
 
 const ARRAYS = { u8: Uint8Array, i32: Int32Array, u32: Uint32Array, f64: Float64Array };
 
