@@ -140,7 +140,8 @@ impl Dependency {
         if failures.count < FAILURES && first.elapsed() < SILENCE {
             return;
         }
-        let (name, text) = (self.0.shared.name, causes(error));
+        let name = self.0.shared.name;
+        let text = causes(error);
         if !failures.logged.contains(&how) {
             failures.logged.push(how);
             warn!(requests = self.0.kind, error = text, "{name} {how}");

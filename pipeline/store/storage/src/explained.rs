@@ -180,7 +180,8 @@ impl ObjectStore for ExplainedStore {
         prefix: Option<&Path>,
         offset: &Path,
     ) -> BoxStream<'static, Result<ObjectMeta>> {
-        let (files, url) = (self.inner.list_with_offset(prefix, offset), self.url.clone());
+        let files = self.inner.list_with_offset(prefix, offset);
+        let url = self.url.clone();
         files.map(move |file| file.map_err(|error| url.explain(error))).boxed()
     }
 
@@ -208,7 +209,8 @@ struct ExplainedUpload {
 #[async_trait]
 impl MultipartUpload for ExplainedUpload {
     fn put_part(&mut self, data: PutPayload) -> UploadPart {
-        let (part, url) = (self.inner.put_part(data), self.url.clone());
+        let part = self.inner.put_part(data);
+        let url = self.url.clone();
         part.map(move |put| put.map_err(|error| url.explain(error))).boxed()
     }
 

@@ -325,7 +325,8 @@ async fn nobody_sees_what_is_not_for_them() {
 #[tokio::test]
 async fn a_diff_shows_no_more_than_its_traces() {
     let guarded = Guarded::new("").await;
-    let (id, mut other) = ([2; 16], bare(vec![attribute("team", format!("{SHOWN}team"))], 9));
+    let id = [2; 16];
+    let mut other = bare(vec![attribute("team", format!("{SHOWN}team"))], 9);
     other.scope_spans[0].spans[0].trace_id = id.to_vec();
     let partition = vivace_model::partition_of(&id[..].try_into().unwrap(), PARTITIONS);
     let other = TracesData { resource_spans: vec![other] };

@@ -225,7 +225,8 @@ async fn folded_attributes_are_listed_in_bounds() {
 #[tokio::test]
 async fn filters_find_folded_attributes_everywhere() {
     let numbered = |number: usize| attribute(&format!("key.{number:03}"), format!("value {number}"));
-    let (data, config) = (message(0, (0..700).map(numbered).collect()), BlockConfig::default());
+    let data = message(0, (0..700).map(numbered).collect());
+    let config = BlockConfig::default();
     let stored = Stored::new(std::slice::from_ref(&data), &config).await;
     let input = &stored.inputs[0];
     let scan = stored.reader().open(&input.path, input.file_bytes).await.unwrap();
