@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::ObjectStore;
 use object_store::path::Path;
-use vivace_ledger::{Chain, PartitionState, ledger_folder};
+use vivace_ledger::{Chain, LedgerError, PartitionState, ledger_folder};
 use vivace_model::{Clock, Partition, Random};
 
 use crate::OperateError;
@@ -31,6 +31,19 @@ impl Bucket {
     #[must_use]
     pub fn chain(&self, partition: Partition) -> Chain {
         Chain::new(Arc::clone(&self.store), &self.topic, partition, Arc::clone(&self.clock))
+    }
+
+    /// The state of a partition; none if its ledger cannot be read although the store answers. The ingester reports
+    /// that, and the other partitions go on.
+    pub(crate) async fn readable_state(
+        &self,
+        partition: Partition,
+    ) -> Result<Option<PartitionState>, LedgerError> {
+        match self.chain(partition).load().await {
+            Ok(state) => Ok(Some(state)),
+            Err(error @ LedgerError::Unavailable { .. }) => Err(error),
+            Err(_) => Ok(None),
+        }
     }
 
     /// The partitions with a chain, ascending.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use tracing::warn;
-use vivace_ledger::{BlockMeta, LedgerError};
+use vivace_ledger::BlockMeta;
 
 use super::{DataFolder, FolderRecord, InheritedEntry, InstallationId, Moved};
 use crate::Bucket;
@@ -129,12 +129,7 @@ impl Site {
         }
 
         for partition in self.bucket.partitions().await? {
-            let state = match self.bucket.chain(partition).load().await {
-                Err(error @ LedgerError::Unavailable { .. }) => return Err(error.into()),
-                // The ingester reports a damaged ledger.
-                Err(_) => continue,
-                Ok(state) => state,
-            };
+            let Some(state) = self.bucket.readable_state(partition).await? else { continue };
             if let Some(writer) = state.head() {
                 entries.insert(
                     partition.0,

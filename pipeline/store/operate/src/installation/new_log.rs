@@ -4,7 +4,7 @@
 
 use tracing::warn;
 use vivace_block_builder::{TopicMatch, compare_topic};
-use vivace_ledger::{EntryBody, LedgerError, PartitionState, Proposal};
+use vivace_ledger::{EntryBody, PartitionState, Proposal};
 use vivace_log::Log;
 use vivace_model::{ErrorKind, Offset, Partition, causes};
 
@@ -44,12 +44,7 @@ pub async fn join_embedded_log(site: &Site, log: &dyn Log, group: &str) -> Resul
     let mut incarnations = vec![0; count as usize];
     let mut diverged = Vec::new();
     for partition in &partitions {
-        let state = match bucket.chain(*partition).load().await {
-            Err(error @ LedgerError::Unavailable { .. }) => return Err(error.into()),
-            // The ingester reports it, and the other partitions go on.
-            Err(_) => continue,
-            Ok(state) => state,
-        };
+        let Some(state) = bucket.readable_state(*partition).await? else { continue };
         incarnations[partition.0 as usize] = state.incarnation();
         match Box::pin(compare(site, log, group, state, own_record)).await {
             Err(BackupError::Build(error)) if error.kind() == ErrorKind::Corrupt => {}
@@ -153,11 +148,7 @@ async fn refuse_older_copy(
     let mut has_stored = false;
 
     for partition in (0..log.describe(topic).await?.partitions).map(Partition) {
-        let state = match site.bucket.chain(partition).load().await {
-            Err(error @ LedgerError::Unavailable { .. }) => return Err(error.into()),
-            Err(_) => continue,
-            Ok(state) => state,
-        };
+        let Some(state) = site.bucket.readable_state(partition).await? else { continue };
         let committed = log.committed(topic, group, partition).await?;
         let known_incarnation = record.incarnations.get(partition.0 as usize).copied();
         is_older |= committed > Some(state.end()) || known_incarnation > Some(state.incarnation());
