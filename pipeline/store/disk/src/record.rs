@@ -17,8 +17,8 @@ use crate::usage::Volume;
 const RECORD: &str = "disk.json";
 const CONFIRMATION: &str = "disk-confirmed.json";
 
-/// How long a hold lasts, and how long a confirmation counts.
-pub(crate) const HOLD_TIME: Duration = Duration::from_hours(24);
+/// How long a hold lasts, of a disk limit or of a retention, and how long a confirmation counts.
+pub const HOLD_TIME: Duration = Duration::from_hours(24);
 
 /// What the keeper remembers across restarts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

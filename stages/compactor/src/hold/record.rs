@@ -3,7 +3,6 @@
 //! Guarantee: a damaged file counts as missing, which can begin a hold but never ends one early.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use humantime::format_duration;
 use object_store::path::Path;
@@ -11,11 +10,9 @@ use object_store::{Error, ObjectStore, ObjectStoreExt, Result};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tracing::warn;
+use vivace_disk::HOLD_TIME;
 use vivace_ledger::{RETENTION_CONFIRMATION_FILE, RETENTION_FILE};
 use vivace_model::{Limits, RetentionLimits, TenantId, UnixNanos, counted};
-
-/// How long a hold lasts, and how long a confirmation counts.
-pub(super) const HOLD_TIME: Duration = Duration::from_hours(24);
 
 /// The retentions that compactors have last seen, and those of them that they do not apply yet.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -4,10 +4,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use vivace_disk::HOLD_TIME;
 use vivace_ledger::{BlockMeta, PartitionState};
 use vivace_model::{RetentionLimits, TenantId, UnixNanos};
 
-use super::record::{Confirmation, HOLD_TIME, Hold, Record, Retentions};
+use super::record::{Confirmation, Hold, Record, Retentions};
 use crate::retention::{Retention, end_of};
 
 /// A merge keeps a long trace by its end, so a block may begin this long before the retention does.
