@@ -53,6 +53,8 @@ pub(crate) struct JobRunner<'a> {
     query: &'a SearchQuery,
     /// Limit of the size of all blocks.
     bytes_max: ByteSize,
+    /// Only a dry run goes on after that.
+    exceeds_size_limit: bool,
     rule: ReachRule,
     shards: Vec<Shard<'a>>,
     scheduler: Scheduler,
@@ -119,6 +121,7 @@ impl<'a> JobRunner<'a> {
             engine,
             query,
             bytes_max: engine.search_bytes_max(&query.caller),
+            exceeds_size_limit: false,
             rule: ReachRule::new(config.trace_slack, config.trace_slack_without_root, engine.clock.now()),
             shards: Vec::new(),
             scheduler: Scheduler::new(jobs_max),
@@ -320,7 +323,9 @@ impl<'a> JobRunner<'a> {
 
         // Subjobs only divide work that was accepted.
         if plan.jobs.iter().any(|work| !matches!(work, Work::Subjob(_))) {
-            self.unless_dry_run(self.engine.check_size(self.query, &self.totals(), self.bytes_max))?;
+            let checked = self.engine.check_size(self.query, &self.totals(), self.bytes_max);
+            self.exceeds_size_limit |= checked.is_err();
+            self.unless_dry_run(checked)?;
         }
 
         // Only digests can tell how much is left to scan.
@@ -495,10 +500,7 @@ impl Drop for JobRunner<'_> {
                 must_scan: self.query.suits.is_none(),
                 stops_early: self.query.trace_order(),
                 asks_for_sample: self.query.search.sample_rate().is_some(),
-                exceeds_size_limit: self
-                    .engine
-                    .check_size(self.query, &self.totals(), self.bytes_max)
-                    .is_err(),
+                exceeds_size_limit: self.exceeds_size_limit,
                 start: Some(UnixNanos(self.query.search.start)),
                 refusal: None,
             }),

@@ -59,11 +59,11 @@ pub(crate) struct Planner<'a> {
 
 impl SearchQuery {
     pub(crate) const fn is_for_newest(&self) -> bool {
-        matches!(self.search.kind, Some(Kind::Traces(_)))
+        matches!(self.trace_order(), Some(TraceOrder::Newest))
     }
 
     pub(crate) const fn is_for_slowest(&self) -> bool {
-        matches!(self.search.kind, Some(Kind::SlowestTraces(_)))
+        matches!(self.trace_order(), Some(TraceOrder::Slowest))
     }
 
     /// The order of a search for traces.
