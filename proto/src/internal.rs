@@ -52,6 +52,14 @@ impl SampleRate {
     }
 }
 
+impl std::ops::AddAssign for Moments {
+    fn add_assign(&mut self, other: Self) {
+        self.count_variance += other.count_variance;
+        self.value_variance += other.value_variance;
+        self.covariance += other.covariance;
+    }
+}
+
 impl DrawnTrace {
     /// The id of the trace.
     #[must_use]

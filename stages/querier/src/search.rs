@@ -152,7 +152,6 @@ impl Search<'_> {
         Box::pin(async move {
             let evaluated = state.evaluation.finish(state.collector).await?;
             let mut found = evaluated.found;
-            rate::scale(self.sample, self.plan.kind(), &mut found);
 
             // A single unit has returned all that the job can see of its traces.
             if let Found::Traces(traces) = &mut found
@@ -196,7 +195,11 @@ impl Search<'_> {
     }
 
     fn new_collector(&self, plan: &Arc<ScanPlan>) -> Collector {
-        Collector::new(plan).with_limit(self.group_limit())
+        let collector = Collector::new(plan).with_limit(self.group_limit());
+        match self.sample {
+            Some(sample) => collector.with_trace_weights(rate::weights(sample)),
+            None => collector,
+        }
     }
 
     fn group_limit(&self) -> GroupLimit {

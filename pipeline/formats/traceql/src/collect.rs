@@ -13,9 +13,10 @@ mod tags_collector;
 mod traces_collector;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use arrow::array::RecordBatch;
-use vivace_model::{UnixNanos, WorkBudget};
+use vivace_model::{TraceWeights, UnixNanos, WorkBudget};
 use vivace_proto::internal::search_job_part::Found;
 
 pub use self::batch::Batch;
@@ -61,6 +62,16 @@ impl Collector {
     #[must_use]
     pub fn with_limit(mut self, groups: GroupLimit) -> Self {
         self.groups = groups;
+        self
+    }
+
+    /// For series of a sample: each span counts for the weight of its trace, and the variance is noted. Batches need
+    /// their traces if the plan [`ScanPlan::needs_trace_ids`]. Call it before any is added.
+    #[must_use]
+    pub fn with_trace_weights(mut self, weights: Arc<TraceWeights>) -> Self {
+        if let Some(series) = self.series() {
+            series.weigh_traces(weights);
+        }
         self
     }
 
@@ -222,7 +233,7 @@ impl CollectorKind {
             } => {
                 let series = SeriesCollector::new(pipelines, *grid, *exemplars_max, *series_max)
                     .with_rare_exemplars_only(*rare_exemplars_only)
-                    .weighted_by(ratios.clone());
+                    .weighted_by(ratios.clone(), plan.sampling_unit());
                 Self::Series(
                     series.of(plan.selectors()).for_facets(plan.hints().facets).with_sketches(*sketches),
                 )

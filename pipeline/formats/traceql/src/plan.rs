@@ -55,6 +55,15 @@ pub struct Hints {
     pub facets: bool,
 }
 
+/// The spans that are in a sample together, or not at all.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SamplingUnit {
+    /// Those of a trace.
+    Trace,
+    /// Those of a batch, because row groups are skipped.
+    Batch,
+}
+
 /// The kind of result.
 #[derive(Clone, Debug)]
 pub enum PlanKind {
@@ -214,6 +223,18 @@ impl ScanPlan {
     #[must_use]
     pub const fn needs_full_trace(&self) -> bool {
         self.query.needs_full_trace
+    }
+
+    /// Whether the collector has to know the trace of each row.
+    #[must_use]
+    pub fn needs_trace_ids(&self) -> bool {
+        self.query.sampling_unit == Some(SamplingUnit::Trace)
+            || self.output_columns().fixed.contains(schema::TRACE_ID)
+    }
+
+    /// None unless the search reads a sample.
+    pub(crate) const fn sampling_unit(&self) -> Option<SamplingUnit> {
+        self.query.sampling_unit
     }
 
     /// Whether a trace with a selected span in the range is returned with all that were selected. Operators and

@@ -156,6 +156,7 @@ impl SeriesRequest {
             exemplars_max,
             rare_exemplars_only: false,
             sample: None,
+            from_samples: false,
             series_max: u32::try_from(job_series_max(config.series_max)).unwrap_or(u32::MAX),
             sketches: !restricted.query.wants_tempo_quantiles(),
             extrapolation: extrapolates.then_some(extrapolation),

@@ -11,6 +11,7 @@ pub(crate) mod exemplars;
 pub(crate) mod interval_table;
 pub(crate) mod measure;
 mod measured_values;
+mod moments;
 mod overflow_list;
 pub(crate) mod series_ids;
 pub(crate) mod sketch;
@@ -23,16 +24,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use arrow::array::{Array, RecordBatch};
-use vivace_model::Weight;
+use vivace_model::TraceWeights;
 use vivace_model::schema::{SPAN_ID, TRACE_ID};
-use vivace_proto::internal::{FoundSeries, Label, PartialSeries, Weighting};
+use vivace_proto::internal::{FoundSeries, Label, PartialSeries};
 
 use self::compare::CompareCollector;
 use self::counter::{Counter, Labels};
 use self::exemplars::RankedExemplar;
+use self::weights::Weigher;
 use super::Batch;
 use super::labels::LabelKey;
 use crate::ast::{Attribute, MetricsFunction};
+use crate::plan::SamplingUnit;
 use crate::select::Selector;
 use crate::{EvalError, Grid, Spans};
 
@@ -51,10 +54,7 @@ pub(crate) struct SeriesCollector {
     pipelines: Vec<PipelineCollector>,
     /// The selector of each pipeline.
     selectors: Arc<[Selector]>,
-    /// If it extrapolates: the attributes that may have the sampling ratio. Then it counts millionths of spans.
-    ratios: Option<Vec<Attribute>>,
-    /// Whether a span stood for others.
-    sampled: bool,
+    weigher: Weigher,
 }
 
 #[derive(Debug)]
@@ -82,7 +82,7 @@ impl SeriesCollector {
                 PipelineCollector::Counted(Box::new(counter))
             }
         });
-        Self { pipelines: pipelines.collect(), selectors: Arc::default(), ratios: None, sampled: false }
+        Self { pipelines: pipelines.collect(), selectors: Arc::default(), weigher: Weigher::default() }
     }
 
     /// Uses only those events, links and measured elements of lists that met the conditions of the selectors.
@@ -102,8 +102,22 @@ impl SeriesCollector {
     }
 
     /// Whether sampled spans count for what they stand for, and by which attributes besides their trace state.
-    pub(crate) fn weighted_by(self, ratios: Option<Vec<Attribute>>) -> Self {
-        Self { ratios, ..self }
+    pub(crate) fn weighted_by(mut self, ratios: Option<Vec<Attribute>>, unit: Option<SamplingUnit>) -> Self {
+        self.weigher.ratios = ratios;
+        self.weigher.sampling_unit = unit;
+        self
+    }
+
+    /// See [`Collector::with_trace_weights`](super::Collector::with_trace_weights).
+    pub(crate) fn weigh_traces(&mut self, weights: Arc<TraceWeights>) {
+        self.weigher.traces = Some(weights);
+
+        for pipeline in &mut self.pipelines {
+            match pipeline {
+                PipelineCollector::Counted(counter) => counter.note_moments(),
+                PipelineCollector::Compared(compare) => compare.reads_sample = true,
+            }
+        }
     }
 
     /// Whether batches in which many traces match give no exemplars.
@@ -132,12 +146,14 @@ impl SeriesCollector {
         if selections.len() != self.pipelines.len() {
             return Err(EvalError::Batch("selections or rows do not belong to this batch".into()));
         }
-        let weights = self.ratios.as_ref().map(|ratios| weights::of_batch(batch, ratios)).transpose()?;
-        let weights = weights.as_deref();
-        self.sampled |= weights.is_some_and(|weights| weights.iter().any(|weight| *weight != Weight::ONE));
-        let (mut leader, mut noted): (Option<&Counter>, _) = (None, Vec::new());
+
+        let weights = self.weigher.weigh(batch)?;
+        let weights = weights.as_ref();
+
+        let mut leader: Option<&Counter> = None;
+        let mut noted = Vec::new();
         for (number, (pipeline, rows)) in self.pipelines.iter_mut().zip(selections).enumerate() {
-            let repeats = |number: usize| self.selectors.get(number).is_some_and(|it| it.repeats);
+            let repeats = |number: usize| self.selectors.get(number).is_some_and(|selector| selector.repeats);
             leader = leader.filter(|_| repeats(number));
             match (pipeline, self.selectors.get(number)) {
                 (PipelineCollector::Counted(counter), Some(selector)) => {
@@ -223,9 +239,9 @@ impl SeriesCollector {
                 PipelineCollector::Compared(compare) => compare.finish(number, &mut found),
             }
         }
-        if self.ratios.is_some() {
-            let weighting = if self.sampled { Weighting::Sampled } else { Weighting::Unsampled };
-            found.series.iter_mut().for_each(|series| series.set_weighting(weighting));
+
+        for series in &mut found.series {
+            series.set_weighting(self.weigher.weighting());
         }
         found
     }

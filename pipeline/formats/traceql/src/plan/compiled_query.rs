@@ -12,7 +12,7 @@ use vivace_proto::internal::{
 };
 
 use super::references::{Metrics, References, metrics};
-use super::{Grid, Hints, PlanKind, RollupNeeds, full_trace, output, projection};
+use super::{Grid, Hints, PlanKind, RollupNeeds, SamplingUnit, full_trace, output, projection};
 use crate::ast::{Attribute, Body, Intrinsic, Literal, MetricsFunction, Pipeline, Query, Target};
 use crate::eval;
 use crate::select::Selector;
@@ -30,6 +30,7 @@ pub struct CompiledQuery {
     pub(super) needs_full_trace: bool,
     pub(super) hints: Hints,
     rollup_needs: Option<RollupNeeds>,
+    pub(super) sampling_unit: Option<SamplingUnit>,
 }
 
 impl CompiledQuery {
@@ -125,6 +126,7 @@ impl CompiledQuery {
             needs_full_trace,
             hints: hints(query),
             rollup_needs: None,
+            sampling_unit: None,
         })
     }
 
@@ -165,6 +167,7 @@ impl CompiledQuery {
         }
         let selects_sets = selectors.iter().any(full_trace::selects_sets);
         let rollup_needs = RollupNeeds::of(kind, &found).filter(|_| !selects_sets);
+        let sampling_unit = sampling_unit(kind, needs_full_trace);
         let grid = Grid { start: kind.grid_start, step: kind.step, intervals: kind.intervals };
         let kind = PlanKind::Series {
             pipelines: found.iter().map(|(_, function, by)| ((*function).clone(), by.to_vec())).collect(),
@@ -184,6 +187,7 @@ impl CompiledQuery {
             needs_full_trace,
             hints: hints(query),
             rollup_needs,
+            sampling_unit,
         })
     }
 
@@ -256,6 +260,7 @@ impl CompiledQuery {
             needs_full_trace,
             hints: hints(query),
             rollup_needs: None,
+            sampling_unit: None,
         })
     }
 
@@ -279,6 +284,7 @@ impl CompiledQuery {
             needs_full_trace: false,
             hints: Hints::default(),
             rollup_needs: None,
+            sampling_unit: None,
         }
     }
 }
@@ -327,6 +333,16 @@ fn columns_of(
         needs_full_trace |= full_trace::node_needs(&eval::filter(selection)?);
     }
     Ok(needs_full_trace)
+}
+
+/// None if all spans are read. A search for full traces never skips row groups.
+fn sampling_unit(kind: &SeriesKind, needs_full_trace: bool) -> Option<SamplingUnit> {
+    if kind.from_samples {
+        return Some(SamplingUnit::Trace);
+    }
+
+    let skips_row_groups = kind.sample?.row_groups_one_in > 1 && !needs_full_trace;
+    Some(if skips_row_groups { SamplingUnit::Batch } else { SamplingUnit::Trace })
 }
 
 /// Adds the columns that weights come from. Returns the attributes among them; the first that a span has counts.

@@ -206,6 +206,7 @@ impl PassPlanner {
             sketches: true,
             rare_exemplars_only: false,
             sample: None,
+            from_samples: false,
             extrapolation: self.extrapolation.clone(),
         }
     }

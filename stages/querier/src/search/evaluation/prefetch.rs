@@ -4,7 +4,6 @@
 use std::ops::Range;
 
 use vivace_model::scan::Projection;
-use vivace_model::schema::TRACE_ID;
 use vivace_traceql::{PlanKind, Selected};
 
 use super::Evaluation;
@@ -38,7 +37,7 @@ impl Evaluation {
             columns.push(output);
         }
 
-        let with_trace_ids = by_trace || self.plan.output_columns().fixed.contains(TRACE_ID);
+        let with_trace_ids = by_trace || self.plan.needs_trace_ids();
         pinned.prefetch(&columns, with_trace_ids, pages).await
     }
 

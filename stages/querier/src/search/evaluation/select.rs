@@ -4,7 +4,6 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use vivace_block::merge_ranges;
-use vivace_model::schema::TRACE_ID;
 use vivace_traceql::{PlanKind, Selected};
 
 use super::filter_batch::{FilterBatch, runs_of_traces};
@@ -73,7 +72,7 @@ impl Evaluation {
         }
 
         // A search for single spans reads trace ids only now that some span has matched.
-        if !by_trace && self.plan.output_columns().fixed.contains(TRACE_ID) {
+        if !by_trace && self.plan.needs_trace_ids() {
             let runs = filter.read_runs().await?;
             self.count(|metrics| metrics.traces_inspected += runs.len() as u64);
             if matches!(self.plan.kind(), PlanKind::Traces { .. }) {

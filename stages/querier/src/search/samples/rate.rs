@@ -4,11 +4,10 @@
 //! Rows are sorted by trace id, so a range of ids lies in few pages. A hash chooses one of several equal ranges.
 
 use std::ops::Range;
+use std::sync::Arc;
 
+use vivace_model::TraceWeights;
 use vivace_proto::internal::SampleRate;
-use vivace_proto::internal::search_job_part::Found;
-use vivace_traceql::PlanKind;
-use vivace_traceql::ast::MetricsFunction::{AvgOverTime, SumOverTime};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::search::evaluation::UnitTask;
@@ -49,24 +48,10 @@ pub(crate) fn sampled_traces(rate: SampleRate, ids: &[u128]) -> &[u128] {
     &ids[part(ids.len(), rate.one_in(), xxh3_64(&first.to_be_bytes()))]
 }
 
-/// Multiplies counts and sums, so that they stand for all spans.
-pub(crate) fn scale(rate: Option<SampleRate>, kind: &PlanKind, found: &mut Found) {
-    let Some(rate) = rate else { return };
-    let PlanKind::Series { pipelines, .. } = kind else { return };
-    let Found::Series(found) = found else { return };
-
-    for series in &mut found.series {
-        for count in &mut series.counts {
-            *count = count.saturating_mul(rate.one_in());
-        }
-
-        let (function, _) = &pipelines[series.pipeline as usize];
-        if matches!(function, SumOverTime(_) | AvgOverTime(_)) {
-            for sum in &mut series.values {
-                *sum *= rate.one_in() as f64;
-            }
-        }
-    }
+/// Every trace that is read stands for as many as the rate leaves out, and for itself.
+pub(crate) fn weights(rate: SampleRate) -> Arc<TraceWeights> {
+    let weight = u32::try_from(rate.one_in()).unwrap_or(u32::MAX);
+    Arc::new(TraceWeights::new(weight, Vec::new()))
 }
 
 /// One of the equal parts of `0..length`.

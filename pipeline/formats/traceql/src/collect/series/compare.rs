@@ -6,6 +6,7 @@ mod counts;
 mod first_values;
 mod groups;
 mod new_values;
+mod variances;
 
 use std::sync::Arc;
 
@@ -13,7 +14,6 @@ use ahash::RandomState;
 use arrow::array::{Array, ArrayRef, AsArray, ListArray, RecordBatch};
 use arrow::datatypes::{DataType, Int32Type};
 use hashbrown::HashMap;
-use vivace_model::Weight;
 use vivace_model::schema::AttributeScope;
 use vivace_proto::internal::FoundSeries;
 
@@ -21,7 +21,9 @@ use self::counts::AttributeCounts;
 use self::first_values::FirstValues;
 use self::groups::{Cell, Grouper};
 use self::new_values::{NewValues, Place};
+use self::variances::Tally;
 use super::exemplars::Exemplars;
+use super::weights::RowWeights;
 use super::{label, overflow_list};
 use crate::ast::{Attribute, FieldExpr, Intrinsic, Target};
 use crate::collect::batch::mistyped;
@@ -84,6 +86,8 @@ pub(crate) struct CompareCollector {
     truncated: bool,
     /// Leaves out the values of the trace, and those of attributes with many.
     pub(super) facets: bool,
+    /// Notes variances, too.
+    pub(super) reads_sample: bool,
 }
 
 /// The selected rows of a batch that have an interval.
@@ -92,7 +96,7 @@ struct Compared {
     rows: Vec<u32>,
     grouper: Grouper,
     /// What one row counts, by [`Cell::weight`].
-    counts: Vec<u64>,
+    tallies: Vec<Tally>,
 }
 
 /// An attribute by scope and key, or an intrinsic by its name.
@@ -135,15 +139,16 @@ impl CompareCollector {
             exemplars: Exemplars::new(grid.intervals, exemplars_max),
             truncated: false,
             facets: false,
+            reads_sample: false,
         }
     }
 
-    /// With `weights`, one for each row of the batch, it counts millionths of spans.
+    /// Counts these rows, which ascend. Without `weights`, each counts once.
     pub(crate) fn add(
         &mut self,
         batch: &Batch<'_>,
         rows: &[u32],
-        weights: Option<&[Weight]>,
+        weights: Option<&RowWeights>,
     ) -> Result<(), EvalError> {
         let mut compared = self.compared(batch, rows, weights)?;
         for (name, intrinsic) in INTRINSICS {
@@ -193,7 +198,7 @@ impl CompareCollector {
         &mut self,
         batch: &Batch<'_>,
         rows: &[u32],
-        weights: Option<&[Weight]>,
+        weights: Option<&RowWeights>,
     ) -> Result<Compared, EvalError> {
         let starts = batch.starts()?;
         let filter = match &self.filter {
@@ -219,8 +224,12 @@ impl CompareCollector {
                 self.exemplars.offer_span(SELECTION, interval, batch, row, f64::NAN)?;
             }
         }
-        let counts = weights.map_or_else(|| vec![1], |weights| number_weights(weights, &mut cells));
-        Ok(Compared { grouper: Grouper::new(&counted, cells), rows: counted, counts })
+
+        let tallies = match weights {
+            Some(weights) => number_weights(weights, &mut cells),
+            None => vec![Tally::single()],
+        };
+        Ok(Compared { grouper: Grouper::new(&counted, cells), rows: counted, tallies })
     }
 
     /// Index of the counts of an attribute; none if there are too many attributes.
@@ -234,7 +243,11 @@ impl CompareCollector {
             return None;
         }
         let name = scope.map_or_else(|| key.into(), |scope| written(scope, key));
-        let counts = AttributeCounts::new(name, self.intervals_count);
+        let mut counts = AttributeCounts::new(name, self.intervals_count);
+        if self.reads_sample {
+            counts = counts.with_variances(self.intervals_count);
+        }
+
         let uncut = [(None, Intrinsic::Name.name()), (Some(SERVICE.0), SERVICE.1)];
         let few = self.facets && !uncut.contains(&(scope, key));
         self.attributes.push(if few { counts.all_or_none(FACET_VALUES_MAX) } else { counts });
@@ -269,8 +282,8 @@ impl CompareCollector {
                 *place = values.first(group.first_row as usize).map(|value| attribute.place(&mut new, value));
             }
             if let Some(place) = *place {
-                let count = compared.counts[group.cell.weight()].saturating_mul(group.rows.into());
-                attribute.count(&mut new, place, group.cell, count);
+                let tally = compared.tallies[group.cell.weight()].times(group.rows);
+                attribute.count(&mut new, place, group.cell, tally);
             }
         }
         attribute.end_batch(new);
@@ -302,7 +315,7 @@ impl CompareCollector {
                 let attribute = &mut self.attributes[number];
                 let place = attribute.place(&mut key.new, value);
                 let cell = compared.grouper.cell(row);
-                attribute.count(&mut key.new, place, cell, compared.counts[cell.weight()]);
+                attribute.count(&mut key.new, place, cell, compared.tallies[cell.weight()]);
             }
         })?;
         for key in keys.into_values() {
@@ -332,17 +345,25 @@ impl CompareCollector {
     }
 }
 
-/// Gives each cell the number of its row's weight, so that only rows of equal weight are grouped. Returns the
-/// millionths of each number.
-fn number_weights(weights: &[Weight], cells: &mut [Cell]) -> Vec<u64> {
-    let (mut numbers, mut millionths) = (HashMap::<Weight, usize, RandomState>::default(), Vec::new());
-    for (cell, weight) in cells.iter_mut().zip(weights) {
-        *cell = cell.with_weight(*numbers.entry(*weight).or_insert_with(|| {
-            millionths.push(weight.millionths());
-            millionths.len() - 1
-        }));
+/// Gives each cell the number of its row's weight, so that only rows of equal weight are grouped, and in a sample only
+/// those of one trace. Returns what a row of each number counts.
+fn number_weights(weights: &RowWeights, cells: &mut [Cell]) -> Vec<Tally> {
+    let mut numbers = HashMap::<u64, usize, RandomState>::default();
+    let mut tallies: Vec<Tally> = Vec::new();
+
+    for (row, (cell, &count)) in cells.iter_mut().zip(&weights.counts).enumerate() {
+        let trace = weights.traces.get(row).copied().unwrap_or_default();
+        if tallies.last().is_some_and(|last| last.trace != trace) {
+            numbers.clear();
+        }
+
+        let number = *numbers.entry(count).or_insert_with(|| {
+            tallies.push(Tally { count, spans: count as f64 / weights.unit, trace });
+            tallies.len() - 1
+        });
+        *cell = cell.with_weight(number);
     }
-    millionths
+    tallies
 }
 
 /// Only keys of spans have indexes.

@@ -1,15 +1,16 @@
 //! Counts or aggregates the spans of one metrics pipeline by labels and interval.
 //! Owns: the steps for a chunk of rows: intervals, numbers, series, table cells, exemplars.
 
-use vivace_model::Weight;
 use vivace_proto::internal::FoundSeries;
 
 use super::dictionary::{DROPPED, DictionaryEncoder};
 use super::exemplars::Exemplars;
 use super::interval_table::IntervalTable;
 use super::measure::Measure;
+use super::moments::{MomentTable, SampledSpan};
 use super::series_ids::{PairIds, SeriesIds};
-use super::sketch::SketchTable;
+use super::sketch::{Cell, SketchTable};
+use super::weights::RowWeights;
 use super::{BUCKET, CHUNK_ROWS, buckets, label, measured_values, partial};
 use crate::ast::{Attribute, Intrinsic, MetricsFunction};
 use crate::collect::labels::LabelKey;
@@ -34,6 +35,8 @@ pub(crate) struct Counter {
     table: IntervalTable,
     /// Quantile sketches, which replace the buckets and the table.
     sketches: Option<SketchTable>,
+    /// None unless the job reads a sample.
+    moments: Option<MomentTable>,
     pub(super) exemplars: Exemplars,
     scratch: Scratch,
 }
@@ -66,7 +69,7 @@ struct BatchColumns<'a> {
     starts: &'a [i64],
     numbers: Option<Values<'a>>,
     labels: Vec<DictionaryEncoder<'a>>,
-    weights: Option<&'a [Weight]>,
+    weights: Option<&'a RowWeights>,
     skips_exemplars: bool,
 }
 
@@ -89,6 +92,7 @@ impl Counter {
             buckets: measure.bucketed.then(|| PairIds::new(series_max.saturating_mul(buckets::BUCKETS_MAX))),
             table: IntervalTable::new(measure.fold, grid.intervals, CELLS_MAX),
             sketches: None,
+            moments: None,
             exemplars: Exemplars::new(grid.intervals, exemplars_max),
             scratch: Scratch::default(),
         }
@@ -99,6 +103,11 @@ impl Counter {
         if self.is_quantile {
             (self.buckets, self.sketches) = (None, Some(SketchTable::default()));
         }
+    }
+
+    /// Makes it note the variances of a sample.
+    pub(crate) fn note_moments(&mut self) {
+        self.moments = Some(MomentTable::new(self.is_quantile));
     }
 
     /// The attributes of the function and of the labels.
@@ -116,12 +125,12 @@ impl Counter {
             && leader.sketches.is_none()
     }
 
-    /// With `weights`, one for each row of the batch, it counts millionths of spans.
+    /// Counts these rows, which ascend. Without `weights`, each counts once.
     pub(crate) fn add(
         &mut self,
         batch: &Batch<'_>,
         rows: &[u32],
-        weights: Option<&[Weight]>,
+        weights: Option<&RowWeights>,
         mut source: Labels<'_>,
     ) -> Result<(), EvalError> {
         let numbers = self.measured.as_ref().map(|attribute| batch.values(attribute, Lists::Elements));
@@ -138,8 +147,40 @@ impl Counter {
         for chunk in rows.chunks(CHUNK_ROWS) {
             batch.check()?;
             self.add_chunk(&mut columns, chunk, &mut source)?;
+            if let Some(weights) = weights {
+                self.add_moments(chunk, weights);
+            }
+        }
+
+        if let Some(moments) = &mut self.moments {
+            moments.end_trace();
         }
         Ok(())
+    }
+
+    /// Notes the moments of the chunk that was counted last.
+    fn add_moments(&mut self, chunk: &[u32], weights: &RowWeights) {
+        let Some(moments) = &mut self.moments else { return };
+        let Scratch { rows: counted, intervals, values, slots, .. } = &self.scratch;
+        let rows = if slots.len() == chunk.len() { chunk } else { counted };
+        let needs_values = self.is_quantile || self.table.has_sums();
+
+        for (at, (row, slot)) in rows.iter().zip(slots).enumerate() {
+            if *slot == DROPPED {
+                continue;
+            }
+
+            let value = if needs_values { values[at] } else { 0.0 };
+            let series = match &self.buckets {
+                Some(pairs) if self.is_quantile => pairs.halves(*slot).0,
+                _ => *slot,
+            };
+            let cell = Cell::new(intervals[at], if self.sketches.is_some() { value } else { 0.0 });
+            let weight = weights.counts[*row as usize] as f64 / weights.unit;
+
+            moments
+                .add(weights.traces[*row as usize], SampledSpan { series, slot: *slot, cell, weight, value });
+        }
     }
 
     fn add_chunk(
@@ -181,13 +222,14 @@ impl Counter {
                 *slot = buckets::code(*value).map_or(DROPPED, |bucket| pairs.number(*slot, bucket));
             }
         }
-        let weights = columns.weights.map(|weights| rows.iter().map(|row| weights[*row as usize]));
-        match (sketches, weights) {
+        match (sketches, columns.weights) {
             (Some(sketches), Some(weights)) => {
-                sketches.count(slots, intervals, values, weights.map(Weight::millionths))
+                sketches.count(slots, intervals, values, weights.counts_of(rows))
             }
             (Some(sketches), None) => sketches.count(slots, intervals, values, std::iter::repeat(1)),
-            (None, Some(weights)) => table.weigh(slots, intervals, values, weights),
+            (None, Some(weights)) => {
+                table.weigh(slots, intervals, values, weights.counts_of(rows), weights.unit)
+            }
             (None, None) if table.has_values() => table.fold(slots, intervals, values),
             (None, None) => table.count(slots, intervals),
         }
@@ -209,10 +251,11 @@ impl Counter {
     /// Estimated bytes of memory; `usize::MAX` if something was left out for lack of memory.
     pub(crate) fn bytes(&self) -> usize {
         let pairs = self.buckets.as_ref().map_or(0, PairIds::bytes);
+        let moments = self.moments.as_ref().map_or(0, MomentTable::bytes);
         self.sketches
             .as_ref()
             .map_or(self.table.bytes(), SketchTable::bytes)
-            .saturating_add(pairs + self.series_ids.bytes() + self.exemplars.bytes())
+            .saturating_add(pairs + moments + self.series_ids.bytes() + self.exemplars.bytes())
     }
 
     /// Adds the partial series.
@@ -224,6 +267,10 @@ impl Counter {
             .filter_map(|slot| Some((slot, partial(pipeline, Vec::new(), &self.table, slot)?)));
         for (slot, mut series) in counted.chain(self.sketches.into_iter().flat_map(SketchTable::finish)) {
             series.pipeline = pipeline;
+            if let Some(moments) = &self.moments {
+                series.moments = moments.of_series(slot, &series);
+            }
+
             let (tuple, bucket) = match &self.buckets {
                 Some(pairs) => {
                     let (tuple, bucket) = pairs.halves(slot);

@@ -1,8 +1,6 @@
 //! A table of counts and values, with a cell for each series and interval.
 //! Owns: its memory. A job covers a short part of the time range, so cells are allocated in pages, where there is data.
 
-use vivace_model::Weight;
-
 use super::dictionary::DROPPED;
 
 /// How the values of a cell are combined.
@@ -86,7 +84,7 @@ impl IntervalTable {
         loop {
             at += self.count_in_pages(&slots[at..], &intervals[at..]);
             let Some((slot, interval)) = slots.get(at).zip(intervals.get(at)) else { return };
-            self.add(*slot, *interval, 1);
+            self.add(*slot, *interval, 1, 0.0);
             at += 1;
         }
     }
@@ -118,32 +116,35 @@ impl IntervalTable {
         }
     }
 
-    /// As [`Self::count`] or [`Self::fold`], in millionths. A value is in a sum as often as its weight says.
+    /// As [`Self::count`] or [`Self::fold`], with a count for each pair. A value is in a sum once for each `unit` of it.
     pub(crate) fn weigh(
         &mut self,
         slots: &[u32],
         intervals: &[u32],
         values: &[f64],
-        weights: impl Iterator<Item = Weight>,
+        counts: impl Iterator<Item = u64>,
+        unit: f64,
     ) {
-        for (at, ((slot, interval), weight)) in slots.iter().zip(intervals).zip(weights).enumerate() {
+        for (at, ((slot, interval), count)) in slots.iter().zip(intervals).zip(counts).enumerate() {
             let Some(cell) = self.cell(*slot, *interval) else { continue };
-            self.counts[cell] = self.counts[cell].saturating_add(weight.millionths());
+            self.counts[cell] = self.counts[cell].saturating_add(count);
             match self.fold {
                 Fold::Count => {}
-                Fold::Sum => self.values[cell] += values[at] * weight.as_f64(),
+                Fold::Sum => self.values[cell] += values[at] * (count as f64 / unit),
                 Fold::Min | Fold::Max => self.fold.fold(&mut self.values[cell], values[at]),
             }
         }
     }
 
-    /// Adds a count to one cell; returns false if there is no cell left.
-    pub(crate) fn add(&mut self, slot: u32, interval: u32, count: u64) -> bool {
-        let cell = self.cell(slot, interval);
-        if let Some(cell) = cell {
-            self.counts[cell] = self.counts[cell].saturating_add(count);
+    /// Adds a count to one cell, and a value if the table has values. Returns false if there is no cell left.
+    pub(crate) fn add(&mut self, slot: u32, interval: u32, count: u64, value: f64) -> bool {
+        let Some(cell) = self.cell(slot, interval) else { return false };
+
+        self.counts[cell] = self.counts[cell].saturating_add(count);
+        if let Some(combined) = self.values.get_mut(cell) {
+            self.fold.fold(combined, value);
         }
-        cell.is_some()
+        true
     }
 
     /// Empties the cells of a slot, and frees them for others.
@@ -195,6 +196,11 @@ impl IntervalTable {
             self.values.resize(self.counts.len(), self.fold.start());
         }
         Some(page)
+    }
+
+    /// Whether its values are sums.
+    pub(crate) fn has_sums(&self) -> bool {
+        self.fold == Fold::Sum
     }
 
     /// Whether there are values besides counts.

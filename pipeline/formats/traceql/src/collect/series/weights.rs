@@ -1,20 +1,125 @@
-//! Reads how many spans each span of a batch stands for.
-//! Does not own: the rule ([`Weight::of_span`]).
+//! Finds how many spans each span of a batch stands for: the weight of its sender's sampling, times that of its trace
+//! in our sample.
+//! Does not own: the rule for senders ([`Weight::of_span`]).
 
-use vivace_model::Weight;
+use std::sync::Arc;
+
 use vivace_model::schema::TRACE_STATE;
+use vivace_model::{TraceWeights, Weight};
+use vivace_proto::internal::Weighting;
 
 use crate::ast::Attribute;
+use crate::plan::SamplingUnit;
 use crate::{Batch, ColumnVector, EvalError, Lists, Spans, Value};
 
-/// The weight of each row. `ratios` are the attributes that may have the sampling ratio.
-pub(super) fn of_batch(batch: &Batch<'_>, ratios: &[Attribute]) -> Result<Vec<Weight>, EvalError> {
+/// Weighs the spans of a job.
+#[derive(Debug, Default)]
+pub(super) struct Weigher {
+    /// If it extrapolates: the attributes that may have the sampling ratio. Then it counts millionths of spans.
+    pub(super) ratios: Option<Vec<Attribute>>,
+    /// None unless the job reads a sample.
+    pub(super) traces: Option<Arc<TraceWeights>>,
+    pub(super) sampling_unit: Option<SamplingUnit>,
+    /// Whether a sender has dropped spans.
+    is_extrapolated: bool,
+}
+
+/// The weights of the rows of a batch.
+#[derive(Debug)]
+pub(crate) struct RowWeights {
+    /// What each row adds to a count.
+    pub(super) counts: Vec<u64>,
+    /// The count of a span that stands for itself.
+    pub(super) unit: f64,
+    /// The trace of each row; empty unless the job reads a sample.
+    pub(super) traces: Vec<SampledTrace>,
+}
+
+/// A trace of a sample, or a whole batch if that is the [`SamplingUnit`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct SampledTrace {
+    /// It ascends with the rows of a batch.
+    number: u32,
+    weight: u32,
+}
+
+impl RowWeights {
+    /// What these rows add to a count.
+    pub(super) fn counts_of(&self, rows: &[u32]) -> impl Iterator<Item = u64> {
+        rows.iter().map(|row| self.counts[*row as usize])
+    }
+}
+
+impl SampledTrace {
+    /// What the square of its weighted total adds to a variance: (w² - w) y² is (1 - 1 / w) (w y)².
+    pub(super) fn variance_factor(self) -> f64 {
+        1.0 - f64::from(self.weight.max(1)).recip()
+    }
+}
+
+impl Weigher {
+    /// None if each span counts once.
+    pub(super) fn weigh(&mut self, batch: &Batch<'_>) -> Result<Option<RowWeights>, EvalError> {
+        let (mut counts, unit) = match &self.ratios {
+            Some(ratios) => (millionths_by_sender(batch, ratios)?, Weight::ONE.millionths()),
+            None if self.traces.is_some() => (vec![1; batch.rows()], 1),
+            None => return Ok(None),
+        };
+        self.is_extrapolated |= counts.iter().any(|count| *count != unit);
+
+        let traces = match (&self.traces, self.sampling_unit) {
+            (None, _) => Vec::new(),
+            (Some(weights), Some(SamplingUnit::Batch)) => {
+                vec![SampledTrace { number: 0, weight: weights.usual() }; batch.rows()]
+            }
+            (Some(weights), _) => traces_of_rows(batch, weights)?,
+        };
+        for (count, trace) in counts.iter_mut().zip(&traces) {
+            *count = count.saturating_mul(trace.weight.into());
+        }
+
+        Ok(Some(RowWeights { counts, unit: unit as f64, traces }))
+    }
+
+    /// What the counts of the job are.
+    pub(super) const fn weighting(&self) -> Weighting {
+        match self.ratios {
+            None => Weighting::Stored,
+            Some(_) if self.is_extrapolated => Weighting::Sampled,
+            Some(_) => Weighting::Unsampled,
+        }
+    }
+}
+
+fn traces_of_rows(batch: &Batch<'_>, weights: &TraceWeights) -> Result<Vec<SampledTrace>, EvalError> {
+    let runs = batch.filter_runs().ok_or_else(|| EvalError::Batch("a sample lacks its trace ids".into()))?;
+
+    let mut traces = Vec::with_capacity(batch.rows());
+    let mut trace = SampledTrace::default();
+    let mut trace_end = 0;
+    for row in 0..batch.rows() {
+        let filter_row = batch.filter_row(row) as usize;
+        if filter_row >= trace_end {
+            let number = runs.trace_of(filter_row);
+            trace = SampledTrace { number: number as u32, weight: weights.of(&runs.ids()[number]) };
+            trace_end = runs.rows_of(number).end;
+        }
+        traces.push(trace);
+    }
+    Ok(traces)
+}
+
+/// The weight of each row by its sender's sampling. `ratios` are the attributes that may have the sampling ratio.
+fn millionths_by_sender(batch: &Batch<'_>, ratios: &[Attribute]) -> Result<Vec<u64>, EvalError> {
     let states = Spans::without_traces(batch.columns()).texts(TRACE_STATE)?.map(ColumnVector::Text);
     let ratios = ratios.iter().map(|ratio| batch.values(ratio, Lists::Whole));
     let ratios = ratios.collect::<Result<Vec<_>, _>>()?;
+
     // The spans of a trace follow each other, and mostly have the same state: it is parsed once for them.
-    let (mut last, mut weight) = (("", None), Weight::ONE);
-    let of_row = |row: usize| {
+    let mut last_source = ("", None);
+    let mut last_weight = Weight::ONE;
+
+    let weight_of = |row: usize| {
         let state = match states.as_ref().and_then(|states| states.first(row)) {
             Some(Value::Text(state)) => state,
             _ => "",
@@ -27,10 +132,12 @@ pub(super) fn of_batch(batch: &Batch<'_>, ratios: &[Attribute]) -> Result<Vec<We
         if state.is_empty() && ratio.is_none() {
             return Weight::ONE;
         }
-        if last != (state, ratio) {
-            (last, weight) = ((state, ratio), Weight::of_span(state, || ratio));
+
+        if last_source != (state, ratio) {
+            last_source = (state, ratio);
+            last_weight = Weight::of_span(state, || ratio);
         }
-        weight
+        last_weight
     };
-    Ok((0..batch.rows()).map(of_row).collect())
+    Ok((0..batch.rows()).map(weight_of).map(Weight::millionths).collect())
 }

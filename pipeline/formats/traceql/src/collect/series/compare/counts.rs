@@ -6,10 +6,11 @@ use std::sync::Arc;
 
 use ahash::RandomState;
 use hashbrown::HashTable;
-use vivace_proto::internal::{Label, LabelValue, PartialSeries, label_value};
+use vivace_proto::internal::{Label, LabelValue, Moments, PartialSeries, label_value};
 
 use super::groups::Cell;
 use super::new_values::{CountedValue, Key, NewValues, Place};
+use super::variances::Tally;
 use super::{META_ERROR, META_TYPE, TOO_MANY_VALUES, TOTAL_TYPES, TYPES};
 use crate::Value;
 use crate::collect::labels::LabelKey;
@@ -39,10 +40,13 @@ pub(super) struct AttributeCounts {
     free_codes: Vec<u32>,
     hasher: RandomState,
     text_bytes: usize,
-    /// The counts by code and part.
+    /// The counts by code and part. For a sample, its values are their variances.
     cells: IntervalTable,
     /// The counts of all dropped values, by part.
     others: IntervalTable,
+    /// For a sample: the counts of all values by part, with their variances. Those of single values do not add up to
+    /// them, since a trace may have several.
+    sampled_totals: Option<IntervalTable>,
     values_max: usize,
     /// If one value is dropped, all are.
     all_or_none: bool,
@@ -59,8 +63,18 @@ impl AttributeCounts {
             text_bytes: 0,
             cells: IntervalTable::new(Fold::Count, intervals, CELLS_MAX),
             others: IntervalTable::new(Fold::Count, intervals, usize::MAX),
+            sampled_totals: None,
             values_max: VALUES_SEEN_MAX,
             all_or_none: false,
+        }
+    }
+
+    /// Notes the variances of a sample, too.
+    pub(super) fn with_variances(self, intervals: u32) -> Self {
+        Self {
+            cells: IntervalTable::new(Fold::Sum, intervals, CELLS_MAX),
+            sampled_totals: Some(IntervalTable::new(Fold::Sum, intervals, usize::MAX)),
+            ..self
         }
     }
 
@@ -106,23 +120,29 @@ impl AttributeCounts {
     }
 
     /// Counts spans that have a value.
-    pub(super) fn count(&mut self, new: &mut NewValues<'_>, place: Place, cell: Cell, spans: u64) {
+    pub(super) fn count(&mut self, new: &mut NewValues<'_>, place: Place, cell: Cell, tally: Tally) {
+        let mut variance = 0.0;
+        if let Some(totals) = &mut self.sampled_totals {
+            totals.add(cell.part(), cell.interval(), tally.count, new.running_total.add(cell, tally));
+            variance = new.variance(place, cell, tally);
+        }
+
         match place {
-            Place::Kept(code) => self.count_kept(Some(code), cell, spans),
-            Place::New(index) => new.count(index, cell, spans),
-            Place::Dropped => self.count_kept(None, cell, spans),
+            Place::Kept(code) => self.count_kept(Some(code), cell, tally.count, variance),
+            Place::New(index) => new.count(index, cell, tally.count, variance),
+            Place::Dropped => self.count_kept(None, cell, tally.count, variance),
         }
     }
 
     /// Running out of cells is no error here: the spans are counted with the others.
-    fn count_kept(&mut self, code: Option<u32>, cell: Cell, spans: u64) {
+    fn count_kept(&mut self, code: Option<u32>, cell: Cell, spans: u64, variance: f64) {
         if let Some(code) = code
             && let Some(kept) = &mut self.values[code as usize]
-            && self.cells.add(code * PARTS + cell.part(), cell.interval(), spans)
+            && self.cells.add(code * PARTS + cell.part(), cell.interval(), spans, variance)
         {
             kept.spans = kept.spans.saturating_add(spans);
         } else {
-            self.others.add(cell.part(), cell.interval(), spans);
+            self.others.add(cell.part(), cell.interval(), spans, variance);
         }
     }
 
@@ -134,8 +154,8 @@ impl AttributeCounts {
         }
         let values = new.values.into_iter().zip(is_kept);
         let codes: Vec<_> = values.map(|(value, is_kept)| is_kept.then(|| self.keep(value))).collect();
-        for (index, cell, spans) in new.counts {
-            self.count_kept(codes[index as usize], cell, spans);
+        for (index, cell, spans, variance) in new.counts {
+            self.count_kept(codes[index as usize], cell, spans, variance);
         }
         if self.all_or_none && self.is_cut() && !self.drops_all() {
             (0..self.values.len() as u32).for_each(|code| self.drop_value(code));
@@ -186,8 +206,8 @@ impl AttributeCounts {
         self.free_codes.push(code);
         self.text_bytes -= value.key.text_bytes();
         for part in 0..PARTS {
-            self.cells.each(code * PARTS + part, |interval, count, _| {
-                self.others.add(part, interval, count);
+            self.cells.each(code * PARTS + part, |interval, count, variance| {
+                self.others.add(part, interval, count, variance);
             });
             self.cells.remove(code * PARTS + part);
         }
@@ -202,7 +222,8 @@ impl AttributeCounts {
     pub(super) fn bytes(&self) -> usize {
         let values = self.values.capacity() * size_of::<Option<CountedValue<'_>>>() + self.text_bytes;
         let codes = self.codes.allocation_size() + self.free_codes.capacity() * size_of::<u32>();
-        values + codes + self.cells.allocated_bytes() + self.others.allocated_bytes()
+        let totals = self.sampled_totals.as_ref().map_or(0, IntervalTable::allocated_bytes);
+        values + codes + totals + self.cells.allocated_bytes() + self.others.allocated_bytes()
     }
 
     /// Adds series of all values, and of their totals.
@@ -216,20 +237,30 @@ impl AttributeCounts {
                 let found = partial(pipeline, Vec::new(), &self.cells, code * PARTS + part);
                 let Some((found, value)) = found.zip(value.as_ref()) else { continue };
                 for (interval, count) in found.intervals.iter().zip(&found.counts) {
-                    totals.add(part, *interval, *count);
+                    totals.add(part, *interval, *count, 0.0);
                 }
                 let labels = vec![kind.clone(), value_label(&self.name, &value.key)];
-                series.push(PartialSeries { labels, ..found });
+                series.push(with_moments(PartialSeries { labels, ..found }));
             }
         }
+
+        let totals = self.sampled_totals.unwrap_or(totals);
         for (part, kind) in (0..PARTS).zip(TOTAL_TYPES) {
             let mut labels = vec![label(META_TYPE, &LabelKey::text(kind)), label(&self.name, &LabelKey::Nil)];
             if cut {
                 labels.push(label(META_ERROR, &LabelKey::text(TOO_MANY_VALUES)));
             }
-            series.extend(partial(pipeline, labels, &totals, part));
+            series.extend(partial(pipeline, labels, &totals, part).map(with_moments));
         }
     }
+}
+
+/// Moves the variances of a sample, which the tables have as values, to their own field.
+fn with_moments(mut series: PartialSeries) -> PartialSeries {
+    let variances = std::mem::take(&mut series.values).into_iter();
+    series.moments =
+        variances.map(|count_variance| Moments { count_variance, ..Moments::default() }).collect();
+    series
 }
 
 fn value_label(name: &str, key: &Key<'_>) -> Label {
@@ -253,7 +284,7 @@ mod tests {
         let mut new = counts.begin_batch(0);
         for (value, part) in spans {
             let place = counts.place(&mut new, value);
-            counts.count(&mut new, place, Cell::new(part, 0), 1);
+            counts.count(&mut new, place, Cell::new(part, 0), Tally::single());
         }
         counts.end_batch(new);
     }

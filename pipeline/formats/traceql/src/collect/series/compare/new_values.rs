@@ -9,6 +9,7 @@ use hashbrown::{HashMap, HashTable};
 use vivace_otlp::value::Nested;
 
 use super::groups::Cell;
+use super::variances::{RunningCounts, Tally};
 use crate::Value;
 use crate::collect::labels::LabelKey;
 
@@ -16,13 +17,17 @@ use crate::collect::labels::LabelKey;
 #[derive(Debug, Default)]
 pub(super) struct NewValues<'a> {
     pub(super) values: Vec<CountedValue<'a>>,
-    /// Index of a value, a cell, and spans.
-    pub(super) counts: Vec<(u32, Cell, u64)>,
+    /// Index of a value, a cell, spans, and what they add to the variance.
+    pub(super) counts: Vec<(u32, Cell, u64, f64)>,
     /// Bytes of their text.
     pub(super) text_bytes: usize,
     /// Lists and maps, so that each is written as text once.
     pub(super) nested: HashMap<Nested<'a>, Place, RandomState>,
     indexes: HashTable<u32>,
+    /// For a sample: those of all values together, of kept values by code, and of new ones by index.
+    pub(super) running_total: RunningCounts,
+    running_kept: Vec<RunningCounts>,
+    running_new: Vec<RunningCounts>,
 }
 
 /// Where a value is counted until its batch ends.
@@ -76,10 +81,24 @@ impl<'a> NewValues<'a> {
     }
 
     /// Counts spans that have a value.
-    pub(super) fn count(&mut self, index: u32, cell: Cell, spans: u64) {
+    pub(super) fn count(&mut self, index: u32, cell: Cell, spans: u64, variance: f64) {
         let value = &mut self.values[index as usize];
         value.spans = value.spans.saturating_add(spans);
-        self.counts.push((index, cell, spans));
+        self.counts.push((index, cell, spans, variance));
+    }
+
+    /// What spans of a sample add to the variance of a value.
+    pub(super) fn variance(&mut self, place: Place, cell: Cell, tally: Tally) -> f64 {
+        let (running, index) = match place {
+            Place::Kept(code) => (&mut self.running_kept, code as usize),
+            Place::New(index) => (&mut self.running_new, index as usize),
+            Place::Dropped => return 0.0,
+        };
+
+        if running.len() <= index {
+            running.resize(index + 1, RunningCounts::default());
+        }
+        running[index].add(cell, tally)
     }
 }
 
