@@ -87,14 +87,16 @@ pub enum ScanColumn {
     ElementAttribute(&'static str, String),
 }
 
-/// Whether the key of an attribute suggests that its values are ids, as `order.id` and `userId` do. Only costs depend
-/// on this guess.
+/// Whether the key of an attribute suggests that its values are ids, as `order.id`, `userId` and `order.number` do.
+/// Only costs depend on this guess.
 #[must_use]
 pub fn is_id_key(key: &str) -> bool {
+    const WORDS: [&str; 10] = ["id", "ids", "uid", "uuid", "guid", "number", "no", "nr", "ref", "reference"];
+    const CAMEL_CASE_ENDINGS: [&str; 3] = ["Id", "ID", "Number"];
+
     let last = key.rsplit(['.', '_', '-']).next().unwrap_or(key);
-    ["id", "ids", "uid", "uuid", "guid"].iter().any(|word| last.eq_ignore_ascii_case(word))
-        || last.ends_with("Id")
-        || last.ends_with("ID")
+    WORDS.iter().any(|word| last.eq_ignore_ascii_case(word))
+        || CAMEL_CASE_ENDINGS.iter().any(|ending| last.ends_with(ending))
 }
 
 /// A test of a column value. It fails for null.

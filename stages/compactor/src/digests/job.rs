@@ -20,7 +20,7 @@ use crate::shared::Shared;
 const JOIN_BYTES: u64 = 56 << 20;
 /// Memory of the builders: tables that have a cap, and the entries of indexes.
 const BUILD_BYTES: u64 = 32 << 20;
-const BUILD_ROW_BYTES: u64 = 16;
+const BUILD_ROW_BYTES: u64 = 32;
 /// A small job takes at most this multiple of the size of its inputs.
 const SMALL_TIMES: u64 = 64;
 /// The calls of a day are counted hourly once its blocks have one part in this many of the target size.

@@ -1,16 +1,18 @@
 //! Chooses the values of a row group that the index gets.
 //! Guarantee: for each attribute, the index has all values of the row group, or says that it does not.
 //!
-//! Each distinct value takes an entry, and a row group has two budgets of entries, which grow with its rows: one for
-//! keys that suggest ids, and a smaller one for all others. If the values of an attribute exceed what is left, they
-//! are not indexed.
+//! Each distinct value takes an entry, and the budgets of entries grow with the rows of a row group. Each key that
+//! suggests ids has its own, up to a bound for all of them. The other keys share a smaller one. If the values of an
+//! attribute exceed what is left, they are not indexed.
 
 use vivace_model::scan::is_id_key;
 
 use super::distinct::{Attributes, DistinctValues, Scalar};
 use super::keys::{AttributeName, KeyHash, NOTHING_INDEXED, Omissions};
 
-/// The budget for ids is one entry for each row. The general budget is one entry for this many rows.
+/// The budget of a key of ids is one entry for each row. All such keys together get this many.
+const ID_ENTRIES_PER_ROW_MAX: usize = 3;
+/// The general budget is one entry for this many rows.
 const ROWS_PER_GENERAL_ENTRY: usize = 4;
 /// A smaller row group gets the budgets of one with this many rows.
 const ROWS_MIN: usize = 2048;
@@ -26,7 +28,7 @@ pub(super) fn hashes(
     omissions: &mut Omissions,
 ) -> Vec<u64> {
     let rows = rows.max(ROWS_MIN);
-    let mut id_budget = rows;
+    let mut id_budget = rows * ID_ENTRIES_PER_ROW_MAX;
     let mut general_budget = rows / ROWS_PER_GENERAL_ENTRY;
 
     // Each key takes an entry, too, so a row group with too many keys is not indexed at all.
@@ -45,7 +47,7 @@ pub(super) fn hashes(
         let budget =
             if !has_few_values && is_id_key(&name.key) { &mut id_budget } else { &mut general_budget };
 
-        if distinct.left_out.is_some() || value_count > *budget {
+        if distinct.left_out.is_some() || value_count > rows.min(*budget) {
             omissions.insert(key.not_indexed());
             hashes.push(key.not_indexed());
         } else {
@@ -93,6 +95,8 @@ mod tests {
     use super::*;
     use crate::attributes::time_bounds::TimeBounds;
 
+    const ROWS: i64 = 4096;
+
     /// Adds an attribute of spans with the values from 0 to `value_count - 1`.
     fn add(attributes: &mut Attributes<'_>, key: &str, value_count: i64) {
         let values = (0..value_count).map(|value| (Scalar::Int(value), TimeBounds::EMPTY)).collect();
@@ -113,5 +117,39 @@ mod tests {
         let key = KeyHash::of("order.id");
         assert!(indexed.contains(&key.with_number(99.0)));
         assert!(!indexed.contains(&key.not_indexed()));
+    }
+
+    /// The keys whose values are indexed in a row group of `ROWS` rows, and the entries of all.
+    fn indexed_keys<'a>(value_counts: &[(&'a str, i64)]) -> (Vec<&'a str>, usize) {
+        let mut attributes = Attributes::new();
+        for (key, value_count) in value_counts {
+            add(&mut attributes, key, *value_count);
+        }
+
+        let entries = hashes(Some(&attributes), ROWS as usize, &mut Omissions::default());
+        let keys = value_counts.iter().map(|(key, _)| *key);
+        (keys.filter(|key| !entries.contains(&KeyHash::of(key).not_indexed())).collect(), entries.len())
+    }
+
+    #[test]
+    fn an_id_on_every_span_is_indexed_beside_other_ids() {
+        let (keys, _) = indexed_keys(&[("message.id", ROWS), ("user.id", 500), ("order.number", ROWS)]);
+        assert_eq!(keys, ["message.id", "user.id", "order.number"]);
+    }
+
+    #[test]
+    fn measurements_and_long_lists_of_ids_are_not_indexed() {
+        let (keys, _) = indexed_keys(&[("body.size", ROWS), ("item.ids", 2 * ROWS), ("orderNumber", ROWS)]);
+        assert_eq!(keys, ["orderNumber"]);
+    }
+
+    #[test]
+    fn all_ids_together_have_a_bound() {
+        let value_counts = ["a.id", "b.id", "c.id", "d.id", "e.id"].map(|key| (key, ROWS));
+
+        let (keys, entries) = indexed_keys(&value_counts);
+
+        assert_eq!(keys, ["a.id", "b.id", "c.id"]);
+        assert!(entries <= ID_ENTRIES_PER_ROW_MAX * ROWS as usize + 2 * value_counts.len(), "{entries}");
     }
 }
