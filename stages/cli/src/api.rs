@@ -88,6 +88,8 @@ pub(super) struct Api {
     pub(super) name: String,
     /// Whether answers are to be printed as they are.
     pub(super) json: bool,
+    /// The options by which another command reaches the same server and tenant, but for secrets.
+    pub(super) options: Parameters,
     /// Whether any answer so far has lacked something.
     is_partial: AtomicBool,
 }
@@ -123,7 +125,13 @@ impl Api {
         client.tenant.clone_from(&options.tenant);
         client.body_bytes_max = memory::budget();
         let name = without_credentials(address).as_str().trim_end_matches('/').to_owned();
-        Ok(Self { client, endpoint, name, json: options.json, is_partial: AtomicBool::new(false) })
+
+        let mut repeated = options.certificates.file_options();
+        repeated.extend(options.endpoint.as_ref().map(|_| ("--endpoint", name.clone())));
+        repeated.extend(options.tenant.clone().map(|tenant| ("--tenant", tenant)));
+
+        let is_partial = AtomicBool::new(false);
+        Ok(Self { client, endpoint, name, json: options.json, options: repeated, is_partial })
     }
 
     /// The output that was rendered from the answers so far. It is partial if any of them was.
@@ -185,20 +193,24 @@ impl Api {
         Ok(())
     }
 
-    /// The final result of a streamed search, the only kind that has exact durations.
-    pub(super) async fn search(&self, parameters: &Parameters) -> Result<SearchResponse> {
-        let response =
-            self.get(&["api", "search"], parameters, "application/x-ndjson, application/json").await?;
+    /// The last line of a streamed search, the only kind that has exact durations. `watch` gets those before it.
+    pub(super) async fn search(
+        &self,
+        parameters: &Parameters,
+        mut watch: impl FnMut(SearchResponse) + Send,
+    ) -> Result<SearchResponse> {
+        let mut watch_line = |line: &[u8]| {
+            // These lines are only progress. What is wrong with an answer shows in its last line.
+            if let Ok(answer @ SearchResponse { error: None, .. }) = serde_json::from_slice(line) {
+                watch(answer);
+            }
+        };
+
+        let request = self.request(&["api", "search"], parameters, "application/x-ndjson, application/json");
+        let response = self.checked(request.send_watching(&mut watch_line).await)?;
         match memory::decode_json(&response.last_line())? {
             SearchResponse { error: Some(error), .. } => bail!("{}", printable(&error.message)),
-            answer => {
-                // The headers of a stream are sent before its gaps are known.
-                if !answer.message.is_empty() {
-                    self.note_partial();
-                }
-
-                Ok(answer)
-            }
+            answer => Ok(answer),
         }
     }
 
@@ -209,8 +221,16 @@ impl Api {
         parameters: &[(&str, String)],
         accept: &str,
     ) -> Result<Response> {
-        let request = self.client.get_segments(path).query(parameters).header("accept", accept);
-        let response = request.send_unchecked().await.map_err(|error| self.explain(error))?;
+        self.checked(self.request(path, parameters, accept).send_unchecked().await)
+    }
+
+    fn request(&self, path: &[&str], parameters: &[(&str, String)], accept: &str) -> Request {
+        self.client.get_segments(path).query(parameters).header("accept", accept)
+    }
+
+    /// Prints the warnings of a response, and turns a refusal into an error.
+    fn checked(&self, response: Result<Response, ApiError>) -> Result<Response> {
+        let response = response.map_err(|error| self.explain(error))?;
 
         for gap in gaps(&response) {
             crate::print_error(&format!("vivace: {}", printable(&gap)));
@@ -287,8 +307,9 @@ impl Api {
 
 /// What a response lacks, by its headers. An estimate from a sample lacks nothing: the query has asked for it.
 pub(super) fn gaps(response: &Response) -> impl Iterator<Item = String> {
-    let truncated = response.header("x-vivace-truncated").map(|_| TRUNCATED.to_owned());
-    response.warnings().chain(truncated)
+    let is_cut = response.header("x-vivace-truncated").is_some();
+    let has_reason = response.header("x-vivace-warning").is_some();
+    response.warnings().chain((is_cut && !has_reason).then(|| TRUNCATED.to_owned()))
 }
 
 /// Prints an answer in JSON with line breaks.

@@ -39,6 +39,12 @@ pub struct Certificates {
 }
 
 impl Certificates {
+    /// The options that name files, with their values.
+    pub(crate) fn file_options(&self) -> Vec<(&'static str, String)> {
+        let files = [("--ca", &self.ca), ("--certificate", &self.certificate), ("--key", &self.key)];
+        files.into_iter().filter_map(|(option, file)| Some((option, file.clone()?))).collect()
+    }
+
     /// The files that the TLS settings of a process name.
     pub fn of_files(ca: Option<&Path>, certificate: Option<&Path>, key: Option<&Path>) -> Self {
         let text = |path: Option<&Path>| path.map(|path| path.display().to_string());

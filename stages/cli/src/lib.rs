@@ -106,6 +106,9 @@ pub enum ClientCommand {
     /// For example: `vivace query checkout slow`, or `vivace query --service checkout --slower-than 500ms --errors`.
     /// The TraceQL that words and options make goes to standard error. A trace id shows that trace.
     ///
+    /// A long search shows how far back it has looked. Ctrl-C lists what it has found, prints the command that goes on
+    /// from there, and exits with 3.
+    ///
     /// Of `compare()`, it lists the attributes that differ most. Charts end a few seconds ago, as later spans may still
     /// arrive, and leave out series without any value.
     ///

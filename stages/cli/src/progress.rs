@@ -73,10 +73,9 @@ impl Progress {
         format!("{doing}: {} % of {}, {left} left", done * 100 / total, amount(total))
     }
 
-    #[allow(clippy::print_stderr, reason = "scripts read stdout")]
     fn replace_line(&self, line: &str) {
         if self.is_terminal && self.shown.load(Relaxed) > 0 {
-            eprint!("\r\x1b[K{line}");
+            replace_line(line);
         }
     }
 }
@@ -85,6 +84,34 @@ impl Drop for Progress {
     fn drop(&mut self) {
         self.clear();
     }
+}
+
+/// A line that changes in a terminal, and is left out elsewhere. It disappears when it is dropped.
+#[derive(Debug, Default)]
+pub(super) struct StatusLine {
+    is_shown: bool,
+}
+
+impl StatusLine {
+    pub(super) fn show(&mut self, line: &str) {
+        self.is_shown = io::stderr().is_terminal();
+        if self.is_shown {
+            replace_line(line);
+        }
+    }
+}
+
+impl Drop for StatusLine {
+    fn drop(&mut self) {
+        if self.is_shown {
+            replace_line("");
+        }
+    }
+}
+
+#[allow(clippy::print_stderr, reason = "scripts read stdout")]
+fn replace_line(line: &str) {
+    eprint!("\r\x1b[K{line}");
 }
 
 #[cfg(test)]

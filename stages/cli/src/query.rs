@@ -2,23 +2,28 @@
 
 mod comparison;
 mod failures;
+mod rounds;
 pub(super) mod table;
 
+use std::collections::HashMap;
+use std::future::pending;
 use std::ops::Range;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use clap::Args;
 use reqwest::Url;
+use tokio::signal::ctrl_c;
 use vivace_api::messages::SearchResponse;
 use vivace_api::resolve::TypedKind;
 use vivace_input::{SimpleSearch, narrow};
 use vivace_model::{Clock, SystemClock, UnixNanos};
 use vivace_traceql::ast::Body;
 
+use self::rounds::{Found, Question};
 use self::table::Table;
 use super::api::{Api, Parameters};
-use super::period::{Period, page_range, parameters};
+use super::period::{Period, page_range};
 use super::series::{self, MetricsQuery};
 use super::suggestions;
 use super::terminal::{Terminal, printable};
@@ -27,6 +32,9 @@ use crate::{filter, plan, times, trace};
 
 /// Spans of each trace that a query in TraceQL shows.
 const SPANS_DEFAULT: u32 = 3;
+
+/// Traces, series or differences that a query shows.
+const LIMIT_DEFAULT: u32 = 20;
 
 /// The query without arguments.
 const ALL: &str = "{ }";
@@ -62,7 +70,7 @@ pub struct QueryOptions {
     #[command(flatten)]
     period: Period,
     /// Maximum number of traces, series or differences to show.
-    #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(long, default_value_t = LIMIT_DEFAULT, value_parser = clap::value_parser!(u32).range(1..))]
     limit: u32,
     /// Maximum number of spans to show per trace. Default: 3 with TraceQL, 1 with words or options.
     #[arg(long)]
@@ -121,7 +129,7 @@ pub(super) async fn run(
     // A search for the slowest cannot stop early.
     let range =
         if options.slowest { Some(options.period.range_or_hour(now)?) } else { options.period.range(now)? };
-    let mut parameters = search_parameters(&traceql, options, range.as_ref());
+    let mut parameters = search_parameters(&traceql, options);
 
     // Words try several attributes and types on purpose, which the server would take for mistakes.
     let has_words = meaning.kind == TypedKind::Words;
@@ -129,35 +137,77 @@ pub(super) async fn run(
         parameters.push(suggestions::parameter());
     }
 
+    let question = Question { parameters, range: range.clone(), limit: options.limit as usize };
     if options.plan {
-        return Ok((plan::run(api, &["search"], &parameters, terminal).await?, None));
+        return Ok((plan::run(api, &["search"], &question.first_request(), terminal).await?, None));
     }
     if api.json {
-        api.print_json(&["api", "search"], &parameters).await?;
+        api.print_json(&["api", "search"], &question.first_request()).await?;
         return Ok((String::new(), None));
     }
 
-    let mut answer = api.search(&parameters).await?;
-    if has_words && answer.traces.is_empty() {
+    let Found { mut answer, rest } = rounds::search(api, &question, interrupted()).await?;
+    if !answer.message.is_empty() {
+        api.note_partial();
+    } else if has_words && answer.traces.is_empty() {
         answer.hints.push(match meaning.absent_trace {
             Some(id) => format!("There is no trace {id}, so this was searched as text."),
             None => "One span must match all words. `vivace services` lists the services.".into(),
         });
     }
 
-    let failures = failures::fetch(api, &answer.traces).await;
+    // Once the search has listened for Ctrl-C, that no longer ends the process by itself.
+    let failures = tokio::select! {
+        failures = failures::fetch(api, &answer.traces) => failures,
+        () = interrupted() => {
+            api.note_partial();
+            HashMap::new()
+        }
+    };
+
     let spans = options.spans.unwrap_or(if is_written { SPANS_DEFAULT } else { u32::from(traceql != ALL) });
     let table = Table { terminal, spans: spans as usize, attributes: is_written, now, failures };
-    let searched = suggestions::searched(api, &traceql, range.as_ref(), terminal);
-    let shown = traces(&answer, options, &searched, &table);
+
+    // After a partial answer, the range is not what was searched.
+    let is_complete = answer.message.is_empty();
+    let searched = is_complete.then(|| suggestions::searched(api, &traceql, range.as_ref(), terminal));
+    let mut shown = traces(&answer, options, &searched.unwrap_or_default(), &table);
+    shown.extend(rest.map(|rest| going_on(api, &traceql, options, &rest, terminal)));
 
     let range = range.unwrap_or(with_traces(options.period.range_or_hour(now)?, &answer));
     Ok((shown, api.page(&["search"], &page_parameters(&traceql, options, &range))))
 }
 
-fn search_parameters(traceql: &str, options: &QueryOptions, range: Option<&Range<UnixNanos>>) -> Parameters {
-    let mut parameters = parameters(range);
-    parameters.push(("q", traceql.to_owned()));
+/// Ends at Ctrl-C. Without a handler, the signal ends the process as usual.
+async fn interrupted() {
+    if ctrl_c().await.is_err() {
+        pending().await
+    }
+}
+
+/// How far back a search has looked, and the command for the rest of its time.
+fn going_on(
+    api: &Api,
+    traceql: &str,
+    options: &QueryOptions,
+    rest: &Range<UnixNanos>,
+    terminal: Terminal,
+) -> String {
+    let mut repeated = Parameters::new();
+    if options.limit != LIMIT_DEFAULT {
+        repeated.push(("--limit", options.limit.to_string()));
+    }
+    repeated.extend(options.spans.map(|spans| ("--spans", spans.to_string())));
+    repeated.extend(api.options.iter().cloned());
+
+    let command = rounds::command(traceql, rest, &repeated);
+    let terminal = terminal.uncut();
+    terminal.note(&format!("searched back to {}; this goes on from there:", times::shown(rest.end)))
+        + &terminal.note(&command)
+}
+
+fn search_parameters(traceql: &str, options: &QueryOptions) -> Parameters {
+    let mut parameters = vec![("q", traceql.to_owned())];
     parameters.push(("limit", options.limit.to_string()));
     parameters.push(("spss", options.spans.unwrap_or(SPANS_DEFAULT).to_string()));
     parameters.extend(order(options));
@@ -251,8 +301,10 @@ fn page_parameters(traceql: &str, options: &QueryOptions, range: &Range<UnixNano
 
 /// The traces, and what is missing.
 fn traces(answer: &SearchResponse, options: &QueryOptions, searched: &str, table: &Table) -> String {
-    let (mut out, traces) = (String::new(), &answer.traces);
+    let traces = &answer.traces;
+    let mut out = String::new();
     table.draw(traces, &mut out);
+
     if traces.is_empty() {
         out = format!("no traces found\n{searched}");
     } else if traces.len() >= options.limit as usize {

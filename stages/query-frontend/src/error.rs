@@ -54,7 +54,7 @@ impl ErrorStatus for QueryError {
             Self::Memory(short) if short.never => ErrorCode::TooLarge,
             Self::Busy(_) | Self::TenantBusy { .. } | Self::Memory(_) => ErrorCode::Busy,
             Self::Job(status) if status.code() == Code::ResourceExhausted => ErrorCode::Busy,
-            Self::Timeout(_) => ErrorCode::Timeout,
+            Self::Timeout(_) | Self::Unfinished { .. } => ErrorCode::Timeout,
             _ => match self.kind() {
                 ErrorKind::Invalid => ErrorCode::InvalidRequest,
                 ErrorKind::Unavailable | ErrorKind::Fenced => ErrorCode::Unavailable,

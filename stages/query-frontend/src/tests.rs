@@ -38,3 +38,4 @@ mod tag_lookups;
 mod tag_searches;
 mod trace_index;
 mod typed;
+mod unfinished;

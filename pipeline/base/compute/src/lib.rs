@@ -26,7 +26,7 @@ use untyped::{AnyOutput, AnyWork, typed, untyped};
 
 pub use causes::causes;
 pub use fair_semaphore::{FairPermit, FairSemaphore, QueueFull};
-pub use query_threads::{ANY_SIZE, ComputeStopped, ComputeThreads, run_for_query, thread_nanos};
+pub use query_threads::{ANY_SIZE, ComputeStopped, ComputeThreads, PROCESSORS, run_for_query, thread_nanos};
 pub use read_costs::ReadCosts;
 pub use scratch::{NoScratch, ScratchMemory, reserve_scratch};
 pub use tenant_context::TenantContext;

@@ -35,9 +35,11 @@ const NICER_BY: i32 = 10;
 const NICE_MAX: i32 = 19;
 
 /// The threads of the process: one per processor.
-static PROCESS: LazyLock<ComputeThreads> = LazyLock::new(|| {
-    ComputeThreads::new(available_parallelism().map_or(THREADS_DEFAULT, std::num::NonZero::get))
-});
+static PROCESS: LazyLock<ComputeThreads> = LazyLock::new(|| ComputeThreads::new(*PROCESSORS));
+
+/// The processors that the process may use.
+pub static PROCESSORS: LazyLock<usize> =
+    LazyLock::new(|| available_parallelism().map_or(THREADS_DEFAULT, std::num::NonZero::get));
 
 /// Lends its blocking threads to long queries, and runs no tasks. A thread cannot raise its priority again without
 /// privileges, so they serve nothing else.

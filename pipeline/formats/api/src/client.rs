@@ -21,6 +21,9 @@ pub const REMOTE_HEADER: &str = "x-vivace-history";
 /// A body of unknown length is in a buffer that doubles, and the allocator keeps the earlier ones for a while.
 const GROWING_COPIES: usize = 2;
 
+/// Gets a line of a response while it arrives.
+type Watch<'a> = &'a mut (dyn FnMut(&[u8]) + Send);
+
 /// A client of one server. Clones share their connections.
 #[derive(Clone, Debug)]
 pub struct Client {
@@ -148,23 +151,38 @@ impl Request {
 
     /// Sends the request, and returns a response of any status.
     pub async fn send_unchecked(&self) -> Result<Response, ApiError> {
-        self.exchange(self.client.http.get(self.url.clone())).await
+        self.exchange(self.client.http.get(self.url.clone()), None).await
+    }
+
+    /// As [`Self::send_unchecked`], for an answer in lines that replace each other. `watch` gets the newest line
+    /// whenever one has arrived, and the response keeps none before it.
+    pub async fn send_watching(&self, watch: Watch<'_>) -> Result<Response, ApiError> {
+        self.exchange(self.client.http.get(self.url.clone()), Some(watch)).await
     }
 
     /// Sends the request as a POST with this body, and returns a response of any status.
     pub async fn post_unchecked(&self, body: Bytes) -> Result<Response, ApiError> {
-        self.exchange(self.client.http.post(self.url.clone()).body(body)).await
+        self.exchange(self.client.http.post(self.url.clone()).body(body), None).await
     }
 
-    async fn exchange(&self, request: reqwest::RequestBuilder) -> Result<Response, ApiError> {
+    async fn exchange(
+        &self,
+        request: reqwest::RequestBuilder,
+        watch: Option<Watch<'_>>,
+    ) -> Result<Response, ApiError> {
         let request = request.timeout(self.client.timeout);
         let request =
             self.headers.iter().fold(request, |request, (name, value)| request.header(*name, value));
-        let (path, sent) = (self.url.path().to_owned(), Instant::now());
+
+        let path = self.url.path().to_owned();
+        let sent = Instant::now();
         let failed = |source| ApiError::Transport { path: path.clone(), source };
         let mut response = request.send().await.map_err(failed)?;
-        let (status, headers) = (response.status(), std::mem::take(response.headers_mut()));
-        let Some(body) = read_body(response, self.client.body_bytes_max).await.map_err(failed)? else {
+
+        let status = response.status();
+        let headers = std::mem::take(response.headers_mut());
+        let watch = watch.filter(|_| status.is_success());
+        let Some(body) = read_body(response, self.client.body_bytes_max, watch).await.map_err(failed)? else {
             return Err(ApiError::TooLarge { path });
         };
 
@@ -173,7 +191,11 @@ impl Request {
 }
 
 /// None if the body would take more memory than `bytes_max`.
-async fn read_body(mut response: reqwest::Response, bytes_max: usize) -> reqwest::Result<Option<Bytes>> {
+async fn read_body(
+    mut response: reqwest::Response,
+    bytes_max: usize,
+    mut watch: Option<Watch<'_>>,
+) -> reqwest::Result<Option<Bytes>> {
     let announced = response.content_length().map_or(0, |bytes| ByteSize(bytes).as_usize());
     let mut body = Vec::new();
     if announced > bytes_max || body.try_reserve_exact(announced).is_err() {
@@ -186,7 +208,38 @@ async fn read_body(mut response: reqwest::Response, bytes_max: usize) -> reqwest
             return Ok(None);
         }
         body.extend_from_slice(&chunk);
+
+        if let Some(watch) = &mut watch
+            && chunk.contains(&b'\n')
+        {
+            watch(newest_line(&mut body));
+        }
     }
 
     Ok(Some(body.into()))
+}
+
+/// Removes all lines before the last complete one, and returns that.
+fn newest_line(body: &mut Vec<u8>) -> &[u8] {
+    let last_break = |bytes: &[u8]| bytes.iter().rposition(|byte| *byte == b'\n');
+    let end = last_break(body).unwrap_or(0);
+    let start = last_break(&body[..end]).map_or(0, |position| position + 1);
+
+    body.drain(..start);
+    &body[..end - start]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_newest_line_and_what_follows_it_are_kept() {
+        let mut body = b"one\ntwo\nthr".to_vec();
+        assert_eq!(newest_line(&mut body), b"two");
+
+        body.extend(b"ee\n");
+        assert_eq!(newest_line(&mut body), b"three");
+        assert_eq!(body, b"three\n");
+    }
 }

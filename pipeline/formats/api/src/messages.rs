@@ -26,6 +26,11 @@ pub struct SearchResponse {
     pub suggestions: Vec<Suggestion>,
     /// Why a streamed answer is partial.
     pub message: String,
+    /// Whether it is the last line of a streamed answer.
+    pub done: bool,
+    /// How far back a streamed search has looked, in Unix nanoseconds. Its last line has it if the time ran out.
+    #[serde(rename = "searchedSince")]
+    pub searched_since: Option<Number<u64>>,
     /// Why a streamed search failed after its first line.
     pub error: Option<StreamError>,
 }

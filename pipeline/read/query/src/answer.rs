@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use futures::future::BoxFuture;
+use jiff::Timestamp;
+use vivace_model::UnixNanos;
 use vivace_proto::internal::JobCosts;
 
 use crate::{MemoryPermit, QueryError};
@@ -84,6 +86,8 @@ pub struct Warnings {
     pub remote: Option<String>,
     /// Some traces without a root were not followed beyond the time range.
     pub far_traces: bool,
+    /// A search for the newest traces has only looked back to this time, which is a whole second.
+    pub searched_since: Option<UnixNanos>,
 }
 
 impl Warnings {
@@ -97,6 +101,7 @@ impl Warnings {
         self.damaged.extend(other.damaged);
         self.remote = self.remote.take().or(other.remote);
         self.far_traces |= other.far_traces;
+        self.searched_since = self.searched_since.max(other.searched_since);
     }
 
     /// Whether the answer is complete and exact.
@@ -106,7 +111,7 @@ impl Warnings {
 
     /// Whether a limit has cut the answer, or a part of it is omitted.
     pub const fn is_cut(&self) -> bool {
-        self.truncated.is_some() || !self.omitted.is_empty()
+        self.truncated.is_some() || !self.omitted.is_empty() || self.searched_since.is_some()
     }
 
     /// Whether the answer is from a sample, and has no other warning.
@@ -116,7 +121,7 @@ impl Warnings {
 
     /// Whether some spans that may match were not read.
     pub fn lacks_spans(&self) -> bool {
-        !self.damaged.is_empty() || self.remote.is_some() || self.far_traces
+        !self.damaged.is_empty() || self.remote.is_some() || self.far_traces || self.searched_since.is_some()
     }
 
     /// All warnings in one line, if there are any.
@@ -125,6 +130,10 @@ impl Warnings {
 
         if let Some(reason) = &self.truncated {
             reasons.push(reason.clone());
+        }
+        if let Some(since) = self.searched_since {
+            reasons
+                .push(format!("the search ran out of time, and has only looked back to {}", rfc_3339(since)));
         }
         for Omission { loss, cause } in &self.omitted {
             reasons.push(format!("{loss}: {cause}"));
@@ -170,6 +179,11 @@ impl Warnings {
 
         format!("spans are missing because these files are damaged: {}{more}", named.join(", "))
     }
+}
+
+/// A time as the parameters of requests take it.
+pub(crate) fn rfc_3339(time: UnixNanos) -> String {
+    Timestamp::from_nanosecond(time.0.into()).expect("64 bits of nanoseconds end in 2554").to_string()
 }
 
 /// A part that an answer does without.

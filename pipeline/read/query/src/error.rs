@@ -86,6 +86,19 @@ pub enum QueryError {
     /// The query has reached its timeout.
     #[error("query was not answered within {0}")]
     Timeout(humantime::FormattedDuration),
+    /// A search for the newest traces has reached its timeout, after a part of its range.
+    #[error(
+        "query was not answered within {timeout}: it has looked back to {searched_since}, and found {found}. \
+         Search the times before and after that one by one"
+    )]
+    Unfinished {
+        /// How long it could take.
+        timeout: humantime::FormattedDuration,
+        /// From when on it has searched all.
+        searched_since: String,
+        /// The number of traces since then, with its noun.
+        found: String,
+    },
     /// The work on the query panicked.
     #[error("internal error: the query {0}")]
     Panicked(Panicked),
@@ -180,6 +193,7 @@ impl QueryError {
             | Self::Remote(_)
             | Self::Job(_)
             | Self::Timeout(_)
+            | Self::Unfinished { .. }
             | Self::Stopped => ErrorKind::Unavailable,
         }
     }

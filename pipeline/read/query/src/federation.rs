@@ -38,6 +38,11 @@ impl Engine {
         remote.covers(&query.caller, time.start).then_some((remote, time))
     }
 
+    /// The end of the time in which Tempo may have traces of a search; none if it is not asked.
+    pub(crate) fn remote_end(&self, query: &SearchQuery) -> Option<UnixNanos> {
+        self.remote_part(query).map(|(_, time)| time.end)
+    }
+
     /// Adds Tempo's traces to those that Vivace has found in the whole time range.
     /// Returns the warning of the remote source.
     pub(crate) async fn add_remote_traces(

@@ -3,6 +3,7 @@
 
 mod refusals;
 pub(crate) mod runner;
+mod scan_meter;
 mod scheduler;
 
 use futures::{StreamExt, TryStreamExt, stream};

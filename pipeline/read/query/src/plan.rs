@@ -40,6 +40,7 @@ use std::ops::Range;
 use vivace_api::plan::AccessPath;
 use vivace_job::FollowUp;
 use vivace_model::UnixNanos;
+use vivace_model::scan::Condition;
 use vivace_proto::internal::Search;
 use vivace_proto::internal::search::Kind;
 use vivace_traceql::CompiledQuery;
@@ -83,6 +84,7 @@ impl SearchQuery {
             blocks,
             portion: Portion::All,
             full_traces: compiled.needs_full_trace(),
+            may_skip: !matches!(compiled.condition(), Condition::Always),
             suits,
         })
     }

@@ -4,6 +4,7 @@ mod candidate;
 mod limit_share;
 mod locations;
 pub(crate) mod sample_rate;
+mod searched_since;
 pub(crate) mod series;
 mod series_results;
 mod shard_traces;

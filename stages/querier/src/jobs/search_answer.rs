@@ -40,7 +40,8 @@ impl SearchAnswer {
 
     /// The answer as messages; `permit` is dropped with the stream.
     pub(crate) fn into_stream(self, permit: impl Send + 'static) -> PartStream<SearchJobPart> {
-        let Self { outcome, through, metrics, memory } = self;
+        let Self { outcome, through, mut metrics, memory } = self;
+        metrics.processors = u32::try_from(*vivace_compute::PROCESSORS).unwrap_or(u32::MAX);
         let permits = (permit, memory);
 
         let mut bounded = Vec::new();

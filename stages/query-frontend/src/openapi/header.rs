@@ -30,10 +30,11 @@ const HISTORY_GAP: Header = Header::text(
 );
 const TRUNCATED: Header = Header {
     name: "X-Vivace-Truncated",
-    description: "The answer is partial: a limit has cut it. Lists of tags say so only here.",
+    description: "The answer is partial: a limit has cut it.",
     values: Values::True,
 };
-const WARNING: Header = Header::text("X-Vivace-Warning", "Why else the answer may be partial.");
+const WARNING: Header =
+    Header::text("X-Vivace-Warning", "Why a list of tags is cut, or why else the answer may be partial.");
 const SERVER_TIMING: Header = Header::text(
     "Server-Timing",
     "What the answer cost: processor time, requests to the object store, and bytes by their source.",

@@ -1,11 +1,11 @@
 //! Converts results to the messages of Tempo's API, for HTTP and gRPC alike.
 //! Owns: the format of values, ids and times. Does not own: JSON (`json`).
 
-use vivace_proto::internal::{Label, label_value};
+use vivace_proto::internal::{FoundTags, Label, label_value};
 use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::common::{AnyValue, KeyValue};
 use vivace_proto::tempopb::{MetadataMetrics, SearchMetrics};
-use vivace_query::Totals;
+use vivace_query::{Answer, Totals};
 use vivace_traceql::ast::{Kind, Literal, Status};
 
 mod search_responses;
@@ -35,9 +35,11 @@ pub(crate) fn search_metrics(totals: &Totals) -> SearchMetrics {
     }
 }
 
-/// Metrics of a lookup.
-pub(crate) fn metadata_metrics(totals: &Totals) -> MetadataMetrics {
+/// Metrics of a lookup, and whether its list is cut.
+pub(crate) fn metadata_metrics(found: &Answer<FoundTags>) -> MetadataMetrics {
+    let totals = &found.totals;
     MetadataMetrics {
+        truncated: found.value.truncated,
         inspected_bytes: totals.bytes_inspected,
         total_jobs: narrow(totals.jobs),
         completed_jobs: narrow(totals.jobs_completed),

@@ -13,6 +13,9 @@ pub(super) const INTRINSIC_SCOPE: &str = "intrinsic";
 /// No attribute in the first version of the API: `tags=error=true` finds spans with that status.
 const ERROR_TAG: &str = "error";
 
+const CUT: &str = "the list is cut: it has only the first names or values (limit, VIVACE_QUERY_FRONTEND_TAGS_MAX), \
+                   and no value over 64 KiB; narrow the filter or the time range";
+
 /// The parameters of a lookup.
 pub(super) struct TagLookup {
     pub(super) subject: Subject,
@@ -51,7 +54,13 @@ impl TagLookup {
             }
         };
         let filter = engine.parse_filter(caller, &self.filter).await?;
-        engine.tags(caller, TagsRequest { tags, filter, range: self.range, limit: self.limit }, reports).await
+        let request = TagsRequest { tags, filter, range: self.range, limit: self.limit };
+
+        let mut found = engine.tags(caller, request, reports).await?;
+        if found.value.truncated {
+            found.warnings.truncated = Some(CUT.to_owned());
+        }
+        Ok(found)
     }
 }
 

@@ -1,11 +1,15 @@
-//! A scan that cannot finish is refused before it begins.
+//! A scan that cannot finish is refused before it begins, or after its first jobs.
+
+use std::sync::Arc;
+use std::time::Duration;
 
 use vivace_ledger::{BlockMeta, EntryBody, Proposal};
-use vivace_model::{BlockId, Offset, OffsetRange, Partition, UnixNanos};
+use vivace_model::{BlockId, Offset, OffsetRange, Partition, UnixNanos, nanos};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
-use vivace_proto::internal::{FoundSeries, FoundTraces, SearchJob};
+use vivace_proto::internal::{FoundSeries, FoundTraces, JobCosts, SearchJob, SearchJobMetrics};
 
+use super::fixture::Fixture;
 use super::scripted::{Scripted, block_at};
 use crate::Config;
 
@@ -22,7 +26,8 @@ async fn the_spans_of_a_range_decide_and_not_its_length() {
     let chain = fixture.chain(Partition(0));
     let (state, offsets) = (chain.load().await.unwrap(), OffsetRange::new(Offset(1), Offset(2)));
     let small = BlockMeta::clone(&state.live().to_vec()[0]);
-    let (id, end_max) = (BlockId::new(small.created, [9; 10]), UnixNanos::from_secs(31 * DAY));
+    let id = BlockId::new(small.created, [9; 10]);
+    let end_max = UnixNanos::from_secs(31 * DAY);
     let month = BlockMeta { id, offsets, rows: 4_000_000_000, end_max, ..small };
     let body = EntryBody::Ingested { offsets, blocks: vec![month], rejected: vec![], last: None };
     chain.append(&state, &Proposal::new(body, Default::default())).await.unwrap();
@@ -48,4 +53,63 @@ async fn the_spans_of_a_range_decide_and_not_its_length() {
     for (path, days) in [(spans, 10), (traces, 1), ("search?q=%7B%7D", 30)] {
         assert_eq!(get(path, days).await.status, 200, "{path}");
     }
+}
+
+/// A hundred blocks of two million spans in one day. Each takes so long on one of two processors.
+async fn day_of_blocks(cpu: Duration) -> (Arc<Scripted>, Fixture) {
+    let querier = Scripted::new(|_| Ok(Found::Series(FoundSeries::default())));
+    let costs = Some(JobCosts { cpu: nanos(cpu), ..JobCosts::default() });
+    *querier.metrics.lock() = SearchJobMetrics { costs, processors: 2, ..SearchJobMetrics::default() };
+
+    let fixture = querier.fixture(Config::default()).await;
+    block_at(&fixture, 0, DAY).await;
+    let chain = fixture.chain(Partition(0));
+
+    for number in 1..=100 {
+        let state = chain.load().await.unwrap();
+        let small = BlockMeta::clone(&state.live().to_vec()[0]);
+        let offsets = OffsetRange::new(Offset(number), Offset(number + 1));
+        let start_min = UnixNanos::from_secs(DAY + 600 * number);
+        let end_max = start_min.after(Duration::from_mins(9));
+
+        let id = BlockId::new(small.created, [100 + number as u8; 10]);
+        let block = BlockMeta { id, offsets, rows: 2_000_000, start_min, end_max, ..small };
+        let body = EntryBody::Ingested { offsets, blocks: vec![block], rejected: vec![], last: None };
+        chain.append(&state, &Proposal::new(body, Default::default())).await.unwrap();
+    }
+
+    fixture.refresh().await;
+    (querier, fixture)
+}
+
+fn rate_since(start: u64) -> String {
+    format!("/api/metrics/query?q=%7B%7D%7Crate()by(span.a)&start={start}&end={}", 2 * DAY)
+}
+
+#[tokio::test]
+async fn a_costly_scan_is_refused_after_its_first_jobs() {
+    let (querier, fixture) = day_of_blocks(Duration::from_secs(2)).await;
+
+    let refused = fixture.get(&rate_since(DAY), &[]).await;
+
+    assert_eq!((refused.status.as_u16(), refused.header("x-vivace-error-code")), (400, "range_too_long"));
+    assert!(refused.text().contains("such as 5h"), "{}", refused.text());
+    assert!(querier.finds().len() < 12, "{} jobs", querier.finds().len());
+}
+
+#[tokio::test]
+async fn a_scan_that_would_just_finish_is_not_refused() {
+    let (_, fixture) = day_of_blocks(Duration::from_millis(600)).await;
+    assert_eq!(fixture.get(&rate_since(DAY), &[]).await.status, 200);
+}
+
+#[tokio::test]
+async fn cached_blocks_do_not_count_for_a_refusal() {
+    let (querier, fixture) = day_of_blocks(Duration::from_millis(1)).await;
+    let older = rate_since(DAY).replace(&format!("end={}", 2 * DAY), &format!("end={}", DAY + 600 * 91));
+    assert_eq!(fixture.get(&older, &[]).await.status, 200);
+
+    querier.metrics.lock().costs =
+        Some(JobCosts { cpu: nanos(Duration::from_secs(2)), ..JobCosts::default() });
+    assert_eq!(fixture.get(&rate_since(DAY), &[]).await.status, 200);
 }

@@ -139,3 +139,19 @@ test("a search that waits, is partial or fails says so", async ({ page, demo }) 
   await expect(page.getByRole("alert")).toContainText("Ask for less");
   await expectAccessible(page);
 });
+
+test("a search whose time runs out says how far it has looked, and goes on from there", async ({ page, demo }) => {
+  const searchedSince = `${Date.now() + 60_000}000000`;
+  const line = { traces: [], metrics: {}, done: true, searchedSince, message: "the search ran out of time" };
+  await answerOnce(page, "search", 200, `${JSON.stringify(line)}\n`);
+
+  await page.goto(`${demo.server.url}/search?${demo.times}`);
+  await expect(page.getByRole("heading", { name: "No trace matches so far" })).toBeVisible();
+  await expect(page.locator("[data-state=partial]")).toContainText("Incomplete. Looked back to");
+
+  const rest = page.waitForRequest((request) => new URL(request.url()).searchParams.get("end") === searchedSince);
+  await page.getByRole("button", { name: "Search further back" }).click();
+  await rest;
+  await expect(page.locator("[data-row]")).toHaveCount(50);
+  await expect(page.getByRole("button", { name: "Search further back" })).toHaveCount(0);
+});

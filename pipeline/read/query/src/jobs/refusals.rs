@@ -1,4 +1,5 @@
-//! Refuses a search that is too large, or cannot finish before its timeout, before it reads anything.
+//! Refuses a search that is too large, or cannot finish before its timeout: by its plan if no query could, and
+//! otherwise by what its first scans have cost.
 //! Guarantee: a caller with a mask learns no sizes from the message.
 
 use std::time::Duration;
@@ -17,6 +18,12 @@ const SPANS_PER_SECOND: f64 = 50e6;
 const FULL_TRACES_FACTOR: f64 = 10.0;
 /// The suggested range is for this share of the limit, as most queries cost more than the cheapest.
 const SUGGESTED_SHARE: f64 = 0.2;
+/// Hardly any query scans fewer spans in a second on one querier.
+const SPANS_PER_SECOND_MIN: f64 = 1e6;
+/// The rest of a scan may be this many times as fast as its beginning.
+const SPEED_MARGIN: f64 = 1.3;
+/// The suggested range is for this share of what a measured speed allows.
+const MEASURED_SUGGESTED_SHARE: f64 = 0.7;
 
 impl Engine {
     /// About the spans that blocks have of a search's tenants and time.
@@ -85,18 +92,43 @@ impl Engine {
         let timeout = self.query_timeout(&query.caller);
         let spans_max = per_second * timeout.as_secs_f64() * queriers.max(1) as f64;
 
-        if spans > spans_max { Err(too_many_spans(query, spans, spans_max, timeout)) } else { Ok(()) }
+        if spans > spans_max {
+            return Err(too_many_spans(query, spans, SUGGESTED_SHARE * spans_max, timeout));
+        }
+        Ok(())
+    }
+
+    /// Whether a scan of so many spans may reach its timeout.
+    pub(super) fn is_long_scan(&self, query: &SearchQuery, spans: f64, queriers: usize) -> bool {
+        spans
+            > SPANS_PER_SECOND_MIN * self.query_timeout(&query.caller).as_secs_f64() * queriers.max(1) as f64
+    }
+
+    /// Refuses a scan of so many spans if it would not finish even on idle queriers, at the speed that was measured.
+    pub(super) fn check_speed(
+        &self,
+        query: &SearchQuery,
+        spans: f64,
+        spans_per_second: f64,
+    ) -> Result<(), QueryError> {
+        let timeout = self.query_timeout(&query.caller);
+        let spans_max = spans_per_second * timeout.as_secs_f64();
+
+        if spans > SPEED_MARGIN * spans_max {
+            return Err(too_many_spans(query, spans, MEASURED_SUGGESTED_SHARE * spans_max, timeout));
+        }
+        Ok(())
     }
 }
 
-fn too_many_spans(query: &SearchQuery, spans: f64, spans_max: f64, timeout: Duration) -> QueryError {
+fn too_many_spans(query: &SearchQuery, spans: f64, suggested_spans: f64, timeout: Duration) -> QueryError {
     let mut estimate = "more spans".to_owned();
     let mut range = "a shorter time range".to_owned();
 
     if !query.caller.is_masked() {
         estimate = format!("about {} spans, more", estimated_count(spans));
         if let Window::Of(time) = &query.blocks {
-            let length = time.end.since(time.start).mul_f64(SUGGESTED_SHARE * spans_max / spans);
+            let length = time.end.since(time.start).mul_f64(suggested_spans / spans);
             range = format!("{range} such as {}", format_duration(in_one_unit(length)));
         }
     }

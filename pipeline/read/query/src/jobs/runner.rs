@@ -20,6 +20,7 @@ use vivace_model::{ByteSize, Partition, TenantId, UnixNanos};
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{JobCosts, SearchJobMetrics};
 
+use super::scan_meter::ScanMeter;
 use super::scheduler::{PlannedJob, Scheduler, Ticket};
 use crate::plan::{Findings, Plan, Planner, Priority, SearchQuery, Summaries, Usage, Work};
 use crate::queriers::{JobFailure, SearchJobAnswer, UnreadableBlock};
@@ -58,6 +59,7 @@ pub(crate) struct JobRunner<'a> {
     rule: ReachRule,
     shards: Vec<Shard<'a>>,
     scheduler: Scheduler,
+    meter: ScanMeter,
     tasks: FuturesUnordered<BoxFuture<'a, TaskResult>>,
     /// Limits requests to queriers: a job of several blocks sends several.
     requests: Arc<Semaphore>,
@@ -104,6 +106,8 @@ struct FinishedJob {
     ticket: Ticket,
     generation: u64,
     job: PlannedJob,
+    /// What the meter has counted for it.
+    spans: f64,
     /// None if it was stopped.
     result: Option<Result<SearchJobAnswer, JobFailure>>,
 }
@@ -117,6 +121,7 @@ impl<'a> JobRunner<'a> {
     ) -> Result<Self, QueryError> {
         let config = &engine.config;
         let jobs_max = engine.jobs_max();
+        let queriers = engine.dispatcher.queriers.reachable();
         let mut runner = Self {
             engine,
             query,
@@ -125,9 +130,10 @@ impl<'a> JobRunner<'a> {
             rule: ReachRule::new(config.trace_slack, config.trace_slack_without_root, engine.clock.now()),
             shards: Vec::new(),
             scheduler: Scheduler::new(jobs_max),
+            meter: ScanMeter::new(queriers),
             tasks: FuturesUnordered::new(),
             requests: Arc::new(Semaphore::new(jobs_max)),
-            queriers: engine.dispatcher.queriers.reachable(),
+            queriers,
             may_split: true,
             subjob_memory: engine.memory.empty(Part::Groups),
             warnings: Warnings::default(),
@@ -208,6 +214,7 @@ impl<'a> JobRunner<'a> {
         loop {
             // A shard that is planned again may have more to scan.
             self.check_scan()?;
+            self.check_speed()?;
             self.start_jobs(&is_needed);
 
             match self.tasks.next().await {
@@ -337,9 +344,36 @@ impl<'a> JobRunner<'a> {
         Ok(())
     }
 
+    fn scan_spans(&self) -> f64 {
+        self.shards.iter().map(|shard| shard.scan_spans).sum()
+    }
+
     fn check_scan(&self) -> Result<(), QueryError> {
-        let spans = self.shards.iter().map(|shard| shard.scan_spans).sum();
-        self.unless_dry_run(self.engine.check_scan(self.query, spans, self.queriers))
+        self.unless_dry_run(self.engine.check_scan(self.query, self.scan_spans(), self.queriers))
+    }
+
+    /// Refuses a search that needs all its jobs, once their cost shows that it cannot finish.
+    fn check_speed(&mut self) -> Result<(), QueryError> {
+        let Some(speed) = self.meter.take_speed() else { return Ok(()) };
+        if self.query.is_for_newest() || self.engine.check_speed(self.query, self.scan_spans(), speed).is_ok()
+        {
+            return Ok(());
+        }
+
+        // Cached results cost nothing. Looking for them takes time, so only a search that seems too long does.
+        let mut waiting_spans = 0.0;
+        for PlannedJob { shard, work } in self.scheduler.waiting() {
+            let Some(planner) = self.planner(*shard) else { continue };
+            if !self.engine.cache.contains(work, &planner.job(work, self.shards[*shard].limit)) {
+                waiting_spans += work.evaluated_spans(&planner.query.blocks);
+            }
+        }
+
+        // A refusal saves nothing once all jobs have started.
+        if waiting_spans == 0.0 {
+            return Ok(());
+        }
+        self.engine.check_speed(self.query, self.meter.started_spans() + waiting_spans, speed)
     }
 
     /// A dry run notes a refusal, and goes on.
@@ -355,9 +389,15 @@ impl<'a> JobRunner<'a> {
 
     fn start_jobs(&mut self, is_needed: impl Fn(Priority) -> bool) {
         let engine = self.engine;
+        let is_long = engine.is_long_scan(self.query, self.scan_spans(), self.queriers);
 
         while let Some(PlannedJob { shard, work }) = self.scheduler.next(&is_needed) {
             let planner = self.planner(*shard).expect("a shard has no waiting job while it is planned again");
+            let spans = work.evaluated_spans(&planner.query.blocks);
+            if is_long && !self.meter.admits(spans) {
+                return;
+            }
+
             let Shard { stop, generation, limit, .. } = &self.shards[*shard];
             let message = planner.job(work, *limit);
             let generation = *generation;
@@ -365,20 +405,22 @@ impl<'a> JobRunner<'a> {
 
             let is_cached = self.scheduler.is_paced() && engine.cache.contains(work, &message);
             let Some((ticket, job)) = self.scheduler.start(is_cached) else { return };
+            self.meter.start(spans);
 
             let requests = Arc::clone(&self.requests);
             let task = async move {
                 let result = stop.run_until_cancelled(engine.answer(&job.work, message, &requests)).await;
-                TaskResult::Job(Box::new(FinishedJob { ticket, generation, job, result }))
+                TaskResult::Job(Box::new(FinishedJob { ticket, generation, job, spans, result }))
             };
             self.tasks.push(task.boxed());
         }
     }
 
     fn job_finished(&mut self, finished: FinishedJob) -> Result<Option<RunnerEvent>, QueryError> {
-        let FinishedJob { ticket, generation, job, result } = finished;
-        let traces = if let Some(Ok(answer)) = &result { answer.traces() } else { 0 };
-        self.scheduler.finish(ticket, traces);
+        let FinishedJob { ticket, generation, job, spans, result } = finished;
+        let answer = result.as_ref().and_then(|result| result.as_ref().ok());
+        self.scheduler.finish(ticket, answer.map_or(0, SearchJobAnswer::traces));
+        self.meter.finish(spans, answer.map(|answer| &answer.metrics));
 
         match result {
             // The shard was reset meanwhile.
@@ -499,6 +541,7 @@ impl Drop for JobRunner<'_> {
                 unsuitable: self.query.suits.rejections(),
                 must_scan: self.query.suits.is_none(),
                 stops_early: self.query.trace_order(),
+                may_skip: self.query.may_skip,
                 asks_for_sample: self.query.search.sample_rate().is_some(),
                 exceeds_size_limit: self.exceeds_size_limit,
                 start: Some(UnixNanos(self.query.search.start)),

@@ -124,6 +124,11 @@ impl Scheduler {
         (has_slot && is_wanted && is_admitted).then_some(job)
     }
 
+    /// The jobs that have not started.
+    pub(super) fn waiting(&self) -> impl Iterator<Item = &PlannedJob> {
+        self.waiting.iter()
+    }
+
     /// Whether starting the next job depends on its results being cached.
     pub(super) const fn is_paced(&self) -> bool {
         self.pace.is_some()

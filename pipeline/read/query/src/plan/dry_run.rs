@@ -28,6 +28,8 @@ pub(crate) struct Findings {
     pub(crate) must_scan: bool,
     /// The order in which it finds traces, if it ends as soon as it has the first ones.
     pub(crate) stops_early: Option<TraceOrder>,
+    /// Whether its scans may skip row groups, so that they read fewer spans than planned.
+    pub(crate) may_skip: bool,
     pub(crate) asks_for_sample: bool,
     /// Whether it has too many jobs, or too large blocks.
     pub(crate) exceeds_size_limit: bool,
@@ -48,6 +50,7 @@ impl DryRun {
         findings.unsuitable.extend(search.unsuitable);
         findings.must_scan |= search.must_scan;
         findings.stops_early = findings.stops_early.or(search.stops_early);
+        findings.may_skip |= search.may_skip;
         findings.asks_for_sample |= search.asks_for_sample;
         findings.exceeds_size_limit |= search.exceeds_size_limit;
         findings.start = findings.start.into_iter().chain(search.start).min();

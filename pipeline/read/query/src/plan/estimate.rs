@@ -1,4 +1,5 @@
 //! Estimates how much work reads, as if the spans of a block were spread evenly over its time.
+//! Guarantee: a span with a wrong clock does not shrink the estimate of its block to nothing.
 
 use std::time::Duration;
 
@@ -11,6 +12,14 @@ use super::planner::SearchQuery;
 use super::scope::{ROW_GROUP_ROWS, Window};
 use super::usage::{Amount, Usage};
 use super::work::{Plan, SpanPart, SpanScan, TracePart, TraceScan, Work};
+
+/// A block has what arrived on one date. If its time is longer than this, a few spans may have stretched it.
+const USUAL_LENGTH_MAX: Duration = Duration::from_hours(25);
+/// The spans of such a block are taken to lie within this time. Blocks have a limited size, so the guess may move some
+/// spans across the edge of a range, but a long range counts them all.
+const CORE_LENGTH: Duration = Duration::from_hours(1);
+/// A span that is older than its block by more than this has a wrong clock.
+const AGE_MAX: Duration = Duration::from_hours(366 * 24);
 
 impl Work {
     /// The blocks that it scans, or that a lookup decides on. Those of tentative work and subjobs count elsewhere.
@@ -29,6 +38,24 @@ impl Work {
     /// About the spans that it scans in the window of its search.
     pub(crate) fn scan_spans(&self, window: &Window) -> f64 {
         self.own_blocks().map(|block| block.rows as f64 * self.share(block, window)).sum()
+    }
+
+    /// About the spans to which its processor time is proportional; 0 if there are none such. Unlike
+    /// [`Self::scan_spans`], this counts for the jobs that do the work, not for the one that stands for them.
+    pub(crate) fn evaluated_spans(&self, window: &Window) -> f64 {
+        match self {
+            Self::Spans(_) => self.scan_spans(window),
+            Self::FullTraces(TraceScan { blocks, part: TracePart::Window(starts), .. }) => {
+                let own_blocks =
+                    blocks.iter().filter(|block| (starts.first..=starts.last).contains(&block.end_max.0));
+                own_blocks.map(|block| spans_in(block, window)).sum()
+            }
+            Self::Subjob(planned) => {
+                let row_groups = planned.subjob.subset.as_ref().map_or(0, |subset| subset.row_groups.len());
+                planned.block.rows.min(row_groups as u64 * ROW_GROUP_ROWS) as f64
+            }
+            _ => 0.0,
+        }
     }
 
     /// About the spans that it answers for, unless it leaves some to a follow-up.
@@ -125,7 +152,77 @@ fn share_in(block: &BlockMeta, window: &Window) -> f64 {
 }
 
 fn share_during(block: &BlockMeta, time: &TimeRange) -> f64 {
-    let block_end = block.end_max.after(Duration::from_nanos(1));
-    let overlap = time.end.min(block_end).since(time.start.max(block.start_min));
-    overlap.div_duration_f64(block_end.since(block.start_min))
+    let block_time = block.start_min..block.end_max.after(Duration::from_nanos(1));
+    let even_share = share_of(&block_time, time);
+    if block_time.end.since(block_time.start) <= USUAL_LENGTH_MAX {
+        return even_share;
+    }
+
+    // An import may really fill such a block evenly. The ledger cannot tell, so the larger share counts.
+    even_share.max(share_of(&core_of(block), time))
+}
+
+/// Where most spans of a stretched block are: at an edge that is plausible, or else before its creation.
+fn core_of(block: &BlockMeta) -> TimeRange {
+    let is_end_plausible = block.end_max <= block.created.after(CORE_LENGTH);
+    let is_start_plausible = block.created.since(block.start_min) <= AGE_MAX;
+
+    let end = if is_end_plausible {
+        block.end_max
+    } else if is_start_plausible {
+        block.created.min(block.start_min.after(CORE_LENGTH))
+    } else {
+        block.created
+    };
+    block.start_min.max(end.before(CORE_LENGTH))..end
+}
+
+/// The share of `whole` that lies in `time`; 0 if it is empty.
+fn share_of(whole: &TimeRange, time: &TimeRange) -> f64 {
+    let overlap = time.end.min(whole.end).since(time.start.max(whole.start));
+    if overlap.is_zero() { 0.0 } else { overlap.div_duration_f64(whole.end.since(whole.start)) }
+}
+
+#[cfg(test)]
+mod tests {
+    use vivace_model::UnixNanos;
+    use vivace_model::time_units::{DAY, HOUR, MINUTE};
+
+    use super::*;
+    use crate::plan::examples::block;
+
+    const NOW: u64 = 20_000 * DAY;
+    const YEAR_2100: u64 = 47_482 * DAY;
+
+    /// The estimated spans of the last day, of a block with 1,000 spans that was made just now.
+    fn spans_of_last_day(start_min: u64, end_max: u64) -> f64 {
+        let block = BlockMeta {
+            rows: 1000,
+            start_min: UnixNanos(start_min),
+            created: UnixNanos(NOW),
+            ..block(end_max)
+        };
+        spans_during(&block, &(UnixNanos(NOW - DAY)..UnixNanos(NOW))).round()
+    }
+
+    #[test]
+    fn a_span_with_a_wrong_clock_does_not_shrink_the_estimate_of_its_block() {
+        for start_min in [NOW - 2 * HOUR, NOW - 2 * MINUTE, NOW - 5 * DAY, 0] {
+            assert_eq!(spans_of_last_day(start_min, NOW - MINUTE), 1000.0, "{start_min}");
+        }
+        for start_min in [NOW - 2 * HOUR, NOW - 2 * MINUTE, 0] {
+            assert_eq!(spans_of_last_day(start_min, YEAR_2100), 1000.0, "{start_min}");
+        }
+    }
+
+    #[test]
+    fn a_stretched_block_of_another_day_counts_for_nothing() {
+        assert_eq!(spans_of_last_day(0, NOW - 3 * DAY), 0.0);
+        assert_eq!(spans_of_last_day(NOW - 3 * DAY, YEAR_2100), 0.0);
+    }
+
+    #[test]
+    fn a_usual_block_counts_by_its_overlap() {
+        assert_eq!(spans_of_last_day(NOW - DAY - 3 * HOUR, NOW - DAY + HOUR), 250.0);
+    }
 }

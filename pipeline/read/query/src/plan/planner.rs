@@ -28,6 +28,8 @@ pub(crate) struct SearchQuery {
     pub(crate) portion: Portion,
     /// Whether its jobs have to assemble full traces.
     pub(crate) full_traces: bool,
+    /// Whether queriers may skip row groups by its filter.
+    pub(crate) may_skip: bool,
     pub(crate) suits: Suitability,
 }
 

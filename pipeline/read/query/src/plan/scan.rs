@@ -9,10 +9,12 @@ use super::planner::Planner;
 use super::scope::Window;
 use super::work::{Blocks, SpanPart, SpanScan, TracePart, TraceScan, Work};
 
-/// A search for the newest full traces has at most this many jobs in a partition, each with at least this many times
-/// the spans of other jobs: every one of them opens all blocks, and reads the recent data.
-const WINDOWS_MAX: u64 = 8;
+/// A search for the newest full traces has this many windows in a partition, if their size allows it.
+const WINDOWS_AIM: u64 = 8;
+/// A window has at least this many times the spans of other jobs, because each opens all blocks.
 const WINDOW_JOBS_MIN: u64 = 4;
+/// Beyond this many times their spans it ends, so that its time and its memory do not grow with the range.
+const WINDOW_JOBS_MAX: u64 = 8;
 
 impl Planner<'_> {
     /// Scans a part of the range, in blocks and in recent data.
@@ -82,8 +84,9 @@ impl Planner<'_> {
     fn windows(&self) -> Vec<StartWindow> {
         let blocks = self.blocks(&self.query.blocks);
         let all_rows: u64 = blocks.iter().map(|block| block.rows).sum();
+        let rows_of = |jobs: u64| self.config.job_rows_max.saturating_mul(jobs);
         let rows_min =
-            all_rows.div_ceil(WINDOWS_MAX).max(self.config.job_rows_max.saturating_mul(WINDOW_JOBS_MIN));
+            all_rows.div_ceil(WINDOWS_AIM).clamp(rows_of(WINDOW_JOBS_MIN), rows_of(WINDOW_JOBS_MAX));
 
         let mut windows = Vec::new();
         let mut last = u64::MAX;

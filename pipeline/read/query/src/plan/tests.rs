@@ -125,7 +125,8 @@ fn count_kinds(jobs: &[Work]) -> String {
 fn snapshot(month: &Month, query: &SearchQuery, matches: Matches) -> String {
     let planner = month.planner(query);
     let plan = planner.plan();
-    let mut findings = Findings { stops_early: query.trace_order(), ..Findings::default() };
+    let mut findings =
+        Findings { stops_early: query.trace_order(), may_skip: query.may_skip, ..Findings::default() };
     findings.usage.add_plan(query, &plan, None);
 
     let mut later_jobs = Vec::new();

@@ -29,6 +29,7 @@ pub(super) fn summary(findings: &Findings, main_rejection: Option<&Rejection>) -
             AccessPath::Scan => Some(match findings.stops_early {
                 Some(TraceOrder::Newest) => format!("scans up to {spans}, newest first"),
                 Some(TraceOrder::Slowest) => format!("scans up to {spans}, slowest first"),
+                None if findings.may_skip => format!("scans up to {spans}"),
                 None => format!("scans about {spans}"),
             }),
         });

@@ -6,6 +6,8 @@ use vivace_model::reach::{Extent, Reach};
 use vivace_proto::internal::{FoundTrace, TraceSummary};
 use vivace_traceql::TraceOrder;
 
+use super::searched_since::FoundTime;
+
 /// The bytes of a trace id.
 pub(super) type TraceKey = [u8; 16];
 
@@ -53,6 +55,10 @@ impl Candidate {
 
     pub(super) const fn id(&self) -> TraceKey {
         self.sort_key.id
+    }
+
+    pub(super) const fn time(&self) -> FoundTime {
+        FoundTime { start: self.start, end: self.end, is_whole: self.has_all_summaries }
     }
 
     /// Whether it ranks above every trace that unfinished jobs may find. `unread_rank` is none without such jobs.

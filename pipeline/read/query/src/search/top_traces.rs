@@ -7,6 +7,7 @@ use std::cmp::Reverse;
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap, HashSet};
 
+use vivace_model::UnixNanos;
 use vivace_model::reach::{Extent, Reach, ReachRule};
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{FoundTrace, FoundTraces};
@@ -14,6 +15,7 @@ use vivace_traceql::{TraceOrder, TracesMerger, merge_summary};
 
 use super::candidate::{Candidate, SortKey, TraceKey, id_of};
 use super::locations::TraceLocations;
+use super::searched_since::FoundTime;
 use super::shard_traces::ShardTraces;
 use crate::QueryError;
 use crate::jobs::runner::{JobRunner, Purpose};
@@ -254,6 +256,16 @@ impl TopTraces {
         }
 
         self.traces_of(&newly_final)
+    }
+
+    /// When the candidates ran.
+    pub(super) fn times(&self) -> Vec<FoundTime> {
+        self.candidates.iter().map(Candidate::time).collect()
+    }
+
+    /// Drops the candidates that ended before a time.
+    pub(super) fn keep_since(&mut self, since: UnixNanos) {
+        self.candidates.retain(|candidate| candidate.time().end >= since.0);
     }
 
     /// The traces of all candidates, final or not.

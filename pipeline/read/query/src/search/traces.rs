@@ -1,5 +1,5 @@
 //! Finds the newest or the slowest traces, up to a limit, and stops when no other can be among them.
-//! Owns: which jobs are still needed, and when the search ends.
+//! Owns: which jobs are still needed, when the search ends, and what it answers if its time runs out.
 //! Does not own: which traces are final (`top_traces`), merging the results of one trace (vivace-traceql).
 //!
 //! Blocks are searched newest first. Once `limit` candidates are known, summaries of their other fragments are
@@ -8,21 +8,32 @@
 //!
 //! The slowest traces may be anywhere, so their jobs go by the greatest duration that they can find instead.
 
+use std::time::Duration;
+
+use humantime::format_duration;
+use tokio::time::{Instant, timeout_at};
 use vivace_memory::{Part, Permit};
+use vivace_model::time_units::{MINUTE, SECOND};
+use vivace_model::{UnixNanos, counted};
 use vivace_proto::internal::FoundTrace;
 use vivace_traceql::TraceOrder;
 
 use super::limit_share::share_of;
 use super::locations::TraceLocations;
+use super::searched_since::searched_since;
 use super::top_traces::TopTraces;
-use crate::answer::Reply;
+use crate::answer::{Reply, rfc_3339};
+use crate::caller::Deadline;
 use crate::jobs::runner::{JobRunner, RunnerEvent};
 use crate::plan::Priority;
 use crate::request::TracesQuery;
-use crate::{Caller, Engine, QueryError, Reports, SearchRequest, compute_over};
+use crate::{Answer, Caller, Engine, QueryError, Reports, SearchRequest, compute_over};
 
 /// With a high limit, sorting the traces after each answer would cost more than it saves.
 const TRACES_PER_UPDATE: usize = 1024;
+/// A search keeps this long, or one in so many parts of its timeout, to complete the traces that it has found.
+const WIND_DOWN_MAX: Duration = Duration::from_secs(1);
+const WIND_DOWN_ONE_IN: u32 = 10;
 
 /// A search for traces that is running.
 struct TraceSearch<'a> {
@@ -36,7 +47,28 @@ struct TraceSearch<'a> {
 
 impl Engine {
     /// The first traces that match, in order. A report that is no snapshot has those that became final since the last.
+    /// A search that runs out of time fails, and says how far back it has looked.
     pub fn search<'a>(
+        &'a self,
+        caller: &'a Caller,
+        request: SearchRequest,
+        reports: Reports<Vec<FoundTrace>>,
+    ) -> Reply<'a, Vec<FoundTrace>> {
+        Box::pin(async move {
+            let answer = self.search_so_far(caller, request, reports).await?;
+            let Some(since) = answer.warnings.searched_since else { return Ok(answer) };
+
+            Err(QueryError::Unfinished {
+                timeout: format_duration(self.query_timeout(caller)),
+                searched_since: rfc_3339(since),
+                found: counted(answer.value.len(), "trace"),
+            })
+        })
+    }
+
+    /// As [`Self::search`], for clients that show warnings. A search for the newest traces that runs out of time
+    /// answers with those since [`Warnings::searched_since`](crate::Warnings::searched_since).
+    pub fn search_so_far<'a>(
         &'a self,
         caller: &'a Caller,
         request: SearchRequest,
@@ -50,7 +82,9 @@ impl Engine {
             let query = compute_over(compile_bytes, move || request.plan(&caller, &config)).await?;
 
             let mut search = TraceSearch::new(self, &query).await?;
-            search.run(&mut reports).await?;
+            if let Some(since) = search.run_in_time(&mut reports).await? {
+                return Ok(search.partial_answer(since, &mut reports));
+            }
 
             let mut answer = search.runner.answer(search.top.all_traces());
             answer.warnings.remote = self.add_remote_traces(&query, &mut answer.value).await?;
@@ -77,6 +111,78 @@ impl<'a> TraceSearch<'a> {
         let top = TopTraces::new(query, &runner, locations, job_limit);
 
         Ok(Self { engine, query, memory: engine.memory.empty(Part::Groups), top, runner })
+    }
+
+    /// Runs the search, but stops shortly before its deadline if it has got anywhere. Returns how far back that is.
+    async fn run_in_time(
+        &mut self,
+        reports: &mut Reports<Vec<FoundTrace>>,
+    ) -> Result<Option<UnixNanos>, QueryError> {
+        if let Some(Deadline { began, limit }) = self.query.search.caller.deadline {
+            let wind_down = WIND_DOWN_MAX.min(limit / WIND_DOWN_ONE_IN);
+            let stop_at = began + (limit - wind_down);
+            if let Ok(result) = timeout_at(stop_at, self.run(reports)).await {
+                return result.map(|()| None);
+            }
+
+            self.top.update();
+            if self.searched_since().is_some() {
+                self.complete_traces(stop_at + wind_down / 2).await?;
+            }
+            if let Some(since) = self.searched_since() {
+                return Ok(Some(since));
+            }
+        }
+
+        self.run(reports).await.map(|()| None)
+    }
+
+    /// Fetches the summaries of all candidates, as far as the time allows. It starts no further scans.
+    async fn complete_traces(&mut self, until: Instant) -> Result<(), QueryError> {
+        while !self.top.has_all_summaries() {
+            self.top.request_summaries(&mut self.runner, None);
+
+            let Ok(event) = timeout_at(until, self.runner.next(|_| false)).await else { break };
+            let Some(event) = event? else { break };
+            self.handle(Some(event))?;
+            self.top.update();
+        }
+        Ok(())
+    }
+
+    /// The time from which the candidates are all traces that match; none if the search cannot tell one.
+    fn searched_since(&self) -> Option<UnixNanos> {
+        let search = &self.query.search;
+        if self.query.order != TraceOrder::Newest || self.top.truncated_shard().is_some() {
+            return None;
+        }
+
+        // Tempo is asked last.
+        let unread = self.runner.unread()?.rank_max(TraceOrder::Newest);
+        let unread = unread.max(self.engine.remote_end(search).unwrap_or_default().0);
+
+        let end = if search.search.end == 0 { self.engine.now().0 } else { search.search.end };
+        // The time is the end of a block, which may be that of a hidden span.
+        let unit = if search.caller.is_masked() { MINUTE } else { SECOND };
+        searched_since(unread, self.top.times(), &(search.search.start..end), unit)
+    }
+
+    /// The traces since a time. Older ones are left out, because the search for the rest finds them again.
+    fn partial_answer(
+        &mut self,
+        since: UnixNanos,
+        reports: &mut Reports<Vec<FoundTrace>>,
+    ) -> Answer<Vec<FoundTrace>> {
+        self.top.keep_since(since);
+
+        // A client that adds up reports may get an error in place of this answer.
+        if !reports.are_snapshots() {
+            reports.send(self.runner.answer(self.top.take_final(None)));
+        }
+
+        let mut answer = self.runner.answer(self.top.all_traces());
+        answer.warnings.searched_since = Some(since);
+        answer
     }
 
     /// Runs jobs until the first traces are final.
@@ -158,6 +264,8 @@ impl<'a> TraceSearch<'a> {
 
         let traces =
             if reports.are_snapshots() { self.top.all_traces() } else { self.top.take_final(unread_rank) };
-        reports.send(self.runner.answer(traces));
+        let mut report = self.runner.answer(traces);
+        report.warnings.searched_since = self.searched_since();
+        reports.send(report);
     }
 }

@@ -60,13 +60,17 @@ async fn search(call: Call) -> Result<ToolOutput, QueryError> {
         spans_max: call.arguments.number(SPANS) as u32,
         range: range.clone(),
     };
-    let found = call.api.engine.search(&call.caller, request.clone(), Reports::none()).await?;
+    let found = call.api.engine.search_so_far(&call.caller, request.clone(), Reports::none()).await?;
     let traces = &found.value[..found.value.len().min(limit)];
 
     let period = range.as_ref().map_or_else(|| "at any time".to_owned(), during);
     let title = format!("{} {period}, the {order} first.", counted(traces.len(), "trace"));
     let mut answer = call.output(&title, found.warnings.message());
-    answer.suggestions(&call.suggestions(request.query.text(), Outcome::Count(traces.len())).await?);
+    // Suggestions would explain a result that is not known yet.
+    if found.warnings.searched_since.is_none() {
+        answer.suggestions(&call.suggestions(request.query.text(), Outcome::Count(traces.len())).await?);
+    }
+
     let mut listed: Vec<String> = traces.iter().map(lines).collect();
     for (trace, lines) in traces.iter().zip(&mut listed).take(LOOKUPS_MAX) {
         lines.extend(failure(&call, trace).await.map(|failure| format!("\n  error in {failure}")));

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::extract::{Extension, Path};
+use axum::http::{HeaderName, HeaderValue};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use prost::Message;
@@ -25,7 +26,7 @@ use crate::openapi::{Content, Operation, Parameter};
 use crate::request::ApiRequest;
 use crate::request::params::{END, LIMIT_DEFAULT, Params, SINCE, SINCE_OR_HOUR, START, trace_order};
 use crate::response::encoded_body::encode_json;
-use crate::response::headers::describe;
+use crate::response::headers::{WARNING, describe, printable};
 use crate::serving::Uncounted;
 use crate::serving::endpoint::Endpoint;
 use crate::tempo::json::search_schemas::{
@@ -42,8 +43,6 @@ use crate::tempo::tags::{Subject, TagLookup, unscoped};
 mod search_lines;
 mod suggestions;
 
-/// Marks truncated lists of tags, because the body has no field for that.
-const TRUNCATED: [(&str, &str); 1] = [("x-vivace-truncated", "true")];
 /// Known parameters of a search. Old clients send attributes as further parameters.
 const SEARCH_PARAMETERS: &[&str] = &[
     "q",
@@ -116,7 +115,7 @@ pub(super) const SEARCH: Operation = Operation {
     path: "/api/search",
     summary: "The traces that match a query",
     description: "With `Accept: application/x-ndjson`, lines of JSON bring the answer so far while the search runs. \
-                  They come without the headers below. \
+                  They come without the headers below, and at the timeout they end with what was found. \
                   Without `q`, `tags`, `start` and `end`, unknown parameters are attributes to search for. \
                   `VIVACE_QUERY_FRONTEND_SEARCH_RANGE_MAX` limits the time range.",
     parameters: &[
@@ -173,12 +172,26 @@ async fn search(request: ApiRequest, stream: Option<Uncounted>) -> Result<Respon
         query: api.parse(&caller, &query, range.clone()).await?,
         range: range.clone(),
     };
-    let search = |api: Arc<Api>, reports| async move {
-        let found = api.engine.search(&caller, request, reports).await?;
+
+    // Only lines have a field that says what is missing.
+    let takes_partial = stream.is_some();
+    let search = move |api: Arc<Api>, reports| async move {
+        let found = if takes_partial {
+            api.engine.search_so_far(&caller, request, reports).await?
+        } else {
+            api.engine.search(&caller, request, reports).await?
+        };
+
+        // Suggestions would explain a result that is not known yet.
+        if found.warnings.searched_since.is_some() {
+            return Ok((found, Remarks::default()));
+        }
+
         let sent = api.sent(&caller, &query, range);
         let suggestions = requested.find(sent, Outcome::Count(found.value.len())).await;
         Ok::<_, QueryError>((found, Remarks { suggestions, ..Remarks::default() }))
     };
+
     if let Some(uncounted) = stream {
         return Ok(search_lines::respond(api, search, uncounted.take()).await?);
     }
@@ -371,9 +384,11 @@ pub(super) async fn tag_values_v2(
         return tags(&request, tag, values_v2).await;
     }
     let found = find_tags(&request, tag).await?;
-    let (truncated, headers) = (found.value.truncated.then_some(TRUNCATED), describe(&found));
+    let reason = reason_of_cut(&found);
+    let headers = describe(&found);
+
     let response = encode_json(simplified::tag_values(values_v2(found)), &request.api).await?;
-    Ok((truncated, headers, as_simplified(response)).into_response())
+    Ok((reason, headers, as_simplified(response)).into_response())
 }
 
 /// Names or values; `convert` makes the message of one version of the API.
@@ -383,9 +398,17 @@ async fn tags<M: Message + WriteJson + 'static>(
     convert: impl FnOnce(Answer<FoundTags>) -> M + Send + 'static,
 ) -> Result<Response, ApiError> {
     let found = find_tags(request, subject).await?;
-    let (truncated, format) = (found.value.truncated.then_some(TRUNCATED), Format::of(&request.headers));
-    Ok((truncated, encode_answer(format, found, convert, Remarks::default(), &request.api).await?)
-        .into_response())
+    let reason = reason_of_cut(&found);
+
+    let format = Format::of(&request.headers);
+    let response = encode_answer(format, found, convert, Remarks::default(), &request.api).await?;
+    Ok((reason, response).into_response())
+}
+
+/// The header that says why a list of tags is cut. Tempo's clients refuse a further field in the body.
+fn reason_of_cut(found: &Answer<FoundTags>) -> Option<[(HeaderName, HeaderValue); 1]> {
+    let reason = found.warnings.truncated.as_deref().and_then(printable)?;
+    Some([(WARNING, reason)])
 }
 
 async fn find_tags(request: &ApiRequest, subject: Subject) -> Result<Answer<FoundTags>, QueryError> {

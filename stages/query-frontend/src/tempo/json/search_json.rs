@@ -73,6 +73,7 @@ impl WriteJson for SearchLine {
         if self.done {
             object.field("done")?.write_all(b"true")?;
         }
+        object.u64("searchedSince", self.searched_since)?;
         object.string("message", &self.message)
     }
 }

@@ -25,12 +25,15 @@ pub(crate) struct SearchResponse {
 
 /// The whole answer of a search so far. It replaces the previous line.
 #[derive(JsonSchema)]
-#[schemars(transform = omit_none)]
+#[schemars(rename_all = "camelCase", transform = omit_none)]
 pub(crate) struct SearchProgress {
     #[schemars(flatten)]
     answer: SearchResponse,
     /// Marks the last line.
     done: Option<bool>,
+    /// How far back a search for the newest traces has looked for certain, in Unix nanoseconds. In the last line it
+    /// means that the time ran out: the same request with this as its `end` finds the rest.
+    searched_since: Option<String>,
     /// Why the answer is partial.
     message: Option<String>,
 }

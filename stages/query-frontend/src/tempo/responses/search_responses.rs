@@ -30,17 +30,27 @@ pub(crate) struct SearchLine {
     /// What is missing in the answer.
     #[prost(string, tag = 4)]
     pub(crate) message: String,
+    /// How far back the search has looked, in Unix nanoseconds; 0 if it cannot tell, or has searched all.
+    #[prost(uint64, tag = 5)]
+    pub(crate) searched_since: u64,
 }
 
 /// The answer of a search so far, or the final one.
-pub(crate) fn search_line(found: Answer<Vec<FoundTrace>>, done: bool) -> SearchLine {
+pub(crate) fn search_line(mut found: Answer<Vec<FoundTrace>>, done: bool) -> SearchLine {
     let summary = |trace: &FoundTrace| TraceSummary {
         services: Vec::new(),
         ..trace.summary.clone().unwrap_or_default()
     };
     let summaries = found.value.iter().map(summary).collect();
+
+    let searched_since = found.warnings.searched_since.map_or(0, |since| since.0);
+    // While the search runs, that time is its progress, and no warning.
+    if !done {
+        found.warnings.searched_since = None;
+    }
+
     let message = found.warnings.message().unwrap_or_default();
-    SearchLine { answer: search_response(found), summaries, done, message }
+    SearchLine { answer: search_response(found), summaries, done, message, searched_since }
 }
 
 fn trace(found: FoundTrace) -> TraceSearchMetadata {

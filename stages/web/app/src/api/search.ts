@@ -32,20 +32,34 @@ export function searchPlan(question: Search, signal: AbortSignal): Promise<Plan>
   return getJson("/api/plan/search", paramsOf(question), signal);
 }
 
-export async function search(
+/** The answer, which has `searchedSince` if its time ran out. With `end`, only the range before that is searched. */
+export async function searchSoFar(
   question: Search,
   signal: AbortSignal,
   report?: Report<SearchProgress>,
+  end?: string,
 ): Promise<SearchProgress> {
-  const response = await request("/api/search", paramsOf(question), signal, "application/x-ndjson");
+  // Suggestions for the rest of the range would be taken for those of all of it.
+  const params = end ? { ...paramsOf(question), end, hints: undefined } : paramsOf(question);
+  const response = await request("/api/search", params, signal, "application/x-ndjson");
+
   let answer: SearchProgress | undefined;
   for await (const line of lines(response)) {
     const found: SearchLine = JSON.parse(line);
     if ("error" in found) throw new ApiError(found.error.status, found.error.message, found.error.code);
+
+    const progress = (found.metrics.completedJobs ?? 0) / (found.metrics.totalJobs || 1);
     if (found.done) answer = found;
-    else if (found.traces.length) report?.(found, (found.metrics.completedJobs ?? 0) / (found.metrics.totalJobs || 1));
+    else if (found.traces.length || found.searchedSince) report?.(found, progress);
   }
   if (!answer) throw new ApiError(0, "The answer broke off");
+  return answer;
+}
+
+/** The answer for the whole range, or an error. */
+export async function search(question: Search, signal: AbortSignal): Promise<SearchProgress> {
+  const answer = await searchSoFar(question, signal);
+  if (answer.searchedSince) throw new ApiError(504, answer.message ?? "The search ran out of time", "timeout");
   return answer;
 }
 

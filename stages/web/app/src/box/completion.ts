@@ -4,6 +4,7 @@ import {
   type Completion,
   type CompletionContext,
   type CompletionResult,
+  closeCompletion,
   startCompletion,
 } from "@codemirror/autocomplete";
 import { brief } from "../format";
@@ -51,6 +52,15 @@ function result(options: Completion[], typed: string, from: number, to: number):
   return { from, to, options: isDone ? [] : fitting.slice(0, OPTIONS_MAX), filter: false, getMatch };
 }
 
+/** Ends the completions with a note if they come from a list that the server has cut. Choosing it inserts nothing. */
+function noting(isCut: boolean, completions: CompletionResult): CompletionResult {
+  if (!isCut || completions.options.length === 0) return completions;
+
+  const note: Completion = { label: "…", detail: "there are more than can be listed", apply: (view) => closeCompletion(view) };
+  const getMatch = (option: Completion): readonly number[] => (option === note ? [] : (completions.getMatch?.(option) ?? []));
+  return { ...completions, options: [...completions.options.slice(0, OPTIONS_MAX - 1), note], getMatch };
+}
+
 async function values(attribute: string, among: string, typed: string): Promise<Completion[]> {
   if (isDuration(attribute)) return DURATIONS.map((label) => ({ label }));
   let facet = await frequent(attribute, among);
@@ -74,7 +84,7 @@ async function optionsFor(gap: Gap, isLast: boolean): Promise<Completion[]> {
         apply: leading(`${name}()`, /^(count|coalesce|rate|count_over_time)$/.test(name) ? 0 : 1),
       }));
     case "name": {
-      const inData = (await attributes()).toSorted((a, b) => keyOf(a).length - keyOf(b).length);
+      const inData = (await attributes()).items.toSorted((a, b) => keyOf(a).length - keyOf(b).length);
       const names = new Set([SERVICE, ...INTRINSICS.slice(0, 8), ...inData, ...INTRINSICS]);
       return [...names].map((label) => ({ label, apply: gap.inFilter && isLast ? leading(`${label} `) : label }));
     }
@@ -87,26 +97,28 @@ async function optionsFor(gap: Gap, isLast: boolean): Promise<Completion[]> {
 
 async function forWords(before: string, explicit: boolean): Promise<CompletionResult | null> {
   const [, key, value = ""] = /([\w.:]+)\s*!?=\s*"?([^\s"]*)$/.exec(before) ?? [];
-  const attribute = key && nameFor(key, await attributes());
+  const attribute = key && nameFor(key, (await attributes()).items);
   if (attribute) {
     const from = before.length - value.length;
     return result(await values(attribute, "{ }", value), value, from - Number(before[from - 1] === '"'), before.length);
   }
   const typed = /\S*$/.exec(before)?.[0] ?? "";
   if (!typed && !explicit) return null;
-  const services = (await valuesOf(SERVICE)).map((label) => ({
+  const serviceNames = await valuesOf(SERVICE);
+  const services = serviceNames.items.map((label) => ({
     label,
     detail: "service",
     apply: `${/\s/.test(label) ? quote(label) : label} `,
   }));
-  const keys = !/^\w{2,}\./.test(typed) ? [] : (await attributes()).map(keyOf).filter((key) => key.startsWith(typed));
+  const keys = !/^\w{2,}\./.test(typed) ? [] : (await attributes()).items.map(keyOf).filter((key) => key.startsWith(typed));
   const names = keys.map((label) => ({ label, detail: "attribute", apply: leading(`${label}=`) }));
   const words = Object.entries(WORDS).map(([label, detail]) => ({ label, detail, apply: `${label} ` }));
   const options = [...services, ...words].filter(
     ({ label }) => typed.length > 2 || label.startsWith(typed.toLowerCase()),
   );
   const isDone = options.some(({ label }) => label === typed);
-  return result(isDone ? options : [...options, ...names], typed, before.length - typed.length, before.length);
+  const offered = isDone ? options : [...options, ...names];
+  return noting(serviceNames.isCut, result(offered, typed, before.length - typed.length, before.length));
 }
 
 async function offer({ state, pos, explicit }: CompletionContext): Promise<CompletionResult | null> {
@@ -114,7 +126,10 @@ async function offer({ state, pos, explicit }: CompletionContext): Promise<Compl
   if (text.trim() === "" || isWords(text)) return forWords(text.slice(0, pos), explicit);
   const gap = gapAt(text, pos);
   if (!gap) return null;
-  return result(await optionsFor(gap, text.slice(gap.to).trim() === ""), gap.typed, gap.from, gap.to);
+
+  const options = await optionsFor(gap, text.slice(gap.to).trim() === "");
+  const isCut = gap.wants === "name" && (await attributes()).isCut;
+  return noting(isCut, result(options, gap.typed, gap.from, gap.to));
 }
 
 /** Half a query is often one that the server refuses. There is then nothing to offer, and a search tells why. */

@@ -1,7 +1,7 @@
 // Asks the API for the names and values in the time range, and caches them for a short time.
 
 import { last, param, type Range, range } from "../address";
-import { during, getJson, isSignedIn } from "../api/http";
+import { during, isSignedIn, type Json, type Params, type Route, request } from "../api/http";
 import { facets } from "../api/summaries";
 import type { Facet } from "../api/types";
 import { attributeName, type Scope } from "../query/conditions";
@@ -33,17 +33,35 @@ export function present(): Range {
 
 const lookup = () => ({ ...during(present()), limit: NAMES_MAX });
 
-export async function attributes(): Promise<string[]> {
-  const { scopes } = await keep(["tags"], () => getJson("/api/v2/search/tags", lookup()));
-  return SCOPES.flatMap((scope) =>
-    (scopes.find(({ name }) => name === scope)?.tags ?? []).map((key) => attributeName(scope, key)),
+/** Names or values. */
+export interface List {
+  items: string[];
+  /** Whether there are more. */
+  isCut: boolean;
+}
+
+/** Only a header says that a list is cut. */
+async function getList<R extends Route>(route: R, params: Params<R>, read: (json: Json<R>) => string[]): Promise<List> {
+  const response = await request(route, params);
+  return { items: read(await response.json()), isCut: response.headers.has("X-Vivace-Truncated") };
+}
+
+export function attributes(): Promise<List> {
+  return keep(["tags"], () =>
+    getList("/api/v2/search/tags", lookup(), ({ scopes }) =>
+      SCOPES.flatMap((scope) =>
+        (scopes.find(({ name }) => name === scope)?.tags ?? []).map((key) => attributeName(scope, key)),
+      ),
+    ),
   );
 }
 
-export async function valuesOf(attribute: string): Promise<string[]> {
-  const ask = () => getJson("/api/v2/search/tag/{tag}/values", { tag: attribute, ...lookup() });
-  const { tagValues } = await keep(["values", attribute], ask);
-  return tagValues.flatMap(({ value }) => value || []);
+export function valuesOf(attribute: string): Promise<List> {
+  return keep(["values", attribute], () =>
+    getList("/api/v2/search/tag/{tag}/values", { tag: attribute, ...lookup() }, ({ tagValues }) =>
+      tagValues.flatMap(({ value }) => value || []),
+    ),
+  );
 }
 
 /** The most frequent values of an attribute among the spans of a query. */

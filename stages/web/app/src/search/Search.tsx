@@ -3,9 +3,9 @@
 import { createEffect, createSignal, type JSX, Match, on, Show, Switch } from "solid-js";
 import { href, hrefWith, param, range } from "../address";
 import { hasCode } from "../api/http";
-import { type Search as SearchRequest, search, searchPlan } from "../api/search";
+import type { Search as SearchRequest } from "../api/search";
 import { facets } from "../api/summaries";
-import type { SearchProgress, Suggestion } from "../api/types";
+import type { Suggestion } from "../api/types";
 import { isExplained, unresolved } from "../box/check";
 import { Durations } from "../charts/Heatmap";
 import { count, counted } from "../format";
@@ -19,7 +19,8 @@ import { Suggestions } from "../ui/Suggestions";
 import { Empty, Loaded, Partial, Waiting } from "../ui/states";
 import { Facets } from "./Facets";
 import { Histogram } from "./Histogram";
-import { createPlannedLoad, WithPlan } from "./PlanNote";
+import { WithPlan } from "./PlanNote";
+import { createSearch, Reach } from "./Reach";
 import { Results } from "./Results";
 import { Scatter } from "./Scatter";
 import { createSeries, Series } from "./Series";
@@ -87,19 +88,17 @@ function Traces(): JSX.Element {
   const [step, setStep] = createSignal(0);
   createEffect(on(query, () => setStep(0)));
   const limit = (): number => (isScatter() ? POINTS : (LIMITS[step()] ?? POINTS));
-  const found = createPlannedLoad<SearchRequest, SearchProgress>(
-    () => ({ q: withColumns(query()), order: order(), range: range(), limit: limit(), hints: true }),
-    search,
-    searchPlan,
-  );
+  const found = createSearch(() => ({ q: withColumns(query()), order: order(), range: range(), limit: limit(), hints: true }));
   const summary = createLoad(
     () => ({ q: query(), range: range() }),
     ({ q, range }, signal) => facets(range, { q, sample: true }, signal),
   );
   // Counts are limited to a shorter time range than searches.
   const isCounted = (): boolean => !hasCode(summary.error(), "range_too_long");
-  const title = (traces: number): string =>
-    traces < limit() ? counted(traces, "trace") : `The ${count(traces)} ${order()} traces`;
+  const title = (traces: number): string => {
+    if (found.value()?.searchedSince) return `${counted(traces, "trace")} so far`;
+    return traces < limit() ? counted(traces, "trace") : `The ${count(traces)} ${order()} traces`;
+  };
   return (
     <Show when={!isExplained(found.error())} fallback={<Invalid />}>
       <WithPlan load={found}>
@@ -110,7 +109,10 @@ function Traces(): JSX.Element {
               fallback={
                 <>
                   <Partial message={answer().message} />
-                  <Nothing suggestions={suggestionsOf(answer())} />
+                  <Reach load={found} />
+                  <Show when={!answer().searchedSince} fallback={<Empty title="No trace matches so far" />}>
+                    <Nothing suggestions={suggestionsOf(answer())} />
+                  </Show>
                 </>
               }
             >
@@ -148,7 +150,8 @@ function Traces(): JSX.Element {
                       ]}
                     />
                   </div>
-                  <div classList={{ stale: found.loading() }}>
+                  <Reach load={found} />
+                  <div classList={{ stale: found.loading() && !answer().searchedSince }}>
                     <Show when={!isScatter()} fallback={<Scatter traces={answer().traces} query={query()} />}>
                       <Results traces={answer().traces} query={query()} isSlowest={order() === "slowest"} />
                       <Show when={answer().traces.length >= limit() && step() < LIMITS.length - 1}>

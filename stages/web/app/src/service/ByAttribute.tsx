@@ -38,8 +38,11 @@ function AnyAttribute(): JSX.Element {
         onChange={({ target }) => go(hrefWith({ by: target.value.trim() }))}
       />
       <datalist id="attribute-names">
-        <For each={names.value()}>{(name) => <option value={name} />}</For>
+        <For each={names.value()?.items}>{(name) => <option value={name} />}</For>
       </datalist>
+      <Show when={names.value()?.isCut}>
+        <span class="soft">Not all attributes are listed.</span>
+      </Show>
     </>
   );
 }

@@ -1,0 +1,140 @@
+//! A search that runs out of time keeps what it has found, and can go on from there.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::StreamExt;
+use parking_lot::Mutex;
+use serde_json::Value;
+use tonic::{Code, Request};
+use vivace_model::time_units::{MINUTE, SECOND};
+use vivace_proto::internal::SearchJob;
+use vivace_proto::tempopb::SearchRequest;
+use vivace_proto::tempopb::streaming_querier_server::StreamingQuerier;
+use vivace_query::{Caller, Reports};
+use vivace_traceql::{TraceOrder, VisibleSpans};
+
+use super::fixture::Fixture;
+use super::scripted::{Scripted, block_at, found, nothing, paths, traces_of};
+use crate::Config;
+
+const BLOCKS: u8 = 8;
+const END: u64 = 100_000;
+
+fn second_of(block: u8) -> u64 {
+    10_000 * u64::from(block)
+}
+
+/// Each block has one trace, and takes a second. A search has the time for three.
+async fn fixture() -> Fixture {
+    let blocks: Arc<Mutex<Vec<String>>> = Arc::default();
+    let known = Arc::clone(&blocks);
+
+    let pause = |job: &SearchJob| Duration::from_secs(job.recent.is_none().into());
+    let querier = Scripted::with_pause(pause, move |job: &SearchJob| {
+        if job.recent.is_some() {
+            return Ok(nothing());
+        }
+        let block = 1 + known.lock().iter().position(|path| paths(job).contains(path)).unwrap() as u8;
+        Ok(traces_of(vec![found(block, second_of(block))]))
+    });
+
+    let query_timeout = Duration::from_millis(3900);
+    let fixture = querier.fixture(Config { query_jobs_max: 1, query_timeout, ..Config::default() }).await;
+    for block in 1..=BLOCKS {
+        let path = block_at(&fixture, 0, second_of(block)).await;
+        blocks.lock().push(path);
+    }
+    fixture.refresh().await;
+    fixture
+}
+
+async fn lines_until(fixture: &Fixture, end: &str) -> Vec<Value> {
+    let path = format!("/api/search?q=%7B%7D&start=1&end={end}");
+    let answer = fixture.get(&path, &[("accept", "application/x-ndjson")]).await;
+    answer.text().lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+}
+
+fn nanos(value: &Value) -> Option<u64> {
+    value.as_str().map(|text| text.parse().unwrap())
+}
+
+#[tokio::test(start_paused = true)]
+async fn requests_that_go_on_from_each_other_find_each_trace_once() {
+    let fixture = fixture().await;
+    let mut starts = Vec::new();
+    let mut end = END;
+    let mut requests = 0;
+
+    loop {
+        let last = lines_until(&fixture, &end.to_string()).await.pop().unwrap();
+        requests += 1;
+        assert_eq!(last["done"], true, "{last}");
+        starts.extend(
+            last["traces"].as_array().unwrap().iter().map(|trace| nanos(&trace["startTimeUnixNano"])),
+        );
+
+        let Some(since) = nanos(&last["searchedSince"]) else { break };
+        assert!(last["message"].as_str().unwrap().starts_with("the search ran out of time"), "{last}");
+        assert!(since / SECOND < end, "{last}");
+        end = since / SECOND;
+    }
+
+    let all: Vec<_> = (1..=BLOCKS).rev().map(|block| Some(second_of(block) * SECOND)).collect();
+    assert_eq!((starts, requests), (all, 3));
+}
+
+#[tokio::test(start_paused = true)]
+async fn lines_say_how_far_back_the_search_has_looked() {
+    let mut lines = lines_until(&fixture().await, &END.to_string()).await;
+    lines.pop();
+
+    let times: Vec<_> = lines.iter().filter_map(|line| nanos(&line["searchedSince"])).collect();
+    assert!(
+        times.first() > times.last() && times.is_sorted_by(|earlier, later| earlier >= later),
+        "{times:?}"
+    );
+    assert!(lines.iter().all(|line| line["message"].is_null()), "progress is no warning");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_answer_without_a_field_for_gaps_is_an_error_that_says_how_far_it_got() {
+    let answer = fixture().await.get(&format!("/api/search?q=%7B%7D&start=1&end={END}"), &[]).await;
+
+    assert_eq!(answer.status, 504);
+    assert!(answer.text().contains("looked back to 1970-01-01T"), "{}", answer.text());
+    assert!(answer.text().contains("found 3 traces"), "{}", answer.text());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stream_brings_the_traces_and_then_the_error() {
+    let fixture = fixture().await;
+    let request = SearchRequest { query: "{}".into(), start: 1, end: END as u32, ..SearchRequest::default() };
+
+    let stream = fixture.streaming.search(Request::new(request)).await.unwrap().into_inner();
+    let mut messages: Vec<_> = stream.collect().await;
+
+    let status = messages.pop().unwrap().unwrap_err();
+    assert_eq!(status.code(), Code::DeadlineExceeded);
+    assert!(status.message().contains("looked back to"), "{status}");
+    assert_eq!(messages.into_iter().flat_map(|message| message.unwrap().traces).count(), 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_masked_caller_does_not_learn_when_a_block_ends() {
+    let fixture = fixture().await;
+    let mask = Arc::new(VisibleSpans::parse("{ span.team = 1 }").unwrap());
+    let caller = Caller::new(vec![Default::default()], Some(mask));
+
+    let query = fixture.engine.parse(&caller, "{}").await.unwrap();
+    let request = vivace_query::SearchRequest {
+        query,
+        order: TraceOrder::Newest,
+        limit: 20,
+        spans_max: 0,
+        range: None,
+    };
+    let answer = fixture.engine.search_so_far(&caller, request, Reports::none()).await.unwrap();
+
+    assert_eq!(answer.warnings.searched_since.unwrap().0 % MINUTE, 0);
+}
