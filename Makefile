@@ -106,7 +106,7 @@ bench-stack: setup ## ingest and queries with the stages apart, on Kafka and a d
 	scripts/service-tools.sh
 	target/dist/vivace-bench stack $(if $(BASELINE),--binary previous=$(BASELINE)) --binary current=target/dist/vivace $(OPTIONS)
 
-bench-month: setup ## first answers over 14 days before and after digests, and what these cost: docs/reference/performance.md
+bench-month: setup ## first answers over a whole day and a month, and what digests cost; it keeps about 15 GB: docs/reference/performance.md
 	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
 	scripts/service-tools.sh
 	target/dist/vivace-bench month $(if $(BASELINE),--baseline $(BASELINE)) $(OPTIONS)

@@ -17,9 +17,8 @@ use tokio::time::sleep;
 use vivace_model::{Clock, SystemClock};
 
 use self::api::{SEARCHES, Search};
-pub(crate) use self::instance::Instance;
-pub(crate) use self::systems::TEMPO;
-use self::systems::{JAEGER, System, VICTORIA_TRACES, VIVACE};
+use self::instance::Instance;
+use self::systems::{JAEGER, System, TEMPO, VICTORIA_TRACES, VIVACE};
 use self::table::{Column, table};
 use crate::process::wait_idle;
 use crate::quantile;
@@ -186,7 +185,7 @@ async fn lookups(
     Ok(())
 }
 
-pub(crate) fn on_path(programs: &[&str]) -> Option<PathBuf> {
+fn on_path(programs: &[&str]) -> Option<PathBuf> {
     let path = std::env::var_os("PATH")?;
     let mut files = std::env::split_paths(&path)
         .flat_map(|folder| programs.iter().map(move |program| folder.join(program)));

@@ -48,7 +48,7 @@ enum Command {
     },
     /// Measures ingest and queries with a process for each stage, on Kafka and a delayed S3 server; prints tables.
     Stack(Stack),
-    /// Measures queries over 14 days in the same way, before and after digests; prints tables.
+    /// Measures first answers over a whole day and a month of a team, and what digests cost; prints tables.
     Month(Month),
     /// Merges blocks in a local folder, as a compactor does, in its own process; prints the cost.
     Merge(Merges),

@@ -18,7 +18,7 @@ const IDLE_SHARE: f64 = 0.1;
 /// A compactor that is idle for this time has finished.
 pub(crate) const IDLE: Duration = Duration::from_secs(3);
 /// Longest wait for an idle process.
-pub(crate) const BUSY_MAX: Duration = Duration::from_secs(2 * 3600);
+const BUSY_MAX: Duration = Duration::from_secs(2 * 3600);
 
 /// CPU time that a process has used.
 #[derive(Clone, Copy, Debug, serde::Serialize)]
@@ -173,6 +173,13 @@ impl CpuSeconds {
 pub(crate) fn peak_bytes(pid: u32) -> Result<u64> {
     let (_, peak) = memory_bytes(pid)?;
     Ok(peak)
+}
+
+/// The sum of all series of a metric.
+pub(crate) async fn metric(process: &Client, name: &str) -> Result<u64> {
+    let text = process.get("/metrics").send().await?.text();
+    let series = text.lines().filter(|line| line.split([' ', '{']).next() == Some(name));
+    series.map(|line| Ok(line.rsplit(' ').next().unwrap_or_default().parse::<u64>()?)).sum()
 }
 
 /// Waits until a process has been idle for an interval.

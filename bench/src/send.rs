@@ -100,6 +100,13 @@ pub struct LoadOptions {
     pub tenant: Option<String>,
 }
 
+impl LoadOptions {
+    /// As fast as this endpoint accepts them, for the only tenant.
+    pub(crate) const fn to(endpoint: String) -> Self {
+        Self { endpoint, connections: 2, in_flight: 4, rate: None, tenant: None }
+    }
+}
+
 /// The result of sending.
 #[derive(Clone, Debug, serde::Serialize)]
 pub struct LoadReport {

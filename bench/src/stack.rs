@@ -8,6 +8,7 @@ mod month;
 mod options;
 mod proxy;
 mod queries;
+mod readers;
 mod requests;
 mod table;
 

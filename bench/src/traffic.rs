@@ -127,8 +127,7 @@ impl Traffic {
 
     /// Sends all requests to an OTLP gRPC endpoint, as fast as it accepts them.
     pub(crate) async fn send(self, endpoint: String) -> Result<Self> {
-        self.send_with(&LoadOptions { endpoint, connections: 2, in_flight: 4, rate: None, tenant: None })
-            .await
+        self.send_with(&LoadOptions::to(endpoint)).await
     }
 
     pub(crate) async fn send_with(mut self, options: &LoadOptions) -> Result<Self> {

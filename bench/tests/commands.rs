@@ -1,18 +1,26 @@
 //! Runs commands of `vivace-bench` against the binary with few spans. What they find is checked, not how fast.
 
+use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
+/// Tests are built into `target/<profile>/deps/`, programs into `target/<profile>/`.
+fn programs() -> Result<PathBuf> {
+    let own = std::env::current_exe()?;
+    Ok(own.ancestors().nth(2).context("this test is not in a target folder")?.to_owned())
+}
+
+/// The binary under test.
+fn binary() -> Result<PathBuf> {
+    Ok(std::env::var_os("VIVACE_TEST_BINARY").map_or(programs()?.join("vivace"), PathBuf::from))
+}
+
 /// What the command prints, on a machine without other tracing backends.
 fn bench(arguments: &[&str]) -> Result<String> {
     let folder = tempfile::tempdir()?;
-    // Tests are built into `target/<profile>/deps/`, programs into `target/<profile>/`.
-    let own = std::env::current_exe()?;
-    let programs = own.ancestors().nth(2).context("this test is not in a target folder")?;
-    let binary = std::env::var_os("VIVACE_TEST_BINARY").unwrap_or(programs.join("vivace").into());
-    let mut command = Command::new(programs.join("vivace-bench"));
-    command.args(arguments).arg("--binary").arg(binary).arg("--data").arg(folder.path().join("data"));
+    let mut command = Command::new(programs()?.join("vivace-bench"));
+    command.args(arguments).arg("--binary").arg(binary()?).arg("--data").arg(folder.path().join("data"));
     // These need Java from the `PATH`. A server would refuse the variables of tests as unknown settings.
     if ["stack", "month"].contains(&arguments[0]) {
         for name in ["KAFKA_BROKERS", "S3_URL", "BINARY", "WRITE_PAGES"] {
@@ -75,20 +83,28 @@ fn formats_stores_the_same_spans_in_each() {
 
 #[test]
 #[ignore = "needs the binary, Kafka and S3"]
-fn month_gets_the_same_answers_with_fewer_requests() {
-    let only = "--only=by id,rare,p95,names,5 minutes";
-    let text =
-        bench(&["month", "--parts=digests,before,after", only, "--days=4", "--rates=20", "--delay=1ms"])
-            .unwrap();
+fn month_reads_each_copy_of_yesterday_and_compares_answers() {
+    let baseline = format!("--baseline={}", binary().unwrap().display());
+    let only = "--only==a trace by id,=rate by service,=map,requests over 500 ms,=the start page";
+    let size = ["--shapes=shop", "--rate=4", "--hours=4", "--days=3", "--delay=1ms"];
+    let text = bench(&[&["month", "--parts=folder,month", &baseline, only], &size[..]].concat()).unwrap();
     println!("{text}");
-    assert_eq!(rows(&text, "an explanation").len(), 1);
-    for query in ["a trace by id", "a rare value", "p95 by service", "attribute names"] {
-        let rows = rows(&text, query);
-        let [before, after] =
-            [0, 1].map(|row| rows[row][3].split(' ').next().unwrap().parse::<u32>().unwrap());
-        assert!(after < before, "{query}");
-        assert_eq!(rows[1].last(), Some(&"same answer"), "{query}");
+
+    assert!(!text.contains("FAILED"));
+    assert_eq!(rows(&text, "all blocks").len(), 2);
+
+    // Each has a row for each binary from the folder, and then for each over the month.
+    for question in ["the start page", "requests over 500 ms (estimate)"] {
+        assert_eq!(rows(&text, question).len(), 4, "{question}");
     }
+    for question in ["a trace by id", "rate by service", "map"] {
+        let rows = rows(&text, question);
+        assert!(rows[1][7].contains("same answer") && rows[3][7].contains("same answer"), "{question}");
+    }
+
+    // Were a copy found in a cache, it would take no request.
+    let requests: u32 = rows(&text, "rate by service")[2][4].parse().unwrap();
+    assert!(requests >= 3 * 4, "{requests} requests for three days in four partitions");
 }
 
 #[test]

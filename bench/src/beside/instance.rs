@@ -22,32 +22,27 @@ const PORTS: [&str; 4] = ["$OTLP", "$API", "$INTERNAL", "$SPARE"];
 
 /// A system that is set up. Its process is killed when it is dropped.
 #[derive(Debug)]
-pub(crate) struct Instance {
+pub(super) struct Instance {
     system: &'static System,
     binary: PathBuf,
     folder: PathBuf,
     ports: [u16; 4],
     process: Option<Process>,
-    pub(crate) client: Client,
+    pub(super) client: Client,
 }
 
 impl Instance {
     /// Empties the folder, and writes the configuration into it.
-    pub(crate) fn new(system: &'static System, binary: &Path, folder: PathBuf) -> Result<Self> {
+    pub(super) fn new(system: &'static System, binary: &Path, folder: PathBuf) -> Result<Self> {
         let binary = binary.canonicalize().with_context(|| format!("failed to find {}", binary.display()))?;
         fresh(&folder)?;
         let ports = free_ports()?;
         let client = Client { http: connect(ports[1], system.prefix)?, api: system.api };
         let instance = Self { system, binary, folder, ports, process: None, client };
         if let Some(config) = system.config {
-            instance.configure(config)?;
+            std::fs::write(instance.folder.join("config.yaml"), instance.with_ports(config))?;
         }
         Ok(instance)
-    }
-
-    /// Replaces its configuration.
-    pub(crate) fn configure(&self, config: &str) -> Result<()> {
-        Ok(std::fs::write(self.folder.join("config.yaml"), self.with_ports(config))?)
     }
 
     fn with_ports(&self, text: &str) -> String {
@@ -79,7 +74,7 @@ impl Instance {
     }
 
     /// Starts the process, and waits until it is ready.
-    pub(crate) async fn start(&mut self) -> Result<()> {
+    pub(super) async fn start(&mut self) -> Result<()> {
         let log = self.folder.join("log");
         let mut command = self.command();
         command
@@ -101,7 +96,7 @@ impl Instance {
     }
 
     /// Asks the process to end, so that it writes what it has in memory, and waits for that.
-    pub(crate) async fn stop(&mut self) -> Result<()> {
+    pub(super) async fn stop(&mut self) -> Result<()> {
         let mut process = self.process.take().context("it does not run")?;
         process.sigterm()?;
         process.exited(WAIT_MAX).await?;
@@ -113,11 +108,11 @@ impl Instance {
     }
 
     /// `http://host:port` of OTLP gRPC.
-    pub(crate) fn otlp(&self) -> String {
+    pub(super) fn otlp(&self) -> String {
         format!("http://127.0.0.1:{}", self.ports[0])
     }
 
-    pub(crate) fn cpu_seconds(&self) -> Result<f64> {
+    pub(super) fn cpu_seconds(&self) -> Result<f64> {
         Ok(CpuSeconds::of(&self.pid()?.to_string())?.total())
     }
 

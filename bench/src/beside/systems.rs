@@ -6,14 +6,14 @@ use super::api::Api;
 
 /// A tracing backend that runs as one process.
 #[derive(Debug)]
-pub(crate) struct System {
+pub(super) struct System {
     pub(super) name: &'static str,
     /// The argument that makes it print its version.
     pub(super) version: &'static str,
     pub(super) environment: &'static [(&'static str, &'static str)],
     pub(super) arguments: &'static [&'static str],
     /// The text of `config.yaml`.
-    pub(crate) config: Option<&'static str>,
+    pub(super) config: Option<&'static str>,
     /// A path of its API that answers 200 once it is ready.
     pub(super) ready: &'static str,
     /// The path before `/api`.
@@ -42,7 +42,7 @@ pub(super) const VIVACE: System = System {
     store: "data/store",
 };
 
-pub(crate) const TEMPO: System = System {
+pub(super) const TEMPO: System = System {
     name: "Tempo",
     version: "-version",
     environment: &[],

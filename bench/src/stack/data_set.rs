@@ -10,10 +10,9 @@ use anyhow::{Context, Result, ensure};
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path as Key;
-use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt};
+use object_store::{ObjectStore, ObjectStoreExt};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use vivace_ledger::BlockMeta;
 
 use crate::fresh;
 use crate::stored::{Block, live_blocks};
@@ -25,7 +24,6 @@ pub(super) const TEAM_RATE: u64 = 2000;
 pub(super) const END: u64 = 1_767_268_807;
 pub(super) const TOPIC: &str = "vivace.spans";
 const DESCRIPTION: &str = "data-set.json";
-const DIGESTS: &str = "digests";
 const FILES_AT_ONCE: usize = 4;
 
 /// The live blocks after an ingest.
@@ -38,9 +36,6 @@ pub(super) struct DataSet {
     /// The files that are read in the folder instead of the bucket, by their names without extension.
     #[serde(skip)]
     pub(super) local_files: HashMap<String, PathBuf>,
-    /// Whether the bucket gets the digests of the folder.
-    #[serde(skip)]
-    has_digests: bool,
     #[serde(skip)]
     folder: PathBuf,
 }
@@ -62,20 +57,9 @@ impl DataSet {
         Self { partitions, request_id, blocks, folder: folder.to_owned(), ..Self::default() }.describe().await
     }
 
-    /// Lists blocks that are in a folder.
-    pub(super) async fn of(
-        folder: &Path,
-        partitions: u32,
-        blocks: &[BlockMeta],
-        request_id: String,
-    ) -> Result<Self> {
-        let blocks = serde_json::from_value(serde_json::to_value(blocks)?)?;
-        Self { partitions, request_id, blocks, folder: folder.to_owned(), ..Self::default() }.describe().await
-    }
-
     async fn describe(self) -> Result<Self> {
         fresh(&self.folder.join("store/ledger").join(TOPIC))?;
-        self.write_ledger(&self.local_store()?).await?;
+        write_ledger(&self.local_store()?, self.partitions, &self.blocks).await?;
         fs::write(self.folder.join(DESCRIPTION), serde_json::to_vec(&self)?)?;
         Ok(self)
     }
@@ -112,18 +96,6 @@ impl DataSet {
         Self { local_files, ..self }
     }
 
-    /// Adds the digests of the folder. Their byte ranges are read locally.
-    pub(super) async fn with_digests(mut self) -> Result<Self> {
-        let local = self.local_store()?;
-        let files = digest_files(&local).await?;
-        ensure!(!files.is_empty(), "{} has no digests: run the part `digests`", self.folder.display());
-        for file in files {
-            let path = local.path_to_filesystem(&file.location)?;
-            self.local_files.insert(path.file_stem().unwrap_or_default().to_string_lossy().into(), path);
-        }
-        Ok(Self { has_digests: true, ..self })
-    }
-
     /// Lists all blocks again under other ids, until they have at least this many spans.
     pub(super) fn repeated(mut self, spans: u64) -> Self {
         let originals = self.blocks.clone();
@@ -137,43 +109,34 @@ impl DataSet {
 
     pub(super) async fn upload(&self, bucket: &dyn ObjectStore) -> Result<()> {
         let is_local = |name: &str| self.local_files.contains_key(name.trim_end_matches(".parquet"));
-        let is_uploaded = |key: &Key| match key.as_ref().starts_with(DIGESTS) {
-            true => self.has_digests,
-            false => !key.as_ref().contains(TOPIC) && !key.filename().is_some_and(is_local),
-        };
+        let is_uploaded = |key: &Key| !key.as_ref().contains(TOPIC) && !key.filename().is_some_and(is_local);
         copy(&self.local_store()?, bucket, is_uploaded).await?;
-        self.write_ledger(bucket).await
-    }
-
-    async fn write_ledger(&self, store: &dyn ObjectStore) -> Result<()> {
-        for partition in 0..self.partitions {
-            let blocks: Vec<_> =
-                self.blocks.iter().filter(|block| block.rest["partition"] == partition).collect();
-            let last = |field: fn(&Value) -> &Value| {
-                blocks.iter().filter_map(|block| field(&block.rest).as_u64()).max()
-            };
-            let Some(end) = last(|block| &block["offsets"]["end"]) else { continue };
-            let written = last(|block| &block["created"]);
-            let bodies = [
-                json!({"kind": "ingested", "offsets": {"start": 0, "end": end}, "blocks": blocks, "rejected": []}),
-                json!({"kind": "recreated", "generation": 1, "end": 0, "reason": "benchmark"}),
-            ];
-            for (sequence, body) in (1..).zip(bodies) {
-                let entry = json!({
-                    "version": 1, "sequence": sequence, "topic": TOPIC, "partition": partition,
-                    "writer": uuid(sequence), "written": written, "body": body,
-                });
-                let key = format!("ledger/{TOPIC}/{partition}/{sequence:020}.json");
-                store.put(&key.into(), entry.to_string().into()).await?;
-            }
-        }
-        Ok(())
+        write_ledger(bucket, self.partitions, &self.blocks).await
     }
 }
 
-/// Digests and their catalogs.
-pub(super) async fn digest_files(store: &dyn ObjectStore) -> Result<Vec<ObjectMeta>> {
-    Ok(store.list(Some(&DIGESTS.into())).try_collect().await?)
+/// Writes a ledger that lists the blocks, and then continues on a new topic.
+pub(super) async fn write_ledger(store: &dyn ObjectStore, partitions: u32, blocks: &[Block]) -> Result<()> {
+    for partition in 0..partitions {
+        let blocks: Vec<_> = blocks.iter().filter(|block| block.rest["partition"] == partition).collect();
+        let last =
+            |field: fn(&Value) -> &Value| blocks.iter().filter_map(|block| field(&block.rest).as_u64()).max();
+        let Some(end) = last(|block| &block["offsets"]["end"]) else { continue };
+        let written = last(|block| &block["created"]);
+        let bodies = [
+            json!({"kind": "ingested", "offsets": {"start": 0, "end": end}, "blocks": blocks, "rejected": []}),
+            json!({"kind": "recreated", "generation": 1, "end": 0, "reason": "benchmark"}),
+        ];
+        for (sequence, body) in (1..).zip(bodies) {
+            let entry = json!({
+                "version": 1, "sequence": sequence, "topic": TOPIC, "partition": partition,
+                "writer": uuid(sequence), "written": written, "body": body,
+            });
+            let key = format!("ledger/{TOPIC}/{partition}/{sequence:020}.json");
+            store.put(&key.into(), entry.to_string().into()).await?;
+        }
+    }
+    Ok(())
 }
 
 fn uuid(number: usize) -> String {

@@ -13,6 +13,7 @@ use vivace_testkit::Process;
 use super::options::{Binary, Stack};
 use super::proxy::{Counts, Proxy, Route};
 use crate::CpuSeconds;
+use crate::process::metric;
 
 const PREFIX: &str = "bench";
 const POLL: Duration = Duration::from_millis(200);
@@ -28,7 +29,7 @@ pub(super) struct Installation<'a> {
     pub(super) counts: Arc<Counts>,
     s3: S3Server,
     s3_pid: u32,
-    partitions: u32,
+    pub(super) partitions: u32,
 }
 
 /// The process of a stage, with its own proxy to the store.
@@ -103,11 +104,14 @@ impl Pod {
         cpu_of(self.vivace.process()?)
     }
 
+    pub(super) fn peak_bytes(&mut self) -> Result<u64> {
+        let (_, peak) = self.vivace.process()?.memory_bytes()?;
+        Ok(peak)
+    }
+
     /// The sum of all series of a metric.
     pub(super) async fn metric(&self, name: &str) -> Result<u64> {
-        let text = self.vivace.client().get("/metrics").send().await?.text();
-        let series = text.lines().filter(|line| line.split([' ', '{']).next() == Some(name));
-        series.map(|line| Ok(line.rsplit(' ').next().unwrap_or_default().parse::<u64>()?)).sum()
+        metric(&self.vivace.client(), name).await
     }
 
     /// Waits until a metric has reached a value.

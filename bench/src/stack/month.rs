@@ -1,260 +1,288 @@
-//! Measures first answers over all days of a team, before and after digests, and what making digests costs.
-//! Owns: the options, the order of the parts, and the settings under which old blocks stay as they are.
+//! Measures first answers over a whole day and over a month of a team, and what digests cost.
+//! Owns: the order of the parts.
+//!
+//! ```text
+//! sample shop ─► untidy ─► templates ─► arrivals ─► blocks ─► digests of each binary ─► folder, bucket ─► report
+//! ```
 
+mod answers;
+mod arrivals;
 mod blocks;
+mod bucket;
+mod dice;
+mod digests;
+mod duckdb;
+mod folder;
+mod needle;
+mod options;
+mod pods;
+mod question;
+mod questions;
+mod report;
+mod subject;
 mod team;
-mod tempo;
-mod views;
+mod templates;
+mod untidy;
 
-use std::fs;
+use std::collections::HashMap;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::sync::Arc;
 
-use anyhow::{Context, Result, ensure};
-use clap::{Args, Parser, ValueEnum, value_parser};
-use object_store::local::LocalFileSystem;
-use vivace_model::{Clock, SystemClock};
+use anyhow::{Result, ensure};
+use vivace_model::Partition;
 
-use self::blocks::Written;
-use self::team::{BLOCK_SECONDS, NOW, PARTITIONS, SECOND, STORED_UNTIL, Team};
-use self::tempo::Tempo;
-use super::data_set::{DataSet, TEAM_RATE, digest_files};
+use self::answers::{Answers, MISSED};
+use self::arrivals::Arrivals;
+use self::blocks::Blocks;
+use self::bucket::Bucket;
+use self::digests::Digests;
+use self::duckdb::{SCAN_SETTINGS, Scan};
+use self::folder::Folder;
+use self::needle::Needle;
+pub use self::options::Month;
+use self::options::{BEFORE, MonthPart, PARTITION_RATE};
+use self::question::{Aim, Measured, Question};
+use self::report::Place;
+use self::subject::{KEEP_RECENT, Subject};
+use self::team::{PARTITIONS, Team};
 use super::ingest;
 use super::installation::Installation;
-use super::options::{Stack, setting};
-use super::queries::Queries;
-use super::requests::Query;
-use super::table::{Row, Tables};
-use crate::beside::on_path;
-use crate::process::{BUSY_MAX, IDLE, wait_idle};
-use crate::stored::live_blocks;
-use crate::traffic::Traffic;
-use crate::{Server, fresh};
+use super::options::{Binary, Stack};
+use super::table::{FAILED, Row, Tables};
+use crate::Payload;
 
-const WRITE_DIGESTS: &str = "VIVACE_COMPACTOR_DIGESTS_ENABLED";
-const PARTITION_RATE: u64 = TEAM_RATE / PARTITIONS as u64;
-/// Replaced files are deleted at once, so that the bucket's size is that of the live ones.
-const NO_GRACE: [(&str, &str); 2] = [("VIVACE_COMPACTOR_GRACE", "0s"), ("VIVACE_COMPACTOR_LOOK_EVERY", "2s")];
-/// Recent data stays recent, and earlier releases answer at all.
-const QUERY_SETTINGS: [(&str, &str); 4] = [
-    ("VIVACE_INGESTER_BLOCK_AGE_MAX", "1h"),
-    ("VIVACE_QUERY_FRONTEND_QUERY_TIMEOUT", "5m"),
-    ("VIVACE_QUERY_FRONTEND_SEARCH_RANGE_MAX", "0s"),
-    ("VIVACE_QUERY_FRONTEND_METRICS_RANGE_MAX", "0s"),
-];
+/// Recent data is sent in requests of about this size.
+const REQUEST_BYTES: usize = 256 << 10;
+/// Storing may take this many times the bytes and the processor time of the baseline.
+const STORED_BYTES_RATIO_MAX: f64 = 1.05;
+const STORING_CPU_RATIO_MAX: f64 = 1.1;
 
-/// The benchmark.
-#[derive(Args, Debug)]
-pub struct Month {
-    /// The binary to measure.
-    #[arg(long, default_value = "target/dist/vivace")]
-    binary: PathBuf,
-    /// The binary of the rows "before"; by default the same one, without digests.
-    #[arg(long)]
-    baseline: Option<PathBuf>,
-    /// The binary of Tempo 3; by default `tempo` on the PATH.
-    #[arg(long)]
-    tempo: Option<PathBuf>,
-    /// Tempo has stored and merged its spans when it has been idle for this time.
-    #[arg(long, default_value = "5m", value_parser = humantime::parse_duration)]
-    tempo_settle: Duration,
-    /// What to measure. Without `digests`, `after` reads the digests of an earlier run.
-    #[arg(long, value_delimiter = ',', default_value = "digests,before,after,tempo,ingest")]
-    parts: Vec<MonthPart>,
-    /// Folder that keeps the blocks, digests and answers of each size.
-    #[arg(long, default_value = "target/bench-month")]
-    data: PathBuf,
-    /// The sizes, in spans per second.
-    #[arg(long, value_delimiter = ',', default_value = "200,2000", value_parser = value_parser!(u64).range(1..))]
-    rates: Vec<u64>,
-    /// Most blocks have one in this many traces. With 1, 2,000 spans a second take 114 GB.
-    #[arg(long, default_value_t = 200, value_parser = value_parser!(u64).range(1..))]
-    thinning: u64,
-    /// Days that are kept and queried.
-    #[arg(long, default_value_t = 14, value_parser = value_parser!(u64).range(1..=400))]
-    days: u64,
-    /// Spans of `ingest`. The default fills a block that is merged twice.
-    #[arg(long, default_value_t = PARTITION_RATE * BLOCK_SECONDS[2], value_parser = value_parser!(u64).range(1..))]
-    ingest_spans: u64,
-    /// Delay of each request to the store.
-    #[arg(long, default_value = "30ms", value_parser = humantime::parse_duration)]
-    delay: Duration,
-    /// Run only the queries whose names contain one of these strings.
-    #[arg(long, value_delimiter = ',')]
-    only: Vec<String>,
-    /// A setting for all processes of Vivace, as NAME=VALUE.
-    #[arg(long = "set", value_name = "SETTING", value_parser = setting)]
-    settings: Vec<(String, String)>,
-}
-
-/// A part of the benchmark.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum MonthPart {
-    /// The compactor makes the digests of all blocks.
-    Digests,
-    /// First answers without digests.
-    Before,
-    /// First answers with digests, and the views of the web page.
-    After,
-    /// First answers of Tempo, if it is installed.
-    Tempo,
-    /// CPU time and bytes from OTLP to merged blocks, without and with digests.
-    Ingest,
+/// The measurements of one team.
+struct Run<'a> {
+    options: &'a Month,
+    folder: PathBuf,
+    questions: Vec<Question>,
+    recent: Arc<Payload>,
+    tables: Tables,
+    /// The names of the questions with a wrong answer.
+    wrong: Vec<String>,
+    /// DuckDB's scans by the names of their questions.
+    scans: HashMap<String, Scan>,
 }
 
 impl Month {
-    /// Runs the parts for each size, and passes the tables to `print`, also if a part fails.
+    /// Runs the parts for each team, and passes the tables to `print`, also if a part fails.
     ///
     /// # Errors
-    /// When a process does not start, a query with digests fails, or two answers to a query differ.
+    /// When a process does not start, or an answer is wrong. A refusal or a timeout is a result.
     pub async fn run(&self, print: impl Fn(&str)) -> Result<()> {
-        let mut answers_differ = false;
-        for &rate in self.rates.iter().filter(|_| self.parts != [MonthPart::Ingest]) {
-            let mut tables = Tables::default();
-            let team = Team { rate, thinning: self.thinning, days: self.days };
-            let measured = Box::pin(self.measure_size(team, &mut tables, &print)).await;
-            print(&tables.to_string());
-            measured?;
-            ensure!(!tables.has_failed("after"), "a query failed");
-            answers_differ |= tables.answers_differ;
+        let mut wrong = Vec::new();
+        if self.parts != [MonthPart::Ingest] {
+            for team in self.teams() {
+                wrong.extend(Box::pin(self.measure_team(team, &print)).await?);
+            }
         }
-        if self.parts.contains(&MonthPart::Ingest) {
+
+        if self.has(MonthPart::Ingest) {
             print(&format!("\n## Ingest\n{}", Box::pin(self.measure_ingest()).await?));
         }
-        ensure!(!answers_differ, "answers differ: compare {}/*/*/answers", self.data.display());
-        Ok(())
-    }
-
-    async fn measure_size(&self, team: Team, tables: &mut Tables, print: &impl Fn(&str)) -> Result<()> {
-        let Team { rate, thinning, days } = team;
-        let folder = self.data.join(format!("rate-{rate}-thinning-{thinning}-days-{days}"));
-        let Written { blocks, needle } = Written::ensure(team, &folder)?;
-        let mut queries = Vec::from(Query::month(&needle.trace_id, &needle.request_id));
-        let mut data = DataSet::of(&folder, PARTITIONS, &blocks, needle.request_id).await?.read_locally();
-        let (spans, megabytes, blocks) = (data.spans(), data.bytes() / 1_000_000, blocks.len());
-        print(&format!(
-            "\n## {rate} spans a second for {days} days, thinned 1:{thinning}\n\n\
-             {spans} spans and {megabytes} MB in {blocks} blocks.\n"
-        ));
-        let [before, after] = self.before_and_after(&folder, &QUERY_SETTINGS)?;
-        queries.retain(|query| after.runs_query(query.name));
-        if self.parts.contains(&MonthPart::Digests) {
-            tables.add(&after.binaries[0], self.make_digests(team, &data, &folder).await?);
-        }
-        for (part, options) in [(MonthPart::Before, before), (MonthPart::After, after)] {
-            if !self.parts.contains(&part) {
-                continue;
-            }
-            if part == MonthPart::After {
-                data = data.with_digests().await?;
-            }
-            let installation = Installation::start(&options, &options.binaries[0], PARTITIONS).await?;
-            let mut reader = Queries::start(&installation, &data, tables).await?;
-            reader.add_recent(recent(team)).await?;
-            for query in &queries {
-                reader.first_answer(query, &team.range()).await?;
-            }
-            if part == MonthPart::After {
-                views::measure(&mut reader, team.range()).await?;
-            }
-        }
-        if self.parts.contains(&MonthPart::Tempo)
-            && let Err(error) = self.measure_tempo(team, &queries, tables).await
-        {
-            print(&format!("Tempo is not measured: {error:#}.\n"));
-        }
-        Ok(())
-    }
-
-    /// Lets one process work on the folder until it is idle.
-    async fn make_digests(&self, team: Team, data: &DataSet, folder: &Path) -> Result<Row> {
-        let store = fs::canonicalize(folder.join("store"))?;
-        fresh(&store.join("digests"))?;
-        // The compactor sees the blocks as it would at the time of the queries, and as if none were thinned.
-        let since =
-            |time: u64| format!("{}s", SystemClock.now().as_secs().saturating_sub(time) + BUSY_MAX.as_secs());
-        let (settle_after, retention) = (since(NOW), since(team.range().start));
-        // Unmerged blocks are not thinned, and would be merged if together they had the target size.
-        let block_bytes =
-            ((256 << 20) / team.thinnings()[1]).max(team.rate.max(TEAM_RATE) * 8192).to_string();
-        let own = [
-            ("VIVACE_COMPACTOR_SETTLE_AFTER", settle_after.as_str()),
-            // The ledger ends long ago, which looks like a clock that is ahead.
-            ("VIVACE_COMPACTOR_CLOCK_TRUSTED", "true"),
-            ("VIVACE_COMPACTOR_LEVELS_MAX", "2"),
-            ("VIVACE_COMPACTOR_RETENTION", &retention),
-            ("VIVACE_COMPACTOR_BLOCK_BYTES_MAX", &block_bytes),
-            ("VIVACE_TOPICS_PARTITIONS", &PARTITIONS.to_string()),
-        ];
-        let server =
-            Server::start(&self.binary, folder, &self.settings(&[&own[..], &NO_GRACE].concat())).await?;
-        wait_idle(IDLE, || Ok(server.cpu()?.total())).await?;
         ensure!(
-            live_blocks(&store)?.len() == data.blocks.len(),
-            "blocks were merged: delete {}",
-            folder.display()
+            wrong.is_empty(),
+            "wrong answers, see {}/*/*/answers: {}",
+            self.data.display(),
+            wrong.join(", ")
         );
-        let files = digest_files(&LocalFileSystem::new_with_prefix(store)?).await?;
-        ensure!(!files.is_empty(), "no digest was made: see {}.log", folder.display());
-        let cells = vec![
-            ("files", files.len() as f64, 0),
-            ("MB", files.iter().map(|file| file.size).sum::<u64>() as f64 / 1e6, 1),
-            ("CPU-s", server.cpu()?.total(), 1),
-            ("peak MiB", (server.peak_bytes()? >> 20) as f64, 0),
-        ];
-        Ok(Row { table: "Digests of existing blocks", name: "all days".into(), cells, note: String::new() })
+        Ok(())
     }
 
-    async fn measure_tempo(&self, team: Team, queries: &[Query], tables: &mut Tables) -> Result<()> {
-        let binary = self.tempo.clone().or_else(|| on_path(&["tempo"]));
-        let options = self.stack("Tempo", &binary.context("it is not installed")?)?;
-        let installation = Installation::start(&options, &options.binaries[0], PARTITIONS).await?;
-        let mut tempo = Tempo::start(&installation, &self.data.join("Tempo")).await?;
-        tempo.fill(team, recent(team), self.tempo_settle).await?;
-        for query in queries.iter().filter(|query| query.is_of_tempo()) {
-            tempo.first_answer(query, team, tables).await?;
+    /// Returns the names of the questions with a wrong answer.
+    async fn measure_team(&self, team: Team, print: &impl Fn(&str)) -> Result<Vec<String>> {
+        let folder = self.data.join(team.name());
+        let arrivals = Arrivals::new(team);
+        let blocks = Blocks::ensure(team, &arrivals, &folder.join("blocks"))?;
+
+        let spans: u64 = blocks.live.iter().map(|block| block.rows).sum();
+        let megabytes = blocks.live.iter().map(|block| block.bytes).sum::<u64>() / 1_000_000;
+        let count = blocks.live.len();
+        print(&format!("\n## {}\n\n{spans} spans and {megabytes} MB in {count} blocks.\n", team.name()));
+        if self.parts == [MonthPart::Blocks] {
+            return Ok(Vec::new());
         }
-        Ok(())
+
+        let mut questions = questions::all(&Needle::find(team, &arrivals)?);
+        questions
+            .retain(|question| self.asks(&question.name) && !(self.only_aims && question.aim == Aim::None));
+        ensure!(!questions.is_empty(), "no question has such a name");
+
+        let mut run = Run {
+            options: self,
+            folder,
+            questions,
+            recent: Arc::new(recent_data(team, &arrivals)),
+            tables: Tables::default(),
+            wrong: Vec::new(),
+            scans: HashMap::new(),
+        };
+        if self.has(MonthPart::Scans) && !duckdb::is_installed() {
+            print("\nDuckDB is not installed, so scans are not measured.\n");
+        }
+
+        let measured = run.measure(team, &blocks).await;
+        print(&run.tables.to_string());
+        measured.map(|()| run.wrong)
     }
 
     /// One partition of the team at its full rate.
     async fn measure_ingest(&self) -> Result<Tables> {
-        let mut tables = Tables::default();
         // Span time passes faster than the clock, and a compactor that is behind would take more inputs.
         let settings = [("VIVACE_COMPACTOR_LOOK_EVERY", "2s"), ("VIVACE_COMPACTOR_INPUTS_MAX", "8")];
-        for options in self.before_and_after(&self.data.join("ingest"), &settings)? {
-            let options = Stack { partitions: 1, spans: self.ingest_spans, ..options };
-            let binary = &options.binaries[0];
-            tables.add(binary, ingest::full_speed(&options, binary, PARTITION_RATE).await?);
+        let mut tables = Tables::default();
+        let mut baseline = None;
+
+        for binary in self.binaries()? {
+            let options =
+                Stack { partitions: 1, spans: self.ingest_spans, ..self.stack(&binary, &settings)? };
+            let mut row = ingest::full_speed(&options, &binary, PARTITION_RATE).await?;
+
+            let cpu_seconds = sum_of(&row, &["distributor", "ingester", "compactor"]);
+            let megabytes = sum_of(&row, &["stored MB"]);
+            let (cpu_before, megabytes_before) = *baseline.get_or_insert((cpu_seconds, megabytes));
+            if cpu_seconds > STORING_CPU_RATIO_MAX * cpu_before {
+                row.note = format!("{}; {MISSED}: CPU-s", row.note);
+            }
+            if megabytes > STORED_BYTES_RATIO_MAX * megabytes_before {
+                row.note = format!("{}; {MISSED}: MB", row.note);
+            }
+            tables.add(&binary, row);
         }
         Ok(tables)
     }
+}
 
-    fn before_and_after(&self, folder: &Path, settings: &[(&str, &str)]) -> Result<[Stack; 2]> {
-        let before = self.stack("before", self.baseline.as_ref().unwrap_or(&self.binary))?;
-        let mut both = [before, self.stack("after", &self.binary)?].map(|options| Stack {
-            data: folder.to_owned(),
-            settings: self.settings(settings),
-            ..options
-        });
-        if self.baseline.is_none() {
-            both[0].settings.push((WRITE_DIGESTS.into(), "false".into()));
+impl Run<'_> {
+    async fn measure(&mut self, team: Team, blocks: &Blocks) -> Result<()> {
+        let options = self.options;
+        if options.has(MonthPart::Scans) && duckdb::is_installed() {
+            self.scan_by_duckdb(team, blocks).await?;
         }
-        Ok(both)
+
+        for binary in &options.binaries()? {
+            let folder = self.folder.join(&binary.name);
+            let subject = Subject { binary, team, blocks, folder, settings: &options.settings };
+            let (digests, row) = Digests::ensure(&subject, options.has(MonthPart::Digests)).await?;
+            self.tables.add(binary, row);
+
+            if options.has(MonthPart::Folder) || !self.scans.is_empty() {
+                self.ask_folder(&subject, &digests).await?;
+            }
+            if options.has(MonthPart::Bucket) {
+                Box::pin(self.ask_bucket(&subject, &digests, Place::Bucket)).await?;
+            }
+            if options.has(MonthPart::Month) && team.days > 1 {
+                Box::pin(self.ask_bucket(&subject, &digests, Place::Month)).await?;
+            }
+        }
+        Ok(())
     }
 
-    /// The options of `vivace-bench stack` for one binary.
-    fn stack(&self, name: &str, binary: &Path) -> Result<Stack> {
-        let defaults = Stack::try_parse_from(["stack", &format!("--binary={name}={}", binary.display())])?;
-        Ok(Stack { delay: self.delay, only: self.only.clone(), ..defaults })
+    async fn scan_by_duckdb(&mut self, team: Team, blocks: &Blocks) -> Result<()> {
+        let duckdb = Binary { name: "DuckDB".to_owned(), path: PathBuf::new() };
+
+        for Question { name, .. } in &self.questions {
+            if let Some(scan) = Scan::by_duckdb(name, team, blocks, &self.folder).await? {
+                self.tables.add(&duckdb, scan.row(name, String::new()));
+                self.scans.insert(name.clone(), scan);
+            }
+        }
+        Ok(())
     }
 
-    fn settings(&self, own: &[(&str, &str)]) -> Vec<(String, String)> {
-        own.iter().map(|&(name, value)| (name.into(), value.into())).chain(self.settings.clone()).collect()
+    async fn ask_folder(&mut self, subject: &Subject<'_>, digests: &Digests) -> Result<()> {
+        let folder = Folder::install(subject, digests, &self.recent).await?;
+
+        for question in self.questions.clone() {
+            if self.options.has(MonthPart::Folder) {
+                let measured = folder.ask(&question, &[]).await?;
+                self.report(subject, Place::Folder, &question, &measured)?;
+            }
+
+            if let Some(by_duckdb) = self.scans.get(&question.name) {
+                let Measured { answer, cpu_seconds, .. } = folder.ask(&question, &SCAN_SETTINGS).await?;
+                let scan = Scan { seconds: answer.seconds, cpu_seconds };
+
+                let is_answered = answer.responses.iter().all(|response| response.status.is_success());
+                let note = if is_answered { scan.beside(*by_duckdb) } else { FAILED.to_owned() };
+                self.tables.add(subject.binary, scan.row(&question.name, note));
+            }
+        }
+        Ok(())
+    }
+
+    async fn ask_bucket(&mut self, subject: &Subject<'_>, digests: &Digests, place: Place) -> Result<()> {
+        let is_month = place == Place::Month;
+        let days = if is_month { subject.team.days as u32 } else { 1 };
+        let range = if is_month { subject.team.month() } else { subject.team.day() };
+
+        let options = self.options.stack(subject.binary, &[KEEP_RECENT])?;
+        let installation = Installation::start(&options, subject.binary, days * PARTITIONS).await?;
+        let mut bucket = Bucket::fill(installation, subject.blocks, digests, &self.recent).await?;
+
+        for question in self.questions.clone() {
+            if !(is_month && question.is_of_last_hour) {
+                let measured = bucket.ask(&question, &range).await?;
+                self.report(subject, place, &question, &measured)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn report(
+        &mut self,
+        subject: &Subject<'_>,
+        place: Place,
+        question: &Question,
+        measured: &Measured,
+    ) -> Result<()> {
+        let has_copies = place == Place::Month;
+        let range = if has_copies { format!("{}-days", subject.team.days) } else { "day".to_owned() };
+        let answers_of = |binary: &Path| binary.join("answers").join(&range);
+
+        let answers = Answers {
+            own: answers_of(&subject.folder),
+            baseline: (subject.binary.name != BEFORE).then(|| answers_of(&self.folder.join(BEFORE))),
+            has_copies,
+        };
+        let (row, is_wrong) = place.row(question, measured, &answers)?;
+
+        if is_wrong {
+            self.wrong.push(question.name.clone());
+        }
+        self.tables.add(subject.binary, row);
+        Ok(())
     }
 }
 
 /// The spans that are in no block yet.
-fn recent(team: Team) -> Traffic {
-    Traffic::seeded(NOW, (NOW - STORED_UNTIL) * team.rate, team.rate, NOW * SECOND)
+fn recent_data(team: Team, arrivals: &Arrivals) -> Payload {
+    let mut requests: Vec<Vec<u8>> = Vec::new();
+    let mut spans = 0;
+
+    for partition in (0..PARTITIONS).map(Partition) {
+        // Two encoded messages in a row are one message with the fields of both.
+        spans += arrivals.during(&team.recent(), partition, |record| match requests.last_mut() {
+            Some(request) if request.len() < REQUEST_BYTES => request.extend(record),
+            _ => requests.push(record),
+        });
+    }
+
+    Payload {
+        spans: spans as usize,
+        bytes: requests.iter().map(Vec::len).sum(),
+        requests: requests.into_iter().map(Into::into).collect(),
+        ..Payload::default()
+    }
+}
+
+fn sum_of(row: &Row, columns: &[&str]) -> f64 {
+    row.cells.iter().filter(|(column, ..)| columns.contains(column)).map(|(_, value, _)| value).sum()
 }

@@ -12,12 +12,12 @@ use vivace_integration_tests::Stage;
 
 use super::data_set::{DataSet, END, TEAM_RATE};
 use super::installation::{Installation, Pod};
-use super::proxy::Route;
+use super::readers::Readers;
 use super::requests::{Query, comparable};
 use super::table::{Cell, FAILED, Row, Tables};
 use crate::traffic::Traffic;
 
-pub(super) const FIRST_ANSWERS: &str = "First answers of a new querier";
+const FIRST_ANSWERS: &str = "First answers of a new querier";
 /// The start page shows this many seconds, and refreshes at this interval.
 const PAGE_SECONDS: u64 = 900;
 const REFRESH_SECONDS: u64 = 10;
@@ -31,12 +31,6 @@ pub(super) struct Queries<'a> {
     data: &'a DataSet,
     tables: &'a mut Tables,
     ingester: Pod,
-}
-
-/// The stages that read.
-struct Readers {
-    frontend: Pod,
-    queriers: Vec<Pod>,
 }
 
 impl<'a> Queries<'a> {
@@ -61,38 +55,14 @@ impl<'a> Queries<'a> {
         self.first_answer(&Query::rate_of_day(), &(END - 24 * 3600..END)).await
     }
 
-    /// Sends spans, and waits until the ingester has them.
-    pub(super) async fn add_recent(&mut self, traffic: Traffic) -> Result<()> {
-        let distributor = self.installation.start_stage(Stage::Distributor, &[]).await?;
-        let sent = traffic.send(distributor.vivace.otlp_grpc()).await?;
-        self.ingester.wait_for("vivace_ingester_spans_total", sent.spans).await
-    }
-
-    pub(super) async fn first_answer(&mut self, query: &Query, range: &Range<u64>) -> Result<()> {
+    async fn first_answer(&mut self, query: &Query, range: &Range<u64>) -> Result<()> {
         let mut readers = self.readers(1, Semaphore::MAX_PERMITS).await?;
         let (mut cells, response) = self.measure(&mut readers, query, range).await?;
-        let (_, peak) = readers.queriers[0].vivace.process()?.memory_bytes()?;
+        let peak = readers.queriers[0].peak_bytes()?;
         cells.push(("querier, peak MiB", (peak >> 20) as f64, 0));
         let hedged = readers.queriers[0].metric("vivace_store_hedged_reads_total").await?;
         cells.push(("hedged", hedged as f64, 0));
         self.report(FIRST_ANSWERS, query, cells, &[response])
-    }
-
-    /// Sends the requests of a view to new processes, one after the other, and adds a row with their sum.
-    pub(super) async fn view(&mut self, name: &str, requests: Vec<(Query, Range<u64>)>) -> Result<()> {
-        if !self.installation.options.runs_query(name) {
-            return Ok(());
-        }
-        let (mut readers, mut sums) = (self.readers(1, Semaphore::MAX_PERMITS).await?, Vec::<Cell>::new());
-        for (query, range) in requests {
-            let (mut cells, response) = self.measure(&mut readers, &query, &range).await?;
-            anyhow::ensure!(response.status.is_success(), "{}: {:.1000}", query.name, response.text());
-            cells.iter_mut().zip(&sums).for_each(|(cell, sum)| cell.1 += sum.1);
-            sums = cells;
-        }
-        let row = Row { table: "Views of the web page", name: name.into(), cells: sums, note: String::new() };
-        self.tables.add(self.installation.binary, row);
-        Ok(())
     }
 
     pub(super) async fn scale_out(&mut self) -> Result<()> {
@@ -145,24 +115,7 @@ impl<'a> Queries<'a> {
 
     /// Starts new processes. The store serves `requests_max` of each querier at once.
     async fn readers(&self, count: usize, requests_max: usize) -> Result<Readers> {
-        let querier = |_| {
-            let (permits, files) = (Semaphore::new(requests_max), self.data.local_files.clone());
-            self.installation.launch(
-                Stage::Querier,
-                &[],
-                Route { permits, files, ..self.installation.route()? },
-            )
-        };
-        let mut queriers = (0..count).map(querier).collect::<Result<Vec<_>>>()?;
-        for querier in &mut queriers {
-            querier.vivace.wait_ready().await?;
-        }
-        let addresses: Vec<_> = queriers.iter().map(|querier| querier.vivace.internal()).collect();
-        let settings = [("VIVACE_QUERY_FRONTEND_QUERIERS", addresses.join(","))];
-        let frontend = self.installation.start_stage(Stage::QueryFrontend, &settings).await?;
-        // A search that reads no block connects the stages to each other and to the broker.
-        frontend.vivace.client().search("{}", 1..2).await?;
-        Ok(Readers { frontend, queriers })
+        Readers::start(self.installation, &self.data.local_files, count, requests_max, &[]).await
     }
 
     async fn measure(
@@ -219,9 +172,9 @@ impl<'a> Queries<'a> {
             query.name.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty()).collect();
         let mut notes = Vec::new();
         for response in responses {
-            if let Some(fault) = query.fault(response) {
+            if !response.status.is_success() {
                 eprintln!("{}: {:.1000}", query.name, response.text());
-                notes.push(format!("{FAILED} {fault}"));
+                notes.push(format!("{FAILED} with {}", response.status.as_u16()));
             } else {
                 let answer = comparable(response.json()?);
                 fs::write(folder.join(words.join("-") + ".json"), format!("{answer:#}\n"))?;

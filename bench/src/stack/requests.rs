@@ -13,8 +13,6 @@ pub(super) struct Query {
     /// With all parameters but `q`.
     path: String,
     traceql: Option<String>,
-    /// A string that a right answer contains.
-    mentions: String,
 }
 
 const RATE: &str = "{ } | rate() by (resource.service.name)";
@@ -22,31 +20,7 @@ const SLOWEST: &str = "/api/search?order=slowest&limit=10&spss=1";
 
 impl Query {
     fn new(name: &'static str, path: &str, traceql: Option<&str>) -> Self {
-        Self { name, path: path.into(), traceql: traceql.map(str::to_owned), mentions: String::new() }
-    }
-
-    /// The queries that digests answer. One trace has both ids.
-    pub(super) fn month(trace_id: &str, request_id: &str) -> [Self; 10] {
-        let rare = format!(r#"{{ span.request.id = "{request_id}" }}"#);
-        let p95 = "{ } | quantile_over_time(duration, 0.95) by (resource.service.name)";
-        let (series, service) = ("/api/metrics/query_range?step=1h", "checkout");
-        let [found, absent] = [trace_id, &"7e".repeat(16)].map(|id| format!("/api/v2/traces/{id}"));
-        [
-            ("a trace by id", found.as_str(), None, request_id),
-            ("an absent id", &absent, None, ""),
-            ("a rare value", "/api/search", Some(rare.as_str()), trace_id.trim_start_matches('0')),
-            ("`rate()` by service", series, Some(RATE), service),
-            ("p95 by service", series, Some(p95), service),
-            ("services", "/api/metrics/services", None, service),
-            ("service map", "/api/metrics/service-map", None, service),
-            ("attribute names", "/api/v2/search/tags", None, "request.id"),
-            ("values of `service.name`", "/api/v2/search/tag/resource.service.name/values", None, service),
-            ("values of `http.route`", "/api/v2/search/tag/span.http.route/values", None, "/checkout"),
-        ]
-        .map(|(name, path, traceql, mentions)| Self {
-            mentions: mentions.into(),
-            ..Self::new(name, path, traceql)
-        })
+        Self { name, path: path.into(), traceql: traceql.map(str::to_owned) }
     }
 
     /// One query of each kind.
@@ -77,26 +51,8 @@ impl Query {
         ]
     }
 
-    /// A request of a view, with all its parameters.
-    pub(super) fn of_view(path: &'static str) -> Self {
-        Self::new(path, path, None)
-    }
-
     pub(super) fn rate_of_day() -> Self {
         Self::new("`rate()` of a day", "/api/metrics/query_range?step=5m", Some(RATE))
-    }
-
-    /// Whether Tempo has its route.
-    pub(super) fn is_of_tempo(&self) -> bool {
-        !self.path.starts_with("/api/metrics/service")
-    }
-
-    /// What is wrong with a response, if anything.
-    pub(super) fn fault(&self, response: &Response) -> Option<String> {
-        if !response.status.is_success() {
-            return Some(format!("with {}", response.status.as_u16()));
-        }
-        (!response.text().contains(&self.mentions)).then(|| format!("to find {}", self.mentions))
     }
 
     /// Returns a response of any status.

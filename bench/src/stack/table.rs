@@ -10,6 +10,9 @@ use super::options::Binary;
 /// In the note of a query without an answer. Its figures are not compared.
 pub(super) const FAILED: &str = "FAILED";
 
+/// The relative difference of sums that were added in another order.
+const ROUNDING: f64 = 1e-9;
+
 /// A figure: its column, its value, and the decimals to print.
 pub(super) type Cell = (&'static str, f64, usize);
 
@@ -39,10 +42,6 @@ impl Tables {
         self.rows.push((binary.name.clone(), row));
     }
 
-    pub(super) fn has_failed(&self, binary: &str) -> bool {
-        self.rows.iter().any(|(name, row)| name == binary && row.note.contains(FAILED))
-    }
-
     /// Compares an answer with the first one to that query, and returns the note for its row.
     pub(super) fn compare(&mut self, query: &str, answer: Value) -> &'static str {
         let Some(first) = self.answers.get(query) else {
@@ -55,8 +54,8 @@ impl Tables {
     }
 }
 
-/// Whether two answers are equal, apart from fields that only the later one has.
-fn extends(later: &Value, first: &Value) -> bool {
+/// Whether two answers are equal, apart from rounding and from fields that only the later one has.
+pub(super) fn extends(later: &Value, first: &Value) -> bool {
     match (later, first) {
         (Value::Object(_), Value::Object(first)) => {
             first.iter().all(|(name, value)| extends(&later[name], value))
@@ -64,7 +63,12 @@ fn extends(later: &Value, first: &Value) -> bool {
         (Value::Array(later), Value::Array(first)) => {
             later.len() == first.len() && later.iter().zip(first).all(|(later, first)| extends(later, first))
         }
-        _ => later == first,
+        _ => match (later.as_f64(), first.as_f64()) {
+            (Some(one), Some(other)) if later.is_f64() || first.is_f64() => {
+                (one - other).abs() <= ROUNDING * other.abs()
+            }
+            _ => later == first,
+        },
     }
 }
 

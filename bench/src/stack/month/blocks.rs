@@ -1,95 +1,163 @@
 //! Writes the blocks of a team with the ingester's block writer, since a process would date all of them today.
+//! Guarantee: each block is written once, so an interrupted run goes on.
 
 use std::fs;
-use std::path::Path;
+use std::num::NonZero;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 
-use anyhow::{Context, Result, anyhow};
-use prost::Message;
-use serde::{Deserialize, Serialize};
+use anyhow::{Context, Result, anyhow, ensure};
 use vivace_block::write_block;
 use vivace_ledger::BlockMeta;
 use vivace_model::block::{BlockLayout, Description};
-use vivace_model::{BlockId, Offset, OffsetRange, Partition, Random, Sharding, TenantId, UnixNanos};
-use vivace_proto::otlp::trace::TracesData;
+use vivace_model::{BlockId, Offset, OffsetRange, Partition, Sharding, TenantId, UnixNanos};
 use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock};
 
-use super::team::{PARTITIONS, SECOND, Team, spans_of};
-use crate::send::request_id;
+use super::arrivals::Arrivals;
+use super::team::{MIDNIGHT, PARTITIONS, Period, Team};
+use crate::CpuSeconds;
 
-/// Written last, so that an interrupted run starts again.
-const DESCRIPTION: &str = "blocks.json";
+/// Each thread has a final block in memory, which takes gigabytes.
+const THREADS_MAX: usize = 4;
 
-/// The blocks in a folder.
-#[derive(Debug, Deserialize, Serialize)]
-pub(super) struct Written {
-    pub(super) blocks: Vec<BlockMeta>,
-    pub(super) needle: Needle,
+/// The blocks of the periods of a [`Team`].
+#[derive(Debug)]
+pub(super) struct Blocks {
+    folder: PathBuf,
+    /// All that a running installation has.
+    pub(super) live: Vec<BlockMeta>,
+    pub(super) yesterday: Vec<BlockMeta>,
+    pub(super) stand_ins: Vec<BlockMeta>,
 }
 
-/// The trace that is looked for.
-#[derive(Debug, Deserialize, Serialize)]
-pub(super) struct Needle {
-    pub(super) trace_id: String,
-    pub(super) request_id: String,
+/// A block that may not be written yet.
+struct Planned {
+    period: Period,
+    partition: Partition,
 }
 
-impl Written {
-    /// Writes the blocks, unless an earlier run has.
-    pub(super) fn ensure(team: Team, folder: &Path) -> Result<Self> {
-        let description = folder.join(DESCRIPTION);
-        if description.exists() {
-            return Ok(serde_json::from_slice(&fs::read(description)?)?);
+impl Blocks {
+    /// Writes those that no earlier run has.
+    pub(super) fn ensure(team: Team, arrivals: &Arrivals, folder: &Path) -> Result<Self> {
+        fs::create_dir_all(folder)?;
+        let folder = fs::canonicalize(folder)?;
+
+        let live = plan([Vec::from_iter(team.oldest()), team.yesterday(), team.today()].concat());
+        let stand_ins = plan(vec![team.stand_in()]);
+        let missing: Vec<_> =
+            live.iter().chain(&stand_ins).filter(|block| !block.description_file(&folder).exists()).collect();
+        if !missing.is_empty() {
+            write_all(&missing, arrivals, &folder)?;
         }
-        eprintln!("writing the blocks of {}", folder.display());
-        let partitions = std::thread::scope(|scope| {
-            let write = |number| scope.spawn(move || Self::write(team, Partition(number), folder));
-            let threads: Vec<_> = (0..PARTITIONS).map(write).collect();
-            let ended = threads.into_iter().map(|thread| thread.join());
-            ended.map(|ended| ended.map_err(|_| anyhow!("writing panicked"))?).collect::<Result<Vec<_>>>()
-        })?;
-        let join = |all: Self, next: Self| Self { blocks: [all.blocks, next.blocks].concat(), ..all };
-        let written = partitions.into_iter().reduce(join).context("there are no partitions")?;
-        fs::write(description, serde_json::to_vec(&written)?)?;
-        Ok(written)
+
+        let read =
+            |blocks: &[Planned]| blocks.iter().map(|block| block.read(&folder)).collect::<Result<Vec<_>>>();
+        let live = read(&live)?;
+        let yesterday = read(&plan(team.yesterday()))?;
+        let mut stand_ins = read(&stand_ins)?;
+        for block in &mut stand_ins {
+            // Today's blocks must count as new when they take its place.
+            block.offsets = OffsetRange::new(Offset(MIDNIGHT), Offset(MIDNIGHT + 1));
+        }
+        Ok(Self { folder, live, yesterday, stand_ins })
     }
 
-    fn write(team: Team, partition: Partition, folder: &Path) -> Result<Self> {
-        let (config, random) = (BlockConfig::default(), Random::seeded(partition.0.into()));
-        let (mut arrivals, mut blocks, mut needle) = (team.arrivals(partition), Vec::new(), None);
-        for (offset, period) in (0..).zip(team.periods()) {
-            let (mut open, mut seen) =
-                (OpenBlock::new(TenantId::default(), &config), DuplicateFilter::new(1));
-            for trace in arrivals.during(&period) {
-                needle = needle.or_else(|| Needle::of(&trace, team));
-                open.append(&trace.encode_to_vec(), &mut seen);
-            }
-            let created = UnixNanos::from_secs(period.seconds.end - 1);
-            let description = Description {
-                tenant: TenantId::default(),
-                partition,
-                sharding: Sharding::all(PARTITIONS),
-                offsets: OffsetRange::new(Offset(offset), Offset(offset + 1)),
-                level: period.level,
-                created,
-            };
-            let sealed = open.seal(BlockLayout::ByTime);
-            let file = write_block(&sealed, &description, &config)?;
-            let id = BlockId::new(created, random.bytes());
-            let block = BlockMeta::new(id, 0, description, sealed.stats, file.len() as u64);
-            let path = folder.join("store").join(block.path().as_ref());
-            fs::create_dir_all(path.parent().context("a block has no folder")?)?;
-            fs::write(path, file)?;
-            blocks.push(block);
-        }
-        Ok(Self { blocks, needle: needle.context("too few spans")? })
+    pub(super) fn file_of(&self, block: &BlockMeta) -> PathBuf {
+        file_of(block.id, &self.folder)
     }
 }
 
-impl Needle {
-    fn of(trace: &TracesData, team: Team) -> Option<Self> {
-        let spans = trace.resource_spans.iter().flat_map(spans_of);
-        spans.filter(|span| span.start_time_unix_nano >= team.needle_time() * SECOND).find_map(|span| {
-            Some(Self { request_id: request_id(span)?, trace_id: hex::encode(&span.trace_id) })
-        })
+impl Planned {
+    fn created(&self) -> UnixNanos {
+        UnixNanos::from_secs(self.period.seconds.end - 1)
     }
+
+    fn id(&self) -> BlockId {
+        // A UUID overwrites some bits of the first bytes.
+        let mut unique = [0; 10];
+        unique[4] = self.partition.0 as u8;
+        unique[5] = self.period.level as u8;
+        unique[6..].copy_from_slice(&(self.period.traffic_start as u32).to_be_bytes());
+        BlockId::new(self.created(), unique)
+    }
+
+    /// It is written after the block.
+    fn description_file(&self, folder: &Path) -> PathBuf {
+        file_of(self.id(), folder).with_extension("json")
+    }
+
+    fn read(&self, folder: &Path) -> Result<BlockMeta> {
+        let file = self.description_file(folder);
+        serde_json::from_slice(&fs::read(&file)?).with_context(|| format!("{} is damaged", file.display()))
+    }
+
+    fn write(&self, arrivals: &Arrivals, folder: &Path) -> Result<()> {
+        let config = BlockConfig::default();
+        let mut open = OpenBlock::new(TenantId::default(), &config);
+        let mut seen = DuplicateFilter::new(1);
+
+        let mut stored = 0;
+        let spans = arrivals.during(&self.period, self.partition, |record| {
+            // No span is sent twice, and a filter that stays small is quick.
+            seen.next_generation();
+            seen.forget_oldest();
+            stored += open.append(&record, &mut seen).spans as u64;
+        });
+        ensure!(spans > 0, "a block has no spans: raise the rate");
+        ensure!(stored == spans, "only {stored} of {spans} spans are valid");
+
+        let seconds = &self.period.seconds;
+        let description = Description {
+            tenant: TenantId::default(),
+            partition: self.partition,
+            sharding: Sharding::all(PARTITIONS),
+            offsets: OffsetRange::new(Offset(seconds.start), Offset(seconds.end)),
+            level: self.period.level,
+            created: self.created(),
+        };
+        let sealed = open.seal(BlockLayout::ByTime);
+        let file = write_block(&sealed, &description, &config)?;
+        let block = BlockMeta::new(self.id(), 0, description, sealed.stats, file.len() as u64);
+
+        fs::write(file_of(block.id, folder), file)?;
+        let unfinished = self.description_file(folder).with_extension("unfinished");
+        fs::write(&unfinished, serde_json::to_vec(&block)?)?;
+        Ok(fs::rename(unfinished, self.description_file(folder))?)
+    }
+}
+
+fn plan(periods: Vec<Period>) -> Vec<Planned> {
+    let of_period = |period: Period| {
+        (0..PARTITIONS).map(move |number| Planned { period: period.clone(), partition: Partition(number) })
+    };
+    periods.into_iter().flat_map(of_period).collect()
+}
+
+fn write_all(blocks: &[&Planned], arrivals: &Arrivals, folder: &Path) -> Result<()> {
+    let cpu_before = CpuSeconds::of("self")?.total();
+    let next = AtomicUsize::new(0);
+    let work = || -> Result<()> {
+        loop {
+            let number = next.fetch_add(1, Relaxed);
+            let Some(block) = blocks.get(number) else { return Ok(()) };
+            eprintln!("writing block {} of {}", number + 1, blocks.len());
+            block.write(arrivals, folder)?;
+        }
+    };
+
+    let threads = std::thread::available_parallelism().map_or(1, NonZero::get).min(THREADS_MAX);
+    std::thread::scope(|scope| {
+        let workers: Vec<_> = (0..threads).map(|_| scope.spawn(work)).collect();
+        workers
+            .into_iter()
+            .try_for_each(|worker| worker.join().map_err(|_| anyhow!("writing a block panicked"))?)
+    })?;
+
+    eprintln!("the blocks took {:.0} CPU-seconds", CpuSeconds::of("self")?.total() - cpu_before);
+    Ok(())
+}
+
+fn file_of(id: BlockId, folder: &Path) -> PathBuf {
+    folder.join(format!("{id}.parquet"))
 }

@@ -1,150 +1,183 @@
-//! The spans of a team over many days, cut as ingesters and compactors with default settings cut them.
-//! Most of the time is thinned. What queries still read from spans has the full rate: the unmerged blocks, the start
-//! of the range, and the minutes around the trace that is looked for.
-//! Guarantee: equal arguments give equal spans, and no id is repeated.
+//! The size of a team's data, and the times that its blocks cover.
+//!
+//! ```text
+//!  oldest            yesterday                 today
+//! ├──────┤   …   ├────┬────┬─ … ─┬──┤├────────┬──┬──┬──┬┬┬┬┬─ recent ─┤
+//!  start of         merged twice      twice    once     unmerged     now
+//!  the month
+//! ```
 
 use std::ops::Range;
 
-use vivace_model::{Partition, partition_of};
-use vivace_proto::otlp::trace::{ResourceSpans, Span, TracesData};
-use vivace_sample::{Options, Shop};
+use clap::ValueEnum;
+
+use crate::stack::data_set::TEAM_RATE;
 
 pub(super) const PARTITIONS: u32 = 4;
-pub(super) const SECOND: u64 = 1_000_000_000;
-/// The time of the queries, in seconds since the epoch: 12:09:07, when today has blocks of each level.
-pub(super) const NOW: u64 = 1_767_269_347;
-/// Where blocks end and recent data begins.
-pub(super) const STORED_UNTIL: u64 = NOW - NOW % BLOCK_SECONDS[0];
-/// The time that a block of each level covers.
-pub(super) const BLOCK_SECONDS: [u64; 3] = [120, 8 * 120, 64 * 120];
-const DAY: u64 = 24 * 3600;
-/// SDKs send a batch at this interval, so traces cross the borders of blocks.
-const BATCH_SECONDS: u64 = 5;
+/// Where today begins, in seconds since the epoch. It is fixed, so that all runs have the same answers.
+pub(super) const MIDNIGHT: u64 = 1_767_225_600;
+pub(super) const HOUR_SECONDS: u64 = 3600;
+pub(super) const DAY_SECONDS: u64 = 24 * HOUR_SECONDS;
+/// With fewer spans a second, a block could be empty.
+pub(super) const RATE_MIN: u64 = 4;
+/// The level of final blocks.
+pub(super) const LEVEL_MAX: u32 = 2;
+
+/// The defaults of ingesters and compactors: when a block is sealed, and how many are merged.
+const SEAL_SECONDS: u64 = 120;
+const SEAL_SPANS: u64 = 150_000;
+const MERGE_INPUTS: u64 = 8;
+const BLOCK_BYTES_MAX: u64 = 256 << 20;
+/// About the spans of a block of that size.
+const BLOCK_SPANS_MAX: u64 = 5_000_000;
+/// The levels of today's blocks. On average, three and a half blocks of each level wait for their merge.
+const TODAY_LEVELS: [u32; 8] = [2, 1, 1, 1, 0, 0, 0, 0];
+
+/// The services of a team.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(super) enum Shape {
+    /// The eight services of the sample shop.
+    Shop,
+    /// 300 services with 100 operations each, at a tenth of the rate.
+    Wide,
+}
 
 /// The size of the data.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Team {
+    pub(super) shape: Shape,
     /// Spans per second.
     pub(super) rate: u64,
-    /// Blocks that were merged twice have one in this many traces.
-    pub(super) thinning: u64,
+    /// The length of yesterday, and of the range of a day's questions.
+    pub(super) hours: u64,
+    /// The length of the month.
     pub(super) days: u64,
 }
 
-/// The time of ingest that one block of each partition covers.
+/// The time of ingest that one block of each partition covers, in seconds since the epoch.
 #[derive(Clone, Debug)]
 pub(super) struct Period {
     pub(super) seconds: Range<u64>,
     pub(super) level: u32,
-}
-
-/// The spans of one partition, in the order of time.
-#[derive(Debug)]
-pub(super) struct Arrivals {
-    team: Team,
-    partition: Partition,
-    shop: Shop,
-    /// When the next trace begins, in nanoseconds since the epoch.
-    next_start: u64,
-    /// Spans that arrive after the period of their trace.
-    late: Vec<ResourceSpans>,
+    /// No trace begins earlier.
+    pub(super) traffic_start: u64,
 }
 
 impl Team {
-    /// The range of the queries.
-    pub(super) const fn range(self) -> Range<u64> {
-        NOW - self.days * DAY..NOW
+    /// The name of the folder with its data.
+    pub(super) fn name(self) -> String {
+        let shape = match self.shape {
+            Shape::Shop => "shop",
+            Shape::Wide => "wide",
+        };
+        format!("{shape}-rate-{}-hours-{}", self.rate, self.hours)
     }
 
-    /// When the trace that is looked for begins.
-    pub(super) const fn needle_time(self) -> u64 {
-        NOW - self.days * DAY * 2 / 3
+    /// The time of the questions. As that of a real one, it is no multiple of a step.
+    pub(super) fn now(self) -> u64 {
+        self.stored_until() + self.block_seconds(0) * 9 / 16
     }
 
-    /// The periods of the blocks that retention has left, oldest first.
-    pub(super) fn periods(self) -> Vec<Period> {
-        let (mut periods, mut start) = (Vec::new(), self.range().start / DAY * DAY);
-        for (level, length) in (0..3).zip(BLOCK_SECONDS).rev() {
-            let end_of = |start: u64| (start + length).min((start / DAY + 1) * DAY);
-            while end_of(start) <= STORED_UNTIL {
-                periods.push(Period { seconds: start..end_of(start), level });
-                start = end_of(start);
-            }
+    /// The range of a day's questions.
+    pub(super) fn day(self) -> Range<u64> {
+        self.now() - self.hours * HOUR_SECONDS..self.now()
+    }
+
+    /// The range of a month's questions.
+    pub(super) fn month(self) -> Range<u64> {
+        self.now() - self.days * DAY_SECONDS..self.now()
+    }
+
+    /// The target size of blocks. It shrinks with the rate, so that a miniature has the digests of a real team.
+    pub(super) fn block_bytes_max(self) -> u64 {
+        (BLOCK_BYTES_MAX * self.rate / TEAM_RATE).clamp(2 << 20, BLOCK_BYTES_MAX)
+    }
+
+    /// The block that the start of the month cuts.
+    pub(super) fn oldest(self) -> Option<Period> {
+        let length = self.block_seconds(LEVEL_MAX);
+        let start = self.month().start - length / 2;
+        (self.days > 1).then_some(Period {
+            seconds: start..start + length,
+            level: LEVEL_MAX,
+            traffic_start: start,
+        })
+    }
+
+    /// The final blocks of a day that has settled.
+    pub(super) fn yesterday(self) -> Vec<Period> {
+        let length = self.block_seconds(LEVEL_MAX);
+        let starts = (self.yesterday_start()..MIDNIGHT).step_by(length as usize);
+        starts.map(|start| self.period(start..MIDNIGHT.min(start + length), LEVEL_MAX)).collect()
+    }
+
+    pub(super) fn today(self) -> Vec<Period> {
+        let mut periods = Vec::new();
+        let mut start = MIDNIGHT;
+        for level in TODAY_LEVELS {
+            let end = start + self.block_seconds(level);
+            periods.push(self.period(start..end, level));
+            start = end;
         }
-        periods.retain(|period| period.seconds.end > self.range().start);
         periods
     }
 
-    pub(super) fn arrivals(self, partition: Partition) -> Arrivals {
-        let shop = Shop::new(Options { seed: partition.0.into(), ..Options::default() });
-        Arrivals { team: self, partition, shop, next_start: 0, late: Vec::new() }
+    /// The spans that are in no block yet.
+    pub(super) fn recent(self) -> Period {
+        self.period(self.stored_until()..self.now(), 0)
     }
 
-    /// The thinning of the blocks of each level.
-    pub(super) const fn thinnings(self) -> [u64; 3] {
-        [1, self.thinning.div_ceil(10), self.thinning]
+    /// A block that stands in for today while yesterday gets digests of its own. It is late enough to show that
+    /// yesterday is complete and to share no trace with it, and early enough to complete no hour of today.
+    pub(super) fn stand_in(self) -> Period {
+        let start = MIDNIGHT + 50 * 60;
+        let end = start + self.block_seconds(0).div_ceil(2);
+        Period { seconds: start..end, level: LEVEL_MAX, traffic_start: start - 60 }
     }
 
-    fn thinning_at(self, period: &Period, second: u64) -> u64 {
-        let is_far = |time: u64| time.abs_diff(second) > BLOCK_SECONDS[0];
-        let is_thinned = is_far(self.range().start) && is_far(self.needle_time());
-        if is_thinned { self.thinnings()[period.level as usize] } else { 1 }
-    }
-}
-
-impl Arrivals {
-    /// What arrives in a period, mostly a trace at a time.
-    pub(super) fn during(&mut self, period: &Period) -> impl Iterator<Item = TracesData> {
-        let late = TracesData { resource_spans: std::mem::take(&mut self.late) };
-        self.next_start = period.seconds.start * SECOND;
-        let next = || (self.next_start < period.seconds.end * SECOND).then(|| self.next_trace(period));
-        [late].into_iter().chain(std::iter::from_fn(next))
+    fn period(self, seconds: Range<u64>, level: u32) -> Period {
+        Period { seconds, level, traffic_start: self.yesterday_start() }
     }
 
-    fn next_trace(&mut self, period: &Period) -> TracesData {
-        self.shop.set_time(self.next_start);
-        let mut resources = self.shop.next_trace().resource_spans;
-        let mut count = 0;
-        let scopes = resources.iter_mut().flat_map(|resource| &mut resource.scope_spans);
-        for span in scopes.flat_map(|scope| &mut scope.spans) {
-            count += 1;
-            while span.trace_id.first_chunk().is_some_and(|id| partition_of(id, PARTITIONS) != self.partition)
-            {
-                span.trace_id[15] = span.trace_id[15].wrapping_add(1);
-            }
-        }
-        let thinning = self.team.thinning_at(period, self.next_start / SECOND);
-        self.next_start += count * thinning * u64::from(PARTITIONS) * SECOND / self.team.rate;
-        let mut trace = TracesData::default();
-        for (index, resource) in (0..).zip(resources) {
-            let end = spans_of(&resource).map(|span| span.end_time_unix_nano).max().unwrap_or_default();
-            let is_late = end / SECOND + index % BATCH_SECONDS >= period.seconds.end;
-            if is_late && period.seconds.end < STORED_UNTIL {
-                self.late.push(resource);
-            } else {
-                trace.resource_spans.push(resource);
-            }
-        }
-        trace
+    const fn yesterday_start(self) -> u64 {
+        MIDNIGHT - self.hours * HOUR_SECONDS
     }
-}
 
-pub(super) fn spans_of(resource: &ResourceSpans) -> impl Iterator<Item = &Span> {
-    resource.scope_spans.iter().flat_map(|scope| &scope.spans)
+    fn stored_until(self) -> u64 {
+        MIDNIGHT + TODAY_LEVELS.iter().map(|level| self.block_seconds(*level)).sum::<u64>()
+    }
+
+    /// The time that a block of this level covers.
+    fn block_seconds(self, level: u32) -> u64 {
+        let seconds_of = |spans: u64| (spans * u64::from(PARTITIONS) / self.rate).max(1);
+        let unmerged = SEAL_SECONDS.min(seconds_of(SEAL_SPANS));
+        (unmerged * MERGE_INPUTS.pow(level)).min(seconds_of(BLOCK_SPANS_MAX))
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    const TEAM: Team = Team { shape: Shape::Shop, rate: 2000, hours: 24, days: 30 };
+
     #[test]
-    fn periods_cover_the_days_and_today_has_each_level() {
-        let team = Team { rate: 2000, thinning: 1, days: 14 };
-        let periods = team.periods();
-        assert!(periods[0].seconds.contains(&team.range().start));
-        assert!(periods.windows(2).all(|pair| pair[0].seconds.end == pair[1].seconds.start));
-        assert_eq!(periods.last().unwrap().seconds.end, STORED_UNTIL);
-        let count = |level| periods.iter().filter(|period| period.level == level).count();
-        assert_eq!([0, 1, 2].map(count), [4, 5, 14 * 12]);
+    fn blocks_and_recent_data_cover_the_day_without_a_gap() {
+        for team in [TEAM, Team { rate: 20_000, hours: 1, ..TEAM }] {
+            let periods = [team.yesterday(), team.today(), vec![team.recent()]].concat();
+
+            assert!(periods[0].seconds.start <= team.day().start);
+            assert!(periods.windows(2).all(|pair| pair[0].seconds.end == pair[1].seconds.start));
+            assert_eq!(periods.last().unwrap().seconds.end, team.day().end);
+            assert!(team.oldest().unwrap().seconds.contains(&team.month().start));
+        }
+    }
+
+    #[test]
+    fn blocks_are_cut_by_age_or_by_size() {
+        let seconds = |team: Team| [0, 1, 2].map(|level| team.block_seconds(level));
+
+        assert_eq!(seconds(TEAM), [120, 960, 7680]);
+        assert_eq!(seconds(Team { rate: 20_000, ..TEAM }), [30, 240, 1000]);
     }
 }

@@ -1,0 +1,137 @@
+//! Asks a process for each stage, on Kafka and a delayed bucket. No compactor runs.
+//!
+//! A month consists of copies of yesterday. Blocks and digests have absolute times, so the copies cannot move to other
+//! days. Instead, each gets four partitions of its own: the ledger lists yesterday's blocks there under another date,
+//! and the catalogs are yesterday's. The proxy finds a file by its name, while all caches know it by its path. So a
+//! query reads each copy as it would read another day.
+
+use std::collections::HashMap;
+use std::fs;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+
+use anyhow::Result;
+use object_store::path::Path as Key;
+use object_store::{ObjectStore, ObjectStoreExt};
+use tokio::sync::Semaphore;
+use vivace_integration_tests::Stage;
+use vivace_ledger::BlockMeta;
+use vivace_model::{Partition, Sharding, UnixNanos};
+
+use super::blocks::Blocks;
+use super::digests::Digests;
+use super::question::{Measured, Question};
+use super::subject::{files_below, list};
+use super::team::{DAY_SECONDS, MIDNIGHT, PARTITIONS};
+use crate::stack::data_set::TOPIC;
+use crate::stack::installation::{Installation, Pod};
+use crate::stack::readers::Readers;
+use crate::{LoadOptions, Payload, send};
+
+/// An installation whose bucket has all blocks and digests, and whose ingester has the recent data.
+pub(super) struct Bucket<'a> {
+    installation: Installation<'a>,
+    ingester: Pod,
+    /// What the proxy serves itself, by names without extension.
+    files: HashMap<String, PathBuf>,
+}
+
+impl<'a> Bucket<'a> {
+    /// Each further four partitions of the installation get a copy of yesterday.
+    pub(super) async fn fill(
+        installation: Installation<'a>,
+        blocks: &Blocks,
+        digests: &Digests,
+        recent: &Arc<Payload>,
+    ) -> Result<Self> {
+        let store = installation.store()?;
+        list(&with_copies(blocks, installation.partitions), installation.partitions, &store).await?;
+
+        let mut files: HashMap<_, _> =
+            blocks.live.iter().map(|block| (block.id.to_string(), blocks.file_of(block))).collect();
+        for partition in 0..installation.partitions {
+            let set = if partition < PARTITIONS { &digests.of_all } else { &digests.of_yesterday };
+            let folder = set.join(TOPIC).join((partition % PARTITIONS).to_string());
+            add_digests(&folder, partition, &store, &mut files).await?;
+        }
+
+        let mut ingester = installation.start_stage(Stage::Ingester, &[]).await?;
+        let distributor = installation.start_stage(Stage::Distributor, &[]).await?;
+        send(recent, &LoadOptions::to(distributor.vivace.otlp_grpc())).await?;
+        ingester.wait_for("vivace_ingester_spans_total", recent.spans as u64).await?;
+        Ok(Self { installation, ingester, files })
+    }
+
+    /// Asks a new query-frontend and a new querier. The peak is that of the larger one.
+    pub(super) async fn ask(&mut self, question: &Question, range: &Range<u64>) -> Result<Measured> {
+        // A copy has the ids of other partitions, so a lookup must ask all.
+        let prunes = !question.is_lookup() || self.installation.partitions == PARTITIONS;
+        let settings = [("VIVACE_QUERY_FRONTEND_PARTITION_PRUNING", prunes.to_string())];
+        let mut readers =
+            Readers::start(&self.installation, &self.files, 1, Semaphore::MAX_PERMITS, &settings).await?;
+
+        let counts = Arc::clone(&self.installation.counts);
+        let reads_before = counts.gets.load(Relaxed);
+        let bytes_before = counts.get_bytes.load(Relaxed);
+        let cpu_before = self.cpu_seconds(&mut readers)?;
+
+        let answer = question.ask(&readers.frontend.vivace.client(), range).await?;
+        let cpu_seconds = self.cpu_seconds(&mut readers)? - cpu_before;
+        // Reads that the query began and did not need are still in their delay.
+        tokio::time::sleep(2 * self.installation.options.delay).await;
+
+        Ok(Measured {
+            answer,
+            cpu_seconds,
+            reads: counts.gets.load(Relaxed) - reads_before,
+            bytes: counts.get_bytes.load(Relaxed) - bytes_before,
+            peak_bytes: readers.frontend.peak_bytes()?.max(readers.queriers[0].peak_bytes()?),
+        })
+    }
+
+    fn cpu_seconds(&mut self, readers: &mut Readers) -> Result<f64> {
+        Ok(readers.frontend.cpu()? + readers.queriers[0].cpu()? + self.ingester.cpu()?)
+    }
+}
+
+/// The live blocks and the copies of yesterday's.
+fn with_copies(blocks: &Blocks, partitions: u32) -> Vec<BlockMeta> {
+    let mut listed = blocks.live.clone();
+
+    for copy in 1..partitions / PARTITIONS {
+        let date = UnixNanos::from_secs(MIDNIGHT - u64::from(copy + 1) * DAY_SECONDS).date();
+        listed.extend(blocks.yesterday.iter().map(|block| BlockMeta {
+            partition: Partition(copy * PARTITIONS + block.partition.0),
+            date: date.clone(),
+            ..block.clone()
+        }));
+    }
+
+    // With several shardings, searches would look for the rest of each trace in further partitions.
+    for block in &mut listed {
+        block.sharding = Sharding::all(partitions);
+    }
+    listed
+}
+
+/// Uploads the catalogs of a folder as those of a partition, and leaves the digests to the proxy.
+async fn add_digests(
+    folder: &Path,
+    partition: u32,
+    store: &dyn ObjectStore,
+    files: &mut HashMap<String, PathBuf>,
+) -> Result<()> {
+    for file in files_below(folder)? {
+        let name = file.file_stem().unwrap_or_default().to_string_lossy().into_owned();
+
+        if name.starts_with("catalog") {
+            let key = Key::parse(format!("digests/{TOPIC}/{partition}/{}", file.display()))?;
+            store.put(&key, fs::read(folder.join(&file))?.into()).await?;
+        } else {
+            files.insert(name, folder.join(&file));
+        }
+    }
+    Ok(())
+}
