@@ -1,10 +1,12 @@
 //! Makes the series of a metrics query from the partial series of its jobs.
-//! Owns: adding up partial series, metrics functions, second stages, math, order, and the limit of series.
+//! Owns: adding up partial series, metrics functions, margins, second stages, math, order, and the limit of series.
 //! Does not own: what jobs count (`collect::series`), the formats of responses.
 //! Guarantee: the result does not depend on how spans were split into jobs, as long as no job dropped a series.
 
 mod compare;
+mod estimator;
 mod functions;
+mod margin;
 mod math;
 mod merged_pipeline;
 mod raw_series;
@@ -20,6 +22,7 @@ use std::sync::Arc;
 use vivace_model::Weight;
 use vivace_proto::internal::{Exemplar, FoundSeries, PartialSeries, Weighting};
 
+use self::estimator::Estimator;
 use self::merged_pipeline::MergedPipeline;
 use crate::ast::{Literal, MetricsExpr, MetricsFunction};
 use crate::collect::labels::LabelKey;
@@ -27,6 +30,7 @@ use crate::collect::series::BUCKET;
 use crate::limits::SeriesMemory;
 use crate::{EvalError, Grid, GroupLimit};
 
+pub use self::margin::{Accuracy, Margin, Support};
 pub use self::raw_series::{RawSeries, ValueCounts};
 
 /// Maximum number of series of `compare()`: it has a few dozen for each attribute, and needs all of them.
@@ -81,6 +85,8 @@ pub struct Finished {
     pub approximate: bool,
     /// See [`SeriesMerger::sampling`].
     pub sampling: Sampling,
+    /// None unless the series are [estimates](SeriesMerger::estimate).
+    pub accuracy: Option<Accuracy>,
 }
 
 /// One series.
@@ -90,8 +96,18 @@ pub struct Series {
     pub labels: Vec<(Arc<str>, Literal)>,
     /// One for each interval of the grid, at [`Grid::timestamp`]; NaN if there is none.
     pub samples: Vec<f64>,
+    /// One for each sample of an estimate; empty if the series is exact.
+    pub margins: Vec<Margin>,
     /// Exemplars, by time.
     pub exemplars: Vec<Exemplar>,
+}
+
+impl Series {
+    /// The typical margin of its samples, as a share of their values: see [`Accuracy::margin`].
+    #[must_use]
+    pub fn typical_margin(&self) -> Option<f64> {
+        Accuracy::of(self.samples.iter().copied().zip(self.margins.iter().copied()), true).margin
+    }
 }
 
 /// The labels of a series. Series are matched and sorted by them.
@@ -112,6 +128,8 @@ fn split_bucket(labels: &Labels) -> (Labels, f64) {
 struct Line {
     labels: Labels,
     samples: Vec<f64>,
+    /// Empty if the samples are exact.
+    margins: Vec<Margin>,
     /// Exemplars with their intervals.
     exemplars: Vec<(u32, Exemplar)>,
 }
@@ -120,6 +138,15 @@ impl Line {
     /// Whether any interval has a sample.
     fn is_empty(&self) -> bool {
         self.samples.iter().all(|sample| sample.is_nan())
+    }
+
+    /// Removes the estimates that rest on no span. As 0, they would claim that there is none.
+    fn drop_unsupported(&mut self) {
+        for (sample, margin) in self.samples.iter_mut().zip(&self.margins) {
+            if margin.support == Support::None {
+                *sample = f64::NAN;
+            }
+        }
     }
 }
 
@@ -174,6 +201,48 @@ impl SeriesMerger {
         Ok(())
     }
 
+    /// Makes the series estimates, with margins: some jobs have read a sample in which most traces have this weight.
+    pub fn estimate(&mut self, one_in: u64) {
+        for merged in self.pipelines.iter_mut().filter(|_| one_in > 1) {
+            merged.estimate(one_in);
+        }
+    }
+
+    /// The accuracy of the counts of each series and interval; none if they are exact.
+    #[must_use]
+    pub fn count_accuracy(&self) -> Option<Accuracy> {
+        let points = self.pipelines.iter().flat_map(|merged| {
+            merged.partials.iter().flat_map(move |partial| {
+                let mut counts = vec![0.0; merged.grid.intervals as usize];
+                for item in merged.items(partial) {
+                    counts[item.interval as usize] += item.spans;
+                }
+                counts.into_iter().zip(merged.margins(&[partial], Estimator::counts))
+            })
+        });
+        self.accuracy_of(points)
+    }
+
+    fn accuracy_of(&self, points: impl Iterator<Item = (f64, Margin)>) -> Option<Accuracy> {
+        if !self.is_estimate() {
+            return None;
+        }
+
+        let mut partials = self.pipelines.iter().flat_map(|merged| &merged.partials);
+        let has_matches = partials.any(|partial| partial.sketches.is_some() || partial.total() > 0);
+        Some(Accuracy::of(points, has_matches))
+    }
+
+    fn is_estimate(&self) -> bool {
+        self.pipelines.iter().any(|merged| merged.estimator.is_some())
+    }
+
+    fn series_memory(&self) -> SeriesMemory {
+        // The accuracy needs another number of each point.
+        let margin_bytes = if self.is_estimate() { size_of::<Margin>() + size_of::<f64>() } else { 0 };
+        SeriesMemory::new(self.groups, self.bytes(), size_of::<f64>() + margin_bytes)
+    }
+
     /// Estimated bytes of memory.
     #[must_use]
     pub fn bytes(&self) -> usize {
@@ -187,9 +256,9 @@ impl SeriesMerger {
             MetricsExpr::Pipeline { .. } => self.series_max.saturating_add(1),
             _ => usize::MAX,
         };
-        let of_pipeline = |merged: &MergedPipeline| {
-            SeriesMemory::bytes_of(merged.partials.len().min(most), merged.grid.intervals)
-        };
+        let memory = self.series_memory();
+        let of_pipeline =
+            |merged: &MergedPipeline| memory.bytes_of(merged.partials.len().min(most), merged.grid.intervals);
         self.pipelines.iter().map(of_pipeline).fold(0, usize::saturating_add).min(self.groups.bytes_max)
     }
 
@@ -216,7 +285,7 @@ impl SeriesMerger {
     /// # Errors
     /// [`EvalError::Query`] for operands that can't be calculated with, [`EvalError::TooLarge`] as [`Self::add`].
     pub fn finish(&self) -> Result<Finished, EvalError> {
-        let memory = SeriesMemory::new(self.groups, self.bytes());
+        let memory = self.series_memory();
         let mut evaluation = math::Evaluation { pipelines: self.pipelines.iter(), memory: &memory };
         let outcome = match &self.body {
             // A single pipeline has to write out only the series that are returned.
@@ -226,11 +295,17 @@ impl SeriesMerger {
         let math::Outcome::Lines(mut lines) = outcome else {
             return Err(EvalError::Query("the query has numbers only, no spans".into()));
         };
+
+        lines.iter_mut().for_each(Line::drop_unsupported);
         lines.retain(|line| !line.is_empty());
         lines.sort_by(|a, b| a.labels.cmp(&b.labels));
         let truncated = self.truncated || lines.len() > self.series_max;
         lines.truncate(self.series_max);
+
+        let points =
+            lines.iter().flat_map(|line| line.samples.iter().copied().zip(line.margins.iter().copied()));
         Ok(Finished {
+            accuracy: self.accuracy_of(points),
             series: lines.into_iter().map(Line::finish).collect(),
             truncated,
             approximate: self.is_approximate(),
@@ -241,7 +316,7 @@ impl SeriesMerger {
 
 impl Line {
     fn finish(self) -> Series {
-        let Self { labels, samples, exemplars } = self;
+        let Self { labels, samples, margins, exemplars } = self;
         let exemplars = exemplars.into_iter().filter_map(|(interval, mut exemplar)| {
             let sample = samples.get(interval as usize).copied().filter(|sample| !sample.is_nan())?;
             // Counts have no value for a single span.
@@ -254,7 +329,7 @@ impl Line {
         // Ties in time are broken, so that the order does not depend on that of the jobs.
         exemplars.sort_by(|a, b| order_of(a).cmp(&order_of(b)));
         let labels = labels.into_iter().map(|(name, value)| (name, value.literal())).collect();
-        Series { labels, samples, exemplars }
+        Series { labels, samples, margins, exemplars }
     }
 }
 

@@ -55,7 +55,8 @@ pub use collect::{Batch, Collector, NeededRows, SpanTimes};
 pub use error::EvalError;
 pub use extensions::{mark_extended, mark_extrapolated, unmark_extended};
 pub use finish::{
-    FinishOptions, Finished, RawSeries, Sampling, Series, SeriesMerger, ValueCounts, finish, instant,
+    Accuracy, FinishOptions, Finished, Margin, RawSeries, Sampling, Series, SeriesMerger, Support,
+    ValueCounts, finish, instant,
 };
 pub use grid::{check_points, default_step};
 pub use limits::GroupLimit;

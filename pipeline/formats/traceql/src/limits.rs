@@ -53,24 +53,26 @@ impl GroupLimit {
 pub(crate) struct SeriesMemory {
     limit: GroupLimit,
     used: Cell<usize>,
+    step_bytes: usize,
 }
 
 /// Bytes of a series and its labels, besides the numbers.
 const SERIES_BYTES: usize = 256;
 
 impl SeriesMemory {
-    pub(crate) const fn new(limit: GroupLimit, used: usize) -> Self {
-        Self { limit, used: Cell::new(used) }
+    /// Each step of a series takes `step_bytes`.
+    pub(crate) const fn new(limit: GroupLimit, used: usize, step_bytes: usize) -> Self {
+        Self { limit, used: Cell::new(used), step_bytes }
     }
 
     /// Estimated bytes of `series` series with `steps` steps.
-    pub(crate) const fn bytes_of(series: usize, steps: u32) -> usize {
-        series.saturating_mul(SERIES_BYTES + steps as usize * size_of::<f64>())
+    pub(crate) const fn bytes_of(&self, series: usize, steps: u32) -> usize {
+        series.saturating_mul(SERIES_BYTES + steps as usize * self.step_bytes)
     }
 
     /// Reserves memory for `series` series with `steps` steps.
     pub(crate) fn reserve(&self, series: usize, steps: u32) -> Result<(), EvalError> {
-        let used = self.used.get().saturating_add(Self::bytes_of(series, steps));
+        let used = self.used.get().saturating_add(self.bytes_of(series, steps));
         self.limit.check(used)?;
         self.used.set(used);
         Ok(())

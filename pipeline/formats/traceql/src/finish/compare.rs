@@ -8,6 +8,7 @@ use ahash::RandomState;
 use hashbrown::HashMap;
 use vivace_proto::internal::Exemplar;
 
+use super::estimator::Estimator;
 use super::merged_pipeline::{MergedPipeline, Partial};
 use super::{Labels, Line};
 use crate::EvalError;
@@ -72,7 +73,8 @@ impl AttributeParts<'_> {
             if self.cut {
                 labels.push((META_ERROR.into(), LabelKey::text(TOO_MANY_VALUES)));
             }
-            lines.push(Line { labels, samples, exemplars: exemplars.clone() });
+            let margins = merged.margins(totals, Estimator::counts);
+            lines.push(Line { labels, samples, margins, exemplars: exemplars.clone() });
         }
         let totals = self
             .totals
@@ -92,7 +94,13 @@ impl AttributeParts<'_> {
             for (partial, kind) in parts.iter().zip(TYPES) {
                 if let Some(partial) = partial {
                     let labels = labels(kind, name, value);
-                    lines.push(Line { labels, samples: merged.counts(partial), exemplars: Vec::new() });
+                    let margins = merged.margins(&[partial], Estimator::counts);
+                    lines.push(Line {
+                        labels,
+                        samples: merged.counts(partial),
+                        margins,
+                        exemplars: Vec::new(),
+                    });
                 }
             }
         }

@@ -1,10 +1,13 @@
 //! Evaluates metrics functions on partial series.
 
 use std::collections::BTreeMap;
+use std::f64::consts::SQRT_2;
 use std::sync::Arc;
 
 use vivace_proto::internal::Exemplar;
 
+use super::estimator::{Estimator, Item};
+use super::margin::Margin;
 use super::merged_pipeline::{MergedPipeline, Partial};
 use super::{Labels, Line, compare, split_bucket};
 use crate::EvalError;
@@ -18,6 +21,11 @@ use crate::limits::SeriesMemory;
 pub(super) const NAME: &str = "__name__";
 /// Label of the quantile.
 const QUANTILE: &str = "p";
+/// By this factor, a value of a sketch differs from those that were rounded to it, at most.
+const SKETCH_ROUNDING: f64 = 1.0 + 1.0 / 64.0;
+
+/// Finds the margin of each interval of a series.
+type Estimate = fn(Estimator, &[Item]) -> Vec<Margin>;
 
 /// The series of a metrics pipeline: all of them, or the first `series_max` by labels and one more.
 pub(super) fn lines(
@@ -30,7 +38,7 @@ pub(super) fn lines(
     let each = |samples: &dyn Fn(&Partial) -> Vec<f64>| each(merged, series_max, memory, samples);
     match &merged.function {
         MetricsFunction::Rate => {
-            let seconds = merged.grid.step_seconds().max(1e-9);
+            let seconds = step_seconds(merged);
             each(&|partial| merged.samples(partial, 0.0, |count, _| count / seconds))
         }
         MetricsFunction::CountOverTime => each(&|partial| merged.counts(partial)),
@@ -72,9 +80,34 @@ fn each(
         if merged.single {
             labels.push((NAME.into(), LabelKey::text(merged.function.name())));
         }
-        Line { labels, samples: samples(partial), exemplars }
+        Line { labels, samples: samples(partial), margins: margins(merged, partial), exemplars }
     });
     Ok(lines.collect())
+}
+
+/// The margins of a function that has one sample for each step of a partial series.
+fn margins(merged: &MergedPipeline, partial: &Partial) -> Vec<Margin> {
+    let divisor = Measure::of(&merged.function).divisor();
+    let (estimate, divisor): (Estimate, f64) = match merged.function {
+        MetricsFunction::Rate => (Estimator::counts, step_seconds(merged)),
+        MetricsFunction::SumOverTime(_) => (Estimator::sums, divisor),
+        MetricsFunction::AvgOverTime(_) => (Estimator::means, divisor),
+        MetricsFunction::MinOverTime(_) => (Estimator::minima, divisor),
+        MetricsFunction::MaxOverTime(_) => (Estimator::maxima, divisor),
+        MetricsFunction::CountOverTime
+        | MetricsFunction::HistogramOverTime(_)
+        | MetricsFunction::QuantileOverTime(..)
+        | MetricsFunction::Compare { .. } => (Estimator::counts, 1.0),
+    };
+    divided(merged.margins(&[partial], estimate), divisor)
+}
+
+fn divided(margins: Vec<Margin>, divisor: f64) -> Vec<Margin> {
+    margins.into_iter().map(|margin| margin.divided_by(divisor)).collect()
+}
+
+fn step_seconds(merged: &MergedPipeline) -> f64 {
+    merged.grid.step_seconds().max(1e-9)
 }
 
 /// Exemplars of each partial series, in the unit of the results.
@@ -90,13 +123,15 @@ fn histogram_lines(merged: &MergedPipeline, divisor: f64) -> Vec<Line> {
     let lines = merged.partials.iter().zip(exemplars(merged)).map(|(partial, exemplars)| {
         let (mut labels, edge) = split_bucket(&partial.labels);
         labels.push((Arc::clone(&bucket), LabelKey::float(edge / divisor)));
-        Line { labels, samples: merged.counts(partial), exemplars }
+        Line { labels, samples: merged.counts(partial), margins: margins(merged, partial), exemplars }
     });
     lines.collect()
 }
 
 fn sketch_lines(merged: &MergedPipeline, quantiles: &[f64], divisor: f64) -> Vec<Line> {
     let name: Arc<str> = QUANTILE.into();
+    let rounding = if merged.approximate { SQRT_2 * SKETCH_ROUNDING } else { SKETCH_ROUNDING };
+
     let mut lines = Vec::with_capacity(merged.partials.len() * quantiles.len());
     for (partial, exemplars) in merged.partials.iter().zip(exemplars(merged)) {
         let Some(sketches) = &partial.sketches else { continue };
@@ -106,7 +141,14 @@ fn sketch_lines(merged: &MergedPipeline, quantiles: &[f64], divisor: f64) -> Vec
             labels.push((Arc::clone(&name), LabelKey::float(*quantile)));
             let samples =
                 sketches.quantiles(*quantile, &merged.grid).into_iter().map(|value| value / divisor);
-            Line { labels, samples: samples.collect(), exemplars: Vec::new() }
+            let margins = merged
+                .margins(&[partial], |estimator, items| estimator.quantiles(items, *quantile, rounding));
+            Line {
+                labels,
+                samples: samples.collect(),
+                margins: divided(margins, divisor),
+                exemplars: Vec::new(),
+            }
         }));
         for (interval, exemplar) in exemplars {
             place(&mut lines[start..], interval, exemplar);
@@ -120,6 +162,23 @@ fn sketch_lines(merged: &MergedPipeline, quantiles: &[f64], divisor: f64) -> Vec
 struct Buckets<'a> {
     edges: Vec<(f64, &'a Partial)>,
     exemplars: Vec<(u32, Exemplar)>,
+}
+
+impl Buckets<'_> {
+    /// The margins of a quantile, to whole buckets; none if the counts are exact.
+    fn margins(&self, merged: &MergedPipeline, quantile: f64) -> Vec<Margin> {
+        let Some(estimator) = merged.estimator else { return Vec::new() };
+
+        let mut items = Vec::new();
+        for (edge, partial) in &self.edges {
+            let middle = edge / SQRT_2;
+            items.extend(merged.items(partial).into_iter().map(|item| Item { value: middle, ..item }));
+        }
+
+        // The sort is stable, so the values of an interval still ascend.
+        items.sort_by_key(|item| item.interval);
+        estimator.quantiles(&items, quantile, SQRT_2 * SKETCH_ROUNDING)
+    }
 }
 
 /// The quantiles that Tempo gives, from buckets between powers of two.
@@ -145,7 +204,8 @@ fn quantile_lines(
         for quantile in quantiles {
             let mut labels = labels.clone();
             labels.push((Arc::clone(&name), LabelKey::float(*quantile)));
-            lines.push(Line { labels, samples: Vec::new(), exemplars: Vec::new() });
+            let margins = divided(series.margins(merged, *quantile), divisor);
+            lines.push(Line { labels, samples: Vec::new(), margins, exemplars: Vec::new() });
         }
         let own = &mut lines[start..];
         let mut steps: Vec<_> =
@@ -158,7 +218,13 @@ fn quantile_lines(
                 (*edge, step.map_or(0.0, |(_, count, _)| merged.spans(count)))
             }));
             for (line, quantile) in own.iter_mut().zip(quantiles) {
-                line.samples.push(buckets::quantile(*quantile, &counts) / divisor);
+                let sample = buckets::quantile(*quantile, &counts) / divisor;
+                line.samples.push(sample);
+
+                // Tempo's quantile may lie between two buckets that have spans.
+                if let Some(margin) = line.margins.get_mut(interval as usize) {
+                    margin.low = margin.low.min(sample);
+                }
             }
         }
         for (interval, exemplar) in series.exemplars {

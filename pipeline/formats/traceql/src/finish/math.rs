@@ -8,6 +8,7 @@ use ahash::RandomState;
 use hashbrown::HashMap;
 
 use super::functions::{self, NAME};
+use super::margin::Margin;
 use super::merged_pipeline::MergedPipeline;
 use super::{Labels, Line, stages};
 use crate::EvalError;
@@ -58,14 +59,16 @@ impl Evaluation<'_> {
 
     fn combine(&self, operator: Operator, left: Outcome, right: Outcome) -> Result<Outcome, EvalError> {
         Ok(match (left, right) {
-            (Outcome::Number(left), Outcome::Number(right)) => Outcome::Number((operator.apply)(left, right)),
+            (Outcome::Number(left), Outcome::Number(right)) => Outcome::Number(operator.apply(left, right)),
             (Outcome::Lines(lines), Outcome::Number(number)) => {
                 let name = |name: &str| operator.name(name, &number.to_string());
-                Outcome::Lines(each(lines, |sample| (operator.apply)(sample, number), name))
+                let margin = |margin: Margin| operator.margin(margin, constant(number, margin));
+                Outcome::Lines(each(lines, |sample| operator.apply(sample, number), margin, name))
             }
             (Outcome::Number(number), Outcome::Lines(lines)) => {
                 let name = |name: &str| operator.name(&number.to_string(), name);
-                Outcome::Lines(each(lines, |sample| (operator.apply)(number, sample), name))
+                let margin = |margin: Margin| operator.margin(constant(number, margin), margin);
+                Outcome::Lines(each(lines, |sample| operator.apply(number, sample), margin, name))
             }
             (Outcome::Lines(left), Outcome::Lines(right)) => {
                 let steps = left.first().map_or(0, |line| line.samples.len());
@@ -79,22 +82,41 @@ impl Evaluation<'_> {
 
 #[derive(Clone, Copy)]
 struct Operator {
+    op: BinaryOp,
     symbol: char,
-    apply: fn(f64, f64) -> f64,
+    operation: fn(f64, f64) -> f64,
 }
 
 impl Operator {
     fn new(op: BinaryOp) -> Result<Self, EvalError> {
         Ok(match op {
-            BinaryOp::Add => Self { symbol: '+', apply: |left, right| left + right },
-            BinaryOp::Subtract => Self { symbol: '-', apply: |left, right| left - right },
-            BinaryOp::Multiply => Self { symbol: '*', apply: |left, right| left * right },
-            // A division by zero gives no sample: infinity would exceed every threshold.
-            BinaryOp::Divide => {
-                Self { symbol: '/', apply: |left, right| if right == 0.0 { f64::NAN } else { left / right } }
-            }
+            BinaryOp::Add => Self { op, symbol: '+', operation: |left, right| left + right },
+            BinaryOp::Subtract => Self { op, symbol: '-', operation: |left, right| left - right },
+            BinaryOp::Multiply => Self { op, symbol: '*', operation: |left, right| left * right },
+            BinaryOp::Divide => Self { op, symbol: '/', operation: |left, right| left / right },
             _ => return Err(EvalError::Query("between series there are only +, -, * and /".into())),
         })
+    }
+
+    fn apply(self, left: f64, right: f64) -> f64 {
+        // A division by zero gives no sample: infinity would exceed every threshold.
+        if self.op == BinaryOp::Divide && right == 0.0 { f64::NAN } else { (self.operation)(left, right) }
+    }
+
+    /// The margin of the result. It holds however both sides depend on each other, so it is wide if they count the
+    /// same traces.
+    fn margin(self, left: Margin, right: Margin) -> Margin {
+        // A sum rests on the traces of both sides, while a product is as uncertain as either.
+        let support = match self.op {
+            BinaryOp::Add | BinaryOp::Subtract => left.support.max(right.support),
+            _ => left.support.min(right.support),
+        };
+
+        let may_change_sign = right.low < 0.0 && right.high >= 0.0;
+        if self.op == BinaryOp::Divide && may_change_sign {
+            return Margin::new(f64::NEG_INFINITY, f64::INFINITY, support);
+        }
+        left.combine(right, support, self.operation)
     }
 
     /// Pairs the series with equal labels. A single series without labels pairs with all series of the other side.
@@ -117,14 +139,17 @@ impl Operator {
 
     fn pair(self, left: &Line, right: &Line, labels: &Labels) -> Line {
         let samples = left.samples.iter().zip(&right.samples);
-        let samples = samples.map(|(left, right)| (self.apply)(*left, *right)).collect();
+        let samples = samples.map(|(left, right)| self.apply(*left, *right)).collect();
+        let margins = left.margins.iter().zip(&right.margins);
+        let margins = margins.map(|(left, right)| self.margin(*left, *right)).collect();
+
         let mut labels = labels.clone();
         if let Some((left, right)) = name(left).zip(name(right)) {
             let name = self.name(&left, &right);
             set_name(&mut labels, &name);
         }
         let exemplars = left.exemplars.iter().chain(&right.exemplars).cloned().collect();
-        Line { labels, samples, exemplars }
+        Line { labels, samples, margins, exemplars }
     }
 
     fn name(self, left: &str, right: &str) -> String {
@@ -132,10 +157,21 @@ impl Operator {
     }
 }
 
-/// Changes each sample and the names.
-fn each(mut lines: Vec<Line>, sample: impl Fn(f64) -> f64, rename: impl Fn(&str) -> String) -> Vec<Line> {
+/// The margin of a number in a calculation with a point. It leaves the support of the point as it is.
+const fn constant(number: f64, point: Margin) -> Margin {
+    Margin { low: number, high: number, ..point }
+}
+
+/// Changes each sample, its margin, and the names.
+fn each(
+    mut lines: Vec<Line>,
+    sample: impl Fn(f64) -> f64,
+    margin: impl Fn(Margin) -> Margin,
+    rename: impl Fn(&str) -> String,
+) -> Vec<Line> {
     for line in &mut lines {
         line.samples.iter_mut().for_each(|value| *value = sample(*value));
+        line.margins.iter_mut().for_each(|bounds| *bounds = margin(*bounds));
         if let Some(name) = name(line) {
             set_name(&mut line.labels, &rename(&name));
         }

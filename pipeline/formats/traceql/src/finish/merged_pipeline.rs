@@ -9,6 +9,8 @@ use hashbrown::{HashSet, HashTable};
 use vivace_model::Weight;
 use vivace_proto::internal::{Exemplar, Label, PartialSeries};
 
+use super::estimator::{Estimator, Item};
+use super::margin::Margin;
 use super::sketches::Sketches;
 use super::steps::Steps;
 use super::{Labels, split_bucket};
@@ -35,6 +37,8 @@ pub(super) struct MergedPipeline {
     pub(super) approximate: bool,
     /// The count of a span that stands for itself.
     pub(super) unit: u64,
+    /// None unless some counts come from a sample.
+    pub(super) estimator: Option<Estimator>,
     pub(super) partials: Vec<Partial>,
     exemplars: Exemplars,
     /// Indexes of the partial series, each with the hash of its labels, so that growing reads no labels.
@@ -66,6 +70,7 @@ impl MergedPipeline {
             sketched,
             approximate: false,
             unit: if options.extrapolate { Weight::ONE.millionths() } else { 1 },
+            estimator: None,
             partials,
             exemplars,
             numbers,
@@ -89,6 +94,10 @@ impl MergedPipeline {
         if series.intervals.is_empty() && series.counts.is_empty() {
             return Ok(());
         }
+        if !series.moments.is_empty() && series.moments.len() != series.intervals.len() {
+            return Err(EvalError::Batch("a partial series lacks some of its variances".into()));
+        }
+
         let labels = std::mem::take(&mut series.labels).into_iter().map(|label| self.label(label)).collect();
         let add = if self.sketched { Self::add_sketches } else { Self::add_steps };
         let number = add(self, labels, &mut series)?;
@@ -107,7 +116,7 @@ impl MergedPipeline {
         let number = self.number(labels)?;
         let steps = &mut self.partials[number as usize].steps;
         let before = steps.bytes();
-        steps.add(&series.intervals, &series.counts, &series.values, fold);
+        steps.add_with_moments(&series.intervals, &series.counts, &series.values, &series.moments, fold);
         self.bytes += steps.bytes() - before;
         Ok(number)
     }
@@ -190,6 +199,41 @@ impl MergedPipeline {
             samples[interval as usize] = sample(self.spans(count), value);
         }
         samples
+    }
+
+    /// Makes its series estimates from a sample of one trace in so many.
+    pub(super) fn estimate(&mut self, one_in: u64) {
+        self.estimator = Some(Estimator {
+            one_in: one_in as f64,
+            intervals: self.grid.intervals as usize,
+            is_unsigned: Measure::of(&self.function).is_time(),
+        });
+    }
+
+    /// The steps of a series, or the cells of its sketches, with their variances.
+    pub(super) fn items(&self, partial: &Partial) -> Vec<Item> {
+        let steps = partial.steps.iter().zip(partial.steps.moments());
+        let cells = partial.sketches.iter().flat_map(|sketches| sketches.iter().zip(sketches.moments()));
+
+        let items = steps.chain(cells).map(|((interval, count, value), moments)| Item {
+            interval,
+            spans: self.spans(count),
+            value: value.unwrap_or_default(),
+            moments,
+        });
+        items.collect()
+    }
+
+    /// The margins that `estimate` finds for the sum of some series; none if they are exact.
+    pub(super) fn margins(
+        &self,
+        partials: &[&Partial],
+        estimate: impl FnOnce(Estimator, &[Item]) -> Vec<Margin>,
+    ) -> Vec<Margin> {
+        let Some(estimator) = self.estimator else { return Vec::new() };
+
+        let items: Vec<Item> = partials.iter().flat_map(|partial| self.items(partial)).collect();
+        estimate(estimator, &items)
     }
 
     /// Counts of all intervals; 0 for those without spans.

@@ -1,6 +1,6 @@
 //! Adds up the sketches of one series from several jobs, and finds their quantiles.
 
-use vivace_proto::internal::PartialSeries;
+use vivace_proto::internal::{Moments, PartialSeries};
 
 use super::steps::Steps;
 use crate::collect::series::interval_table::Fold;
@@ -19,7 +19,7 @@ impl Sketches {
 
     /// Adds the cells of a job.
     pub(super) fn add(&mut self, series: &PartialSeries, grid: &Grid) -> Result<(), EvalError> {
-        let PartialSeries { intervals, values, counts, .. } = series;
+        let PartialSeries { intervals, values, counts, moments, .. } = series;
         let cells = intervals.iter().zip(values).map(|(interval, value)| Cell::new(*interval, *value));
         let cells: Vec<Cell> = cells.collect();
         let fits = cells.len() == counts.len()
@@ -28,13 +28,18 @@ impl Sketches {
         if !fits {
             return Err(EvalError::Batch("a sketch does not fit the query's intervals".into()));
         }
-        self.0.add(&cells, counts, &[], Fold::Count);
+        self.0.add_with_moments(&cells, counts, &[], moments, Fold::Count);
         Ok(())
     }
 
     /// Interval, count and value of each cell, ascending.
     pub(super) fn iter(&self) -> impl Iterator<Item = (u32, u64, Option<f64>)> {
         self.0.iter().map(|(cell, count, _)| (cell.interval(), count, Some(cell.value())))
+    }
+
+    /// The moments of each cell of [`Self::iter`].
+    pub(super) fn moments(&self) -> impl Iterator<Item = Moments> {
+        self.0.moments()
     }
 
     /// The quantile of each interval; NaN for those without spans.

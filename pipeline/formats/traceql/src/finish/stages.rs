@@ -8,6 +8,8 @@ use crate::ast::{BinaryOp, Literal, SecondStage};
 
 /// Applies a stage, and drops series that have no samples left.
 pub(super) fn apply(stage: &SecondStage, lines: &mut Vec<Line>) -> Result<(), EvalError> {
+    lines.iter_mut().for_each(Line::drop_unsupported);
+
     match stage {
         SecondStage::TopK(count) => keep_first(lines, *count, |a, b| b.total_cmp(a)),
         SecondStage::BottomK(count) => keep_first(lines, *count, f64::total_cmp),

@@ -1,6 +1,8 @@
 //! Adds up the steps of one series from several jobs.
 //! Owns: keeping only steps with data, in order. A query with many groups has few steps in each series.
 
+use vivace_proto::internal::Moments;
+
 use crate::collect::series::interval_table::Fold;
 
 /// Counts and combined values by interval, or by a part of one, ascending.
@@ -10,6 +12,8 @@ pub(super) struct Steps<K = u32> {
     counts: Vec<u64>,
     /// Empty if spans are only counted.
     values: Vec<f64>,
+    /// Empty unless some steps come from a sample.
+    moments: Vec<Moments>,
 }
 
 impl<K: Copy + Default + Ord> Steps<K> {
@@ -18,10 +22,11 @@ impl<K: Copy + Default + Ord> Steps<K> {
         self.intervals.capacity() * size_of::<K>()
             + self.counts.capacity() * size_of::<u64>()
             + self.values.capacity() * size_of::<f64>()
+            + self.moments.capacity() * size_of::<Moments>()
     }
 
     /// Adds counts and values of ascending intervals. `values` is ignored if spans are only counted.
-    pub(super) fn add(&mut self, intervals: &[K], counts: &[u64], values: &[f64], fold: Fold) {
+    fn add(&mut self, intervals: &[K], counts: &[u64], values: &[f64], fold: Fold) {
         let new = self.make_room(intervals, fold);
         let (mut from, mut to, mut more) =
             (self.intervals.len() - new, self.intervals.len(), intervals.len());
@@ -55,6 +60,41 @@ impl<K: Copy + Default + Ord> Steps<K> {
         }
     }
 
+    /// As [`Self::add`], for a part that may have moments, one for each interval. An exact part has none.
+    pub(super) fn add_with_moments(
+        &mut self,
+        intervals: &[K],
+        counts: &[u64],
+        values: &[f64],
+        moments: &[Moments],
+        fold: Fold,
+    ) {
+        if !moments.is_empty() || !self.moments.is_empty() {
+            self.merge_moments(intervals, moments);
+        }
+        self.add(intervals, counts, values, fold);
+    }
+
+    /// Gives the moments the order that the steps will have once these intervals are added.
+    fn merge_moments(&mut self, intervals: &[K], moments: &[Moments]) {
+        self.moments.resize(self.intervals.len(), Moments::default());
+
+        // A job covers a short time, so most steps come before its first, and stay where they are.
+        let start = intervals.first().map_or(0, |first| self.intervals.partition_point(|old| old < first));
+        let mut known = self.intervals[start..].iter().zip(self.moments.split_off(start)).peekable();
+
+        for (item, interval) in intervals.iter().enumerate() {
+            while let Some((_, earlier)) = known.next_if(|(old, _)| *old < interval) {
+                self.moments.push(earlier);
+            }
+
+            let mut sum = known.next_if(|(old, _)| *old == interval).map(|(_, old)| old).unwrap_or_default();
+            sum += moments.get(item).copied().unwrap_or_default();
+            self.moments.push(sum);
+        }
+        self.moments.extend(known.map(|(_, later)| later));
+    }
+
     /// Makes room for intervals that are not here yet. Returns their number.
     fn make_room(&mut self, intervals: &[K], fold: Fold) -> usize {
         let start = intervals.first().map_or(0, |first| self.intervals.partition_point(|old| old < first));
@@ -84,6 +124,12 @@ impl<K: Copy + Default + Ord> Steps<K> {
         let steps = self.intervals.iter().zip(&self.counts).enumerate();
         let steps = steps.filter(|(_, (_, count))| **count > 0);
         steps.map(|(at, (interval, count))| (*interval, *count, self.values.get(at).copied()))
+    }
+
+    /// The moments of each step of [`Self::iter`].
+    pub(super) fn moments(&self) -> impl Iterator<Item = Moments> {
+        let steps = self.counts.iter().enumerate().filter(|(_, count)| **count > 0);
+        steps.map(|(at, _)| self.moments.get(at).copied().unwrap_or_default())
     }
 
     /// Intervals, and their counts.
@@ -124,6 +170,24 @@ mod tests {
             );
             assert_eq!(steps.total(), 13);
         }
+    }
+
+    #[test]
+    fn moments_stay_with_their_steps_among_exact_parts() {
+        let parts: [(&[u32], bool); 4] =
+            [(&[5, 9], false), (&[1, 5, 7], true), (&[0, 6, 7, 10], false), (&[7, 9], true)];
+        let moments = Moments { count_variance: 2.0, ..Moments::default() };
+
+        let mut steps = Steps::default();
+        for (intervals, is_sampled) in parts {
+            let moments = vec![moments; if is_sampled { intervals.len() } else { 0 }];
+            steps.add_with_moments(intervals, &vec![1; intervals.len()], &[], &moments, Fold::Count);
+        }
+
+        let variances = steps.iter().zip(steps.moments());
+        let variances: Vec<_> =
+            variances.map(|((interval, ..), moments)| (interval, moments.count_variance)).collect();
+        assert_eq!(variances, [(0, 0.0), (1, 2.0), (5, 2.0), (6, 0.0), (7, 4.0), (9, 2.0), (10, 0.0)]);
     }
 
     #[test]

@@ -1,5 +1,8 @@
 //! Series from partial ones, with values calculated by hand.
 
+mod coverage;
+mod estimates;
+
 use std::sync::Arc;
 
 use vivace_model::schema::AttributeScope;

@@ -1,6 +1,6 @@
 //! Notes what the traces of a sample add to the variances of a pipeline's series.
 //! Owns: the totals of each trace. Traces are sampled, not spans, so a total is squared only when its trace has ended.
-//! Does not own: making margins of variances (`finish::margins`).
+//! Does not own: making margins of variances (`finish::estimator`).
 
 use ahash::RandomState;
 use hashbrown::HashMap;

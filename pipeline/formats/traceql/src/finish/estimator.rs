@@ -1,0 +1,293 @@
+//! Finds the margins of a series from the variances of its sample. docs/design/samples.md explains the method.
+//! Owns: the statistics. Does not own: collecting variances (`collect::series::moments`), arithmetic (`math`).
+//! Guarantee: the exact value lies within at least 90 % of the margins; `tests/coverage.rs` simulates that.
+
+use vivace_proto::internal::Moments;
+
+use super::margin::{DEVIATIONS, Margin, Support};
+
+/// A point needs so many traces of equal size. Its margin is then about -60 % to +85 %.
+const TRACES_MIN: f64 = 10.0;
+
+/// Finds the margins of the series of one pipeline.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Estimator {
+    /// The weight of most traces, and the greatest.
+    pub(super) one_in: f64,
+    pub(super) intervals: usize,
+    /// Whether the measured values cannot be negative.
+    pub(super) is_unsigned: bool,
+}
+
+/// What all jobs have counted in an interval of a series, or for one value of its quantiles.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Item {
+    pub(super) interval: u32,
+    pub(super) spans: f64,
+    /// A sum, a minimum, a maximum, or the value that the spans have.
+    pub(super) value: f64,
+    pub(super) moments: Moments,
+}
+
+/// An estimated count or sum.
+#[derive(Clone, Copy, Debug, Default)]
+struct Total {
+    value: f64,
+    variance: f64,
+}
+
+/// What a series tells of the traces that its sample lacks. A single point may have too few traces for that.
+#[derive(Clone, Copy, Debug)]
+struct Missed {
+    series: Total,
+    /// What one trace of the usual weight would add to the series.
+    usual_trace: f64,
+    intervals: usize,
+}
+
+/// The spans of an interval up to some value.
+#[derive(Clone, Copy, Debug, Default)]
+struct Rank {
+    spans: f64,
+    moments: Moments,
+}
+
+impl Estimator {
+    /// The margin of the count of each interval. Items of the same interval add up.
+    pub(super) fn counts(self, items: &[Item]) -> Vec<Margin> {
+        let points = self.points(items);
+        let missed = self.missed(points.iter().map(Item::count), 1.0);
+
+        let margins = points.iter().map(|point| {
+            let count = point.count();
+            let trace = missed.trace(count);
+            let low = (count.value - count.deviation()).max(count.value / self.one_in);
+            Margin::new(low, count.value + reach(count.variance, trace), count.support(trace))
+        });
+        margins.collect()
+    }
+
+    /// The margin of the sum of each interval.
+    pub(super) fn sums(self, items: &[Item]) -> Vec<Margin> {
+        self.of_sums(items, |point, _, trace_sum| {
+            let sum = point.sum();
+            (sum.value, sum.deviation(), reach(sum.variance, trace_sum))
+        })
+    }
+
+    /// The margin of the mean of each interval.
+    pub(super) fn means(self, items: &[Item]) -> Vec<Margin> {
+        self.of_sums(items, |point, trace_spans, trace_sum| {
+            let mean = point.value / point.spans;
+            let variance = residual_variance(point.moments, mean);
+
+            // Missed traces may have values near 0, or as large a sum as the others.
+            let inward = reach(variance, 0.0).hypot(reach(0.0, mean.abs() * trace_spans));
+            let outward = reach(variance, trace_sum);
+            (mean, inward / point.spans, outward / point.spans)
+        })
+    }
+
+    /// `reaches` gets a point, and the spans and the sum of a missed trace. It returns the point's value, and how far
+    /// the exact one may lie towards 0 and away from it.
+    fn of_sums(self, items: &[Item], reaches: impl Fn(&Item, f64, f64) -> (f64, f64, f64)) -> Vec<Margin> {
+        let points = self.points(items);
+        let missed_spans = self.missed(points.iter().map(Item::count), 1.0);
+        let mean = points.iter().map(|point| point.value.abs()).sum::<f64>() / missed_spans.series.value;
+        let missed_sum = self.missed(points.iter().map(Item::sum), mean);
+
+        let margins = points.iter().map(|point| {
+            let trace_spans = missed_spans.trace(point.count());
+            let trace_sum = missed_sum.trace(point.sum());
+            let support =
+                point.count().support(trace_spans).min(point.sum().support(trace_sum).max(Support::Few));
+
+            let (value, inward, outward) = reaches(point, trace_spans, trace_sum);
+            if value < 0.0 {
+                return Margin::new(value - outward, value + inward, support);
+            }
+            let low = if self.is_unsigned { (value - inward).max(0.0) } else { value - inward };
+            Margin::new(low, value + outward, support)
+        });
+        margins.collect()
+    }
+
+    /// The margin of the minimum of each interval. Any span that the sample lacks may be smaller.
+    pub(super) fn minima(self, items: &[Item]) -> Vec<Margin> {
+        self.of_extremes(items, |value, support| Margin::new(f64::NEG_INFINITY, value, support))
+    }
+
+    /// The margin of the maximum of each interval.
+    pub(super) fn maxima(self, items: &[Item]) -> Vec<Margin> {
+        self.of_extremes(items, |value, support| Margin::new(value, f64::INFINITY, support))
+    }
+
+    fn of_extremes(self, items: &[Item], margin: fn(f64, Support) -> Margin) -> Vec<Margin> {
+        let points = self.points(items).into_iter().zip(self.counts(items));
+        points.map(|(point, of_count)| margin(point.value, of_count.support)).collect()
+    }
+
+    /// The margin of a quantile in each interval: the values whose rank may be the quantile's. The items are ordered
+    /// by interval and value. Their values are rounded, and may be up to `rounding` times as large or as small.
+    pub(super) fn quantiles(self, items: &[Item], quantile: f64, rounding: f64) -> Vec<Margin> {
+        let intervals = || items.chunk_by(|a, b| a.interval == b.interval);
+        let sides: Vec<(Total, Total)> = intervals().map(|items| sides_of(items, quantile)).collect();
+        let missed_below = self.missed(sides.iter().map(|(below, _)| *below), 1.0);
+        let missed_above = self.missed(sides.iter().map(|(_, above)| *above), 1.0);
+
+        let mut margins = self.counts(items);
+        for (items, (below, above)) in intervals().zip(&sides) {
+            // A missed trace moves the rank that is sought, too.
+            let trace_below = (1.0 - quantile) * missed_below.trace(*below);
+            let trace_above = quantile * missed_above.trace(*above);
+            let (low, high) = quantile_bounds(items, quantile, trace_below, trace_above);
+
+            let margin = &mut margins[items[0].interval as usize];
+            let support = if low.is_some() && high.is_some() { margin.support } else { Support::Few };
+            *margin =
+                Margin::new(low.unwrap_or(0.0) / rounding, high.unwrap_or(f64::INFINITY) * rounding, support);
+        }
+        margins
+    }
+
+    /// One item for each interval.
+    fn points(self, items: &[Item]) -> Vec<Item> {
+        let mut points = vec![Item::default(); self.intervals];
+        for item in items {
+            let point = &mut points[item.interval as usize];
+            point.spans += item.spans;
+            point.value += item.value;
+            point.moments += item.moments;
+        }
+        points
+    }
+
+    /// `per_span` is what a span adds to these totals.
+    fn missed(self, totals: impl Iterator<Item = Total>, per_span: f64) -> Missed {
+        let mut series = Total::default();
+        for total in totals {
+            series.value += total.value.abs();
+            series.variance += total.variance;
+        }
+        Missed { series, usual_trace: (self.one_in - 1.0) * per_span, intervals: self.intervals }
+    }
+}
+
+impl Item {
+    const fn count(&self) -> Total {
+        Total { value: self.spans, variance: self.moments.count_variance }
+    }
+
+    const fn sum(&self) -> Total {
+        Total { value: self.value, variance: self.moments.value_variance }
+    }
+}
+
+impl Total {
+    /// How far below it the exact value may be.
+    fn deviation(self) -> f64 {
+        reach(self.variance, 0.0)
+    }
+
+    /// What one of its sampled traces adds to it, typically. Large ones count more, as they do for the variance.
+    fn trace(self) -> f64 {
+        if self.variance == 0.0 {
+            return 0.0;
+        }
+
+        // Positive and negative values may cancel each other.
+        (self.variance / self.value.abs()).min(self.variance.sqrt())
+    }
+
+    fn support(self, trace: f64) -> Support {
+        if self.value == 0.0 && trace > 0.0 {
+            Support::None
+        } else if self.value.abs() < TRACES_MIN * trace {
+            Support::Few
+        } else {
+            Support::Enough
+        }
+    }
+}
+
+impl Missed {
+    /// What a trace that the sample lacks would add to a point.
+    fn trace(self, point: Total) -> f64 {
+        // Even if all sampled traces had a chance of 1, others may exist. One of them is shared by all points.
+        let share = (point.value.abs() / self.series.value).max(1.0 / self.intervals as f64);
+        point.trace().max(self.series.trace()).max(share * self.usual_trace)
+    }
+}
+
+impl Rank {
+    fn with(mut self, item: &Item) -> Self {
+        self.spans += item.spans;
+        self.moments += item.moments;
+        self
+    }
+
+    /// Its spans minus this share of `all`, which has the whole interval.
+    fn excess(self, share: f64, all: Self) -> Total {
+        let moments = Moments { count_variance: all.moments.count_variance, ..self.moments };
+        Total { value: self.spans - share * all.spans, variance: residual_variance(moments, share) }
+    }
+}
+
+/// How far above an estimate the exact value may be, if each missed trace would add `trace`. The variance of a larger
+/// total is larger, too, so this solves `reach² = DEVIATIONS² (variance + reach trace)`.
+fn reach(variance: f64, trace: f64) -> f64 {
+    let half = DEVIATIONS * DEVIATIONS * trace / 2.0;
+    half + (half * half + DEVIATIONS * DEVIATIONS * variance).sqrt()
+}
+
+/// The variance of a sum minus `ratio` times its count.
+fn residual_variance(moments: Moments, ratio: f64) -> f64 {
+    let Moments { count_variance, value_variance, covariance } = moments;
+
+    // Rounding may leave a little less than 0.
+    (value_variance - 2.0 * ratio * covariance + ratio * ratio * count_variance).abs()
+}
+
+/// The spans of an interval up to its quantile, and those from it on.
+fn sides_of(items: &[Item], quantile: f64) -> (Total, Total) {
+    let all = items.iter().fold(Rank::default(), Rank::with);
+
+    let mut before = Rank::default();
+    let mut up_to = Rank::default();
+    for item in items {
+        before = up_to;
+        up_to = up_to.with(item);
+        if up_to.spans >= quantile * all.spans {
+            break;
+        }
+    }
+
+    let shortfall = before.excess(1.0, all);
+    (up_to.excess(0.0, all), Total { value: -shortfall.value, ..shortfall })
+}
+
+/// The least and the greatest value that may be the quantile; none where it may lie beyond all sampled ones.
+fn quantile_bounds(
+    items: &[Item],
+    quantile: f64,
+    trace_below: f64,
+    trace_above: f64,
+) -> (Option<f64>, Option<f64>) {
+    let all = items.iter().fold(Rank::default(), Rank::with);
+    let is_too_low = |rank: Rank| {
+        let excess = rank.excess(quantile, all);
+        excess.value + reach(excess.variance, trace_below) < 0.0
+    };
+    let is_high_enough = |rank: Rank| {
+        let excess = rank.excess(quantile, all);
+        excess.value >= reach(excess.variance, trace_above)
+    };
+
+    let ranks = items.iter().scan(Rank::default(), |rank, item| {
+        *rank = rank.with(item);
+        Some((item.value, *rank))
+    });
+    let low = ranks.clone().find(|(_, rank)| !is_too_low(*rank)).filter(|_| is_too_low(Rank::default()));
+    let high = ranks.clone().find(|(_, rank)| is_high_enough(*rank));
+    (low.map(|(value, _)| value), high.map(|(value, _)| value))
+}

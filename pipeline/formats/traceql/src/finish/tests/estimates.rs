@@ -1,0 +1,113 @@
+//! Estimates from partial series, with values calculated by hand.
+
+use vivace_proto::internal::{Moments, PartialSeries};
+
+use super::{GRID, counted, found, text};
+use crate::ast::Body;
+use crate::{FinishOptions, Finished, Series, SeriesMerger, Support, parse};
+
+const ONE_IN: u64 = 64;
+
+/// A series of a sample, with so many traces of one span in each of these intervals.
+fn sampled(pipeline: u32, route: &str, traces: &[(u32, u64)]) -> PartialSeries {
+    let counts: Vec<_> = traces.iter().map(|(interval, traces)| (*interval, traces * ONE_IN)).collect();
+    let moments = counts
+        .iter()
+        .map(|(_, count)| Moments { count_variance: (count * (ONE_IN - 1)) as f64, ..Moments::default() });
+    PartialSeries { moments: moments.collect(), ..counted(pipeline, &[text("span.route", route)], &counts) }
+}
+
+fn estimated(query: &str, series: impl IntoIterator<Item = PartialSeries>) -> Finished {
+    let Body::Metrics(body) = parse(query).unwrap().body else { panic!("{query} is no metrics query") };
+    let mut merger = SeriesMerger::new(&body, GRID, FinishOptions::default());
+    merger.add(found(series)).unwrap();
+    merger.estimate(ONE_IN);
+    merger.finish().unwrap()
+}
+
+/// The value and the support of each point; none where it is left out.
+fn points(series: &Series) -> Vec<Option<(f64, Support)>> {
+    let points = series.samples.iter().zip(&series.margins);
+    points.map(|(value, margin)| (!value.is_nan()).then_some((*value, margin.support))).collect()
+}
+
+#[test]
+fn a_point_of_few_traces_is_marked_and_one_of_none_is_left_out() {
+    let finished =
+        estimated("{ } | count_over_time() by (span.route)", [sampled(0, "a", &[(0, 2500), (2, 1)])]);
+    let series = &finished.series[0];
+    assert_eq!(points(series), [Some((160_000.0, Support::Enough)), None, Some((64.0, Support::Few)), None]);
+
+    let single = series.margins[2];
+    assert_eq!((single.low, single.high.round()), (1.0, 358.0));
+
+    let accuracy = finished.accuracy.unwrap();
+    assert_eq!(((100.0 * accuracy.margin.unwrap()).round(), accuracy.too_few), (4.0, 0.5));
+}
+
+#[test]
+fn a_sample_without_a_match_gives_no_zero() {
+    let finished = estimated("{ } | rate()", []);
+    assert_eq!(finished.series, []);
+    assert!(!finished.accuracy.unwrap().has_matches);
+}
+
+#[test]
+fn exact_parts_add_to_the_value_and_not_to_the_margin() {
+    let query = "{ } | count_over_time() by (span.route)";
+    let exact = counted(0, &[text("span.route", "a")], &[(0, 1_000_000)]);
+    let alone = estimated(query, [sampled(0, "a", &[(0, 2500)])]).series[0].margins[0];
+    let mixed = estimated(query, [exact, sampled(0, "a", &[(0, 2500)])]).series[0].margins[0];
+
+    assert_eq!((mixed.low - alone.low).round(), 1e6);
+    assert_eq!((mixed.high - alone.high).round(), 1e6);
+}
+
+#[test]
+fn a_missing_point_counts_in_a_sum_but_gives_no_ratio() {
+    let sides = || [sampled(0, "a", &[(0, 1)]), sampled(1, "a", &[(0, 100), (1, 100)])];
+    let count = "({ } | count_over_time() by (span.route))";
+
+    let sum = estimated(&format!("{count} + {count}"), sides());
+    assert_eq!(
+        points(&sum.series[0]),
+        [Some((6464.0, Support::Enough)), Some((6400.0, Support::Enough)), None, None]
+    );
+
+    let ratio = estimated(&format!("{count} / {count} * 100"), sides());
+    assert_eq!(points(&ratio.series[0]), [Some((1.0, Support::Few)), None, None, None]);
+    assert_eq!(ratio.series[0].margins[0].high.round(), 7.0);
+}
+
+#[test]
+fn second_stages_keep_margins_and_choose_no_missing_point() {
+    let series = [sampled(0, "a", &[(0, 100), (1, 100)]), sampled(0, "b", &[(0, 20)])];
+    let all = estimated("{ } | count_over_time() by (span.route)", series.clone());
+    let least = estimated("{ } | count_over_time() by (span.route) | bottomk(1)", series);
+
+    assert_eq!(points(&least.series[0]), [None, Some((6400.0, Support::Enough)), None, None]);
+    assert_eq!(least.series[1].margins[0], all.series[1].margins[0]);
+}
+
+#[test]
+fn a_maximum_has_only_a_lower_bound() {
+    let series = PartialSeries { values: vec![2e9], ..sampled(0, "a", &[(0, 100)]) };
+    let finished = estimated("{ } | max_over_time(duration) by (span.route)", [series]);
+
+    let margin = finished.series[0].margins[0];
+    assert_eq!((margin.low, margin.high), (2.0, f64::INFINITY));
+    assert_eq!(finished.accuracy.unwrap().margin, None);
+}
+
+#[test]
+fn an_unknown_variance_gives_no_upper_bound() {
+    let unknown =
+        Moments { count_variance: f64::INFINITY, value_variance: f64::INFINITY, covariance: f64::INFINITY };
+    let series = PartialSeries { values: vec![2e9], moments: vec![unknown], ..sampled(0, "a", &[(0, 100)]) };
+
+    for function in ["rate()", "sum_over_time(duration)", "avg_over_time(duration)"] {
+        let finished = estimated(&format!("{{ }} | {function} by (span.route)"), [series.clone()]);
+        let margin = finished.series[0].margins[0];
+        assert_eq!((margin.high, margin.support), (f64::INFINITY, Support::Few), "{function}");
+    }
+}
