@@ -1,8 +1,10 @@
 //! Series as charts over a common axis of time.
 //! Owns: which times share a column, and the scale of each series. Does not own: where the series come from.
 
+use std::collections::BTreeSet;
+
 use vivace_model::UnixNanos;
-use vivace_model::quantity::exact_duration;
+use vivace_model::quantity::{exact_duration, percent, within_margin};
 use vivace_traceql::Grid;
 
 use super::measure::Unit;
@@ -11,6 +13,10 @@ use crate::times::shown;
 
 /// Bars of 0 to 8 eighths of a character.
 const BLOCKS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
+/// The bar of an estimate that too few traces support.
+const DOUBTFUL: char = '░';
+/// An estimate without a margin is rounded as if it had this one.
+const MARGIN_DEFAULT: f64 = 0.1;
 /// Lines of a chart.
 const ROWS: usize = 3;
 /// Columns if the output is not a terminal.
@@ -23,6 +29,17 @@ const COLUMNS_MIN: usize = 10;
 pub(super) struct Series {
     pub(super) labels: String,
     pub(super) samples: Vec<(u64, f64)>,
+    /// None if the values are exact.
+    pub(super) estimated: Option<Estimated>,
+}
+
+/// How good the values of a series are.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Estimated {
+    /// The typical margin, as a share of a value.
+    pub(super) margin: Option<f64>,
+    /// The times of the values that too few traces support.
+    pub(super) too_few: BTreeSet<u64>,
 }
 
 impl Series {
@@ -31,6 +48,42 @@ impl Series {
         let sum: f64 = self.samples.iter().map(|(_, value)| value).sum();
         sum / self.samples.len().max(1) as f64
     }
+
+    /// A value with the digits that the series supports.
+    fn show(&self, value: f64, unit: Unit) -> String {
+        match &self.estimated {
+            Some(estimated) => unit.show(within_margin(value, estimated.margin.unwrap_or(MARGIN_DEFAULT))),
+            None => unit.show(value),
+        }
+    }
+
+    /// What stands beside its labels.
+    fn summary(&self, unit: Unit) -> String {
+        let mean = self.show(self.mean(), unit);
+
+        match &self.estimated {
+            None => format!("mean {mean}"),
+            // The steps without a sampled span are missing, so the mean would be too high.
+            Some(estimated) if 2 * estimated.too_few.len() > self.samples.len() => {
+                "too few traces in the sample".to_owned()
+            }
+            Some(Estimated { margin: Some(margin), .. }) => {
+                format!("mean about {mean}, steps ±{}", percent(*margin))
+            }
+            Some(Estimated { margin: None, .. }) => format!("mean {mean} in the sample"),
+        }
+    }
+
+    fn is_doubtful_at(&self, time: u64) -> bool {
+        self.estimated.as_ref().is_some_and(|estimated| estimated.too_few.contains(&time))
+    }
+}
+
+/// A column of a chart.
+#[derive(Clone, Copy, Debug)]
+struct Bar {
+    value: f64,
+    is_doubtful: bool,
 }
 
 /// The columns of all charts.
@@ -45,14 +98,17 @@ struct Axis {
 /// Draws all series over the intervals of the query. Their values have this unit.
 pub(super) fn draw(series: &[Series], unit: Unit, grid: Grid, terminal: Terminal, out: &mut String) {
     let scales: Vec<_> = series.iter().map(Scale::of).collect();
-    let labels: Vec<_> = scales.iter().map(|scale| [unit.show(scale.high), unit.show(scale.low)]).collect();
+    let labels_of =
+        |(series, scale): (&Series, &Scale)| [series.show(scale.high, unit), series.show(scale.low, unit)];
+    let labels: Vec<_> = series.iter().zip(&scales).map(labels_of).collect();
     let margin = labels.iter().flatten().map(|label| label.chars().count()).max().unwrap_or(0);
     let room = terminal.columns.unwrap_or(COLUMNS_DEFAULT).saturating_sub(margin + 2).max(COLUMNS_MIN);
     let axis = Axis::new(grid, room);
+
     for ((series, scale), [high, low]) in series.iter().zip(scales).zip(&labels) {
-        let about = format!("  mean {}", unit.show(series.mean()));
+        let about = format!("  {}", series.summary(unit));
         Line::new(&series.labels).add(Style::Dim, &about).end(terminal, out);
-        for (row, bars) in rows(&axis.values(series), scale).iter().enumerate() {
+        for (row, bars) in rows(&axis.bars(series), scale).iter().enumerate() {
             let (label, mark) = match row {
                 0 => (high.as_str(), '┤'),
                 _ if row == ROWS - 1 => (low.as_str(), '┤'),
@@ -62,8 +118,13 @@ pub(super) fn draw(series: &[Series], unit: Unit, grid: Grid, terminal: Terminal
             Line::styled(Style::Dim, &margin).add(Style::Plain, bars).end(terminal, out);
         }
     }
+
     if !series.is_empty() {
         axis.draw(margin, terminal, out);
+    }
+    if series.iter().any(|series| series.samples.iter().any(|(time, _)| series.is_doubtful_at(*time))) {
+        *out += &terminal
+            .note(&format!("{DOUBTFUL} too few traces in the sample; a gap has none, and may not be 0"));
     }
 }
 
@@ -91,19 +152,21 @@ impl Axis {
     }
 
     /// The highest value of each column; none where there is a gap.
-    fn values(&self, series: &Series) -> Vec<Option<f64>> {
-        let mut values = vec![None; self.columns];
+    fn bars(&self, series: &Series) -> Vec<Option<Bar>> {
+        let mut bars: Vec<Option<Bar>> = vec![None; self.columns];
         let step = self.grid.step.max(1);
         for (time, value) in &series.samples {
             // Times are rounded to milliseconds, so use the nearest interval.
             let nanos = time.saturating_mul(1_000_000).saturating_add(step / 2);
             let interval = nanos.saturating_sub(self.grid.timestamp(0)) / step;
             let column = usize::try_from(interval).unwrap_or(usize::MAX) / self.share;
-            if let Some(highest) = values.get_mut(column) {
-                *highest = Some(highest.map_or(*value, |highest: f64| highest.max(*value)));
+            if let Some(highest) = bars.get_mut(column)
+                && highest.is_none_or(|highest| highest.value < *value)
+            {
+                *highest = Some(Bar { value: *value, is_doubtful: series.is_doubtful_at(*time) });
             }
         }
-        values
+        bars
     }
 
     fn draw(&self, margin: usize, terminal: Terminal, out: &mut String) {
@@ -148,11 +211,13 @@ impl Scale {
 }
 
 /// The lines of a chart, the highest first.
-fn rows(values: &[Option<f64>], scale: Scale) -> Vec<String> {
-    let heights: Vec<_> = values.iter().map(|value| value.map_or(0, |value| scale.eighths(value))).collect();
-    let row =
-        |below: usize| heights.iter().map(|height| BLOCKS[height.saturating_sub(below * 8).min(8)]).collect();
-    (0..ROWS).rev().map(row).collect()
+fn rows(bars: &[Option<Bar>], scale: Scale) -> Vec<String> {
+    let block = |bar: &Option<Bar>, rows_below: usize| {
+        let Some(bar) = bar else { return BLOCKS[0] };
+        let eighths = scale.eighths(bar.value).saturating_sub(rows_below * 8).min(8);
+        if bar.is_doubtful && eighths > 0 { DOUBTFUL } else { BLOCKS[eighths] }
+    };
+    (0..ROWS).rev().map(|rows_below| bars.iter().map(|bar| block(bar, rows_below)).collect()).collect()
 }
 
 #[cfg(test)]
@@ -164,7 +229,7 @@ mod tests {
     /// Values at the ends of these intervals.
     fn series(grid: &Grid, samples: &[(u32, f64)]) -> Series {
         let samples = samples.iter().map(|(interval, value)| (grid.timestamp(*interval) / 1_000_000, *value));
-        Series { labels: "name=x".into(), samples: samples.collect() }
+        Series { labels: "name=x".into(), samples: samples.collect(), estimated: None }
     }
 
     #[test]
@@ -197,7 +262,8 @@ mod tests {
         let all: Vec<_> = (0..grid.intervals).map(|number| (number, f64::from(number))).collect();
         let axis = Axis::new(grid, 60);
         assert!(axis.columns <= 60 && axis.columns * axis.share >= grid.intervals as usize);
-        let values = axis.values(&series(&grid, &all));
+        let bars = axis.bars(&series(&grid, &all));
+        let values: Vec<_> = bars.iter().map(|bar| bar.map(|bar| bar.value)).collect();
         assert_eq!(values[0], Some((axis.share - 1) as f64));
         assert_eq!(values[axis.columns - 1], Some(f64::from(grid.intervals - 1)));
     }

@@ -78,6 +78,9 @@ pub struct QueryOptions {
     /// Interval of a metrics query, such as `30s`; by default it fits the period.
     #[arg(long, value_parser = times::period)]
     step: Option<Duration>,
+    /// Estimate a metrics query or a comparison from a sample, where exact numbers would be slow.
+    #[arg(long)]
+    estimate: bool,
     /// Do not run the query: show what it would read, and what would make it cheaper.
     // A comparison is several queries, and each is made from the results of those before.
     #[arg(long, conflicts_with = "compare")]
@@ -248,6 +251,10 @@ async fn translate(
     let mut traceql = narrow(&meaning.query, conditions)?;
     if let Some(selection) = &options.compare {
         traceql = comparison::query(api, &traceql, selection, &range, environment).await?;
+    }
+
+    if options.estimate {
+        traceql = series::with_sample_hint(&traceql)?;
     }
 
     if meaning.kind != TypedKind::Traceql || traceql != meaning.query {

@@ -4,15 +4,15 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use vivace_api::differences::{Comparison, Sides};
 use vivace_api::messages::{self, MetricsResponse};
 use vivace_model::UnixNanos;
-use vivace_traceql::ast::{Body, MetricsExpr, MetricsFunction, Query};
+use vivace_traceql::ast::{Body, Literal, MetricsExpr, MetricsFunction, Query};
 use vivace_traceql::{Grid, default_step};
 
 use super::api::{Api, Parameters, UnknownRoute};
-use super::chart::{self, Series};
+use super::chart::{self, Estimated, Series};
 use super::measure::Unit;
 use super::period::parameters;
 use super::response::attributes;
@@ -23,6 +23,8 @@ use super::{compare, plan, suggestions};
 const ARRIVAL_NANOS: u64 = 5_000_000_000;
 /// Label of series without `by()`: the function.
 const FUNCTION: &str = "__name__";
+/// The hint that allows estimates.
+const SAMPLE: &str = "sample";
 const DIFFERENCES: [&str; 3] = ["api", "metrics", "differences"];
 
 /// A metrics query and its options.
@@ -63,6 +65,9 @@ impl MetricsQuery<'_> {
         if !api.json {
             // A suggestion says so if spans were sampled.
             parameters.extend([suggestions::parameter(), ("extrapolate", "true".to_owned())]);
+        } else if self.query.hints.iter().any(|(name, _)| name == SAMPLE) {
+            // Only with this does an estimate have its margins.
+            parameters.push(suggestions::parameter());
         }
 
         parameters
@@ -88,13 +93,28 @@ impl MetricsQuery<'_> {
     }
 }
 
+/// The same metrics query, with the hint that allows estimates. A sample that it names itself stays.
+pub(super) fn with_sample_hint(traceql: &str) -> Result<String> {
+    let mut query = vivace_traceql::parse(traceql)?;
+    ensure!(
+        matches!(query.body, Body::Metrics(_)),
+        "--estimate is for numbers, but this query lists traces: add a function such as | rate(), or leave it out"
+    );
+
+    if query.hints.iter().all(|(name, _)| name != SAMPLE) {
+        query.hints.push((SAMPLE.to_owned(), Literal::Bool(true)));
+    }
+    Ok(query.to_string())
+}
+
 /// Runs a metrics query and renders the result.
 pub(super) async fn run(api: &Api, asked: &MetricsQuery<'_>, terminal: Terminal) -> Result<String> {
     let MetricsQuery { text, query, range, now, limit, .. } = asked;
     let mut parameters = asked.parameters(api);
-    let notes = |is_empty: bool, message: &str| {
+    let notes = |is_empty: bool, message: &str, only_sampled: bool| {
         let searched = is_empty.then(|| suggestions::searched(api, text, Some(range), terminal));
-        searched.unwrap_or_default() + &partial(message, terminal)
+        let reason = if only_sampled { estimate(message, terminal) } else { partial(message, terminal) };
+        searched.unwrap_or_default() + &reason
     };
 
     if asked.asks_for_differences(api) {
@@ -106,7 +126,7 @@ pub(super) async fn run(api: &Api, asked: &MetricsQuery<'_>, terminal: Terminal)
         match api.json::<Comparison>(&DIFFERENCES, &parameters).await {
             Ok(found) => {
                 let message = found.message.as_deref().unwrap_or_default();
-                let notes = notes(found.spans == Sides::default(), message);
+                let notes = notes(found.spans == Sides::default(), message, found.only_sampled);
                 let suggested = suggestions::of(&found.suggestions, &found.hints, terminal);
                 return Ok(compare::table(&found, *limit, terminal) + &notes + &suggested);
             }
@@ -128,7 +148,7 @@ pub(super) async fn run(api: &Api, asked: &MetricsQuery<'_>, terminal: Terminal)
     let response: MetricsResponse = api.json(&path, &parameters).await?;
     let mut samples = response.series.iter().flat_map(|series| &series.samples);
     let is_empty = samples.all(|sample| sample.value.0 == 0.0);
-    let notes = notes(is_empty, &response.message);
+    let notes = notes(is_empty, &response.message, response.only_sampled);
     let suggested = suggestions::of(&response.suggestions, &response.hints, terminal);
 
     let grid = Grid::range(range.start.0, range.end.0, asked.step_nanos());
@@ -178,15 +198,29 @@ pub(super) fn partial(message: &str, terminal: Terminal) -> String {
     out
 }
 
+/// The lines that name the sample and the margin of an estimate.
+fn estimate(message: &str, terminal: Terminal) -> String {
+    let mut out = String::new();
+    Line::new("estimate: ").add(Style::Plain, message).wrap(0, terminal, &mut out);
+    out
+}
+
 fn charts(response: &MetricsResponse, view: View, terminal: Terminal) -> String {
     let View { unit, grid: all, now, limit } = view;
-    let found: Vec<_> = response.series.iter().map(one_series).collect();
+    let is_estimate = response.estimate.is_some();
+    let with_estimate =
+        |series| Series { estimated: is_estimate.then(|| estimated(series)), ..one_series(series) };
+    let found: Vec<_> = response.series.iter().map(with_estimate).collect();
+
     let mut grid = complete(all, now);
     let mut series = with_values(&found, grid, unit);
     let with_open = with_values(&found, all, unit);
     // An interval that lacks spans would look like a drop. But one that is the highest already is what people look for.
     if series.is_empty() || peak(&with_open) > peak(&series) {
         (grid, series) = (all, with_open);
+    }
+    if series.is_empty() && is_estimate {
+        return "no data in the sample\n".to_owned();
     }
     if series.is_empty() {
         let zero = found.iter().any(|series| !series.samples.is_empty());
@@ -223,7 +257,11 @@ fn with_values(series: &[Series], grid: Grid, unit: Unit) -> Vec<Series> {
     let end = end.saturating_add(grid.step / 2);
     let within = |series: &Series| {
         let samples = series.samples.iter().filter(|(time, _)| time.saturating_mul(1_000_000) < end);
-        Series { labels: series.labels.clone(), samples: samples.copied().collect() }
+        Series {
+            labels: series.labels.clone(),
+            samples: samples.copied().collect(),
+            estimated: series.estimated.clone(),
+        }
     };
     let has_values =
         |series: &Series| series.samples.iter().any(|(_, value)| *value != 0.0 || !unit.counts_spans());
@@ -247,7 +285,27 @@ fn one_series(series: &messages::Series) -> Series {
     };
     // The server may send NaN for an interval without a value.
     let samples = series.samples.iter().filter(|sample| sample.value.0.is_finite());
-    Series { labels, samples: samples.map(|sample| (sample.timestamp_ms.0, sample.value.0)).collect() }
+    Series {
+        labels,
+        samples: samples.map(|sample| (sample.timestamp_ms.0, sample.value.0)).collect(),
+        estimated: None,
+    }
+}
+
+/// Which samples have too few traces, and the median margin of the others.
+fn estimated(series: &messages::Series) -> Estimated {
+    let too_few = series.samples.iter().filter(|sample| sample.too_few);
+
+    let supported = series.samples.iter().filter(|sample| !sample.too_few);
+    let margins =
+        supported.filter_map(|sample| Some((sample.high? - sample.low?) / 2.0 / sample.value.0.abs()));
+    let mut margins: Vec<f64> = margins.filter(|margin| margin.is_finite()).collect();
+    margins.sort_by(f64::total_cmp);
+
+    Estimated {
+        margin: margins.get(margins.len() / 2).copied(),
+        too_few: too_few.map(|sample| sample.timestamp_ms.0).collect(),
+    }
 }
 
 #[cfg(test)]
@@ -317,7 +375,11 @@ mod tests {
                 {"timestampMs": "120000", "value": 4},
             ],
         });
-        let found = Series { labels: "name=x".into(), samples: vec![(100_000, 2.0), (120_000, 4.0)] };
+        let found = Series {
+            labels: "name=x".into(),
+            samples: vec![(100_000, 2.0), (120_000, 4.0)],
+            estimated: None,
+        };
         assert_eq!(one_series(&message(series.clone())), found);
         let drawn = shown(&[series], view());
         assert!(drawn.starts_with("name=x  mean 3 spans\n4 spans ┤"), "{drawn}");
@@ -325,6 +387,36 @@ mod tests {
         assert_eq!(one_series(&message(of_function)).labels, "rate");
         assert_eq!(partial("cut", Terminal::default()), "partial: cut\n");
         assert_eq!(partial("", Terminal::default()), "");
+    }
+
+    #[test]
+    fn an_estimate_is_rounded_and_shows_where_traces_are_too_few() {
+        let supported = |at: u64| json!({"timestampMs": at, "value": 12_345, "low": 11_851, "high": 12_839});
+        let weak = json!({"timestampMs": 130_000, "value": 12_345, "low": 1, "tooFew": true});
+        let drawn = |series: Value| {
+            let response = json!({"series": series, "estimate": {"oneIn": 64, "margin": 0.04}});
+            charts(&message(response), view(), Terminal::default())
+        };
+
+        let mixed = drawn(json!([{"samples": [supported(100_000), supported(110_000), weak]}]));
+        assert!(
+            mixed.starts_with("all spans  mean about 12300 spans, steps ±4 %\n12300 spans ┤██ ░"),
+            "{mixed}"
+        );
+        assert!(mixed.contains("░ too few traces"), "{mixed}");
+
+        let doubtful = drawn(json!([{"samples": [weak]}]));
+        assert!(doubtful.starts_with("all spans  too few traces in the sample\n"), "{doubtful}");
+        assert_eq!(drawn(json!([])), "no data in the sample\n");
+    }
+
+    #[test]
+    fn only_metrics_queries_get_the_hint_and_only_once() {
+        let hints = |text: &str| vivace_traceql::parse(&with_sample_hint(text).unwrap()).unwrap().hints;
+
+        assert_eq!(hints("{ } | rate()"), [(SAMPLE.to_owned(), Literal::Bool(true))]);
+        assert_eq!(hints("{ } | rate() with(sample=0.5)"), [(SAMPLE.to_owned(), Literal::Float(0.5))]);
+        assert!(with_sample_hint("{ }").unwrap_err().to_string().contains("lists traces"));
     }
 
     #[test]

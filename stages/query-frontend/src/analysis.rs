@@ -15,9 +15,9 @@ use vivace_analysis::suggestions::Outcome;
 use vivace_analysis::{
     Scope, changes, differences, environments, errors, facets, heatmap, peers, service_map, services,
 };
-use vivace_api::QueryCheck;
 use vivace_api::changes::{Breakdown, Heatmap, Overview};
 use vivace_api::differences::Comparison;
+use vivace_api::{Estimate, QueryCheck};
 use vivace_query::QueryError;
 use vivace_traceql::ast::{Attribute, Body, Kind, MetricsExpr, Pipeline};
 
@@ -47,6 +47,8 @@ const ENVIRONMENT: Parameter = Parameter::text(
 );
 const EXTRAPOLATE: Parameter =
     Parameter::flag("extrapolate", "Counts a sampled span for all that it stands for.");
+const SAMPLE: Parameter =
+    Parameter::flag("sample", "Allows estimates from a sample, where exact numbers would be slow.");
 /// For [`requests`].
 const REQUESTS_OF: Parameter =
     Parameter::text("service", "Only the requests of this service, in place of `q`.");
@@ -91,6 +93,9 @@ pub(crate) struct Envelope<T> {
     /// Whether `message` says only that the numbers are from a sample, so that nothing is missing.
     #[serde(rename = "onlySampled", skip_serializing_if = "std::ops::Not::not")]
     only_sampled: bool,
+    /// Marks numbers from a sample, which `sample=true` allows.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    estimate: Option<Estimate>,
     /// Whether sampled spans count for all that they stand for.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     extrapolated: bool,
@@ -113,7 +118,7 @@ const FACETS: Operation = Operation {
             None,
             "The attributes to count, in place of those that divide best.",
         ),
-        Parameter::flag("sample", "Allows estimates, from a million spans on."),
+        SAMPLE,
     ],
     ..Operation::GET
 };
@@ -131,7 +136,10 @@ async fn facets(request: ApiRequest) -> Summary<facets::Facets> {
     let attributes = attributes.map_err(|error| invalid(format!("attribute: {error}")))?;
     let spans = search(&request).await?.unwrap_or_else(|| Pipeline::filter([]));
     let name = params.get("q").unwrap_or("{ }");
-    respond(&request, name, |scope| facets::facets(scope, spans, attributes, limit, values, sample)).await
+    respond(&request, name, |scope| {
+        facets::facets(scope.estimating(sample), spans, attributes, limit, values)
+    })
+    .await
 }
 
 const CHECK: Operation = Operation {
@@ -180,7 +188,7 @@ async fn differences(
     } else {
         differences::differences(&api.engine, &caller, query, range).await?
     };
-    if let Some(sent) = sent {
+    if let Some(sent) = sent.filter(|_| !answer.warnings.has_no_sampled_match()) {
         let spans = answer.value.spans.selected + answer.value.spans.others;
         for suggestion in sent.suggestions(Outcome::Count(spans as usize)).await {
             answer.value.suggest(suggestion);
@@ -257,13 +265,16 @@ pub(crate) async fn services(request: ApiRequest) -> Summary<services::Services>
 pub(crate) const SERVICE_MAP: Operation = Operation {
     path: "/api/metrics/service-map",
     summary: "The calls between services, databases, queues and external hosts",
-    parameters: &[START, END, SINCE_OR_HOUR, ENVIRONMENT, EXTRAPOLATE],
+    parameters: &[START, END, SINCE_OR_HOUR, ENVIRONMENT, EXTRAPOLATE, SAMPLE],
     ..Operation::GET
 };
 
 pub(crate) async fn service_map(request: ApiRequest) -> Summary<service_map::ServiceMap> {
     let extrapolate = request.params.flag("extrapolate")?;
-    respond(&request, "service map", |scope| service_map::service_map(scope.extrapolating(extrapolate))).await
+    let sample = request.params.flag("sample")?;
+
+    let run = |scope: Scope| service_map::service_map(scope.extrapolating(extrapolate).estimating(sample));
+    respond(&request, "service map", run).await
 }
 
 pub(crate) const ERRORS: Operation = Operation {
@@ -274,6 +285,7 @@ pub(crate) const ERRORS: Operation = Operation {
         END,
         SINCE_OR_HOUR,
         ENVIRONMENT,
+        SAMPLE,
         Parameter::text("service", "Only the errors that began in this service."),
         Parameter::count("limit", ROWS_DEFAULT, ERRORS_MAX, "The number of groups."),
     ],
@@ -282,7 +294,10 @@ pub(crate) const ERRORS: Operation = Operation {
 
 pub(crate) async fn errors(request: ApiRequest) -> Summary<errors::Errors> {
     let limit = request.params.count("limit", ROWS_DEFAULT, ERRORS_MAX)? as usize;
-    respond(&request, "errors", |scope| errors::errors(scope, request.params.get("service"), limit)).await
+    let service = request.params.get("service");
+    let sample = request.params.flag("sample")?;
+
+    respond(&request, "errors", |scope| errors::errors(scope.estimating(sample), service, limit)).await
 }
 
 const CHANGES: Operation = Operation {
@@ -316,6 +331,7 @@ const BREAKDOWN: Operation = Operation {
         SINCE_OR_HOUR,
         ENVIRONMENT,
         EXTRAPOLATE,
+        SAMPLE,
         Parameter::repeated(
             "by",
             BREAKDOWN_COLUMNS_MAX,
@@ -328,29 +344,39 @@ const BREAKDOWN: Operation = Operation {
 };
 
 async fn breakdown(request: ApiRequest) -> Summary<Breakdown> {
-    let (params, spans) = (&request.params, requests(&request).await?);
+    let params = &request.params;
+    let spans = requests(&request).await?;
     let limit = params.count("limit", ROWS_DEFAULT, BREAKDOWN_ROWS_MAX)? as usize;
-    let names =
-        params.all("by").filter(|it| !it.is_empty()).chain(params.get("by").is_none().then_some("operation"));
-    let (by, extrapolate) =
-        (names.map(By::parse).collect::<Result<Vec<_>, _>>()?, params.flag("extrapolate")?);
+    let extrapolate = params.flag("extrapolate")?;
+    let sample = params.flag("sample")?;
+
+    let default_name = params.get("by").is_none().then_some("operation");
+    let names = params.all("by").filter(|name| !name.is_empty()).chain(default_name);
+    let by = names.map(By::parse).collect::<Result<Vec<_>, _>>()?;
     if by.len() > BREAKDOWN_COLUMNS_MAX as usize {
         return Err(invalid(format!("by may be given at most {BREAKDOWN_COLUMNS_MAX} times")));
     }
-    let run = |scope: Scope| breakdown::breakdown(scope.extrapolating(extrapolate), spans, by, limit);
+
+    let run = |scope: Scope| {
+        breakdown::breakdown(scope.extrapolating(extrapolate).estimating(sample), spans, by, limit)
+    };
     respond(&request, "breakdown", run).await
 }
 
 const HEATMAP: Operation = Operation {
     path: "/api/metrics/heatmap",
     summary: "Spans by their start and duration",
-    parameters: &[SPANS, REQUESTS_OF, START, END, SINCE_OR_HOUR, ENVIRONMENT, EXTRAPOLATE],
+    parameters: &[SPANS, REQUESTS_OF, START, END, SINCE_OR_HOUR, ENVIRONMENT, EXTRAPOLATE, SAMPLE],
     ..Operation::GET
 };
 
 async fn heatmap(request: ApiRequest) -> Summary<Heatmap> {
-    let (extrapolate, spans) = (request.params.flag("extrapolate")?, requests(&request).await?);
-    respond(&request, "heatmap", |scope| heatmap::heatmap(scope.extrapolating(extrapolate), spans)).await
+    let extrapolate = request.params.flag("extrapolate")?;
+    let sample = request.params.flag("sample")?;
+    let spans = requests(&request).await?;
+
+    let run = |scope: Scope| heatmap::heatmap(scope.extrapolating(extrapolate).estimating(sample), spans);
+    respond(&request, "heatmap", run).await
 }
 
 const ENVIRONMENTS: Operation = Operation {
@@ -447,6 +473,7 @@ async fn respond<T: Serialize + Send + 'static, F: Future<Output = Result<T, Que
         summary: answer.value,
         message: answer.warnings.message(),
         only_sampled: answer.warnings.is_only_sampled(),
+        estimate: answer.warnings.estimate(),
         extrapolated: scope.is_extrapolated(),
     };
     Ok(Reply::new(envelope, api).await?.with_headers(headers))

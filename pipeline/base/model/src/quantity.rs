@@ -81,6 +81,18 @@ pub fn estimated_count(count: f64) -> String {
     }
 }
 
+/// An estimate without the digits that its margin makes meaningless. `margin` is a share of the value.
+#[must_use]
+pub fn within_margin(value: f64, margin: f64) -> f64 {
+    let uncertainty = value.abs() * margin.min(1.0);
+    if !uncertainty.is_normal() {
+        return value;
+    }
+
+    let step = 10_f64.powf(uncertainty.log10().floor());
+    (value / step).round() * step
+}
+
 /// A number with so many significant digits, or with all those before its point. It has no trailing zeros.
 #[must_use]
 pub fn significant(value: f64, digits: u32) -> String {
@@ -150,6 +162,15 @@ mod tests {
         ] {
             assert_eq!(exact_duration(nanos), text);
         }
+    }
+
+    #[test]
+    fn a_margin_leaves_the_digits_that_it_supports() {
+        let cases =
+            [(185_567_232.0, 0.04), (1234.0, 0.001), (64.0, 3.0), (-0.012_34, 0.1), (7.5, 0.0), (0.0, 0.1)];
+        let texts = cases.map(|(value, margin)| significant(within_margin(value, margin), 4));
+
+        assert_eq!(texts, ["186000000", "1234", "60", "-0.012", "7.5", "0"]);
     }
 
     #[test]

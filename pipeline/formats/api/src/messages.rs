@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
+use crate::estimate::Estimate;
 use crate::suggestion::Suggestion;
 use crate::value::{KeyValue, Number};
 
@@ -121,6 +122,10 @@ pub struct MetricsResponse {
     pub suggestions: Vec<Suggestion>,
     pub status: String,
     pub message: String,
+    /// This field and the next need `hints=true`.
+    pub estimate: Option<Estimate>,
+    #[serde(rename = "onlySampled")]
+    pub only_sampled: bool,
 }
 
 impl MetricsResponse {
@@ -145,6 +150,10 @@ pub struct Sample {
     pub labels: Vec<KeyValue>,
     pub timestamp_ms: Number<u64>,
     pub value: Number<f64>,
+    /// The margin of an estimate.
+    pub low: Option<f64>,
+    pub high: Option<f64>,
+    pub too_few: bool,
 }
 
 /// The response of `/api/v2/search/tags` or `/api/v2/search/tag/{name}/values`.

@@ -147,6 +147,12 @@ pub async fn breakdown(
     compute(move || {
         Series::prepend(&mut rows, earlier_rows.unwrap_or_default());
         Series::weigh(&mut rows, &stored_rows);
+
+        let sampled_one_in = scope.sampled_one_in();
+        for series in rows.values_mut() {
+            series.sampled_one_in = sampled_one_in;
+        }
+
         Ok(Breakdown { hint, ..table.finish(&scope, &rows, limit) })
     })
     .await

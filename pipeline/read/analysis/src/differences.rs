@@ -15,9 +15,11 @@ use std::sync::Arc;
 
 use vivace_api::differences::{Comparison, Difference, Sides, ValueCount};
 use vivace_model::UnixNanos;
-use vivace_query::{Answer, Caller, ESTIMATED, Engine, QueryError, Reports, SeriesRequest, compute};
+use vivace_query::{
+    Answer, Caller, ESTIMATED, Engine, QueryError, Reports, SAMPLE_HINTS, SeriesRequest, compute,
+};
 use vivace_traceql::ast::{Body, Literal, MetricsExpr, MetricsFunction, Query};
-use vivace_traceql::{Finished, instant};
+use vivace_traceql::{Finished, Series, instant};
 
 use self::operations::MainOperations;
 pub use self::ranking::{AttributeCounts, rank};
@@ -34,7 +36,11 @@ pub async fn among_alike(
     mut query: Query,
     range: Range<UnixNanos>,
 ) -> Result<Answer<Comparison>, QueryError> {
-    let scope = Scope::new(engine, caller, range.clone());
+    let estimate = query
+        .hints
+        .iter()
+        .any(|(name, value)| SAMPLE_HINTS.contains(&name.as_str()) && *value == Literal::Bool(true));
+    let scope = Scope::new(engine, caller, range.clone()).estimating(estimate);
     let text = query.to_string();
 
     let analysis = |scope: Scope| async move {
@@ -96,19 +102,19 @@ async fn compare(
 
     compute(move || {
         // Only the spans that were read are evidence, so the counts of a sample are scaled up after the ranking.
-        let one_in = answer.warnings.sampled.unwrap_or(1).max(1);
-        let attributes = read_counts(&answer.value.finished, one_in);
+        let weights = side_weights(&answer.value.finished, answer.warnings.sampled.unwrap_or(1));
+        let attributes = read_counts(&answer.value.finished, weights);
 
         // Every span has a name.
         let all_spans = attributes.get("name").map(|counts| counts.total).unwrap_or_default();
         let mut differences = rank(attributes, all_spans, selection);
         let summary = summary(differences.first(), all_spans, among.as_ref());
-        scale(&mut differences, one_in);
+        scale(&mut differences, weights);
 
         let mut comparison = Comparison {
             summary,
             among: among.map(|main| format!("({})", main.condition)),
-            spans: scaled(all_spans, one_in),
+            spans: scaled(all_spans, weights),
             differences,
             message: answer.warnings.message(),
             only_sampled: answer.warnings.is_only_sampled(),
@@ -122,16 +128,43 @@ async fn compare(
     .await
 }
 
-const fn scaled(spans: Sides, factor: u64) -> Sides {
-    Sides { selected: spans.selected.saturating_mul(factor), others: spans.others.saturating_mul(factor) }
+/// The spans that a sampled one stands for, on each side. Failed and slow traces have better chances than one in
+/// `one_in`, and are often just what is selected.
+fn side_weights(finished: &Finished, one_in: u64) -> Sides {
+    let weight_of = |series_type: &str| {
+        let total = finished.series.iter().find(|series| counts_all_spans(series, series_type))?;
+        let spans = *total.samples.first()?;
+
+        // An exact count has no margin.
+        let weight = spans / total.margins.first()?.evidence_for(spans);
+        Some((weight.min(spans) as u64).clamp(1, one_in.max(1)))
+    };
+    Sides {
+        selected: weight_of("selection_total").unwrap_or(1),
+        others: weight_of("baseline_total").unwrap_or(1),
+    }
 }
 
-fn scale(differences: &mut [Difference], factor: u64) {
+/// Whether it is the total of this type for an attribute that every span has.
+fn counts_all_spans(series: &Series, series_type: &str) -> bool {
+    let is_of_type =
+        series.labels.iter().any(|(name, value)| &**name == "__meta_type" && value.plain() == series_type);
+    is_of_type && series.labels.iter().any(|(name, _)| &**name == "name")
+}
+
+const fn scaled(spans: Sides, weights: Sides) -> Sides {
+    Sides {
+        selected: spans.selected.saturating_mul(weights.selected),
+        others: spans.others.saturating_mul(weights.others),
+    }
+}
+
+fn scale(differences: &mut [Difference], weights: Sides) {
     for Difference { values, alike, .. } in differences {
         for value in values {
-            value.spans = scaled(value.spans, factor);
+            value.spans = scaled(value.spans, weights);
         }
-        scale(alike, factor);
+        scale(alike, weights);
     }
 }
 
@@ -143,9 +176,9 @@ struct ValueKey<'a> {
     text: Cow<'a, str>,
 }
 
-/// Reads the series of `compare()`, as counts of a sample of one in so many traces. Each series has one label for a
-/// value of an attribute. The label `__meta_type` names its side, and says whether it is the total of the attribute.
-fn read_counts(finished: &Finished, one_in: u64) -> BTreeMap<String, AttributeCounts> {
+/// Reads the series of `compare()`, divided by the weights of their sides. Each series has one label for a value of an
+/// attribute. The label `__meta_type` names its side, and says whether it is the total of the attribute.
+fn read_counts(finished: &Finished, weights: Sides) -> BTreeMap<String, AttributeCounts> {
     let mut attributes = BTreeMap::<String, AttributeCounts>::new();
     let mut values = BTreeMap::<ValueKey<'_>, Sides>::new();
 
@@ -169,11 +202,10 @@ fn read_counts(finished: &Finished, one_in: u64) -> BTreeMap<String, AttributeCo
             values.entry(ValueKey { attribute, literal: value.to_string(), text: value.plain() }).or_default()
         };
 
-        let spans_read = spans as u64 / one_in;
         if series_type.starts_with("selection") {
-            sides.selected += spans_read;
+            sides.selected += (spans / weights.selected as f64).round() as u64;
         } else {
-            sides.others += spans_read;
+            sides.others += (spans / weights.others as f64).round() as u64;
         }
     }
 

@@ -7,6 +7,7 @@ mod ranking;
 
 use schemars::JsonSchema;
 use serde::Serialize;
+use vivace_model::ErrorKind;
 use vivace_query::{GroupingId, Groups, QueryError, compute};
 use vivace_traceql::ast::{Attribute, Field, Literal, Pipeline};
 
@@ -23,10 +24,21 @@ const RECOUNTED_BYTES_MAX: usize = 512;
 /// The facets of some spans.
 #[derive(Debug, Serialize, JsonSchema)]
 pub struct Facets {
-    /// The number of spans.
+    /// The number of spans. In an estimate, it is from the same sample as the other counts.
     pub spans: u64,
+    /// The same number as well as it is known.
+    pub total: FacetsTotal,
     /// One for each attribute.
     pub facets: Vec<Facet>,
+}
+
+/// The number of the spans that facets divide.
+#[derive(Debug, Serialize, JsonSchema)]
+pub struct FacetsTotal {
+    /// The number.
+    pub spans: u64,
+    /// Whether it is no estimate. Beside estimated facets, it is exact where rollups have it.
+    pub exact: bool,
 }
 
 /// The values of one attribute.
@@ -61,21 +73,21 @@ struct AttributeGroupings {
     present: GroupingId,
 }
 
-/// The `values` most frequent values of these attributes; without any, of the `limit` best ones. With `sample`, the
-/// best ones of many spans are estimated.
+/// The `values` most frequent values of these attributes; without any, of the `limit` best ones.
 pub async fn facets(
     scope: Scope,
     selection: Pipeline,
     attributes: Vec<Attribute>,
     limit: usize,
     values: usize,
-    sample: bool,
 ) -> Result<Facets, QueryError> {
     let (spans, mut facets) = if attributes.is_empty() {
-        count_best(&scope, &selection, limit, sample).await?
+        count_best(&scope, &selection, limit).await?
     } else {
         count_named(&scope, &selection, attributes).await?
     };
+
+    let total = total(&scope, &selection, spans).await?;
 
     for counts in &mut facets {
         counts.truncate(values);
@@ -85,7 +97,28 @@ pub async fn facets(
     }
 
     recount(&scope, &selection, &mut facets).await?;
-    Ok(Facets { spans, facets: facets.into_iter().map(Facet::of).collect() })
+    Ok(Facets { spans, total, facets: facets.into_iter().map(Facet::of).collect() })
+}
+
+/// The number of spans that the facets have counted, or the exact one if that is an estimate and rollups know better.
+async fn total(scope: &Scope, selection: &Pipeline, counted: u64) -> Result<FacetsTotal, QueryError> {
+    let as_counted = FacetsTotal { spans: counted, exact: scope.sampled_one_in().is_none() };
+
+    let mut aggregate = scope.aggregate();
+    let all_spans = aggregate.count(selection.clone(), &[]);
+    if as_counted.exact || !scope.engine.suits_rollups(&scope.caller, aggregate.clone()).await? {
+        return Ok(as_counted);
+    }
+
+    match scope.engine.aggregate(&scope.caller, aggregate).await {
+        Ok(answer) => {
+            let exact = answer.warnings.sampled.is_none();
+            Ok(FacetsTotal { spans: scope.note(answer).total(all_spans).count, exact })
+        }
+        // Blocks without rollups may be too many to scan. The estimate is still an answer.
+        Err(error) if error.kind() == ErrorKind::Invalid => Ok(as_counted),
+        Err(error) => Err(error),
+    }
 }
 
 /// The number of spans, and the attributes that divide them best.
@@ -93,10 +126,10 @@ async fn count_best(
     scope: &Scope,
     selection: &Pipeline,
     limit: usize,
-    sample: bool,
 ) -> Result<(u64, Vec<Counts>), QueryError> {
     let selection = scope.narrow(selection.clone());
-    let answer = scope.engine.value_counts(&scope.caller, selection, scope.range.clone(), sample).await?;
+    let answer =
+        scope.engine.value_counts(&scope.caller, selection, scope.range.clone(), scope.estimate).await?;
     let attributes = scope.note(answer);
 
     // Every span has a name, so the most frequent attribute counts them all.

@@ -30,6 +30,7 @@ pub struct Scope {
     pub(crate) range: Range<UnixNanos>,
     pub(crate) environment: Option<FieldExpr>,
     extrapolate: bool,
+    pub(crate) estimate: bool,
     /// What the aggregates so far add to the answer. Its value says whether any was extrapolated.
     notes: Arc<Mutex<Answer<bool>>>,
 }
@@ -43,6 +44,7 @@ impl Scope {
             range,
             environment: None,
             extrapolate: false,
+            estimate: false,
             notes: Arc::default(),
         }
     }
@@ -51,6 +53,12 @@ impl Scope {
     #[must_use]
     pub fn extrapolating(self, extrapolate: bool) -> Self {
         Self { extrapolate, ..self }
+    }
+
+    /// Sets whether aggregates may be estimated from a sample, where exact ones would be slow.
+    #[must_use]
+    pub fn estimating(self, estimate: bool) -> Self {
+        Self { estimate, ..self }
     }
 
     /// Leaves out the spans of other environments, if one is given.
@@ -80,6 +88,11 @@ impl Scope {
     /// Whether the numbers of the analysis are estimates, because some spans stood for others.
     pub fn is_extrapolated(&self) -> bool {
         self.notes.lock().value
+    }
+
+    /// The usual weight of a trace, if an aggregate so far has read a sample.
+    pub(crate) fn sampled_one_in(&self) -> Option<u64> {
+        self.notes.lock().warnings.sampled
     }
 
     /// The length of the range, in seconds.
@@ -136,6 +149,7 @@ impl Scope {
     pub(crate) fn aggregate(&self) -> Aggregate {
         let mut aggregate = Aggregate::new(self.range.clone());
         aggregate.extrapolate = self.extrapolate;
+        aggregate.estimate = self.estimate;
         aggregate.within.clone_from(&self.environment);
         aggregate
     }

@@ -17,7 +17,7 @@ use std::ops::Range;
 
 use vivace_model::UnixNanos;
 use vivace_traceql::ast::Pipeline;
-use vivace_traceql::{SeriesMerger, ValueCounts};
+use vivace_traceql::{Accuracy, SeriesMerger, ValueCounts};
 
 pub use self::groups::{Group, Groups};
 use self::passes::{Pass, PassPlanner};
@@ -35,6 +35,7 @@ struct PassResult {
     groups: Groups,
     truncated: bool,
     approximate: bool,
+    accuracy: Option<Accuracy>,
 }
 
 impl Engine {
@@ -50,6 +51,13 @@ impl Engine {
         self.as_one_query(caller, "aggregate", run).await
     }
 
+    /// Whether rollups have the attributes, measures and intervals of an aggregate, so that it needs few scans.
+    pub async fn suits_rollups(&self, caller: &Caller, aggregate: Aggregate) -> Result<bool, QueryError> {
+        let planner = self.pass_planner(caller, aggregate);
+        let passes = compute(move || planner.passes()).await?;
+        Ok(passes.iter().all(|pass| pass.query.search.suits.rollups.is_ok()))
+    }
+
     /// Counts the spans by each value of each of their own attributes. `sample` is as the hint `sample=true`.
     pub async fn value_counts(
         &self,
@@ -61,15 +69,18 @@ impl Engine {
         check_metrics_range(&range, &self.settings_for(caller))?;
 
         self.as_one_query(caller, "value counts", move |caller| async move {
-            let planner = self.pass_planner(&caller, Aggregate::new(range));
-            let query = compute(move || planner.value_counts(&spans, sample)).await?;
+            let planner = self.pass_planner(&caller, Aggregate { estimate: sample, ..Aggregate::new(range) });
+            let query = compute(move || planner.value_counts(&spans)).await?;
 
-            let read_counts = |merger: &SeriesMerger| Ok((merger.value_counts(), merger.is_truncated()));
+            let read_counts = |merger: &SeriesMerger| {
+                Ok((merger.value_counts(), merger.is_truncated(), merger.count_accuracy()))
+            };
             let mut answer = self.merged_series(&query, Reports::none(), read_counts).await?;
 
-            let (_, truncated) = answer.value;
+            let (_, truncated, accuracy) = answer.value;
+            answer.warnings.accuracy = accuracy;
             answer.warnings.truncated = truncated.then(|| TOO_MANY_GROUPS.into());
-            Ok(answer.map(|(counts, _)| counts))
+            Ok(answer.map(|(counts, ..)| counts))
         })
         .await
     }
@@ -97,12 +108,18 @@ impl Engine {
 
         let add_series = move |merger: &SeriesMerger| {
             groups.add_series(merger, &columns)?;
-            Ok(PassResult { groups, truncated: merger.is_truncated(), approximate: merger.is_approximate() })
+            Ok(PassResult {
+                groups,
+                truncated: merger.is_truncated(),
+                approximate: merger.is_approximate(),
+                accuracy: merger.count_accuracy(),
+            })
         };
         let mut answer = self.merged_series(&query, Reports::none(), add_series).await?;
 
         answer.warnings.truncated = answer.value.truncated.then(|| TOO_MANY_GROUPS.into());
         answer.warnings.approximate = answer.value.approximate;
+        answer.warnings.accuracy = answer.value.accuracy;
         // The merger is gone, and the groups have their own permit.
         answer.memory = MemoryPermit::default();
         Ok(answer.map(|result| result.groups))

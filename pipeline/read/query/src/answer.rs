@@ -5,8 +5,11 @@ use std::fmt;
 
 use futures::future::BoxFuture;
 use jiff::Timestamp;
+use vivace_api::Estimate;
 use vivace_model::UnixNanos;
+use vivace_model::quantity::{estimated_count, percent};
 use vivace_proto::internal::JobCosts;
+use vivace_traceql::Accuracy;
 
 use crate::{MemoryPermit, QueryError};
 
@@ -26,6 +29,9 @@ const UNWEIGHTED: &str =
 pub const FAR_TRACES: &str = "the answer may be partial: so many traces lack their root span that only some were followed \
     beyond the time range; use a shorter range, or set VIVACE_QUERY_FRONTEND_TRACE_SLACK_WITHOUT_ROOT=0s if roots \
     are never sent";
+
+/// A sample of 1 in N has a chance of 5 % to miss all of this many times N traces.
+const MISSED_TRACES_MAX: f64 = 3.0;
 
 /// A message names at most this many damaged files.
 const NAMED_FILES_MAX: usize = 3;
@@ -68,7 +74,7 @@ impl<T> Answer<T> {
 }
 
 /// Why an answer is partial or approximate.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Warnings {
     /// Which limit has cut the answer.
     pub truncated: Option<String>,
@@ -80,6 +86,8 @@ pub struct Warnings {
     pub unweighted: bool,
     /// The query had the hint `sample`, and has read one trace in this many.
     pub sampled: Option<u64>,
+    /// How good the estimates from that sample are.
+    pub accuracy: Option<Accuracy>,
     /// Files whose spans are missing.
     pub damaged: BTreeSet<DamagedFile>,
     /// Why spans of the remote source are missing.
@@ -98,6 +106,7 @@ impl Warnings {
         self.approximate |= other.approximate;
         self.unweighted |= other.unweighted;
         self.sampled = self.sampled.max(other.sampled);
+        self.accuracy = self.accuracy.into_iter().chain(other.accuracy).reduce(Accuracy::merge);
         self.damaged.extend(other.damaged);
         self.remote = self.remote.take().or(other.remote);
         self.far_traces |= other.far_traces;
@@ -116,7 +125,19 @@ impl Warnings {
 
     /// Whether the answer is from a sample, and has no other warning.
     pub fn is_only_sampled(&self) -> bool {
-        self.sampled.is_some() && *self == Self { sampled: self.sampled, ..Self::default() }
+        self.sampled.is_some()
+            && *self == Self { sampled: self.sampled, accuracy: self.accuracy, ..Self::default() }
+    }
+
+    /// The sample and the margin of an estimate; none if the answer is from no sample.
+    pub fn estimate(&self) -> Option<Estimate> {
+        let margin = self.accuracy.and_then(|accuracy| accuracy.margin);
+        Some(Estimate { one_in: self.sampled?, margin: margin.unwrap_or(1.0) })
+    }
+
+    /// Whether the answer is empty only as far as a sample can tell.
+    pub fn has_no_sampled_match(&self) -> bool {
+        self.accuracy.is_some_and(|accuracy| !accuracy.has_matches)
     }
 
     /// Whether some spans that may match were not read.
@@ -145,7 +166,7 @@ impl Warnings {
             reasons.push(UNWEIGHTED.to_owned());
         }
         if let Some(one_in) = self.sampled {
-            reasons.push(format!("the numbers are estimates from a sample of 1 in {one_in} traces"));
+            reasons.push(sample_message(one_in, self.accuracy));
         }
         if !self.damaged.is_empty() {
             reasons.push(self.damage_message());
@@ -184,6 +205,28 @@ impl Warnings {
 /// A time as the parameters of requests take it.
 pub(crate) fn rfc_3339(time: UnixNanos) -> String {
     Timestamp::from_nanosecond(time.0.into()).expect("64 bits of nanoseconds end in 2554").to_string()
+}
+
+/// Names a sample and its margin.
+fn sample_message(one_in: u64, accuracy: Option<Accuracy>) -> String {
+    let sample = format!("the numbers are estimates from a sample of 1 in {one_in} traces");
+    let Some(Accuracy { margin, too_few, has_matches }) = accuracy else { return sample };
+
+    if !has_matches {
+        let traces = estimated_count(MISSED_TRACES_MAX * one_in as f64);
+        return format!(
+            "{sample}; it has no match, which proves no absence: it may miss up to {traces} matching traces"
+        );
+    }
+
+    let mut message = match margin {
+        Some(margin) => format!("{sample}, typically within ±{} (95 % confidence)", percent(margin)),
+        None => format!("{sample}, with an unknown margin"),
+    };
+    if too_few > 0.0 {
+        message += &format!("; {} of the points have too few traces", percent(too_few));
+    }
+    message
 }
 
 /// A part that an answer does without.
@@ -263,6 +306,24 @@ mod tests {
 
         warnings.merge(Warnings { truncated: Some("too many groups".to_owned()), ..Warnings::default() });
         assert_eq!(warnings.message().unwrap(), "too many groups; queues are not compared: busy");
+    }
+
+    #[test]
+    fn an_estimate_names_its_margin_and_what_it_may_miss() {
+        let message = |margin, too_few, has_matches| {
+            let message = sample_message(64, Some(Accuracy { margin, too_few, has_matches }));
+            message.replace("the numbers are estimates from a sample of 1 in 64 traces", "")
+        };
+
+        assert_eq!(message(Some(0.04), 0.0, true), ", typically within ±4 % (95 % confidence)");
+        assert_eq!(
+            message(None, 0.25, true),
+            ", with an unknown margin; 25 % of the points have too few traces"
+        );
+        assert_eq!(
+            message(None, 0.0, false),
+            "; it has no match, which proves no absence: it may miss up to 190 matching traces"
+        );
     }
 
     #[test]

@@ -145,11 +145,46 @@ async fn the_hint_reads_a_part_scales_it_and_says_so() {
     ] {
         let (exact, sampled) = (ask(query).await, ask(&format!("{query}with(sample=0.25)")).await);
         assert_eq!(exact["message"], Value::Null);
-        assert_eq!(sampled["message"], "the numbers are estimates from a sample of 1 in 4 traces");
+        let message = sampled["message"].as_str().unwrap();
+        assert!(
+            message.starts_with("the numbers are estimates from a sample of 1 in 4 traces, "),
+            "{message}"
+        );
         assert_eq!(sampled.get("onlySampled"), None, "Tempo's clients reject unknown fields");
         assert_eq!(ask(&format!("{query}with(sample=0.25)&hints=true")).await["onlySampled"], true);
         assert!((sum(&sampled) / sum(&exact) - 1.0).abs() < 0.05, "{query}: {sampled}");
         assert!(3 * inspected(&sampled) < inspected(&exact), "{query}: {sampled}");
         assert_eq!(ask(&format!("{query}with(sample=true)")).await["series"], exact["series"]);
     }
+}
+
+#[tokio::test]
+async fn an_estimate_has_margins_for_clients_that_read_them_and_no_zeros_for_any() {
+    let fixture = stored(2, 400).await;
+    let ask = async |route: &str, filter: &str, more: &str| {
+        let query = format!("{{{filter}}}|count_over_time()with(sample=0.25)");
+        let path = format!("/api/metrics/{route}?q={query}&start={}&end={END}&step=200{more}", BEGIN - 1);
+        fixture.get(&path, &[]).await.json()
+    };
+
+    let instant = ask("query", "duration=1ms", "&hints=true").await;
+    let bound = |name: &str| instant["series"][0][name].as_f64().unwrap();
+    assert!((bound("low")..bound("high")).contains(&819.0), "{instant}");
+    assert_eq!(instant["estimate"]["oneIn"], 4);
+    assert!((0.1..0.15).contains(&instant["estimate"]["margin"].as_f64().unwrap()), "{instant}");
+    assert!(instant["message"].as_str().unwrap().contains("typically within ±1"), "{instant}");
+
+    // Spans start in only the first third of the range.
+    for (more, has_margins) in [("&hints=true", true), ("", false)] {
+        let range = ask("query_range", "duration=1ms", more).await;
+        assert_eq!(range.get("estimate").is_some(), has_margins, "{range}");
+        for sample in range["series"][0]["samples"].as_array().unwrap() {
+            assert!(sample["value"].as_f64().unwrap() > 0.0, "{range}");
+            assert_eq!(sample.get("high").is_some(), has_margins, "{range}");
+        }
+    }
+
+    let none = ask("query_range", "duration=7ms", "").await;
+    assert_eq!(none["series"], Value::Array(Vec::new()));
+    assert!(none["message"].as_str().unwrap().contains("proves no absence"), "{none}");
 }

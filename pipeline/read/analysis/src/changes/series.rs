@@ -38,6 +38,8 @@ pub(crate) struct Series {
     pub(crate) total: Stats,
     /// The spans that a stored one stands for, on average, if the counts are extrapolated.
     weight: Option<f64>,
+    /// The usual weight of a trace, if the counts are estimates from a sample.
+    pub(crate) sampled_one_in: Option<u64>,
 }
 
 /// The steps of some series, and what is known about them.
@@ -121,9 +123,9 @@ impl Series {
         }
     }
 
-    /// The stored spans behind a count. Only these are evidence.
+    /// The spans that were read for a count. Only these are evidence.
     pub(crate) fn stored(&self, count: u64) -> f64 {
-        count as f64 / self.weight.unwrap_or(1.0).max(1.0)
+        count as f64 / self.weight.unwrap_or(1.0).max(1.0) / self.sampled_one_in.unwrap_or(1) as f64
     }
 
     /// From its first to its last step.
@@ -141,6 +143,11 @@ impl Series {
 
     /// Spans per second in a step, if that is known.
     pub(crate) fn rate(&self, step: usize, frame: &Frame) -> Option<f64> {
+        // That a sample has no span does not show that there is none.
+        if self.sampled_one_in.is_some() && !self.steps.contains_key(&step) {
+            return None;
+        }
+
         frame.seconds(step).map(|seconds| self.count(step..step + 1) as f64 / seconds)
     }
 

@@ -84,17 +84,12 @@ impl PassPlanner {
     }
 
     /// `compare()` counts all values, and the hint `facets` makes it leave out those of the trace.
-    pub(super) fn value_counts(&self, spans: &Pipeline, sample: bool) -> Result<SeriesQuery, QueryError> {
+    pub(super) fn value_counts(&self, spans: &Pipeline) -> Result<SeriesQuery, QueryError> {
         let function =
             MetricsFunction::Compare { selection: FieldExpr::any([]), top_n: ANY_TOP_N, window: None };
         let body = MetricsExpr::Pipeline { spans: self.with_mask(spans.clone())?, function, by: Vec::new() };
 
-        let mut hints = vec![("facets".to_owned(), Literal::Bool(true))];
-        if sample {
-            hints.push(("sample".to_owned(), Literal::Bool(true)));
-        }
-
-        self.query(body, hints)
+        self.query(body, vec![("facets".to_owned(), Literal::Bool(true))])
     }
 
     /// One operand for each function that the grouping needs.
@@ -168,7 +163,11 @@ impl PassPlanner {
         Ok(Pass { query: self.query(body, Vec::new())?, columns })
     }
 
-    fn query(&self, body: MetricsExpr, hints: Vec<(String, Literal)>) -> Result<SeriesQuery, QueryError> {
+    fn query(&self, body: MetricsExpr, mut hints: Vec<(String, Literal)>) -> Result<SeriesQuery, QueryError> {
+        if self.aggregate.estimate {
+            hints.push(("sample".to_owned(), Literal::Bool(true)));
+        }
+
         let text = Query { body: Body::Metrics(body), hints }.to_string();
         // Parsing checks the limits that the queriers will check.
         let restricted = Restricted { query: parse(&text)?, text };

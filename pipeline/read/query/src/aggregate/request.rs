@@ -21,6 +21,8 @@ pub struct Aggregate {
     pub grid: Option<Grid>,
     /// Whether a sampled span counts for all the spans that it stands for.
     pub extrapolate: bool,
+    /// Whether estimates from a sample may answer, as with the hint `sample=true`. The warnings say if they did.
+    pub estimate: bool,
     /// Groups of each grouping that a job returns; none: as many as series of a metrics query.
     pub job_groups_max: Option<usize>,
     /// Whether an aggregate in parts first tries a single pass. The borders between passes move with the range, and the
@@ -75,6 +77,7 @@ impl Aggregate {
             lookback: Duration::ZERO,
             grid: None,
             extrapolate: false,
+            estimate: false,
             job_groups_max: None,
             expects_few_groups: false,
             accepts_calls: false,

@@ -10,7 +10,7 @@ use vivace_traceql::{FinishOptions, Finished, Grid, Series, SeriesMerger};
 
 use super::NO_TRACE_LIMIT;
 use super::sample_rate::SampleHint;
-use super::series_results::{MergedSeries, PendingSeries, SeriesResults};
+use super::series_results::{MergedSeries, PendingSeries, SeriesResults, mark_unknown_variances};
 use crate::answer::Reply;
 use crate::jobs::runner::{JobRunner, RunnerEvent};
 use crate::plan::SearchQuery;
@@ -62,6 +62,7 @@ impl Engine {
 
             answer.warnings.truncated = answer.value.truncated.then(|| TOO_MANY_SERIES.to_owned());
             answer.warnings.approximate = answer.value.approximate;
+            answer.warnings.accuracy = answer.value.accuracy;
             answer.warnings.unweighted = answer.value.sampling.unweighted;
             Ok(answer.map(|finished| TimeSeries { grid: query.grid, finished }))
         })
@@ -117,6 +118,10 @@ impl<'a> SeriesSearch<'a> {
             if !remote.value.is_empty() {
                 let remote_series = PendingSeries { found: remote.value, permit: remote.memory };
                 answer.value = answer.value.add(remote_series).await?;
+            }
+
+            if let Some(one_in) = answer.warnings.sampled {
+                answer.value.merger.estimate(one_in);
             }
 
             let finished_bytes = answer.value.merger.finished_bytes();
@@ -198,7 +203,11 @@ impl<'a> SeriesSearch<'a> {
             };
 
             match event {
-                Some(RunnerEvent::JobDone { shard, found, permit, .. }) => {
+                Some(RunnerEvent::JobDone { shard, mut found, permit, .. }) => {
+                    if search.search.sample_rate().is_some() {
+                        found.iter_mut().for_each(mark_unknown_variances);
+                    }
+
                     results.add(shard, found, permit)?;
                     if runner.is_finished(shard) || results.is_full(shard) {
                         results = results.merge(shard).await?;

@@ -81,9 +81,9 @@ async fn values(call: Call) -> Result<ToolOutput, QueryError> {
     let attribute = call.arguments.text(ATTRIBUTE).map(attribute).transpose();
     let attribute = attribute.map_err(|error| QueryError::Invalid(format!("attribute: {error}")))?;
     let (query, attributes) = (selection.to_string(), Vec::from_iter(attribute.clone()));
-    let count = |scope| facets(scope, selection, attributes, FACETS, call.arguments.number(LIMIT), false);
+    let count = |scope| facets(scope, selection, attributes, FACETS, call.arguments.number(LIMIT));
     let found = call.scope()?.run(&query, count).await?;
-    let Facets { spans, facets } = &found.value;
+    let Facets { spans, facets, .. } = &found.value;
     let title = format!("{} {}.", counted(*spans, "span"), during(&call.range()?));
     let mut answer = call.output(&title, found.warnings.message());
     answer.suggestions(&match &facets[..] {

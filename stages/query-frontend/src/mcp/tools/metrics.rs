@@ -4,10 +4,11 @@ use std::ops::Range;
 use std::time::Duration;
 
 use vivace_analysis::suggestions::Outcome;
+use vivace_model::quantity::{self, within_margin};
 use vivace_model::{UnixNanos, go_duration};
 use vivace_query::{ESTIMATED, QueryError, Reports, SeriesRequest, compute};
 use vivace_traceql::ast::Body;
-use vivace_traceql::{Grid, Series};
+use vivace_traceql::{Grid, Series, Support};
 
 use crate::mcp::answer::ToolOutput;
 use crate::mcp::arguments::Parameter;
@@ -25,11 +26,14 @@ const STEP: Parameter = Parameter::text(
 );
 const LIMIT: Parameter = Parameter::count("limit", 20, 500, "Series, the largest first");
 const POINTS_MAX: u32 = 120;
+const ABOUT_ESTIMATES: &str = "Values with ~ are estimates, and ± is their typical 95 % margin. Do not rely on one with ?: \
+                               too few traces support it. A - is no 0: the sample has no span there.";
 
 pub(super) const METRICS: Tool = Tool {
     name: "metrics",
     description: "Numbers over all spans that match: rate(), count_over_time(), quantile_over_time(duration, .95), \
-                  and avg_, min_, max_, sum_ or histogram_over_time(x), each with by (…) if you like.",
+                  and avg_, min_, max_, sum_ or histogram_over_time(x), each with by (…) if you like. \
+                  For a long range, with(sample=true) at the end allows a quick estimate.",
     parameters: &[QUERY, STEP, LIMIT, START, END],
     run: |call| Box::pin(metrics(call)),
 };
@@ -51,8 +55,14 @@ async fn metrics(call: Call) -> Result<ToolOutput, QueryError> {
     };
     let mut found = call.api.engine.series(&call.caller, request, Reports::none()).await?;
     let is_truncated = found.warnings.truncated.take().is_some();
-    let suggestions =
-        call.suggestions(&query.to_string(), Outcome::Series(&found.value.finished.series)).await?;
+
+    // Suggestions would explain an absence that a sample cannot show.
+    let mut suggestions = Vec::new();
+    if !found.warnings.has_no_sampled_match() {
+        suggestions =
+            call.suggestions(&query.to_string(), Outcome::Series(&found.value.finished.series)).await?;
+    }
+
     let limit = call.arguments.number(LIMIT);
     compute(move || {
         let (all, grid) = (&found.value.finished.series, found.value.grid);
@@ -63,6 +73,10 @@ async fn metrics(call: Call) -> Result<ToolOutput, QueryError> {
         if found.value.finished.sampling.sampled {
             answer.add(ESTIMATED);
         }
+        if found.warnings.sampled.is_some() {
+            answer.add(ABOUT_ESTIMATES);
+        }
+
         let steps = step.map(|_| Steps::of(grid, call.now));
         answer.add_all(steps.map(Steps::describe));
         let mut ranked: Vec<_> = all.iter().map(|series| (size(series), series)).collect();
@@ -133,10 +147,48 @@ fn size(series: &Series) -> f64 {
 
 fn line(series: &Series, steps: Option<Steps>) -> String {
     let labels: Vec<_> =
-        series.labels.iter().map(|(name, it)| format!("{}={}", data(name), value(it))).collect();
-    let finished = steps.map_or(usize::MAX, |it| it.finished as usize);
-    let mut samples: Vec<_> = series.samples.iter().take(finished).copied().map(number).collect();
-    let running = steps.and_then(Steps::running_share).zip(series.samples.get(finished));
-    samples.extend(running.map(|(share, value)| format!("({share} of a step: {})", number(*value))));
-    format!("{{{}}} {}", labels.join(", "), samples.join(" "))
+        series.labels.iter().map(|(name, label)| format!("{}={}", data(name), value(label))).collect();
+
+    let all = series.samples.len();
+    let finished = steps.map_or(all, |steps| all.min(steps.finished as usize));
+    let mut words: Vec<_> = (0..finished).map(|interval| sample(series, interval)).collect();
+
+    if let Some(share) = steps.and_then(Steps::running_share).filter(|_| finished < all) {
+        words.push(format!("({share} of a step: {})", sample(series, finished)));
+    }
+    if let Some(margin) = series.typical_margin() {
+        words.push(format!("±{}", quantity::percent(margin)));
+    }
+    format!("{{{}}} {}", labels.join(", "), words.join(" "))
+}
+
+/// An estimate has a mark, and only the digits that its margin supports.
+fn sample(series: &Series, interval: usize) -> String {
+    let value = series.samples[interval];
+    let Some(margin) = series.margins.get(interval).filter(|_| !value.is_nan()) else { return number(value) };
+
+    let rounded = margin.relative_to(value).map_or(value, |share| within_margin(value, share));
+    let doubt = if margin.support == Support::Enough { "" } else { "?" };
+    format!("~{}{doubt}", number(rounded))
+}
+
+#[cfg(test)]
+mod tests {
+    use vivace_traceql::Margin;
+
+    use super::*;
+
+    #[test]
+    fn estimates_are_marked_and_rounded() {
+        let margins = vec![
+            Margin { low: 11_851.0, high: 12_839.0, support: Support::Enough },
+            Margin { low: 0.0, high: 242.0, support: Support::None },
+            Margin { low: 1.0, high: 358.0, support: Support::Few },
+        ];
+        let samples = vec![12_345.0, f64::NAN, 64.0];
+        let series = Series { labels: Vec::new(), samples, margins, exemplars: Vec::new() };
+
+        assert_eq!(line(&series, None), "{} ~12300 - ~60? ±4 %");
+        assert_eq!(line(&Series { margins: Vec::new(), ..series }, None), "{} 12345 - 64");
+    }
 }

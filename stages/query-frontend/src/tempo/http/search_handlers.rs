@@ -35,7 +35,7 @@ use crate::tempo::json::search_schemas::{
 use crate::tempo::json::{Remarks, WriteJson};
 use crate::tempo::legacy_search::search_of_tags;
 use crate::tempo::responses::{
-    instant_response, names_v1, names_v2, range_response, search_response, values_v1, values_v2,
+    instant_response, names_v1, names_v2, range_response, search_response, take_margins, values_v1, values_v2,
 };
 use crate::tempo::simplified;
 use crate::tempo::tags::{Subject, TagLookup, unscoped};
@@ -86,6 +86,8 @@ const SERIES_MAX: Parameter = Parameter::integer(
     None,
     "The number of series. Default, 0, and at most: `VIVACE_QUERY_FRONTEND_SERIES_MAX`.",
 );
+const METRICS_HINTS: Parameter =
+    Parameter::flag("hints", "Explains an empty or suspicious result, and adds the margins of an estimate.");
 const EXTRAPOLATE: Parameter =
     Parameter::flag("extrapolate", "Counts a sampled span for all that it stands for.");
 const TAG: Parameter = Parameter::path("tag", "An attribute or an intrinsic, as in TraceQL.");
@@ -260,7 +262,7 @@ pub(super) const RANGE: Operation = Operation {
         ),
         SERIES_MAX,
         EXTRAPOLATE,
-        HINTS,
+        METRICS_HINTS,
     ],
     response: Some(Content::json::<RangeResponse>()),
     alternatives: &[AS_PROTOBUF],
@@ -277,7 +279,7 @@ pub(super) const INSTANT: Operation = Operation {
     path: "/api/metrics/query",
     summary: "One value for each series of a metrics query, for exactly the time range",
     description: "`VIVACE_QUERY_FRONTEND_METRICS_RANGE_MAX` limits the time range.",
-    parameters: &[METRICS_QUERY, START, END, SINCE_OR_HOUR, SERIES_MAX, EXTRAPOLATE, HINTS],
+    parameters: &[METRICS_QUERY, START, END, SINCE_OR_HOUR, SERIES_MAX, EXTRAPOLATE, METRICS_HINTS],
     response: Some(Content::json::<InstantResponse>()),
     ..Operation::GET
 };
@@ -303,16 +305,25 @@ async fn series(request: &ApiRequest, instant: bool) -> Result<(Answer<TimeSerie
         query: api.parse(caller, query, Some(range.clone())).await?,
         range: range.clone(),
     };
-    let found = api.engine.series(caller, request, Reports::none()).await?;
-    let (sent, finished) = (api.sent(caller, query, Some(range)), &found.value.finished);
-    let mut suggestions = requested.find(sent, Outcome::Series(&finished.series)).await;
-    let wants_remarks = params.flag("hints")?;
-    if wants_remarks && finished.sampling.sampled {
-        suggestions.push(format!("{ESTIMATED} `with(extrapolate=false)` counts the stored spans.").into());
+    let mut found = api.engine.series(caller, request, Reports::none()).await?;
+
+    // Suggestions would explain an absence that a sample cannot show.
+    let mut remarks = Remarks::default();
+    if !found.warnings.has_no_sampled_match() {
+        let sent = api.sent(caller, query, Some(range));
+        remarks.suggestions = requested.find(sent, Outcome::Series(&found.value.finished.series)).await;
     }
 
-    let only_sampled = wants_remarks && found.warnings.is_only_sampled();
-    Ok((found, Remarks { suggestions, only_sampled }))
+    if params.flag("hints")? {
+        if found.value.finished.sampling.sampled {
+            let advice = format!("{ESTIMATED} `with(extrapolate=false)` counts the stored spans.");
+            remarks.suggestions.push(advice.into());
+        }
+        remarks.only_sampled = found.warnings.is_only_sampled();
+        remarks.estimate = found.warnings.estimate();
+        remarks.margins = found.value.finished.series.iter_mut().map(take_margins).collect();
+    }
+    Ok((found, remarks))
 }
 
 const TAG_NAMES_V1: Operation = Operation {

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 
-use vivace_api::Suggestion;
+use vivace_api::{Estimate, Suggestion};
 use vivace_proto::internal::TraceSummary;
 use vivace_proto::tempopb::{
     Exemplar, InstantSeries, MetadataMetrics, QueryInstantResponse, QueryRangeResponse, Sample,
@@ -12,6 +12,7 @@ use vivace_proto::tempopb::{
     SearchTagsV2Response, SearchTagsV2Scope, ServiceStats, Span, SpanSet, TagValue, TimeSeries,
     TraceSearchMetadata,
 };
+use vivace_traceql::{Margin, Support};
 
 use super::trace_json::partial;
 use crate::response::json::{Object, double, string};
@@ -24,6 +25,9 @@ pub(crate) struct Remarks {
     pub(crate) suggestions: Vec<Suggestion>,
     /// Whether `message` says only that the numbers are from a sample, so that nothing is missing.
     pub(crate) only_sampled: bool,
+    pub(crate) estimate: Option<Estimate>,
+    /// For each series of an estimate, the margins of its samples.
+    pub(crate) margins: Vec<Vec<Margin>>,
 }
 
 impl Remarks {
@@ -34,6 +38,9 @@ impl Remarks {
         })?;
         if self.only_sampled {
             object.field("onlySampled")?.write_all(b"true")?;
+        }
+        if let Some(estimate) = &self.estimate {
+            serde_json::to_writer(object.field("estimate")?, estimate)?;
         }
         Ok(())
     }
@@ -46,10 +53,15 @@ pub(crate) trait WriteJson {
 
     fn write_fields<W: Write>(&self, object: &mut Object<'_, W>) -> io::Result<()>;
 
+    /// The same fields, with the margins of series if it has any.
+    fn write_with_margins<W: Write>(&self, object: &mut Object<'_, W>, _: &[Vec<Margin>]) -> io::Result<()> {
+        self.write_fields(object)
+    }
+
     /// Writes the answer and its remarks. Without any, it is what Tempo's clients know.
     fn write_json<W: Write>(&self, out: &mut W, remarks: &Remarks) -> io::Result<()> {
         Object::write(out, |object| {
-            self.write_fields(object)?;
+            self.write_with_margins(object, &remarks.margins)?;
             remarks.write_fields(object)
         })?;
         out.write_all(Self::END)
@@ -108,7 +120,18 @@ impl WriteJson for SearchTagValuesV2Response {
 
 impl WriteJson for QueryRangeResponse {
     fn write_fields<W: Write>(&self, object: &mut Object<'_, W>) -> io::Result<()> {
-        object.full_list("series", &self.series, time_series)?;
+        self.write_with_margins(object, &[])
+    }
+
+    fn write_with_margins<W: Write>(
+        &self,
+        object: &mut Object<'_, W>,
+        margins: &[Vec<Margin>],
+    ) -> io::Result<()> {
+        let mut margins = margins.iter();
+        object.full_list("series", &self.series, |out, series| {
+            time_series(out, series, margins.next().map_or(&[], Vec::as_slice))
+        })?;
         search_metrics(object.field("metrics")?, &self.metrics.unwrap_or_default())?;
         partial(object, self.status, &self.message)
     }
@@ -116,7 +139,17 @@ impl WriteJson for QueryRangeResponse {
 
 impl WriteJson for QueryInstantResponse {
     fn write_fields<W: Write>(&self, object: &mut Object<'_, W>) -> io::Result<()> {
-        object.full_list("series", &self.series, instant_series)?;
+        self.write_with_margins(object, &[])
+    }
+
+    fn write_with_margins<W: Write>(
+        &self,
+        object: &mut Object<'_, W>,
+        margins: &[Vec<Margin>],
+    ) -> io::Result<()> {
+        let mut margins = margins.iter().flatten();
+        object
+            .full_list("series", &self.series, |out, series| instant_series(out, series, margins.next()))?;
         search_metrics(object.field("metrics")?, &self.metrics.unwrap_or_default())?;
         partial(object, self.status, &self.message)
     }
@@ -224,20 +257,38 @@ fn tag_value<W: Write>(out: &mut W, value: &TagValue) -> io::Result<()> {
     })
 }
 
-fn time_series<W: Write>(out: &mut W, series: &TimeSeries) -> io::Result<()> {
+fn time_series<W: Write>(out: &mut W, series: &TimeSeries, margins: &[Margin]) -> io::Result<()> {
+    let mut margins = margins.iter();
+
     Object::write(out, |object| {
         object.full_list("labels", &series.labels, key_value)?;
-        object.full_list("samples", &series.samples, sample)?;
+        object.full_list("samples", &series.samples, |out, point| sample(out, point, margins.next()))?;
         object.list("exemplars", &series.exemplars, exemplar)
     })
 }
 
 /// The value is written even if it is 0: some clients do not treat an absent value as 0.
-fn sample<W: Write>(out: &mut W, sample: &Sample) -> io::Result<()> {
+fn sample<W: Write>(out: &mut W, sample: &Sample, margin: Option<&Margin>) -> io::Result<()> {
     Object::write(out, |object| {
         write!(object.field("timestampMs")?, "\"{}\"", sample.timestamp_ms)?;
-        double(object.field("value")?, sample.value)
+        double(object.field("value")?, sample.value)?;
+        margin_fields(object, margin)
     })
+}
+
+/// A side without a bound is left out.
+fn margin_fields<W: Write>(object: &mut Object<'_, W>, margin: Option<&Margin>) -> io::Result<()> {
+    let Some(margin) = margin else { return Ok(()) };
+
+    for (name, bound) in [("low", margin.low), ("high", margin.high)] {
+        if bound.is_finite() {
+            double(object.field(name)?, bound)?;
+        }
+    }
+    if margin.support != Support::Enough {
+        object.field("tooFew")?.write_all(b"true")?;
+    }
+    Ok(())
 }
 
 fn exemplar<W: Write>(out: &mut W, exemplar: &Exemplar) -> io::Result<()> {
@@ -248,9 +299,10 @@ fn exemplar<W: Write>(out: &mut W, exemplar: &Exemplar) -> io::Result<()> {
     })
 }
 
-fn instant_series<W: Write>(out: &mut W, series: &InstantSeries) -> io::Result<()> {
+fn instant_series<W: Write>(out: &mut W, series: &InstantSeries, margin: Option<&Margin>) -> io::Result<()> {
     Object::write(out, |object| {
         object.full_list("labels", &series.labels, key_value)?;
-        double(object.field("value")?, series.value)
+        double(object.field("value")?, series.value)?;
+        margin_fields(object, margin)
     })
 }

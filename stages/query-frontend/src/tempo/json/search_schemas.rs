@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
-use vivace_api::Suggestion;
+use vivace_api::{Estimate, Suggestion};
 
 use super::trace_schemas::{Double, KeyValue, PartialStatus};
 use crate::openapi::omit_none;
@@ -220,8 +220,22 @@ struct RangeSeries {
 struct Sample {
     /// The time of the step.
     timestamp_ms: String,
-    /// The value.
+    /// The value. An estimate has no sample for a step of which it has read no span.
     value: Double,
+    #[schemars(flatten)]
+    margin: Margin,
+}
+
+/// Where the exact value of an estimate lies, with a confidence of 95 %. It needs `hints=true`.
+#[derive(JsonSchema)]
+#[schemars(rename_all = "camelCase", transform = omit_none)]
+struct Margin {
+    /// The lower bound of an estimate, with a confidence of 95 %; absent if there is none, as for a minimum.
+    low: Option<f64>,
+    /// The upper bound; absent if there is none, as for a maximum.
+    high: Option<f64>,
+    /// Marks an estimate that too few traces support.
+    too_few: Option<bool>,
 }
 
 /// A span of a series.
@@ -252,6 +266,8 @@ struct InstantSeries {
     labels: Vec<KeyValue>,
     /// The value.
     value: Double,
+    #[schemars(flatten)]
+    margin: Margin,
 }
 
 /// What both results of metrics queries have.
@@ -264,6 +280,8 @@ struct MetricsOutcome {
     status: Option<PartialStatus>,
     /// Why the answer is partial.
     message: Option<String>,
+    /// Marks numbers from a sample. It needs `hints=true`.
+    estimate: Option<Estimate>,
     #[schemars(flatten)]
     remarks: Remarks,
 }

@@ -11,7 +11,7 @@ use vivace_proto::tempopb::{
 };
 use vivace_query::{Answer, Warnings};
 use vivace_traceql::ast::Literal;
-use vivace_traceql::{Grid, Series};
+use vivace_traceql::{Grid, Margin, Series};
 
 use super::{attribute, search_metrics};
 
@@ -36,6 +36,12 @@ pub(crate) fn instant_response(found: Answer<vivace_query::TimeSeries>) -> Query
         status,
         message,
     }
+}
+
+/// Takes the margins of those samples of a series that its message has.
+pub(crate) fn take_margins(series: &mut Series) -> Vec<Margin> {
+    let margins = std::mem::take(&mut series.margins).into_iter().zip(&series.samples);
+    margins.filter(|(_, sample)| !sample.is_nan()).map(|(margin, _)| margin).collect()
 }
 
 fn status(warnings: &Warnings) -> (i32, String) {

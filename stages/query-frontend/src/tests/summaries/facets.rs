@@ -43,7 +43,10 @@ async fn counts_are_those_of_the_narrowed_query() {
     }
     let spelled = encoded("// all\n{ true } with(most_recent=true) // of them");
     assert_eq!(caller.get(&format!("/api/search/facets?q={spelled}&values=2")).await, all);
-    assert_eq!(checked(&caller, "{ false }", "").await, json!({"spans": 0, "facets": []}));
+    assert_eq!(
+        checked(&caller, "{ false }", "").await,
+        json!({"spans": 0, "total": {"spans": 0, "exact": true}, "facets": []})
+    );
 }
 
 #[tokio::test]

@@ -1,0 +1,14 @@
+//! What a response says of its sample.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// Marks numbers that are estimated from a sample of the traces.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Estimate {
+    /// The sample has one trace in so many. Rare traces may have had a better chance.
+    pub one_in: u64,
+    /// The typical 95 % margin of a point, as a share of its value: 0.04 for 4 %. It is 1 if no point has both bounds.
+    pub margin: f64,
+}
