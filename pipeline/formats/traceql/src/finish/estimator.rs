@@ -8,6 +8,9 @@ use super::margin::{DEVIATIONS, Margin, Support};
 
 /// A point needs so many traces of equal size. Its margin is then about -60 % to +85 %.
 const TRACES_MIN: f64 = 10.0;
+/// Sizes and durations have long tails, and most samples lack their ends. So a missed trace may be this many times as
+/// large as the sampled ones.
+const TAIL_FACTOR: f64 = 3.0;
 
 /// Finds the margins of the series of one pipeline.
 #[derive(Clone, Copy, Debug)]
@@ -62,7 +65,11 @@ impl Estimator {
             let count = point.count();
             let trace = missed.trace(count);
             let low = (count.value - count.deviation()).max(count.value / self.one_in);
-            Margin::new(low, count.value + reach(count.variance, trace), count.support(trace))
+
+            // Traces of one span each, such as requests, have no tail.
+            let first_span = trace.min(self.one_in - 1.0);
+            let large_trace = first_span + TAIL_FACTOR * (trace - first_span);
+            Margin::new(low, count.value + reach(count.variance, large_trace), count.support(trace))
         });
         margins.collect()
     }
@@ -81,7 +88,7 @@ impl Estimator {
             let mean = point.value / point.spans;
             let variance = residual_variance(point.moments, mean);
 
-            // Missed traces may have values near 0, or as large a sum as the others.
+            // Missed traces may have values near 0, or a large sum.
             let inward = reach(variance, 0.0).hypot(reach(0.0, mean.abs() * trace_spans));
             let outward = reach(variance, trace_sum);
             (mean, inward / point.spans, outward / point.spans)
@@ -102,7 +109,7 @@ impl Estimator {
             let support =
                 point.count().support(trace_spans).min(point.sum().support(trace_sum).max(Support::Few));
 
-            let (value, inward, outward) = reaches(point, trace_spans, trace_sum);
+            let (value, inward, outward) = reaches(point, trace_spans, TAIL_FACTOR * trace_sum);
             if value < 0.0 {
                 return Margin::new(value - outward, value + inward, support);
             }

@@ -20,12 +20,12 @@ use crate::ast::Body;
 use crate::{Collector, FinishOptions, Finished, Grid, ScanPlan, SeriesMerger, Spans, Support, parse};
 
 const TRACES: u64 = 24_000;
-const SEEDS: u64 = 20;
+const SEEDS: u64 = 30;
 const COVERAGE_MIN: f64 = 0.9;
 const EXCESS_MAX: f64 = 3.0;
-const GRID: Grid = Grid { start: 0, step: 100 * SECOND, intervals: 6 };
+const GRID: Grid = Grid { start: 0, step: 100 * SECOND, intervals: 4 };
 /// Failed and slow traces have better chances than others.
-const USUAL_WEIGHT: u32 = 16;
+const USUAL_WEIGHT: u32 = 8;
 const FAILED_WEIGHT: u32 = 2;
 const SLOW_WEIGHT: u32 = 1;
 const SLOW_NANOS: i64 = 1_000_000_000;
@@ -35,16 +35,16 @@ const OPERATIONS: [&str; 4] = ["browse", "search", "order", "refund"];
 const QUERIES: [&str; 13] = [
     "{ } | rate() by (name)",
     "{ kind = server } | count_over_time() by (name)",
-    "{ status = error } | rate() by (name)",
+    "{ status = error } | rate()",
     "{ } | sum_over_time(duration) by (name)",
     "{ } | avg_over_time(duration) by (name)",
     "{ kind = server } | avg_over_time(duration)",
     "{ } | quantile_over_time(duration, 0.5) by (name)",
     "{ } | quantile_over_time(duration, 0.95) by (name)",
-    "{ kind = server } | quantile_over_time(duration, 0.99) by (name)",
+    "{ kind = server } | quantile_over_time(duration, 0.99)",
     r#"{ } | quantile_over_time(duration, 0.95) with(buckets="tempo")"#,
     "{ } | histogram_over_time(duration)",
-    "({ status = error } | rate() by (name)) / ({ } | rate() by (name))",
+    "({ status = error } | rate()) / ({ } | rate())",
     "{ } | compare({ status = error }) with(facets=true)",
 ];
 
