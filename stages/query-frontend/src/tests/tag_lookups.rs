@@ -1,7 +1,11 @@
+use futures::TryStreamExt;
+use tonic::Request;
 use vivace_model::ByteSize;
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{FoundTagScope, FoundTags, LabelValue, label_value};
+use vivace_proto::tempopb::SearchTagValuesRequest;
+use vivace_proto::tempopb::streaming_querier_server::StreamingQuerier;
 use vivace_traceql::ast::Intrinsic;
 
 use super::scripted::{Scripted, block_at, paths};
@@ -144,4 +148,28 @@ async fn without_a_time_range_only_recent_blocks_are_searched() {
     fixture.get(&format!("/api/v2/search/tags?start={}&end={}", now - 100_000, now - 80_000), &[]).await;
     let read: Vec<_> = querier.finds().iter().flat_map(paths).collect();
     assert!(!read.contains(&new) && read.contains(&only) && read.contains(&old), "{read:?}");
+}
+
+#[tokio::test]
+async fn a_list_that_is_cut_says_so() {
+    let querier = Scripted::new(|job| match job.search.as_ref().unwrap().kind {
+        Some(Kind::TagNames(_)) => Ok(names()),
+        _ => Ok(values(&[label_value::Value::Int(1), label_value::Value::Int(2)])),
+    });
+    let fixture = querier.fixture(Config::default()).await;
+
+    for (limit, is_cut) in [(1, true), (2, false)] {
+        for route in ["search/tags", "v2/search/tags", "search/tag/a/values", "v2/search/tag/span.a/values"] {
+            let answer = fixture.get(&format!("/api/{route}?limit={limit}"), &[]).await;
+            assert_eq!(answer.headers.contains_key("x-vivace-truncated"), is_cut, "{route}");
+            assert_eq!(answer.headers.contains_key("x-vivace-warning"), is_cut, "{route}");
+        }
+
+        let request =
+            SearchTagValuesRequest { tag_name: "span.a".into(), max_tag_values: limit, ..Default::default() };
+        let stream =
+            fixture.streaming.search_tag_values_v2(Request::new(request)).await.unwrap().into_inner();
+        let messages: Vec<_> = stream.try_collect().await.unwrap();
+        assert_eq!(messages.last().unwrap().metrics.unwrap().truncated, is_cut);
+    }
 }

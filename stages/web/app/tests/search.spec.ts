@@ -3,7 +3,7 @@
 import type { Page } from "@playwright/test";
 import type { Facets } from "../src/api/types";
 import { brief, count } from "../src/format";
-import { drag, expect, expectAccessible, holdBack, reloadWithAnswer, settled, test } from "./fixtures";
+import { answerOnce, drag, expect, expectAccessible, holdBack, reloadWithAnswer, settled, test } from "./fixtures";
 
 const CHECKOUT = '{ resource.service.name = "checkout" }';
 
