@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 
 use vivace_model::UnixNanos;
 use vivace_model::quantity::{exact_duration, percent, within_margin};
+use vivace_model::time_units::{DAY, SECOND};
 use vivace_traceql::Grid;
 
 use super::measure::Unit;
 use super::terminal::{Line, Style, Terminal};
-use crate::times::shown;
+use crate::times::{local, named_zone, shown};
 
 /// Bars of 0 to 8 eighths of a character.
 const BLOCKS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
@@ -174,7 +175,8 @@ impl Axis {
         let of_column = self.grid.step.saturating_mul(share);
         let first = self.grid.timestamp(0);
         let last = first.saturating_add(of_column.saturating_mul(columns as u64 - 1));
-        let [start, end] = [first, last].map(|nanos| shown(UnixNanos(nanos)));
+        let start = shown(UnixNanos(first));
+        let end = shown(like_first(UnixNanos(first), UnixNanos(last), self.grid.step));
         let between = columns.saturating_sub(start.len()).max(end.len() + 2);
         for line in [
             format!("{:margin$} └{}", "", "─".repeat(columns)),
@@ -184,6 +186,16 @@ impl Axis {
             Line::styled(Style::Dim, &line).end(terminal, out);
         }
     }
+}
+
+/// A later time of the axis. Local days end at the same time of day, also after the clocks have changed.
+fn like_first(first: UnixNanos, later: UnixNanos, step: u64) -> UnixNanos {
+    if !step.is_multiple_of(DAY) || named_zone().is_none() {
+        return later;
+    }
+
+    let change_seconds = local(first).offset().seconds() - local(later).offset().seconds();
+    UnixNanos(later.0.saturating_add_signed(i64::from(change_seconds) * SECOND.cast_signed()))
 }
 
 /// The values at the bottom and at the top of a chart. Zero is always between them.

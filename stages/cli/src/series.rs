@@ -8,8 +8,9 @@ use anyhow::{Result, ensure};
 use vivace_api::differences::{Comparison, Sides};
 use vivace_api::messages::{self, MetricsResponse};
 use vivace_model::UnixNanos;
+use vivace_model::time_units::DAY;
 use vivace_traceql::ast::{Body, Literal, MetricsExpr, MetricsFunction, Query};
-use vivace_traceql::{Grid, default_step};
+use vivace_traceql::{Grid, LocalDays, default_step};
 
 use super::api::{Api, Parameters, UnknownRoute};
 use super::chart::{self, Estimated, Series};
@@ -17,7 +18,7 @@ use super::measure::Unit;
 use super::period::parameters;
 use super::response::attributes;
 use super::terminal::{Line, Style, Terminal};
-use super::{compare, plan, suggestions};
+use super::{compare, plan, suggestions, times};
 
 /// SDKs send spans every 5 s by default, so an interval lacks some until this long after its end.
 const ARRIVAL_NANOS: u64 = 5_000_000_000;
@@ -88,8 +89,23 @@ impl MetricsQuery<'_> {
         given.unwrap_or_else(|| default_step(self.range.end.0 - self.range.start.0))
     }
 
-    fn step_parameter(&self) -> (&'static str, String) {
-        ("step", Duration::from_nanos(self.step_nanos()).as_secs_f64().to_string())
+    fn step_parameters(&self) -> Parameters {
+        let mut parameters =
+            vec![("step", Duration::from_nanos(self.step_nanos()).as_secs_f64().to_string())];
+
+        if let Some((_, name)) = times::named_zone().filter(|_| self.step_nanos().is_multiple_of(DAY)) {
+            parameters.push(("timeZone", name.to_owned()));
+        }
+        parameters
+    }
+
+    /// The intervals of the answer. Local days may differ from them by an hour, so samples belong to the nearest.
+    fn grid(&self) -> Grid {
+        let Range { start: UnixNanos(start), end: UnixNanos(end) } = self.range;
+        let step = self.step_nanos();
+
+        let days = times::named_zone().and_then(|(zone, _)| LocalDays::range(start, end, step, zone));
+        days.map_or_else(|| Grid::range(start, end, step), |days| days.grid())
     }
 }
 
@@ -138,7 +154,7 @@ pub(super) async fn run(api: &Api, asked: &MetricsQuery<'_>, terminal: Terminal)
         }
     }
 
-    parameters.push(asked.step_parameter());
+    parameters.extend(asked.step_parameters());
     let path = ["api", "metrics", "query_range"];
     if api.json {
         api.print_json(&path, &parameters).await?;
@@ -151,7 +167,7 @@ pub(super) async fn run(api: &Api, asked: &MetricsQuery<'_>, terminal: Terminal)
     let notes = notes(is_empty, &response.message, response.only_sampled);
     let suggested = suggestions::of(&response.suggestions, &response.hints, terminal);
 
-    let grid = Grid::range(range.start.0, range.end.0, asked.step_nanos());
+    let grid = asked.grid();
     let view = View { unit: Unit::of(query), grid, now: *now, limit: *limit };
     Ok(charts(&response, view, terminal) + &exactness(query, &response, terminal) + &notes + &suggested)
 }
@@ -165,7 +181,7 @@ pub(super) async fn show_plan(api: &Api, asked: &MetricsQuery<'_>, terminal: Ter
         return plan::run(api, &["metrics", "query"], &parameters, terminal).await;
     }
 
-    parameters.push(asked.step_parameter());
+    parameters.extend(asked.step_parameters());
     plan::run(api, &["metrics", "query_range"], &parameters, terminal).await
 }
 

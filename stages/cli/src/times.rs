@@ -49,6 +49,11 @@ pub fn local(at: UnixNanos) -> ZonedDateTime {
         .to_zoned_datetime(ZONE.clone())
 }
 
+/// The zone of the terminal and its name, if a server can know it by that.
+pub(crate) fn named_zone() -> Option<(&'static TimeZone, &'static str)> {
+    ZONE.iana_name().map(|name| (&*ZONE, name))
+}
+
 /// Local time to the second, as in RFC 3339.
 pub fn shown(at: UnixNanos) -> String {
     let at = local(at);

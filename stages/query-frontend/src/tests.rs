@@ -16,6 +16,7 @@ mod history;
 mod jaeger;
 mod large;
 mod limits;
+mod local_days;
 mod long_traces;
 mod mcp;
 mod memory;

@@ -28,7 +28,7 @@ use crate::ast::{Literal, MetricsExpr, MetricsFunction};
 use crate::collect::labels::LabelKey;
 use crate::collect::series::BUCKET;
 use crate::limits::SeriesMemory;
-use crate::{EvalError, Grid, GroupLimit};
+use crate::{EvalError, Grid, GroupLimit, LocalDays};
 
 pub use self::margin::{Accuracy, Margin, Support};
 pub use self::raw_series::{RawSeries, ValueCounts};
@@ -181,6 +181,15 @@ impl SeriesMerger {
         let (pipelines, groups) = (pipelines.collect(), options.groups);
         let sampling = options.extrapolate.then(Sampling::default);
         Self { body: body.clone(), series_max, groups, pipelines, truncated: false, sampling }
+    }
+
+    /// Gives the intervals of its grid their true edges, if they have others.
+    #[must_use]
+    pub fn with_days(mut self, days: Option<&LocalDays>) -> Self {
+        for merged in &mut self.pipelines {
+            merged.days = days.cloned();
+        }
+        self
     }
 
     /// Adds the results of a job.

@@ -38,6 +38,12 @@ impl Grid {
         self.start.saturating_add(self.step.saturating_mul(interval as u64 + 1))
     }
 
+    /// The end of the last interval.
+    #[must_use]
+    pub const fn end(&self) -> u64 {
+        self.timestamp(self.intervals.saturating_sub(1))
+    }
+
     /// Length of an interval in seconds.
     #[must_use]
     pub fn step_seconds(&self) -> f64 {

@@ -30,6 +30,7 @@ mod finish;
 mod grid;
 mod lex;
 mod limits;
+mod local_days;
 mod merge;
 mod names;
 mod operator;
@@ -60,6 +61,7 @@ pub use finish::{
 };
 pub use grid::{check_points, default_step};
 pub use limits::GroupLimit;
+pub use local_days::{LocalDays, Run};
 pub use merge::{TagsMerger, TraceOrder, TracesMerger, merge_summary};
 pub use parse::{TEXT_BYTES_MAX, compile_bytes, parse, parse_lenient_filter};
 pub use parse_error::{ParseError, Position};

@@ -15,7 +15,7 @@ use vivace_traceql::ast::MetricsExpr;
 
 use crate::plan::SearchQuery;
 use crate::plan::scope::Window;
-use crate::remote::{Cause, RemoteSource};
+use crate::remote::{Cause, RemoteError, RemoteSource};
 use crate::request::{SeriesQuery, TracesQuery};
 use crate::{Answer, Caller, Engine, QueryError, TraceRequest};
 
@@ -103,7 +103,7 @@ impl Engine {
             return (Answer::default(), query.clone());
         }
 
-        let answer = remote.series(series, body, time.start.0..end.0).await;
+        let answer = series_by_runs(remote, series, body, time.start.0..end.0).await;
         let rest = if answer.is_ok() { search_since(query, end) } else { query.clone() };
         (remote.or_warning(answer), rest)
     }
@@ -126,6 +126,31 @@ impl Engine {
 
         remote.or_warning(remote.trace(caller, request.trace_id, excerpt, fragments).await)
     }
+}
+
+/// Tempo's partial series of a time. It is asked for each run of equally long steps.
+async fn series_by_runs(
+    remote: &RemoteSource,
+    series: &SeriesQuery,
+    body: &MetricsExpr,
+    time: Range<u64>,
+) -> Result<Answer<Vec<FoundSeries>>, RemoteError> {
+    let Some(days) = &series.search.days else { return remote.series(series, body, time).await };
+    let mut all = Answer::new(Vec::new());
+
+    for run in days.runs() {
+        let run_time = time.start.max(run.grid.start)..time.end.min(run.grid.end());
+        if run_time.is_empty() {
+            continue;
+        }
+
+        let of_run = SeriesQuery { grid: run.grid, ..series.clone() };
+        for mut found in all.absorb(remote.series(&of_run, body, run_time).await?) {
+            run.renumber(&mut found);
+            all.value.push(found);
+        }
+    }
+    Ok(all)
 }
 
 /// The same search for the rest of its time range.

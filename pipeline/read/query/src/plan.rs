@@ -24,6 +24,7 @@ mod reason;
 mod references;
 mod rollups;
 mod row_groups;
+mod runs;
 mod sample;
 mod scan;
 pub(crate) mod scope;
@@ -49,6 +50,7 @@ pub(crate) use self::dry_run::{DryRun, Findings};
 pub(crate) use self::estimate::spans_during;
 pub(crate) use self::planner::{Planner, SearchQuery, Suitability};
 pub(crate) use self::reason::{Reason, Rejection};
+pub(crate) use self::runs::RunQuery;
 use self::scope::{Portion, Window};
 pub(crate) use self::usage::{Amount, Usage};
 pub(crate) use self::work::{Plan, Priority, Summaries, Work};
@@ -83,6 +85,7 @@ impl SearchQuery {
             search,
             blocks,
             portion: Portion::All,
+            days: None,
             full_traces: compiled.needs_full_trace(),
             may_skip: !matches!(compiled.condition(), Condition::Always),
             suits,

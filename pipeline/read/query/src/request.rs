@@ -6,11 +6,12 @@ pub(crate) mod tags;
 use std::ops::Range;
 use std::time::Duration;
 
+use jiff::tz::TimeZone;
 use vivace_model::{UnixNanos, go_duration};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{Extrapolation, SeriesKind, TracesKind};
 use vivace_traceql::ast::{Body, Literal, Query};
-use vivace_traceql::{Grid, TraceOrder, check_points, default_step};
+use vivace_traceql::{Grid, LocalDays, TraceOrder, check_points, default_step};
 
 use crate::plan::SearchQuery;
 use crate::{Caller, Config, ParsedQuery, QueryError};
@@ -95,6 +96,8 @@ pub struct SeriesRequest {
     pub range: Range<UnixNanos>,
     /// The nanoseconds between samples; 0: chosen by the time range.
     pub step: u64,
+    /// Where steps of whole days end at midnight; none: at multiples of the step.
+    pub time_zone: Option<TimeZone>,
     /// The exemplars at most; 0: the default.
     pub exemplars: u32,
     /// The series at most; 0: the configured limit.
@@ -106,7 +109,7 @@ pub struct SeriesRequest {
 }
 
 /// A valid metrics query.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct SeriesQuery {
     pub(crate) search: SearchQuery,
     pub(crate) query: Query,
@@ -119,7 +122,16 @@ pub(crate) struct SeriesQuery {
 impl SeriesRequest {
     /// A range query with all defaults.
     pub const fn new(query: ParsedQuery, range: Range<UnixNanos>) -> Self {
-        Self { query, range, step: 0, exemplars: 0, series_max: 0, instant: false, extrapolate: false }
+        Self {
+            query,
+            range,
+            step: 0,
+            time_zone: None,
+            exemplars: 0,
+            series_max: 0,
+            instant: false,
+            extrapolate: false,
+        }
     }
 
     pub(crate) fn plan(
@@ -129,7 +141,10 @@ impl SeriesRequest {
         extrapolation: Extrapolation,
     ) -> Result<SeriesQuery, QueryError> {
         check_metrics_range(&self.range, config)?;
-        let grid = self.grid(config)?;
+        let regular_grid = self.grid(config)?;
+        let days = self.local_days(regular_grid.step);
+        let grid = days.as_ref().map_or(regular_grid, LocalDays::grid);
+
         let exemplars_max = self.exemplars_max();
         let series_max = match self.series_max as usize {
             0 => config.series_max,
@@ -162,9 +177,9 @@ impl SeriesRequest {
             extrapolation: extrapolates.then_some(extrapolation),
         };
 
-        let grid_end = grid.timestamp(grid.intervals.saturating_sub(1));
-        let range = UnixNanos(grid.start)..UnixNanos(grid_end);
-        let search = SearchQuery::new(caller, &restricted, Some(range), Kind::Series(kind))?;
+        let range = UnixNanos(grid.start)..UnixNanos(days.as_ref().map_or(grid.end(), LocalDays::end));
+        let search =
+            SearchQuery { days, ..SearchQuery::new(caller, &restricted, Some(range), Kind::Series(kind))? };
         Ok(SeriesQuery { search, query: restricted.query, grid, exemplars_max, series_max })
     }
 
@@ -182,6 +197,11 @@ impl SeriesRequest {
             _ => requested,
         };
         exemplars.min(EXEMPLARS_MAX)
+    }
+
+    fn local_days(&self, step: u64) -> Option<LocalDays> {
+        let zone = self.time_zone.as_ref().filter(|_| !self.instant)?;
+        LocalDays::range(self.range.start.0, self.range.end.0, step, zone)
     }
 
     fn grid(&self, config: &Config) -> Result<Grid, QueryError> {

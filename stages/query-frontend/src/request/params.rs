@@ -153,6 +153,18 @@ impl Params {
         })
     }
 
+    /// `timeZone`, by its IANA name.
+    pub(crate) fn time_zone(&self) -> Result<Option<TimeZone>, QueryError> {
+        let Some(name) = self.get("timeZone") else { return Ok(None) };
+
+        match TimeZone::get(name) {
+            Ok(zone) if !zone.is_unknown() => Ok(Some(zone)),
+            _ => Err(QueryError::Invalid(format!(
+                "timeZone must be a name such as Europe/Berlin, not {name:?}"
+            ))),
+        }
+    }
+
     /// The conditions of `service`, `operation`, `slowerThan` and `errors`.
     pub(crate) fn simple_search(&self) -> Result<SimpleSearch, QueryError> {
         Ok(SimpleSearch {

@@ -37,10 +37,7 @@ pub(super) fn lines(
     let value = |_: f64, value: Option<f64>| value.map_or(f64::NAN, |value| value / divisor);
     let each = |samples: &dyn Fn(&Partial) -> Vec<f64>| each(merged, series_max, memory, samples);
     match &merged.function {
-        MetricsFunction::Rate => {
-            let seconds = step_seconds(merged);
-            each(&|partial| merged.samples(partial, 0.0, |count, _| count / seconds))
-        }
+        MetricsFunction::Rate => each(&|partial| rates(merged, partial)),
         MetricsFunction::CountOverTime => each(&|partial| merged.counts(partial)),
         MetricsFunction::MinOverTime(_)
         | MetricsFunction::MaxOverTime(_)
@@ -59,6 +56,11 @@ pub(super) fn lines(
         }
         MetricsFunction::Compare { top_n, .. } => compare::lines(merged, *top_n, memory),
     }
+}
+
+fn rates(merged: &MergedPipeline, partial: &Partial) -> Vec<f64> {
+    let counts = merged.counts(partial).into_iter().enumerate();
+    counts.map(|(interval, count)| count / merged.seconds(interval)).collect()
 }
 
 /// Makes one series of each partial series.
@@ -89,7 +91,7 @@ fn each(
 fn margins(merged: &MergedPipeline, partial: &Partial) -> Vec<Margin> {
     let divisor = Measure::of(&merged.function).divisor();
     let (estimate, divisor): (Estimate, f64) = match merged.function {
-        MetricsFunction::Rate => (Estimator::counts, step_seconds(merged)),
+        MetricsFunction::Rate => return margins_of_rates(merged, partial),
         MetricsFunction::SumOverTime(_) => (Estimator::sums, divisor),
         MetricsFunction::AvgOverTime(_) => (Estimator::means, divisor),
         MetricsFunction::MinOverTime(_) => (Estimator::minima, divisor),
@@ -106,8 +108,9 @@ fn divided(margins: Vec<Margin>, divisor: f64) -> Vec<Margin> {
     margins.into_iter().map(|margin| margin.divided_by(divisor)).collect()
 }
 
-fn step_seconds(merged: &MergedPipeline) -> f64 {
-    merged.grid.step_seconds().max(1e-9)
+fn margins_of_rates(merged: &MergedPipeline, partial: &Partial) -> Vec<Margin> {
+    let of_counts = merged.margins(&[partial], Estimator::counts).into_iter().enumerate();
+    of_counts.map(|(interval, margin)| margin.divided_by(merged.seconds(interval))).collect()
 }
 
 /// Exemplars of each partial series, in the unit of the results.

@@ -19,7 +19,7 @@ use crate::collect::labels::LabelKey;
 use crate::collect::series::exemplars::Exemplars;
 use crate::collect::series::interval_table::Fold;
 use crate::collect::series::measure::Measure;
-use crate::{EvalError, FinishOptions, Grid};
+use crate::{EvalError, FinishOptions, Grid, LocalDays};
 
 /// Bytes of a series besides its labels and steps: its table entry, and rounding by the allocator.
 const SERIES_OVERHEAD: usize = 80;
@@ -31,6 +31,8 @@ pub(super) struct MergedPipeline {
     /// Whether there are no labels, so only one series.
     pub(super) single: bool,
     pub(super) grid: Grid,
+    /// The true edges of its intervals, if they follow a time zone.
+    pub(super) days: Option<LocalDays>,
     /// Whether its series have sketches in place of steps.
     pub(super) sketched: bool,
     /// Whether a job gave counts by powers of two for them.
@@ -67,6 +69,7 @@ impl MergedPipeline {
             function,
             single,
             grid,
+            days: None,
             sketched,
             approximate: false,
             unit: if options.extrapolate { Weight::ONE.millionths() } else { 1 },
@@ -102,11 +105,20 @@ impl MergedPipeline {
         let add = if self.sketched { Self::add_sketches } else { Self::add_steps };
         let number = add(self, labels, &mut series)?;
         for exemplar in series.exemplars {
-            if let Some(interval) = self.grid.interval(exemplar.time) {
+            if let Some(interval) = self.interval(exemplar.time) {
                 self.exemplars.offer(number, interval, exemplar);
             }
         }
         Ok(())
+    }
+
+    fn interval(&self, time: u64) -> Option<u32> {
+        self.days.as_ref().map_or_else(|| self.grid.interval(time), |days| days.interval(time))
+    }
+
+    /// The length of an interval in seconds; never 0.
+    pub(super) fn seconds(&self, interval: usize) -> f64 {
+        self.days.as_ref().map_or_else(|| self.grid.step_seconds().max(1e-9), |days| days.seconds(interval))
     }
 
     /// Returns the index of the series.

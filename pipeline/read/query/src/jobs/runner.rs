@@ -22,7 +22,7 @@ use vivace_proto::internal::{JobCosts, SearchJobMetrics};
 
 use super::scan_meter::ScanMeter;
 use super::scheduler::{PlannedJob, Scheduler, Ticket};
-use crate::plan::{Findings, Plan, Planner, Priority, SearchQuery, Summaries, Usage, Work};
+use crate::plan::{Findings, Plan, Planner, Priority, RunQuery, SearchQuery, Summaries, Usage, Work};
 use crate::queriers::{JobFailure, SearchJobAnswer, UnreadableBlock};
 use crate::view::PlannedPartition;
 use crate::{Answer, Engine, MemoryPermit, QueryError, Totals, Warnings};
@@ -74,6 +74,8 @@ pub(crate) struct JobRunner<'a> {
 
 /// A partition of a tenant. If the search needs full traces, of all its tenants: a trace may be in several.
 struct Shard<'a> {
+    /// Steps that follow a time zone have shards for each of their runs.
+    run: Arc<RunQuery>,
     tenants: &'a [TenantId],
     partition: Partition,
     /// None while its state is refreshed.
@@ -141,10 +143,12 @@ impl<'a> JobRunner<'a> {
 
         let partitions = runner.partitions().await?;
         let tenants_per_shard = if query.full_traces { usize::MAX } else { 1 };
-        for tenants in query.caller.tenants.chunks(tenants_per_shard) {
-            for partition in &partitions {
-                runner.shards.push(Shard::new(tenants, partition.state.partition(), limit));
-                runner.plan(runner.shards.len() - 1, partition.clone())?;
+        for run in query.runs().into_iter().map(Arc::new) {
+            for tenants in query.caller.tenants.chunks(tenants_per_shard) {
+                for partition in &partitions {
+                    runner.shards.push(Shard::new(&run, tenants, partition.state.partition(), limit));
+                    runner.plan(runner.shards.len() - 1, partition.clone())?;
+                }
             }
         }
 
@@ -196,7 +200,7 @@ impl<'a> JobRunner<'a> {
     /// What plans the jobs of a shard; nothing while its state is refreshed.
     pub(crate) fn planner(&self, shard: usize) -> Option<Planner<'_>> {
         Some(Planner {
-            query: self.query,
+            query: &self.shards[shard].run.query,
             shard,
             tenants: self.shards[shard].tenants,
             partition: self.shards[shard].planned.as_ref()?,
@@ -315,7 +319,7 @@ impl<'a> JobRunner<'a> {
     /// follows.
     fn add_plan(&mut self, number: usize, mut plan: Plan, parent: Option<&Work>) -> Result<(), QueryError> {
         let shard = &mut self.shards[number];
-        shard.usage.add_plan(self.query, &plan, parent);
+        shard.usage.add_plan(&shard.run.query, &plan, parent);
         shard.totals.jobs += plan.jobs.len() as u64;
 
         // A lookup was counted with all its blocks. How many it leaves would tell of hidden spans.
@@ -325,7 +329,7 @@ impl<'a> JobRunner<'a> {
                 shard.totals.blocks += work.block_count();
             }
             shard.totals.block_bytes += work.scan_bytes();
-            shard.scan_spans += work.scan_spans(&self.query.blocks);
+            shard.scan_spans += work.scan_spans(&shard.run.query.blocks);
         }
 
         // Subjobs only divide work that was accepted.
@@ -433,7 +437,8 @@ impl<'a> JobRunner<'a> {
 
     fn job_answered(&mut self, job: PlannedJob, answer: SearchJobAnswer) -> Result<RunnerEvent, QueryError> {
         let PlannedJob { shard, work } = job;
-        let SearchJobAnswer { outcome, metrics, permit } = answer;
+        let SearchJobAnswer { mut outcome, metrics, permit } = answer;
+        self.shards[shard].run.renumber(&mut outcome.results);
         self.shards[shard].totals.count(&metrics, &work);
         self.warnings.far_traces |= metrics.far_traces_skipped;
 
@@ -553,8 +558,9 @@ impl Drop for JobRunner<'_> {
 }
 
 impl<'a> Shard<'a> {
-    fn new(tenants: &'a [TenantId], partition: Partition, limit: u32) -> Self {
+    fn new(run: &Arc<RunQuery>, tenants: &'a [TenantId], partition: Partition, limit: u32) -> Self {
         Self {
+            run: Arc::clone(run),
             tenants,
             partition,
             planned: None,

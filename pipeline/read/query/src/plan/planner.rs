@@ -11,7 +11,7 @@ use vivace_model::reach::ReachRule;
 use vivace_model::{TenantId, UnixNanos};
 use vivace_proto::internal::Search;
 use vivace_proto::internal::search::Kind;
-use vivace_traceql::TraceOrder;
+use vivace_traceql::{LocalDays, TraceOrder};
 
 use super::reason::{Reason, Rejection};
 use super::scope::{Portion, Window};
@@ -26,6 +26,8 @@ pub(crate) struct SearchQuery {
     pub(crate) search: Search,
     pub(crate) blocks: Window,
     pub(crate) portion: Portion,
+    /// The steps of its series, if they follow a time zone. `search` then has steps of their usual length.
+    pub(crate) days: Option<LocalDays>,
     /// Whether its jobs have to assemble full traces.
     pub(crate) full_traces: bool,
     /// Whether queriers may skip row groups by its filter.

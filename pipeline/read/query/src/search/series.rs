@@ -6,7 +6,7 @@ use vivace_memory::Part;
 use vivace_model::ErrorKind;
 use vivace_proto::internal::search::Kind;
 use vivace_traceql::ast::{Attribute, Body, MetricsExpr};
-use vivace_traceql::{FinishOptions, Finished, Grid, Series, SeriesMerger};
+use vivace_traceql::{FinishOptions, Finished, Grid, LocalDays, Series, SeriesMerger};
 
 use super::NO_TRACE_LIMIT;
 use super::sample_rate::SampleHint;
@@ -22,10 +22,27 @@ const TOO_MANY_SERIES: &str = "there are more series than the limit; some of the
 /// The series of a metrics query.
 #[derive(Debug)]
 pub struct TimeSeries {
-    /// The times of their samples.
+    /// Their intervals.
     pub grid: Grid,
+    /// The true edges of these, if they follow a time zone.
+    pub days: Option<LocalDays>,
     /// Empty in progress reports: clients never remove a series, and it may not be among the final ones.
     pub finished: Finished,
+}
+
+impl TimeSeries {
+    fn new(query: &SeriesQuery, finished: Finished) -> Self {
+        Self { grid: query.grid, days: query.search.days.clone(), finished }
+    }
+
+    /// The time of the sample of each interval, in Unix nanoseconds.
+    pub fn timestamps(&self) -> Vec<u64> {
+        let timestamp = |interval| match &self.days {
+            Some(days) => days.timestamp(interval),
+            None => self.grid.timestamp(interval),
+        };
+        (0..self.grid.intervals).map(timestamp).collect()
+    }
 }
 
 /// A metrics query that is running.
@@ -64,7 +81,7 @@ impl Engine {
             answer.warnings.approximate = answer.value.approximate;
             answer.warnings.accuracy = answer.value.accuracy;
             answer.warnings.unweighted = answer.value.sampling.unweighted;
-            Ok(answer.map(|finished| TimeSeries { grid: query.grid, finished }))
+            Ok(answer.map(|finished| TimeSeries::new(&query, finished)))
         })
     }
 
@@ -225,7 +242,7 @@ impl<'a> SeriesSearch<'a> {
     }
 
     fn report(&mut self, runner: &JobRunner<'_>) {
-        let no_series = TimeSeries { grid: self.query.grid, finished: Finished::default() };
+        let no_series = TimeSeries::new(self.query, Finished::default());
         self.reports.send(runner.answer(no_series));
     }
 
@@ -234,7 +251,7 @@ impl<'a> SeriesSearch<'a> {
     }
 
     fn empty_merger(&self) -> SeriesMerger {
-        SeriesMerger::new(self.body, self.query.grid, self.options)
+        SeriesMerger::new(self.body, self.query.grid, self.options).with_days(self.query.search.days.as_ref())
     }
 }
 

@@ -71,6 +71,7 @@ const SERIES_PARAMETERS: &[&str] = &[
     "end",
     "since",
     "step",
+    "timeZone",
     "exemplars",
     "maxSeries",
     "mode",
@@ -254,6 +255,11 @@ pub(super) const RANGE: Operation = Operation {
             "Seconds, or a duration such as `30s`. The default depends on the time range. \
              `VIVACE_QUERY_FRONTEND_METRICS_POINTS_MAX` limits the number of steps.",
         ),
+        Parameter::text(
+            "timeZone",
+            "A zone such as `Europe/Berlin`. Steps of whole days then end at its midnights, also after 23 or 25 \
+             hours, and weeks begin on Monday. Other steps ignore it.",
+        ),
         Parameter::integer(
             "exemplars",
             0,
@@ -298,6 +304,7 @@ async fn series(request: &ApiRequest, instant: bool) -> Result<(Answer<TimeSerie
     let requested = Suggestions::of(params, headers, SERIES_PARAMETERS, false)?;
     let request = SeriesRequest {
         step: if instant { 0 } else { params.step()? },
+        time_zone: if instant { None } else { params.time_zone()? },
         exemplars: params.number("exemplars")?.unwrap_or(0),
         series_max: params.number("maxSeries")?.unwrap_or(0),
         instant,

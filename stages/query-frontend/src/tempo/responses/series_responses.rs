@@ -11,15 +11,16 @@ use vivace_proto::tempopb::{
 };
 use vivace_query::{Answer, Warnings};
 use vivace_traceql::ast::Literal;
-use vivace_traceql::{Grid, Margin, Series};
+use vivace_traceql::{Margin, Series};
 
 use super::{attribute, search_metrics};
 
 /// Series over time.
 pub(crate) fn range_response(found: Answer<vivace_query::TimeSeries>) -> QueryRangeResponse {
     let (status, message) = status(&found.warnings);
-    let vivace_query::TimeSeries { finished, grid, .. } = found.value;
-    let series = finished.series.into_iter().map(|series| time_series(&grid, series)).collect();
+    let timestamps = found.value.timestamps();
+    let series =
+        found.value.finished.series.into_iter().map(|series| time_series(&timestamps, series)).collect();
     QueryRangeResponse { series, metrics: Some(search_metrics(&found.totals)), status, message }
 }
 
@@ -49,10 +50,9 @@ fn status(warnings: &Warnings) -> (i32, String) {
     (status.into(), warnings.message().unwrap_or_default())
 }
 
-fn time_series(grid: &Grid, series: Series) -> TimeSeries {
-    let samples = (0..).zip(&series.samples).filter(|(_, value)| !value.is_nan());
-    let samples =
-        samples.map(|(interval, &value)| Sample { value, timestamp_ms: millis(grid.timestamp(interval)) });
+fn time_series(timestamps: &[u64], series: Series) -> TimeSeries {
+    let samples = timestamps.iter().zip(&series.samples).filter(|(_, value)| !value.is_nan());
+    let samples = samples.map(|(&time, &value)| Sample { value, timestamp_ms: millis(time) });
     TimeSeries {
         samples: samples.collect(),
         exemplars: series.exemplars.into_iter().map(exemplar).collect(),

@@ -13,7 +13,7 @@ use crate::tempo::http::joined;
 const NAMED_MAX: usize = 3;
 const NAME_BYTES_MAX: usize = 60;
 /// Parameters, and what other APIs call them.
-const OTHER_NAMES: [(&str, &[&str]); 7] = [
+const OTHER_NAMES: [(&str, &[&str]); 8] = [
     ("q", &["query", "traceql", "filter", "search", "expr"]),
     ("start", &["from", "startTime", "begin"]),
     ("end", &["to", "endTime", "until"]),
@@ -21,6 +21,7 @@ const OTHER_NAMES: [(&str, &[&str]); 7] = [
     ("limit", &["size", "count", "max"]),
     ("order", &["sort", "orderBy", "sortBy"]),
     ("step", &["interval"]),
+    ("timeZone", &["tz", "zone", "timezone"]),
 ];
 
 /// The suggestions that a request asks for.
