@@ -28,6 +28,20 @@ pub fn duration(nanos: u64) -> String {
     three_digits(nanos, &TIME_UNITS).unwrap_or_else(|| format!("{nanos} ns"))
 }
 
+/// An estimate of nanoseconds, with two significant digits: `410 ms`, `1.5 min`.
+#[must_use]
+pub fn estimated_duration(nanos: u64) -> String {
+    let unit = TIME_UNITS.into_iter().find(|(size, _)| nanos >= *size);
+    let (size, name) = unit.unwrap_or((1, "ns"));
+
+    let value = nanos as f64 / size as f64;
+    let decimals = 1.0 - value.max(1.0).log10().floor();
+    match rounded(value, decimals) {
+        1000.0.. if size < SECOND => estimated_duration(1000 * size),
+        value => format!("{} {name}", significant(value, 2)),
+    }
+}
+
 /// Nanoseconds with all their digits: `1.499 s`, `150.25 s`, `5 min`.
 #[must_use]
 pub fn exact_duration(nanos: u64) -> String {
@@ -188,6 +202,12 @@ mod tests {
         ] {
             assert_eq!(estimated_count(count), text);
         }
+    }
+
+    #[test]
+    fn estimated_durations_have_two_significant_digits() {
+        let nanos = [0, 412_300_000, 39_800_000, 1_290_000_000, 100 * SECOND, 997_000_000];
+        assert_eq!(nanos.map(estimated_duration), ["0 ns", "410 ms", "40 ms", "1.3 s", "1.7 min", "1 s"]);
     }
 
     #[test]

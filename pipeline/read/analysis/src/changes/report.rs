@@ -224,7 +224,7 @@ impl Report<'_> {
 
         let value = |step: usize| {
             let series = series?;
-            let stats = series.steps.get(&step).filter(|stats| stats.count > 0);
+            let stats = series.drawable(step, frame);
             match kind {
                 ChangeKind::Slower => stats.map(|stats| (stats.sum / stats.count as f64).round()),
                 ChangeKind::Errors => stats.map(|stats| rounded(stats.errors as f64 / stats.count as f64)),

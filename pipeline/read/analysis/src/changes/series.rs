@@ -18,6 +18,7 @@ const EXPORT_DELAY: u64 = 15 * SECOND;
 /// A step is complete if spans are still arriving for at most one part in so many of it.
 const UNSETTLED_ONE_IN: u64 = 20;
 /// A step that the end of the range cuts has a rate if at least one part in so many of it is left.
+/// It has means and quantiles if it has that part of the spans.
 const CUT_STEP_ONE_IN: u64 = 4;
 
 /// Longer ranges can show a daily pattern.
@@ -151,6 +152,15 @@ impl Series {
         frame.seconds(step).map(|seconds| self.count(step..step + 1) as f64 / seconds)
     }
 
+    /// The spans of a step, unless they are a sliver of it: their means and shares would jump by chance.
+    pub(crate) fn drawable(&self, step: usize, frame: &Frame) -> Option<&Stats> {
+        let stats = self.steps.get(&step).filter(|stats| stats.count > 0)?;
+        let step_before = self.count(step.saturating_sub(1)..step);
+
+        let is_sliver = !frame.is_whole(step) && stats.count < step_before / CUT_STEP_ONE_IN;
+        (!is_sliver).then_some(stats)
+    }
+
     /// Its totals and curves. It needs the measures of [`quantiles`].
     pub(crate) fn numbers(&self, frame: &Frame, spans: &Pipeline) -> Numbers {
         let Latency { requests, errors, p50, p95 } = Latency::of(&self.total);
@@ -171,17 +181,21 @@ impl Series {
         for step in frame.axis.shown() {
             curves.rate.push(self.rate(step, frame).map(rounded));
 
-            // The first step may have only spans from before the range, which are counted without quantiles.
-            let stats =
-                self.steps.get(&step).filter(|stats| stats.count > 0 && stats.sketch().next().is_some());
+            let stats = self.drawable(step, frame);
             curves.error_share.push(stats.map(|stats| rounded(stats.errors as f64 / stats.count as f64)));
 
-            let latency = stats.map(Latency::of);
+            let latency = stats.filter(|stats| has_quantiles(stats)).map(Latency::of);
             curves.p50.push(latency.as_ref().map(|latency| latency.p50));
             curves.p95.push(latency.map(|latency| latency.p95));
         }
         curves
     }
+}
+
+/// The spans before the range are counted without quantiles, and may be nearly all of the first step.
+fn has_quantiles(stats: &Stats) -> bool {
+    let sketched: u64 = stats.sketch().map(|(_, count)| count).sum();
+    sketched >= (stats.count / CUT_STEP_ONE_IN).max(1)
 }
 
 impl Frame {
@@ -203,6 +217,11 @@ impl Frame {
         let start = self.range.start.max(self.axis.time(self.active.start));
         let nanos = self.range.end.saturating_sub(start).max(1);
         spans as f64 * SECOND as f64 / nanos as f64
+    }
+
+    /// Whether a step ends within the range, and all its spans have arrived.
+    fn is_whole(&self, step: usize) -> bool {
+        self.axis.time(step).saturating_add(self.axis.step) <= self.settled
     }
 
     /// The length of a step, if its count is complete.

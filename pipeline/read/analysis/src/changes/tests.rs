@@ -280,3 +280,22 @@ fn an_incident_is_worded_with_each_of_its_consequences_and_in_parts() {
          web show has 8 % errors with it. This affects web. mailer fell silent with it."
     );
 }
+
+#[test]
+fn a_sliver_of_the_last_step_is_not_drawn() {
+    let last_step_is_drawn = |nanos_of_last_step: u64| {
+        let range = UnixNanos(DAY)..UnixNanos(DAY + 100 * MINUTE + nanos_of_last_step);
+        let axis = Axis::new(&range, 0);
+        let frame =
+            Frame { axis, active: 0..axis.len(), settled: range.end.0, range: DAY..range.end.0, series: 1 };
+
+        let mut series = Series::default();
+        for step in 0..axis.len() {
+            series.steps.entry(step).or_default().count = 10 * axis.nanos(&(step..step + 1)) / SECOND;
+        }
+        series.drawable(axis.len() - 1, &frame).is_some()
+    };
+
+    assert!(!last_step_is_drawn(3 * SECOND));
+    assert!(last_step_is_drawn(30 * SECOND));
+}

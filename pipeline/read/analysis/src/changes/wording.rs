@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use vivace_api::changes::{ChangeKind, Trend};
 use vivace_api::explain::PartKind;
 use vivace_model::counted;
-use vivace_model::quantity::{duration, percent, significant};
+use vivace_model::quantity::{duration, estimated_duration, percent, significant};
 use vivace_traceql::ast::Pipeline;
 
 use super::incident::Incident;
@@ -115,7 +115,8 @@ pub(super) fn figure(shift: &Shift) -> String {
         ChangeKind::Slower if before < 1.0 => format!("{} slower", duration(after as u64)),
         ChangeKind::Slower if factor < TIMES_SLOWER_MIN => format!("{} slower", percent(factor - 1.0)),
         ChangeKind::Slower => format!("{} times slower", number(factor)),
-        ChangeKind::Queue => format!("{} behind its queue", duration(after as u64)),
+        // Waits come from a sample.
+        ChangeKind::Queue => format!("{} behind its queue", estimated_duration(after as u64)),
         ChangeKind::MoreTraffic => format!("{} times the requests", number(factor)),
         ChangeKind::LessTraffic if after == 0.0 => "no requests".into(),
         ChangeKind::LessTraffic => format!("{} fewer requests", percent((1.0 - factor).min(LOSS_SHARE_MAX))),
@@ -132,7 +133,7 @@ fn level_before(shift: &Shift) -> String {
         ChangeKind::Slower => {
             format!("The mean rose from {} to {}.", duration(before as u64), duration(after as u64))
         }
-        ChangeKind::Queue => format!("Messages waited about {} before.", duration(before as u64)),
+        ChangeKind::Queue => format!("Messages waited about {} before.", estimated_duration(before as u64)),
         ChangeKind::Silent => format!("It sent {} a second before.", number(before)),
         _ => format!("The rate went from {} to {} a second.", number(before), number(after)),
     }

@@ -162,7 +162,7 @@ async fn a_backlog_is_found_and_explained_by_parents_and_by_links() {
         let answer = caller.get("/api/changes?").await;
         assert_eq!(
             texts(list(&answer, "changes"), "summary"),
-            ["mailer work is 4.00 s behind its queue"],
+            ["mailer work is 4 s behind its queue"],
             "{answer}"
         );
         caller.range.start = BEGIN + 420 * S;
