@@ -7,6 +7,9 @@ mod sentence;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use vivace_model::counted;
+use vivace_model::quantity::{duration, estimated_count, estimated_duration, percent};
+use vivace_model::time_units::MILLISECOND;
 
 pub use self::baseline::{Baseline, UnknownBaseline};
 pub use self::sentence::{PartKind, SentencePart};
@@ -84,8 +87,38 @@ pub struct Side {
     pub sampled: u64,
     /// Their mean duration.
     pub mean_ms: f64,
+    /// How far chance moves that mean, as a share of it: its 95 % margin. Earlier releases send none.
+    pub margin: f64,
     /// The share that failed, from 0 to 1.
     pub error_share: f64,
+}
+
+impl Side {
+    const fn is_estimate(&self) -> bool {
+        self.sampled < self.requests
+    }
+
+    /// `120 requests`, or `about 4.7 million requests`.
+    #[must_use]
+    pub fn requests_in_words(&self) -> String {
+        if self.is_estimate() {
+            format!("about {} requests", estimated_count(self.requests as f64))
+        } else {
+            counted(self.requests, "request")
+        }
+    }
+
+    /// `39.8 ms`, or `about 40 ms ±8 %`.
+    #[must_use]
+    pub fn mean_in_words(&self) -> String {
+        let nanos = (self.mean_ms * MILLISECOND as f64) as u64;
+        if !self.is_estimate() {
+            return duration(nanos);
+        }
+
+        let margin = if self.margin > 0.0 { format!(" ±{}", percent(self.margin)) } else { String::new() };
+        format!("about {}{margin}", estimated_duration(nanos))
+    }
 }
 
 /// One change, or without a baseline one large part of the mean request.
@@ -219,6 +252,21 @@ pub struct Node {
     /// The same in the baseline, if there is one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub baseline: Option<NodeValues>,
+    /// Which differences from the baseline are more than chance. Earlier releases send none.
+    pub changed: NodeChanges,
+}
+
+/// Which numbers of a row differ from the baseline by more than chance, in the requests of its operation.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+#[schemars(!default)]
+pub struct NodeChanges {
+    /// Its calls.
+    pub calls: bool,
+    /// Its own time.
+    pub ms: bool,
+    /// Its time with that of the rows below it that it waits for.
+    pub total_ms: bool,
 }
 
 /// What a row of the mean request stands for.

@@ -23,6 +23,7 @@ mod question;
 mod ranking;
 mod report;
 mod requests;
+mod row_changes;
 mod silence;
 mod statistics;
 #[cfg(test)]

@@ -15,6 +15,7 @@ mod spans;
 use std::collections::HashMap;
 use std::ops::Range;
 
+use vivace_model::quantity::estimated_count;
 use vivace_model::{TraceId, UnixNanos};
 use vivace_proto::otlp::trace::{Span, TracesData};
 use vivace_traceql::draw::thin;
@@ -109,14 +110,14 @@ impl Sample {
             return format!("All matching traces were read: {count}.");
         }
 
-        let population = self.population();
+        let population = estimated_count(self.population());
         let source = if self.time_share < 1.0 { ", from evenly spaced slices of time" } else { "" };
         let rare_traces = if self.covers_rare {
             "Slow and failed traces were preferred, and weighted accordingly"
         } else {
             "What happened only between these slices is missing"
         };
-        format!("The sample has {count} of about {population:.0} traces{source}. {rare_traces}.")
+        format!("The sample has {count} of about {population} traces{source}. {rare_traces}.")
     }
 }
 

@@ -206,15 +206,14 @@ fn cells(values: NodeValues, root: NodeValues) -> String {
 }
 
 fn side(label: &str, side: &Side) -> String {
-    let about = if side.sampled < side.requests { "about " } else { "" };
-    let requests = counted(side.requests, "request");
+    let requests = side.requests_in_words();
     let range = during(&(UnixNanos::from_millis(side.start_ms)..UnixNanos::from_millis(side.end_ms)));
     let numbers = if side.sampled > 0 {
-        format!(", mean {}, {} failed", time(side.mean_ms), percent(side.error_share))
+        format!(", mean {}, {} failed", side.mean_in_words(), percent(side.error_share))
     } else {
         String::new()
     };
-    format!("{label} {about}{requests} {range}{numbers}")
+    format!("{label} {requests} {range}{numbers}")
 }
 
 fn time(millis: f64) -> String {
@@ -227,6 +226,19 @@ mod tests {
 
     use super::*;
     use crate::response::message;
+
+    #[test]
+    fn the_numbers_of_a_sample_are_rounded_and_called_estimates() {
+        let written = |sampled: u64| {
+            let numbers = json!({"requests": 4_743_112, "sampled": sampled, "meanMs": 39.84, "margin": 0.08});
+            side("Window:", &message(numbers))
+        };
+
+        let estimated = written(1_200);
+        assert!(estimated.starts_with("Window: about 4.7 million requests "), "{estimated}");
+        assert!(estimated.contains(", mean about 40 ms ±8 %, "), "{estimated}");
+        assert!(written(4_743_112).contains(", mean 39.8 ms, "));
+    }
 
     #[test]
     fn findings_keep_their_order_are_wrapped_and_stay_text() {

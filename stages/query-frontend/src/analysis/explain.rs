@@ -33,6 +33,7 @@ pub(super) const EXPLAIN: Operation = Operation {
             "A time: `before`, `yesterday`, `lastWeek` or `none` (the default). A group: `succeeded`, `usual` or \
              `version:NAME`. Both, as in `yesterday,succeeded`. Or `auto`, which chooses one that suits `q`.",
         ),
+        Parameter::flag("slowest", "The user has asked for the slowest requests, so `auto` is `usual`."),
         Parameter::text(
             "baselineStart",
             "The start of any other time. Requests of the window are left out of it.",
@@ -60,7 +61,12 @@ pub(super) async fn explain(request: ApiRequest) -> Result<Reply<Explanation>, A
         range.end = now;
     }
 
-    let baselines = params.get("baseline").map(baselines).transpose()?.unwrap_or_default();
+    let mut baselines = params.get("baseline").map(baselines).transpose()?.unwrap_or_default();
+    let asks_for_slowest = params.flag("slowest")?;
+    if baselines == [Baseline::Auto] {
+        baselines = vec![Baseline::by_default(asks_for_slowest)];
+    }
+
     let baseline_range = match ["baselineStart", "baselineEnd"].map(|name| params.get(name)) {
         [None, None] => None,
         [Some(start), Some(end)] => Some(time("baselineStart", start, now)?..time("baselineEnd", end, now)?),

@@ -11,10 +11,11 @@ use super::headline::Headline;
 use super::outlined_trace::OutlinedTrace;
 use super::question::{Question, Selection};
 use super::requests::Requests;
-use super::statistics::{BASELINE, MEDIAN, Observation, WINDOW, quantile, ratio};
+use super::statistics::{BASELINE, MEDIAN, Observation, WINDOW, margin_of_mean, quantile, ratio};
 use super::tree::Tree;
 use super::who::{self, Attribution};
-use super::{queries, ranking, wording};
+use super::wording::{self, Precision};
+use super::{queries, ranking, row_changes};
 
 const FINDINGS_MAX: usize = 8;
 /// Findings that may be chance fill the list up to this length, if they have this score and impact.
@@ -29,6 +30,7 @@ struct Report<'a> {
     requests: &'a Requests<'a>,
     tree: &'a Tree,
     totals: TotalChanges,
+    precision: Precision,
 }
 
 /// What all candidates together add to the mean duration, and take from it. Neither is negative.
@@ -63,9 +65,11 @@ pub(super) fn report(question: &Question, samples: &[Sample], is_masked: bool) -
     });
 
     let marked_calls = candidates.iter().filter_map(|candidate| candidate.calls.first().copied());
-    let tree = Tree::new(&requests, baseline.is_some(), marked_calls);
+    let mut tree = Tree::new(&requests, baseline.is_some(), marked_calls);
 
-    let report = Report { question, selections: &selections, requests: &requests, tree: &tree, totals };
+    let precision = Precision::of(samples);
+    let report =
+        Report { question, selections: &selections, requests: &requests, tree: &tree, totals, precision };
     let (attributions, attributes) = report.attributions(&candidates);
     let mut findings = Vec::new();
     let mut rest_ms = requests.mean_ms[WINDOW] - requests.mean_ms[BASELINE];
@@ -73,10 +77,11 @@ pub(super) fn report(question: &Question, samples: &[Sample], is_masked: bool) -
         findings.push(report.finding(candidate, who.as_ref()));
         rest_ms -= candidate.change_ms;
     }
+    row_changes::mark_findings(&mut tree.nodes, &findings);
 
     let who_of_first = attributions.first().and_then(Option::as_ref);
     let headline = Headline::new(&requests, &window, baseline.as_ref(), candidates.first(), who_of_first);
-    let summary = wording::headline(&headline);
+    let summary = wording::headline(&headline, precision);
     Explanation {
         summary: summary.text(),
         summary_parts: summary.into_parts(),
@@ -101,6 +106,12 @@ fn is_worth_reporting(candidate: &Candidate<'_>) -> bool {
 fn describe_side(requests: &Requests<'_>, side: usize, selection: &Selection) -> Side {
     let failed = requests.of_side(side).filter(|request| request.failed);
     let failed_weight = failed.map(|request| request.trace.weight).sum();
+    let durations = requests.observe_weighted(
+        &requests.root_calls(),
+        |request| request.trace.weight,
+        |root| requests.calls[root].ms(),
+    );
+
     Side {
         query: query_of(selection),
         start_ms: selection.range.start.as_millis(),
@@ -108,6 +119,7 @@ fn describe_side(requests: &Requests<'_>, side: usize, selection: &Selection) ->
         requests: requests.population[side].round() as u64,
         sampled: requests.of_side(side).count() as u64,
         mean_ms: requests.mean_ms[side],
+        margin: margin_of_mean(&durations[side]),
         error_share: ratio(failed_weight, requests.population[side]),
     }
 }
@@ -137,7 +149,7 @@ impl Report<'_> {
 
     fn finding(&self, candidate: &Candidate<'_>, who: Option<&Attribution>) -> Finding {
         let operation = self.requests.main_operation(&candidate.cohorts.affected);
-        let words = wording::finding(candidate);
+        let words = wording::finding(candidate, self.precision);
         Finding {
             kind: candidate.kind(),
             service: candidate.service.into(),

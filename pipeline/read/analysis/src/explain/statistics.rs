@@ -16,6 +16,8 @@ pub(super) const MEDIAN: f64 = 0.5;
 pub(super) const MAJORITY: f64 = 0.5;
 /// Smaller differences are errors of rounding.
 pub(super) const ROUNDING_ERROR: f64 = 1e-9;
+/// The standard score of a 95 % margin.
+const MARGIN_SCORE: f64 = 1.96;
 /// The means of healthy systems drift with load and caches, so a change must have this factor.
 const MEAN_FACTOR_MIN: f64 = 1.3;
 /// The same for the share of unusual values.
@@ -101,6 +103,12 @@ impl Delta {
     pub(super) fn change(&self) -> f64 {
         self.now - self.before
     }
+
+    /// Unlike `is_clear`, this holds for a small change, too.
+    pub(super) fn is_more_than_chance(&self) -> bool {
+        // Values that are all alike have no variance, so errors of rounding would get a high score.
+        self.score >= SIGNIFICANT_SCORE && self.change().abs() > ROUNDING_ERROR
+    }
 }
 
 /// The weighted mean of one side, and how certain it is.
@@ -153,6 +161,12 @@ impl Estimate {
             self.effective_size
         }
     }
+}
+
+/// The 95 % margin of the weighted mean, as a share of it.
+pub(super) fn margin_of_mean(side: &[Observation]) -> f64 {
+    let estimate = Estimate::of(side, |value| value);
+    ratio(MARGIN_SCORE * estimate.variance.sqrt(), estimate.mean)
 }
 
 /// The entropy of a trial that succeeds with this probability.

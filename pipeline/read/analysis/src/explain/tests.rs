@@ -1,6 +1,6 @@
 //! Tests of explanations, on samples of a small system with one fault at a time.
 
-use vivace_api::explain::{Explanation, FindingKind, NodeKind, PartKind, SentencePart, Verdict};
+use vivace_api::explain::{Explanation, FindingKind, NodeChanges, NodeKind, PartKind, SentencePart, Verdict};
 use vivace_model::time_units::SECOND;
 use vivace_model::{TraceId, UnixNanos};
 use vivace_proto::otlp::common::KeyValue;
@@ -455,4 +455,32 @@ fn without_a_baseline_the_mean_request_is_described_in_a_bounded_tree() {
     let answer = explain(&[with_ids_in_names]);
     assert_eq!(answer.summary, "The mean request takes 100 ms; pay spends 80.0 ms in charge itself");
     assert!(answer.tree.len() < 500 && answer.tree.iter().any(|node| node.kind == NodeKind::Rest));
+}
+
+#[test]
+fn only_rows_that_differ_by_more_than_chance_have_changed() {
+    let window = sample(WINDOW_START, |request, number| {
+        request.receiver(CART).ms += 30;
+        // One request adds 5 ms to the mean, and a quarter of a call.
+        if number == 7 {
+            request.receiver(PAY).ms += 1000;
+            request.calls.extend(vec![client("GET rates", 0); 50]);
+        }
+    });
+    let answer = explain(&[window, healthy_baseline()]);
+    let changed = |name: &str| answer.tree.iter().find(|node| node.name == name).unwrap().changed;
+
+    assert_eq!(changed("get"), NodeChanges { calls: false, ms: true, total_ms: true });
+    assert_eq!(changed("checkout"), NodeChanges { calls: false, ms: false, total_ms: true });
+    assert_eq!(changed("charge"), NodeChanges::default());
+    assert_eq!(changed("GET rates"), NodeChanges::default());
+}
+
+#[test]
+fn the_times_of_a_part_of_the_traces_have_two_digits() {
+    let window = || sample(WINDOW_START, |request, _| request.receiver(PAY).ms += 118);
+    let figure = |window| explain(&[window, healthy_baseline()]).findings.remove(0).figure;
+
+    assert_eq!(figure(window()), "+118 ms");
+    assert_eq!(figure(Sample { complete: false, ..window() }), "+120 ms");
 }

@@ -3,11 +3,11 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use vivace_api::explain::{Node, NodeKind, NodeValues};
+use vivace_api::explain::{Node, NodeChanges, NodeKind, NodeValues};
 
 use super::requests::Requests;
 use super::statistics::{BASELINE, WINDOW};
-use super::wording;
+use super::{row_changes, wording};
 
 /// The largest rows that are kept. The others are joined below their parents.
 const ROWS_MAX: usize = 150;
@@ -35,6 +35,8 @@ struct Branch {
     /// The sum of the nanoseconds by which its calls start after their parents.
     start_offsets: f64,
     sampled_calls: f64,
+    /// The branch in which it counts, if it is too small for a row.
+    joined_into: Option<usize>,
 }
 
 /// The children of each branch that has any.
@@ -70,6 +72,16 @@ impl Tree {
             stack.extend(below.into_iter().map(|child| (child, child_depth)));
         }
 
+        if has_baseline {
+            let counting_row =
+                |branch: &usize| row_of_branch[&branches[*branch].joined_into.unwrap_or(*branch)];
+            let counting_rows: Vec<_> = branch_of_call.iter().map(counting_row).collect();
+            let changes = row_changes::test_rows(requests, &nodes, &counting_rows);
+            for (node, changed) in nodes.iter_mut().zip(changes) {
+                node.changed = changed;
+            }
+        }
+
         let row_of_call = branch_of_call.iter().map(|branch| row_of_branch.get(branch).copied()).collect();
         Self { nodes, row_of_call }
     }
@@ -103,6 +115,7 @@ impl Branch {
             background: self.is_background,
             window: self.values[WINDOW],
             baseline: has_baseline.then_some(self.values[BASELINE]),
+            changed: NodeChanges::default(),
         }
     }
 }
@@ -176,6 +189,8 @@ fn prune(branches: &mut Vec<Branch>) -> Children {
             branches.push(Branch { parent: kept_ancestor, is_background, ..Branch::default() });
             branches.len() - 1
         });
+        branches[position].joined_into = Some(joined);
+
         for (sums, values) in branches[joined].values.iter_mut().zip(values) {
             // A joined row counts only the calls that the row above it makes itself.
             if kept_ancestor == parent {

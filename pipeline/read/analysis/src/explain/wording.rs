@@ -10,7 +10,7 @@ use vivace_model::quantity::percent;
 use vivace_query::Sample;
 
 pub(super) use self::findings::finding;
-use self::phrases::time;
+pub(super) use self::phrases::Precision;
 use super::call_site::CallSite;
 use super::candidate::Candidate;
 use super::headline::{Effect, Headline};
@@ -22,16 +22,17 @@ const VERSION_ATTRIBUTE: &str = "resource.service.version";
 const ONLY_SHARE_MIN: f64 = 0.98;
 
 /// The answer in one sentence, without a full stop.
-pub(super) fn headline(headline: &Headline<'_>) -> Phrase {
+pub(super) fn headline(headline: &Headline<'_>, precision: Precision) -> Phrase {
     match *headline {
         Headline::Cause { cause, who, ref effect } => {
-            let effect = effect.as_ref().map(|effect| phrase![what_users_notice(effect), ", because "]);
-            phrase![effect, cause_and_who(cause, who)]
+            let effect =
+                effect.as_ref().map(|effect| phrase![what_users_notice(effect, precision), ", because "]);
+            phrase![effect, cause_and_who(cause, who, precision)]
         }
         Headline::NoRequests => phrase!["There are no such requests in this time range"],
         Headline::Description { mean_ms, largest } => {
-            let largest = largest.map(|largest| phrase!["; ", finding(largest).clause]);
-            phrase!["The mean request takes ", time(mean_ms), largest]
+            let largest = largest.map(|largest| phrase!["; ", finding(largest, precision).clause]);
+            phrase!["The mean request takes ", precision.time(mean_ms), largest]
         }
         Headline::TooFewRequests { window, baseline } => {
             let counts = format!("{window} in the window, and {baseline} in the baseline");
@@ -40,32 +41,42 @@ pub(super) fn headline(headline: &Headline<'_>) -> Phrase {
         Headline::LikelyCause(cause) => {
             phrase![
                 "Too few requests show it to be sure, but the likeliest change is: ",
-                finding(cause).clause
+                finding(cause, precision).clause
             ]
         }
         Headline::NoSingleCause { mean_ms, baseline_mean_ms } => {
-            phrase!["No single cause was found, but ", both_means(mean_ms, baseline_mean_ms)]
+            phrase!["No single cause was found, but ", both_means(mean_ms, baseline_mean_ms, precision)]
         }
         Headline::Unchanged { mean_ms, baseline_mean_ms } => {
-            phrase!["Nothing has clearly changed: ", both_means(mean_ms, baseline_mean_ms)]
+            phrase!["Nothing has clearly changed: ", both_means(mean_ms, baseline_mean_ms, precision)]
         }
     }
 }
 
-fn both_means(mean_ms: f64, baseline_mean_ms: f64) -> String {
-    format!("the mean request takes {}, against {}", time(mean_ms), time(baseline_mean_ms))
+fn both_means(mean_ms: f64, baseline_mean_ms: f64, precision: Precision) -> String {
+    format!(
+        "the mean request takes {}, against {}",
+        precision.time(mean_ms),
+        precision.time(baseline_mean_ms)
+    )
 }
 
 /// `checkout fails in 8 % of requests, and takes 310 ms longer`.
-fn what_users_notice(effect: &Effect<'_>) -> Phrase {
+fn what_users_notice(effect: &Effect<'_>, precision: Precision) -> Phrase {
     let failures = effect.failed_share.map(|share| format!(" fails in {} of requests, and", percent(share)));
     let direction = if effect.change_ms > 0.0 { " longer" } else { " less" };
-    phrase![Phrase::operation(effect.operation), failures, " takes ", time(effect.change_ms), direction]
+    phrase![
+        Phrase::operation(effect.operation),
+        failures,
+        " takes ",
+        precision.time(effect.change_ms),
+        direction
+    ]
 }
 
 /// A version stands right after its service: `orders 1.5.0 runs …`. Any other value follows in brackets.
-fn cause_and_who(cause: &Candidate<'_>, who: Option<&Attribution>) -> Phrase {
-    let clause = finding(cause).clause;
+fn cause_and_who(cause: &Candidate<'_>, who: Option<&Attribution>, precision: Precision) -> Phrase {
+    let clause = finding(cause, precision).clause;
     match who {
         Some(who) if who.attribute == VERSION_ATTRIBUTE && clause.service == Some(cause.service) => {
             phrase![cause.service, " ", who.value.as_str(), " ", clause.rest]

@@ -12,7 +12,6 @@ use vivace_analysis::suggestions::Outcome;
 use vivace_api::changes::{Change, ExplainParameters};
 use vivace_api::explain::{Baseline, Explanation, Finding, Side};
 use vivace_model::quantity::percent;
-use vivace_model::time_units::MILLISECOND;
 use vivace_model::{UnixNanos, counted};
 use vivace_query::QueryError;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Query};
@@ -21,7 +20,7 @@ use crate::mcp::answer::{ToolOutput, refusal};
 use crate::mcp::arguments::Parameter;
 use crate::mcp::call::{Call, END, ENVIRONMENT};
 use crate::mcp::data::{data, sentence};
-use crate::mcp::measure::{duration, during, time};
+use crate::mcp::measure::{during, time};
 use crate::mcp::tool::Tool;
 use crate::request::params;
 
@@ -194,9 +193,9 @@ fn add_explanation(answer: &mut ToolOutput, explanation: &Explanation, room: usi
 }
 
 fn side(label: &str, side: &Side) -> String {
-    let requests = counted(side.requests, "request");
+    let requests = side.requests_in_words();
     let range = UnixNanos::from_millis(side.start_ms)..UnixNanos::from_millis(side.end_ms);
-    let mean = duration((side.mean_ms * MILLISECOND as f64) as u64);
+    let mean = side.mean_in_words();
     let failed = percent(side.error_share);
 
     format!("{label}: {requests} {}, mean {mean}, {failed} failed.", during(&range))

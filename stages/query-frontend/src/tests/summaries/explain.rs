@@ -83,6 +83,8 @@ async fn names_of_baselines_choose_both_sides() {
     let cases = [
         ("{}".to_owned(), "", "none", 60, 0),
         ("{}".to_owned(), "baseline=auto", "before", 60, 60),
+        ("{}".to_owned(), "baseline=auto&slowest=true", "usual", 12, 48),
+        ("{}".to_owned(), "baseline=before&slowest=true", "before", 60, 60),
         ("{}".to_owned(), "baseline=yesterday", "yesterday", 60, 0),
         ("{}".to_owned(), "baseline=succeeded", "succeeded", 12, 48),
         ("{}".to_owned(), "baseline=before,succeeded", "succeeded", 12, 60),

@@ -5,7 +5,7 @@ use vivace_model::quantity::percent;
 
 use super::phrases::Position::{StartOfSentence, WithinSentence};
 use super::phrases::{
-    Clause, calls_of, from_before, operation, reaches, signed_time, since, spends, time, up_or_down_from,
+    Clause, Precision, calls_of, from_before, operation, reaches, since, spends, up_or_down_from,
 };
 use crate::changes::phrase::{Phrase, phrase};
 use crate::changes::wording::number;
@@ -32,28 +32,29 @@ pub(in crate::explain) struct FindingWords<'a> {
     pub(super) clause: Clause<'a>,
 }
 
-pub(in crate::explain) fn finding<'a>(candidate: &Candidate<'a>) -> FindingWords<'a> {
+pub(in crate::explain) fn finding<'a>(candidate: &Candidate<'a>, precision: Precision) -> FindingWords<'a> {
     let change_ms = candidate.change_ms;
     match &candidate.fact {
-        Fact::TimeSpent(fact) => time_spent(fact, change_ms),
-        Fact::TimeChange(fact) if fact.kind() == FindingKind::Queue => backlog(fact, change_ms),
-        Fact::TimeChange(fact) => time_change(fact, change_ms),
-        Fact::LostOverlap(fact) => lost_overlap(fact, change_ms),
-        Fact::CallCount(fact) => call_count(fact, change_ms),
+        Fact::TimeSpent(fact) => time_spent(fact, change_ms, precision),
+        Fact::TimeChange(fact) if fact.kind() == FindingKind::Queue => backlog(fact, change_ms, precision),
+        Fact::TimeChange(fact) => time_change(fact, change_ms, precision),
+        Fact::LostOverlap(fact) => lost_overlap(fact, change_ms, precision),
+        Fact::CallCount(fact) => call_count(fact, change_ms, precision),
         Fact::EarlyEnd(fact) => early_end(fact),
         Fact::Errors(fact) => errors(fact),
         Fact::Silence(fact) => silence(fact),
         Fact::RequestsStopped(fact) => requests_stopped(fact),
         Fact::RequestRate(fact) => request_rate(fact),
-        Fact::Mix(fact) => mix(fact, change_ms),
+        Fact::Mix(fact) => mix(fact, change_ms, precision),
     }
 }
 
 /// `orders waits 4.7 ms for a query, 25 times in a request: 60 % of all time.`
-fn time_spent<'a>(fact: &TimeSpent<'a>, ms_per_request: f64) -> FindingWords<'a> {
+fn time_spent<'a>(fact: &TimeSpent<'a>, ms_per_request: f64, precision: Precision) -> FindingWords<'a> {
     let repeats =
         (fact.repeats >= REPEATS_MIN).then(|| format!(", {} times in a request", number(fact.repeats)));
-    let clause = |position| spends(fact.site, &time(fact.ms_per_call), position).and(repeats.as_deref());
+    let clause =
+        |position| spends(fact.site, &precision.time(fact.ms_per_call), position).and(repeats.as_deref());
 
     let effect = match fact.share_of_duration {
         Some(share) => format!("{} of all time", percent(share)),
@@ -61,23 +62,27 @@ fn time_spent<'a>(fact: &TimeSpent<'a>, ms_per_request: f64) -> FindingWords<'a>
     };
     FindingWords {
         summary: phrase![clause(StartOfSentence), ": ", effect, "."],
-        figure: time(if fact.share_of_duration.is_some() { ms_per_request } else { fact.ms_per_call }),
+        figure: precision.time(if fact.share_of_duration.is_some() {
+            ms_per_request
+        } else {
+            fact.ms_per_call
+        }),
         detail: fact.site.statement().map(str::to_owned),
         clause: clause(WithinSentence),
     }
 }
 
 /// `payments spends 310 ms more in POST /charge itself: 330 ms, up from 20 ms.`
-fn time_change<'a>(fact: &TimeChange<'a>, change_ms: f64) -> FindingWords<'a> {
+fn time_change<'a>(fact: &TimeChange<'a>, change_ms: f64, precision: Precision) -> FindingWords<'a> {
     let site = fact.site;
     let means = fact.ms_per_call;
-    let amount = format!("{} {}", time(means.change()), if fact.is_slower() { "more" } else { "less" });
+    let amount =
+        format!("{} {}", precision.time(means.change()), if fact.is_slower() { "more" } else { "less" });
 
-    let numbers = format!("{}, {}", time(means.now), from_before(means, time));
-    let slow_calls = fact
-        .slow_calls
-        .as_ref()
-        .map(|slow| format!("; {} of the calls take {}", percent(slow.share), time(slow.ms_per_call)));
+    let numbers = format!("{}, {}", precision.time(means.now), precision.time_before(means));
+    let slow_calls = fact.slow_calls.as_ref().map(|slow| {
+        format!("; {} of the calls take {}", percent(slow.share), precision.time(slow.ms_per_call))
+    });
     let advice = match fact.cause {
         Some(DelayCause::Caller) => Some(format!(
             " Other links are slow, too, so look at the network or the CPU of {}.",
@@ -91,19 +96,19 @@ fn time_change<'a>(fact: &TimeChange<'a>, change_ms: f64) -> FindingWords<'a> {
 
     FindingWords {
         summary: phrase![spends(site, &amount, StartOfSentence), ": ", numbers, slow_calls, ".", advice],
-        figure: figure_of_time_change(fact, change_ms),
+        figure: figure_of_time_change(fact, change_ms, precision),
         detail: site.statement().map(str::to_owned),
         clause: spends(site, &amount, WithinSentence),
     }
 }
 
 /// `Messages wait 19 s in the queue receipts, up from 20 ms, as mailer waits 450 ms for POST mail, up from 40 ms.`
-fn backlog<'a>(fact: &TimeChange<'a>, change_ms: f64) -> FindingWords<'a> {
+fn backlog<'a>(fact: &TimeChange<'a>, change_ms: f64, precision: Precision) -> FindingWords<'a> {
     // A backlog says itself what users notice, so its clause opens the headline.
-    let waits = spends(fact.site, &time(fact.ms_per_call.now), StartOfSentence);
-    let waits_and_before = phrase![waits.clone(), ", ", from_before(fact.ms_per_call, time)];
+    let waits = spends(fact.site, &precision.time(fact.ms_per_call.now), StartOfSentence);
+    let waits_and_before = phrase![waits.clone(), ", ", precision.time_before(fact.ms_per_call)];
     let senders = (!fact.delays_requests).then_some(" Their senders do not wait for that.");
-    let figure = figure_of_time_change(fact, change_ms);
+    let figure = figure_of_time_change(fact, change_ms, precision);
 
     let Some(DelayCause::SlowConsumer { site, ms_per_call }) = fact.cause else {
         return FindingWords {
@@ -114,9 +119,16 @@ fn backlog<'a>(fact: &TimeChange<'a>, change_ms: f64) -> FindingWords<'a> {
         };
     };
 
-    let cause = phrase![", as ", spends(site, &time(ms_per_call.now), WithinSentence)];
+    let cause = phrase![", as ", spends(site, &precision.time(ms_per_call.now), WithinSentence)];
     FindingWords {
-        summary: phrase![waits_and_before, cause.clone(), ", ", from_before(ms_per_call, time), ".", senders],
+        summary: phrase![
+            waits_and_before,
+            cause.clone(),
+            ", ",
+            precision.time_before(ms_per_call),
+            ".",
+            senders
+        ],
         figure,
         detail: site.statement().map(str::to_owned),
         clause: waits.and(cause),
@@ -124,35 +136,35 @@ fn backlog<'a>(fact: &TimeChange<'a>, change_ms: f64) -> FindingWords<'a> {
 }
 
 /// Background work adds nothing to the mean request, so its figure is the change of each call.
-fn figure_of_time_change(fact: &TimeChange<'_>, change_ms: f64) -> String {
-    signed_time(if fact.is_background { fact.ms_per_call.change() } else { change_ms })
+fn figure_of_time_change(fact: &TimeChange<'_>, change_ms: f64, precision: Precision) -> String {
+    precision.signed_time(if fact.is_background { fact.ms_per_call.change() } else { change_ms })
 }
 
 /// `web makes calls in a row that were parallel, which adds 12 ms to checkout.`
-fn lost_overlap<'a>(fact: &LostOverlap<'a>, change_ms: f64) -> FindingWords<'a> {
+fn lost_overlap<'a>(fact: &LostOverlap<'a>, change_ms: f64, precision: Precision) -> FindingWords<'a> {
     let clause = Clause::of_service(fact.caller.service, phrase!["makes calls in a row that were parallel"]);
     FindingWords {
         summary: phrase![
             clause.clone(),
             ", which adds ",
-            time(fact.ms_per_run),
+            precision.time(fact.ms_per_run),
             " to ",
             operation(fact.caller),
             "."
         ],
-        figure: signed_time(change_ms),
+        figure: precision.signed_time(change_ms),
         detail: None,
         clause,
     }
 }
 
 /// `orders runs one query 25 times in a row in each GET /orders, up from 1; each call takes 4.7 ms.`
-fn call_count<'a>(fact: &CallCount<'a>, change_ms: f64) -> FindingWords<'a> {
+fn call_count<'a>(fact: &CallCount<'a>, change_ms: f64, precision: Precision) -> FindingWords<'a> {
     let counts = fact.calls_per_run;
     let figure = if change_ms == 0.0 {
         format!("{} → {}", number(counts.before), number(counts.now))
     } else {
-        signed_time(change_ms)
+        precision.signed_time(change_ms)
     };
     let reason = match fact.pattern {
         CallPattern::Retries { reason, .. } => reason,
@@ -161,7 +173,7 @@ fn call_count<'a>(fact: &CallCount<'a>, change_ms: f64) -> FindingWords<'a> {
 
     let clause = call_count_clause(fact);
     FindingWords {
-        summary: phrase![clause.clone(), call_count_numbers(fact), "."],
+        summary: phrase![clause.clone(), call_count_numbers(fact, precision), "."],
         figure,
         detail: reason.or(fact.callee.statement()).map(str::to_owned),
         clause,
@@ -192,7 +204,7 @@ fn call_count_clause<'a>(fact: &CallCount<'a>) -> Clause<'a> {
 }
 
 /// What follows the clause in the sentence about a number of calls.
-fn call_count_numbers(fact: &CallCount<'_>) -> Phrase {
+fn call_count_numbers(fact: &CallCount<'_>, precision: Precision) -> Phrase {
     let counts = fact.calls_per_run;
     let in_runs = |share: f64| {
         if share > NEARLY_ALL {
@@ -210,10 +222,17 @@ fn call_count_numbers(fact: &CallCount<'_>) -> Phrase {
             let order = is_serial.then_some(" in a row");
             let before =
                 if counts.before == 0.0 { "which is new".to_owned() } else { from_before(counts, number) };
-            phrase![order, in_runs(share_of_runs), ", ", before, "; each call takes ", time(ms_per_call)]
+            phrase![
+                order,
+                in_runs(share_of_runs),
+                ", ",
+                before,
+                "; each call takes ",
+                precision.time(ms_per_call)
+            ]
         }
         CallPattern::New { share_of_runs, ms_per_call } => {
-            phrase![in_runs(share_of_runs), "; the call takes ", time(ms_per_call)]
+            phrase![in_runs(share_of_runs), "; the call takes ", precision.time(ms_per_call)]
         }
         CallPattern::MoreOften | CallPattern::LessOften => phrase![": ", times_for_each_run(fact)],
         CallPattern::Gone => phrase![" in ", operation(fact.caller)],
@@ -332,13 +351,13 @@ fn request_rate<'a>(fact: &RequestRate) -> FindingWords<'a> {
 }
 
 /// `The mix of operations differs: web export is 50 % of the requests, up from 5 %.`
-fn mix<'a>(fact: &Mix<'a>, change_ms: f64) -> FindingWords<'a> {
+fn mix<'a>(fact: &Mix<'a>, change_ms: f64, precision: Precision) -> FindingWords<'a> {
     let share = format!("{} of the requests, {}", percent(fact.share.now), from_before(fact.share, percent));
     let clause =
         Clause::of_service(fact.operation.service, phrase![operation(fact.operation), " is ", share]);
     FindingWords {
         summary: phrase!["The mix of operations differs: ", clause.clone(), "."],
-        figure: signed_time(change_ms),
+        figure: precision.signed_time(change_ms),
         detail: None,
         clause,
     }

@@ -2,8 +2,9 @@
 
 use vivace_api::explain::NodeKind;
 use vivace_model::UnixNanos;
-use vivace_model::quantity::duration;
+use vivace_model::quantity::{duration, estimated_duration};
 use vivace_model::time_units::MILLISECOND;
+use vivace_query::Sample;
 
 use crate::changes::phrase::{Phrase, phrase};
 use crate::explain::call_site::CallSite;
@@ -49,25 +50,49 @@ impl From<Clause<'_>> for Phrase {
     }
 }
 
-/// Milliseconds, without their sign.
-pub(super) fn time(ms: f64) -> String {
-    duration((ms.abs() * MILLISECOND as f64) as u64)
+/// How many digits the times of an explanation have.
+#[derive(Clone, Copy)]
+pub(in crate::explain) enum Precision {
+    /// All matching traces were read: `118 ms`.
+    Exact,
+    /// Some of them were: `120 ms`.
+    Estimated,
 }
 
-/// Milliseconds, with their sign: `+118 ms`.
-pub(super) fn signed_time(ms: f64) -> String {
-    let sign = if ms < 0.0 { '−' } else { '+' };
-    format!("{sign}{}", time(ms))
+impl Precision {
+    pub(in crate::explain) fn of(samples: &[Sample]) -> Self {
+        if samples.iter().all(|sample| sample.complete) { Self::Exact } else { Self::Estimated }
+    }
+
+    /// Milliseconds, without their sign.
+    pub(super) fn time(self, ms: f64) -> String {
+        let nanos = (ms.abs() * MILLISECOND as f64) as u64;
+        match self {
+            Self::Exact => duration(nanos),
+            Self::Estimated => estimated_duration(nanos),
+        }
+    }
+
+    /// Milliseconds, with their sign: `+118 ms`.
+    pub(super) fn signed_time(self, ms: f64) -> String {
+        let sign = if ms < 0.0 { '−' } else { '+' };
+        format!("{sign}{}", self.time(ms))
+    }
+
+    /// `up from 3 ms`.
+    pub(super) fn time_before(self, delta: Delta) -> String {
+        from_before(delta, |ms| self.time(ms))
+    }
 }
 
 /// `up from 3 ms`. `write` writes a number with its unit.
-pub(super) fn up_or_down_from(now: f64, before: f64, write: fn(f64) -> String) -> String {
+pub(super) fn up_or_down_from(now: f64, before: f64, write: impl Fn(f64) -> String) -> String {
     let direction = if now < before { "down" } else { "up" };
     format!("{direction} from {}", write(before))
 }
 
 /// The same for a tested change.
-pub(super) fn from_before(delta: Delta, write: fn(f64) -> String) -> String {
+pub(super) fn from_before(delta: Delta, write: impl Fn(f64) -> String) -> String {
     up_or_down_from(delta.now, delta.before, write)
 }
 
