@@ -193,6 +193,28 @@ fn comparisons() {
 }
 
 #[test]
+fn an_attribute_alone_is_true_or_text() {
+    let mut shop = Shop::new();
+    shop.attributes.push("span.flag");
+    let meaning = |text| shortened(&shop.read(text).0);
+
+    let flag = meaning("span.flag");
+    assert!(flag.contains("span.flag = true || ") && flag.contains("TEXT(span"), "{flag}");
+
+    let absent = meaning("span.absent");
+    assert!(absent.starts_with("TEXT(span") && !absent.contains("true"), "{absent}");
+}
+
+#[test]
+fn an_id_is_text_unless_its_line_is_too_long_for_a_search() {
+    let id = "4000123412341234";
+    let words = Words::in_place_of_id(id).unwrap();
+
+    assert!(words.to_string().contains(&format!(".*{id}.*")), "{words}");
+    assert!(Words::in_place_of_id(&format!("{} trace_id={id}", "word ".repeat(200))).is_none());
+}
+
+#[test]
 fn other_words_are_text() {
     Shop::new().assert_meanings(&[
         ("card declined", "TEXT(card) && TEXT(declined)"),
