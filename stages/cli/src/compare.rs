@@ -1,26 +1,36 @@
 //! `compare()` as a table. Does not own: which differences count, and their order, which are the server's.
 
 use vivace_api::differences::{Comparison, Difference, Sides, ValueCount};
-use vivace_model::quantity::percent;
+use vivace_model::quantity::{estimated_count, percent};
 
 use super::terminal::{Line, Style, Terminal};
 
 /// Lists at most `limit` values, with the share of the selection and of the baseline that has each.
 pub(super) fn table(comparison: &Comparison, limit: usize, terminal: Terminal) -> String {
     let Sides { selected, others } = comparison.spans;
+    let count = |spans: u64| match comparison.estimate {
+        Some(_) => format!("≈ {}", estimated_count(spans as f64)),
+        None => spans.to_string(),
+    };
+
     if selected + others == 0 {
         return "no data\n".to_owned();
     }
     if selected == 0 || others == 0 {
-        return format!("nothing to compare: {selected} spans are selected, {others} are not\n");
+        return format!(
+            "nothing to compare: {} spans are selected, {} are not\n",
+            count(selected),
+            count(others)
+        );
     }
+
     let mut out = String::new();
     if !comparison.summary.is_empty() && !comparison.differences.is_empty() {
         Line::styled(Style::Bold, &comparison.summary).wrap(0, terminal, &mut out);
         out.push('\n');
     }
     out += &terminal.note("selection  baseline");
-    out += &terminal.note(&format!("{selected:>9}  {others:>8}  spans"));
+    out += &terminal.note(&format!("{:>9}  {:>8}  spans", count(selected), count(others)));
     let rows =
         comparison.differences.iter().flat_map(|it| it.values.iter().enumerate().map(move |row| (it, row)));
     for (difference, (at, value)) in rows.clone().take(limit) {
@@ -80,6 +90,18 @@ mod tests {
             "… and 1 values that differ less: --limit 2 lists all\n",
         ];
         assert_eq!(shown(10, 1000, vec![first, difference("span.b", "c", vec![])]), lines.join("\n"));
+    }
+
+    #[test]
+    fn the_counts_of_a_sample_are_marked_and_rounded() {
+        let comparison = Comparison {
+            spans: Sides { selected: 12_288, others: 185_567_232 },
+            estimate: Some(vivace_api::Estimate { one_in: 512, margin: 0.04 }),
+            ..Comparison::default()
+        };
+
+        let shown = table(&comparison, 1, Terminal::default());
+        assert!(shown.contains("≈ 12,000  ≈ 190 million  spans"), "{shown}");
     }
 
     #[test]

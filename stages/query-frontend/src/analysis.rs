@@ -25,6 +25,7 @@ use crate::error::ApiError;
 use crate::openapi::{Operation, Parameter};
 use crate::request::ApiRequest;
 use crate::request::params::{END, SINCE, SINCE_OR_HOUR, START};
+use crate::request::sample::{SAMPLE, with_sample_hint};
 use crate::response::headers::describe;
 use crate::response::reply::Reply;
 use crate::serving::endpoint::Endpoint;
@@ -47,8 +48,6 @@ const ENVIRONMENT: Parameter = Parameter::text(
 );
 const EXTRAPOLATE: Parameter =
     Parameter::flag("extrapolate", "Counts a sampled span for all that it stands for.");
-const SAMPLE: Parameter =
-    Parameter::flag("sample", "Allows estimates from a sample, where exact numbers would be slow.");
 /// For [`requests`].
 const REQUESTS_OF: Parameter =
     Parameter::text("service", "Only the requests of this service, in place of `q`.");
@@ -166,6 +165,7 @@ const DIFFERENCES: Operation = Operation {
         END,
         SINCE_OR_HOUR,
         ENVIRONMENT,
+        SAMPLE,
         Parameter::flag("alike", "Compares only within the main operations of the selection."),
         Parameter::flag("hints", "Explains an empty or suspicious result."),
     ],
@@ -177,7 +177,8 @@ async fn differences(
 ) -> Result<Reply<Comparison>, ApiError> {
     let (text, range) = (params.get("q").unwrap_or("{ }"), params.range_or_last_hour(api.now())?);
     let sent = params.flag("hints")?.then(|| api.sent(&caller, text, Some(range.clone())));
-    let mut query = api.parse(&caller, text, Some(range.clone())).await?.ast().clone();
+    let parsed = api.parse(&caller, text, Some(range.clone())).await?;
+    let mut query = with_sample_hint(parsed, &params)?.ast().clone();
     if let (Body::Metrics(MetricsExpr::Pipeline { spans, .. }), Some(name)) =
         (&mut query.body, params.get("environment"))
     {

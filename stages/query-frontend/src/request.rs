@@ -2,6 +2,7 @@
 
 pub(crate) mod lookup;
 pub(crate) mod params;
+pub(crate) mod sample;
 pub(crate) mod tenants;
 
 use std::sync::Arc;

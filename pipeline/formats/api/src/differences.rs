@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::estimate::Estimate;
 use crate::suggestion::Suggestion;
 
 /// What distinguishes selected spans from the others.
@@ -25,6 +26,9 @@ pub struct Comparison {
     /// Whether `message` says only that the numbers are from a sample, so that nothing is missing.
     #[serde(rename = "onlySampled", default, skip_serializing_if = "std::ops::Not::not")]
     pub only_sampled: bool,
+    /// Marks numbers from a sample.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub estimate: Option<Estimate>,
     /// The suggestions as sentences.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hints: Vec<String>,

@@ -118,6 +118,7 @@ async fn compare(
             differences,
             message: answer.warnings.message(),
             only_sampled: answer.warnings.is_only_sampled(),
+            estimate: answer.warnings.estimate(),
             ..Comparison::default()
         };
         if answer.value.finished.sampling.sampled {

@@ -25,6 +25,7 @@ use crate::error::ApiError;
 use crate::openapi::{Content, Operation, Parameter};
 use crate::request::ApiRequest;
 use crate::request::params::{END, LIMIT_DEFAULT, Params, SINCE, SINCE_OR_HOUR, START, trace_order};
+use crate::request::sample::{SAMPLE, with_sample_hint};
 use crate::response::encoded_body::encode_json;
 use crate::response::headers::{WARNING, describe, printable};
 use crate::serving::Uncounted;
@@ -77,6 +78,7 @@ const SERIES_PARAMETERS: &[&str] = &[
     "mode",
     "hints",
     "extrapolate",
+    "sample",
 ];
 
 const HINTS: Parameter = Parameter::flag("hints", "Explains an empty or suspicious result.");
@@ -268,6 +270,7 @@ pub(super) const RANGE: Operation = Operation {
         ),
         SERIES_MAX,
         EXTRAPOLATE,
+        SAMPLE,
         METRICS_HINTS,
     ],
     response: Some(Content::json::<RangeResponse>()),
@@ -285,7 +288,7 @@ pub(super) const INSTANT: Operation = Operation {
     path: "/api/metrics/query",
     summary: "One value for each series of a metrics query, for exactly the time range",
     description: "`VIVACE_QUERY_FRONTEND_METRICS_RANGE_MAX` limits the time range.",
-    parameters: &[METRICS_QUERY, START, END, SINCE_OR_HOUR, SERIES_MAX, EXTRAPOLATE, METRICS_HINTS],
+    parameters: &[METRICS_QUERY, START, END, SINCE_OR_HOUR, SERIES_MAX, EXTRAPOLATE, SAMPLE, METRICS_HINTS],
     response: Some(Content::json::<InstantResponse>()),
     ..Operation::GET
 };
@@ -309,7 +312,7 @@ async fn series(request: &ApiRequest, instant: bool) -> Result<(Answer<TimeSerie
         series_max: params.number("maxSeries")?.unwrap_or(0),
         instant,
         extrapolate: params.flag("extrapolate")?,
-        query: api.parse(caller, query, Some(range.clone())).await?,
+        query: with_sample_hint(api.parse(caller, query, Some(range.clone())).await?, params)?,
         range: range.clone(),
     };
     let mut found = api.engine.series(caller, request, Reports::none()).await?;
