@@ -1,8 +1,8 @@
 // Numbers and names as the page writes them.
 
 import { readFileSync } from "node:fs";
-import { expect, test } from "vitest";
-import { brief, bytes, capitalized, duration, lasting, percent, rate, shortName } from "./format";
+import { afterEach, expect, test, vi } from "vitest";
+import { brief, bytes, capitalized, duration, lasting, percent, period, rate, shortName } from "./format";
 
 const EXAMPLES = new URL("../../../../pipeline/base/model/src/quantity/examples.json", import.meta.url);
 
@@ -15,6 +15,17 @@ test("a length of time has its largest whole unit", () => {
   expect([60, 15, 180, 1440, 10_080].map((minutes) => lasting(minutes * 60_000)).join()).toBe(
     "hour,15 minutes,3 hours,24 hours,7 days",
   );
+});
+
+afterEach(() => vi.useRealTimers());
+
+test("a range across days has both dates, even if it ends today", () => {
+  const at = (day: number, hour: number): number => new Date(2026, 11, day, hour).getTime();
+  vi.setSystemTime(at(28, 15));
+
+  expect(period({ from: at(27, 13), to: at(28, 13) })).toBe("Dec 27, 13:00:00 to Dec 28, 13:00:00");
+  expect(period({ from: at(27, 13), to: at(27, 14) })).toBe("Dec 27, 13:00:00 to 14:00:00");
+  expect(period({ from: at(28, 13), to: at(28, 14) })).toBe("13:00:00 to 14:00:00");
 });
 
 test("something is never written as nothing", () => {

@@ -105,9 +105,10 @@ export function shortName(name: string): string {
 /** The same for each word of a name: `POST /shop.cart.v1.CartService/GetCart` is `POST CartService/GetCart`. */
 export const withShortNames = (name: string): string => name.replace(/[\w./-]*\w/g, shortName);
 
-/** A range of Unix milliseconds: `Dec 24, 14:05:09 to 14:20:09`. */
-export function period(range: { from: number; to: number }): string {
-  return `${time(range.from)} to ${(date(range.from) === date(range.to) ? clock : time)(range.to)}`;
+/** A range of Unix milliseconds: `Dec 24, 14:05:09 to 14:20:09`. Across days it has both dates, even today's. */
+export function period({ from, to }: { from: number; to: number }): string {
+  if (date(from) === date(to)) return `${time(from)} to ${clock(to)}`;
+  return `${day(from)}, ${clock(from)} to ${day(to)}, ${clock(to)}`;
 }
 
 /** Milliseconds, as they follow "last": `15 minutes`, `hour`. */

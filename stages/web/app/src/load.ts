@@ -1,6 +1,8 @@
-// Data that a view waits for. Owns: asking again when the question changes, ending the old request, and progress.
+// Data that a view waits for. Owns: asking again when the question changes, ending the old request, progress,
+// and replacing an estimate by the exact answer.
 
 import { batch, createEffect, createMemo, createSignal, on, onCleanup } from "solid-js";
+import type { Estimated } from "./estimate";
 
 export interface Load<T> {
   /** The newest answer. While another is on its way, the one before stays, and `loading` is true. */
@@ -48,6 +50,7 @@ export function createLoad<Q, T>(
         mine.done = done;
         setRunning((all) => [...all]);
         setValue(() => value);
+        setError(undefined);
       };
       setCounts((count) => (running().length ? count + 1 : 1));
       setRunning((all) => [...all, mine]);
@@ -62,6 +65,67 @@ export function createLoad<Q, T>(
     }),
   );
   return { value, error, loading, reload: () => setRound((count) => count + 1) };
+}
+
+/** What has become of the exact answer for an estimate. */
+export type Refinement = { state: "running" | "offered" } | { state: "failed"; error: Error };
+
+/** When the exact answer is asked for. */
+export type Refining = "atOnce" | "onRequest" | "never";
+
+export interface RefinedLoad<T> extends Load<T> {
+  /** Nothing if the answer is exact, or is meant to stay an estimate. */
+  refinement: () => Refinement | undefined;
+  /** Asks for the exact answer. */
+  refine: () => void;
+}
+
+/**
+ * Loads with `sample`, which is exact where that is quick. If it gives an estimate, that is the answer until the exact
+ * one replaces it. If the exact one fails, the estimate stays.
+ */
+export function createRefinedLoad<Q, T extends Estimated>(
+  question: () => Q | undefined,
+  fetch: (question: Q, sample: boolean, signal: AbortSignal) => Promise<T>,
+  refining: (question: Q, estimate: T) => Refining = () => "atOnce",
+): RefinedLoad<T> {
+  const [refinement, setRefinement] = createSignal<Refinement>();
+  let isRequested = false;
+
+  const load = createLoad<Q, T>(question, async (asked, signal, report) => {
+    const wasRequested = isRequested;
+    isRequested = false;
+    setRefinement(undefined);
+
+    const first = await fetch(asked, true, signal);
+    signal.throwIfAborted();
+    if (!first.estimate) return first;
+
+    const when = wasRequested ? "atOnce" : refining(asked, first);
+    if (when === "onRequest") setRefinement({ state: "offered" });
+    if (when !== "atOnce") return first;
+
+    setRefinement({ state: "running" });
+    report(first, 0.5);
+    try {
+      const exact = await fetch(asked, false, signal);
+      signal.throwIfAborted();
+      setRefinement(undefined);
+      return exact;
+    } catch (error) {
+      signal.throwIfAborted();
+      setRefinement({ state: "failed", error: error as Error });
+      return first;
+    }
+  });
+
+  const refine = (): void => {
+    isRequested = true;
+    load.reload();
+  };
+  // An estimate answers the current question, so views must not show it as stale.
+  const loading = (): boolean => load.loading() && refinement()?.state !== "running";
+  return { ...load, loading, refinement, refine };
 }
 
 /** Calls `tick` at this interval while the component is mounted, the tab is visible, and nothing is being loaded. */

@@ -118,3 +118,11 @@ test("it says when words could not be read, and reads them again", async ({ page
   await expect.poll(() => asked(page)).toMatchObject({ q: CHECKOUT, words: "checkout" });
   await expect(page.getByRole("region", { name: "What is wrong" })).toBeHidden();
 });
+
+test("an id that no trace has is searched as text, and the box says so", async ({ page, demo }) => {
+  await open(page, `${demo.server.url}/search?${demo.times}`);
+  await type(page, "4000123412341234\n");
+
+  await expect(page.getByRole("banner")).toContainText(/no trace 0+4000123412341234, so this was searched as text/);
+  expect(asked(page)).toMatchObject({ q: expect.stringContaining(".*4000123412341234.*"), words: "4000123412341234" });
+});

@@ -98,17 +98,6 @@ test("loading, error, partial and empty", async ({ page }) => {
   await expect(page.locator('[data-state="partial"]')).toContainText("A block is damaged.");
   await expect(page.locator('[data-state="empty"]')).toContainText("No spans to compare");
 
-  const message = "the numbers are estimates from a sample of 1 in 8 traces";
-  await reloadWithAnswer(
-    page,
-    "metrics/differences",
-    200,
-    JSON.stringify({ selected: 8, others: 8, differences: [], message, onlySampled: true }),
-  );
-  await expect(page.locator('[data-state="sampled"]')).toHaveText(
-    "The numbers are estimates from a sample of 1 in 8 traces.",
-  );
-
   await page.goto(address("{ status = error && nonsense = 1 }"));
   await expect(page.locator('main [data-state="error"]')).toContainText("Correct the query above");
   await expect(page.locator("body")).toContainText(/unknown name "nonsense"/i);

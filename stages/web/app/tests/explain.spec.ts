@@ -1,6 +1,7 @@
 // Explanations and the ways to them. In production, version 2 runs a query in a loop; staging stays as it was.
 
 import type { Page } from "@playwright/test";
+import type { Explanation } from "../src/api/types";
 import { drag, expect, expectAccessible, holdBack, reloadWithAnswer, test } from "./fixtures";
 import { Server, until } from "./server";
 import { keyValues, otlp, type Span, traceId } from "./spans";
@@ -70,6 +71,23 @@ test("a finding has its statement, who, its rows in the mean request, and two tr
   await expect(page.locator(".choose tbody tr").first()).toHaveText(/A usual one.*2\d\.0 ms/);
   await follow(page, "Waterfall");
   await expect(page.getByRole("link", { name: "Logs" })).toHaveAttribute("href", /\?app=orders&trace=a{28}1\w{3}$/);
+});
+
+test("the mean request shows no difference that may be chance", async ({ page }) => {
+  await page.route("**/api/explain?*", async (route) => {
+    const answer: Explanation = await (await route.fetch()).json();
+    for (const node of answer.tree) Object.assign(node.window, { ms: node.window.ms + 14 });
+    await route.fulfill({ json: answer });
+  });
+  await page.goto(`${server.url}/explain?${AFTER}&environment=staging`);
+
+  await expect(page.locator(".mean tbody .number")).toHaveText(["1", "20.0 ms", "34.0 ms", "–"]);
+  await expect(page.locator(".mean tfoot .number").last()).toHaveText("–");
+});
+
+test("the word slow makes the server compare slow requests with the usual ones", async ({ page }) => {
+  await page.goto(`${server.url}/explain?${WHOLE}&q=slow`);
+  await expect(page.getByRole("link", { name: "Slow vs usual" })).toHaveAttribute("aria-current", "true");
 });
 
 test("each baseline gives its own answer", async ({ page }) => {

@@ -47,7 +47,10 @@ test("errors are listed by origin, and lead to their spans and to an example", a
     .filter((it) => it.count > it.healed)
     .sort((a, b) => b.count - b.healed - a.count + a.healed);
   const rows = page.getByRole("table", { name: "Errors by origin" }).locator("tbody tr");
-  await expect(rows).toContainText(groups.slice(0, 5).map((group) => `${group.message}${count(group.count)}`));
+  await expect(rows).toContainText(groups.slice(0, 5).map(({ message }) => message));
+  await expect(rows.locator("td:nth-child(2)")).toContainText(
+    groups.slice(0, 5).map((group) => count(group.count - group.healed)),
+  );
   await rows.first().getByRole("link", { name: "Trace", exact: true }).click();
   await expect(page.getByRole("complementary")).toContainText(String(groups[0]?.service));
   await page.goBack();

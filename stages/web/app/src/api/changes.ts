@@ -1,6 +1,6 @@
 // What changed, and how services are doing. Times are Unix milliseconds, and durations nanoseconds.
 
-import { ask } from "./summaries";
+import { ask, askForCounts } from "./summaries";
 import type { BreakdownRow, Change } from "./types";
 
 /** `null` where a value is unknown. */
@@ -10,4 +10,4 @@ export type Numbers = Omit<BreakdownRow, "values" | "sinceMs">;
 
 export const changes = ask("/api/changes", { extrapolate: true });
 export const breakdown = ask("/api/metrics/breakdown", { extrapolate: true });
-export const errors = ask("/api/metrics/errors");
+export const errors = askForCounts("/api/metrics/errors");

@@ -1,5 +1,5 @@
 // Spans by start and duration: docs/reference/api/changes.md.
 
-import { ask } from "./summaries";
+import { askForCounts } from "./summaries";
 
-export const heatmap = ask("/api/metrics/heatmap");
+export const heatmap = askForCounts("/api/metrics/heatmap");

@@ -26,6 +26,16 @@ export function hasCode(error: Error | undefined, code: "invalid_query" | "range
   return error instanceof ApiError && error.code === code;
 }
 
+/** A proxy that gives up sends this status, too. */
+export function isTimeout(error: Error | undefined): boolean {
+  return error instanceof ApiError && error.status === 504;
+}
+
+/** Whether a request was refused for its size or its time range. */
+export function isTooLarge(error: Error | undefined): boolean {
+  return (error instanceof ApiError && error.status === 422) || hasCode(error, "range_too_long");
+}
+
 /** What the server asks for before it answers. */
 export interface Challenge {
   /** `Bearer`, `Basic`; none if only the tenant is missing. */

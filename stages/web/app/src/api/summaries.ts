@@ -1,6 +1,7 @@
 // Summaries of many spans: docs/reference/api/summaries.md. Durations are nanoseconds.
 
 import { param, type Range } from "../address";
+import { arrivedPart } from "../charts/steps";
 import { inEnvironment } from "../environment";
 import { during, getJson, type Json, type Params, type Route } from "./http";
 import type { Services } from "./types";
@@ -16,6 +17,17 @@ type Ask<R extends Route> = (range: Range, params: Params<R>, signal?: AbortSign
 export function ask<R extends RouteWith<"environment">>(route: R, always?: Partial<Params<R>>): Ask<R> {
   return (range, params, signal) =>
     getJson(route, { ...during(range), environment: param("environment"), ...always, ...params }, signal);
+}
+
+/** An answer with counts by step, and the time of which it has all spans. */
+export type WithComplete<T> = T & { complete: Range };
+
+/** For routes that count only the spans of the range, also in the steps that it cuts. */
+export function askForCounts<R extends RouteWith<"environment">>(route: R) {
+  return async (range: Range, params: Params<R>, signal?: AbortSignal): Promise<WithComplete<Json<R>>> => {
+    const complete = arrivedPart(range);
+    return { ...(await ask(route)(range, params, signal)), complete };
+  };
 }
 
 /** The routes of TraceQL take the environment as a part of the query. */

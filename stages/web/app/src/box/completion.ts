@@ -56,8 +56,13 @@ function result(options: Completion[], typed: string, from: number, to: number):
 function noting(isCut: boolean, completions: CompletionResult): CompletionResult {
   if (!isCut || completions.options.length === 0) return completions;
 
-  const note: Completion = { label: "…", detail: "there are more than can be listed", apply: (view) => closeCompletion(view) };
-  const getMatch = (option: Completion): readonly number[] => (option === note ? [] : (completions.getMatch?.(option) ?? []));
+  const note: Completion = {
+    label: "…",
+    detail: "there are more than can be listed",
+    apply: (view) => closeCompletion(view),
+  };
+  const getMatch = (option: Completion): readonly number[] =>
+    option === note ? [] : (completions.getMatch?.(option) ?? []);
   return { ...completions, options: [...completions.options.slice(0, OPTIONS_MAX - 1), note], getMatch };
 }
 
@@ -110,7 +115,9 @@ async function forWords(before: string, explicit: boolean): Promise<CompletionRe
     detail: "service",
     apply: `${/\s/.test(label) ? quote(label) : label} `,
   }));
-  const keys = !/^\w{2,}\./.test(typed) ? [] : (await attributes()).items.map(keyOf).filter((key) => key.startsWith(typed));
+  const keys = !/^\w{2,}\./.test(typed)
+    ? []
+    : (await attributes()).items.map(keyOf).filter((key) => key.startsWith(typed));
   const names = keys.map((label) => ({ label, detail: "attribute", apply: leading(`${label}=`) }));
   const words = Object.entries(WORDS).map(([label, detail]) => ({ label, detail, apply: `${label} ` }));
   const options = [...services, ...words].filter(

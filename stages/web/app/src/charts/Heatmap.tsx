@@ -5,21 +5,27 @@ import type uPlot from "uplot";
 import { href, hrefWith, path, type Range } from "../address";
 import { explainHref } from "../api/explain";
 import { heatmap } from "../api/heatmap";
-import type { Heatmap as Cells } from "../api/types";
+import type { Heatmap as Answer } from "../api/types";
 import { withoutEnvironment } from "../environment";
-import { brief, counted, duration, time } from "../format";
-import { createLoad } from "../load";
+import { about, aboutCounted, gapsOf } from "../estimate";
+import { brief, duration, period } from "../format";
+import { createRefinedLoad } from "../load";
 import { conditionsOf, filterOf, queryOf, withCondition } from "../query/conditions";
 import { durationLiteral } from "../query/slow";
 import { paint } from "../theme";
+import { EstimateNote } from "../ui/EstimateNote";
 import { Loaded, Partial } from "../ui/states";
 import { type Offers, offersOfPart } from "./Offer";
 import type { Area, Mark } from "./Overlay";
 import { Plot } from "./Plot";
+import { type Counted, factorsOfPartial } from "./steps";
 
-const rangeOf = ({ timeline }: Cells): Range => ({ from: timeline.startMs, to: timeline.endMs });
-const timeOf = ({ timeline }: Cells, step: number): number =>
-  Math.min(timeline.startMs + step * timeline.stepMs, timeline.endMs);
+export type Cells = Answer & Counted;
+
+const rangeOf = ({ timeline, complete }: Cells): Range => ({ from: complete.from, to: timeline.endMs });
+/** Where a column begins. The first and the last are only as wide as their time. */
+const timeOf = ({ timeline, complete }: Cells, step: number): number =>
+  Math.min(Math.max(timeline.startMs + step * timeline.stepMs, complete.from), timeline.endMs);
 
 /** This share of the spans, the fastest, is joined in the lowest row: a few early failures would squeeze all others. */
 const FASTEST = 0.02;
@@ -66,7 +72,7 @@ function offersOf(cells: Cells, area: Area): Offers {
   ].flat();
   const times = { start: `${from}`, end: `${to}`, baselineStart: `${whole.from}`, baselineEnd: `${whole.to}` };
   return {
-    [`Explain these ${brief(spans)}`]: explainHref({
+    [`Explain these ${about(brief(spans), cells.estimate, spans)}`]: explainHref({
       q: queryOf(filterOf(cells.query)),
       ...times,
       minDuration,
@@ -78,17 +84,21 @@ function offersOf(cells: Cells, area: Area): Offers {
 }
 
 function draw(plot: uPlot, cells: Cells): void {
+  const factors = factorsOfPartial(cells.counts.map(sum), cells);
+  const shades = cells.counts.map((column, step) => column.map((spans) => spans * (factors[step] ?? 1)));
+  // One span in a sliver of a step must not set the scale.
   const most = Math.max(...cells.counts.map((column) => Math.max(...column)));
   const x = (step: number): number => Math.round(plot.valToPos(timeOf(cells, step), "x", true));
   const y = (row: number): number => Math.round(plot.valToPos(cells.bounds[row] || 1, "y", true));
-  const gap = Math.min(x(1) - x(0), y(0) - y(1)) >= 5 ? 1 : 0;
+  const stepWidth = (plot.bbox.width * cells.timeline.stepMs) / (cells.timeline.endMs - cells.complete.from);
+  const gap = Math.min(stepWidth, y(0) - y(1)) >= 5 ? 1 : 0;
   plot.ctx.save();
   plot.ctx.fillStyle = paint("accent");
-  for (const [step, column] of cells.counts.entries()) {
+  for (const [step, column] of shades.entries()) {
     for (const [row, spans] of column.entries()) {
       // A single slow span stays visible beside thousands of usual ones.
-      plot.ctx.globalAlpha = spans && 0.14 + 0.86 * Math.sqrt(spans / most);
-      plot.ctx.fillRect(x(step), y(row + 1), x(step + 1) - x(step) - gap, y(row) - y(row + 1) - gap);
+      plot.ctx.globalAlpha = spans && 0.14 + 0.86 * Math.sqrt(Math.min(spans / most, 1));
+      plot.ctx.fillRect(x(step), y(row + 1), Math.max(x(step + 1) - x(step) - gap, 0), y(row) - y(row + 1) - gap);
     }
   }
   plot.ctx.restore();
@@ -98,7 +108,11 @@ function describe(plot: uPlot, cells: Cells): string {
   const [at, nanos] = [plot.posToVal(plot.cursor.left ?? 0, "x"), plot.posToVal(plot.cursor.top ?? 0, "y")];
   const cell = snapped(cells, { from: at, to: at + 1, low: nanos, high: nanos });
   const { low, high = cells.bounds.at(-1) ?? 0 } = cell;
-  return `${time(cell.from)}, ${low ? duration(low) : "up"} to ${duration(high)}: ${counted(spansIn(cells, cell), "span")}`;
+
+  const spans = spansIn(cells, cell);
+  const found = cells.estimate && !spans ? "none in the sample" : aboutCounted(spans, cells.estimate, "span");
+  const soFar = cell.to > cells.complete.to ? " so far" : "";
+  return `${period(cell)}, ${low ? duration(low) : "up"} to ${duration(high)}: ${found}${soFar}`;
 }
 
 interface Look {
@@ -111,13 +125,15 @@ export function Heatmap(props: Look & { heatmap: Cells }): JSX.Element {
   const cells = createMemo(() => withFastestJoined(props.heatmap));
   const [least, most] = [() => cells().bounds[0] || 1, () => cells().bounds.at(-1) ?? 2];
   const extent = (): [number, number] => [least(), most() * (most() / least()) ** HEADROOM];
+  const nothing = (): string =>
+    cells().estimate ? "The sample has no such spans." : "There are no spans in this time.";
   return (
-    <Show when={cells().bounds.length} fallback={<p class="state soft">There are no spans in this time.</p>}>
+    <Show when={cells().bounds.length} fallback={<p class="state soft">{nothing()}</p>}>
       <Plot
         label={`Heatmap of durations over time, up to ${duration(most())}`}
         height={props.height ?? 176}
         range={rangeOf(cells())}
-        data={[[cells().timeline.startMs, cells().timeline.endMs], extent()]}
+        data={[[cells().complete.from, cells().timeline.endMs], extent()]}
         series={[{ paths: () => null, points: { show: false } }]}
         y={{ distr: 3, range: extent() }}
         format={duration}
@@ -140,17 +156,19 @@ function requestsOf(query: string | undefined): string {
 
 /** The heatmap of a query with its caption; without a condition, that of all requests. */
 export function Durations(props: Look & { query: string | undefined; range: Range }): JSX.Element {
-  const load = createLoad(
+  const load = createRefinedLoad(
     () => ({ q: requestsOf(props.query), range: props.range }),
-    ({ q, range }, signal) => heatmap(range, { q }, signal),
+    ({ q, range }, sample, signal) => heatmap(range, { q, sample }, signal),
   );
   return (
     <figure class="captioned heatmap">
       <figcaption>
         <h2>{requestsOf(props.query) === props.query ? "Durations" : "Durations of requests"}</h2>
-        <span class="soft cut">Draw a box to ask why</span>
+        <EstimateNote load={load}>
+          <span class="soft cut">Draw a box to ask why</span>
+        </EstimateNote>
       </figcaption>
-      <Partial message={load.value()?.message} />
+      <Partial message={gapsOf(load.value())} />
       <Loaded load={load} doing="Counting durations">
         {(cells) => <Heatmap {...props} heatmap={cells()} />}
       </Loaded>

@@ -18,6 +18,13 @@ export function stepFor(range: Range, steps: number): number {
   return (SECONDS.find((seconds) => seconds * 1000 * steps >= range.to - range.from) ?? 7 * 86_400) * 1000;
 }
 
+/** A line in a colour of the stylesheet. A value without neighbours has no line, so it is a dot. */
+export function lineSeries(values: (number | null)[], color: string): uPlot.Series {
+  const stroke = paint(color);
+  const alone = [...values.keys()].filter((at) => values[at] != null && (values[at - 1] ?? values[at + 1]) == null);
+  return { stroke, width: 1.5, points: { show: false, filter: () => alone, size: 4, fill: stroke } };
+}
+
 interface Props extends Interaction {
   /** The chart's label for screen readers. */
   label: string;

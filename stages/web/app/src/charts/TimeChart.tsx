@@ -4,10 +4,9 @@ import type { JSX } from "solid-js";
 import type { Range } from "../address";
 import type { Timeline } from "../api/types";
 import { time } from "../format";
-import { paint } from "../theme";
 import { offersOfPart } from "./Offer";
 import type { Mark } from "./Overlay";
-import { Plot } from "./Plot";
+import { lineSeries, Plot } from "./Plot";
 
 export interface Line {
   label: string;
@@ -44,14 +43,7 @@ export function TimeChart(props: Props): JSX.Element {
         Array.from({ length: props.timeline.points }, (_, at) => timeOf(at + 0.5)),
         ...props.lines.map(({ values }) => values),
       ]}
-      series={props.lines.map(({ color, values }) => {
-        const stroke = paint(color.replace(/^--/, ""));
-        // A value without neighbours has no line.
-        const alone = [...values.keys()].filter(
-          (at) => values[at] != null && (values[at - 1] ?? values[at + 1]) == null,
-        );
-        return { stroke, width: 1.5, points: { show: false, filter: () => alone, size: 4, fill: stroke } };
-      })}
+      series={props.lines.map(({ color, values }) => lineSeries(values, color.replace(/^--/, "")))}
       y={{ range: (_plot, _least, most) => [0, most * 1.15 || 1] }}
       format={props.format}
       marks={props.marks}

@@ -5,9 +5,10 @@ import { href, hrefWith, param, type Range, range } from "../address";
 import { differences, instant } from "../api/summaries";
 import type { Comparison } from "../api/types";
 import { isExplained, unresolved } from "../box/check";
-import { count, counted } from "../format";
-import { createLoad } from "../load";
-import { isMetrics, withCondition, withSampling, withStage } from "../query/conditions";
+import { aboutCount, aboutCounted, gapsOf } from "../estimate";
+import { createRefinedLoad } from "../load";
+import { hasSamplingHint, isMetrics, withCondition, withStage } from "../query/conditions";
+import { EstimateNote } from "../ui/EstimateNote";
 import { Choices, useTitle } from "../ui/parts";
 import { Empty, Loaded, Partial } from "../ui/states";
 import { Differences } from "./Differences";
@@ -33,16 +34,17 @@ const selectedOf = (compared: Compared): string => withCondition(countedOf(compa
 
 async function slowest(population: string, range: Range, signal: AbortSignal): Promise<string> {
   const q = withStage(population, "quantile_over_time(duration, 0.5, 0.95)");
-  const { series } = await instant(range, { q }, signal);
+  // An estimate will do for a threshold, and keeps it the same for the exact comparison.
+  const { series } = await instant(range, { q, sample: true }, signal);
   return slowestOf(Number(series[0]?.value ?? 0), Number(series[1]?.value ?? 0));
 }
 
-async function compare({ query, selection, range }: Question, signal: AbortSignal): Promise<Compared> {
+async function compare({ query, selection, range }: Question, sample: boolean, signal: AbortSignal): Promise<Compared> {
   const condition = selection.condition ?? (await slowest(selection.population, range, signal));
   const q = withStage(selection.population, `compare({ ${condition} })`);
   return {
     ...selection,
-    ...(await differences(range, { q: withSampling(q), alike: true }, signal)),
+    ...(await differences(range, { q, alike: true, sample }, signal)),
     query,
     condition,
   };
@@ -57,14 +59,16 @@ export default function Compare(): JSX.Element {
   const selection = createMemo(() =>
     selectionOf(query(), param("by"), param("order") === "slowest" ? SLOWEST : FAILED),
   );
-  const load = createLoad(
+  const load = createRefinedLoad(
     () => (hasWords() || isMetrics(query()) ? undefined : { query: query(), selection: selection(), range: range() }),
     compare,
+    ({ query }) => (hasSamplingHint(query) ? "never" : "atOnce"),
   );
   return (
     <section class="compare">
       <div class="heading">
         <h1>What is different about these spans?</h1>
+        <EstimateNote load={load} />
         <Choices
           label="Selection"
           choices={selectionsOf(query()).map(({ by, label }) => ({
@@ -87,7 +91,7 @@ export default function Compare(): JSX.Element {
           <Loaded load={load} doing="Counting the values of all attributes">
             {(compared) => (
               <div classList={{ stale: load.loading() }}>
-                <Partial message={compared().message} onlySampled={compared().onlySampled} />
+                <Partial message={gapsOf(compared())} />
                 <Result compared={compared()} />
               </div>
             )}
@@ -112,7 +116,10 @@ function NoSpans(): JSX.Element {
 
 function Result(props: { compared: Compared }): JSX.Element {
   const isFailed = (): boolean => props.compared.by === FAILED;
-  const all = (): string => counted(props.compared.selected + props.compared.others, "span");
+  const all = (): string => {
+    const { selected, others, estimate } = props.compared;
+    return `${estimate ? "a sample of " : ""}${aboutCounted(selected + others, estimate, "span")}`;
+  };
   const other = (): JSX.Element => (
     <a class="link" href={hrefWith({ by: props.compared.by === SLOWEST ? FAILED : SLOWEST })}>
       compare the {props.compared.by === SLOWEST ? "failed" : "slowest"} spans
@@ -121,7 +128,7 @@ function Result(props: { compared: Compared }): JSX.Element {
   return (
     <Switch>
       <Match when={props.compared.selected + props.compared.others === 0}>
-        <Empty title="No spans to compare">
+        <Empty title={props.compared.estimate ? "The sample has no spans to compare" : "No spans to compare"}>
           Choose a longer time{props.compared.query && ", or remove a condition"}.
         </Empty>
       </Match>
@@ -180,13 +187,17 @@ function Summary(props: { compared: Compared }): JSX.Element {
   return (
     <p class="summary">
       <a class="link" href={href("search", { q: selectedOf(props.compared) })}>
-        {counted(props.compared.selected, props.compared.by === FAILED ? "failed span" : "span")}
+        {aboutCounted(
+          props.compared.selected,
+          props.compared.estimate,
+          props.compared.by === FAILED ? "failed span" : "span",
+        )}
       </a>
       <Show when={props.compared.by !== FAILED}>
         {" with "}
         <code>{props.compared.condition}</code>
       </Show>
-      {` against ${count(props.compared.others)} ${props.compared.others === 1 ? "other" : "others"}`}
+      {` against ${aboutCount(props.compared.others, props.compared.estimate)} ${props.compared.others === 1 ? "other" : "others"}`}
       {props.compared.among && " of the same operations"}
       <Show when={/[^{}\s]/.test(props.compared.population)}>
         {", all within "}

@@ -2,7 +2,8 @@
 
 import { createSignal, For, type JSX, Show } from "solid-js";
 import type { Comparison, Difference, ValueCount } from "../api/types";
-import { count, counted, percent } from "../format";
+import { about, aboutCount, aboutCounted } from "../estimate";
+import { counted, percent } from "../format";
 import { excluding } from "../query/conditions";
 import { Service } from "../ui/parts";
 import { Partial } from "../ui/states";
@@ -113,8 +114,9 @@ function Cells(props: { value: ValueCount; difference: Difference; table: Table 
   const unequal = (): string =>
     props.value.literal ? excluding(name(), props.value.literal, props.difference.everywhere) : `${name()} = nil`;
   const share = (side: "selected" | "others"): number => props.value[side] / props.table.comparison[side];
+  const estimate = () => props.table.comparison.estimate;
   const spans = (side: "selected" | "others"): string =>
-    `${count(props.value[side])} of ${counted(props.table.comparison[side], "span")}`;
+    `${aboutCount(props.value[side], estimate())} of ${aboutCounted(props.table.comparison[side], estimate(), "span")}`;
   return (
     <>
       <td class="value cut">
@@ -139,8 +141,8 @@ function Cells(props: { value: ValueCount; difference: Difference; table: Table 
           )}
         </For>
       </td>
-      <td class="share number">{percent(share("selected"))}</td>
-      <td class="share number soft">{percent(share("others"))}</td>
+      <td class="share number">{about(percent(share("selected")), estimate(), props.table.comparison.selected)}</td>
+      <td class="share number soft">{about(percent(share("others")), estimate(), props.table.comparison.others)}</td>
       <td class="narrowing number">
         <Show when={props.table.narrowedHref}>
           <a class="link" href={props.table.narrowedHref?.(equal())} aria-label={`Only ${equal()}`}>

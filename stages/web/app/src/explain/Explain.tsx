@@ -4,10 +4,11 @@ import { For, type JSX, Show } from "solid-js";
 import { href, hrefWith, param, type Range, range } from "../address";
 import { changes } from "../api/changes";
 import { explain } from "../api/explain";
-import type { Explanation } from "../api/types";
+import type { Explanation, Side } from "../api/types";
 import { isExplained, unresolved } from "../box/check";
 import { Durations } from "../charts/Heatmap";
-import { count, millis, percent, period } from "../format";
+import { about, aboutCount, describeSample } from "../estimate";
+import { millis, percent, period } from "../format";
 import { createLoad } from "../load";
 import { filterOf } from "../query/conditions";
 import { nanosOf } from "../query/slow";
@@ -16,10 +17,9 @@ import { Choices, Copy, useTitle } from "../ui/parts";
 import { Loaded, Partial } from "../ui/states";
 import { contextOf, Findings, searchHref } from "./Findings";
 import { MeanRequest } from "./MeanRequest";
-import type { Sides } from "./operations";
+import { estimateOf, type Sides } from "./operations";
 import {
   BASELINE_PARAMETERS,
-  baselineOfOrder,
   baselinesOf,
   linkedBaseline,
   type Question,
@@ -53,11 +53,12 @@ const ADVICE: Record<string, string> = {
   tooFew: "Choose a longer time or another baseline, or remove a condition.",
 };
 
-const linked = (): Question => Object.fromEntries(["q", ...BASELINE_PARAMETERS].map((name) => [name, param(name)]));
-const against = (): string | undefined =>
-  param("against") ??
-  linkedBaseline(linked(), range()) ??
-  (param("words") ? baselineOfOrder(param("order")) : undefined);
+const linked = (): Question => ({
+  ...Object.fromEntries(["q", ...BASELINE_PARAMETERS].map((name) => [name, param(name)])),
+  // `slow` among words is in the URL as an order.
+  slowest: param("words") && param("order") === "slowest" ? "true" : undefined,
+});
+const against = (): string | undefined => param("against") ?? linkedBaseline(linked(), range());
 const labelsOf = ({ against, baselineName }: Answered): Sides<string> =>
   LABELS[against ?? baselineName] ?? { baseline: "Baseline", window: "These" };
 
@@ -94,6 +95,11 @@ function Baselines(props: { used: string | undefined }): JSX.Element {
   );
 }
 
+function sampleOf(side: Side): string | undefined {
+  const estimate = estimateOf(side);
+  return estimate && describeSample(estimate);
+}
+
 function Compared(props: { answer: Answered }): JSX.Element {
   return (
     <table class="sides" aria-label="What is compared">
@@ -118,12 +124,13 @@ function Compared(props: { answer: Answered }): JSX.Element {
                   </td>
                   <td class="number">
                     <a class="link" href={searchHref(side.query, side)} title={side.query}>
-                      {side.sampled < side.requests && "≈ "}
-                      {count(side.requests)}
+                      {aboutCount(side.requests, estimateOf(side))}
                     </a>
                   </td>
-                  <td class="number">{side.requests > 0 && millis(side.meanMs)}</td>
-                  <td class="number">{side.requests > 0 && percent(side.errorShare)}</td>
+                  <td class="number" title={sampleOf(side)}>
+                    {side.requests > 0 && about(millis(side.meanMs), estimateOf(side))}
+                  </td>
+                  <td class="number">{side.requests > 0 && about(percent(side.errorShare), estimateOf(side))}</td>
                 </tr>
               )}
             </Show>

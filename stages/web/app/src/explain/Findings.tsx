@@ -4,10 +4,11 @@ import { For, type JSX, Show } from "solid-js";
 import { href } from "../address";
 import type { Explanation, Finding, Side } from "../api/types";
 import { withoutEnvironment } from "../environment";
+import { about } from "../estimate";
 import { change, counted } from "../format";
 import { sentence } from "../sentence";
 import { Dot } from "../ui/parts";
-import { toneOf } from "./operations";
+import { estimateOf, noiseOf, toneOf } from "./operations";
 
 export function searchHref(query: string, side: Side): string {
   return href("search", { q: withoutEnvironment(query), from: side.startMs, to: side.endMs });
@@ -79,8 +80,13 @@ export function Findings(props: { answer: Explanation }): JSX.Element {
   return (
     <>
       {sure.length > 0 && list(sure, "Findings")}
-      <Show when={answer.verdict === "changed" && Math.abs(rest) >= answer.window.meanMs / 100}>
-        <p class="soft remainder">Everything else changes the mean by {change(rest)}.</p>
+      <Show
+        when={answer.verdict === "changed" && Math.abs(rest) >= Math.max(answer.window.meanMs / 100, noiseOf(answer))}
+      >
+        <p class="soft remainder">
+          Everything else changes the mean by{" "}
+          {about(change(rest), estimateOf(answer.window) ?? estimateOf(answer.baseline))}.
+        </p>
       </Show>
       <Show when={unsure.length}>
         <details class="remainder">

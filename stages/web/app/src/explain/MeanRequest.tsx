@@ -12,7 +12,7 @@ import { Choices } from "../ui/parts";
 import { Empty } from "../ui/states";
 import { inTracesWith, searchHref } from "./Findings";
 import { Flames } from "./Flames";
-import { type Call, operationsOf, type SideName, type Sides } from "./operations";
+import { type Call, estimateOf, operationsOf, type SideName, type Sides } from "./operations";
 import { Tree } from "./Tree";
 
 const FORMS = { Tree: undefined, "Flame graph": "flame", Attributes: "attributes" };
@@ -68,7 +68,7 @@ export function MeanRequest(props: { answer: Explanation; labels: Sides<string> 
           <span class="soft wide">
             {isAttributes()
               ? "What sets the spans of the first finding apart"
-              : "Time on the critical path; the parts add up"}
+              : `Time on the critical path; the parts add up${props.answer.baseline ? ". Changes that may be chance are left out" : ""}`}
           </span>
         </div>
         <Choices
@@ -88,6 +88,7 @@ export function MeanRequest(props: { answer: Explanation; labels: Sides<string> 
             root={root}
             sides={SIDES.filter((side) => root.own[side].calls > 0)}
             labels={props.labels}
+            estimate={estimateOf(props.answer.window) ?? estimateOf(props.answer.baseline)}
           />
         )}
       </Show>

@@ -1,6 +1,7 @@
 // The mean request as a table. A folded row has the time of its descendants, so the rows in view always add up.
 
 import { createMemo, createSignal, For, type JSX, Show } from "solid-js";
+import { about, type Estimate } from "../estimate";
 import { change, millis, percent, shortName } from "../format";
 import { Dot } from "../ui/parts";
 import { type Call, isWait, rowsOf, type SideName, type Sides, toneOf } from "./operations";
@@ -13,22 +14,40 @@ interface Props {
   /** The sides that have this operation. */
   sides: SideName[];
   labels: Sides<string>;
+  estimate: Estimate | undefined;
 }
 
 const calls = (mean: number): string => String(mean >= 10 ? Math.round(mean) : Number(mean.toPrecision(2)));
 
-function Times(props: { values: Call["own"]; sides: SideName[] }): JSX.Element {
+/** With `isTotal`, the times include those of the descendants. */
+function Times(props: {
+  call: Call;
+  isTotal: boolean;
+  sides: SideName[];
+  estimate: Estimate | undefined;
+}): JSX.Element {
+  const values = (): Call["own"] => (props.isTotal ? props.call.total : props.call.own);
+  const hasChanged = (): boolean | undefined => props.call.node.changed?.[props.isTotal ? "totalMs" : "ms"];
   return (
     <>
       <For each={props.sides}>
         {(side) => (
           <td class="number" classList={{ "soft wide": side !== props.sides.at(-1) }}>
-            {props.values[side].calls ? millis(props.values[side].ms) : "none"}
+            {values()[side].calls ? about(millis(values()[side].ms), props.estimate) : "none"}
           </td>
         )}
       </For>
       <Show when={props.sides.length > 1}>
-        <td class="number delta">{change(props.values.window.ms - props.values.baseline.ms)}</td>
+        <Show
+          when={hasChanged()}
+          fallback={
+            <td class="number soft" title="No more than chance">
+              –
+            </td>
+          }
+        >
+          <td class="number delta">{about(change(values().window.ms - values().baseline.ms), props.estimate)}</td>
+        </Show>
       </Show>
     </>
   );
@@ -39,6 +58,7 @@ function Row(props: {
   sides: SideName[];
   isFolded: boolean;
   longest: number;
+  estimate: Estimate | undefined;
   toggle: () => void;
 }): JSX.Element {
   const { node, children, finding } = props.call;
@@ -73,17 +93,17 @@ function Row(props: {
               class={`failures ${toneOf(finding) === "failing" ? "error" : "soft"}`}
               title="Errors that began here, per call"
             >
-              {percent(errors())} fail here
+              {about(percent(errors()), props.estimate)} fail here
             </span>
           </Show>
         </div>
       </td>
       <td class="number">
-        <Show when={Math.abs(last - first) > 0.2 * Math.max(first, last, 0.5)} fallback={calls(last)}>
+        <Show when={node.changed?.calls && calls(first) !== calls(last)} fallback={calls(last)}>
           {calls(first)} → <b>{calls(last)}</b>
         </Show>
       </td>
-      <Times values={values()} sides={props.sides} />
+      <Times call={props.call} isTotal={props.isFolded} sides={props.sides} estimate={props.estimate} />
       <td class="lengths wide">
         <For each={props.sides}>
           {(side) => <i class={side} style={{ width: `${Math.min(values()[side].ms / props.longest, 1) * 100}%` }} />}
@@ -129,6 +149,7 @@ export function Tree(props: Props): JSX.Element {
               sides={props.sides}
               isFolded={isFolded(call)}
               longest={longest()}
+              estimate={props.estimate}
               toggle={() => setChosen(new Map(chosen()).set(call, !isFolded(call)))}
             />
           )}
@@ -137,7 +158,7 @@ export function Tree(props: Props): JSX.Element {
       <tfoot>
         <tr>
           <td colspan="2">In all{rows().some(({ node }) => node.background) && ", without the background"}</td>
-          <Times values={props.root.total} sides={props.sides} />
+          <Times call={props.root} isTotal sides={props.sides} estimate={props.estimate} />
           <td class="wide" />
         </tr>
       </tfoot>

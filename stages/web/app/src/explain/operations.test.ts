@@ -5,7 +5,8 @@ import type { Finding, TreeNode } from "../api/types";
 import { operationsOf, rowsOf } from "./operations";
 
 function node(depth: number, name: string, calls: number, ms: number, background = false): TreeNode {
-  return { depth, name, kind: "operation", service: "shop", background, window: { calls, ms, errors: 0 } };
+  const changed = { calls: false, ms: false, totalMs: false };
+  return { depth, name, kind: "operation", service: "shop", background, window: { calls, ms, errors: 0 }, changed };
 }
 
 test("times are those of one request of the operation, and a queue is no part of its duration", () => {

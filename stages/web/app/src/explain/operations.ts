@@ -1,6 +1,7 @@
 // The mean request of each operation. The API's values are means over all requests; these are over one operation.
 
-import type { Explanation, Finding, NodeValues, TreeNode } from "../api/types";
+import type { Explanation, Finding, NodeValues, Side, TreeNode } from "../api/types";
+import type { Estimate } from "../estimate";
 
 export type SideName = "baseline" | "window";
 export type Sides<T> = Record<SideName, T>;
@@ -46,6 +47,18 @@ export function operationsOf({ tree, findings }: Pick<Explanation, "tree" | "fin
     return { node, children, own, total, finding: findings[place], rank };
   };
   return siblings(0).sort((a, b) => (a.rank === b.rank ? 0 : a.rank - b.rank));
+}
+
+/** Nothing if all requests of the side were read. */
+export function estimateOf(side: Side | undefined): Estimate | undefined {
+  if (!side || side.sampled >= side.requests) return undefined;
+  return { oneIn: side.requests / side.sampled, margin: side.margin ?? 0 };
+}
+
+/** How far chance moves the difference of the two means, in milliseconds. */
+export function noiseOf({ window, baseline }: Pick<Explanation, "window" | "baseline">): number {
+  const margins = [window, baseline].map((side) => (side ? side.meanMs * (side.margin ?? 0) : 0));
+  return Math.hypot(...margins);
 }
 
 /** A call and its descendants, depth first, without those of folded calls. */

@@ -1,7 +1,7 @@
 // The questions that drags and baselines ask.
 
 import { expect, test } from "vitest";
-import { baselineOfOrder, linkedBaseline, type Question, questionOf, questionOfPart } from "./question";
+import { linkedBaseline, type Question, questionOf, questionOfPart } from "./question";
 
 const RANGE = { from: 1_800_000_600_000, to: 1_800_000_900_000 };
 const EARLIER = { baselineStart: "1800000000000", baselineEnd: "1800000600000" };
@@ -36,7 +36,7 @@ test("a drag over a chart of errors asks about all requests, against the chart b
   expect(questionOfPart(query, RANGE, RANGE).baseline).toBe("before");
 });
 
-test("words that ask for the slowest are compared with the usual requests", () => {
-  expect(baselineOfOrder("slowest")).toBe("usual");
-  expect(baselineOfOrder(undefined)).toBeUndefined();
+test("the wish for the slowest counts only where the server chooses the baseline", () => {
+  expect(questionOf({ slowest: "true" }, RANGE, undefined)).toEqual({ baseline: "auto", slowest: "true" });
+  expect(questionOf({ slowest: "true" }, RANGE, "yesterday")).toEqual({ baseline: "yesterday" });
 });

@@ -43,10 +43,6 @@ export function linkedBaseline(linked: Question, range: Range): string | undefin
   return undefined;
 }
 
-/** The twin of the server's `Baseline::by_default`: `slow` among words is in the URL as an order. */
-export const baselineOfOrder = (order: string | undefined): string | undefined =>
-  order === "slowest" ? "usual" : undefined;
-
 /** Names and labels. `version` is the one that the service ran before its newest. */
 export function baselinesOf(linked: Question, range: Range, version: string | undefined): [string, string][] {
   const ofLinks = { box: "Outside the box", others: "Other requests", time: "Another time" };
@@ -68,7 +64,7 @@ export const versionOf = (baseline = ""): string | undefined => /^version:(.+)/s
 
 /** The question for a baseline that the user or the link has chosen. */
 export function questionOf(linked: Question, range: Range, baseline: string | undefined): Question {
-  if (!baseline) return { q: linked.q, baseline: "auto" };
+  if (!baseline) return { q: linked.q, baseline: "auto", slowest: linked.slowest };
   if (baseline === linkedBaseline(linked, range)) return linked;
 
   // The earlier version may have run only in the time that the link compares with.

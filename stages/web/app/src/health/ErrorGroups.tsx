@@ -1,56 +1,94 @@
 // Errors by origin and message. Those that made requests fail come first, and those that were healed apart.
 
-import { createSignal, Index, type JSX, Show } from "solid-js";
-import { href, MINUTE, range } from "../address";
+import { createSignal, Index, type JSX, Match, Show, Switch } from "solid-js";
+import { href, type Range } from "../address";
 import { errors } from "../api/changes";
-import type { ErrorGroup, Errors, Timeline } from "../api/types";
-import { brief, lasting, shortName } from "../format";
+import type { WithComplete } from "../api/summaries";
+import type { ErrorGroup, Errors, Overview } from "../api/types";
+import { withoutPartialCounts } from "../charts/steps";
+import { about, gapsOf } from "../estimate";
+import { brief, shortName } from "../format";
+import { EstimateNote } from "../ui/EstimateNote";
 import { Service } from "../ui/parts";
 import { Loaded, Partial } from "../ui/states";
-import { createPacedLoad } from "./paced";
+import { reachesEdge } from "./onset";
+import { createPacedRefinedLoad } from "./paced";
 import { Minute } from "./parts";
 import { Sparkline } from "./Sparkline";
 
 const GROUPS_MAX = 100;
 /** Rows of each table that are shown at first. */
 const FIRST = 5;
-/** Errors need full traces, so of a longer range only the end is read, until the user asks for all. */
-const RECENT = 6 * 60 * MINUTE;
 
-const unhealed = (group: ErrorGroup): number => group.count - group.healed;
+/** With `beginsWithData`, its complete time begins later than the range. */
+type Found = WithComplete<Errors> & { beginsWithData: boolean };
+
+const unhealed = (group: ErrorGroup): number => Math.max(group.count - group.healed, 0);
 const isHealed = (group: ErrorGroup): boolean => unhealed(group) === 0;
+/** The number that orders its table. */
+const shownCount = (group: ErrorGroup): number => unhealed(group) || group.healed;
 
-function Group(props: { group: ErrorGroup; timeline: Timeline }): JSX.Element {
+function Times(props: { group: ErrorGroup; found: Found }): JSX.Element {
+  const mark = (): string => (props.found.estimate ? "≈ " : "");
+  return (
+    <>
+      <Switch>
+        <Match when={!reachesEdge(props.group, props.found.complete)}>
+          {mark()}
+          <Minute millis={Date.parse(props.group.first)} />
+        </Match>
+        <Match when={props.found.beginsWithData}>
+          <span title="They occur from the first stored spans on">all along</span>
+        </Match>
+        <Match when={true}>
+          before <Minute millis={props.found.complete.from} />
+        </Match>
+      </Switch>
+      <br />
+      {mark()}
+      <Minute millis={Date.parse(props.group.last)} />
+    </>
+  );
+}
+
+function Group(props: { group: ErrorGroup; found: Found }): JSX.Element {
+  const written = (errors: number): string => about(brief(errors), props.found.estimate);
   return (
     <tr>
       <td class="cut">
-        <a data-row href={href("search", { q: props.group.query })} title={props.group.message}>
+        <a
+          data-row
+          href={href("search", { q: props.group.query })}
+          title={[props.group.message, ...(props.group.details ?? [])].join("\n")}
+        >
           <Service name={props.group.service} />{" "}
           <bdi class="soft">
             {shortName(props.group.operation)}
             {props.group.hosts && ` → ${props.group.hosts.join(", ")}`}
           </bdi>
-          <bdi class="reason">{props.group.message || "no message"}</bdi>
+          <span class="reason">
+            <bdi>{props.group.message || "no message"}</bdi>
+            <Index each={props.group.details}>{(detail) => <bdi class="soft"> · {detail()}</bdi>}</Index>
+          </span>
         </a>
       </td>
       <td class="number">
-        {brief(props.group.count)}
+        {written(shownCount(props.group))}
         <Show when={props.group.healed && !isHealed(props.group)}>
-          <div class="soft">{brief(props.group.healed)} healed</div>
+          <div class="soft">and {written(props.group.healed)} healed</div>
         </Show>
       </td>
       <td class="wide">
         <Sparkline
-          values={props.group.series ?? []}
-          timeline={props.timeline}
+          values={withoutPartialCounts(props.group.series ?? [], props.found)}
+          timeline={props.found.timeline}
+          isSampled={props.found.estimate !== undefined}
           floor={4}
           tone={isHealed(props.group) ? undefined : "failing"}
         />
       </td>
       <td class="number soft wide">
-        <Minute millis={Date.parse(props.group.first)} />
-        <br />
-        <Minute millis={Date.parse(props.group.last)} />
+        <Times group={props.group} found={props.found} />
       </td>
       <td class="number">
         <Show when={props.group.traceID}>
@@ -63,18 +101,20 @@ function Group(props: { group: ErrorGroup; timeline: Timeline }): JSX.Element {
   );
 }
 
-function Groups(props: { found: Errors; healed: boolean }): JSX.Element {
+function Groups(props: { found: Found; healed: boolean }): JSX.Element {
   const [all, setAll] = createSignal(false);
   const groups = (): ErrorGroup[] =>
-    props.found.groups.filter((it) => isHealed(it) === props.healed).sort((a, b) => unhealed(b) - unhealed(a));
+    props.found.groups
+      .filter((group) => isHealed(group) === props.healed)
+      .sort((a, b) => shownCount(b) - shownCount(a));
   return (
     <Show when={groups().length}>
       <table class="origins" aria-label={props.healed ? "Healed errors" : "Errors by origin"}>
         <thead>
           <tr>
             <th>{props.healed ? "Healed: the request succeeded" : "Origin and message"}</th>
-            <th class="number" title="Stored spans in which the error began">
-              Errors
+            <th class="number" title="Stored spans in which the error began" aria-sort="descending">
+              {props.healed ? "Errors" : "Not healed"}
             </th>
             <th class="wide">Over time</th>
             <th class="number wide">First, last</th>
@@ -83,7 +123,7 @@ function Groups(props: { found: Errors; healed: boolean }): JSX.Element {
         </thead>
         <tbody>
           <Index each={groups().slice(0, all() ? undefined : FIRST)}>
-            {(group) => <Group group={group()} timeline={props.found.timeline} />}
+            {(group) => <Group group={group()} found={props.found} />}
           </Index>
         </tbody>
       </table>
@@ -96,37 +136,39 @@ function Groups(props: { found: Errors; healed: boolean }): JSX.Element {
   );
 }
 
-export function ErrorGroups(props: { service?: string }): JSX.Element {
-  const [whole, setWhole] = createSignal(false);
-  const isCut = (): boolean => !whole() && range().to - range().from > RECENT;
-  const found = createPacedLoad(
-    "traces",
-    () => ({ service: props.service, isCut: isCut() }),
-    ({ from, to }, { service, isCut }, signal) =>
-      errors({ from: isCut ? to - RECENT : from, to }, { service, limit: GROUPS_MAX }, signal),
-  );
+/** The time by which the data has begun, if it begins within the range. */
+function dataStartOf(overview: Overview | undefined, range: Range): number | undefined {
+  const since = overview?.comparedSinceMs;
+  return overview && since && since > range.from ? since + overview.timeline.stepMs : undefined;
+}
+
+/** The overview tells when the data begins. */
+export function ErrorGroups(props: { service?: string; overview: Overview | undefined }): JSX.Element {
+  const load = createPacedRefinedLoad("traces", () => ({ service: props.service, limit: GROUPS_MAX }), errors);
+  const withDataStart = (answer: WithComplete<Errors>): Found => {
+    const dataStart = dataStartOf(props.overview, answer.complete);
+    const complete = { ...answer.complete, from: dataStart ?? answer.complete.from };
+    return { ...answer, complete, beginsWithData: dataStart !== undefined };
+  };
+
   return (
     <section>
       <div class="heading">
         <h2>{props.service ? "Errors that began here" : "Errors, by where they began"}</h2>
-        <Show when={isCut()}>
-          <p class="soft">
-            Only the last {lasting(RECENT)}.{" "}
-            <button type="button" class="link" onClick={() => setWhole(true)}>
-              Read the whole range
-            </button>
-          </p>
-        </Show>
+        <EstimateNote load={load} />
       </div>
-      <Loaded load={found} doing="Grouping errors">
-        {(found) => (
+      <Loaded load={load} doing="Grouping errors">
+        {(answer) => (
           <>
-            <Partial message={found().message} />
-            <Show when={found().total} fallback={<p class="soft">No errors in this time.</p>}>
-              <Groups found={found()} healed={false} />
-              <Groups found={found()} healed={true} />
+            <Partial message={gapsOf(answer())} />
+            <Show
+              when={answer().total}
+              fallback={<p class="soft">No errors in {answer().estimate ? "the sample" : "this time"}.</p>}
+            >
+              <Groups found={withDataStart(answer())} healed={false} />
+              <Groups found={withDataStart(answer())} healed={true} />
             </Show>
-            <Show when={found().more}>
+            <Show when={answer().more}>
               <p class="soft show-all">Only the {GROUPS_MAX} most frequent errors are listed.</p>
             </Show>
           </>

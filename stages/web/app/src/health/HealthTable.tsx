@@ -5,6 +5,7 @@ import { href } from "../address";
 import type { Numbers } from "../api/changes";
 import { explainHref } from "../api/explain";
 import type { Timeline } from "../api/types";
+import { about, type Estimate } from "../estimate";
 import { duration, ESTIMATED, percent, rate } from "../format";
 import { withCondition } from "../query/conditions";
 import { QUANTILE_ERROR, slowerThan } from "../query/slow";
@@ -18,6 +19,7 @@ interface Props<T> {
   headings: [string, string, string];
   rows: T[];
   timeline: Timeline;
+  estimate?: Estimate;
   marks: (row: T) => { at: number }[];
   /** The link of the row. */
   Name: (props: { row: T }) => JSX.Element;
@@ -27,7 +29,11 @@ interface Props<T> {
 }
 
 /** A number that leads to its requests, if there are any. */
-export function Figure(props: { numbers: Numbers; of: "rate" | "errors" | "latency" }): JSX.Element {
+export function Figure(props: {
+  numbers: Numbers;
+  of: "rate" | "errors" | "latency";
+  estimate?: Estimate;
+}): JSX.Element {
   const figure = () => {
     const { query, requests, errors, p95 } = props.numbers;
     // A mean rate would hide that it is zero now.
@@ -43,14 +49,15 @@ export function Figure(props: { numbers: Numbers; of: "rate" | "errors" | "laten
         }
       : { text: duration(p95), which: "slowest", q: slowerThan(query, p95 * (1 - QUANTILE_ERROR)), order: "slowest" };
   };
+  const text = (): string => about(figure().text, props.estimate, props.numbers.requests);
   return (
-    <Show when={figure().q} fallback={<span class="amount soft">{figure().text}</span>}>
+    <Show when={figure().q} fallback={<span class="amount soft">{text()}</span>}>
       <a
         class={`amount ${tones(props.numbers)[props.of] ?? ""}`}
         href={href("search", { q: figure().q, order: figure().order })}
         title={`Show the ${figure().which}`}
       >
-        {figure().text}
+        {text()}
       </a>
     </Show>
   );
@@ -93,7 +100,7 @@ export function HealthTable<T extends Numbers>(props: Props<T>): JSX.Element {
                 {(measure) => (
                   <td class="measure">
                     <div>
-                      <Figure numbers={row()} of={measure().of} />
+                      <Figure numbers={row()} of={measure().of} estimate={props.estimate} />
                       <Sparkline
                         values={row().curves[measure().curve]}
                         floor={measure().floor}
@@ -105,7 +112,9 @@ export function HealthTable<T extends Numbers>(props: Props<T>): JSX.Element {
                   </td>
                 )}
               </Index>
-              <td class="median number soft">{row().requests ? duration(row().p50) : "–"}</td>
+              <td class="median number soft">
+                {row().requests ? about(duration(row().p50), props.estimate, row().requests) : "–"}
+              </td>
               <td class="trends">
                 <Index each={row().trends}>
                   {(trend) => (

@@ -12,6 +12,8 @@ interface Props {
   /** The top is at least this value, so that noise stays low. */
   floor?: number;
   marks?: { at: number }[];
+  /** The values are counts from a sample, in which zero means only that it has no span. */
+  isSampled?: boolean;
 }
 
 /** More points look like noise at this size. */
@@ -27,7 +29,9 @@ function averaged(values: Curve, size: number): Curve {
 
 export function Sparkline(props: Props): JSX.Element {
   const size = (): number => Math.ceil(props.values.length / POINTS_MAX) || 1;
-  const values = createMemo(() => averaged(props.values, size()));
+  const values = createMemo(() =>
+    averaged(props.values, size()).map((value) => (props.isSampled && value === 0 ? null : value)),
+  );
   const width = (): number => Math.max(values().length - 1, 1);
   const paths = createMemo(() => {
     const top = Math.max(props.floor ?? 0, ...values().map(Number)) || 1;

@@ -2,28 +2,68 @@
 
 import { createMemo } from "solid-js";
 import { last, MINUTE, type Range, range } from "../address";
-import { createLoad, type Load } from "../load";
+import type { Estimated } from "../estimate";
+import { createLoad, createRefinedLoad, type Load, type RefinedLoad } from "../load";
 
 /** A refresh waits this many times as long as the last answer took: for counts, and for what reads full traces. */
 const PAUSES = { counts: 10, traces: 100 };
 const PAUSE_MAX = 5 * MINUTE;
 
-/** Loads at once for other parameters or another choice of range, and after a pause if the range has only moved on. */
-export function createPacedLoad<P, T>(
-  reads: keyof typeof PAUSES,
-  params: () => P,
-  fetch: (range: Range, params: P, signal: AbortSignal) => Promise<T>,
-): Load<T> {
+type Fetch<P, T> = (range: Range, params: P, signal: AbortSignal) => Promise<T>;
+
+interface Question<P> {
+  range: Range;
+  params: P;
+  /** What the user has chosen. It stays the same while the range only moves on. */
+  choice: string;
+}
+
+interface Pace<P> {
+  question: () => Question<P>;
+  /** Passes an answer on, and sets the pause by how long it took. */
+  timed: <T>(answer: Promise<T>, signal: AbortSignal) => Promise<T>;
+}
+
+function createPace<P>(reads: keyof typeof PAUSES, params: () => P): Pace<P> {
   let due = 0;
   const question = createMemo(
     () => ({ range: range(), params: params(), choice: JSON.stringify([last() ?? range(), params()]) }),
     undefined,
     { equals: (a, b) => a.choice === b.choice && Date.now() < due },
   );
-  return createLoad(question, ({ range, params }, signal) => {
+
+  const timed = <T>(answer: Promise<T>, signal: AbortSignal): Promise<T> => {
     const began = Date.now();
-    return fetch(range, params, signal).finally(() => {
-      due = Date.now() + Math.min(PAUSES[reads] * (Date.now() - began), PAUSE_MAX);
+    // A range that moves on must not end a running request.
+    due = Infinity;
+    return answer.finally(() => {
+      if (!signal.aborted) due = Date.now() + Math.min(PAUSES[reads] * (Date.now() - began), PAUSE_MAX);
     });
-  });
+  };
+  return { question, timed };
+}
+
+/** Loads at once for other parameters or another choice of range, and after a pause if the range has only moved on. */
+export function createPacedLoad<P, T>(reads: keyof typeof PAUSES, params: () => P, fetch: Fetch<P, T>): Load<T> {
+  const { question, timed } = createPace(reads, params);
+  return createLoad(question, ({ range, params }, signal) => timed(fetch(range, params, signal), signal));
+}
+
+/** The same for a route that can estimate. Each choice gets one exact scan, and further ones only on request. */
+export function createPacedRefinedLoad<P, T extends Estimated>(
+  reads: keyof typeof PAUSES,
+  params: () => P,
+  fetch: Fetch<NoInfer<P> & { sample: boolean }, T>,
+): RefinedLoad<T> {
+  const { question, timed } = createPace(reads, params);
+  let scannedChoice: string | undefined;
+
+  return createRefinedLoad(
+    question,
+    ({ range, params, choice }, sample, signal) => {
+      if (!sample) scannedChoice = choice;
+      return timed(fetch(range, { ...params, sample }, signal), signal);
+    },
+    ({ choice }) => (choice === scannedChoice ? "onRequest" : "atOnce"),
+  );
 }

@@ -97,6 +97,15 @@ export default function Home(): JSX.Element {
       </Empty>
     </Show>
   );
+  // These are made before the overview is there, so that their requests do not wait for it.
+  const halves = (
+    <Show when={!isEmpty()}>
+      <div class="halves">
+        <ErrorGroups overview={overview.value()} />
+        <RequestKinds />
+      </div>
+    </Show>
+  );
   return (
     <>
       <h1 class="unseen">What is going on</h1>
@@ -116,10 +125,7 @@ export default function Home(): JSX.Element {
                   </Show>
                 </section>
                 <Services overview={answer()} />
-                <div class="halves">
-                  <ErrorGroups />
-                  <RequestKinds />
-                </div>
+                {halves}
               </div>
             </Show>
           </>

@@ -6,9 +6,11 @@ import { breakdown } from "../api/changes";
 import { explain, explainHref } from "../api/explain";
 import type { BreakdownRow, Explanation } from "../api/types";
 import { serviceColor } from "../colors";
+import { type Estimate, gapsOf } from "../estimate";
 import { duration, ESTIMATED, percent, shortName } from "../format";
 import { Figure } from "../health/HealthTable";
-import { createPacedLoad } from "../health/paced";
+import { createPacedLoad, createPacedRefinedLoad } from "../health/paced";
+import { EstimateNote } from "../ui/EstimateNote";
 import { Dot } from "../ui/parts";
 import { Loaded, Partial } from "../ui/states";
 import { type Spent, spentBy } from "./spent";
@@ -37,8 +39,10 @@ function Shares(props: { spent: Spent }): JSX.Element {
   );
 }
 
-function Kind(props: { row: BreakdownRow; tree: Explanation["tree"] }): JSX.Element {
+function Kind(props: { row: BreakdownRow; tree: Explanation["tree"]; estimate: Estimate | undefined }): JSX.Element {
   const [service, operation] = [(): string => props.row.values[0] ?? "", (): string => props.row.values[1] ?? ""];
+  // A sample may lack the slowest request.
+  const slowest = (): string => `${props.estimate ? "≥ " : ""}${duration(props.row.max)}`;
   return (
     <tr>
       <td class="cut">
@@ -53,9 +57,9 @@ function Kind(props: { row: BreakdownRow; tree: Explanation["tree"] }): JSX.Elem
         </a>
       </td>
       <td class="number">
-        <Figure numbers={props.row} of="latency" />
+        <Figure numbers={props.row} of="latency" estimate={props.estimate} />
       </td>
-      <td class="number soft wide">{props.row.requests ? duration(props.row.max) : "–"}</td>
+      <td class="number soft wide">{props.row.requests ? slowest() : "–"}</td>
       <td class="cut">
         <a class="where" href={explainHref({ q: props.row.query, baseline: "none" })}>
           <Show when={spentBy(props.tree, service(), operation())} fallback={<span class="link">Explain</span>}>
@@ -69,7 +73,7 @@ function Kind(props: { row: BreakdownRow; tree: Explanation["tree"] }): JSX.Elem
 
 export function RequestKinds(): JSX.Element {
   const [limit, setLimit] = createSignal(FIRST);
-  const kinds = createPacedLoad(
+  const kinds = createPacedRefinedLoad(
     "counts",
     () => ({ q: ROOTS, by: ["service", "operation"], limit: limit() }),
     breakdown,
@@ -79,6 +83,7 @@ export function RequestKinds(): JSX.Element {
     <section>
       <div class="heading">
         <h2>Where requests spend their time</h2>
+        <EstimateNote load={kinds} />
         <a class="link" href={href("search", { order: "slowest" })}>
           Slowest traces
         </a>
@@ -86,7 +91,7 @@ export function RequestKinds(): JSX.Element {
       <Loaded load={kinds} doing="Timing requests">
         {(kinds) => (
           <>
-            <Partial message={kinds().message ?? mean.error()?.message ?? mean.value()?.message} />
+            <Partial message={gapsOf(kinds()) ?? mean.error()?.message ?? mean.value()?.message} />
             <Show when={kinds().rows.length} fallback={<p class="soft">No root spans in this time.</p>}>
               <table class="spent" aria-label="Kinds of requests">
                 <thead>
@@ -100,7 +105,9 @@ export function RequestKinds(): JSX.Element {
                   </tr>
                 </thead>
                 <tbody>
-                  <Index each={kinds().rows}>{(row) => <Kind row={row()} tree={mean.value()?.tree ?? []} />}</Index>
+                  <Index each={kinds().rows}>
+                    {(row) => <Kind row={row()} tree={mean.value()?.tree ?? []} estimate={kinds().estimate} />}
+                  </Index>
                 </tbody>
               </table>
             </Show>

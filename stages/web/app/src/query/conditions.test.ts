@@ -5,13 +5,13 @@ import {
   attributeName,
   conditionsOf,
   hasCondition,
+  hasSamplingHint,
   isMetrics,
   literalOf,
   quote,
   withCondition,
   withEachFilter,
   withoutCondition,
-  withSampling,
   withStage,
 } from "./conditions";
 
@@ -75,10 +75,7 @@ test("each filter can be changed, and braces in strings are none", () => {
   );
 });
 
-test("the hint for sampling joins other hints, and yields to the user's own", () => {
-  expect(["{ } // all", "{ } with(a=1)", "{ } with(sample=false)"].map(withSampling)).toEqual([
-    "{ } with(sample=true)",
-    "{ } with(sample=true, a=1)",
-    "{ } with(sample=false)",
-  ]);
+test("only a hint says how a query is sampled", () => {
+  const queries = ["{ } with(a=1, sample=false)", "{ } with(trace_sample=0.1)", "{ } with(a=1)", '{ name = "sample" }'];
+  expect(queries.map(hasSamplingHint)).toEqual([true, true, false, false]);
 });

@@ -61,14 +61,10 @@ export function withEachFilter(query: string, change: (filter: string) => string
   }, query);
 }
 
-/** The query with the hint that lets the server sample many spans, unless it has that hint already. */
-export function withSampling(query: string): string {
+/** Whether a query says itself how it is sampled, by one of the names of that hint. */
+export function hasSamplingHint(query: string): boolean {
   const hints = tokensOf(query).slice(bodyOf(query).length);
-  if (hints.some(({ text }) => text === "sample")) return query;
-  const open = hints[1]?.to;
-  return open
-    ? `${query.slice(0, open)}sample=true, ${query.slice(open)}`
-    : `${spanned(query, bodyOf(query))} with(sample=true)`;
+  return hints.some(({ text }) => /^(trace_|span_)?sample$/.test(text));
 }
 
 export function queryOf(conditions: string[]): string {

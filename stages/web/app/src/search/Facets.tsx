@@ -1,12 +1,15 @@
 // The values that divide the matching spans. A click adds one to the query, or takes it out again.
 
 import { Index, type JSX, Show } from "solid-js";
-import { hrefWith } from "../address";
+import { hrefWith, range } from "../address";
+import { facets } from "../api/summaries";
 import type { Facets as Answer, Facet } from "../api/types";
-import { brief, counted, shortName } from "../format";
-import type { Load } from "../load";
+import { about, aboutCounted, type Estimate, gapsOf } from "../estimate";
+import { brief, shortName } from "../format";
+import { createRefinedLoad, type RefinedLoad } from "../load";
 import { excluding, hasCondition, withCondition, withoutCondition } from "../query/conditions";
 import { SERVICE } from "../query/known";
+import { EstimateNote } from "../ui/EstimateNote";
 import { Dot } from "../ui/parts";
 import { Loaded, Partial } from "../ui/states";
 
@@ -19,10 +22,22 @@ const TITLES: Record<string, string> = {
   statusMessage: "Message",
 };
 
+/** Facets read all attributes of their spans. For more, a search would keep the server busy until the timeout. */
+const EXACT_SPANS_MAX = 20_000_000;
+
+export function createFacets(query: () => string): RefinedLoad<Answer> {
+  return createRefinedLoad(
+    () => ({ q: query(), range: range() }),
+    ({ q, range }, sample, signal) => facets(range, { q, sample }, signal),
+    (_, estimate) => (estimate.spans > EXACT_SPANS_MAX ? "onRequest" : "atOnce"),
+  );
+}
+
 function Value(props: {
   attribute: string;
   value: Facet["values"][number];
   spans: number;
+  estimate: Estimate | undefined;
   isEverywhere: boolean;
   query: string;
 }): JSX.Element {
@@ -34,7 +49,7 @@ function Value(props: {
       <i class="share" style={{ width: `${(props.value.count / props.spans) * 100}%` }} />
       <a
         href={to((isOn() ? withoutCondition : withCondition)(props.query, condition()))}
-        title={`${props.value.value}: ${counted(props.value.count, "span")}`}
+        title={`${props.value.value}: ${aboutCounted(props.value.count, props.estimate, "span")}`}
         aria-current={isOn() ? "true" : undefined}
       >
         <Show when={props.attribute === SERVICE}>
@@ -43,7 +58,7 @@ function Value(props: {
         <span class="cut" classList={{ error: condition() === "status = error" }}>
           {shortName(props.value.value) || (props.attribute === SERVICE ? "no service" : "empty")}
         </span>
-        <span class="soft">{brief(props.value.count)}</span>
+        <span class="soft">{about(brief(props.value.count), props.estimate, props.value.count)}</span>
       </a>
       <a
         class="link other"
@@ -60,10 +75,10 @@ function Value(props: {
   );
 }
 
-export function Facets(props: { load: Load<Answer>; query: string }): JSX.Element {
+export function Facets(props: { load: RefinedLoad<Answer>; query: string }): JSX.Element {
   return (
     <aside class="facets" classList={{ stale: props.load.loading() }} aria-label="Facets">
-      <Partial message={props.load.value()?.message} onlySampled={props.load.value()?.onlySampled} />
+      <Partial message={gapsOf(props.load.value())} />
       <Loaded load={props.load} doing="Counting values">
         {(answer) => (
           <Index
@@ -81,6 +96,7 @@ export function Facets(props: { load: Load<Answer>; query: string }): JSX.Elemen
                         attribute={facet().attribute}
                         value={value()}
                         spans={answer().spans}
+                        estimate={answer().estimate}
                         isEverywhere={facet().spans === answer().spans}
                         query={props.query}
                       />
@@ -92,6 +108,7 @@ export function Facets(props: { load: Load<Answer>; query: string }): JSX.Elemen
           </Index>
         )}
       </Loaded>
+      <EstimateNote load={props.load} />
     </aside>
   );
 }

@@ -1,87 +1,154 @@
-// The matching spans over time, the failed ones in red.
+// The matching spans over time, the failed ones in red. Bars that may be too low, or are uncertain, are pale.
 
 import { type JSX, Show } from "solid-js";
 import uPlot from "uplot";
 import { href, param, type Range, range } from "../address";
 import { overTime } from "../api/summaries";
+import type { Facets } from "../api/types";
 import { attribute } from "../api/values";
 import { offersOfPart } from "../charts/Offer";
 import { Plot, stepFor } from "../charts/Plot";
-import { brief, count, counted, period } from "../format";
-import { createLoad } from "../load";
-import { withStage } from "../query/conditions";
+import { type Counted, isWhole, stepsOfQuery, timeOfStep } from "../charts/steps";
+import { aboutCount, aboutCounted, type Estimated, gapsOf, OF_UNKNOWN_SAMPLE } from "../estimate";
+import { brief, period } from "../format";
+import { createRefinedLoad } from "../load";
+import { hasSamplingHint, withStage } from "../query/conditions";
 import { paint } from "../theme";
-import { Loaded } from "../ui/states";
+import { EstimateNote } from "../ui/EstimateNote";
+import { Loaded, Partial } from "../ui/states";
+import { samplesByStep } from "./lines";
 
-interface Bars {
-  range: Range;
-  step: number;
-  middles: number[];
-  all: number[];
-  failed: number[];
+interface Bar {
+  all: number;
+  failed: number;
+  /** The interval of an estimate of all spans. */
+  low: number;
+  high: number;
+  /** Whether enough traces support that estimate. */
+  isSupported: boolean;
 }
 
-async function bars(request: { query: string; range: Range }, signal: AbortSignal): Promise<Bars> {
-  const step = stepFor(request.range, Math.min(Math.max(innerWidth / 20, 40), 120));
-  const q = withStage(request.query, "count_over_time() by (status)");
-  const { series } = await overTime(request.range, { q, step: `${step / 1000}s`, exemplars: 1 }, signal);
-  const first = Math.floor(request.range.from / step);
-  const middles = Array.from(
-    { length: Math.ceil(request.range.to / step) - first },
-    (_, at) => (first + at + 0.5) * step,
-  );
-  const [all, failed] = [middles.map(() => 0), middles.map(() => 0)];
-  for (const { labels, samples } of series) {
-    for (const counts of attribute(labels, "status") === "error" ? [all, failed] : [all]) {
-      for (const sample of samples) {
-        // A sample has the time at which its interval ends.
-        const at = Number(sample.timestampMs) / step - 1 - first;
-        if (at in counts) counts[at] = (counts[at] ?? 0) + Number(sample.value);
-      }
+interface Bars extends Counted, Estimated {
+  range: Range;
+  bars: Bar[];
+}
+
+interface Question {
+  query: string;
+  range: Range;
+}
+
+async function fetchBars({ query, range }: Question, sample: boolean, signal: AbortSignal): Promise<Bars> {
+  const stepMs = stepFor(range, Math.min(Math.max(innerWidth / 20, 40), 120));
+  const steps = stepsOfQuery(range, stepMs);
+  const q = withStage(query, "count_over_time() by (status)");
+  const params = { q, step: `${stepMs / 1000}s`, exemplars: 1, hints: true, sample };
+  const { series, estimate, message, onlySampled } = await overTime(range, params, signal);
+
+  const empty = (): Bar => ({ all: 0, failed: 0, low: 0, high: 0, isSupported: !estimate });
+  const bars = Array.from({ length: steps.timeline.points }, empty);
+  for (const ofStatus of series) {
+    const isFailed = attribute(ofStatus.labels, "status") === "error";
+    for (const [step, point] of samplesByStep(ofStatus, steps).entries()) {
+      const bar = bars[step];
+      if (!bar || !point) continue;
+
+      bar.all += Number(point.value);
+      bar.failed += isFailed ? Number(point.value) : 0;
+      bar.low += Number(point.low ?? point.value);
+      bar.high += Number(point.high ?? point.value);
+      bar.isSupported ||= !point.tooFew;
     }
   }
-  return { range: request.range, step, middles, all, failed };
+  return { ...steps, range, bars, estimate, message, onlySampled };
 }
 
-/** `spans` is the number in the range: the first and the last bar reach beyond it. */
-export function Histogram(props: { query: string; spans: number | undefined }): JSX.Element {
-  const load = createLoad(() => ({ query: props.query, range: range() }), bars);
-  const describe = ({ middles, step, all, failed }: Bars, at: number): string => {
-    const from = (middles[at] ?? 0) - step / 2;
-    return `${period({ from, to: from + step })}: ${counted(all[at] ?? 0, "span")}, ${count(failed[at] ?? 0)} failed`;
-  };
-  const bar = (color: string): uPlot.Series => ({
+function describe(answer: Bars, step: number): string {
+  const { timeline, bars, estimate } = answer;
+  const time = period(timeOfStep(timeline, step));
+  const bar = bars[step];
+  if (!bar?.isSupported) return `${time}: too few traces in the sample`;
+
+  const interval = estimate ? ` (${brief(Math.round(bar.low))} to ${brief(Math.round(bar.high))})` : "";
+  const soFar = isWhole(answer, step) ? "" : " so far";
+  const failed = estimate && !bar.failed ? "none of the sample" : aboutCount(bar.failed, estimate);
+  return `${time}: ${aboutCounted(bar.all, estimate, "span")}${interval}${soFar}, ${failed} failed`;
+}
+
+function barSeries(color: string, alpha: number): uPlot.Series {
+  return {
     fill: paint(color),
+    alpha,
     width: 0,
     points: { show: false },
     paths: uPlot.paths.bars?.({ size: [0.85, 48] }),
-  });
+  };
+}
+
+function Chart(props: { answer: Bars; query: string }): JSX.Element {
+  const data = (): uPlot.AlignedData => {
+    const { timeline, bars } = props.answer;
+    const isSure = (bar: Bar, step: number): boolean => bar.isSupported && isWhole(props.answer, step);
+    return [
+      bars.map((_, step) => timeOfStep(timeline, step).from + timeline.stepMs / 2),
+      bars.map((bar, step) => (isSure(bar, step) ? bar.all : null)),
+      bars.map((bar, step) => (isSure(bar, step) ? null : bar.all)),
+      // Errors stand on the axis, where few of them can be seen.
+      bars.map(({ failed }) => failed),
+    ];
+  };
+  const highestStep = (): number => {
+    const counts = props.answer.bars.map(({ all }) => all);
+    return counts.indexOf(Math.max(...counts));
+  };
+
+  return (
+    <Plot
+      label={`Spans over time. Most were at ${describe(props.answer, highestStep())}.`}
+      height={124}
+      range={props.answer.range}
+      data={data()}
+      series={[barSeries("bar", 1), barSeries("bar", 0.35), barSeries("error", 1)]}
+      y={{ range: (_plot, _least, most) => [0, Math.max(most, 2)] }}
+      format={(value) => (Number.isInteger(value) ? brief(value) : "")}
+      offers={(part) => offersOfPart(props.query, part, props.answer.range)}
+      describe={({ cursor }) => (cursor.idx == null ? undefined : describe(props.answer, cursor.idx))}
+    />
+  );
+}
+
+function titleOf(facets: Facets | undefined): string {
+  if (!facets) return "Matching spans";
+
+  // The previous release sends no total.
+  const { spans, exact } = facets.total ?? { spans: facets.spans, exact: !facets.onlySampled };
+  if (!exact && !spans) return "Matching spans";
+  return aboutCounted(spans, exact ? undefined : (facets.estimate ?? OF_UNKNOWN_SAMPLE), "matching span");
+}
+
+/** The facets have the number of spans in the range: the first and the last bar reach beyond it. */
+export function Histogram(props: { query: string; facets: Facets | undefined }): JSX.Element {
+  const load = createRefinedLoad(
+    () => ({ query: props.query, range: range() }),
+    fetchBars,
+    ({ query }) => (hasSamplingHint(query) ? "never" : "atOnce"),
+  );
   return (
     <figure class="captioned histogram">
       <figcaption>
-        <h2>{props.spans === undefined ? "Matching spans" : counted(props.spans, "matching span")}</h2>
-        <span class="soft cut wide">Drag to zoom or explain</span>
+        <h2>{titleOf(props.facets)}</h2>
+        <EstimateNote load={load}>
+          <span class="soft cut wide">Drag to zoom or explain</span>
+        </EstimateNote>
         <Show when={param("q")}>
           <a class="link" href={href("compare", { q: param("q"), words: param("words"), order: param("order") })}>
             What is different?
           </a>
         </Show>
       </figcaption>
+      <Partial message={gapsOf(load.value())} />
       <Loaded load={load} doing="Counting spans">
-        {(bars) => (
-          <Plot
-            label={`Spans over time. Most were at ${describe(bars(), bars().all.indexOf(Math.max(...bars().all)))}.`}
-            height={124}
-            range={bars().range}
-            // Errors stand on the axis, where few of them can be seen.
-            data={[bars().middles, bars().all, bars().failed]}
-            series={[bar("bar"), bar("error")]}
-            y={{ range: (_plot, _least, most) => [0, Math.max(most, 2)] }}
-            format={(value) => (Number.isInteger(value) ? brief(value) : "")}
-            offers={(part) => offersOfPart(props.query, part, bars().range)}
-            describe={({ cursor }) => (cursor.idx == null ? undefined : describe(bars(), cursor.idx))}
-          />
-        )}
+        {(answer) => <Chart answer={answer()} query={props.query} />}
       </Loaded>
     </figure>
   );

@@ -10,11 +10,12 @@ import { QUANTILE_ERROR, slowerThan } from "../query/slow";
 export function OwnTime(props: { query: string }): JSX.Element {
   const isOffered = (): boolean =>
     conditionsOf(props.query)?.every((condition) => !/duration/i.test(condition)) ?? false;
+  // An estimate will do for a threshold.
   const load = createLoad(
     () =>
       isOffered() ? { q: withStage(props.query, "quantile_over_time(duration, 0.95)"), range: range() } : undefined,
     async ({ q, range }, signal) =>
-      Number((await instant(range, { q }, signal)).series[0]?.value ?? 0) * 1e9 * (1 - QUANTILE_ERROR),
+      Number((await instant(range, { q, sample: true }, signal)).series[0]?.value ?? 0) * 1e9 * (1 - QUANTILE_ERROR),
   );
   return (
     <p class="soft own-time">

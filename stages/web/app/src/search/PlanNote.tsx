@@ -12,18 +12,20 @@ export interface PlannedLoad<T> extends Load<T> {
   plan: () => Plan | undefined;
 }
 
-/** As `createLoad`, but it also fetches the plan of a question that turns out to be costly. */
-export function createPlannedLoad<Q, T>(
-  question: () => Q,
-  fetch: (question: Q, signal: AbortSignal, report: Report<T>) => Promise<T>,
-  fetchPlan: (question: Q, signal: AbortSignal) => Promise<Plan>,
-): PlannedLoad<T> {
+interface Planner<Q> {
+  /** Passes the answer to a question on. */
+  watch: <T>(question: Q, answer: Promise<T>, signal: AbortSignal) => Promise<T>;
+  plan: () => Plan | undefined;
+}
+
+/** Fetches the plan of a question that turns out to be costly. */
+export function createPlanner<Q>(fetchPlan: (question: Q, signal: AbortSignal) => Promise<Plan>): Planner<Q> {
   const [costlyQuestion, setCostlyQuestion] = createSignal<Q>();
 
-  const answer = createLoad<Q, T>(question, (asked, signal, report) => {
+  const watch: Planner<Q>["watch"] = (question, answer, signal) => {
     setCostlyQuestion(undefined);
-    return watchCost(fetch(asked, signal, report), signal, () => setCostlyQuestion(() => asked));
-  });
+    return watchCost(answer, signal, () => setCostlyQuestion(() => question));
+  };
 
   // A plan is an extra, so its error is not shown: the query's own answer or error is all that the view needs.
   const plan = createLoad<Q, Plan | undefined>(costlyQuestion, async (asked, signal) => {
@@ -31,7 +33,20 @@ export function createPlannedLoad<Q, T>(
     return explainsCost(fetched) ? fetched : undefined;
   });
 
-  return { ...answer, plan: plan.value };
+  return { watch, plan: plan.value };
+}
+
+/** As `createLoad`, but with the plan of a costly question. */
+export function createPlannedLoad<Q, T>(
+  question: () => Q,
+  fetch: (question: Q, signal: AbortSignal, report: Report<T>) => Promise<T>,
+  fetchPlan: (question: Q, signal: AbortSignal) => Promise<Plan>,
+): PlannedLoad<T> {
+  const { watch, plan } = createPlanner(fetchPlan);
+  const answer = createLoad<Q, T>(question, (asked, signal, report) =>
+    watch(asked, fetch(asked, signal, report), signal),
+  );
+  return { ...answer, plan };
 }
 
 /** A number that is unknown, or does not apply, is a dash. */
@@ -92,6 +107,12 @@ function PlanNote(props: { plan: Plan; isQuiet: boolean }): JSX.Element {
       </Show>
     </div>
   );
+}
+
+/** For results that are shown while their query runs: a plan above them would move them. */
+export function PlanBelow(props: { load: PlannedLoad<unknown> }): JSX.Element {
+  const isQuiet = (): boolean => !props.load.loading() && !props.load.error();
+  return <Show when={props.load.plan()}>{(plan) => <PlanNote plan={plan()} isQuiet={isQuiet()} />}</Show>;
 }
 
 /** The plan stands above results, where it is seen, and below an error, which is read first. */

@@ -4,12 +4,10 @@ import { createEffect, createSignal, type JSX, Match, on, Show, Switch } from "s
 import { href, hrefWith, param, range } from "../address";
 import { hasCode } from "../api/http";
 import type { Search as SearchRequest } from "../api/search";
-import { facets } from "../api/summaries";
 import type { Suggestion } from "../api/types";
 import { isExplained, unresolved } from "../box/check";
 import { Durations } from "../charts/Heatmap";
 import { count, counted } from "../format";
-import { createLoad } from "../load";
 import { conditionsOf, isMetrics, withStage } from "../query/conditions";
 import { SERVICE } from "../query/known";
 import { suggestionsOf } from "../sentence";
@@ -17,9 +15,9 @@ import { createNewest, Earlier } from "../ui/Earlier";
 import { Choices, useTitle } from "../ui/parts";
 import { Suggestions } from "../ui/Suggestions";
 import { Empty, Loaded, Partial, Waiting } from "../ui/states";
-import { Facets } from "./Facets";
+import { createFacets, Facets } from "./Facets";
 import { Histogram } from "./Histogram";
-import { WithPlan } from "./PlanNote";
+import { PlanBelow, WithPlan } from "./PlanNote";
 import { createSearch, Reach } from "./Reach";
 import { Results } from "./Results";
 import { Scatter } from "./Scatter";
@@ -88,11 +86,14 @@ function Traces(): JSX.Element {
   const [step, setStep] = createSignal(0);
   createEffect(on(query, () => setStep(0)));
   const limit = (): number => (isScatter() ? POINTS : (LIMITS[step()] ?? POINTS));
-  const found = createSearch(() => ({ q: withColumns(query()), order: order(), range: range(), limit: limit(), hints: true }));
-  const summary = createLoad(
-    () => ({ q: query(), range: range() }),
-    ({ q, range }, signal) => facets(range, { q, sample: true }, signal),
-  );
+  const found = createSearch(() => ({
+    q: withColumns(query()),
+    order: order(),
+    range: range(),
+    limit: limit(),
+    hints: true,
+  }));
+  const summary = createFacets(query);
   // Counts are limited to a shorter time range than searches.
   const isCounted = (): boolean => !hasCode(summary.error(), "range_too_long");
   const title = (traces: number): string => {
@@ -129,7 +130,7 @@ function Traces(): JSX.Element {
                     }
                   >
                     <div class="overview">
-                      <Histogram query={query()} spans={summary.value()?.spans} />
+                      <Histogram query={query()} facets={summary.value()} />
                       <Durations query={query()} range={range()} height={124} />
                     </div>
                   </Show>
@@ -178,9 +179,8 @@ function Metrics(): JSX.Element {
   const series = createSeries(query);
   return (
     <Show when={!isExplained(series.error())} fallback={<Invalid />}>
-      <WithPlan load={series}>
-        <Series load={series} />
-      </WithPlan>
+      <Series load={series} />
+      <PlanBelow load={series} />
     </Show>
   );
 }

@@ -6,13 +6,15 @@ import { breakdown } from "../api/changes";
 import { explainHref } from "../api/explain";
 import type { BreakdownRow, ServiceHealth } from "../api/types";
 import { attributes } from "../box/names";
+import { gapsOf } from "../estimate";
 import { shortName } from "../format";
 import { HealthTable } from "../health/HealthTable";
-import { createPacedLoad } from "../health/paced";
+import { createPacedRefinedLoad } from "../health/paced";
 import { Minute } from "../health/parts";
 import { deploysOf } from "../health/trouble";
 import { createLoad } from "../load";
 import { conditionsOf, withCondition } from "../query/conditions";
+import { EstimateNote } from "../ui/EstimateNote";
 import { Choices } from "../ui/parts";
 import { withCode } from "../ui/Suggestions";
 import { Loaded, Partial } from "../ui/states";
@@ -67,7 +69,7 @@ function othersThan(row: BreakdownRow, service: ServiceHealth): string | undefin
 
 export function ByAttribute(props: { service: ServiceHealth }): JSX.Element {
   const [limit, setLimit] = createSignal(FIRST);
-  const load = createPacedLoad(
+  const load = createPacedRefinedLoad(
     "counts",
     () => ({ service: props.service.name, by: [by()], limit: limit() }),
     breakdown,
@@ -93,17 +95,19 @@ export function ByAttribute(props: { service: ServiceHealth }): JSX.Element {
           choices={[...NAMED].map(([key, label]) => ({ label, href: hrefWith({ by: key }), on: by() === key }))}
         />
         <AnyAttribute />
+        <EstimateNote load={load} />
       </div>
       <Loaded load={load} doing="Grouping requests">
         {(answer) => (
           <div classList={{ stale: load.loading() }}>
-            <Partial message={answer().message} />
+            <Partial message={gapsOf(answer())} />
             <Show when={answer().hint}>{(hint) => <p class="notice">{withCode(hint())}</p>}</Show>
             <HealthTable
               label={`Requests by ${by()}`}
               headings={[NAMED.get(by()) ?? by(), "Change", "Explain"]}
               rows={answer().rows}
               timeline={answer().timeline}
+              estimate={answer().estimate}
               marks={() => deploysOf(props.service)}
               Name={(it) => (
                 <a data-row href={href("search", { q: it.row.query })} title={it.row.values[0] ?? undefined}>

@@ -4,15 +4,17 @@ import { For, type JSX, Show } from "solid-js";
 import { href } from "../address";
 import { serviceMap } from "../api/summaries";
 import type { Overview } from "../api/types";
-import { brief, ESTIMATED, percent } from "../format";
-import { createPacedLoad } from "../health/paced";
-import { errorShare, isFailing } from "../health/trouble";
-import { callsPerRequest, type Edge, type Graph, remark, timeOf } from "../services/calls";
+import { about } from "../estimate";
+import { brief, ESTIMATED } from "../format";
+import { createPacedRefinedLoad } from "../health/paced";
+import { isFailing } from "../health/trouble";
+import { callsPerRequest, type Edge, figuresOf, type Graph, remark } from "../services/calls";
 import { withDetails } from "../services/details";
+import { EstimateNote } from "../ui/EstimateNote";
 import { Service } from "../ui/parts";
 import { Loaded, Partial } from "../ui/states";
 
-function Neighbour(props: { name: string; type: string | undefined; edge: Edge }): JSX.Element {
+function Neighbour(props: { name: string; type: string | undefined; edge: Edge; map: Graph }): JSX.Element {
   const isService = (): boolean => props.type === "service" && props.name !== "";
   const calls = (): string => href("search", { q: props.edge.query });
   return (
@@ -28,14 +30,14 @@ function Neighbour(props: { name: string; type: string | undefined; edge: Edge }
       </td>
       <td class="number">
         <a class="amount" href={calls()} title="Show these calls">
-          {brief(props.edge.requests)}
+          {about(brief(props.edge.requests), props.map.estimate, props.edge.requests)}
         </a>
       </td>
-      <td class="number wide">{callsPerRequest(props.edge)}</td>
+      <td class="number wide">{callsPerRequest(props.edge, props.map.estimate)}</td>
       <td class="number" classList={{ failing: isFailing(props.edge), soft: !props.edge.errors }}>
-        {percent(errorShare(props.edge))}
+        {figuresOf(props.edge, props.map).errors}
       </td>
-      <td class="number">{timeOf(props.edge.p95)}</td>
+      <td class="number">{figuresOf(props.edge, props.map).p95}</td>
     </tr>
   );
 }
@@ -45,7 +47,12 @@ function Side(props: { map: Graph; service: string; end: "from" | "to"; title: s
   const edges = (): Edge[] => props.map.edges.filter((it) => it[props.end === "to" ? "from" : "to"] === props.service);
   const typeOf = (name: string): string | undefined => props.map.nodes.find((node) => node.name === name)?.type;
   return (
-    <Show when={edges().length} fallback={<p class="soft">{props.none}</p>}>
+    <Show
+      when={edges().length}
+      fallback={
+        <p class="soft">{props.map.estimate ? `The sample has no ${props.title.toLowerCase()}.` : props.none}</p>
+      }
+    >
       <table aria-label={`${props.title}s`}>
         <thead>
           <tr>
@@ -61,20 +68,23 @@ function Side(props: { map: Graph; service: string; end: "from" | "to"; title: s
           </tr>
         </thead>
         <tbody>
-          <For each={edges()}>{(it) => <Neighbour name={it[props.end]} type={typeOf(it[props.end])} edge={it} />}</For>
+          <For each={edges()}>
+            {(it) => <Neighbour name={it[props.end]} type={typeOf(it[props.end])} edge={it} map={props.map} />}
+          </For>
         </tbody>
       </table>
     </Show>
   );
 }
 
-export function Neighbours(props: { service: string; overview: Overview }): JSX.Element {
-  const calls = createPacedLoad("traces", () => ({}), serviceMap);
-  const load = withDetails(calls, () => props.overview);
+export function Neighbours(props: { service: string; overview: Overview | undefined }): JSX.Element {
+  const calls = createPacedRefinedLoad("traces", () => ({}), serviceMap);
+  const load = withDetails(calls, () => props.overview, props.service);
   return (
     <section class="neighbours">
       <div class="heading">
         <h2>Callers and callees</h2>
+        <EstimateNote load={load} />
         <a class="link" href={href("services", { around: props.service })}>
           On the map
         </a>

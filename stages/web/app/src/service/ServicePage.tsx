@@ -8,16 +8,18 @@ import { heatmap } from "../api/heatmap";
 import type { Change, Overview, ServiceHealth, Timeline } from "../api/types";
 import { Heatmap } from "../charts/Heatmap";
 import { TimeChart } from "../charts/TimeChart";
+import { gapsOf } from "../estimate";
 import { duration, ESTIMATED, percent, rate } from "../format";
 import { Changes } from "../health/Changes";
 import { ErrorGroups } from "../health/ErrorGroups";
 import { Figure } from "../health/HealthTable";
-import { createPacedLoad } from "../health/paced";
+import { createPacedLoad, createPacedRefinedLoad } from "../health/paced";
 import { Minute, Version } from "../health/parts";
 import { deploysOf } from "../health/trouble";
 import { quote } from "../query/conditions";
 import { SERVICE } from "../query/known";
 import { createNewest, Earlier } from "../ui/Earlier";
+import { EstimateNote } from "../ui/EstimateNote";
 import { LogsLink } from "../ui/LogsLink";
 import { Service, useTitle } from "../ui/parts";
 import { Empty, Extrapolated, Loaded, Partial } from "../ui/states";
@@ -71,17 +73,19 @@ function Curves(props: { service: ServiceHealth; timeline: Timeline }): JSX.Elem
 }
 
 function Durations(props: { service: ServiceHealth }): JSX.Element {
-  const load = createPacedLoad("counts", () => ({ service: props.service.name }), heatmap);
+  const load = createPacedRefinedLoad("counts", () => ({ service: props.service.name }), heatmap);
   return (
     <section>
       <div class="heading">
         <h2>Durations</h2>
-        <p class="soft">Draw a box to ask what is different about those requests.</p>
+        <EstimateNote load={load}>
+          <p class="soft">Draw a box to ask what is different about those requests.</p>
+        </EstimateNote>
       </div>
       <Loaded load={load} doing="Counting durations">
         {(answer) => (
           <>
-            <Partial message={answer().message} />
+            <Partial message={gapsOf(answer())} />
             <Heatmap heatmap={answer()} marks={deploysOf(props.service)} />
           </>
         )}
@@ -117,7 +121,7 @@ function Title(props: { service: ServiceHealth }): JSX.Element {
   );
 }
 
-function Report(props: { service: ServiceHealth; overview: Overview }): JSX.Element {
+function Report(props: { service: ServiceHealth; overview: Overview; halves: JSX.Element }): JSX.Element {
   const own = (): Change[] =>
     props.overview.changes.filter(({ service, affected }) => [service, ...affected].includes(props.service.name));
   return (
@@ -133,10 +137,7 @@ function Report(props: { service: ServiceHealth; overview: Overview }): JSX.Elem
         <Durations service={props.service} />
         <ByAttribute service={props.service} />
       </Show>
-      <div class="halves">
-        <ErrorGroups service={props.service.name} />
-        <Neighbours service={props.service.name} overview={props.overview} />
-      </div>
+      {props.halves}
     </div>
   );
 }
@@ -158,6 +159,13 @@ export default function ServicePage(): JSX.Element {
   const name = param("name") ?? "";
   useTitle(() => name);
   const overview = createPacedLoad("counts", () => ({ service: name }), changes);
+  // These are made before the overview is there, so that their requests do not wait for it.
+  const halves = (
+    <div class="halves">
+      <ErrorGroups service={name} overview={overview.value()} />
+      <Neighbours service={name} overview={overview.value()} />
+    </div>
+  );
   return (
     <Loaded load={overview} doing="Counting requests">
       {(answer) => (
@@ -165,7 +173,7 @@ export default function ServicePage(): JSX.Element {
           <Partial message={answer().message} />
           <Extrapolated when={answer().extrapolated} />
           <Show when={answer().services.find((it) => it.name === name)} fallback={<Absent name={name} />}>
-            {(service) => <Report service={service()} overview={answer()} />}
+            {(service) => <Report service={service()} overview={answer()} halves={halves} />}
           </Show>
         </>
       )}

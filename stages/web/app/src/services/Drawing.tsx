@@ -3,9 +3,10 @@
 import { createEffect, createMemo, createSignal, For, type JSX, Show } from "solid-js";
 import { href } from "../address";
 import { serviceColor } from "../colors";
-import { count, percent, rate } from "../format";
+import { about } from "../estimate";
+import { count } from "../format";
 import { serviceHref } from "../health/parts";
-import { errorShare, isFailing } from "../health/trouble";
+import { isFailing } from "../health/trouble";
 import { createLoad } from "../load";
 import { createSize } from "../ui/parts";
 import { Loaded } from "../ui/states";
@@ -14,11 +15,11 @@ import {
   described,
   drawnPart,
   type Edge,
+  figuresOf,
   type Graph,
   type Node,
   REPEATED,
   type Requests,
-  timeOf,
 } from "./calls";
 import type { Layout, Point, Shape } from "./layout";
 import { NODE_HEIGHT, SCALE_MIN } from "./sizes";
@@ -133,7 +134,7 @@ function Picture(props: { drawn: Drawn }): JSX.Element {
         onFocus={() => setFocused(link.to)}
         onBlur={() => setFocused(undefined)}
       >
-        <title>{`${link.name}: ${described(link.to, props.drawn.map.seconds)}`}</title>
+        <title>{`${link.name}: ${described(link.to, props.drawn.map)}`}</title>
         {link.children}
       </a>
     </g>
@@ -153,7 +154,7 @@ function Picture(props: { drawn: Drawn }): JSX.Element {
           {(edge, at) => (
             <Link to={edge} class="edge" name={`${nameOf(edge.from)} calls ${nameOf(edge.to)}`}>
               <Show when={props.drawn.layout.edges[at()]}>
-                {(place) => <Arrow edge={edge} place={place()} seconds={props.drawn.map.seconds} />}
+                {(place) => <Arrow edge={edge} place={place()} map={props.drawn.map} />}
               </Show>
             </Link>
           )}
@@ -172,14 +173,14 @@ function Picture(props: { drawn: Drawn }): JSX.Element {
   );
 }
 
-function Arrow(props: { edge: Edge; place: Layout["edges"][number]; seconds: number }): JSX.Element {
+function Arrow(props: { edge: Edge; place: Layout["edges"][number]; map: Graph }): JSX.Element {
   const above = (): string | undefined => {
-    const { perRequest = 0, rise, queued, queue, isFormer, tone, p95 } = props.edge;
+    const { perRequest = 0, rise, queued, queue, isFormer, tone } = props.edge;
     if (isFormer) return "no spans now";
     if (rise) return `${callsPerRequest(props.edge)} per request`;
-    if (perRequest >= REPEATED) return `${perRequest.toFixed(1)} per request`;
+    if (perRequest >= REPEATED) return `${about(perRequest.toFixed(1), props.map.estimate)} per request`;
     if (queued) return fitted(queue || "queue", LABEL_WIDTH);
-    return tone === "changed" ? timeOf(p95) : undefined;
+    return tone === "changed" ? figuresOf(props.edge, props.map).p95 : undefined;
   };
   const dashes = (): string | undefined => (props.edge.isFormer ? "1 4" : props.edge.queued ? "4 4" : undefined);
   return (
@@ -192,11 +193,11 @@ function Arrow(props: { edge: Edge; place: Layout["edges"][number]; seconds: num
           {above()}
         </text>
         <text class="on-hover" y="-7" text-anchor="middle">
-          {rate(props.edge.requests / props.seconds)} · {timeOf(props.edge.p95)}
+          {figuresOf(props.edge, props.map).rate} · {figuresOf(props.edge, props.map).p95}
         </text>
         <Show when={props.edge.errors > 0}>
           <g classList={{ "on-hover": props.edge.tone !== "failing" }}>
-            <Errors calls={props.edge} x={isFailing(props.edge) ? -36 : -28} y={15} />
+            <Errors calls={props.edge} map={props.map} x={isFailing(props.edge) ? -36 : -28} y={15} />
           </g>
         </Show>
       </g>
@@ -231,9 +232,9 @@ function Box(props: { node: Node; place: Point; drawn: Drawn }): JSX.Element {
         {fitted(nameOf(props.node.name), right() - indentOf(props.node))}
       </text>
       <text x={PADDING} y="38">
-        {rate(props.node.requests / props.drawn.map.seconds)} · {timeOf(props.node.p95)}
+        {figuresOf(props.node, props.drawn.map).rate} · {figuresOf(props.node, props.drawn.map).p95}
       </text>
-      <Show when={props.node.change} fallback={<Errors calls={props.node} x={PADDING} y={58} />}>
+      <Show when={props.node.change} fallback={<Errors calls={props.node} map={props.drawn.map} x={PADDING} y={58} />}>
         {(change) => (
           <text class="change" x={PADDING} y="58">
             {fitted(change(), right() - PADDING)}
@@ -244,16 +245,17 @@ function Box(props: { node: Node; place: Point; drawn: Drawn }): JSX.Element {
   );
 }
 
-function Errors(props: { calls: Requests; x: number; y: number }): JSX.Element {
+function Errors(props: { calls: Requests; map: Graph; x: number; y: number }): JSX.Element {
+  const failing = (): string => `${figuresOf(props.calls, props.map).errors} fail`;
   return (
     <g transform={`translate(${props.x} ${props.y})`}>
       <Show
         when={isFailing(props.calls)}
-        fallback={<text>{props.calls.errors ? `${percent(errorShare(props.calls))} fail` : "no errors"}</text>}
+        fallback={<text>{props.calls.errors || props.map.estimate ? failing() : "no errors"}</text>}
       >
         <path class="cross" d="M1 -8l6 6m0 -6l-6 6" />
         <text class="errors" x="14">
-          {percent(errorShare(props.calls))} fail
+          {failing()}
         </text>
       </Show>
     </g>

@@ -4,12 +4,14 @@ import { createMemo, createSignal, For, type JSX, Show } from "solid-js";
 import { go, href, hrefWith, param, range } from "../address";
 import { changes } from "../api/changes";
 import { serviceMap } from "../api/summaries";
-import { count, ESTIMATED, percent, rate } from "../format";
-import { errorShare, isFailing } from "../health/trouble";
-import { createLoad } from "../load";
+import { aboutCount, OF_UNKNOWN_SAMPLE } from "../estimate";
+import { count, ESTIMATED } from "../format";
+import { isFailing } from "../health/trouble";
+import { createLoad, createRefinedLoad } from "../load";
+import { EstimateNote } from "../ui/EstimateNote";
 import { Failed, Service, useTitle } from "../ui/parts";
 import { Empty, Extrapolated, Loaded, Partial } from "../ui/states";
-import { around, callsPerRequest, type Graph, remark, timeOf } from "./calls";
+import { around, callsPerRequest, figuresOf, type Graph, remark } from "./calls";
 import { Drawing } from "./Drawing";
 import { withDetails } from "./details";
 import "./services.css";
@@ -19,7 +21,7 @@ const FIRST = 300;
 
 export default function Services(): JSX.Element {
   useTitle(() => "Map");
-  const calls = createLoad(range, (range, signal) => serviceMap(range, {}, signal));
+  const calls = createRefinedLoad(range, (range, sample, signal) => serviceMap(range, { sample }, signal));
   const overview = createLoad(range, (range, signal) => changes(range, {}, signal));
   const load = withDetails(calls, overview.value);
   const names = createMemo(() =>
@@ -30,8 +32,14 @@ export default function Services(): JSX.Element {
     <section class="who-calls">
       <div class="heading">
         <h1>Who calls whom?</h1>
+        <EstimateNote load={load}>
+          <Show when={load.value()?.nodes.length}>
+            <p class="soft wide">
+              Rate · estimated p95. Colour marks trouble. Point at a node or a line for its calls.
+            </p>
+          </Show>
+        </EstimateNote>
         <Show when={load.value()?.nodes.length}>
-          <p class="soft wide">Rate · estimated p95. Colour marks trouble. Point at a node or a line for its calls.</p>
           <select
             class="field"
             aria-label="Part of the map"
@@ -95,6 +103,9 @@ function NoCalls(): JSX.Element {
 function Calls(props: { map: Graph }): JSX.Element {
   const [all, setAll] = createSignal(false);
   const types = createMemo(() => new Map(props.map.nodes.map((node) => [node.name, node.type])));
+  // Counts of spans that were sampled before they were stored are estimates, too.
+  const calls = (requests: number): string =>
+    aboutCount(requests, props.map.estimate ?? (props.map.extrapolated ? OF_UNKNOWN_SAMPLE : undefined));
   return (
     <div class="calls">
       <table aria-label="Calls, the most frequent first">
@@ -133,17 +144,17 @@ function Calls(props: { map: Graph }): JSX.Element {
                   </Show>
                   <span class="soft wide">{remark(edge)}</span>
                 </td>
-                <td class="number wide">{count(edge.requests)}</td>
-                <td class="number wide">{rate(edge.requests / props.map.seconds)}</td>
-                <td class="number wide">{callsPerRequest(edge)}</td>
+                <td class="number wide">{calls(edge.requests)}</td>
+                <td class="number wide">{figuresOf(edge, props.map).rate}</td>
+                <td class="number wide">{callsPerRequest(edge, props.map.estimate)}</td>
                 <td class="number" classList={{ error: isFailing(edge), soft: !isFailing(edge) }}>
                   <Show when={isFailing(edge)}>
                     <Failed />
                   </Show>
-                  {percent(errorShare(edge))}
+                  {figuresOf(edge, props.map).errors}
                 </td>
-                <td class="number wide">{timeOf(edge.p50)}</td>
-                <td class="number">{timeOf(edge.p95)}</td>
+                <td class="number wide">{figuresOf(edge, props.map).p50}</td>
+                <td class="number">{figuresOf(edge, props.map).p95}</td>
               </tr>
             )}
           </For>

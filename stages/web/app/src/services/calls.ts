@@ -1,6 +1,7 @@
 // What the map and the table of calls share. Owns: what is noted on nodes and edges, and which part of a map is shown.
 
 import type { MapEdge, MapNode, Overview, ServiceMap } from "../api/types";
+import { about, type Estimate } from "../estimate";
 import { digits, duration, percent, rate } from "../format";
 import { errorShare, isFailing, type Tone, toneOf } from "../health/trouble";
 
@@ -38,9 +39,9 @@ export const EDGES_MAX = 300;
 /** From this many calls per request, or this factor, an edge says so: it may be a loop or retries. */
 export const REPEATED = 1.5;
 
-export function callsPerRequest({ rise, perRequest }: Edge): string {
+export function callsPerRequest({ rise, perRequest, requests }: Edge, estimate?: Estimate): string {
   if (rise) return `${rise.before.toFixed(1)} → ${rise.now.toFixed(1)}`;
-  return perRequest ? digits(perRequest) : "";
+  return perRequest ? about(digits(perRequest), estimate, requests) : "";
 }
 
 /** What follows the name of a caller or callee in a table. */
@@ -49,11 +50,23 @@ export function remark({ isFormer, queued, queue = "" }: Edge): string {
   return queued ? ` by queue ${queue}` : "";
 }
 
-export const timeOf = (nanos: number | null): string => (nanos === null ? "–" : duration(nanos));
+const timeOf = (nanos: number | null): string => (nanos === null ? "–" : duration(nanos));
+
+/** The numbers of a node or an edge, as they are shown. */
+export function figuresOf(calls: Requests, map: Graph): Record<"rate" | "errors" | "p50" | "p95", string> {
+  const written = (text: string): string => about(text, map.estimate, calls.requests);
+  return {
+    rate: written(rate(calls.requests / map.seconds)),
+    errors: written(percent(errorShare(calls))),
+    p50: written(timeOf(calls.p50)),
+    p95: written(timeOf(calls.p95)),
+  };
+}
 
 /** Requests, errors and latency as a sentence. */
-export function described(calls: Requests, seconds: number): string {
-  return `${rate(calls.requests / seconds)}, ${percent(errorShare(calls))} errors, p95 ${timeOf(calls.p95)}`;
+export function described(calls: Requests, map: Graph): string {
+  const { rate, errors, p95 } = figuresOf(calls, map);
+  return `${rate}, ${errors} errors, p95 ${p95}`;
 }
 
 /** The map with what changed. A service that fell silent stays on it. */
@@ -111,6 +124,7 @@ export function drawnPart(map: Graph): Graph {
   }
   return {
     seconds: map.seconds,
+    estimate: map.estimate,
     nodes: map.nodes.filter(({ name }) => names.has(name)).sort((a, b) => a.name.localeCompare(b.name)),
     edges: edges.sort((a, b) => a.from.localeCompare(b.from) || a.to.localeCompare(b.to)),
   };

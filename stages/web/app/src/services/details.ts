@@ -5,7 +5,8 @@ import { MINUTE, type Range, range } from "../address";
 import { instant, serviceMap } from "../api/summaries";
 import type { Overview, ServiceMap } from "../api/types";
 import { attribute } from "../api/values";
-import { createLoad, type Load } from "../load";
+import { gapsOf } from "../estimate";
+import { createLoad, type RefinedLoad } from "../load";
 import { SERVICE } from "../query/known";
 import { annotated, type Edge, type Graph, REPEATED } from "./calls";
 
@@ -55,13 +56,21 @@ async function queuesOf(time: Range, signal: AbortSignal): Promise<(edge: Edge) 
   };
 }
 
-/** The map with what changed. Rises of calls, the edges of silent services and the names of queues follow later. */
-export function withDetails(calls: Load<ServiceMap>, overview: () => Overview | undefined): Load<Graph> {
+/**
+ * The map with what changed. Rises of calls, the edges of silent services and the names of queues follow later.
+ * With `service`, only its edges are shown.
+ */
+export function withDetails(
+  calls: RefinedLoad<ServiceMap>,
+  overview: () => Overview | undefined,
+  service?: string,
+): RefinedLoad<Graph> {
   const edgesAt = (times: Range[], signal: AbortSignal) => Promise.all(times.map((time) => edgesOf(time, signal)));
   const sides = createLoad(() => aroundChange(overview()), edgesAt);
   const former = createLoad(() => beforeSilences(overview()), edgesAt);
+  const isShownQueue = ({ from, to, queued }: Edge): boolean => !!queued && [undefined, from, to].includes(service);
   const queues = createLoad(
-    () => (calls.value()?.edges.some(({ queued }) => queued) ? endOf(range(), 3 * SLICE) : undefined),
+    () => (calls.value()?.edges.some(isShownQueue) ? endOf(range(), 3 * SLICE) : undefined),
     queuesOf,
   );
   const detailed = (edge: Edge): Edge => {
@@ -81,7 +90,7 @@ export function withDetails(calls: Load<ServiceMap>, overview: () => Overview | 
         edges.set(key, { from, to, query, queued, requests: 0, errors: 0, p50: null, p95: null, isFormer: true });
     }
     const error = sides.error() ?? former.error() ?? queues.error();
-    const message = map.message ?? (error && `Some details of the calls are missing: ${error.message}`);
+    const message = gapsOf(map) ?? (error && `Some details of the calls are missing: ${error.message}`);
     return { ...map, edges: [...edges.values()], message };
   });
   return { ...calls, value };

@@ -2,7 +2,7 @@
 
 import { type JSX, Match, Show, Switch } from "solid-js";
 import { href, last, MINUTE, path, range, setRange } from "../address";
-import { ApiError, hasCode } from "../api/http";
+import { ApiError, isTimeout, isTooLarge } from "../api/http";
 import { capitalized, lasting } from "../format";
 import type { Load } from "../load";
 
@@ -19,23 +19,14 @@ export function Empty(props: { title: string; children?: JSX.Element }): JSX.Ele
   );
 }
 
-/** What is missing in an answer, or that it is from a sample. */
-export function Partial(props: { message: string | undefined; onlySampled?: boolean }): JSX.Element {
+/** What is missing in an answer. */
+export function Partial(props: { message: string | undefined }): JSX.Element {
   return (
-    <Switch>
-      <Match when={props.onlySampled && props.message}>
-        {(message) => (
-          <p class="soft" data-state="sampled">
-            {capitalized(message())}.
-          </p>
-        )}
-      </Match>
-      <Match when={props.message}>
-        <p class="notice" data-state="partial" role="status">
-          <b>Incomplete.</b> {props.message}
-        </p>
-      </Match>
-    </Switch>
+    <Show when={props.message}>
+      <p class="notice" data-state="partial" role="status">
+        <b>Incomplete.</b> {props.message}
+      </p>
+    </Show>
   );
 }
 
@@ -55,7 +46,7 @@ export function Extrapolated(props: { when: boolean | undefined }): JSX.Element 
 export function Failure(props: { error: Error; retry: () => void }): JSX.Element {
   const status = (): number => (props.error instanceof ApiError ? props.error.status : 500);
   const shorter = (): number | undefined => SHORTER.find((length) => length < range().to - range().from);
-  const isTooMuch = (): boolean => [422, 504].includes(status()) || hasCode(props.error, "range_too_long");
+  const isTooMuch = (): boolean => isTimeout(props.error) || isTooLarge(props.error);
   const shorten = (length: number): void => setRange(last() ? length : { from: range().to - length, to: range().to });
   return (
     <div class="state" data-state="error" role="alert">
@@ -70,7 +61,7 @@ export function Failure(props: { error: Error; retry: () => void }): JSX.Element
                   the last {lasting(length())}
                 </button>
                 .
-                <Show when={status() === 504}>
+                <Show when={isTimeout(props.error)}>
                   <Retry retry={props.retry} advice="" />
                 </Show>
               </>

@@ -1,0 +1,40 @@
+// Partial steps do not look like changes, and do not hide any.
+
+import { afterEach, expect, test, vi } from "vitest";
+import { factorsOfPartial, isWhole, stepsOfQuery, withoutPartialCounts, withoutPartialValues } from "./steps";
+
+/** The range has a tenth of the first step, and half of the last. */
+const CUT = { timeline: { startMs: 0, endMs: 350, stepMs: 100, points: 4 }, complete: { from: 90, to: 350 } };
+
+afterEach(() => vi.useRealTimers());
+
+test("steady counts neither rise at the start nor drop at the end", () => {
+  expect(withoutPartialCounts([10, 100, 100, 50], CUT)).toEqual([null, 100, 100, null]);
+  expect(factorsOfPartial([10, 100, 100, 50], CUT)).toEqual([10, 1, 1, 2]);
+});
+
+test("a change within a partial step stays visible", () => {
+  expect(withoutPartialCounts([0, 0, 2, 50], CUT)).toEqual([0, 0, 2, 50]);
+  // The first step is above its neighbour already, and the last has too few spans even for its half.
+  expect(factorsOfPartial([200, 100, 100, 5], CUT)).toEqual([1, 1, 1, 2]);
+});
+
+test("steps before the first data are unknown, not zero", () => {
+  expect(withoutPartialCounts([0, 0, 0, 9], { ...CUT, complete: { from: 200, to: 400 } })).toEqual([null, null, 0, 9]);
+});
+
+test("a quantile of a partial step is shown only if there is no other", () => {
+  expect(withoutPartialValues([9, 5, 5, 9], CUT)).toEqual([null, 5, 5, null]);
+  expect(withoutPartialValues([null, null, null, 9], CUT)).toEqual([null, null, null, 9]);
+});
+
+test("a metrics query has whole steps, but for those whose spans are still arriving", () => {
+  const whole = (now: number): boolean[] => {
+    vi.setSystemTime(now);
+    const counted = stepsOfQuery({ from: 50_000, to: 130_000 }, 60_000);
+    return Array.from({ length: counted.timeline.points }, (_, step) => isWhole(counted, step));
+  };
+
+  expect(whole(130_000)).toEqual([true, false, false]);
+  expect(whole(200_000)).toEqual([true, true, true]);
+});

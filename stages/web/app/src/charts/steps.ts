@@ -1,0 +1,83 @@
+// The steps of charts. Owns: which steps are partial, because the range cuts them or their spans are still arriving,
+// and how they are drawn so that they do not look like a change.
+
+import type { Range } from "../address";
+import type { Timeline } from "../api/types";
+
+/** SDKs and collectors send in batches, so the spans of these last milliseconds are still arriving. */
+const EXPORT_DELAY = 15_000;
+/** A step that lacks less cannot be told from a whole one. */
+const WHOLE = 0.95;
+
+/** Counts for each step of a timeline. */
+export interface Counted {
+  timeline: Timeline;
+  /** The time of which they have all spans. */
+  complete: Range;
+}
+
+/** The part of a range whose spans have arrived by now. */
+export function arrivedPart({ from, to }: Range): Range {
+  return { from, to: Math.min(to, Date.now() - EXPORT_DELAY) };
+}
+
+/** The steps of a metrics query that touch its range. The server counts them whole, also beyond that range. */
+export function stepsOfQuery({ from, to }: Range, stepMs: number): Counted {
+  const startMs = from - (from % stepMs);
+  const points = Math.ceil((to - startMs) / stepMs);
+  return {
+    timeline: { startMs, endMs: to, stepMs, points },
+    complete: arrivedPart({ from: startMs, to: startMs + points * stepMs }),
+  };
+}
+
+/** The step of a sample of a metrics query, which has the time at which its step ends. */
+export function stepOfSample({ startMs, stepMs }: Timeline, timestampMs: string | number | undefined): number {
+  return (Number(timestampMs) - startMs) / stepMs - 1;
+}
+
+/** The time of a step, also beyond the end of the timeline. */
+export function timeOfStep({ startMs, stepMs }: Timeline, step: number): Range {
+  return { from: startMs + step * stepMs, to: startMs + (step + 1) * stepMs };
+}
+
+/** The share of a step whose spans are all counted, from 0 to 1. */
+function coverage({ timeline, complete }: Counted, step: number): number {
+  const { from, to } = timeOfStep(timeline, step);
+  return Math.max(Math.min(to, complete.to) - Math.max(from, complete.from), 0) / timeline.stepMs;
+}
+
+export const isWhole = (counted: Counted, step: number): boolean => coverage(counted, step) >= WHOLE;
+
+/** The whole step that is nearest to a partial one; -1 if there is none. */
+function nearestWhole(counted: Counted, step: number): number {
+  const steps = Array.from({ length: counted.timeline.points }, (_, other) => isWhole(counted, other));
+  const first = steps.indexOf(true);
+  return step < first ? first : steps.lastIndexOf(true);
+}
+
+/** A partial step has too low a count. So it is left out, unless it is as high as its neighbour even so. */
+export function withoutPartialCounts(counts: (number | null)[], counted: Counted): (number | null)[] {
+  return counts.map((count, step) => {
+    if (count === null || isWhole(counted, step)) return count;
+
+    const isKnown = count > 0 || coverage(counted, step) > 0;
+    return isKnown && count >= (counts[nearestWhole(counted, step)] ?? 0) ? count : null;
+  });
+}
+
+/** A quantile or a ratio of a partial step may be off in any direction. It is shown only if there is no other. */
+export function withoutPartialValues(values: (number | null)[], counted: Counted): (number | null)[] {
+  const whole = values.map((value, step) => (isWhole(counted, step) ? value : null));
+  return whole.some((value) => value !== null) ? whole : values;
+}
+
+/** For each step, the factor that makes up for its missing part, as far as it has fewer spans than its neighbour. */
+export function factorsOfPartial(counts: number[], counted: Counted): number[] {
+  return counts.map((count, step) => {
+    if (count === 0 || isWhole(counted, step)) return 1;
+
+    const toNeighbour = (counts[nearestWhole(counted, step)] ?? 0) / count;
+    return Math.max(Math.min(toNeighbour, 1 / coverage(counted, step)), 1);
+  });
+}

@@ -1,0 +1,29 @@
+// Which points of a metrics query are drawn.
+
+import { expect, test } from "vitest";
+import { type Answered, type Line, linesOf, type Sample } from "./lines";
+
+/** Four steps of a second, of which the last is still arriving. Samples are at 0 s, 1 s, and so on. */
+function line(q: string, samples: (Partial<Sample> | undefined)[], more: Partial<Answered> = {}): Line | undefined {
+  const dated = samples.flatMap((sample, second) => (sample ? { ...sample, timestampMs: `${second * 1000}` } : []));
+  const timeline = { startMs: 0, endMs: 4000, stepMs: 1000, points: 4 };
+  const series = [{ labels: [], samples: dated }];
+  return linesOf({ q, timeline, complete: { from: 0, to: 3200 }, series, ...more } as Answered)[0];
+}
+
+test("neither the step before the range nor the newest one counts", () => {
+  const samples = [900, 10, 10, 10, 2].map((value) => ({ value }));
+  expect(line("{ } | rate()", samples)).toMatchObject({ values: [10, 10, 10, null], mean: 10, highest: 10 });
+});
+
+test("a step with too few sampled traces is a gap, but counts for the mean", () => {
+  const samples = [undefined, { value: 10 }, { value: 50, tooFew: true }, undefined];
+  const estimate = { oneIn: 50, margin: 0.5 };
+
+  expect(line("{ } | rate()", samples, { estimate })).toMatchObject({
+    values: [10, null, null, null],
+    mean: 20,
+    highest: 10,
+  });
+  expect(line("{ } | avg_over_time(duration)", samples, { estimate })?.mean).toBe(30);
+});

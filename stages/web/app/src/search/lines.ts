@@ -1,0 +1,65 @@
+// The series of a metrics query as lines. Owns: which points are drawn, and the mean and the highest of each line.
+
+import type { RangeResponse } from "../api/types";
+import { type Counted, isWhole, stepOfSample, withoutPartialCounts, withoutPartialValues } from "../charts/steps";
+import { functionOf, nameOf } from "./units";
+
+type Series = RangeResponse["series"][number];
+export type Sample = Series["samples"][number];
+
+export interface Answered extends RangeResponse, Counted {
+  q: string;
+}
+
+export interface Line {
+  name: string;
+  isService: boolean;
+  /** For each step, what the server has sent. */
+  samples: (Sample | undefined)[];
+  /** For each step, what is drawn: no partial step, and no estimate from too few traces. */
+  values: (number | null)[];
+  mean: number;
+  highest: number | undefined;
+}
+
+/** Functions whose values grow with the number of spans in a step. */
+const ADDITIVE = /^(rate|(count|sum|histogram)_over_time)$/;
+
+/** The samples of a series by their steps, without those outside the range or without a value. */
+export function samplesByStep({ samples }: Series, { timeline }: Counted): (Sample | undefined)[] {
+  const byStep = Array.from<Sample | undefined>({ length: timeline.points });
+  for (const sample of samples) {
+    const step = stepOfSample(timeline, sample.timestampMs);
+    if (step in byStep && Number.isFinite(Number(sample.value))) byStep[step] = sample;
+  }
+  return byStep;
+}
+
+function lineOf(series: Series, answer: Answered): Line {
+  const isAdditive = ADDITIVE.test(functionOf(answer.q).name ?? "");
+  const samples = samplesByStep(series, answer);
+  const sent = samples.map((sample) => (sample ? Number(sample.value) : null));
+  const shown = (isAdditive ? withoutPartialCounts : withoutPartialValues)(sent, answer);
+  const values = shown.map((value, step) => (samples[step]?.tooFew ? null : value));
+  const drawn = values.filter((value) => value !== null);
+
+  // A sample misses the spans of some steps, and overestimates the others. Only together do they give the mean.
+  const missedSteps =
+    answer.estimate && isAdditive ? sent.filter((value, step) => value === null && isWhole(answer, step)) : [];
+  const known = shown.filter((value) => value !== null);
+  const sum = known.reduce((sum, value) => sum + value, 0);
+
+  return {
+    name: nameOf(answer.q, series.labels),
+    isService: series.labels.length === 1 && series.labels[0]?.key === "resource.service.name",
+    samples,
+    values,
+    mean: sum / (known.length + missedSteps.length || 1),
+    highest: drawn.length ? Math.max(...drawn) : undefined,
+  };
+}
+
+/** The highest mean first. */
+export function linesOf(answer: Answered): Line[] {
+  return answer.series.map((series) => lineOf(series, answer)).sort((a, b) => b.mean - a.mean);
+}
