@@ -23,3 +23,8 @@ export function zoneName(millis: number): string {
   const name = isUtc() ? undefined : NAME.formatToParts(millis).find(({ type }) => type === "timeZoneName");
   return name?.value.replace("GMT", "UTC") ?? "UTC";
 }
+
+/** `Europe/Berlin`, as the API takes it. Reactive. */
+export function zoneId(): string {
+  return isUtc() ? "UTC" : NAME.resolvedOptions().timeZone;
+}

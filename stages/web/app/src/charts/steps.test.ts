@@ -1,12 +1,22 @@
 // Partial steps do not look like changes, and do not hide any.
 
 import { afterEach, expect, test, vi } from "vitest";
-import { factorsOfPartial, isWhole, stepsOfQuery, withoutPartialCounts, withoutPartialValues } from "./steps";
+import {
+  factorsOfPartial,
+  isWhole,
+  stepOfSample,
+  stepsOfQuery,
+  withoutPartialCounts,
+  withoutPartialValues,
+} from "./steps";
 
 /** The range has a tenth of the first step, and half of the last. */
 const CUT = { timeline: { startMs: 0, endMs: 350, stepMs: 100, points: 4 }, complete: { from: 90, to: 350 } };
 
-afterEach(() => vi.useRealTimers());
+afterEach(() => {
+  vi.useRealTimers();
+  vi.unstubAllEnvs();
+});
 
 test("steady counts neither rise at the start nor drop at the end", () => {
   expect(withoutPartialCounts([10, 100, 100, 50], CUT)).toEqual([null, 100, 100, null]);
@@ -37,4 +47,14 @@ test("a metrics query has whole steps, but for those whose spans are still arriv
 
   expect(whole(130_000)).toEqual([true, false, false]);
   expect(whole(200_000)).toEqual([true, true, true]);
+});
+
+test("days begin at local midnight, also after a change of clocks, and weeks on Monday", () => {
+  vi.stubEnv("TZ", "Europe/Berlin");
+  const range = { from: Date.parse("2026-03-27T12:00+01:00"), to: Date.parse("2026-04-20T12:00+02:00") };
+  const { timeline } = stepsOfQuery(range, 86_400_000);
+
+  expect(timeline.startMs).toBe(Date.parse("2026-03-27T00:00+01:00"));
+  expect(stepOfSample(timeline, Date.parse("2026-03-31T00:00+02:00"))).toBe(3);
+  expect(stepsOfQuery(range, 7 * 86_400_000).timeline.startMs).toBe(Date.parse("2026-03-23T00:00+01:00"));
 });

@@ -3,11 +3,16 @@
 
 import type { Range } from "../address";
 import type { Timeline } from "../api/types";
+import { wallClock, zoneId } from "../zone";
 
 /** SDKs and collectors send in batches, so the spans of these last milliseconds are still arriving. */
 const EXPORT_DELAY = 15_000;
 /** A step that lacks less cannot be told from a whole one. */
 const WHOLE = 0.95;
+
+const DAY = 86_400_000;
+/** Steps of weeks are counted from this time on a clock. */
+const FIRST_MONDAY = 4 * DAY;
 
 /** Counts for each step of a timeline. */
 export interface Counted {
@@ -21,9 +26,21 @@ export function arrivedPart({ from, to }: Range): Range {
   return { from, to: Math.min(to, Date.now() - EXPORT_DELAY) };
 }
 
+/** The parameters of a metrics query for such steps. Those of whole days end at local midnight. */
+export function stepParams(stepMs: number): { step: string; timeZone?: string } {
+  return { step: `${stepMs / 1000}s`, timeZone: stepMs % DAY === 0 ? zoneId() : undefined };
+}
+
+function startOfStep(time: number, stepMs: number): number {
+  if (stepMs % DAY !== 0) return time - (time % stepMs);
+
+  const origin = stepMs % (7 * DAY) === 0 ? FIRST_MONDAY : 0;
+  return time - ((wallClock(time).getTime() - origin) % stepMs);
+}
+
 /** The steps of a metrics query that touch its range. The server counts them whole, also beyond that range. */
 export function stepsOfQuery({ from, to }: Range, stepMs: number): Counted {
-  const startMs = from - (from % stepMs);
+  const startMs = startOfStep(from, stepMs);
   const points = Math.ceil((to - startMs) / stepMs);
   return {
     timeline: { startMs, endMs: to, stepMs, points },
@@ -33,7 +50,8 @@ export function stepsOfQuery({ from, to }: Range, stepMs: number): Counted {
 
 /** The step of a sample of a metrics query, which has the time at which its step ends. */
 export function stepOfSample({ startMs, stepMs }: Timeline, timestampMs: string | number | undefined): number {
-  return (Number(timestampMs) - startMs) / stepMs - 1;
+  // A local day may have 23 or 25 hours.
+  return Math.round((Number(timestampMs) - startMs) / stepMs) - 1;
 }
 
 /** The time of a step, also beyond the end of the timeline. */

@@ -8,7 +8,7 @@ import type { Facets } from "../api/types";
 import { attribute } from "../api/values";
 import { offersOfPart } from "../charts/Offer";
 import { Plot, stepFor } from "../charts/Plot";
-import { type Counted, isWhole, stepsOfQuery, timeOfStep } from "../charts/steps";
+import { type Counted, isWhole, stepParams, stepsOfQuery, timeOfStep } from "../charts/steps";
 import { aboutCount, aboutCounted, type Estimated, gapsOf, OF_UNKNOWN_SAMPLE } from "../estimate";
 import { brief, period } from "../format";
 import { createRefinedLoad } from "../load";
@@ -42,7 +42,7 @@ async function fetchBars({ query, range }: Question, sample: boolean, signal: Ab
   const stepMs = stepFor(range, Math.min(Math.max(innerWidth / 20, 40), 120));
   const steps = stepsOfQuery(range, stepMs);
   const q = withStage(query, "count_over_time() by (status)");
-  const params = { q, step: `${stepMs / 1000}s`, exemplars: 1, hints: true, sample };
+  const params = { q, ...stepParams(stepMs), exemplars: 1, hints: true, sample };
   const { series, estimate, message, onlySampled } = await overTime(range, params, signal);
 
   const empty = (): Bar => ({ all: 0, failed: 0, low: 0, high: 0, isSupported: !estimate });

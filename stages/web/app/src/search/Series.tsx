@@ -7,7 +7,7 @@ import { overTime, overTimePlan } from "../api/summaries";
 import { attribute } from "../api/values";
 import { type Cells, Heatmap } from "../charts/Heatmap";
 import { stepFor } from "../charts/Plot";
-import { stepsOfQuery } from "../charts/steps";
+import { stepParams, stepsOfQuery } from "../charts/steps";
 import { gapsOf } from "../estimate";
 import { counted } from "../format";
 import { createRefinedLoad, type RefinedLoad } from "../load";
@@ -33,7 +33,7 @@ type SeriesLoad = RefinedLoad<Answered & Question> & PlannedLoad<Answered & Ques
 
 function paramsOf({ q, stepMs, sample }: Pass): Params<"/api/metrics/query_range"> {
   // A suggestion says so if spans were sampled.
-  return { q, step: `${stepMs / 1000}s`, exemplars: 1, hints: true, extrapolate: true, sample };
+  return { q, ...stepParams(stepMs), exemplars: 1, hints: true, extrapolate: true, sample };
 }
 
 export function createSeries(query: () => string): SeriesLoad {
