@@ -41,13 +41,14 @@ struct State {
     cpu_max: Duration,
     used_nanos: AtomicU64,
     cancelled: AtomicBool,
-    samples: AtomicU64,
     scratch: Option<ScratchMemory>,
 }
 
 thread_local! {
     /// The thread's CPU time up to which a budget was charged; none if the thread is not metered.
     static CHARGED: Cell<Option<u64>> = const { Cell::new(None) };
+    /// The thread's calls of [`WorkBudget::sampled`]. Threads would contend for a counter of the budget.
+    static SAMPLED_CALLS: Cell<u64> = const { Cell::new(0) };
 }
 
 impl WorkBudget {
@@ -64,7 +65,6 @@ impl WorkBudget {
             cpu_max,
             used_nanos: AtomicU64::new(0),
             cancelled: AtomicBool::new(false),
-            samples: AtomicU64::new(0),
             scratch,
         }))
     }
@@ -143,7 +143,7 @@ impl WorkBudget {
         if self.check().is_err() {
             return None;
         }
-        let number = self.0.samples.fetch_add(1, Ordering::Relaxed);
+        let number = SAMPLED_CALLS.replace(SAMPLED_CALLS.get() + 1);
         if !number.is_multiple_of(SAMPLED_ONE_IN) {
             return Some(step());
         }

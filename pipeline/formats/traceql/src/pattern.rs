@@ -3,17 +3,23 @@
 //! Does not own: where they may be used in a query.
 //! Guarantee: a pattern takes at most [`SIZE_MAX`] bytes, and [`DFA_BYTES_MAX`] more for each thread that runs it.
 
+mod anchors;
 mod cache;
 pub(crate) mod go_syntax;
+#[cfg(test)]
+mod property_tests;
 
+use std::cell::RefCell;
 use std::collections::HashSet;
 use std::sync::Arc;
+use std::thread::{self, ThreadId};
 
-use regex_automata::Input;
-use regex_automata::meta;
+use arrow::array::{Array, StringArray};
 use regex_automata::nfa::thompson::WhichCaptures;
+use regex_automata::util::prefilter::Prefilter;
+use regex_automata::{MatchKind, meta};
 use regex_syntax::ParserBuilder;
-use regex_syntax::hir::{Hir, Look};
+use thread_local::ThreadLocal;
 
 /// Bytes of a compiled pattern in one direction. Refuses bombs such as `(a{1000}){1000}`.
 const SIZE_MAX: usize = 1 << 20;
@@ -31,6 +37,11 @@ const PATTERNS_MAX: usize = 100;
 /// Bytes of all patterns of a query, once compiled.
 const QUERY_BYTES_MAX: usize = 32 << 20;
 
+thread_local! {
+    /// Cheaper than asking for it with each string.
+    static THREAD: ThreadId = thread::current().id();
+}
+
 /// A compiled pattern. Clones share it.
 #[derive(Clone, Debug)]
 pub(crate) struct Pattern(Arc<Compiled>);
@@ -38,6 +49,10 @@ pub(crate) struct Pattern(Arc<Compiled>);
 #[derive(Debug)]
 struct Compiled {
     regex: meta::Regex,
+    /// A regex lends its cache without locking only to the first thread that uses it, so each has a clone.
+    clones: ThreadLocal<RefCell<(ThreadId, meta::Regex)>>,
+    /// Finds the literals with which a match begins; none if there are no such literals, or too many.
+    prefilter: Option<Prefilter>,
     bytes: usize,
 }
 
@@ -52,7 +67,32 @@ impl Pattern {
     }
 
     pub(crate) fn is_match(&self, text: &str) -> bool {
-        self.0.regex.is_match(Input::new(text))
+        let thread = THREAD.with(|thread| *thread);
+        let new_clone = || (thread, self.0.regex.clone());
+
+        let (owner, regex) = &mut *self.0.clones.get_or(|| RefCell::new(new_clone())).borrow_mut();
+        // A new thread inherits the slot of one that has ended.
+        if *owner != thread {
+            (*owner, *regex) = new_clone();
+        }
+        regex.is_match(text)
+    }
+
+    /// The positions of the strings that may match, ascending. It searches the bytes of all strings at once.
+    pub(crate) fn candidates(&self, texts: &StringArray) -> Vec<usize> {
+        let Some(prefilter) = &self.0.prefilter else { return (0..texts.len()).collect() };
+        let offset = |position: usize| texts.value_offsets()[position] as usize;
+        let end = offset(texts.len());
+
+        let mut candidates = Vec::new();
+        let mut next = 0;
+        while let Some(found) = prefilter.find(texts.value_data(), (offset(next)..end).into()) {
+            while offset(next) <= found.start {
+                next += 1;
+            }
+            candidates.push(next - 1);
+        }
+        candidates
     }
 
     /// The cost of matching a string, in units of [`Spans::tick`](crate::Spans::tick). If a pattern is too large for
@@ -124,20 +164,24 @@ fn compile(pattern: &str) -> Result<Pattern, String> {
         // The message shows the pattern on several lines; its last line says what is wrong.
         error.to_string().lines().last().unwrap_or_default().trim_start_matches("error: ").to_owned()
     })?;
-    let anchored = Hir::concat(vec![Hir::look(Look::Start), parsed, Hir::look(Look::End)]);
+    let searched = anchors::for_search(parsed);
+
     let config = meta::Config::new()
         .which_captures(WhichCaptures::None)
         .nfa_size_limit(Some(SIZE_MAX))
         .hybrid_cache_capacity(DFA_BYTES_MAX);
     let regex =
-        meta::Builder::new().configure(config).build_from_hir(&anchored).map_err(|error| {
+        meta::Builder::new().configure(config).build_from_hir(&searched).map_err(|error| {
             match error.size_limit() {
                 Some(_) => "it is too big".to_owned(),
                 None => error.to_string(),
             }
         })?;
-    let bytes = regex.memory_usage();
-    Ok(Pattern(Arc::new(Compiled { regex, bytes })))
+
+    let prefilter =
+        Prefilter::from_hir_prefix(MatchKind::LeftmostFirst, &searched).filter(Prefilter::is_fast);
+    let bytes = regex.memory_usage() + prefilter.as_ref().map_or(0, Prefilter::memory_usage);
+    Ok(Pattern(Arc::new(Compiled { regex, clones: ThreadLocal::new(), prefilter, bytes })))
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Tests whole vectors: the hot path of filters.
 //! Tests each text of a dictionary once, and numbers in loops without branches.
 
-use arrow::array::{Array, AsArray, DictionaryArray, FixedSizeBinaryArray, Int32Array};
+use arrow::array::{Array, AsArray, DictionaryArray, FixedSizeBinaryArray, Int32Array, StringArray};
 use arrow::buffer::NullBuffer;
 use arrow::datatypes::Int32Type;
 
@@ -163,8 +163,8 @@ fn text(
         }
         return Ok(mask);
     }
-    let hit = |key: usize| Ok(values.is_valid(key) && holds(test, values.value(key), spans)? != invert);
-    let hits = (0..values.len()).map(hit).collect::<Result<Vec<bool>, EvalError>>()?;
+
+    let hits = hits(values, test, invert, spans)?;
     let mut found = hits.iter().enumerate().filter(|(_, hit)| **hit).map(|(key, _)| key as i32);
     let mask = match (found.next(), found.next()) {
         (None, _) => return Ok(Mask::none(keys.len())),
@@ -173,6 +173,28 @@ fn text(
         _ => Mask::of(keys.values(), |key| hits.get(key as usize).is_some_and(|hit| *hit)),
     };
     Ok(valid(mask, keys.nulls()))
+}
+
+/// For each string of a dictionary: whether it passes the test or, if `invert`, fails it.
+fn hits(
+    values: &StringArray,
+    test: &TextTest,
+    invert: bool,
+    spans: &Spans<'_>,
+) -> Result<Vec<bool>, EvalError> {
+    let hit = |key: usize| Ok(values.is_valid(key) && holds(test, values.value(key), spans)? != invert);
+    let (pattern, expected) = match test {
+        TextTest::Pattern(pattern, expected) if values.null_count() == 0 => (pattern, *expected),
+        _ => return (0..values.len()).map(hit).collect(),
+    };
+
+    spans.tick(values.len())?;
+    let hit_without_match = expected == invert;
+    let mut hits = vec![hit_without_match; values.len()];
+    for key in pattern.candidates(values) {
+        hits[key] = hit(key)?;
+    }
+    Ok(hits)
 }
 
 fn holds(test: &TextTest, text: &str, spans: &Spans<'_>) -> Result<bool, EvalError> {
