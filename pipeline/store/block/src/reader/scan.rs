@@ -43,7 +43,7 @@ pub use self::loaded_row_group::{LoadedGroup, LoadedRows};
 pub use self::pinned::PinnedGroup;
 pub(super) use self::scan_cache::ScanCache;
 use super::BlockReader;
-use super::file_source::{Counters, FileSource, ReadStats, blocking};
+use super::file_source::{Counters, FileSource, ReadStats, blocking, caught};
 use super::filter::BlockFilter;
 use super::index::OpenFile;
 use crate::write::version_of;
@@ -377,11 +377,18 @@ impl BlockScan {
         let leaves: Vec<usize> = leaves.filter(|leaf| !left_out.contains(leaf)).collect();
         let fetched = group.fetch(leaves, rows).await?;
         let bytes = decoded_bytes(&fetched, rows, columns.len());
+        let has_columns = !columns.is_empty();
         let (group, columns, rows) = (Arc::clone(group), columns.to_vec(), rows.to_vec());
         let keys = element_keys.cloned();
         let work =
             move || column_decoder::columns(&group, &columns, &left_out, keys.as_ref(), rows, &fetched);
-        blocking(&self.block.source(), bytes, work).await
+
+        // A batch without columns is not worth changing threads.
+        if has_columns {
+            blocking(&self.block.source(), bytes, work).await
+        } else {
+            caught(&self.block.path, work)
+        }
     }
 }
 

@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use vivace_model::indexed_keys;
 use vivace_model::scan::Projection;
 use vivace_model::schema::{AttributeScope, EVENTS, FOLDED_KEY, LINKS, value_type};
 use vivace_parquet::Decoded;
@@ -17,9 +18,26 @@ pub(super) const VALUE_BYTES: usize = 8;
 
 /// Numbers of the fixed columns and attribute columns of a projection.
 pub(super) fn named_columns(block: &Block, projection: &Projection) -> Vec<usize> {
-    let attributes = block.attributes().filter(|(_, scope, key)| projection.includes(*scope, key));
-    let fixed = projection.fixed.iter().filter_map(|name| block.column(name));
-    fixed.chain(attributes.map(|(column, ..)| column)).collect()
+    fixed_columns(block, projection).chain(attribute_columns(block, projection)).collect()
+}
+
+fn fixed_columns(block: &Block, projection: &Projection) -> impl Iterator<Item = usize> {
+    projection.fixed.iter().filter_map(|name| block.column(name))
+}
+
+fn attribute_columns(block: &Block, projection: &Projection) -> Vec<usize> {
+    // Most projections name a few of a hundred columns, and a search asks several times for each row group.
+    let has_wildcard = projection.attributes.iter().any(|(_, key)| indexed_keys::has_wildcard(key));
+    if projection.scopes.is_empty() && !has_wildcard {
+        return projection
+            .attributes
+            .iter()
+            .filter_map(|(scope, key)| block.column(&scope.column(key)))
+            .collect();
+    }
+
+    let included = block.attributes().filter(|(_, scope, key)| projection.includes(*scope, key));
+    included.map(|(column, ..)| column).collect()
 }
 
 /// Numbers of the columns to read, ascending. Leaves out attributes without a value in the pages of these rows, and
@@ -31,9 +49,9 @@ pub(super) async fn needed_columns(
 ) -> Result<Vec<usize>, BlockError> {
     let block = &group.block;
     let any_value = |column: usize| group.checked(|| group.any_value(column, rows));
-    let mut needed: Vec<usize> = projection.fixed.iter().filter_map(|name| block.column(name)).collect();
-    for (column, scope, key) in block.attributes() {
-        if projection.includes(scope, key) && any_value(column)? {
+    let mut needed: Vec<usize> = fixed_columns(block, projection).collect();
+    for column in attribute_columns(block, projection) {
+        if any_value(column)? {
             needed.push(column);
         }
     }
@@ -68,15 +86,13 @@ pub(super) async fn needed_columns(
 
 /// Numbers of the columns that may be needed, by their names alone.
 pub(super) fn possible_columns(group: &Group, projection: &Projection) -> Vec<usize> {
-    let is_needed = |name: &str| {
-        projection.fixed.contains(name)
-            || AttributeScope::parse_column(name).is_some_and(|(scope, key)| projection.includes(scope, key))
-            || AttributeScope::ALL
-                .into_iter()
-                .any(|scope| scope.overflow() == name && needs_overflow(projection, scope))
-    };
-    let needed = group.block.fields().iter().enumerate().filter(|(_, field)| is_needed(field.name()));
-    needed.map(|(column, _)| column).collect()
+    let scopes = AttributeScope::ALL.into_iter().filter(|scope| needs_overflow(projection, *scope));
+
+    let mut columns = named_columns(&group.block, projection);
+    columns.extend(scopes.filter_map(|scope| group.block.column(scope.overflow())));
+    columns.sort_unstable();
+    columns.dedup();
+    columns
 }
 
 /// Approximate memory for reading the columns: fetched bytes, decompressed pages, and arrays with `value_bytes` for
