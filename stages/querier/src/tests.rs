@@ -9,5 +9,6 @@ mod round_trips;
 mod search_fixture;
 mod search_jobs;
 mod slices;
+mod starts;
 mod trace_jobs;
 mod trace_shares;

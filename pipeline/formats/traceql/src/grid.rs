@@ -116,6 +116,25 @@ impl Intervals {
         let interval = about + u64::from(offset - about * self.step >= self.step);
         if offset < self.covered { interval as u32 } else { Self::NONE }
     }
+
+    /// The interval that has all these times; none if there is no such interval, or no time.
+    pub(crate) fn of_all(&self, times: &[i64]) -> Option<u32> {
+        /// Times that are tested without an early exit, which compiles to SIMD code.
+        const CHUNK_TIMES: usize = 256;
+
+        let interval = Some(self.of(*times.first()?)).filter(|interval| *interval != Self::NONE)?;
+        let offset = u64::from(interval) * self.step;
+        let start = self.start.wrapping_add(offset);
+        let last = self.step.min(self.covered - offset) - 1;
+
+        // The sign bit is set if a time lies before or after the interval.
+        let signs = |time: &i64| {
+            let since_start = time.cast_unsigned().wrapping_sub(start);
+            (since_start | last.wrapping_sub(since_start)).cast_signed()
+        };
+        let is_inside = |times: &[i64]| times.iter().map(signs).fold(0, |all, sign| all | sign) >= 0;
+        times.chunks(CHUNK_TIMES).all(is_inside).then_some(interval)
+    }
 }
 
 #[cfg(test)]
@@ -123,6 +142,17 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn times_share_an_interval_up_to_its_edges() {
+        let intervals = Intervals::new(&Grid { start: 100, step: 10, intervals: 3 });
+        assert_eq!(intervals.of_all(&[115, 110, 119]), Some(1));
+
+        let late_outlier = [vec![115; 1_000], vec![120]].concat();
+        for times in [&[115, 109][..], &late_outlier, &[115, -1], &[115, i64::MIN], &[99], &[130], &[]] {
+            assert_eq!(intervals.of_all(times), None, "{times:?}");
+        }
+    }
 
     #[test]
     fn range_has_one_leading_interval_and_ends_aligned() {

@@ -10,6 +10,7 @@ mod output;
 mod projection;
 mod references;
 mod rollup_needs;
+mod starts;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -30,6 +31,9 @@ use crate::{EvalError, Selected, Spans, Spanset, TraceOrder};
 pub use self::compiled_query::CompiledQuery;
 pub use self::rollup_needs::RollupNeeds;
 
+/// The range of a search that names none.
+const ANY_TIME: Range<UnixNanos> = UnixNanos(0)..UnixNanos(u64::MAX);
+
 /// A compiled query, and the rows that it is evaluated on. Queriers and ingesters make the same plan from the same
 /// [`Search`], each once for a job or request.
 #[derive(Debug)]
@@ -38,6 +42,8 @@ pub struct ScanPlan {
     range: Range<UnixNanos>,
     /// The filter columns with durations, if these tell which spans are in the range.
     with_durations: Option<Projection>,
+    /// The filter columns without starts; none if the query itself needs them.
+    without_starts: Option<Projection>,
     condition: Condition,
     may_have_patterns: bool,
     budget: WorkBudget,
@@ -182,6 +188,7 @@ impl ScanPlan {
     /// Plans a compiled query for the spans in the range; none: for all spans.
     #[must_use]
     pub fn of_query(mut query: CompiledQuery, range: Option<Range<UnixNanos>>, budget: &WorkBudget) -> Self {
+        let without_starts = starts::are_optional(&query).then(|| query.filter_columns.clone());
         if range.is_some() || matches!(query.kind, PlanKind::Traces { .. }) {
             query.filter_columns.fixed.insert(schema::START_TIME);
         }
@@ -195,8 +202,9 @@ impl ScanPlan {
             // Only the text of a query tells.
             may_have_patterns: !query.selectors.is_empty(),
             query,
-            range: range.unwrap_or(UnixNanos(0)..UnixNanos(u64::MAX)),
+            range: range.unwrap_or(ANY_TIME),
             with_durations,
+            without_starts,
             condition: condition::within(condition, budget),
             budget: budget.clone(),
         }
@@ -321,6 +329,18 @@ impl ScanPlan {
     /// # Errors
     /// [`EvalError`] for a batch of another form, an integer divided by zero, or when the budget is over.
     pub fn select(&self, spans: &Spans<'_>) -> Result<Vec<Selected>, EvalError> {
+        self.select_within(spans, &self.range)
+    }
+
+    /// As [`Self::select`], for spans that are all known to start in the range. It does not read their starts.
+    ///
+    /// # Errors
+    /// As [`Self::select`].
+    pub fn select_in_range(&self, spans: &Spans<'_>) -> Result<Vec<Selected>, EvalError> {
+        self.select_within(spans, &ANY_TIME)
+    }
+
+    fn select_within(&self, spans: &Spans<'_>, range: &Range<UnixNanos>) -> Result<Vec<Selected>, EvalError> {
         let meter = self.budget.meter();
         meter.check()?;
         let CompiledQuery { kind, selectors, needs_full_trace, .. } = &self.query;
@@ -329,7 +349,7 @@ impl ScanPlan {
         }
         let traces = matches!(kind, PlanKind::Traces { .. });
         let spans = &spans.metered(&meter);
-        let in_range = self.in_range(spans)?;
+        let in_range = self.in_range(spans, range)?;
         let keep = match &in_range {
             None => RangeFilter::All,
             Some(mask) if self.returns_whole_spansets() => RangeFilter::Traces(mask),
@@ -346,11 +366,13 @@ impl ScanPlan {
     }
 
     /// Spans in the range; none if all are.
-    fn in_range(&self, spans: &Spans<'_>) -> Result<Option<Mask>, EvalError> {
-        let (start, end) = (self.range.start.0, self.range.end.0);
-        if (start, end) == (0, u64::MAX) {
+    fn in_range(&self, spans: &Spans<'_>, range: &Range<UnixNanos>) -> Result<Option<Mask>, EvalError> {
+        if *range == ANY_TIME {
             return Ok(None);
         }
+
+        let start = range.start.0;
+        let end = range.end.0;
         let starts =
             spans.starts()?.ok_or_else(|| EvalError::Batch("column start_time is missing".into()))?;
         let starts = starts.values();

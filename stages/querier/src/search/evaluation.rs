@@ -12,6 +12,7 @@ mod prefetch;
 mod read_ahead;
 mod schedule;
 mod select;
+mod starts;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -49,6 +50,8 @@ pub(crate) struct Evaluation {
     pub(crate) rows_max: usize,
     /// The columns that are read for the selected spans of a row group; none if the filter columns include all.
     output_columns: Option<Projection>,
+    /// The same if the filter has left out the starts.
+    output_columns_without_starts: Option<Projection>,
     memory: Arc<JobMemory>,
     pub(crate) ids: Arc<IdMemory>,
 }
@@ -110,6 +113,7 @@ impl Evaluation {
             concurrent: reads.job_width(),
             rows_max: config.search_rows_max,
             output_columns: plan.output_columns_to_read(),
+            output_columns_without_starts: plan.output_columns_without_starts(),
             memory: Arc::clone(memory),
             ids: Arc::clone(ids),
         })
@@ -159,11 +163,26 @@ impl Evaluation {
 
     /// A unit in which no span starts before the time range needs fewer columns to tell which spans are in it.
     fn filter_columns(&self, unit: &ScanUnit) -> &Projection {
+        if let Some(columns) = self.filter_columns_without_starts(unit) {
+            return columns;
+        }
+
         let since_start = self.plan.range().start..UnixNanos(u64::MAX);
         if unit.lies_in(&since_start) {
             self.plan.filter_columns_within()
         } else {
             self.plan.filter_columns()
+        }
+    }
+
+    /// The columns that are read for the selected spans of a unit; none if the filter batch has all.
+    fn output_columns(&self, unit: &ScanUnit) -> Option<&Projection> {
+        if unit.is_recent() {
+            None
+        } else if self.defers_starts(unit) {
+            self.output_columns_without_starts.as_ref()
+        } else {
+            self.output_columns.as_ref()
         }
     }
 

@@ -11,9 +11,9 @@ use arrow::buffer::BooleanBuffer;
 use arrow::compute::take;
 use arrow::datatypes::{ArrowPrimitiveType, Schema, TimestampNanosecondType};
 use arrow::error::ArrowError;
-use vivace_model::WorkMeter;
 use vivace_model::scan::{Projection, TraceRuns};
 use vivace_model::schema::{AttributeScope, SPAN_ID, START_TIME};
+use vivace_model::{UnixNanos, WorkMeter};
 
 use super::needed_rows::{NeededRows, SelectedTrace};
 use crate::ast::{Attribute, FieldExpr, Intrinsic, Target};
@@ -32,6 +32,8 @@ pub struct Batch<'a> {
     meter: Option<&'a WorkMeter>,
     /// See [`Self::matching`].
     selector: Option<&'a Selector>,
+    /// See [`Self::with_approximate_start`].
+    approximate_start: Option<UnixNanos>,
 }
 
 /// A property of the parents of a batch's spans.
@@ -83,7 +85,26 @@ impl<'a> Batch<'a> {
         let options = RecordBatchOptions::new().with_row_count(Some(count));
         let columns = RecordBatch::try_new_with_options(Arc::new(Schema::new(fields)), columns, &options);
         let columns = columns.map_err(invalid)?;
-        Ok(Self { columns, filter_batch: *filter_batch, rows, meter: None, selector: None })
+        Ok(Self {
+            columns,
+            filter_batch: *filter_batch,
+            rows,
+            meter: None,
+            selector: None,
+            approximate_start: None,
+        })
+    }
+
+    /// The same batch, if it lacks its starts. Series count all its spans in the interval of this time, and take no
+    /// exemplars of them: see [`ScanPlan::needs_starts`](crate::ScanPlan::needs_starts).
+    #[must_use]
+    pub fn with_approximate_start(self, approximate_start: Option<UnixNanos>) -> Self {
+        Self { approximate_start, ..self }
+    }
+
+    /// None if the batch has the start of each span.
+    pub(super) const fn approximate_start(&self) -> Option<UnixNanos> {
+        self.approximate_start
     }
 
     /// The same batch; work on it fails when the meter is exhausted.

@@ -14,7 +14,20 @@ impl ScanPlan {
     /// [`Batch`](crate::Batch) takes the others from the filter batch.
     #[must_use]
     pub fn output_columns_to_read(&self) -> Option<Projection> {
-        let (filter, mut output) = (self.filter_columns_within(), self.output_columns().clone());
+        self.output_columns_besides(self.filter_columns_within())
+    }
+
+    /// As [`Self::output_columns_to_read`], after [`Self::filter_columns_without_starts`]. By then the filter batch has
+    /// the starts, or they are not needed.
+    #[must_use]
+    pub fn output_columns_without_starts(&self) -> Option<Projection> {
+        let mut filter = self.filter_columns_within().clone();
+        filter.fixed.insert(START_TIME);
+        self.output_columns_besides(&filter)
+    }
+
+    fn output_columns_besides(&self, filter: &Projection) -> Option<Projection> {
+        let mut output = self.output_columns().clone();
         let is_covered = output.fixed.is_subset(&filter.fixed)
             && output.scopes.is_subset(&filter.scopes)
             && output.attributes.iter().all(|(scope, key)| filter.includes(*scope, key));

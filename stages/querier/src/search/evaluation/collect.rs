@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use vivace_model::scan::{Projection, TraceRuns};
-use vivace_traceql::{Batch, Collector, EvalError, NeededRows, PlanKind, ScanPlan, Spans};
+use vivace_traceql::{Collector, EvalError, NeededRows, PlanKind, ScanPlan, Spans};
 
 use super::filter_batch::FilterBatch;
 use super::select::Selection;
@@ -17,24 +17,31 @@ impl Evaluation {
     /// Collects the selected spans of a unit.
     pub(super) async fn collect(
         &self,
-        collector: Collector,
+        mut collector: Collector,
         selection: Selection,
     ) -> Result<Collector, JobError> {
         let Selection { filter, selected, pinned: _pinned, permit } = selection;
 
-        // Recent data comes with all columns.
-        let columns_to_read = if filter.unit.is_recent() { None } else { self.output_columns.as_ref() };
+        let columns_to_read = self.output_columns(&filter.unit);
         let has_output_columns = columns_to_read.is_none();
+
+        // One selection of single spans is needed as it is, which is not worth changing threads.
+        let is_quick = !has_output_columns && selected.len() == 1 && filter.runs.is_none();
 
         let batch = Arc::clone(&filter);
         let choose_rows = move |plan: &ScanPlan, collector: &mut Collector| {
             let rows = collector.needed_rows(selected, &batch.spans())?;
             if has_output_columns {
-                collector.add(&Batch::new(&batch.spans(), &rows, plan.output_columns(), None)?)?;
+                collector.add(&batch.to_collect(plan, &rows, None)?)?;
             }
             Ok(rows)
         };
-        let (mut collector, rows) = self.step(collector, &filter.columns, &permit, choose_rows).await?;
+        let rows;
+        if is_quick {
+            rows = choose_rows(&self.plan, &mut collector)?;
+        } else {
+            (collector, rows) = self.step(collector, &filter.columns, &permit, choose_rows).await?;
+        }
 
         let mut returned = Vec::new();
         if self.completes_summaries() {
@@ -76,7 +83,7 @@ impl Evaluation {
         let filter = Arc::clone(filter);
         let output_columns = output.clone();
         let add = move |plan: &ScanPlan, collector: &mut Collector| {
-            collector.add(&Batch::new(&filter.spans(), &rows, plan.output_columns(), Some(&output_columns))?)
+            collector.add(&filter.to_collect(plan, &rows, Some(&output_columns))?)
         };
         let (collector, ()) = self.step(collector, &output, permit, add).await?;
         Ok(collector)

@@ -5,10 +5,12 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
+use arrow::datatypes::Schema;
 use vivace_block::merge_ranges;
+use vivace_model::UnixNanos;
 use vivace_model::scan::{Projection, TraceRuns};
 use vivace_proto::internal::SearchJobMetrics;
-use vivace_traceql::Spans;
+use vivace_traceql::{Batch, EvalError, NeededRows, ScanPlan, Spans};
 
 use crate::JobError;
 use crate::search::scan_units::ScanUnit;
@@ -23,6 +25,8 @@ pub(super) struct FilterBatch {
     pub(super) runs: Option<Arc<TraceRuns>>,
     /// The traces of the unit, if `runs` are those of some pages.
     pub(super) runs_of_unit: Option<Arc<TraceRuns>>,
+    /// Stands for the starts of all spans, if the collector does not need these.
+    pub(super) approximate_start: Option<UnixNanos>,
 }
 
 impl FilterBatch {
@@ -31,6 +35,27 @@ impl FilterBatch {
             Some(runs) => Spans::new(&self.columns, runs),
             None => Spans::without_traces(&self.columns),
         }
+    }
+
+    /// The batch that the collector adds: these rows, with the output columns that were `read` for them.
+    pub(super) fn to_collect<'a>(
+        &'a self,
+        plan: &ScanPlan,
+        rows: &'a NeededRows,
+        read: Option<&RecordBatch>,
+    ) -> Result<Batch<'a>, EvalError> {
+        let batch = Batch::new(&self.spans(), rows, plan.output_columns(), read)?;
+        Ok(batch.with_approximate_start(self.approximate_start))
+    }
+
+    /// Adds other columns of the same rows.
+    pub(super) fn add_columns(&mut self, more: &RecordBatch) -> Result<(), JobError> {
+        let fields = [&self.columns.schema_ref().fields()[..], more.schema_ref().fields()].concat();
+        let columns = [self.columns.columns(), more.columns()].concat();
+
+        let joined = RecordBatch::try_new(Arc::new(Schema::new(fields)), columns);
+        self.columns = joined.map_err(|error| EvalError::Batch(error.to_string()))?;
+        Ok(())
     }
 
     /// Reads the traces of a batch that was read without them. If only some pages were read, traces at their borders

@@ -28,10 +28,12 @@ impl Evaluation {
         }
 
         let mut columns = vec![self.filter_columns(unit)];
+        columns.extend(self.starts_to_prefetch(unit, pinned)?);
+
         let reads_output_of_each_match =
             matches!(self.plan.kind(), PlanKind::Series { .. } | PlanKind::TagValues { .. } | PlanKind::Draw);
         if reads_output_of_each_match
-            && let Some(output) = &self.output_columns
+            && let Some(output) = self.output_columns(unit)
             && pinned.stored_bytes(output)? <= SPECULATIVE_BYTES_MAX
         {
             columns.push(output);
@@ -48,8 +50,11 @@ impl Evaluation {
         pinned: &PinnedUnit,
         rows: Option<&[Range<usize>]>,
     ) -> Result<(), JobError> {
-        let Some(output) = self.remote_output_columns() else { return Ok(()) };
-        pinned.prefetch(&[self.filter_columns(unit), output], false, rows).await
+        let Some(output) = self.remote_output_columns(unit) else { return Ok(()) };
+
+        let mut columns = vec![self.filter_columns(unit), output];
+        columns.extend(self.starts_to_prefetch(unit, pinned)?);
+        pinned.prefetch(&columns, false, rows).await
     }
 
     /// After the filter: the output columns. A list reads them later, for the few traces that it keeps.
@@ -59,7 +64,7 @@ impl Evaluation {
         selected: &[Selected],
         pinned: &PinnedUnit,
     ) -> Result<(), JobError> {
-        let Some(output) = self.remote_output_columns() else { return Ok(()) };
+        let Some(output) = self.remote_output_columns(&filter.unit) else { return Ok(()) };
 
         let all_rows_match = selected.iter().any(|selected| selected.rows.len() == filter.unit.rows());
         let is_needed = match self.plan.kind() {
@@ -78,7 +83,7 @@ impl Evaluation {
     }
 
     /// The output columns, if they take a request of their own to a bucket.
-    const fn remote_output_columns(&self) -> Option<&Projection> {
-        if self.reads.is_remote() { self.output_columns.as_ref() } else { None }
+    fn remote_output_columns(&self, unit: &ScanUnit) -> Option<&Projection> {
+        if self.reads.is_remote() { self.output_columns(unit) } else { None }
     }
 }

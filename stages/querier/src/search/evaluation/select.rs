@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use vivace_block::merge_ranges;
+use vivace_model::scan::Projection;
 use vivace_traceql::{PlanKind, Selected};
 
 use super::filter_batch::{FilterBatch, runs_of_traces};
@@ -71,6 +72,8 @@ impl Evaluation {
             return Ok(None);
         }
 
+        self.complete_starts(&mut filter, &selected, &pinned, &permit).await?;
+
         // A search for single spans reads trace ids only now that some span has matched.
         if !by_trace && self.plan.needs_trace_ids() {
             let runs = filter.read_runs().await?;
@@ -117,7 +120,14 @@ impl Evaluation {
             Some(runs) => self.count_inspected(runs, task.traces.as_deref()),
             None => self.count(|metrics| metrics.spans_inspected += columns.num_rows() as u64),
         }
-        Ok(FilterBatch { unit: unit.clone(), read: rows, columns, runs, runs_of_unit: None })
+        Ok(FilterBatch {
+            unit: unit.clone(),
+            read: rows,
+            columns,
+            runs,
+            runs_of_unit: None,
+            approximate_start: None,
+        })
     }
 
     /// Evaluates the filter on the task's traces, off the async threads unless the batch is small.
@@ -131,6 +141,9 @@ impl Evaluation {
         let plan = Arc::clone(&self.plan);
         let permits = self.step_permits(permit);
         let bytes = self.bytes_of(&filter.columns);
+        let is_in_range = filter.unit.lies_in(self.plan.range());
+        let has_no_filter =
+            filter.runs.is_none() && *self.filter_columns(&filter.unit) == Projection::default();
 
         let select = move || {
             let _permits = permits;
@@ -138,7 +151,8 @@ impl Evaluation {
                 *runs = Arc::new(runs_of_traces(runs, traces.as_deref().unwrap_or_default()));
             }
 
-            let mut selected = plan.select(&filter.spans())?;
+            let spans = filter.spans();
+            let mut selected = if is_in_range { plan.select_in_range(&spans)? } else { plan.select(&spans)? };
             if !sparse && let Some(traces) = &traces {
                 for selected in &mut selected {
                     selected.keep_traces(traces);
@@ -146,6 +160,8 @@ impl Evaluation {
             }
             Ok((filter, selected))
         };
-        compute_over(self.plan.budget(), bytes, select).await
+
+        // Listing all rows takes less time than changing threads.
+        if has_no_filter { select() } else { compute_over(self.plan.budget(), bytes, select).await }
     }
 }

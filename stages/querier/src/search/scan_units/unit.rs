@@ -58,6 +58,13 @@ impl PinnedUnit {
         group.stored_bytes(projection).map_err(|error| block.failed(error))
     }
 
+    /// A lower bound of the traces that this many rows of the unit belong to.
+    pub(crate) fn traces_min(&self, rows: usize) -> Result<usize, JobError> {
+        let Some((block, group)) = &self.0 else { return Ok(0) };
+        let trace_rows_max = group.trace_rows_max().map_err(|error| block.failed(error))?;
+        Ok(rows.checked_div(trace_rows_max).unwrap_or(0))
+    }
+
     /// Reads the bytes of several projections together, for some rows or all, and if asked for all trace ids.
     pub(crate) async fn prefetch(
         &self,
@@ -181,7 +188,7 @@ impl ScanUnit {
     }
 
     /// The earliest and the latest start of its spans; none if unknown.
-    fn start_bounds(&self) -> Option<(UnixNanos, UnixNanos)> {
+    pub(crate) fn start_bounds(&self) -> Option<(UnixNanos, UnixNanos)> {
         let Self::RowGroup(block, group) = self else { return None };
         block.scan.start_bounds(*group)
     }

@@ -66,7 +66,10 @@ pub(crate) enum Labels<'a> {
 /// The columns of a batch that the pipeline reads.
 struct BatchColumns<'a> {
     batch: &'a Batch<'a>,
+    /// Empty if the batch has only an approximate start.
     starts: &'a [i64],
+    /// The interval of all rows, if they share one.
+    interval: Option<u32>,
     numbers: Option<Values<'a>>,
     labels: Vec<DictionaryEncoder<'a>>,
     weights: Option<&'a RowWeights>,
@@ -136,13 +139,19 @@ impl Counter {
         let numbers = self.measured.as_ref().map(|attribute| batch.values(attribute, Lists::Elements));
         let by = if matches!(source, Labels::Following(..)) { &[] } else { &self.by[..] };
         let labels = by.iter().map(|attribute| DictionaryEncoder::of_label(batch, attribute));
+        let (starts, interval) = match batch.approximate_start() {
+            Some(start) => (&[][..], Some(self.intervals.of(start.0.cast_signed()))),
+            None => (batch.starts()?, self.intervals.of_all(batch.starts()?)),
+        };
+
         let mut columns = BatchColumns {
             batch,
-            starts: batch.starts()?,
+            starts,
+            interval,
             numbers: numbers.transpose()?,
             labels: labels.collect::<Result<_, _>>()?,
             weights,
-            skips_exemplars: false,
+            skips_exemplars: starts.is_empty(),
         };
         for chunk in rows.chunks(CHUNK_ROWS) {
             batch.check()?;
@@ -193,7 +202,10 @@ impl Counter {
         let starts = columns.starts;
         let grid = *intervals;
         scratch.intervals.clear();
-        scratch.intervals.extend(rows.iter().map(move |row| grid.of(starts[*row as usize])));
+        match columns.interval {
+            Some(interval) => scratch.intervals.resize(rows.len(), interval),
+            None => scratch.intervals.extend(rows.iter().map(move |row| grid.of(starts[*row as usize]))),
+        }
         if let Some(numbers) = &columns.numbers {
             measured_values::fill(numbers, rows, &mut scratch.values);
             if buckets.is_some() || sketches.is_some() {
@@ -226,14 +238,17 @@ impl Counter {
             (Some(sketches), Some(weights)) => {
                 sketches.count(slots, intervals, values, weights.counts_of(rows))
             }
-            (Some(sketches), None) => sketches.count(slots, intervals, values, std::iter::repeat(1)),
+            (Some(sketches), None) => match columns.interval {
+                Some(interval) => sketches.count_in_interval(slots, interval, values),
+                None => sketches.count(slots, intervals, values, std::iter::repeat(1)),
+            },
             (None, Some(weights)) => {
                 table.weigh(slots, intervals, values, weights.counts_of(rows), weights.unit)
             }
             (None, None) if table.has_values() => table.fold(slots, intervals, values),
             (None, None) => table.count(slots, intervals),
         }
-        columns.skips_exemplars |= exemplars.skips(starts, rows);
+        columns.skips_exemplars = columns.skips_exemplars || exemplars.skips(starts, rows);
         let mut at = if columns.skips_exemplars { rows.len() } else { 0 };
         while let Some(skipped) =
             exemplars.next_candidate(starts, &rows[at..], &intervals[at..], &slots[at..])

@@ -9,7 +9,7 @@ use crate::{Batch, EvalError};
 /// Maximum number of exemplars of a stretch of intervals.
 const STRETCH_MAX: usize = 2;
 /// If this many traces of a batch match, almost certainly some of the same time match in every other partition.
-const COMMON_TRACES: usize = 16;
+pub(crate) const COMMON_TRACES: usize = 16;
 
 /// As the maximum number of exemplars, this asks for one of each series. Earlier versions return a few of any series.
 pub const EXEMPLAR_PER_SERIES: u32 = u32::MAX;

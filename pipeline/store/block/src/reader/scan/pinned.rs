@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use futures::future::{BoxFuture, try_join, try_join_all};
 use vivace_model::scan::Projection;
+use vivace_model::schema::NESTED_SET_RIGHT;
 
 use super::elements::{Unneeded, unneeded};
 use super::group::Group;
@@ -33,6 +34,20 @@ impl PinnedGroup {
     /// [`BlockError::Corrupt`].
     pub fn stored_bytes(&self, projection: &Projection) -> Result<usize, BlockError> {
         self.0.checked(|| projection::bytes(&self.0, projection, 0))
+    }
+
+    /// An upper bound of the rows that a trace has in the row group, by its statistics.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`].
+    pub fn trace_rows_max(&self) -> Result<usize, BlockError> {
+        let group = &self.0;
+        let Some(column) = group.block.column(NESTED_SET_RIGHT) else { return Ok(group.index.rows()) };
+        let chunk = group.checked(|| Ok(group.index.chunk(group.block.leaves(column).start)?))?;
+
+        // Each span has two numbers of its trace, which count from 1.
+        let last_number = chunk.bounds(i32::from_le_bytes).and_then(|(_, max)| usize::try_from(max).ok());
+        Ok(last_number.map_or(group.index.rows(), |number| number / 2))
     }
 
     /// Reads the bytes of several projections together, for some rows or all, and if asked for all trace ids.
