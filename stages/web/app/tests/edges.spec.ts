@@ -34,8 +34,8 @@ test("steady errors are flat, began before the range, and are ordered by what is
   await page.setViewportSize({ width: 1360, height: 1000 });
   await page.goto(`${server.url}/service?name=shop&${TIMES}`);
   const rows = page.getByRole("table", { name: "Errors by origin" }).locator("tbody tr");
-  await expect(rows).toContainText([/failed · .*14/, /failed · .*4/, "printer is busy"]);
-  await expect(rows.locator("td:nth-child(2)")).toHaveText(["563", "281", "85and 759 healed"]);
+  await expect(rows).toContainText([/failed\D+14/, /failed\D+4/, "printer is busy"]);
+  await expect(rows.locator("td:nth-child(2)")).toHaveText(["563", "281", "85+ 759 healed"]);
   await expect(rows.locator("td:nth-child(4)")).toContainText(Array(3).fill("before Jan 5, 11:44"));
 
   // Each point of the line is at its top.

@@ -164,14 +164,13 @@ export function Durations(props: Look & { query: string | undefined; range: Rang
     <figure class="captioned heatmap">
       <figcaption>
         <h2>{requestsOf(props.query) === props.query ? "Durations" : "Durations of requests"}</h2>
-        <EstimateNote load={load}>
-          <span class="soft cut">Draw a box to ask why</span>
-        </EstimateNote>
+        <span class="soft cut">Draw a box to ask why</span>
       </figcaption>
       <Partial message={gapsOf(load.value())} />
       <Loaded load={load} doing="Counting durations">
         {(cells) => <Heatmap {...props} heatmap={cells()} />}
       </Loaded>
+      <EstimateNote load={load} />
     </figure>
   );
 }

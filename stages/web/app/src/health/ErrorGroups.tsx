@@ -66,16 +66,16 @@ function Group(props: { group: ErrorGroup; found: Found }): JSX.Element {
             {shortName(props.group.operation)}
             {props.group.hosts && ` → ${props.group.hosts.join(", ")}`}
           </bdi>
-          <span class="reason">
-            <bdi>{props.group.message || "no message"}</bdi>
-            <Index each={props.group.details}>{(detail) => <bdi class="soft"> · {detail()}</bdi>}</Index>
-          </span>
+          <bdi class="reason">{props.group.message || "no message"}</bdi>
+          <Show when={props.group.details?.length}>
+            <bdi class="reason soft">{props.group.details?.join(", ")}</bdi>
+          </Show>
         </a>
       </td>
       <td class="number">
         {written(shownCount(props.group))}
         <Show when={props.group.healed && !isHealed(props.group)}>
-          <div class="soft">and {written(props.group.healed)} healed</div>
+          <div class="soft">+ {written(props.group.healed)} healed</div>
         </Show>
       </td>
       <td class="wide">

@@ -35,15 +35,18 @@ export function Sparkline(props: Props): JSX.Element {
   const width = (): number => Math.max(values().length - 1, 1);
   const paths = createMemo(() => {
     const top = Math.max(props.floor ?? 0, ...values().map(Number)) || 1;
-    let [line, area] = ["", ""];
+    let line = "";
+    let area = "";
+    let dots = "";
     for (const [x, value] of values().entries()) {
       if (value === null) continue;
       const point = `${x} ${(1 - value / top).toFixed(3)}`;
       const [begins, ends] = [x - 1, x + 1].map((at) => typeof values()[at] !== "number");
       line += begins ? `M${point}h0` : `L${point}`;
+      dots += begins && ends ? `M${point}h0` : "";
       area += `${begins ? `M${x} 1` : ""}L${point}${ends ? "V1z" : ""}`;
     }
-    return { line, area };
+    return { line, area, dots };
   });
   const marks = (): string =>
     (props.marks ?? [])
@@ -60,6 +63,7 @@ export function Sparkline(props: Props): JSX.Element {
       <path class="area" d={paths().area} />
       <path class="moment" d={marks()} />
       <path class="line" d={paths().line} />
+      <path class="dots" d={paths().dots} />
     </svg>
   );
 }

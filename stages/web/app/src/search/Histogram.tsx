@@ -137,9 +137,7 @@ export function Histogram(props: { query: string; facets: Facets | undefined }):
     <figure class="captioned histogram">
       <figcaption>
         <h2>{titleOf(props.facets)}</h2>
-        <EstimateNote load={load}>
-          <span class="soft cut wide">Drag to zoom or explain</span>
-        </EstimateNote>
+        <span class="soft cut wide">Drag to zoom or explain</span>
         <Show when={param("q")}>
           <a class="link" href={href("compare", { q: param("q"), words: param("words"), order: param("order") })}>
             What is different?
@@ -150,6 +148,7 @@ export function Histogram(props: { query: string; facets: Facets | undefined }):
       <Loaded load={load} doing="Counting spans">
         {(answer) => <Chart answer={answer()} query={props.query} />}
       </Loaded>
+      <EstimateNote load={load} />
     </figure>
   );
 }

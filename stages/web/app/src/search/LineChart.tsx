@@ -26,7 +26,6 @@ function drawMargins(plot: uPlot, lines: ColoredLine[]): void {
   const { ctx, bbox } = plot;
   const x = (step: number): number => plot.valToPos(plot.data[0][step] ?? 0, "x", true);
   const y = (value: unknown): number => plot.valToPos(Number(value), "y", true);
-  const halfStep = (x(1) - x(0)) / 2;
 
   ctx.save();
   ctx.beginPath();
@@ -41,7 +40,13 @@ function drawMargins(plot: uPlot, lines: ColoredLine[]): void {
         dots.moveTo(x(step), y(sample.value));
         dots.arc(x(step), y(sample.value), DOT_RADIUS * devicePixelRatio, 0, 2 * Math.PI);
       } else if (sample && values[step] !== null) {
-        band.rect(x(step) - halfStep, y(sample.high), 2 * halfStep, y(sample.low) - y(sample.high));
+        // Each point has the band up to the next one. The last of a line has a narrow one of its own.
+        const next = values[step + 1] == null ? undefined : samples[step + 1];
+        const right = next ? x(step + 1) : x(step) + DOT_RADIUS * devicePixelRatio;
+        band.moveTo(x(step), y(sample.high));
+        band.lineTo(right, y((next ?? sample).high));
+        band.lineTo(right, y((next ?? sample).low));
+        band.lineTo(x(step), y(sample.low));
       }
     }
 

@@ -1,5 +1,5 @@
 // The line that says where an estimate comes from, and what has become of the exact answer.
-// Guarantee: it takes no room of its own in a heading, so nothing moves when the exact answer replaces it.
+// Guarantee: except on a phone, it takes no room of its own, so nothing moves when the exact answer replaces it.
 
 import { type JSX, Show } from "solid-js";
 import { isTimeout, isTooLarge } from "../api/http";
