@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use vivace_digest::{DigestMeta, MergedInput, SectionKind};
+use vivace_digest::{DigestMeta, MergedInput};
 use vivace_ledger::BlockMeta;
 use vivace_merge::MergeOutcome;
 use vivace_model::BlockId;
@@ -39,7 +39,7 @@ impl MergeInputs {
         let (mut inputs, copied) = self.0.lock().remove(&output)?;
         for MergedInput { block, digest, .. } in &mut inputs {
             *digest =
-                digests.iter().find(|it| it.blocks == [block.id] && it.has(SectionKind::Rollups)).cloned();
+                digests.iter().find(|digest| digest.blocks == [block.id] && digest.is_complete()).cloned();
         }
         let undigested: u64 = inputs.iter().filter(|it| it.digest.is_none()).map(|it| it.block.rows).sum();
         (undigested < copied).then_some(inputs)

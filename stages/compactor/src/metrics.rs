@@ -80,6 +80,8 @@ metrics! {
         pub digests_derived as "derived_digests": Counter,
         /// Bytes of digests that were built or joined.
         pub(crate) digest_bytes: Counter,
+        /// Layers of rollups that new digests lack for an hour, because they would be too large.
+        pub(crate) dropped_rollup_layers: Counter,
         /// Deleted files of digests.
         pub(crate) digests_deleted as "deleted_digests": Counter,
         /// Failures to make or delete digests, and digests that were found missing or damaged.

@@ -8,8 +8,10 @@ use crate::Grid;
 
 /// The number of intervals that a default step aims at.
 const INTERVALS_AIM: u64 = 240;
-/// Default steps are multiples of the largest of these that fits.
-const STEP_UNITS: [u64; 6] = [HOUR, 5 * MINUTE, MINUTE, 15 * SECOND, 5 * SECOND, SECOND];
+/// The periods of rollups. A default step is a multiple of the longest that is at most twice the step it aims at.
+const ROLLUP_PERIODS: [u64; 3] = [HOUR, 5 * MINUTE, MINUTE];
+/// Shorter default steps are multiples of the largest of these that fits.
+const STEP_UNITS: [u64; 3] = [15 * SECOND, 5 * SECOND, SECOND];
 /// Unit of default steps of ranges under a minute.
 const STEP_UNIT_SHORT: u64 = 50 * MILLISECOND;
 
@@ -66,7 +68,9 @@ pub fn default_step(range: u64) -> u64 {
     if range < MINUTE {
         return (step / STEP_UNIT_SHORT * STEP_UNIT_SHORT).max(STEP_UNIT_SHORT);
     }
-    let unit = STEP_UNITS.into_iter().find(|unit| step >= *unit).unwrap_or(SECOND);
+
+    let period = ROLLUP_PERIODS.into_iter().find(|period| 2 * step >= *period);
+    let unit = period.or_else(|| STEP_UNITS.into_iter().find(|unit| step >= *unit)).unwrap_or(SECOND);
     (step / unit * unit).max(unit)
 }
 
@@ -190,10 +194,12 @@ mod tests {
             (2 * MINUTE, SECOND),
             (30 * MINUTE, 5 * SECOND),
             (HOUR, 15 * SECOND),
-            (3 * HOUR, 45 * SECOND),
+            (3 * HOUR, MINUTE),
             (6 * HOUR, MINUTE),
+            (12 * HOUR, 5 * MINUTE),
             (24 * HOUR, 5 * MINUTE),
-            (7 * 24 * HOUR, 40 * MINUTE),
+            (4 * 24 * HOUR, 20 * MINUTE),
+            (7 * 24 * HOUR, HOUR),
             (30 * 24 * HOUR, 3 * HOUR),
             (0, 50 * MILLISECOND),
         ];

@@ -171,7 +171,8 @@ impl SectionKind {
                 let with_names = all_kinds.contains(&Self::Names);
                 Some(Box::new(attributes::AttributesBuilder::new(with_names)))
             }
-            Self::Rollups => Some(Box::new(rollups::RollupsBuilder::new())),
+            Self::Rollups => Some(Box::<rollups::RollupsBuilder>::default()),
+            Self::RollupsV1 => None,
             // The builder of values also writes the names. Calls are counted from full traces, by `calls::Update`.
             Self::Names | Self::Calls => None,
         }
@@ -184,6 +185,7 @@ impl SectionKind {
             Self::Values => attributes::join_values(inputs, writer).await,
             Self::Names => attributes::join_names(inputs, writer).await,
             Self::Rollups => rollups::join(inputs, writer).await,
+            Self::RollupsV1 => Err(DigestError::build("rollups of an earlier format cannot be joined")),
             Self::Calls => Err(DigestError::build("calls cannot be joined")),
         }
     }

@@ -48,9 +48,23 @@ impl DigestMeta {
     /// Whether this version reads all of its sections.
     #[must_use]
     pub fn has_known_formats(&self) -> bool {
-        let all_kinds = SectionKind::OF_BLOCKS.into_iter().chain([SectionKind::Calls]);
+        let all_kinds =
+            SectionKind::OF_BLOCKS.into_iter().chain([SectionKind::RollupsV1, SectionKind::Calls]);
         let known_sections = all_kinds.filter(|kind| self.has(*kind)).count();
         known_sections == self.sections.len()
+    }
+
+    /// Whether it has all sections that this version makes of blocks.
+    #[must_use]
+    pub fn is_complete(&self) -> bool {
+        SectionKind::OF_BLOCKS.into_iter().all(|kind| self.has(kind))
+    }
+
+    /// Whether an earlier version made it with all its sections, which are fewer than this version makes. A digest that
+    /// has only indexes or calls was not meant to be complete.
+    #[must_use]
+    pub fn is_outdated(&self) -> bool {
+        self.has(SectionKind::Names) && !self.is_complete()
     }
 
     /// The header of a section; none if the digest lacks the section.

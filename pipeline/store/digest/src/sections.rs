@@ -11,6 +11,8 @@ pub enum SectionKind {
     Names,
     /// Counts and durations of spans, by minute and hour.
     Rollups,
+    /// The rollups of 0.4, which have fewer dimensions. They are only read.
+    RollupsV1,
     /// Counts and durations of calls between services. They depend on neighbouring blocks, so a digest with this
     /// section has no other.
     Calls,
@@ -21,6 +23,8 @@ impl SectionKind {
     pub const OF_BLOCKS: [Self; 4] = [Self::TraceIds, Self::Values, Self::Names, Self::Rollups];
     /// The sections that lead to row groups.
     pub const INDEXES: [Self; 2] = [Self::TraceIds, Self::Values];
+    /// The formats of rollups that are read, the current one first. A digest has at most one of them.
+    pub const ROLLUPS: [Self; 2] = [Self::Rollups, Self::RollupsV1];
 
     /// The name and version. Any change of a section's bytes or meaning needs a new version.
     #[must_use]
@@ -29,7 +33,8 @@ impl SectionKind {
             Self::TraceIds => "trace_ids/1",
             Self::Values => "values/1",
             Self::Names => "names/1",
-            Self::Rollups => "rollups/1",
+            Self::Rollups => "rollups/2",
+            Self::RollupsV1 => "rollups/1",
             Self::Calls => "calls/1",
         }
     }

@@ -19,7 +19,7 @@ use crate::shared::Shared;
 /// Memory of a join, which streams: the buffers of its inputs and of its upload.
 const JOIN_BYTES: u64 = 56 << 20;
 /// Memory of the builders: tables that have a cap, and the entries of indexes.
-const BUILD_BYTES: u64 = 32 << 20;
+const BUILD_BYTES: u64 = 56 << 20;
 const BUILD_ROW_BYTES: u64 = 32;
 /// A small job takes at most this multiple of the size of its inputs.
 const SMALL_TIMES: u64 = 64;

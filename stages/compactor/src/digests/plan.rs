@@ -1,12 +1,13 @@
 //! Plans the digests of a tenant in a partition.
-//! Owns: which blocks get a digest, and which digests are joined. Pure functions of blocks, a catalog and a time.
+//! Owns: which blocks get a digest, which digests are joined, and when one of an earlier version is no longer needed.
+//! Pure functions of blocks, a catalog and a time.
 //! Does not own: running the jobs, the digests of calls.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use vivace_digest::{Catalog, DigestMeta, SectionKind};
+use vivace_digest::{Catalog, DigestId, DigestMeta, SectionKind};
 use vivace_ledger::BlockMeta;
 use vivace_model::{BlockId, UnixNanos};
 
@@ -123,62 +124,108 @@ fn is_day_expiring(block: &BlockMeta, now: UnixNanos, retention: &Retention) -> 
 
 /// The jobs that can run now, newest day first. All blocks of the catalog are live.
 pub(super) fn plan(candidates: &[Candidate], catalog: &Catalog) -> Vec<DigestJob> {
-    let digests = || catalog.digests.iter().filter(|digest| !digest.has(SectionKind::Calls));
-    let covered: HashSet<_> = digests().flat_map(|digest| &digest.blocks).collect();
+    let digested = digested_blocks(catalog);
+
     let mut days: BTreeMap<&str, Vec<&Candidate>> = BTreeMap::new();
-    for candidate in candidates.iter().filter(|it| it.stability != Stability::Busy) {
+    for candidate in candidates.iter().filter(|candidate| candidate.stability != Stability::Busy) {
         days.entry(&candidate.block.date).or_default().push(candidate);
     }
+
     let mut jobs = Vec::new();
     for day in days.into_values().rev() {
-        let uncovered = day.iter().copied().filter(|it| !covered.contains(&it.block.id));
-        let (tiny, others): (Vec<_>, Vec<_>) = uncovered.partition(|it| it.stability == Stability::Tiny);
-        jobs.extend(tiny.iter().map(|it| DigestJob::Index(vec![Arc::clone(&it.block)])));
-        let builds = builds(others.into_iter());
-        if builds.is_empty() {
-            jobs.extend(join(&day, digests().filter(|digest| digest.has(SectionKind::Rollups))));
+        let undigested = day.iter().copied().filter(|candidate| !digested.contains(&candidate.block.id));
+        let (tiny, others): (Vec<_>, Vec<_>) =
+            undigested.partition(|candidate| candidate.stability == Stability::Tiny);
+
+        jobs.extend(tiny.iter().map(|candidate| DigestJob::Index(vec![Arc::clone(&candidate.block)])));
+        if others.is_empty() {
+            jobs.extend(join(&day, catalog));
+        } else {
+            jobs.extend(builds(&others).into_iter().map(DigestJob::Build));
         }
-        jobs.extend(builds.into_iter().map(DigestJob::Build));
     }
     jobs
 }
 
-fn builds<'a>(uncovered: impl Iterator<Item = &'a Candidate>) -> Vec<Vec<Arc<BlockMeta>>> {
-    let (mut builds, mut rows): (Vec<Vec<_>>, _) = (Vec::new(), 0_u64);
-    for Candidate { block, stability } in uncovered {
-        let own = if *stability == Stability::Temporary { u64::MAX } else { block.rows };
-        rows = rows.saturating_add(own);
-        match builds.last_mut() {
-            Some(last) if rows <= BUILD_ROWS_MAX && last.len() < BUILD_BLOCKS_MAX => {
-                last.push(Arc::clone(block))
+/// The outdated digests whose blocks all have a current one. Until then they stay, because queries would have to scan.
+pub(super) fn superseded(catalog: &Catalog) -> Vec<DigestId> {
+    let digested = digested_blocks(catalog);
+    let is_rebuilt = |digest: &DigestMeta| digest.blocks.iter().all(|id| digested.contains(id));
+
+    let superseded = catalog.digests.iter().filter(|digest| digest.is_outdated() && is_rebuilt(digest));
+    superseded.map(|digest| digest.id).collect()
+}
+
+/// The blocks that have a current digest.
+fn digested_blocks(catalog: &Catalog) -> HashSet<BlockId> {
+    let current =
+        catalog.digests.iter().filter(|digest| !digest.has(SectionKind::Calls) && !digest.is_outdated());
+    current.flat_map(|digest| &digest.blocks).copied().collect()
+}
+
+/// Divides blocks among builds. Neighbours share one, unless one of them is temporary.
+fn builds(candidates: &[&Candidate]) -> Vec<Vec<Arc<BlockMeta>>> {
+    let mut builds: Vec<Vec<Arc<BlockMeta>>> = Vec::new();
+    let mut rows_left = None;
+
+    for Candidate { block, stability } in candidates {
+        let may_share = *stability != Stability::Temporary;
+        let fits = rows_left.is_some_and(|rows_left| block.rows <= rows_left);
+
+        let rows_available = match builds.last_mut() {
+            Some(build) if may_share && fits && build.len() < BUILD_BLOCKS_MAX => {
+                build.push(Arc::clone(block));
+                rows_left
             }
             _ => {
                 builds.push(vec![Arc::clone(block)]);
-                rows = own;
+                may_share.then_some(BUILD_ROWS_MAX)
             }
-        }
+        };
+        rows_left = rows_available.and_then(|rows| rows.checked_sub(block.rows));
     }
     builds
 }
 
 /// Joins the smallest digests of a day. Until it has settled, a join at least doubles each of its inputs, so both the
 /// number of digests and the joins of each span grow with the logarithm of the day's blocks.
-fn join<'a>(day: &[&Candidate], digests: impl Iterator<Item = &'a Arc<DigestMeta>>) -> Option<DigestJob> {
-    let staying = day.iter().filter(|it| matches!(it.stability, Stability::Final | Stability::Settled));
-    let rows: HashMap<_, _> = staying.map(|it| (it.block.id, it.block.rows)).collect();
-    let rows_of = |digest: &DigestMeta| digest.blocks.iter().map(|id| rows.get(id)).sum::<Option<u64>>();
-    let mut inputs: Vec<_> = digests.filter_map(|digest| Some((rows_of(digest)?, digest))).collect();
-    inputs.sort_by_key(|(rows, digest)| (*rows, digest.id));
-    let is_settled = day.iter().any(|it| it.stability == Stability::Settled);
-    let (mut count, mut smaller_rows, mut bytes, mut blocks) = (0, 0, 0, 0);
+fn join(day: &[&Candidate], catalog: &Catalog) -> Option<DigestJob> {
+    let inputs = joinable(day, catalog);
+    let is_settled = day.iter().any(|candidate| candidate.stability == Stability::Settled);
+
+    let mut count = 0;
+    let mut smaller_rows = 0;
+    let mut bytes = 0;
+    let mut blocks = 0;
     for (number, (rows, digest)) in (1..=JOIN_INPUTS_MAX).zip(&inputs) {
-        (bytes, blocks) = (bytes + digest.bytes, blocks + digest.blocks.len());
+        bytes += digest.bytes;
+        blocks += digest.blocks.len();
+
         let fits = bytes <= JOIN_BYTES_MAX && blocks <= JOIN_BLOCKS_MAX;
-        if fits && (is_settled || (number >= JOIN_INPUTS_MIN && *rows <= smaller_rows)) {
+        let doubles_each = number >= JOIN_INPUTS_MIN && *rows <= smaller_rows;
+        if fits && (is_settled || doubles_each) {
             count = number;
         }
         smaller_rows += rows;
     }
-    (count > 1)
-        .then(|| DigestJob::Join(inputs[..count].iter().map(|(_, digest)| Arc::clone(digest)).collect()))
+
+    let digests = inputs[..count].iter().map(|(_, digest)| Arc::clone(digest));
+    (count > 1).then(|| DigestJob::Join(digests.collect()))
+}
+
+/// The complete digests whose blocks are all of this day, and stay. Each comes with its rows, the smallest first.
+fn joinable<'a>(day: &[&Candidate], catalog: &'a Catalog) -> Vec<(u64, &'a Arc<DigestMeta>)> {
+    let staying =
+        day.iter().filter(|candidate| matches!(candidate.stability, Stability::Final | Stability::Settled));
+    let rows_by_block: HashMap<_, _> =
+        staying.map(|candidate| (candidate.block.id, candidate.block.rows)).collect();
+
+    let mut joinable = Vec::new();
+    for digest in catalog.digests.iter().filter(|digest| digest.is_complete()) {
+        let rows: Option<u64> = digest.blocks.iter().map(|id| rows_by_block.get(id)).sum();
+        joinable.extend(rows.map(|rows| (rows, digest)));
+    }
+
+    joinable.sort_by_key(|(rows, digest)| (*rows, digest.id));
+    joinable
 }

@@ -8,12 +8,13 @@ use std::sync::Arc;
 use futures::FutureExt;
 use tracing::{debug, warn};
 use vivace_block::BlockError;
+use vivace_digest::rollups::dropped_layers;
 use vivace_digest::{Catalog, DigestError, DigestFolder, DigestId, DigestMeta, SectionKind};
 use vivace_ledger::{BlockMeta, PartitionState};
 use vivace_model::{BlockId, UnixNanos, causes};
 use vivace_runtime::caught;
 
-use super::plan::{Candidate, DigestJob, plan};
+use super::plan::{Candidate, DigestJob, plan, superseded};
 use super::{check, job};
 use crate::shared::Shared;
 
@@ -155,13 +156,18 @@ impl<'a> Update<'a> {
             DigestJob::Build(blocks) | DigestJob::Index(blocks) => {
                 (Vec::new(), blocks.iter().map(|block| block.id).collect())
             }
-            DigestJob::Join(all) => {
-                (all.iter().map(|it| it.id).collect(), all.iter().flat_map(|it| it.blocks.clone()).collect())
+            DigestJob::Join(digests) => {
+                let ids = digests.iter().map(|digest| digest.id).collect();
+                (ids, digests.iter().flat_map(|digest| &digest.blocks).copied().collect())
             }
         };
+
         let made = caught(job::run(self.shared, &self.folder, job, stale).boxed()).await;
         match made.unwrap_or_else(|panicked| Err(DigestError::build(panicked))) {
-            Ok(digest) if self.confirm(&digest).await? => self.replace(&inputs, Some(digest)),
+            Ok(digest) if self.confirm(&digest).await? => {
+                self.replace(&inputs, Some(digest));
+                self.replace(&superseded(&self.catalog), None);
+            }
             Ok(_) => return Ok(false),
             Err(error) => self.handle(error, &blocks)?,
         }
@@ -194,6 +200,7 @@ impl<'a> Update<'a> {
         if matches!(is_current, Ok(true)) {
             self.shared.metrics().digests.inc();
             self.shared.metrics().digest_bytes.inc_by(digest.bytes);
+            self.shared.metrics().dropped_rollup_layers.inc_by(dropped_layers(digest));
             debug!(%partition, digest = %digest.id, blocks = digest.blocks.len(), bytes = digest.bytes, "digest made");
         } else {
             self.folder.delete(digest.id).await?;

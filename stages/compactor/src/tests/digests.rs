@@ -8,7 +8,9 @@ use futures::StreamExt;
 use object_store::ObjectStoreExt;
 use tokio::time::sleep;
 use vivace_block::BlockReader;
-use vivace_digest::{DigestFolder, DigestId, DigestMeta, SectionKind, SectionReader, build, trace_ids};
+use vivace_digest::{
+    Catalog, DigestFolder, DigestId, DigestMeta, SectionKind, SectionReader, build, trace_ids,
+};
 use vivace_ledger::EntryBody;
 use vivace_model::{ByteSize, Partition};
 use vivace_storage::Faults;
@@ -63,6 +65,18 @@ impl Fixture {
 
     async fn digest_files(&self) -> usize {
         self.store.inner().list(Some(&"digests".into())).count().await
+    }
+
+    /// Gives all blocks one digest that lacks a section, as an earlier version would have.
+    async fn add_outdated_digest(&self) -> DigestId {
+        let blocks: Vec<_> = self.state().await.blocks(&self.tenant, None).collect();
+        let reader = BlockReader::new(Arc::clone(self.store.inner()), Default::default(), Default::default());
+        let kinds = [SectionKind::TraceIds, SectionKind::Values, SectionKind::Names];
+        let digest = Box::pin(build(&self.folder(), &reader, blocks[0].id, &blocks, &kinds)).await.unwrap();
+
+        let catalog = Catalog { digests: vec![Arc::new(digest)], ..Catalog::default() };
+        self.folder().save(&catalog).await.unwrap();
+        blocks[0].id
     }
 
     async fn ingest_slowly(&self, blocks: u64, pause: Duration) {
@@ -234,5 +248,28 @@ fn a_damaged_block_does_not_cost_its_neighbours_their_digest() {
         fixture.start("a");
         sleep(MINUTE).await;
         assert_eq!(fixture.digests().await[0].blocks.len(), 2);
+    });
+}
+
+#[test]
+fn a_digest_of_an_earlier_version_stays_until_all_its_blocks_have_a_new_one() {
+    paused(async {
+        let mut fixture = Fixture::with_final_blocks(10, 3).await;
+        let outdated = fixture.add_outdated_digest().await;
+
+        // One block cannot be read for now.
+        let path = fixture.live_files().await[1].clone();
+        let intact = fixture.store.inner().get(&path).await.unwrap().bytes().await.unwrap();
+        fixture.store.inner().put(&path, "damaged".into()).await.unwrap();
+
+        fixture.start("a");
+        sleep(MINUTE).await;
+        let digests = fixture.digests().await;
+        assert_eq!((digests.len(), digests[0].id, digests[1].blocks.len()), (2, outdated, 2));
+
+        fixture.store.inner().put(&path, intact.into()).await.unwrap();
+        sleep(8 * HOUR).await;
+        assert_eq!(fixture.complete_digests().await, 1);
+        assert!(!fixture.folder().files().await.unwrap().contains(&outdated));
     });
 }

@@ -5,6 +5,8 @@ mod calls;
 mod lookup;
 mod rollups;
 
+use std::ops::Range;
+
 use vivace_digest::{DigestError, SectionReader};
 use vivace_job::{FollowUp, Outcome};
 use vivace_model::UnixNanos;
@@ -21,6 +23,10 @@ fn reported<T>(section: &SectionReader, result: Result<T, DigestError>) -> Optio
 /// The series that were counted, and the times whose spans they lack. CPU-bound.
 fn counted(collector: RollupCollector) -> Outcome {
     let (series, gaps) = collector.finish();
+    with_gaps(Found::Series(series), gaps)
+}
+
+fn with_gaps(found: Found, gaps: Vec<Range<u64>>) -> Outcome {
     let gaps = gaps.into_iter().map(|gap| UnixNanos(gap.start)..UnixNanos(gap.end)).collect();
-    Outcome { results: vec![Found::Series(series)], follow_up: Some(FollowUp::Gaps(gaps)) }
+    Outcome { results: vec![found], follow_up: Some(FollowUp::Gaps(gaps)) }
 }

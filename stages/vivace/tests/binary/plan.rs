@@ -10,7 +10,7 @@ use crate::running::{Running, vivace};
 
 const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";
 const SPANS: u64 = 20;
-const BY_ROUTE: &str = "{ } | rate() by (span.http.route)";
+const BY_PATH: &str = "{ } | rate() by (span.url.path)";
 
 /// Starts a process that has a trace of ten minutes ago in a block.
 async fn start_with_block(data: &Path) -> Running {
@@ -62,12 +62,12 @@ async fn a_plan_says_what_a_query_would_read_and_why() {
     let data = tempfile::tempdir().unwrap();
     let process = start_with_block(data.path()).await;
 
-    let metrics = plan(&process, &[BY_ROUTE, "--since", "6h", "--step", "1m"]);
+    let metrics = plan(&process, &[BY_PATH, "--since", "6h", "--step", "1m"]);
     let summary = metrics.lines().next().unwrap();
-    assert!(summary.contains("`span.http.route` is in no rollup"), "{metrics}");
+    assert!(summary.contains("`span.url.path` is in no rollup"), "{metrics}");
     assert!(metrics.lines().any(|line| line.starts_with("scan ")), "{metrics}");
 
-    let printed = plan(&process, &[BY_ROUTE, "--since", "6h", "--step", "1m", "--json"]);
+    let printed = plan(&process, &[BY_PATH, "--since", "6h", "--step", "1m", "--json"]);
     let response: Value = serde_json::from_str(&printed).unwrap();
     assert_eq!(response["obstacles"][0]["path"], "rollups", "{response}");
 
@@ -76,11 +76,11 @@ async fn a_plan_says_what_a_query_would_read_and_why() {
         assert!(shown.contains("\nreads ") && !shown.contains(TRACE), "{query}: {shown}");
     }
 
-    let refused = plan(&process, &[BY_ROUTE, "--since", "30d"]);
+    let refused = plan(&process, &[BY_PATH, "--since", "30d"]);
     assert!(refused.contains("would be refused: "), "{refused}");
 
     // As an earlier release does, the admin port answers the route with 404.
-    let unknown = ask(&process, "admin", &[BY_ROUTE]);
+    let unknown = ask(&process, "admin", &[BY_PATH]);
     let complaint = String::from_utf8_lossy(&unknown.stderr);
     assert!(unknown.status.code() == Some(1) && complaint.contains("does not show plans"), "{unknown:?}");
 }

@@ -228,6 +228,9 @@ impl CompiledQuery {
             projection::add(&attribute, &mut compiled.filter_columns);
             compiled.needs_full_trace = true;
         }
+        if !compiled.needs_full_trace {
+            compiled.rollup_needs = Some(RollupNeeds::of_values(spans_of(query)?, &attribute));
+        }
         Ok(compiled)
     }
 

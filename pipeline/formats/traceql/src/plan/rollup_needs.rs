@@ -1,12 +1,12 @@
-//! Decides what a rollup must have to answer a metrics query.
+//! Decides what a rollup must have to answer a metrics query, or a lookup of values.
 
 use vivace_proto::internal::SeriesKind;
 
 use super::references::{Metrics, References};
 use crate::EXEMPLAR_PER_SERIES;
-use crate::ast::{Attribute, Intrinsic, MetricsFunction};
+use crate::ast::{Attribute, Intrinsic, MetricsFunction, Pipeline};
 
-/// What a metrics query reads of each span.
+/// What a query reads of each span.
 #[derive(Clone, Debug, Default)]
 pub struct RollupNeeds {
     /// The attributes of its filters and labels, each once.
@@ -18,10 +18,11 @@ pub struct RollupNeeds {
 impl RollupNeeds {
     /// None if no rollup can answer the query. Rollups have weights from trace states only, and few exemplars.
     pub(super) fn of(kind: &SeriesKind, pipelines: &[Metrics<'_>]) -> Option<Self> {
-        let has_ratios = kind.extrapolation.as_ref().is_some_and(|it| !it.ratio_keys.is_empty());
+        let has_ratios = kind.extrapolation.as_ref().is_some_and(|weights| !weights.ratio_keys.is_empty());
         if has_ratios || kind.exemplars_max == EXEMPLAR_PER_SERIES {
             return None;
         }
+
         let mut needs = Self::default();
         for (spans, function, by) in pipelines {
             if matches!(function, MetricsFunction::Compare { .. }) {
@@ -31,13 +32,24 @@ impl RollupNeeds {
                 measured.position_in(&[Intrinsic::Duration.into()])?;
                 needs.durations = true;
             }
-            for attribute in References::of(spans).in_conditions.iter().chain(*by) {
-                if attribute.position_in(&needs.attributes).is_none() {
-                    needs.attributes.push(attribute.clone());
-                }
-            }
+            needs.add(spans, by);
         }
         Some(needs)
+    }
+
+    /// For a lookup of the values that an attribute has in some spans.
+    pub(super) fn of_values(spans: &Pipeline, attribute: &Attribute) -> Self {
+        let mut needs = Self::default();
+        needs.add(spans, std::slice::from_ref(attribute));
+        needs
+    }
+
+    fn add(&mut self, spans: &Pipeline, labels: &[Attribute]) {
+        for attribute in References::of(spans).in_conditions.iter().chain(labels) {
+            if attribute.position_in(&self.attributes).is_none() {
+                self.attributes.push(attribute.clone());
+            }
+        }
     }
 }
 
@@ -45,6 +57,11 @@ impl Attribute {
     /// Its position among attributes, in whatever spelling.
     #[must_use]
     pub fn position_in(&self, attributes: &[Self]) -> Option<usize> {
-        attributes.iter().position(|other| other.parent == self.parent && other.target == self.target)
+        attributes.iter().position(|other| other.is_same_as(self))
+    }
+
+    /// Whether they differ at most in their spelling.
+    pub(crate) fn is_same_as(&self, other: &Self) -> bool {
+        self.parent == other.parent && self.target == other.target
     }
 }

@@ -1,9 +1,11 @@
 //! Counts durations in bins from which both the sketch of quantiles and the buckets of histograms follow exactly.
 //! A bin is a value of the sketch, except that a power of two has two bins, because a bucket ends there.
 
+use std::ops::Range;
+
 use prost::encoding::{decode_varint, encode_varint};
 
-use super::{Cell, Rollup};
+use super::Rollup;
 use crate::collect::series::sketch::DROPPED_BITS;
 
 /// The values of a sketch from one power of two to the next.
@@ -32,12 +34,16 @@ impl Bins {
         }
     }
 
-    /// Adds each duration of a cell `weight` times.
-    pub(super) fn add_cell(&mut self, rollup: &Rollup, cell: &Cell, weight: u64) {
-        match [cell.min, cell.max].get(..cell.count as usize) {
-            Some(all) => all.iter().for_each(|duration| self.add_duration(*duration, weight)),
-            None => self
-                .add_sketch(&rollup.sketches[cell.sketch.start as usize..cell.sketch.end as usize], weight),
+    /// Adds each duration of the cell with this index `weight` times.
+    pub(super) fn add_cell(&mut self, rollup: &Rollup, index: usize, weight: u64) {
+        let cell = &rollup.cells[index];
+        let durations = &rollup.durations[index];
+        if cell.has_sketch() {
+            return self.add_sketch(rollup.sketch(durations), weight);
+        }
+
+        for duration in [durations.min, durations.max].into_iter().take(cell.count as usize) {
+            self.add_duration(duration, weight);
         }
     }
 
@@ -47,36 +53,34 @@ impl Bins {
 
     #[inline]
     fn add(&mut self, bin: usize, count: u64) {
-        if let Some(total) = self.counts.get_mut(bin) {
-            *total = total.saturating_add(count);
-            (self.first, self.end) = (self.first.min(bin), self.end.max(bin + 1));
-        }
+        let Some(total) = self.counts.get_mut(bin) else { return };
+
+        *total = total.saturating_add(count);
+        self.first = self.first.min(bin);
+        self.end = self.end.max(bin + 1);
     }
 
-    /// Appends the encoded sketch, and empties the bins.
-    pub(super) fn drain_into(&mut self, out: &mut Vec<u8>) {
-        let mut next = 0;
+    /// Appends the encoded sketch, and empties the bins. Returns where the sketch is in `sketches`.
+    pub(super) fn drain_into(&mut self, sketches: &mut Vec<u8>) -> Range<u32> {
+        let start = sketches.len() as u32;
+
+        let mut next_bin = 0;
         for bin in self.first..self.end {
             let count = std::mem::take(&mut self.counts[bin]);
-            if count > 0 {
-                if bin > next {
-                    encode_varint(2 * (bin - next) as u64 + 1, out);
-                }
-                encode_varint(2 * count.min(u64::MAX / 2), out);
-                next = bin + 1;
+            if count == 0 {
+                continue;
             }
-        }
-        (self.first, self.end) = (BINS, 0);
-    }
 
-    /// Adds a cell to a rollup. `fill` adds its durations, if it needs a sketch.
-    pub(super) fn push_cell(&mut self, rollup: &mut Rollup, cell: Cell, fill: impl FnOnce(&mut Self)) {
-        let start = rollup.sketches.len() as u32;
-        if cell.count > 2 {
-            fill(self);
-            self.drain_into(&mut rollup.sketches);
+            if bin > next_bin {
+                encode_varint(2 * (bin - next_bin) as u64 + 1, sketches);
+            }
+            encode_varint(2 * count.min(u64::MAX / 2), sketches);
+            next_bin = bin + 1;
         }
-        rollup.cells.push(Cell { sketch: start..rollup.sketches.len() as u32, ..cell });
+
+        self.first = BINS;
+        self.end = 0;
+        start..sketches.len() as u32
     }
 }
 
@@ -87,16 +91,22 @@ pub(super) fn for_each(mut sketch: &[u8], mut take: impl FnMut(usize, u64)) {
     while !sketch.is_empty()
         && let Ok(number) = decode_varint(&mut sketch)
     {
-        if number % 2 == 0 {
+        let is_count = number % 2 == 0;
+        if is_count {
             take(bin, number / 2);
+            bin = bin.wrapping_add(1);
+        } else {
+            bin = bin.wrapping_add((number / 2) as usize);
         }
-        bin = bin.wrapping_add(if number % 2 == 0 { 1 } else { (number / 2) as usize });
     }
 }
 
 fn bin_of(duration: f64) -> usize {
+    // The bits of a positive float ascend with it: first the power of two, then the fraction.
     let bits = duration.to_bits() - 1_f64.to_bits();
     let rounded = (bits + (1 << (DROPPED_BITS - 1))) >> DROPPED_BITS;
+
+    // Each power of two so far has taken one more bin.
     let power = rounded as usize / VALUES;
     let is_above_power = bits > ((power * VALUES) as u64) << DROPPED_BITS;
     rounded as usize + power + usize::from(is_above_power)

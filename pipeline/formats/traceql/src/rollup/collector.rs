@@ -1,55 +1,67 @@
-//! Answers a metrics query from rollups. The tuples of a rollup are filtered as if each were a span.
-//! Owns: the gaps: periods that a border of the query cuts, and hours in which an unknown value matters.
+//! Answers a metrics query, or a lookup of an attribute's values, from rollups.
+//! Owns: which periods are gaps: those with matching spans that a border of the query cuts, and those with spans whose
+//! unknown values matter.
 
 use std::ops::Range;
 use std::sync::Arc;
 
-use arrow::array::RecordBatch;
-use arrow::datatypes::Schema;
-use vivace_model::Weight;
-use vivace_model::scan::{Condition, ScanColumn, Test};
-use vivace_proto::internal::{FoundSeries, Weighting};
+use vivace_proto::internal::{FoundSeries, FoundTags, Weighting};
 
-use super::pipeline::{Counted, PipelineSums};
-use super::{Cuts, Rollup, Tuple};
-use crate::ast::{Attribute, Target};
-use crate::select::RangeFilter;
-use crate::spans::GivenValues;
-use crate::{EvalError, GroupLimit, LabelKey, PlanKind, ScanPlan, Spans};
+use super::filter::{Matches, TupleFilter, Verdict};
+use super::gaps::Gaps;
+use super::pipeline::PipelineSums;
+use super::{Cuts, Rollup};
+use crate::ast::Attribute;
+use crate::merge::TagSets;
+use crate::{EvalError, Grid, GroupLimit, PlanKind, ScanPlan};
 
-/// Collects the series of one job.
+/// Collects the series or the values of one job.
 #[derive(Debug)]
 pub struct RollupCollector {
-    plan: Arc<ScanPlan>,
-    /// The attributes that the query names, with their positions in a tuple.
-    named: Vec<(Attribute, usize)>,
+    filter: TupleFilter,
     cuts: Cuts,
+    /// A lookup of values has one, which counts spans by the attribute.
     pipelines: Vec<PipelineSums>,
-    weighting: Weighting,
+    extrapolates: bool,
     groups: GroupLimit,
-    gaps: Vec<Range<u64>>,
-    /// Whether no period was counted after the last gap, so that the next one extends it.
-    in_gap: bool,
+    gaps: Gaps,
+}
+
+/// The tuples of an hour that a search selects.
+#[derive(Debug)]
+pub struct Selection<'a> {
+    /// The rollups that have spans.
+    shards: Vec<(&'a Rollup, Matches)>,
+    /// The periods in the range of the search, with their indexes.
+    periods: Vec<SelectedPeriod>,
+    period_count: usize,
+}
+
+#[derive(Debug)]
+struct SelectedPeriod {
+    index: usize,
+    time: Range<u64>,
+    verdict: Verdict,
 }
 
 impl RollupCollector {
     /// None if rollups with these dimensions cannot answer the search.
     #[must_use]
     pub fn new(plan: &Arc<ScanPlan>, dimensions: &[Attribute], groups: GroupLimit) -> Option<Self> {
-        let PlanKind::Series { pipelines, grid, ratios, .. } = plan.kind() else { return None };
-        let named =
-            plan.rollup_needs()?.attributes.iter().map(|it| Some((it.clone(), it.position_in(dimensions)?)));
-        let sums =
-            pipelines.iter().map(|(function, by)| PipelineSums::new(plan.kind(), function, by, dimensions));
+        let range = plan.range().start.0..plan.range().end.0;
+        let grid = match plan.kind() {
+            PlanKind::Series { grid, .. } => *grid,
+            _ => Grid::instant(range.start, range.end),
+        };
+        let extrapolates = matches!(plan.kind(), PlanKind::Series { ratios: Some(_), .. });
+
         Some(Self {
-            plan: Arc::clone(plan),
-            named: named.collect::<Option<_>>()?,
-            cuts: Cuts::new(*grid, plan.range().start.0..plan.range().end.0),
-            pipelines: sums.collect::<Option<_>>()?,
-            weighting: if ratios.is_some() { Weighting::Unsampled } else { Weighting::Stored },
+            filter: TupleFilter::new(plan, dimensions, extrapolates)?,
+            cuts: Cuts::new(grid, range),
+            pipelines: PipelineSums::of_search(plan.kind(), dimensions)?,
+            extrapolates,
             groups,
-            gaps: Vec::new(),
-            in_gap: false,
+            gaps: Gaps::default(),
         })
     }
 
@@ -59,95 +71,82 @@ impl RollupCollector {
         &self.cuts
     }
 
-    /// Notes a time whose spans have to be read. Gaps and rollups must be added in the order of their times.
+    /// The positions of the dimensions that it looks at. The others may be unknown.
+    #[must_use]
+    pub fn dimensions(&self) -> Vec<usize> {
+        self.filter.positions().collect()
+    }
+
+    /// Notes a time whose spans have to be read.
     pub fn add_gap(&mut self, time: &Range<u64>) {
-        let Some(gap) = self.cuts.clip(time) else { return };
-        match self.gaps.last_mut() {
-            Some(last) if self.in_gap => last.end = gap.end,
-            _ => self.gaps.push(gap),
+        if let Some(gap) = self.cuts.clip(time) {
+            self.gaps.add_gap(gap);
         }
-        self.in_gap = true;
     }
 
     /// Adds a rollup that has all dimensions that the query names, and durations if it measures them.
     ///
     /// # Errors
-    /// [`EvalError`] if a filter fails, the budget is over, or the series exceed a limit.
+    /// As [`Self::select`] and [`Self::count`].
     pub fn add(&mut self, rollup: &Rollup) -> Result<(), EvalError> {
-        let intervals = self.intervals(rollup);
-        let column = |(attribute, at): &(Attribute, usize)| {
-            let values = (0..)
-                .zip(&rollup.tuples)
-                .filter_map(|(row, tuple)| Some((row, tuple[*at].as_ref()?.value()?)));
-            (attribute.clone(), values.collect())
-        };
-        let given =
-            GivenValues { rows: rollup.tuples.len(), columns: self.named.iter().map(column).collect() };
-        let (empty, meter) = (RecordBatch::new_empty(Arc::new(Schema::empty())), self.plan.budget().meter());
-        let spans = Spans::without_traces(&empty).with_given(&given).metered(&meter);
-        let mut selected = Vec::new();
-        for (pipeline, selector) in self.pipelines.iter_mut().zip(self.plan.selectors().iter()) {
-            meter.check()?;
-            if !selector.repeats {
-                selected = selector.run(&spans, RangeFilter::All, false)?.rows;
+        let selection = self.select(std::slice::from_ref(rollup))?;
+        self.count(&selection)
+    }
+
+    /// Filters the rollups of one hour, each of which has other services. They come together, because a scan of a gap
+    /// counts the spans of all of them.
+    ///
+    /// # Errors
+    /// [`EvalError`] if their periods differ, a filter fails, or the budget is over.
+    pub fn select<'a>(&self, shards: &'a [Rollup]) -> Result<Selection<'a>, EvalError> {
+        let times = shards.first().map_or(&[][..], |shard| &shard.periods);
+        if shards.iter().any(|shard| shard.periods != times) {
+            return Err(EvalError::Batch("the rollups of an hour have different periods".into()));
+        }
+
+        let mut verdicts = vec![Verdict::NoMatch; times.len()];
+        let mut selected_shards = Vec::new();
+        for shard in shards.iter().filter(|shard| !shard.cells.is_empty()) {
+            let matches = self.filter.apply(&shard.tuples)?;
+            for cell in &shard.cells {
+                let verdict = &mut verdicts[cell.period as usize];
+                *verdict = matches.verdict(cell.tuple).max(*verdict);
             }
-            let mut counted = Vec::new();
-            for cells in rollup.cells.chunk_by(|a, b| a.tuple == b.tuple) {
-                let number = cells[0].tuple;
-                let mut cells =
-                    cells.iter().filter_map(|it| Some((intervals[it.period as usize]?, it))).peekable();
-                if selected.binary_search(&number).is_err() || cells.peek().is_none() {
-                    continue;
-                }
-                let tuple = &rollup.tuples[number as usize];
-                let weight = weight_of(tuple).filter(|_| self.weighting != Weighting::Stored);
-                if weight.is_some_and(|weight| weight != Weight::ONE) {
-                    self.weighting = Weighting::Sampled;
-                }
-                let series = pipeline.series_of(tuple)?;
-                counted.extend(cells.map(|(interval, cell)| Counted { series, interval, weight, cell }));
+            selected_shards.push((shard, matches));
+        }
+
+        let mut periods = Vec::new();
+        for (index, (time, verdict)) in times.iter().zip(verdicts).enumerate() {
+            if self.cuts.clip(time).is_some() {
+                periods.push(SelectedPeriod { index, time: time.clone(), verdict });
             }
-            pipeline.add(rollup, counted);
+        }
+        Ok(Selection { shards: selected_shards, periods, period_count: times.len() })
+    }
+
+    /// Adds the selected spans of an hour.
+    ///
+    /// # Errors
+    /// [`EvalError`] if the rollups lack durations that are needed, or the series exceed a limit.
+    pub fn count(&mut self, selection: &Selection<'_>) -> Result<(), EvalError> {
+        let mut intervals = vec![None; selection.period_count];
+        for SelectedPeriod { index, time, verdict } in &selection.periods {
+            match (verdict, self.cuts.interval(time)) {
+                (Verdict::NoMatch, _) => self.gaps.add_counted(time),
+                (Verdict::Match, Some(interval)) => {
+                    self.gaps.add_counted(time);
+                    intervals[*index] = Some(interval);
+                }
+                (Verdict::Match, None) | (Verdict::Unknown, _) => self.add_gap(time),
+            }
+        }
+
+        for (rollup, matches) in &selection.shards {
+            for (pipeline, selected) in self.pipelines.iter_mut().zip(&matches.by_pipeline) {
+                pipeline.add(rollup, &matches.groups, selected, &intervals)?;
+            }
         }
         self.groups.check(self.bytes())
-    }
-
-    /// The interval in which each period counts. It notes the other periods as gaps.
-    fn intervals(&mut self, rollup: &Rollup) -> Vec<Option<u32>> {
-        let mut intervals: Vec<_> = rollup.periods.iter().map(|time| self.cuts.interval(time)).collect();
-        for tuple in &rollup.tuples {
-            let is_unknown = self.named.iter().any(|(_, at)| tuple[*at].is_none())
-                || self.weighting != Weighting::Stored && weight_of(tuple).is_none();
-            // The condition of a search for full traces may hold for another span.
-            if is_unknown && (self.plan.needs_full_trace() || self.may_meet(tuple, self.plan.condition())) {
-                intervals.fill(None);
-            }
-        }
-        for (time, interval) in rollup.periods.iter().zip(&intervals) {
-            match interval {
-                Some(_) => self.in_gap = false,
-                None => self.add_gap(time),
-            }
-        }
-        intervals
-    }
-
-    /// False only if the known strings of the tuple rule it out. So ids in one service do not affect the others.
-    fn may_meet(&self, tuple: &Tuple, condition: &Condition) -> bool {
-        match condition {
-            Condition::All(all) => all.iter().all(|condition| self.may_meet(tuple, condition)),
-            Condition::Any(any) => any.iter().any(|condition| self.may_meet(tuple, condition)),
-            Condition::Leaf(ScanColumn::Attribute(scope, key), test) => {
-                let target = Target::Scoped(*scope, key.as_str().into());
-                let named = self.named.iter().find(|(attribute, _)| attribute.target == target);
-                match (named.and_then(|(_, at)| tuple[*at].as_ref()), test) {
-                    (Some(LabelKey::Text(text)), Test::Text(expected)) => **text == **expected,
-                    (Some(LabelKey::Text(text)), Test::TextMatches(matches)) => matches(text),
-                    _ => true,
-                }
-            }
-            Condition::Always | Condition::Leaf(..) => true,
-        }
     }
 
     /// Estimated bytes of the results.
@@ -159,14 +158,38 @@ impl RollupCollector {
     /// The series, and the gaps, ascending.
     #[must_use]
     pub fn finish(self) -> (FoundSeries, Vec<Range<u64>>) {
-        let mut series: Vec<_> =
-            (0..).zip(self.pipelines).flat_map(|(number, sums)| sums.finish(number)).collect();
-        series.iter_mut().for_each(|series| series.set_weighting(self.weighting));
-        (FoundSeries { series, truncated: false }, self.gaps)
+        let weighting = match self.extrapolates {
+            false => Weighting::Stored,
+            true if self.pipelines.iter().any(PipelineSums::has_sampled_spans) => Weighting::Sampled,
+            true => Weighting::Unsampled,
+        };
+
+        let mut all_series = Vec::new();
+        for (number, pipeline) in (0..).zip(self.pipelines) {
+            all_series.extend(pipeline.finish(number));
+        }
+        for series in &mut all_series {
+            series.set_weighting(weighting);
+        }
+
+        (FoundSeries { series: all_series, truncated: false }, self.gaps.finish())
+    }
+
+    /// For a lookup: the first values of the spans that started in the range, and the gaps, ascending.
+    #[must_use]
+    pub fn finish_values(self, values_max: usize) -> (FoundTags, Vec<Range<u64>>) {
+        let mut tags = TagSets::new(0, values_max);
+        for value in self.pipelines.into_iter().flat_map(PipelineSums::into_label_values) {
+            tags.insert_value(value);
+        }
+        (tags.into_found(), self.gaps.finish())
     }
 }
 
-fn weight_of(tuple: &Tuple) -> Option<Weight> {
-    let Some(Some(LabelKey::Int(millionths))) = tuple.last() else { return None };
-    Some(Weight::from_millionths(millionths.cast_unsigned()))
+impl Selection<'_> {
+    /// Whether unknown values make a period a gap. With shorter periods, less would have to be scanned.
+    #[must_use]
+    pub fn depends_on_unknown(&self) -> bool {
+        self.periods.iter().any(|period| period.verdict == Verdict::Unknown)
+    }
 }

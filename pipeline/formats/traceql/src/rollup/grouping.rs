@@ -1,35 +1,49 @@
 //! Makes rollups of a batch of spans.
-//! Owns: which values are unknown. It works on dictionary codes, and makes values only for distinct tuples.
+//! Owns: which values of a span are unknown. It works on dictionary codes, and makes values only for distinct tuples.
 
-use ahash::RandomState;
-use hashbrown::{HashMap, HashSet};
+use std::sync::Arc;
+
+use arrow::array::FixedSizeBinaryArray;
 use vivace_model::Weight;
-use vivace_model::schema::{DURATION_NANOS, SPAN_ID, TRACE_STATE};
+use vivace_model::scan::TraceRuns;
+use vivace_model::schema::{DURATION_NANOS, LARGE_VALUE_BYTES, SPAN_ID, TRACE_STATE};
 use vivace_model::time_units::{HOUR, MINUTE};
 
 use super::bins::Bins;
-use super::{Cell, CellExemplar, Rollup, Tuple, VALUES_MAX};
+use super::tuples::{Column, Tuples};
+use super::{Cell, Durations, Rollup, Shape, TupleExemplar};
 use crate::ast::{Attribute, Intrinsic, Target};
 use crate::collect::series::dictionary::{DictionaryEncoder, NIL, ValueDictionary};
 use crate::collect::series::exemplars::rank_of;
-use crate::collect::series::series_ids::PairIds;
 use crate::{ColumnVector, EvalError, LabelKey, Lists, Spans, Value, Values};
 
-/// The code of an unknown value.
-const UNKNOWN: u32 = u32::MAX - 2;
-/// Longer strings are unknown.
-const VALUE_BYTES_MAX: usize = 1024;
+/// An hour has at most this many periods.
+const PERIODS_MAX: usize = 1 << u8::BITS;
 
-/// A dimension of the rows that are rolled up.
-struct Dimension {
-    values: ValueDictionary,
-    codes: Vec<u32>,
+/// Some rows of a batch. Each dimension is encoded once, however many rollups have it.
+#[derive(Debug)]
+pub struct EncodedSpans<'a> {
+    spans: Spans<'a>,
+    rows: &'a [u32],
+    starts: &'a [i64],
+    durations: &'a [i64],
+    /// None if the batch lacks the ids of traces or spans.
+    ids: Option<(&'a TraceRuns, &'a FixedSizeBinaryArray)>,
+    /// The dimensions that were needed so far. Columns have a code for each of `rows`.
+    columns: Vec<(Attribute, Arc<Column>)>,
+    weights: Arc<Column>,
+}
+
+/// A span, and the cell in which it counts.
+#[derive(Clone, Copy)]
+struct PlacedSpan {
+    /// The hour since 1970, the tuple, and the period within the hour. One number sorts faster than three.
+    cell: u64,
+    row: u32,
 }
 
 impl Rollup {
-    /// Rolls up these rows, which ascend: one rollup for each hour, with cells by minute. The first dimension is the
-    /// service. Of `nestedSetParent` only the sign is kept, and of `span:childCount` whether it is zero. There are
-    /// exemplars if the batch has its traces and span ids.
+    /// Rolls up these rows by minute: see [`EncodedSpans::roll_up`].
     ///
     /// # Errors
     /// [`EvalError::Batch`] for a batch of another form.
@@ -38,168 +52,292 @@ impl Rollup {
         rows: &[u32],
         dimensions: &[Attribute],
     ) -> Result<Vec<Self>, EvalError> {
+        let shape = Shape { dimensions: dimensions.len(), period: MINUTE, durations: true };
+        EncodedSpans::new(spans, rows)?.roll_up(dimensions, shape)
+    }
+}
+
+impl<'a> EncodedSpans<'a> {
+    /// The rows must ascend.
+    ///
+    /// # Errors
+    /// [`EvalError::Batch`] for a batch of another form.
+    pub fn new(spans: &Spans<'a>, rows: &'a [u32]) -> Result<Self, EvalError> {
         let (Some(starts), Some(durations)) = (spans.starts()?, spans.ints(DURATION_NANOS)?) else {
             return Err(EvalError::Batch("the starts or durations of spans are missing".into()));
         };
-        let start_of = |row: u32| starts.value(row as usize).cast_unsigned();
-        let ids = spans.known_runs().zip(spans.ids(SPAN_ID)?);
-        let exemplar = |row: u32| {
-            let ((runs, span_ids), start, row) = (ids?, start_of(row), row as usize);
-            let (trace_id, span_id) = (runs.ids()[runs.trace_of(row)], span_ids.value(row).try_into().ok()?);
-            Some(Box::new(CellExemplar { trace_id, span_id, start, duration: durations.value(row) }))
-        };
-        let (tuples, numbers) = tuples_of(spans, rows, dimensions)?;
-        // Minute and tuple are one number, which sorts faster.
-        let key = |(row, tuple): (&u32, u32)| ((start_of(*row) / MINUTE) << 32 | u64::from(tuple), *row);
-        let mut sorted: Vec<_> = rows.iter().zip(numbers).map(key).collect();
-        sorted.sort_unstable_by_key(|(key, _)| *key);
-        let (hour_of, mut bins) = (|key: u64| (key >> 32) / (HOUR / MINUTE), Bins::new());
-        let hours = sorted.chunk_by(|a, b| hour_of(a.0) == hour_of(b.0)).map(|hour| {
-            let (mut rollup, mut cells) = (Self::default(), Vec::new());
-            for (period, minute) in (0..).zip(hour.chunk_by(|a, b| a.0 >> 32 == b.0 >> 32)) {
-                let starts = minute.iter().map(|(_, row)| start_of(*row));
-                let (first, last) =
-                    starts.fold((u64::MAX, 0), |(first, last), at| (first.min(at), last.max(at)));
-                rollup.periods.push(first..last.saturating_add(1));
-                cells.extend(minute.chunk_by(|a, b| a.0 == b.0).map(|rows| (rows[0].0 as u32, period, rows)));
+
+        Ok(Self {
+            spans: spans.with_lists(Lists::Whole),
+            rows,
+            starts: starts.values(),
+            durations: durations.values(),
+            ids: spans.known_runs().zip(spans.ids(SPAN_ID)?),
+            columns: Vec::new(),
+            weights: Arc::new(weights(spans, rows)?),
+        })
+    }
+
+    /// One rollup for each hour. The first dimension is the service. Of `nestedSetParent` only the sign is kept, and of
+    /// `span:childCount` whether it is zero. Each cell gives an exemplar, if the batch has its traces and span ids.
+    ///
+    /// # Errors
+    /// [`EvalError::Batch`] for a batch of another form.
+    ///
+    /// # Panics
+    /// If the period is too short.
+    pub fn roll_up(&mut self, dimensions: &[Attribute], shape: Shape) -> Result<Vec<Rollup>, EvalError> {
+        assert!(HOUR / shape.period <= PERIODS_MAX as u64, "the period of a rollup is too short");
+
+        let mut columns = Vec::with_capacity(shape.dimensions + 1);
+        for attribute in &dimensions[..shape.dimensions] {
+            columns.push(self.column(attribute)?);
+        }
+        columns.push(Arc::clone(&self.weights));
+        let (tuples, tuple_of_row) = Tuples::of_columns(self.rows.len(), columns).distinct();
+
+        let place = |(&row, tuple)| PlacedSpan::new(row, self.start(row), tuple, shape.period);
+        let mut placed: Vec<PlacedSpan> = self.rows.iter().zip(tuple_of_row).map(place).collect();
+        placed.sort_unstable_by_key(|span| span.cell);
+
+        let mut bins = Bins::new();
+        let hours = placed.chunk_by(|one, next| one.hour() == next.hour());
+        Ok(hours.map(|spans| self.roll_up_hour(spans, &tuples, shape, &mut bins)).collect())
+    }
+
+    fn roll_up_hour(&self, spans: &[PlacedSpan], tuples: &Tuples, shape: Shape, bins: &mut Bins) -> Rollup {
+        let mut rollup = Rollup::default();
+        let period_indexes = self.add_periods(spans, &mut rollup);
+
+        let mut own_tuples = Vec::new();
+        for spans in spans.chunk_by(|one, next| one.cell == next.cell) {
+            let first = spans[0];
+            if own_tuples.last() != Some(&first.tuple()) {
+                own_tuples.push(first.tuple());
             }
-            cells.sort_by_key(|(tuple, ..)| *tuple);
-            for (tuple, cells) in (0..).zip(cells.chunk_by(|a, b| a.0 == b.0)) {
-                rollup.tuples.push(Tuple::clone(&tuples[cells[0].0 as usize]));
-                for &(_, period, rows) in cells {
-                    let durations = || rows.iter().map(|(_, row)| durations.value(*row as usize));
-                    let chosen = rows.iter().map(|(_, row)| *row).min_by_key(|row| rank_of(start_of(*row)));
-                    let cell = Cell {
-                        tuple,
-                        period,
-                        count: rows.len() as u64,
-                        sum: durations().map(|duration| duration as f64).sum(),
-                        min: durations().fold(i64::MAX, i64::min),
-                        max: durations().fold(i64::MIN, i64::max),
-                        sketch: 0..0,
-                        exemplar: chosen.and_then(exemplar),
-                    };
-                    bins.push_cell(&mut rollup, cell, |bins| {
-                        durations().for_each(|it| bins.add_duration(it, 1))
-                    });
+
+            let tuple = own_tuples.len() as u32 - 1;
+            let cell = Cell { tuple, period: period_indexes[first.period()], count: spans.len() as u64 };
+            rollup.cells.push(cell);
+            rollup.exemplars.extend(self.exemplar(spans, tuple));
+
+            if shape.durations {
+                let mut durations = Durations::NONE;
+                for span in spans {
+                    let duration = self.durations[span.row as usize];
+                    durations.include(duration as f64, duration, duration);
+                    if cell.has_sketch() {
+                        bins.add_duration(duration, 1);
+                    }
                 }
+                durations.sketch = bins.drain_into(&mut rollup.sketches);
+                rollup.durations.push(durations);
             }
-            rollup
-        });
-        Ok(hours.collect())
+        }
+
+        rollup.tuples = tuples.select(&own_tuples);
+        rollup
+    }
+
+    /// Adds the periods that have spans. Returns the index that each period of the hour has among them.
+    fn add_periods(&self, spans: &[PlacedSpan], rollup: &mut Rollup) -> [u32; PERIODS_MAX] {
+        let mut firsts = [u64::MAX; PERIODS_MAX];
+        let mut lasts = [0; PERIODS_MAX];
+        for span in spans {
+            let start = self.start(span.row);
+            firsts[span.period()] = firsts[span.period()].min(start);
+            lasts[span.period()] = lasts[span.period()].max(start);
+        }
+
+        let mut indexes = [0; PERIODS_MAX];
+        for period in (0..PERIODS_MAX).filter(|period| firsts[*period] <= lasts[*period]) {
+            indexes[period] = rollup.periods.len() as u32;
+            rollup.periods.push(firsts[period]..lasts[period].saturating_add(1));
+        }
+        indexes
+    }
+
+    fn start(&self, row: u32) -> u64 {
+        self.starts[row as usize].cast_unsigned()
+    }
+
+    /// The span that a scan would prefer.
+    fn exemplar(&self, spans: &[PlacedSpan], tuple: u32) -> Option<TupleExemplar> {
+        let (runs, span_ids) = self.ids?;
+        let row = spans.iter().map(|span| span.row).min_by_key(|row| rank_of(self.start(*row)))?;
+
+        Some(TupleExemplar {
+            tuple,
+            trace_id: runs.ids()[runs.trace_of(row as usize)],
+            span_id: span_ids.value(row as usize).try_into().ok()?,
+            start: self.start(row),
+            duration: self.durations[row as usize],
+        })
+    }
+
+    fn column(&mut self, attribute: &Attribute) -> Result<Arc<Column>, EvalError> {
+        if let Some((_, column)) = self.columns.iter().find(|(other, _)| other.is_same_as(attribute)) {
+            return Ok(Arc::clone(column));
+        }
+
+        let column = match self.column_of_only_scope(attribute)? {
+            Some(column) => column,
+            None => Arc::new(encode(&self.spans, self.rows, attribute)?),
+        };
+        self.columns.push((attribute.clone(), Arc::clone(&column)));
+        Ok(column)
+    }
+
+    /// An unscoped attribute is nearly always in one scope only. If that was just encoded, its column serves again.
+    fn column_of_only_scope(&self, attribute: &Attribute) -> Result<Option<Arc<Column>>, EvalError> {
+        let Some((scoped, column)) = self.columns.last() else { return Ok(None) };
+        let has_same_key = matches!(
+            (&attribute.target, &scoped.target),
+            (Target::Unscoped(key), Target::Scoped(_, scoped_key)) if key == scoped_key
+        );
+
+        // Only the scoped spelling of the service is an empty string where it is missing.
+        let is_plain = !attribute.parent && !scoped.parent && !scoped.target.always_text();
+        let is_in_that_scope = column.values() != [Some(LabelKey::Nil)];
+        if !(has_same_key && is_plain && is_in_that_scope) {
+            return Ok(None);
+        }
+
+        let scopes = self.spans.sources(&attribute.target)?.len();
+        Ok((scopes == 1).then(|| Arc::clone(column)))
     }
 }
 
-/// The distinct tuples, and the number of each row's tuple.
-fn tuples_of(
-    spans: &Spans<'_>,
+impl PlacedSpan {
+    const TUPLE_SHIFT: u32 = u8::BITS;
+    const HOUR_SHIFT: u32 = Self::TUPLE_SHIFT + u32::BITS;
+
+    fn new(row: u32, start: u64, tuple: u32, period: u64) -> Self {
+        let hour = (start / HOUR) << Self::HOUR_SHIFT;
+        let tuple = u64::from(tuple) << Self::TUPLE_SHIFT;
+        Self { cell: hour | tuple | (start % HOUR / period), row }
+    }
+
+    const fn hour(self) -> u64 {
+        self.cell >> Self::HOUR_SHIFT
+    }
+
+    const fn tuple(self) -> u32 {
+        (self.cell >> Self::TUPLE_SHIFT) as u32
+    }
+
+    const fn period(self) -> usize {
+        self.cell as u8 as usize
+    }
+}
+
+/// The column of an attribute.
+fn encode(spans: &Spans<'_>, rows: &[u32], attribute: &Attribute) -> Result<Column, EvalError> {
+    if attribute.parent {
+        return encode_of_parents(spans, rows, attribute);
+    }
+
+    let values = spans.values(attribute)?;
+    match attribute.target {
+        Target::Intrinsic(Intrinsic::NestedSetParent) => return Ok(encode_threshold(&values, rows, 0)),
+        Target::Intrinsic(Intrinsic::ChildCount) => return Ok(encode_threshold(&values, rows, 1)),
+        _ => {}
+    }
+
+    let ambiguous_rows = rows_with_several_values(&values);
+    let (mut keys, mut codes) = match values.vectors.as_slice() {
+        [] => return Ok(Column::constant(Some(values.default_value.map_or(LabelKey::Nil, LabelKey::of)))),
+        _ => dictionary_encode(values, rows)?,
+    };
+
+    // A filter tests each of several values, so no single value stands for them.
+    let unknown = keys.len() as u32;
+    keys.push(None);
+    for position in ambiguous_rows.iter().filter_map(|row| rows.binary_search(row).ok()) {
+        codes[position] = unknown;
+    }
+    Ok(Column::of_codes(keys, codes))
+}
+
+/// The parent's own row has a dictionary code, which saves hashing a string for each span.
+fn encode_of_parents(spans: &Spans<'_>, rows: &[u32], attribute: &Attribute) -> Result<Column, EvalError> {
+    let all_rows: Vec<u32> = (0..spans.rows() as u32).collect();
+    let of_all_rows = encode(spans, &all_rows, &Attribute { parent: false, ..attribute.clone() })?;
+
+    let mut values = of_all_rows.values().to_vec();
+    let without_parent = values.len() as u32;
+    values.push(Some(LabelKey::Nil));
+
+    let parents = spans.parent_rows()?;
+    let code = |row: &u32| parents[*row as usize].map_or(without_parent, |parent| of_all_rows.code(parent));
+    Ok(Column::of_codes(values, rows.iter().map(code).collect()))
+}
+
+/// Keeps of integers only whether they reach a threshold: they become the threshold, or the integer before it.
+fn encode_threshold(numbers: &Values<'_>, rows: &[u32], threshold: i64) -> Column {
+    let values = [LabelKey::Nil, LabelKey::Int(threshold - 1), LabelKey::Int(threshold)];
+    let code = |row: &u32| match numbers.first(*row as usize) {
+        Some(Value::Int(number)) if number >= threshold => 2,
+        Some(Value::Int(_)) => 1,
+        _ => 0,
+    };
+    Column::of_codes(values.map(Some).into(), rows.iter().map(code).collect())
+}
+
+/// The weight of each span, in millionths.
+fn weights(spans: &Spans<'_>, rows: &[u32]) -> Result<Column, EvalError> {
+    let vectors = spans.texts(TRACE_STATE)?.map(ColumnVector::Text).into_iter().collect();
+    let mut states = ValueDictionary::new(usize::MAX, usize::MAX);
+    let mut codes = Vec::new();
+    DictionaryEncoder::new(Values { vectors, default_value: None })?.fill(&mut states, rows, &mut codes);
+
+    // Many trace states have the same weight.
+    let mut weights = ValueDictionary::new(usize::MAX, usize::MAX);
+    let mut weight_of_state = Vec::new();
+    for code in 0..=highest(&codes) {
+        let state = if let LabelKey::Text(state) = states.key(code) { &**state } else { "" };
+        let millionths = Weight::of_span(state, || None).millionths();
+        weight_of_state.push(weights.key_code(LabelKey::Int(millionths.cast_signed())));
+    }
+
+    let values = (0..=highest(&weight_of_state)).map(|code| Some(weights.key(code).clone())).collect();
+    Ok(Column::of_codes(values, codes.iter().map(|code| weight_of_state[*code as usize]).collect()))
+}
+
+/// The distinct values, and the code of each row's first value. Large strings are unknown.
+fn dictionary_encode(
+    values: Values<'_>,
     rows: &[u32],
-    attributes: &[Attribute],
-) -> Result<(Vec<Tuple>, Vec<u32>), EvalError> {
-    let dimensions = attributes.iter().map(|attribute| Dimension::of_attribute(spans, rows, attribute));
-    let mut dimensions =
-        dimensions.chain([Dimension::of_weights(spans, rows)]).collect::<Result<Vec<_>, _>>()?;
-    if let [services, others @ ..] = &mut dimensions[..] {
-        others.iter_mut().for_each(|dimension| dimension.limit(&services.codes));
-    }
-    let mut numbers = vec![0; rows.len()];
-    for Dimension { codes, .. } in &dimensions {
-        if codes.iter().any(|code| *code != codes[0]) {
-            let mut pairs = PairIds::new(usize::MAX);
-            numbers.iter_mut().zip(codes).for_each(|(number, code)| *number = pairs.number(*number, *code));
-        }
-    }
-    // Pairs are numbered in the order in which they appear.
-    let mut tuples = Vec::new();
-    for (at, number) in numbers.iter().enumerate() {
-        if *number as usize == tuples.len() {
-            tuples.push(dimensions.iter().map(|dimension| dimension.value(at)).collect());
-        }
-    }
-    Ok((tuples, numbers))
+) -> Result<(Vec<Option<LabelKey>>, Vec<u32>), EvalError> {
+    let mut dictionary = ValueDictionary::new(usize::MAX, usize::MAX);
+    let mut codes = Vec::new();
+    DictionaryEncoder::new(values)?.fill(&mut dictionary, rows, &mut codes);
+
+    let key = |code| match dictionary.key(code) {
+        LabelKey::Text(text) if text.len() >= LARGE_VALUE_BYTES => None,
+        key => Some(key.clone()),
+    };
+    Ok(((0..=highest(&codes)).map(key).collect(), codes))
 }
 
-impl Dimension {
-    fn new(values: Values<'_>, rows: &[u32]) -> Result<Self, EvalError> {
-        let mut dimension = Self { values: ValueDictionary::new(usize::MAX, usize::MAX), codes: Vec::new() };
-        DictionaryEncoder::new(values)?.fill(&mut dimension.values, rows, &mut dimension.codes);
-        Ok(dimension)
-    }
+fn highest(codes: &[u32]) -> u32 {
+    codes.iter().copied().fold(NIL, u32::max)
+}
 
-    fn of_attribute(spans: &Spans<'_>, rows: &[u32], attribute: &Attribute) -> Result<Self, EvalError> {
-        if attribute.parent {
-            // The parent's own row has a dictionary code, which saves hashing a string for each span.
-            let (own, parents) = (Attribute { parent: false, ..attribute.clone() }, spans.parent_rows()?);
-            let Self { values, codes } =
-                Self::of_attribute(spans, &Vec::from_iter(0..spans.rows() as u32), &own)?;
-            let code = |row: &u32| parents[*row as usize].map_or(NIL, |parent| codes[parent as usize]);
-            return Ok(Self { values, codes: rows.iter().map(code).collect() });
-        }
-        let values = spans.with_lists(Lists::Whole).values(attribute)?;
-        match attribute.target {
-            Target::Intrinsic(Intrinsic::NestedSetParent) => return Ok(Self::at_most(0, &values, rows)),
-            Target::Intrinsic(Intrinsic::ChildCount) => return Ok(Self::at_most(1, &values, rows)),
-            _ => {}
-        }
-        // A filter tests each of several values, so no single value stands for them.
-        let mut several = Vec::new();
-        for (number, vector) in values.vectors.iter().enumerate() {
-            let ColumnVector::Sparse(items) = vector else { continue };
-            for own in items.chunk_by(|a, b| a.0 == b.0) {
-                let (row, value) = own[0];
-                let has_earlier = values.vectors[..number].iter().any(|it| it.first(row as usize).is_some());
-                if own.len() > 1 || has_earlier || matches!(value, Value::Nested(_)) {
-                    several.extend(rows.binary_search(&row));
-                }
-            }
-        }
-        let mut dimension = Self::new(values, rows)?;
-        several.into_iter().for_each(|at| dimension.codes[at] = UNKNOWN);
-        Ok(dimension)
-    }
+/// The rows that have a list or a map, or the attribute more than once.
+fn rows_with_several_values(values: &Values<'_>) -> Vec<u32> {
+    let mut rows = Vec::new();
+    for (position, vector) in values.vectors.iter().enumerate() {
+        let ColumnVector::Sparse(items) = vector else { continue };
+        let earlier_vectors = &values.vectors[..position];
 
-    /// Integers from `most - 1` on, of which those above `most` count as `most`.
-    fn at_most(most: i64, numbers: &Values<'_>, rows: &[u32]) -> Self {
-        let mut values = ValueDictionary::new(usize::MAX, usize::MAX);
-        let codes = [most - 1, most].map(|number| values.key_code(LabelKey::Int(number)));
-        let code = |row: &u32| match numbers.first(*row as usize) {
-            Some(Value::Int(number)) => codes[usize::from(number >= most)],
-            _ => NIL,
-        };
-        Self { codes: rows.iter().map(code).collect(), values }
-    }
-
-    fn of_weights(spans: &Spans<'_>, rows: &[u32]) -> Result<Self, EvalError> {
-        let vectors = spans.texts(TRACE_STATE)?.map(ColumnVector::Text).into_iter().collect();
-        let Self { values: states, mut codes } = Self::new(Values { vectors, default_value: None }, rows)?;
-        let mut values = ValueDictionary::new(usize::MAX, usize::MAX);
-        let of_state = |code| {
-            let state = if let LabelKey::Text(state) = states.key(code) { &**state } else { "" };
-            values.key_code(LabelKey::Int(Weight::of_span(state, || None).millionths().cast_signed()))
-        };
-        let weights: Vec<_> = (0..=codes.iter().copied().max().unwrap_or(NIL)).map(of_state).collect();
-        codes.iter_mut().for_each(|code| *code = weights[*code as usize]);
-        Ok(Self { values, codes })
-    }
-
-    /// Makes the values of services that have too many unknown, before each takes a tuple.
-    fn limit(&mut self, services: &[u32]) {
-        if !self.codes.contains(&(VALUES_MAX as u32)) {
-            return;
-        }
-        let mut distinct = HashMap::<u32, HashSet<u32, RandomState>, RandomState>::default();
-        for (service, code) in services.iter().zip(&self.codes) {
-            distinct.entry(*service).or_default().insert(*code);
-        }
-        for (service, code) in services.iter().zip(&mut self.codes) {
-            if distinct[service].len() > VALUES_MAX {
-                *code = UNKNOWN;
+        for items_of_row in items.chunk_by(|one, next| one.0 == next.0) {
+            let (row, value) = items_of_row[0];
+            let has_earlier = earlier_vectors.iter().any(|earlier| earlier.first(row as usize).is_some());
+            if items_of_row.len() > 1 || has_earlier || matches!(value, Value::Nested(_)) {
+                rows.push(row);
             }
         }
     }
-
-    fn value(&self, at: usize) -> Option<LabelKey> {
-        let value = (self.codes[at] != UNKNOWN).then(|| self.values.key(self.codes[at]));
-        value.filter(|value| value.bytes() <= VALUE_BYTES_MAX).cloned()
-    }
+    rows
 }

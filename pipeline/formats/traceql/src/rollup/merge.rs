@@ -1,139 +1,180 @@
-//! Adds up rollups of one hour, into longer periods and fewer dimensions if asked.
-//! Owns: what keeps a rollup small: the limit of values, and which cells have an exemplar.
+//! Adds up rollups of one hour, into longer periods and fewer dimensions if asked, and divides them by service.
+//! Owns: which exemplars a rollup keeps.
 
 use std::collections::BTreeMap;
-
-use ahash::RandomState;
-use hashbrown::{HashMap, HashSet};
+use std::ops::Range;
 
 use super::bins::Bins;
-use super::{Cell, Rollup, Tuple, VALUES_MAX};
+use super::tuples::Tuples;
+use super::{Cell, Durations, Rollup, Shape, TupleExemplar, limit};
 use crate::LabelKey;
 use crate::collect::series::exemplars::rank_of;
 
-/// Cells with this many spans keep their exemplar. Of the other cells of a tuple, at most one does.
-const EXEMPLAR_SPANS_MIN: u64 = 1024;
-/// If more values of a service occur in a single span each, they contain ids.
-const SINGLE_VALUES_MAX: usize = 256;
+/// Ids do not compress, so an exemplar takes more bytes than the rest of a small cell. This many tuples keep one.
+const TUPLE_EXEMPLARS: usize = 256;
+/// Of very many tuples, one in this many keeps an exemplar.
+const TUPLES_PER_EXEMPLAR: usize = 16;
+/// A busy hour keeps further exemplars, so that each step of a graph has some.
+const SPANS_PER_FURTHER_EXEMPLAR: u64 = 1024;
+const FURTHER_EXEMPLARS_PER_PERIOD_MAX: usize = 4;
 
-/// What a rollup keeps.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Shape {
-    /// It keeps this many of the first dimensions.
-    pub dimensions: usize,
-    /// The length of a period in nanoseconds.
-    pub period: u64,
-    /// Whether it keeps durations, or only counts.
-    pub durations: bool,
-}
-
-impl Shape {
-    /// Whether rollups of the other shape can be made from those of this one.
-    #[must_use]
-    pub const fn covers(self, other: Self) -> bool {
-        self.dimensions >= other.dimensions
-            && other.period.is_multiple_of(self.period)
-            && (self.durations || !other.durations)
-    }
+/// A cell of a part, and the cell of the sum to which it is added.
+#[derive(Clone, Copy)]
+struct Summand {
+    /// The tuple and the period in the sum.
+    target: (u32, u32),
+    part: u32,
+    cell: u32,
 }
 
 impl Rollup {
-    /// Adds up rollups of one hour whose shapes [cover](Shape::covers) `shape`.
+    /// Adds up rollups of one hour whose shapes [cover](Shape::covers) `shape`. If a service then has too many tuples,
+    /// its rarest values become unknown.
     #[must_use]
     pub fn merge(parts: &[&Self], shape: Shape) -> Self {
-        let kept = |tuple: &Tuple| match tuple.split_last() {
-            Some((weight, all)) if all.len() > shape.dimensions => {
-                all[..shape.dimensions].iter().chain([weight]).cloned().collect()
-            }
-            _ => Tuple::clone(tuple),
-        };
-        Self::regroup(parts, shape, kept).limited(shape, VALUES_MAX)
+        let mut sum = Self::add_up(parts, shape);
+        while let Some(tuples) = limit::without_rarest_values(&sum) {
+            sum = Self::add_up(&[&Self { tuples, ..sum }], shape);
+        }
+
+        sum.thin_exemplars();
+        sum
     }
 
-    /// Makes values that look like ids unknown. That takes all spans of a block: in a few, every value is rare.
+    /// The spans of the services for which `is_kept` holds. It keeps all periods, even those that are left empty.
     #[must_use]
-    pub fn without_ids(self, shape: Shape) -> Self {
-        self.limited(shape, SINGLE_VALUES_MAX)
-    }
+    pub fn of_services(&self, is_kept: impl Fn(Option<&LabelKey>) -> bool) -> Self {
+        let mut part = Self { periods: self.periods.clone(), ..Self::default() };
+        let Some(services) = self.tuples.columns().first() else { return part };
+        let is_kept: Vec<bool> = services.values().iter().map(|service| is_kept(service.as_ref())).collect();
 
-    /// Makes a dimension unknown for each service that has too many values in it, or an unknown one.
-    fn limited(self, shape: Shape, singles_max: usize) -> Self {
-        if self.tuples.len() <= singles_max && !self.tuples.iter().any(|tuple| tuple.contains(&None)) {
-            return self;
-        }
-        let mut spans = HashMap::<_, HashMap<&Option<LabelKey>, u64, RandomState>, RandomState>::default();
-        for cells in self.cells.chunk_by(|a, b| a.tuple == b.tuple) {
-            let (tuple, count) =
-                (&self.tuples[cells[0].tuple as usize], cells.iter().map(|it| it.count).sum::<u64>());
-            for (dimension, value) in tuple.iter().enumerate().skip(1) {
-                *spans.entry((tuple[0].clone(), dimension)).or_default().entry(value).or_default() += count;
-            }
-        }
-        spans.retain(|_, values| {
-            values.len() > if values.contains_key(&&None) { 1 } else { VALUES_MAX }
-                || values.values().filter(|spans| **spans == 1).count() > singles_max
-        });
-        let unknown: HashSet<_, RandomState> = spans.into_keys().collect();
-        if unknown.is_empty() {
-            return self;
-        }
-        Self::regroup(&[&self], shape, |tuple| {
-            let is_known = |dimension| !unknown.contains(&(tuple[0].clone(), dimension));
-            tuple.iter().enumerate().map(|(at, value)| value.clone().filter(|_| is_known(at))).collect()
-        })
-    }
-
-    fn regroup(parts: &[&Self], shape: Shape, kept: impl Fn(&Tuple) -> Tuple) -> Self {
-        let mut periods = BTreeMap::new();
-        for time in parts.iter().flat_map(|part| &part.periods) {
-            let all = periods.entry(time.start / shape.period).or_insert(time.clone());
-            *all = all.start.min(time.start)..all.end.max(time.end);
-        }
-        let mut merged = Self { periods: periods.into_values().collect(), ..Self::default() };
-        let (mut numbers, mut cells) = (HashMap::<Tuple, u32, RandomState>::default(), Vec::new());
-        for part in parts {
-            let period_of = |start| {
-                merged.periods.partition_point(|time| time.end <= start).min(merged.periods.len() - 1)
-            };
-            let periods: Vec<_> = part.periods.iter().map(|time| period_of(time.start) as u32).collect();
-            for own in part.cells.chunk_by(|a, b| a.tuple == b.tuple) {
-                let tuple =
-                    *numbers.entry(kept(&part.tuples[own[0].tuple as usize])).or_insert_with_key(|tuple| {
-                        merged.tuples.push(Tuple::clone(tuple));
-                        merged.tuples.len() as u32 - 1
-                    });
-                cells.extend(own.iter().map(|cell| ((tuple, periods[cell.period as usize]), *part, cell)));
-            }
-        }
-        cells.sort_by_key(|(key, ..)| *key);
-        let mut bins = Bins::new();
-        for same in cells.chunk_by(|a, b| a.0 == b.0) {
-            let ((tuple, period), cells) = (same[0].0, || same.iter().map(|(.., cell)| *cell));
-            let exemplar =
-                cells().filter_map(|it| it.exemplar.as_ref()).min_by_key(|it| rank_of(it.start)).cloned();
-            let mut cell =
-                Cell { tuple, period, count: cells().map(|it| it.count).sum(), exemplar, ..Cell::default() };
-            if !shape.durations {
-                merged.cells.push(cell);
+        let mut kept_tuples = Vec::new();
+        for (index, cell) in self.cells.iter().enumerate() {
+            if !is_kept[services.code(cell.tuple) as usize] {
                 continue;
             }
-            cell.sum = cells().map(|it| it.sum).sum();
-            (cell.min, cell.max) =
-                cells().fold((i64::MAX, i64::MIN), |(min, max), it| (min.min(it.min), max.max(it.max)));
-            bins.push_cell(&mut merged, cell, |bins| {
-                same.iter().for_each(|(_, part, it)| bins.add_cell(part, it, 1))
-            });
+            if kept_tuples.last() != Some(&cell.tuple) {
+                kept_tuples.push(cell.tuple);
+            }
+
+            part.cells.push(Cell { tuple: kept_tuples.len() as u32 - 1, ..*cell });
+            if let Some(durations) = self.durations.get(index) {
+                part.copy_durations(self, durations);
+            }
         }
-        merged.cells.chunk_by_mut(|a, b| a.tuple == b.tuple).for_each(thin_exemplars);
-        merged.cells.shrink_to_fit();
-        merged
+
+        for exemplar in &self.exemplars {
+            if let Ok(tuple) = kept_tuples.binary_search(&exemplar.tuple) {
+                part.exemplars.push(TupleExemplar { tuple: tuple as u32, ..*exemplar });
+            }
+        }
+
+        part.tuples = self.tuples.select(&kept_tuples);
+        part
+    }
+
+    fn add_up(parts: &[&Self], shape: Shape) -> Self {
+        let tuples_of_parts: Vec<&Tuples> = parts.iter().map(|part| &part.tuples).collect();
+        let (tuples, new_tuples) = Tuples::concat(&tuples_of_parts, shape.dimensions).distinct();
+        let mut sum = Self { tuples, periods: longer_periods(parts, shape.period), ..Self::default() };
+
+        let mut summands = Vec::with_capacity(parts.iter().map(|part| part.cells.len()).sum());
+        let mut first_tuple = 0;
+        for (number, part) in (0..).zip(parts) {
+            let new_tuple = |tuple: u32| new_tuples[first_tuple + tuple as usize];
+            let new_periods: Vec<u32> =
+                part.periods.iter().map(|period| sum.period_at(period.start)).collect();
+
+            for (index, cell) in (0..).zip(&part.cells) {
+                let target = (new_tuple(cell.tuple), new_periods[cell.period as usize]);
+                summands.push(Summand { target, part: number, cell: index });
+            }
+            for exemplar in &part.exemplars {
+                sum.exemplars.push(TupleExemplar { tuple: new_tuple(exemplar.tuple), ..*exemplar });
+            }
+            first_tuple += part.tuples.len();
+        }
+
+        // Each part is nearly sorted, which a stable sort makes use of.
+        summands.sort_by_key(|summand| summand.target);
+
+        let mut bins = Bins::new();
+        for summands in summands.chunk_by(|one, next| one.target == next.target) {
+            let (tuple, period) = summands[0].target;
+            let counts = summands
+                .iter()
+                .map(|summand| parts[summand.part as usize].cells[summand.cell as usize].count);
+            let cell = Cell { tuple, period, count: counts.sum() };
+
+            sum.cells.push(cell);
+            if shape.durations {
+                sum.add_up_durations(parts, summands, cell, &mut bins);
+            }
+        }
+
+        sum.cells.shrink_to_fit();
+        sum.durations.shrink_to_fit();
+        sum.sketches.shrink_to_fit();
+        sum
+    }
+
+    /// Appends the durations of a cell.
+    fn add_up_durations(&mut self, parts: &[&Self], summands: &[Summand], cell: Cell, bins: &mut Bins) {
+        if let [only] = summands {
+            let part = parts[only.part as usize];
+            return self.copy_durations(part, &part.durations[only.cell as usize]);
+        }
+
+        let mut sum = Durations::NONE;
+        for summand in summands {
+            let part = parts[summand.part as usize];
+            let durations = &part.durations[summand.cell as usize];
+
+            sum.include(durations.sum, durations.min, durations.max);
+            if cell.has_sketch() {
+                bins.add_cell(part, summand.cell as usize, 1);
+            }
+        }
+
+        sum.sketch = bins.drain_into(&mut self.sketches);
+        self.durations.push(sum);
+    }
+
+    /// Appends the durations of a cell of another rollup.
+    fn copy_durations(&mut self, source: &Self, durations: &Durations) {
+        let start = self.sketches.len() as u32;
+        self.sketches.extend_from_slice(source.sketch(durations));
+        self.durations.push(Durations { sketch: start..self.sketches.len() as u32, ..*durations });
+    }
+
+    /// Keeps the exemplars that a scan would prefer: the first of each tuple, and a few more.
+    fn thin_exemplars(&mut self) {
+        let mut firsts_left = TUPLE_EXEMPLARS.max(self.tuples.len() / TUPLES_PER_EXEMPLAR);
+        let further_by_spans = (self.spans() / SPANS_PER_FURTHER_EXEMPLAR) as usize;
+        let mut further_left = further_by_spans.min(self.periods.len() * FURTHER_EXEMPLARS_PER_PERIOD_MAX);
+
+        self.exemplars.sort_unstable_by_key(|exemplar| (rank_of(exemplar.start), exemplar.span_id));
+
+        let mut was_seen = vec![false; self.tuples.len()];
+        self.exemplars.retain(|exemplar| {
+            let is_further = std::mem::replace(&mut was_seen[exemplar.tuple as usize], true);
+            let left = if is_further { &mut further_left } else { &mut firsts_left };
+
+            let is_kept = *left > 0;
+            *left = left.saturating_sub(1);
+            is_kept
+        });
+        self.exemplars.shrink_to_fit();
     }
 }
 
-/// Ids do not compress, so an exemplar takes more bytes than the rest of a small cell.
-fn thin_exemplars(cells: &mut [Cell]) {
-    let first = cells.iter().filter_map(|cell| cell.exemplar.as_ref()).map(|it| rank_of(it.start)).min();
-    for cell in cells.iter_mut().filter(|cell| cell.count < EXEMPLAR_SPANS_MIN) {
-        cell.exemplar.take_if(|it| Some(rank_of(it.start)) != first);
+/// Joins the periods of the parts into periods of this length.
+fn longer_periods(parts: &[&Rollup], length: u64) -> Vec<Range<u64>> {
+    let mut by_number = BTreeMap::new();
+    for period in parts.iter().flat_map(|part| &part.periods) {
+        let joined = by_number.entry(period.start / length).or_insert_with(|| period.clone());
+        joined.start = joined.start.min(period.start);
+        joined.end = joined.end.max(period.end);
     }
+    by_number.into_values().collect()
 }

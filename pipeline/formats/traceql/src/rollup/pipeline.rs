@@ -8,7 +8,8 @@ use vivace_model::Weight;
 use vivace_proto::internal::{Exemplar, PartialSeries};
 
 use super::bins::{self, Bins};
-use super::{Cell, Rollup, Tuple};
+use super::tuples::{Groups, Tuples};
+use super::{Rollup, TupleExemplar};
 use crate::ast::{Attribute, MetricsFunction};
 use crate::collect::series::exemplars::Exemplars;
 use crate::collect::series::interval_table::Fold;
@@ -25,19 +26,33 @@ pub(super) struct PipelineSums {
     /// The labels, with their positions in a tuple.
     by: Vec<(Attribute, usize)>,
     output: Output,
+    /// Whether a span counts for its weight, in millionths.
+    extrapolates: bool,
+    has_sampled_spans: bool,
+    /// The index in `series` for the values of the labels.
     numbers: HashMap<Vec<LabelKey>, u32, RandomState>,
-    series: Vec<(PartialSeries, Vec<Step>)>,
+    series: Vec<SeriesSums>,
     series_max: usize,
     exemplars: Exemplars,
     bins: Bins,
     bytes: usize,
 }
 
+/// What is kept of each interval beside the count.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Output {
     Folded(Fold),
     Sketches,
+    /// Sketches, too. They become a series for each bucket.
     Buckets,
+}
+
+#[derive(Debug)]
+struct SeriesSums {
+    /// So far it has only its labels.
+    series: PartialSeries,
+    /// By interval, ascending.
+    steps: Vec<Step>,
 }
 
 /// An interval of a series.
@@ -50,101 +65,204 @@ struct Step {
 }
 
 /// A cell, and where it counts.
-pub(super) struct Counted<'a> {
-    pub(super) series: u32,
-    pub(super) interval: u32,
-    /// None if each span counts once.
-    pub(super) weight: Option<Weight>,
-    pub(super) cell: &'a Cell,
+struct Summand {
+    series: u32,
+    interval: u32,
+    /// An index in [`Rollup::cells`].
+    cell: usize,
 }
 
 impl PipelineSums {
-    pub(super) fn new(
-        kind: &PlanKind,
-        function: &MetricsFunction,
-        by: &[Attribute],
-        dimensions: &[Attribute],
-    ) -> Option<Self> {
-        let PlanKind::Series { grid, exemplars_max, series_max, sketches, .. } = *kind else { return None };
-        let output = match Measure::of(function) {
-            _ if sketches && matches!(function, MetricsFunction::QuantileOverTime(..)) => Output::Sketches,
-            Measure { bucketed: true, .. } => Output::Buckets,
-            Measure { fold, .. } => Output::Folded(fold),
-        };
+    /// One for each pipeline of a search. None if it is of another kind, or if a label is no dimension.
+    pub(super) fn of_search(kind: &PlanKind, dimensions: &[Attribute]) -> Option<Vec<Self>> {
+        match kind {
+            PlanKind::Series { pipelines, grid, exemplars_max, series_max, sketches, ratios, .. } => {
+                let of_pipeline = |(function, by): &(MetricsFunction, Vec<Attribute>)| {
+                    Some(Self {
+                        output: Output::of(function, *sketches),
+                        extrapolates: ratios.is_some(),
+                        series_max: series_limit(*series_max),
+                        exemplars: Exemplars::new(grid.intervals, *exemplars_max),
+                        ..Self::counting_by(by, dimensions)?
+                    })
+                };
+                pipelines.iter().map(of_pipeline).collect()
+            }
+            PlanKind::TagValues { attribute, .. } => {
+                Some(vec![Self::counting_by(std::slice::from_ref(attribute), dimensions)?])
+            }
+            _ => None,
+        }
+    }
+
+    /// Only counts, and only memory limits its series.
+    fn counting_by(labels: &[Attribute], dimensions: &[Attribute]) -> Option<Self> {
+        let with_position = |label: &Attribute| Some((label.clone(), label.position_in(dimensions)?));
         Some(Self {
-            by: by.iter().map(|it| Some((it.clone(), it.position_in(dimensions)?))).collect::<Option<_>>()?,
-            output,
+            by: labels.iter().map(with_position).collect::<Option<_>>()?,
+            output: Output::Folded(Fold::Count),
+            extrapolates: false,
+            has_sampled_spans: false,
             numbers: HashMap::default(),
             series: Vec::new(),
-            series_max: series_limit(series_max),
-            exemplars: Exemplars::new(grid.intervals, exemplars_max),
+            series_max: usize::MAX,
+            exemplars: Exemplars::new(1, 0),
             bins: Bins::new(),
             bytes: 0,
         })
     }
 
-    /// The number of the series in which a tuple counts.
-    pub(super) fn series_of(&mut self, tuple: &Tuple) -> Result<u32, EvalError> {
-        let values = self.by.iter().map(|(_, at)| tuple[*at].clone().unwrap_or(LabelKey::Nil)).collect();
-        let number = *self.numbers.entry(values).or_insert_with_key(|values| {
-            let labels: Vec<_> =
-                self.by.iter().zip(values).map(|((by, _), value)| label(&by.written, value)).collect();
-            let texts: usize = values.iter().map(LabelKey::bytes).sum();
-            self.bytes += 2 * (size_of::<PartialSeries>() + size_of_val(&labels[..]) + texts);
-            self.series.push((PartialSeries { labels, ..PartialSeries::default() }, Vec::new()));
-            self.series.len() as u32 - 1
-        });
-        if self.series.len() > self.series_max {
+    /// Adds the tuples of the `selected` groups. `intervals` has the interval of each period that counts.
+    pub(super) fn add(
+        &mut self,
+        rollup: &Rollup,
+        groups: &Groups,
+        selected: &[u32],
+        intervals: &[Option<u32>],
+    ) -> Result<(), EvalError> {
+        if self.output != Output::Folded(Fold::Count) && rollup.durations.len() != rollup.cells.len() {
+            return Err(EvalError::Batch("a rollup lacks its durations".into()));
+        }
+
+        let mut is_selected = vec![false; groups.first_tuples.len()];
+        for &group in selected {
+            is_selected[group as usize] = true;
+        }
+
+        // A group gets its series only when a cell counts, because empty series would count against the limit.
+        let mut series_by_group: Vec<Option<u32>> = vec![None; is_selected.len()];
+        let mut label_values = Vec::new();
+        let mut summands = Vec::new();
+        for (index, cell) in rollup.cells.iter().enumerate() {
+            let group = groups.of_tuple[cell.tuple as usize] as usize;
+            let Some(interval) = intervals[cell.period as usize].filter(|_| is_selected[group]) else {
+                continue;
+            };
+
+            let series = match series_by_group[group] {
+                Some(series) => series,
+                None => self.series_of(&rollup.tuples, cell.tuple, &mut label_values)?,
+            };
+            series_by_group[group] = Some(series);
+            summands.push(Summand { series, interval, cell: index });
+        }
+
+        for exemplar in &rollup.exemplars {
+            let series = series_by_group[groups.of_tuple[exemplar.tuple as usize] as usize];
+            if let Some(series) = series
+                && let Some(interval) = intervals[rollup.period_at(exemplar.start) as usize]
+            {
+                self.offer_exemplar(series, interval, exemplar);
+            }
+        }
+
+        summands.sort_by_key(|summand| (summand.series, summand.interval));
+        for summands in
+            summands.chunk_by(|one, next| (one.series, one.interval) == (next.series, next.interval))
+        {
+            self.add_to_step(rollup, summands);
+        }
+        Ok(())
+    }
+
+    /// The number of the series in which a tuple counts. `values` is a buffer.
+    fn series_of(
+        &mut self,
+        tuples: &Tuples,
+        tuple: u32,
+        values: &mut Vec<LabelKey>,
+    ) -> Result<u32, EvalError> {
+        values.clear();
+        for (_, position) in &self.by {
+            values.push(tuples.columns()[*position].value(tuple).cloned().unwrap_or(LabelKey::Nil));
+        }
+        if let Some(number) = self.numbers.get(values.as_slice()) {
+            return Ok(*number);
+        }
+
+        if self.series.len() >= self.series_max {
             return Err(EvalError::TooLarge(format!("a job has more than {} series", self.series_max)));
         }
+
+        let labels: Vec<_> = self
+            .by
+            .iter()
+            .zip(&*values)
+            .map(|((attribute, _), value)| label(&attribute.written, value))
+            .collect();
+        let text_bytes: usize = values.iter().map(LabelKey::bytes).sum();
+        self.bytes += 2 * (size_of::<PartialSeries>() + size_of_val(labels.as_slice()) + text_bytes);
+
+        let number = self.series.len() as u32;
+        self.numbers.insert(values.clone(), number);
+        self.series.push(SeriesSums {
+            series: PartialSeries { labels, ..PartialSeries::default() },
+            steps: Vec::new(),
+        });
         Ok(number)
     }
 
-    pub(super) fn add(&mut self, rollup: &Rollup, mut cells: Vec<Counted<'_>>) {
-        cells.iter().for_each(|counted| self.offer_exemplar(counted));
-        cells.sort_by_key(|it| (it.series, it.interval));
-        let fold = if let Output::Folded(fold) = self.output { Some(fold) } else { None };
-        for same in cells.chunk_by(|a, b| (a.series, a.interval) == (b.series, b.interval)) {
-            let (steps, interval) = (&mut self.series[same[0].series as usize].1, same[0].interval);
-            let at = steps.binary_search_by_key(&interval, |step| step.interval).unwrap_or_else(|at| {
+    /// Adds cells that have the same series and interval.
+    fn add_to_step(&mut self, rollup: &Rollup, summands: &[Summand]) {
+        let Summand { series, interval, .. } = summands[0];
+        let steps = &mut self.series[series as usize].steps;
+        let position =
+            steps.binary_search_by_key(&interval, |step| step.interval).unwrap_or_else(|position| {
                 self.bytes += size_of::<Step>();
-                steps.insert(
-                    at,
-                    Step { interval, count: 0, value: fold.map_or(0.0, Fold::start), sketch: Vec::new() },
-                );
-                at
+                steps.insert(position, Step::new(interval, self.output));
+                position
             });
-            let step = &mut steps[at];
-            for Counted { weight, cell, .. } in same {
-                let each = weight.map_or(1, Weight::millionths);
-                step.count = step.count.saturating_add(cell.count.saturating_mul(each));
-                match fold {
-                    None => self.bins.add_cell(rollup, cell, each),
-                    Some(Fold::Count) => {}
-                    Some(Fold::Sum) => step.value += cell.sum * weight.map_or(1.0, Weight::as_f64),
-                    Some(Fold::Min) => step.value = step.value.min(cell.min as f64),
-                    Some(Fold::Max) => step.value = step.value.max(cell.max as f64),
+        let step = &mut steps[position];
+
+        for summand in summands {
+            let cell = &rollup.cells[summand.cell];
+            let weight = if self.extrapolates { weight_of(&rollup.tuples, cell.tuple) } else { None };
+            self.has_sampled_spans |= weight.is_some_and(|weight| weight != Weight::ONE);
+
+            let count_per_span = weight.map_or(1, Weight::millionths);
+            step.count = step.count.saturating_add(cell.count.saturating_mul(count_per_span));
+
+            let durations = || &rollup.durations[summand.cell];
+            match self.output {
+                Output::Folded(Fold::Count) => {}
+                Output::Folded(Fold::Sum) => {
+                    step.value += durations().sum * weight.map_or(1.0, Weight::as_f64)
+                }
+                Output::Folded(Fold::Min) => step.value = step.value.min(durations().min as f64),
+                Output::Folded(Fold::Max) => step.value = step.value.max(durations().max as f64),
+                Output::Sketches | Output::Buckets => {
+                    self.bins.add_cell(rollup, summand.cell, count_per_span)
                 }
             }
+        }
+
+        if matches!(self.output, Output::Sketches | Output::Buckets) {
             self.bins.add_sketch(&step.sketch, 1);
-            self.bytes -= step.sketch.drain(..).len() * SKETCH_GROWTH;
+            self.bytes -= step.sketch.len() * SKETCH_GROWTH;
+            step.sketch.clear();
+
             self.bins.drain_into(&mut step.sketch);
             self.bytes += step.sketch.len() * SKETCH_GROWTH;
         }
     }
 
-    fn offer_exemplar(&mut self, &Counted { series, interval, cell, .. }: &Counted<'_>) {
-        let Some(span) = cell.exemplar.as_deref() else { return };
+    fn offer_exemplar(&mut self, series: u32, interval: u32, span: &TupleExemplar) {
         if self.exemplars.is_off() || !self.exemplars.may_accept(interval, span.start) {
             return;
         }
+
         let value = match self.output {
             Output::Folded(Fold::Count) => f64::NAN,
             Output::Folded(_) => span.duration as f64,
             Output::Sketches | Output::Buckets => buckets::TIME_MIN.max(span.duration as f64),
         };
-        let (trace_id, span_id) = (span.trace_id.to_vec(), span.span_id.to_vec());
-        self.exemplars.offer(series, interval, Exemplar { trace_id, span_id, time: span.start, value });
+        let exemplar = Exemplar {
+            trace_id: span.trace_id.to_vec(),
+            span_id: span.span_id.to_vec(),
+            time: span.start,
+            value,
+        };
+        self.exemplars.offer(series, interval, exemplar);
     }
 
     /// Estimated bytes of its partial series.
@@ -152,58 +270,102 @@ impl PipelineSums {
         self.bytes
     }
 
+    /// Whether it has counted a span that stands for several.
+    pub(super) const fn has_sampled_spans(&self) -> bool {
+        self.has_sampled_spans
+    }
+
+    /// The values that the labels of its series have, in any order.
+    pub(super) fn into_label_values(self) -> impl Iterator<Item = LabelKey> {
+        self.numbers.into_keys().flatten()
+    }
+
     pub(super) fn finish(mut self, pipeline: u32) -> Vec<PartialSeries> {
         for kept in self.exemplars.iter() {
-            self.series[kept.slot as usize].0.exemplars.push(kept.exemplar.clone());
+            self.series[kept.slot as usize].series.exemplars.push(kept.exemplar.clone());
         }
-        let mut all = Vec::new();
-        for (mut series, steps) in self.series {
-            series.pipeline = pipeline;
-            if self.output == Output::Buckets {
-                all.extend(by_bucket(&series, &steps));
-                continue;
+
+        let mut finished = Vec::new();
+        for mut sums in self.series {
+            sums.series.pipeline = pipeline;
+            match self.output {
+                Output::Folded(fold) => finished.push(sums.into_folded(fold)),
+                Output::Sketches => finished.push(sums.into_sketches()),
+                Output::Buckets => finished.extend(sums.into_buckets()),
             }
-            for Step { interval, count, value, sketch } in steps {
-                match self.output {
-                    Output::Folded(fold) => {
-                        push(&mut series, interval, (fold != Fold::Count).then_some(value), count)
-                    }
-                    _ => bins::for_each(&sketch, |bin, count| {
-                        push(&mut series, interval, Some(bins::rounded(bin)), count)
-                    }),
-                }
-            }
-            all.extend((!series.intervals.is_empty()).then_some(series));
         }
-        all
+
+        // Negative durations are in no sketch.
+        finished.retain(|series| !series.intervals.is_empty());
+        finished
     }
 }
 
-/// A series for each bucket between powers of two.
-fn by_bucket(whole: &PartialSeries, steps: &[Step]) -> impl Iterator<Item = PartialSeries> + use<> {
-    let empty = |bucket: &u32| {
-        let mut series = whole.clone();
-        series.labels.push(label(BUCKET, &LabelKey::float(buckets::upper_edge(*bucket))));
-        series.exemplars.retain(|exemplar| buckets::code(exemplar.value) == Some(*bucket));
-        series
-    };
-    let mut all = BTreeMap::new();
-    for step in steps {
-        bins::for_each(&step.sketch, |bin, count| {
-            push(all.entry(bins::bucket(bin)).or_insert_with_key(empty), step.interval, None, count);
-        });
+impl Output {
+    fn of(function: &MetricsFunction, has_sketches: bool) -> Self {
+        match Measure::of(function) {
+            _ if has_sketches && matches!(function, MetricsFunction::QuantileOverTime(..)) => Self::Sketches,
+            Measure { bucketed: true, .. } => Self::Buckets,
+            Measure { fold, .. } => Self::Folded(fold),
+        }
     }
-    all.into_values()
+}
+
+impl Step {
+    fn new(interval: u32, output: Output) -> Self {
+        let value = if let Output::Folded(fold) = output { fold.start() } else { 0.0 };
+        Self { interval, count: 0, value, sketch: Vec::new() }
+    }
+}
+
+impl SeriesSums {
+    fn into_folded(mut self, fold: Fold) -> PartialSeries {
+        for step in self.steps {
+            let value = (fold != Fold::Count).then_some(step.value);
+            push(&mut self.series, step.interval, value, step.count);
+        }
+        self.series
+    }
+
+    fn into_sketches(mut self) -> PartialSeries {
+        for step in self.steps {
+            bins::for_each(&step.sketch, |bin, count| {
+                push(&mut self.series, step.interval, Some(bins::rounded(bin)), count);
+            });
+        }
+        self.series
+    }
+
+    /// A series for each bucket between powers of two.
+    fn into_buckets(self) -> Vec<PartialSeries> {
+        let empty_bucket = |bucket: &u32| {
+            let mut series = self.series.clone();
+            series.labels.push(label(BUCKET, &LabelKey::float(buckets::upper_edge(*bucket))));
+            series.exemplars.retain(|exemplar| buckets::code(exemplar.value) == Some(*bucket));
+            series
+        };
+
+        let mut by_bucket = BTreeMap::new();
+        for step in &self.steps {
+            bins::for_each(&step.sketch, |bin, count| {
+                let series = by_bucket.entry(bins::bucket(bin)).or_insert_with_key(empty_bucket);
+                push(series, step.interval, None, count);
+            });
+        }
+        by_bucket.into_values().collect()
+    }
+}
+
+fn weight_of(tuples: &Tuples, tuple: u32) -> Option<Weight> {
+    let LabelKey::Int(millionths) = tuples.columns().last()?.value(tuple)? else { return None };
+    Some(Weight::from_millionths(millionths.cast_unsigned()))
 }
 
 /// Appends a count, or adds it to the last one if that has the same interval and value.
 fn push(series: &mut PartialSeries, interval: u32, value: Option<f64>, count: u64) {
+    let repeats_last = series.intervals.last() == Some(&interval) && series.values.last().copied() == value;
     match series.counts.last_mut() {
-        Some(last)
-            if series.intervals.last() == Some(&interval) && series.values.last().copied() == value =>
-        {
-            *last = last.saturating_add(count);
-        }
+        Some(last) if repeats_last => *last = last.saturating_add(count),
         _ => {
             series.intervals.push(interval);
             series.counts.push(count);

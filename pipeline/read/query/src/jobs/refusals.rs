@@ -135,8 +135,8 @@ fn too_many_spans(query: &SearchQuery, spans: f64, suggested_spans: f64, timeout
 
     QueryError::RangeTooLong(format!(
         "the query would scan {estimate} than the queriers can within {} (VIVACE_QUERY_FRONTEND_QUERY_TIMEOUT). \
-         Use {range}, filter by an id, or ask for metrics only by service, span name, kind, status, version and \
-         environment, which rollups answer",
+         Use {range}, filter by an id, or ask for metrics only by what rollups have, such as service, span name, \
+         route, status code or pod",
         format_duration(timeout)
     ))
 }

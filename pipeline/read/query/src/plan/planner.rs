@@ -40,10 +40,19 @@ pub(crate) struct SearchQuery {
 pub(crate) struct Suitability {
     /// The layer of calls that has all its attributes.
     pub(crate) calls: Result<usize, Reason>,
-    pub(crate) rollups: Result<(), Reason>,
+    /// The formats of rollups that have all its attributes, and suit its step.
+    pub(crate) rollups: Result<Vec<RollupFormat>, Reason>,
     pub(crate) names: Result<(), Reason>,
     /// The index that can test its condition.
     pub(crate) index: Result<SectionKind, Reason>,
+}
+
+/// A format of rollups that can answer a query.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct RollupFormat {
+    pub(crate) kind: SectionKind,
+    /// The shortest period that it has for the query; nanoseconds.
+    pub(crate) period: u64,
 }
 
 /// Plans the jobs of one partition.

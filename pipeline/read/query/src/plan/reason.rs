@@ -21,6 +21,8 @@ pub(crate) enum Reason {
         /// The spelling that the path has, if the attribute only lacks its scope.
         scoped: Option<String>,
     },
+    /// The path has each of two attributes, but not both together.
+    Combination { first: String, second: String },
     /// The query filters or groups by duration.
     Duration,
     /// The query relates the spans of a trace to each other.
@@ -74,6 +76,7 @@ impl Reason {
         match self {
             Self::OtherKind => "other_kind",
             Self::Attribute { .. } => "attribute",
+            Self::Combination { .. } => "combination",
             Self::Duration => "duration",
             Self::FullTraces => "full_traces",
             Self::Comparison => "comparison",

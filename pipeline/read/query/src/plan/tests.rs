@@ -2,6 +2,7 @@
 
 mod month;
 
+use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::fs;
 
@@ -169,6 +170,7 @@ fn digest_questions() -> Vec<(&'static str, SearchQuery)> {
     const CALLERS: &str = "{ resource.service.name = \"cart\" } | rate() by (parent.resource.service.name)";
     let p95_by_version =
         "{ kind = server } | quantile_over_time(duration, .95) by (resource.service.version)";
+    let hourly = |text| series(text, WEEK, HOUR);
 
     vec![
         ("attribute names", tags(Tags::Names(None), "", MONTH)),
@@ -185,6 +187,14 @@ fn digest_questions() -> Vec<(&'static str, SearchQuery)> {
         ),
         ("Drilldown's rate of a week", series(&format!("{ROOTS} | rate()"), WEEK, DRILLDOWN_STEP)),
         ("Drilldown's rate of a day", series(&format!("{ROOTS} | rate()"), DAY, DAY / 64)),
+        ("an unscoped service", hourly("{ .service.name = \"cart\" } | rate()")),
+        (
+            "p95 by route",
+            hourly("{ kind = server } | quantile_over_time(duration, .95) by (span.http.route)"),
+        ),
+        ("the rate of 5xx", hourly("{ span.http.status_code >= 500 } | rate() by (resource.service.name)")),
+        ("by namespace", hourly("{ } | rate() by (resource.k8s.namespace.name)")),
+        ("errors by pod", hourly("{ status = error } | rate() by (resource.k8s.pod.name)")),
         ("callers by the hour", series(CALLERS, WEEK, HOUR)),
         ("callers, default step", series(CALLERS, WEEK, 0)),
         ("callers of two hours", series(CALLERS, 2 * HOUR, HOUR)),
@@ -196,14 +206,11 @@ fn scan_questions() -> Vec<(&'static str, SearchQuery)> {
     let hourly = |text| series(text, WEEK, HOUR);
 
     vec![
-        ("an unscoped service", hourly("{ .service.name = \"cart\" } | rate()")),
+        ("by route and pod", hourly("{ } | rate() by (span.http.route, resource.k8s.pod.name)")),
         (
-            "p95 by route",
-            hourly("{ kind = server } | quantile_over_time(duration, .95) by (span.http.route)"),
+            "p95 of a day by 90 seconds",
+            series("{ } | quantile_over_time(duration, .95)", DAY, 3 * MINUTE / 2),
         ),
-        ("the rate of 5xx", hourly("{ span.http.status_code >= 500 } | rate() by (resource.service.name)")),
-        ("by namespace", hourly("{ } | rate() by (resource.k8s.namespace.name)")),
-        ("errors by pod", hourly("{ status = error } | rate() by (resource.k8s.pod.name)")),
         ("requests over 500 ms", hourly("{ kind = server && duration > 500ms } | rate()")),
         ("time by statement", hourly("{ } | sum_over_time(duration) by (span.db.query.text)")),
         ("bytes sent", hourly("{ } | sum_over_time(span.http.response.body.size)")),
@@ -295,6 +302,30 @@ fn the_gaps_of_rollups_are_scanned_for_their_time_only() {
     let job = planner.job(scan, 0);
     assert_eq!((job.search.start, job.search.end), (gap.start.0, gap.end.0));
     assert_eq!(job.task.blocks().len(), 1);
+}
+
+#[test]
+fn during_an_upgrade_each_block_counts_once_by_the_rollups_that_have_the_attributes() {
+    let month = Month::during_upgrade();
+    let blocks_by_source = |text| {
+        let query = series(text, 2 * DAY, HOUR);
+        let mut blocks = BTreeMap::new();
+        for work in month.planner(&query).plan().jobs {
+            let (source, count) = match &work {
+                Work::Rollups(read) => (read.section.format.clone(), read.blocks.len()),
+                _ => ("scan".to_owned(), work.blocks().len()),
+            };
+            *blocks.entry(source).or_insert(0) += count;
+        }
+        Vec::from_iter(blocks)
+    };
+
+    // The first step of the range reaches into a third day.
+    assert_eq!(blocks_by_source("{ } | rate() by (name)"), [("rollups/1".into(), 9), ("scan".into(), 1)]);
+    assert_eq!(
+        blocks_by_source("{ } | rate() by (.http.route)"),
+        [("rollups/2".into(), 4), ("scan".into(), 6)]
+    );
 }
 
 #[test]

@@ -89,6 +89,7 @@ fn reason(Rejection { path, reason }: &Rejection) -> String {
     match reason {
         Reason::Attribute { name, .. } if *path == AccessPath::Rollups => format!("`{name}` is in no rollup"),
         Reason::Attribute { name, .. } => format!("{source} do not have `{name}`"),
+        Reason::Combination { first, second } => format!("no rollup has both `{first}` and `{second}`"),
         Reason::Duration => format!("{source} cannot filter or group by `duration`"),
         Reason::FullTraces => "the query needs whole traces, and rollups count single spans".into(),
         Reason::Comparison => "`compare()` reads all attributes".into(),
@@ -99,7 +100,7 @@ fn reason(Rejection { path, reason }: &Rejection) -> String {
         Reason::Step if *path == AccessPath::Calls => {
             "calls are counted by the hour, and the step cuts hours".into()
         }
-        Reason::Step => "rollups are by the minute, and the step cuts minutes".into(),
+        Reason::Step => "rollups are by the minute, and the step cuts too many minutes".into(),
         Reason::ShortRange => format!("{source} would save little in so short a time range"),
         Reason::Filter => "lists of names cannot be filtered".into(),
         Reason::NoCondition => "the query has no condition that an index can test".into(),
@@ -127,8 +128,9 @@ pub(super) fn advice(Rejection { path, reason }: &Rejection, sample_helps: bool)
     let advice = match (path, reason) {
         (_, Reason::Attribute { scoped: Some(scoped), .. }) => return Some(format!("Write `{scoped}`.")),
         (AccessPath::Rollups, Reason::Attribute { .. }) => {
-            "Rollups answer by service, version, environment, span name, kind and status."
+            "Rollups answer by service, version, namespace, span name, route, status code, dependency, pod and host."
         }
+        (_, Reason::Combination { .. }) => "Ask by operation and by instance in separate queries.",
         (AccessPath::Rollups, Reason::Duration) => {
             "Rollups answer `histogram_over_time(duration)` and `quantile_over_time(duration, …)`."
         }

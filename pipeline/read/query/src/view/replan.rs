@@ -71,10 +71,22 @@ impl PlannedPartition {
 
     /// Divides blocks of this state among the digests that have a usable section of this kind.
     pub(crate) fn cover(&self, kind: SectionKind, blocks: Vec<Arc<BlockMeta>>) -> Cover {
+        self.cover_with_any(kind, &[kind], blocks)
+    }
+
+    /// As [`Self::cover`], where any of several formats of the kind will do. Digests of different formats may share
+    /// blocks, so covering with one format after the other would count those twice.
+    pub(crate) fn cover_with_any(
+        &self,
+        kind: SectionKind,
+        formats: &[SectionKind],
+        blocks: Vec<Arc<BlockMeta>>,
+    ) -> Cover {
         let mut all = Cover { covered: Vec::new(), rest: blocks };
 
         for TenantDigests { folder, catalog, .. } in &self.digests {
-            let section_of = |digest: &DigestMeta| folder.section(digest, kind);
+            let section_of =
+                |digest: &DigestMeta| formats.iter().find_map(|format| folder.section(digest, *format));
             let of_tenant = catalog.cover(kind, all.rest, |id| self.is_live(id), section_of);
 
             all.covered.extend(of_tenant.covered);

@@ -1,183 +1,238 @@
 //! Computes the rollups of blocks.
-//! Owns: which layers are worth their bytes, and the memory of building them.
+//! Owns: the memory of building them. An hour keeps only its finest layers, and makes the others at the end. If memory
+//! is short, the largest layer gives way to the next coarser ones.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use arrow::datatypes::TimestampNanosecondType;
 use vivace_model::scan::Projection;
-use vivace_model::schema::{
-    AttributeScope, DURATION_NANOS, KIND, NAME, NESTED_SET_PARENT, SPAN_ID, START_TIME, STATUS_CODE,
-    TRACE_STATE,
-};
+use vivace_model::schema::START_TIME;
 use vivace_model::time_units::HOUR;
+use vivace_spans::numbers;
 use vivace_traceql::Spans;
-use vivace_traceql::rollup::{Rollup, Shape};
+use vivace_traceql::rollup::{EncodedSpans, Rollup};
 
-use super::directory::Directory;
-use super::layers::{
-    DIMENSIONS, LAYERS, OPERATION_HOURS, OPERATION_MINUTES, RESOURCE_KEYS, SERVICE_HOURS, SERVICE_MINUTES,
-    SUMMARIES,
-};
-use super::page;
+use super::directory::{Directory, PageRef};
+use super::layers::{FINEST_LAYERS, LAYERS, Layer};
+use super::shards::Shards;
+use super::{header, page, tables};
 use crate::{DigestError, DigestWriter, RowGroup, SectionBuilder, SectionKind};
 
-/// The rollups of row groups are merged into the layers when they take this much memory.
-const PENDING_BYTES_MAX: usize = 4 << 20;
-/// The last layers are dropped until the others fit into this memory.
-const LAYER_BYTES_MAX: usize = 16 << 20;
-/// The layer of operations by minute may have this many cells, and one more for every [`SPANS_PER_CELL_MIN`] spans.
-/// With more cells it saves too little, and is dropped.
-const BASE_CELLS_MAX: usize = 1024;
-const SPANS_PER_CELL_MIN: usize = 16;
-/// An hour with fewer spans gets no pages in the [`SUMMARIES`], because its other pages are small.
-const SUMMARY_SPANS_MIN: u64 = 50_000;
+/// The rollups of row groups are added to their hours when they take this much memory.
+const PENDING_BYTES_MAX: usize = 6 << 20;
+/// The memory of the sums of all hours.
+const SUM_BYTES_MAX: usize = 24 << 20;
+/// A layer by the hour is the last resort of a query, so it gives way only if it is this many times as large as others.
+const HOURLY_PREFERENCE: usize = 4;
+/// A rollup with more tuples gets a page for each shard.
+const PAGE_TUPLES_MAX: usize = 2048;
 
 /// Builds the section.
+#[derive(Default)]
 pub(crate) struct RollupsBuilder {
     directory: Directory,
-    /// The rollups of row groups that are not yet merged into the layers, by hour.
-    pending: BTreeMap<u64, Vec<Rollup>>,
+    /// The hours of the directory.
+    hours: BTreeMap<u64, OpenHour>,
     pending_bytes: usize,
-    /// The layers that were not dropped. If memory is short, the last one is dropped first.
-    layers: Vec<Layer>,
-    /// The number of spans so far.
-    spans: usize,
 }
 
-/// The rollups of one shape.
-struct Layer {
-    shape: Shape,
-    /// By the number of the hour since 1970.
-    hours: BTreeMap<u64, Rollup>,
+/// The rollups of an hour that may get more spans.
+struct OpenHour {
+    /// None of them covers another.
+    sums: Vec<LayerRollup>,
+    /// The rollups of row groups that are not yet in the sums, in the [`FINEST_LAYERS`].
+    pending: Vec<LayerRollup>,
+}
+
+struct LayerRollup {
+    layer: Layer,
+    rollup: Rollup,
+    /// The memory of `rollup`.
+    bytes: usize,
+}
+
+/// A page that waits for its place in the file.
+struct EncodedPage {
+    hour: u64,
+    shards: Shards,
+    bytes: Vec<u8>,
 }
 
 impl RollupsBuilder {
-    pub(crate) fn new() -> Self {
-        let shapes = [SERVICE_HOURS, SERVICE_MINUTES, OPERATION_HOURS, OPERATION_MINUTES];
-        Self {
-            directory: Directory::default(),
-            pending: BTreeMap::new(),
-            pending_bytes: 0,
-            layers: shapes.into_iter().map(|shape| Layer { shape, hours: BTreeMap::new() }).collect(),
-            spans: 0,
+    /// Notes the hours in which spans started. Returns the rows of those spans whose hours get pages.
+    fn include(&mut self, starts: &[i64]) -> Vec<u32> {
+        let hour_of = |start: &i64| start.cast_unsigned() / HOUR;
+        let runs = || starts.chunk_by(|one, next| hour_of(one) == hour_of(next));
+
+        for run in runs() {
+            let times = run.iter().map(|start| start.cast_unsigned());
+            let first = times.clone().fold(u64::MAX, u64::min);
+            let last = times.fold(0, u64::max);
+            self.directory.include(&(first..last.saturating_add(1)), run.len() as u64);
         }
+
+        self.directory.limit_hours();
+        self.hours.retain(|hour, _| self.directory.hours.contains_key(hour));
+
+        let mut rows = Vec::with_capacity(starts.len());
+        let mut first_row = 0;
+        for run in runs() {
+            let end_row = first_row + run.len() as u32;
+            if self.directory.hours.contains_key(&hour_of(&run[0])) {
+                rows.extend(first_row..end_row);
+            }
+            first_row = end_row;
+        }
+        rows
     }
 
-    fn merge_pending(&mut self) {
-        for (hour, pending) in std::mem::take(&mut self.pending) {
-            // Every layer can be made from the most detailed shape.
-            let inputs: Vec<&Rollup> = pending.iter().collect();
-            let added = Rollup::merge(&inputs, OPERATION_MINUTES);
-
-            for layer in &mut self.layers {
-                let rollup = layer.hours.entry(hour).or_default();
-                *rollup = Rollup::merge(&[rollup, &added], layer.shape);
-            }
+    fn add_rollup(&mut self, layer: Layer, rollup: Rollup) {
+        let hour = rollup.time().start / HOUR;
+        if let Some(entry) = self.directory.hours.get_mut(&hour) {
+            let services = rollup.tuples.columns().first();
+            entry.has_unknown_service |= services.is_some_and(|services| services.values().contains(&None));
         }
+
+        let added = LayerRollup::new(layer, rollup);
+        self.pending_bytes += added.bytes;
+        self.hours.entry(hour).or_insert_with(OpenHour::new).pending.push(added);
+    }
+
+    fn add_up_pending(&mut self) {
+        self.hours.values_mut().for_each(OpenHour::add_up_pending);
         self.pending_bytes = 0;
 
-        let mut bytes_so_far = 0;
-        self.layers.retain(|layer| {
-            bytes_so_far += layer.bytes();
-            bytes_so_far <= LAYER_BYTES_MAX
-        });
-    }
-
-    /// Drops values that are ids and a layer that saves little, and adds the summaries.
-    fn complete_layers(&mut self) {
-        let cells_max = BASE_CELLS_MAX + self.spans / SPANS_PER_CELL_MIN;
-
-        for layer in std::mem::take(&mut self.layers) {
-            let layer = layer.without_ids();
-            if layer.shape == SERVICE_MINUTES {
-                for shape in SUMMARIES {
-                    self.layers.push(layer.summary(shape));
-                }
-            }
-
-            let saves_little = layer.shape == OPERATION_MINUTES && layer.cells() > cells_max;
-            if !saves_little {
-                self.layers.push(layer);
+        while self.hours.values().map(OpenHour::bytes).sum::<usize>() > SUM_BYTES_MAX {
+            let burden = |hour: &&mut OpenHour| hour.sums.iter().map(LayerRollup::burden).max();
+            if let Some(hour) = self.hours.values_mut().max_by_key(burden) {
+                hour.coarsen();
             }
         }
+    }
+
+    /// The pages of a layer that are worth storing, in the order of the file.
+    fn encode_layer(&self, layer: Layer) -> Result<Vec<EncodedPage>, DigestError> {
+        let mut pages = Vec::new();
+        for (&hour, entry) in &self.directory.hours {
+            if entry.has_small_page_for(layer) {
+                continue;
+            }
+            let Some(rollup) = self.hours.get(&hour).and_then(|hour| hour.rollup_of(layer)) else { continue };
+
+            for shards in Shards::of_pages(rollup.tuples.len() > PAGE_TUPLES_MAX) {
+                let part = shards.select(&rollup);
+                if layer.is_worth_storing(&part, shards) {
+                    let bytes = page::encode(&part).map_err(DigestError::build)?;
+                    pages.push(EncodedPage { hour, shards, bytes });
+                }
+            }
+        }
+
+        pages.sort_by_key(|page| (page.shards.first(), page.hour));
+        Ok(pages)
     }
 }
 
-impl Layer {
+impl OpenHour {
+    fn new() -> Self {
+        let sums = FINEST_LAYERS.map(|layer| LayerRollup::new(layer, Rollup::default()));
+        Self { sums: sums.into(), pending: Vec::new() }
+    }
+
     fn bytes(&self) -> usize {
-        self.hours.values().map(Rollup::bytes).sum()
+        self.sums.iter().map(|sum| sum.bytes).sum()
     }
 
-    fn cells(&self) -> usize {
-        self.hours.values().map(|rollup| rollup.cells.len()).sum()
+    fn add_up_pending(&mut self) {
+        let pending = std::mem::take(&mut self.pending);
+        if pending.is_empty() {
+            return;
+        }
+
+        for sum in &mut self.sums {
+            // Each of the finest layers has all spans, so only one of them may be added.
+            let source = FINEST_LAYERS.into_iter().find(|layer| layer.covers(sum.layer));
+            let added = pending.iter().filter(|added| Some(added.layer) == source);
+
+            let mut parts = vec![&sum.rollup];
+            parts.extend(added.map(|added| &added.rollup));
+            *sum = LayerRollup::new(sum.layer, Rollup::merge(&parts, sum.layer.shape()));
+        }
     }
 
-    /// Makes the values that look like ids unknown.
-    fn without_ids(self) -> Self {
-        let Self { shape, hours } = self;
-        let hours = hours.into_iter().map(|(hour, rollup)| (hour, rollup.without_ids(shape)));
-        Self { shape, hours: hours.collect() }
-    }
+    /// Replaces the most burdensome sum by those of the layers that only it covers.
+    fn coarsen(&mut self) {
+        self.sums.sort_by_key(LayerRollup::burden);
+        let Some(dropped) = self.sums.pop() else { return };
 
-    /// A layer of a smaller shape, for the hours with many spans.
-    fn summary(&self, shape: Shape) -> Self {
-        let mut hours = BTreeMap::new();
-        for (hour, rollup) in &self.hours {
-            let spans: u64 = rollup.cells.iter().map(|cell| cell.count).sum();
-            if spans >= SUMMARY_SPANS_MIN {
-                hours.insert(*hour, Rollup::merge(&[rollup], shape));
+        for layer in LAYERS {
+            let is_coarser = layer != dropped.layer && dropped.layer.covers(layer);
+            if is_coarser && !self.sums.iter().any(|sum| sum.layer.covers(layer)) {
+                self.sums.push(LayerRollup::new(layer, Rollup::merge(&[&dropped.rollup], layer.shape())));
             }
         }
-        Self { shape, hours }
+    }
+
+    /// None if memory was too short for the layer.
+    fn rollup_of(&self, layer: Layer) -> Option<Cow<'_, Rollup>> {
+        let smallest = self.sums.iter().filter(|sum| sum.layer.covers(layer)).min_by_key(|sum| sum.bytes)?;
+        if smallest.layer == layer {
+            return Some(Cow::Borrowed(&smallest.rollup));
+        }
+        Some(Cow::Owned(Rollup::merge(&[&smallest.rollup], layer.shape())))
+    }
+}
+
+impl LayerRollup {
+    fn new(layer: Layer, rollup: Rollup) -> Self {
+        Self { layer, bytes: rollup.bytes(), rollup }
+    }
+
+    /// The sum with the greatest burden is the first to give way.
+    const fn burden(&self) -> usize {
+        if self.layer.period == HOUR { self.bytes / HOURLY_PREFERENCE } else { self.bytes }
     }
 }
 
 impl SectionBuilder for RollupsBuilder {
     fn projection(&self) -> Projection {
-        let fixed =
-            [SPAN_ID, START_TIME, DURATION_NANOS, NAME, KIND, STATUS_CODE, NESTED_SET_PARENT, TRACE_STATE];
-        let attributes = RESOURCE_KEYS.map(|key| (AttributeScope::Resource, key.to_owned()));
-        Projection { fixed: fixed.into(), attributes: attributes.into(), ..Projection::default() }
+        tables::projection()
     }
 
     fn add(&mut self, group: &RowGroup) -> Result<(), DigestError> {
-        if self.directory.has_too_many_hours() {
-            return Ok(());
-        }
+        let starts =
+            numbers::<TimestampNanosecondType>(&group.batch, START_TIME).map_err(DigestError::build)?;
+        let rows = self.include(starts);
 
         let spans = Spans::new(&group.batch, &group.runs);
-        let rows: Vec<u32> = (0..group.batch.num_rows() as u32).collect();
-        self.spans += rows.len();
-
-        for rollup in Rollup::of_spans(&spans, &rows, &DIMENSIONS).map_err(DigestError::build)? {
-            let time = rollup.time();
-            self.directory.include(&time);
-            self.pending_bytes += rollup.bytes();
-            self.pending.entry(time.start / HOUR).or_default().push(rollup);
-
-            if self.pending_bytes > PENDING_BYTES_MAX {
-                self.merge_pending();
+        let mut encoded = EncodedSpans::new(&spans, &rows).map_err(DigestError::build)?;
+        for layer in FINEST_LAYERS {
+            for rollup in
+                encoded.roll_up(layer.table.dimensions(), layer.shape()).map_err(DigestError::build)?
+            {
+                self.add_rollup(layer, rollup);
             }
+        }
+
+        if self.pending_bytes > PENDING_BYTES_MAX {
+            self.add_up_pending();
         }
         Ok(())
     }
 
     fn finish(mut self: Box<Self>, writer: &mut DigestWriter) -> Result<(), DigestError> {
-        self.merge_pending();
-        self.complete_layers();
-        if self.directory.has_too_many_hours() {
-            self.directory.hours.clear();
-        }
+        self.add_up_pending();
 
-        for (position, shape) in LAYERS.into_iter().enumerate() {
-            let Some(layer) = self.layers.iter().find(|layer| layer.shape == shape) else { continue };
-            for (hour, entry) in &mut self.directory.hours {
-                let Some(rollup) = layer.hours.get(hour) else { continue };
-                let page = page::encode(rollup).map_err(DigestError::build)?;
-                entry.pages[position] = writer.append(&page);
+        for layer in LAYERS {
+            for EncodedPage { hour, shards, bytes } in self.encode_layer(layer)? {
+                if let Some(entry) = self.directory.hours.get_mut(&hour) {
+                    entry.pages.push(PageRef { layer, shards, range: writer.append(&bytes) });
+                }
             }
         }
 
-        writer.end_section(SectionKind::Rollups, self.directory.encode());
+        writer.end_section(SectionKind::Rollups, header::encode(&self.directory));
         Ok(())
     }
 }

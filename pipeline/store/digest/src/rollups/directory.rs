@@ -1,131 +1,133 @@
-//! The header of the section: the hours that have spans, and where their pages are.
-//! Pages are ordered by layer and then by hour, so that one request reads a layer of a whole day.
+//! The hours of a section that have spans, and where their pages are.
+//! Owns: which hours get pages if there are too many, and which pages can stand for a layer.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use prost::encoding::{decode_varint, encode_varint};
-use vivace_model::time_units::{HOUR, MINUTE};
-use vivace_traceql::rollup::{Cuts, Rollup, Shape};
+use vivace_model::time_units::HOUR;
+use vivace_traceql::rollup::Rollup;
 
-use super::layers::LAYERS;
-use super::page;
-use crate::{DigestError, DigestMeta, SectionKind, SectionReader};
+use super::layers::Layer;
+use super::page::{self, Reading};
+use super::shards::Shards;
+use crate::{DigestError, SectionReader};
 
-/// If spans started in more hours, they get no rollups. That bounds the header.
-pub(super) const HOURS_MAX: usize = 100 * 24;
+/// At most this many hours get pages. That bounds the header, whatever the clocks of senders say.
+pub(super) const HOURS_MAX: usize = 1024;
+/// Hours this near the busiest one always do, because other blocks may have many spans in them.
+const NEAR_HOURS: u64 = 48;
+/// A page of this size is read about as fast as a smaller one, so the layers that it covers are not stored.
+const SMALL_PAGE_BYTES: u64 = 8 << 10;
 /// Pages of about this size in all are read at once.
 const RUN_BYTES_MAX: usize = 4 << 20;
 
-/// The decoded header.
-#[derive(Debug, Default)]
+/// What the header of a section says. Hours are counted since 1970.
+#[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Directory {
-    /// By the number of the hour since 1970. In a stored section, it is empty if there were too many hours.
     pub(super) hours: BTreeMap<u64, HourEntry>,
+    /// Ranges of further hours that may have spans, ascending.
+    pub(super) strays: Vec<Range<u64>>,
 }
 
 /// An hour in which spans started.
-#[derive(Debug)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct HourEntry {
     /// The part of the hour that contains the starts of all its spans; Unix nanoseconds.
     pub(super) time: Range<u64>,
-    /// The bytes of each layer's page in the section; empty if there is none.
-    pub(super) pages: [Range<u64>; LAYERS.len()],
+    pub(super) spans: u64,
+    /// Whether the service of a span is unknown. It may then meet a condition that names a service of another shard.
+    pub(super) has_unknown_service: bool,
+    /// In the order of the file.
+    pub(super) pages: Vec<PageRef>,
 }
 
 /// Where a page is, and what it keeps.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct PageRef {
+    pub(super) layer: Layer,
+    pub(super) shards: Shards,
     /// Its bytes in the section.
     pub(super) range: Range<u64>,
-    pub(super) shape: Shape,
+}
+
+/// Pages of one hour and layer. There is at least one.
+#[derive(Clone, Debug)]
+pub(super) struct PageSet {
+    pub(super) layer: Layer,
+    pub(super) pages: Vec<PageRef>,
 }
 
 impl Directory {
-    /// Decodes the header of a section.
-    pub(super) fn of(section: &SectionReader) -> Result<Self, DigestError> {
-        Self::decode(section.header()).ok_or_else(|| section.damaged("the header of its rollups is invalid"))
-    }
+    /// Notes that some spans started in this part of an hour.
+    pub(super) fn include(&mut self, time: &Range<u64>, spans: u64) -> &mut HourEntry {
+        let new_entry = || HourEntry { time: time.clone(), ..HourEntry::default() };
+        let entry = self.hours.entry(time.start / HOUR).or_insert_with(new_entry);
 
-    /// Notes that spans started in this part of an hour.
-    pub(super) fn include(&mut self, time: &Range<u64>) {
-        let entry =
-            self.hours.entry(time.start / HOUR).or_insert_with(|| HourEntry::without_pages(time.clone()));
         entry.time.start = entry.time.start.min(time.start);
         entry.time.end = entry.time.end.max(time.end);
+        entry.spans += spans;
+        entry
     }
 
-    pub(super) fn has_too_many_hours(&self) -> bool {
-        self.hours.len() > HOURS_MAX
+    /// Keeps the busiest hours, and makes strays of the others. It must be called before pages are added.
+    pub(super) fn limit_hours(&mut self) {
+        // The pages of such an hour would lack the spans that the strays stand for.
+        for stray in &self.strays {
+            self.hours.extract_if(stray.clone(), |_, _| true).for_each(drop);
+        }
+
+        for hour in self.surplus_hours() {
+            self.hours.remove(&hour);
+            self.strays.push(hour..hour + 1);
+        }
+        self.join_strays();
     }
 
-    /// Varints for each hour: the minutes since the end of the one before, its minutes, and the size of each page.
-    pub(super) fn encode(&self) -> Vec<u8> {
-        let mut header = Vec::new();
-        let mut previous_end_minute = 0;
-        for HourEntry { time, pages } in self.hours.values() {
-            let start_minute = time.start / MINUTE;
-            let end_minute = time.end.div_ceil(MINUTE);
-            encode_varint(start_minute - previous_end_minute, &mut header);
-            encode_varint(end_minute - start_minute, &mut header);
-            previous_end_minute = end_minute;
+    fn surplus_hours(&self) -> Vec<u64> {
+        let busiest = self.hours.iter().max_by_key(|(_, entry)| entry.spans).map_or(0, |(hour, _)| *hour);
 
-            for page in pages {
-                encode_varint(page.end - page.start, &mut header);
-            }
-        }
-        header
+        let mut hours: Vec<u64> = self.hours.keys().copied().collect();
+        hours.sort_by_cached_key(|hour| {
+            let distance = hour.abs_diff(busiest);
+            (distance > NEAR_HOURS, Reverse(self.hours[hour].spans), distance)
+        });
+        hours.split_off(HOURS_MAX.min(hours.len()))
     }
 
-    /// None if the header is invalid.
-    fn decode(mut header: &[u8]) -> Option<Self> {
-        let mut hours = BTreeMap::new();
-        let mut previous_end = 0_u64;
-        while !header.is_empty() {
-            let gap_minutes = decode_varint(&mut header).ok()?;
-            let minutes = decode_varint(&mut header).ok()?;
-            let start = previous_end.checked_add(gap_minutes.checked_mul(MINUTE)?)?;
-            let end = start.saturating_add(minutes.checked_mul(MINUTE)?);
-            previous_end = end;
+    /// Joins strays that no hour with pages separates, so that there are no more of them than of those.
+    fn join_strays(&mut self) {
+        self.strays.sort_by_key(|stray| stray.start);
 
-            let mut entry = HourEntry::without_pages(start..end);
-            for page in &mut entry.pages {
-                let size = decode_varint(&mut header).ok()?;
-                *page = 0..size;
-            }
-            hours.insert(start / HOUR, entry);
-        }
-
-        // So far every page begins at 0. Its offset is the sum of the sizes before it, in the order of the file.
-        let mut offset = 0_u64;
-        for layer in 0..LAYERS.len() {
-            for entry in hours.values_mut() {
-                let size = entry.pages[layer].end;
-                let end = offset.checked_add(size)?;
-                entry.pages[layer] = offset..end;
-                offset = end;
+        for stray in std::mem::take(&mut self.strays) {
+            match self.strays.last_mut() {
+                Some(last) if self.hours.range(last.start..stray.start).next().is_none() => {
+                    last.end = last.end.max(stray.end);
+                }
+                _ => self.strays.push(stray),
             }
         }
-        Some(Self { hours })
     }
 }
 
 impl HourEntry {
-    fn without_pages(time: Range<u64>) -> Self {
-        Self { time, pages: Default::default() }
+    /// For each layer from which `needed` can be made: its pages with these shards, unless one is missing.
+    pub(super) fn covering(&self, needed: Layer, shards: Shards) -> impl Iterator<Item = PageSet> {
+        let by_layer = self.pages.chunk_by(|one, next| one.layer == next.layer);
+
+        by_layer.filter(move |pages| pages[0].layer.covers(needed)).filter_map(move |pages| {
+            let pages: Vec<PageRef> =
+                pages.iter().filter(|page| page.shards.overlap(shards)).cloned().collect();
+            let layer = pages.first()?.layer;
+
+            let found = pages.iter().map(|page| page.shards).fold(Shards::NONE, Shards::union);
+            found.contain(shards).then_some(PageSet { layer, pages })
+        })
     }
 
-    /// The pages from which a rollup of this shape can be made, the smallest first.
-    pub(super) fn pages_covering(&self, needed: Shape) -> impl Iterator<Item = PageRef> {
-        let pages = self.pages.iter().cloned().zip(LAYERS).map(|(range, shape)| PageRef { range, shape });
-        pages.filter(move |page| !page.range.is_empty() && page.shape.covers(needed))
-    }
-
-    /// The smallest page in which no border of the query's range or steps cuts a period, or else one by minutes. The
-    /// minutes that are cut become gaps.
-    pub(super) fn page_for(&self, needed: Shape, cuts: &Cuts) -> Option<PageRef> {
-        let is_cut = |period: u64| cuts.within(&self.time, period).next().is_some();
-        self.pages_covering(needed).find(|page| page.shape.period == MINUTE || !is_cut(page.shape.period))
+    /// Whether a page of the layer would save next to nothing.
+    pub(super) fn has_small_page_for(&self, layer: Layer) -> bool {
+        self.covering(layer, Shards::ALL).any(|pages| pages.size() <= SMALL_PAGE_BYTES)
     }
 }
 
@@ -135,26 +137,27 @@ impl PageRef {
     }
 
     /// Decodes the bytes of this page, which were read from `section`.
-    pub(super) fn decode(&self, section: &SectionReader, bytes: &[u8]) -> Result<Rollup, DigestError> {
-        page::decode(bytes, self.shape.dimensions)
-            .ok_or_else(|| section.damaged("a page of rollups is invalid"))
+    pub(super) fn decode(
+        &self,
+        section: &SectionReader,
+        bytes: &[u8],
+        reading: &Reading,
+    ) -> Result<Rollup, DigestError> {
+        let is_complete =
+            |rollup: &Rollup| !reading.durations || rollup.durations.len() == rollup.cells.len();
+
+        let rollup = page::decode_part(bytes, self.layer.shape().dimensions, reading).filter(is_complete);
+        rollup.ok_or_else(|| section.damaged("a page of rollups is invalid"))
     }
 }
 
-/// The hours since 1970 in which the spans of a digest started; none if it has no rollups.
-pub(crate) fn hours_with_spans(digest: &DigestMeta) -> Option<impl Iterator<Item = u64>> {
-    let header = digest.header(SectionKind::Rollups)?;
-    let Directory { hours } = Directory::decode(header)?;
-    if hours.is_empty() {
-        return None;
+impl PageSet {
+    pub(super) fn size(&self) -> u64 {
+        self.pages.iter().map(PageRef::size).sum()
     }
-    Some(hours.into_keys())
 }
 
 /// Divides hours into runs whose pages are read at once. `page_bytes` gives the size of an hour's pages.
-pub(super) fn divide_into_runs<T>(
-    hours: impl Iterator<Item = T>,
-    page_bytes: impl Fn(&T) -> u64,
-) -> Vec<Vec<T>> {
+pub(super) fn divide_into_runs<T>(hours: Vec<T>, page_bytes: impl Fn(&T) -> u64) -> Vec<Vec<T>> {
     vivace_proto::parts::chunks(hours, RUN_BYTES_MAX, |hour| page_bytes(hour) as usize)
 }

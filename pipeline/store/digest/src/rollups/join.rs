@@ -1,24 +1,45 @@
-//! Joins the rollups of several digests, layer by layer and a few hours at a time.
+//! Joins the rollups of several digests, in the order of the file: by layer and shard, and a few hours at a time.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use bytes::Bytes;
-use vivace_traceql::rollup::{Rollup, Shape};
+use vivace_traceql::rollup::Rollup;
 
-use super::directory::{Directory, PageRef, divide_into_runs};
-use super::layers::LAYERS;
-use super::page;
+use super::directory::{Directory, PageRef, PageSet, divide_into_runs};
+use super::layers::{LAYERS, Layer, ROLLUP_BYTES_MAX};
+use super::page::Reading;
+use super::shards::Shards;
+use super::{header, page};
 use crate::{DigestError, DigestWriter, JoinInput, SectionKind, SectionReader};
 
-/// A rollup that takes more memory gets no page.
-const ROLLUP_BYTES_MAX: usize = 8 << 20;
+/// A smaller section is read with one request, and not with one for each layer.
+const PRELOADED_BYTES_MAX: u64 = 1 << 20;
+/// If the pages of an hour and layer are larger in all, their sum is divided into shards.
+const UNDIVIDED_BYTES_MAX: u64 = 2 << 20;
 
-/// The pages from which one page of the result is made.
-struct PageSources {
+/// A section that is joined.
+struct Input {
+    section: SectionReader,
+    directory: Directory,
+    /// All pages of a small section, by their offsets.
+    preloaded: BTreeMap<u64, Bytes>,
+}
+
+/// A page of the result.
+#[derive(Clone, Copy)]
+struct Target {
     /// Hours since 1970.
     hour: u64,
-    /// The page of each input; none if that input has no spans in the hour.
-    pages: Vec<Option<PageRef>>,
+    layer: Layer,
+    shards: Shards,
+}
+
+/// A page of the result, and the pages from which it is made.
+struct PlannedPage {
+    target: Target,
+    /// For each input: its pages; none if it has no spans in the hour.
+    sources: Vec<Vec<PageRef>>,
 }
 
 /// A page of an input, read but not decoded.
@@ -29,108 +50,166 @@ struct FetchedPage {
 }
 
 /// Writes and ends the section, from those of other digests.
-pub(crate) async fn join(inputs: &[JoinInput], writer: &mut DigestWriter) -> Result<(), DigestError> {
-    let directories =
-        inputs.iter().map(|input| Directory::of(&input.section)).collect::<Result<Vec<_>, _>>()?;
-    let mut joined = join_hours(&directories);
+pub(crate) async fn join(sections: &[JoinInput], writer: &mut DigestWriter) -> Result<(), DigestError> {
+    let mut inputs = Vec::new();
+    for JoinInput { section, .. } in sections {
+        inputs.push(Input::open(section).await?);
+    }
+    let mut joined = join_hours(&inputs);
 
-    for (layer, shape) in LAYERS.into_iter().enumerate() {
-        let sources = joined.hours.keys().filter_map(|hour| PageSources::find(&directories, *hour, shape));
-        let runs = divide_into_runs(sources, PageSources::size);
+    for layer in LAYERS {
+        let planned = targets(&inputs, &joined, layer).into_iter().filter_map(|target| target.plan(&inputs));
 
-        for run in runs {
-            for (hour, pages) in fetch(inputs, &run).await? {
-                let page = match pages.as_slice() {
-                    // A single page of the right shape is copied without being decoded.
-                    [only] if only.page.shape == shape => Some(only.bytes.clone()),
-                    _ => vivace_compute::run(move || merge(&pages, shape)).await?,
-                };
-                if let Some(page) = page
+        for run in divide_into_runs(planned.collect(), PlannedPage::size) {
+            for (PlannedPage { target, .. }, sources) in run.iter().zip(fetch(&inputs, &run).await?) {
+                let Target { hour, shards, .. } = *target;
+                if let Some(page) = target.make(sources).await?
                     && let Some(entry) = joined.hours.get_mut(&hour)
                 {
-                    entry.pages[layer] = writer.append(&page);
+                    entry.pages.push(PageRef { layer, shards, range: writer.append(&page) });
                 }
             }
             writer.flush().await?;
         }
     }
 
-    writer.end_section(SectionKind::Rollups, joined.encode());
+    writer.end_section(SectionKind::Rollups, header::encode(&joined));
     Ok(())
 }
 
-/// The hours of all inputs, still without pages. There are none if they are too many, or if an input has no rollups.
-fn join_hours(directories: &[Directory]) -> Directory {
+/// The hours of all inputs, still without pages.
+fn join_hours(inputs: &[Input]) -> Directory {
     let mut joined = Directory::default();
-    for entry in directories.iter().flat_map(|directory| directory.hours.values()) {
-        joined.include(&entry.time);
+    for Input { directory, .. } in inputs {
+        joined.strays.extend(directory.strays.iter().cloned());
+        for entry in directory.hours.values() {
+            joined.include(&entry.time, entry.spans).has_unknown_service |= entry.has_unknown_service;
+        }
     }
 
-    let an_input_lacks_rollups = directories.iter().any(|directory| directory.hours.is_empty());
-    if joined.has_too_many_hours() || an_input_lacks_rollups {
-        joined.hours.clear();
-    }
+    joined.limit_hours();
     joined
 }
 
-impl PageSources {
-    /// None if the result gets no page of this hour and shape.
-    fn find(directories: &[Directory], hour: u64, shape: Shape) -> Option<Self> {
-        let mut pages = Vec::new();
-        for directory in directories {
-            let Some(entry) = directory.hours.get(&hour) else {
-                pages.push(None);
-                continue;
-            };
-            // A page has all spans of its hour, so every input with such spans must contribute.
-            let page = entry.pages_covering(shape).next()?;
-            pages.push(Some(page));
+/// The pages that a layer of the result should have, in the order of the file.
+fn targets(inputs: &[Input], joined: &Directory, layer: Layer) -> Vec<Target> {
+    let mut targets = Vec::new();
+    for (&hour, entry) in &joined.hours {
+        if entry.has_small_page_for(layer) {
+            continue;
         }
 
-        // A layer that no input found worth its bytes is not made now, either.
-        let an_input_has_layer = pages.iter().flatten().any(|page| page.shape == shape);
-        an_input_has_layer.then_some(Self { hour, pages })
+        let entries = inputs.iter().filter_map(|input| input.directory.hours.get(&hour));
+        let pages = entries.flat_map(|entry| &entry.pages).filter(|page| page.layer == layer);
+        let was_divided = pages.clone().any(|page| page.shards != Shards::ALL);
+        let is_large = pages.map(PageRef::size).sum::<u64>() > UNDIVIDED_BYTES_MAX;
+
+        let of_pages = Shards::of_pages(was_divided || is_large);
+        targets.extend(of_pages.into_iter().map(|shards| Target { hour, layer, shards }));
     }
 
-    fn size(&self) -> u64 {
-        self.pages.iter().flatten().map(PageRef::size).sum()
+    targets.sort_by_key(|target| (target.shards.first(), target.hour));
+    targets
+}
+
+/// Reads the sources of each page of a run, input by input.
+async fn fetch(inputs: &[Input], run: &[PlannedPage]) -> Result<Vec<Vec<FetchedPage>>, DigestError> {
+    let mut fetched: Vec<Vec<FetchedPage>> = run.iter().map(|_| Vec::new()).collect();
+
+    for (position, input) in inputs.iter().enumerate() {
+        let pages = run.iter().flat_map(|planned| &planned.sources[position]);
+        let ranges: Vec<_> = pages.map(|page| page.range.clone()).collect();
+        let mut parts = input.parts(&ranges).await?.into_iter();
+
+        for (planned, sources) in run.iter().zip(&mut fetched) {
+            for (page, bytes) in planned.sources[position].iter().zip(&mut parts) {
+                sources.push(FetchedPage { section: input.section.clone(), page: page.clone(), bytes });
+            }
+        }
+    }
+    Ok(fetched)
+}
+
+impl Input {
+    async fn open(section: &SectionReader) -> Result<Self, DigestError> {
+        let directory = header::directory_of(section, SectionKind::Rollups)?;
+
+        let mut preloaded = BTreeMap::new();
+        if section.bytes() <= PRELOADED_BYTES_MAX {
+            let pages = directory.hours.values().flat_map(|entry| &entry.pages);
+            let ranges: Vec<_> = pages.map(|page| page.range.clone()).collect();
+            preloaded.extend(ranges.iter().map(|range| range.start).zip(section.parts(&ranges).await?));
+        }
+        Ok(Self { section: section.clone(), directory, preloaded })
+    }
+
+    async fn parts(&self, ranges: &[Range<u64>]) -> Result<Vec<Bytes>, DigestError> {
+        match ranges.iter().map(|range| self.preloaded.get(&range.start).cloned()).collect() {
+            Some(parts) => Ok(parts),
+            None => self.section.parts(ranges).await,
+        }
     }
 }
 
-/// Reads the pages of a run, input by input. Returns them by hour.
-async fn fetch(
-    inputs: &[JoinInput],
-    run: &[PageSources],
-) -> Result<BTreeMap<u64, Vec<FetchedPage>>, DigestError> {
-    let mut by_hour: BTreeMap<u64, Vec<FetchedPage>> = BTreeMap::new();
-    for (input, JoinInput { section, .. }) in inputs.iter().enumerate() {
-        let mut pages = Vec::new();
-        for sources in run {
-            if let Some(page) = &sources.pages[input] {
-                pages.push((sources.hour, page.clone()));
+impl Target {
+    /// None if an input has spans in the hour, but no pages from which this one can be made.
+    fn plan(self, inputs: &[Input]) -> Option<PlannedPage> {
+        let mut sources = Vec::new();
+        for input in inputs {
+            let pages = match input.directory.hours.get(&self.hour) {
+                Some(entry) => {
+                    let is_other_layer = |pages: &PageSet| pages.layer != self.layer;
+                    let candidates = entry.covering(self.layer, self.shards);
+                    candidates.min_by_key(|pages| (is_other_layer(pages), pages.size()))?.pages
+                }
+                None => Vec::new(),
+            };
+            sources.push(pages);
+        }
+        Some(PlannedPage { target: self, sources })
+    }
+
+    /// The bytes of the page; none if it is not worth storing.
+    async fn make(self, sources: Vec<FetchedPage>) -> Result<Option<Bytes>, DigestError> {
+        match sources.as_slice() {
+            [only] if only.page.layer == self.layer && only.page.shards == self.shards => {
+                Ok(Some(only.bytes.clone()))
+            }
+            _ => vivace_compute::run(move || self.add_up(&sources)).await,
+        }
+    }
+
+    fn add_up(self, sources: &[FetchedPage]) -> Result<Option<Bytes>, DigestError> {
+        let shape = self.layer.shape();
+        let reading = Reading { dimensions: (0..shape.dimensions).collect(), durations: shape.durations };
+        let merge = |parts: &[Rollup]| Rollup::merge(&parts.iter().collect::<Vec<_>>(), shape);
+
+        let mut parts = Vec::new();
+        for FetchedPage { section, page, bytes } in sources {
+            let rollup = page.decode(section, bytes, &reading)?;
+            let has_other_shards = !self.shards.contain(page.shards);
+            parts.push(if has_other_shards { self.shards.select(&rollup).into_owned() } else { rollup });
+
+            // One merge of all parts is fastest, but they must fit into memory.
+            if parts.iter().map(Rollup::bytes).sum::<usize>() > ROLLUP_BYTES_MAX {
+                let sum = merge(&parts);
+                if sum.bytes() > ROLLUP_BYTES_MAX {
+                    return Ok(None);
+                }
+                parts = vec![sum];
             }
         }
 
-        let ranges: Vec<_> = pages.iter().map(|(_, page)| page.range.clone()).collect();
-        let parts = section.parts(&ranges).await?;
-        for ((hour, page), bytes) in pages.into_iter().zip(parts) {
-            by_hour.entry(hour).or_default().push(FetchedPage { section: section.clone(), page, bytes });
-        }
-    }
-    Ok(by_hour)
-}
-
-/// Adds up the pages of one hour, and encodes the sum. None if that takes too much memory.
-fn merge(pages: &[FetchedPage], shape: Shape) -> Result<Option<Bytes>, DigestError> {
-    let mut merged = Rollup::default();
-    for FetchedPage { section, page, bytes } in pages {
-        let rollup = page.decode(section, bytes)?;
-        merged = Rollup::merge(&[&merged, &rollup], shape);
-        if merged.bytes() > ROLLUP_BYTES_MAX {
+        let sum = merge(&parts);
+        if !self.layer.is_worth_storing(&sum, self.shards) {
             return Ok(None);
         }
+        Ok(Some(page::encode(&sum).map_err(DigestError::build)?.into()))
     }
+}
 
-    let encoded = page::encode(&merged.without_ids(shape)).map_err(DigestError::build)?;
-    Ok(Some(encoded.into()))
+impl PlannedPage {
+    fn size(&self) -> u64 {
+        self.sources.iter().flatten().map(PageRef::size).sum()
+    }
 }

@@ -1,63 +1,119 @@
-//! The dimensions of rollups, and the shapes in which they are stored.
-//! Owns: which layer answers a query.
+//! The layers in which rollups are stored.
+//! Owns: their order in the file, and whether a page is worth its bytes.
 
-use std::sync::LazyLock;
+use vivace_model::time_units::{HOUR, MINUTE, SECOND};
+use vivace_traceql::rollup::{Rollup, Shape};
 
-use vivace_model::schema::AttributeScope;
-use vivace_model::time_units::{HOUR, MINUTE};
-use vivace_traceql::RollupNeeds;
-use vivace_traceql::ast::{Attribute, Intrinsic, Target};
-use vivace_traceql::rollup::Shape;
+use super::shards::Shards;
+use super::tables::Table;
+use crate::SectionKind;
 
-/// The attributes of the resource that are dimensions.
-pub(super) const RESOURCE_KEYS: [&str; 4] =
-    ["service.name", "service.version", "deployment.environment.name", "deployment.environment"];
+/// Traces Drilldown divides a range into 64 steps. For 12 hours, a day or a week, these are multiples of this.
+const QUARTER_MINUTE: u64 = 15 * SECOND;
+const FIVE_MINUTES: u64 = 5 * MINUTE;
 
-/// The dimensions of rollups, as queries name them. The name of the span has most values, so it is the last, and most
-/// layers leave it out.
-pub static DIMENSIONS: LazyLock<Vec<Attribute>> = LazyLock::new(|| {
-    let of_resource = |key: &str| Attribute::new(Target::Scoped(AttributeScope::Resource, key.into()));
-    let intrinsics = [Intrinsic::Kind, Intrinsic::Status, Intrinsic::NestedSetParent, Intrinsic::Name];
+/// A rollup that takes more memory gets no page. That bounds the memory of joins and queries.
+pub(super) const ROLLUP_BYTES_MAX: usize = 8 << 20;
+/// The cells of a layer with short periods may take this many bytes for each span. With more, a scan is nearly as fast.
+const BYTES_PER_SPAN_MAX: u64 = 2;
+/// They may take this much more in each hour. A joined hour has a layer only if all its parts have it, so a few
+/// thousand late spans must not lose it.
+const HOUR_BYTES_ALLOWED: u64 = 32 << 10;
+/// About what a page takes for a cell, and for its durations without their sketch.
+const CELL_BYTES: usize = 2;
+const DURATIONS_BYTES: usize = 12;
 
-    let mut dimensions = Vec::new();
-    dimensions.extend(RESOURCE_KEYS.map(of_resource));
-    dimensions.extend(intrinsics.map(Attribute::from));
-    dimensions
-});
-
-/// The layers of services have all dimensions but the name of the span.
-pub(super) const SERVICE_HOURS: Shape = Shape { dimensions: 7, period: HOUR, durations: true };
-pub(super) const SERVICE_MINUTES: Shape = Shape { period: MINUTE, ..SERVICE_HOURS };
-const SERVICE_FIVE_MINUTES: Shape = Shape { period: 5 * MINUTE, ..SERVICE_HOURS };
-const SERVICE_HOUR_COUNTS: Shape = Shape { durations: false, ..SERVICE_HOURS };
-const SERVICE_MINUTE_COUNTS: Shape = Shape { durations: false, ..SERVICE_MINUTES };
-
-/// The layers of operations have all dimensions.
-pub(super) const OPERATION_HOURS: Shape = Shape { dimensions: 8, ..SERVICE_HOURS };
-pub(super) const OPERATION_MINUTES: Shape = Shape { period: MINUTE, ..OPERATION_HOURS };
-
-/// These layers are made from [`SERVICE_MINUTES`]. They have nothing that it lacks, but are faster to read.
-pub(super) const SUMMARIES: [Shape; 3] = [SERVICE_HOUR_COUNTS, SERVICE_MINUTE_COUNTS, SERVICE_FIVE_MINUTES];
-
-/// All layers in the order of the file, about from the smallest to the largest.
-pub(super) const LAYERS: [Shape; 7] = [
-    SERVICE_HOUR_COUNTS,
-    SERVICE_HOURS,
-    SERVICE_MINUTE_COUNTS,
-    SERVICE_FIVE_MINUTES,
-    SERVICE_MINUTES,
-    OPERATION_HOURS,
-    OPERATION_MINUTES,
+/// The layers of `rollups/2` in the order of the file. Each comes before those that can be made from it.
+pub(super) const LAYERS: [Layer; 18] = [
+    Layer::durations(Table::Operations, MINUTE),
+    Layer::counts(Table::Operations, MINUTE),
+    Layer::durations(Table::Operations, FIVE_MINUTES),
+    Layer::counts(Table::Operations, FIVE_MINUTES),
+    Layer::durations(Table::Operations, HOUR),
+    Layer::counts(Table::Operations, HOUR),
+    Layer::durations(Table::Instances, MINUTE),
+    Layer::counts(Table::Instances, MINUTE),
+    Layer::durations(Table::Instances, FIVE_MINUTES),
+    Layer::counts(Table::Instances, FIVE_MINUTES),
+    Layer::durations(Table::Instances, HOUR),
+    Layer::counts(Table::Instances, HOUR),
+    Layer::counts(Table::Services, QUARTER_MINUTE),
+    Layer::durations(Table::Services, MINUTE),
+    Layer::counts(Table::Services, MINUTE),
+    Layer::durations(Table::Services, FIVE_MINUTES),
+    Layer::durations(Table::Services, HOUR),
+    Layer::counts(Table::Services, HOUR),
 ];
 
-/// The least that a layer must keep for a query of single spans; none if the query names an attribute that is no
-/// dimension.
-#[must_use]
-pub fn shape_for(needs: &RollupNeeds) -> Option<Shape> {
-    // A layer keeps the first dimensions, so the last one that the query names decides.
-    let mut last_position = 0;
-    for attribute in &needs.attributes {
-        last_position = last_position.max(attribute.position_in(&DIMENSIONS)?);
+/// The layers that are made from spans, the smallest first. All others can be made from them.
+pub(super) const FINEST_LAYERS: [Layer; 3] = [
+    Layer::counts(Table::Services, QUARTER_MINUTE),
+    Layer::durations(Table::Instances, MINUTE),
+    Layer::durations(Table::Operations, MINUTE),
+];
+
+/// The layers of `rollups/1` in the order of the file.
+pub(super) const LAYERS_V1: [Layer; 7] = [
+    Layer::counts(Table::ServicesV1, HOUR),
+    Layer::durations(Table::ServicesV1, HOUR),
+    Layer::counts(Table::ServicesV1, MINUTE),
+    Layer::durations(Table::ServicesV1, FIVE_MINUTES),
+    Layer::durations(Table::ServicesV1, MINUTE),
+    Layer::durations(Table::OperationsV1, HOUR),
+    Layer::durations(Table::OperationsV1, MINUTE),
+];
+
+/// What some pages keep.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Layer {
+    pub(super) table: Table,
+    /// Nanoseconds.
+    pub(super) period: u64,
+    /// Whether they keep durations, or only counts.
+    pub(super) has_durations: bool,
+}
+
+impl Layer {
+    pub(super) const fn counts(table: Table, period: u64) -> Self {
+        Self { table, period, has_durations: false }
     }
-    Some(Shape { dimensions: last_position + 1, period: HOUR, durations: needs.durations })
+
+    pub(super) const fn durations(table: Table, period: u64) -> Self {
+        Self { table, period, has_durations: true }
+    }
+
+    pub(super) fn shape(self) -> Shape {
+        Shape {
+            dimensions: self.table.dimensions().len(),
+            period: self.period,
+            durations: self.has_durations,
+        }
+    }
+
+    /// Whether rollups of the other layer can be made from those of this one.
+    pub(super) fn covers(self, other: Self) -> bool {
+        self.table.covers(other.table) && self.shape().covers(other.shape())
+    }
+
+    /// Whether a rollup of this layer should be stored. One by the hour always is, unless it is too large to read.
+    ///
+    /// Tuples and exemplars do not count: they grow little as the parts of an hour are joined.
+    pub(super) fn is_worth_storing(self, rollup: &Rollup, shards: Shards) -> bool {
+        let bytes = rollup.cells.len() * CELL_BYTES
+            + rollup.durations.len() * DURATIONS_BYTES
+            + rollup.sketches.len();
+        let budget = shards.share_of(HOUR_BYTES_ALLOWED) + rollup.spans() * BYTES_PER_SPAN_MAX;
+
+        let saves_enough = self.period == HOUR || bytes as u64 <= budget;
+        saves_enough && rollup.bytes() <= ROLLUP_BYTES_MAX
+    }
+}
+
+/// The shortest period that a table may have, with or without durations; nanoseconds.
+#[must_use]
+pub fn shortest_period(kind: SectionKind, table: Table, with_durations: bool) -> u64 {
+    let layers = if kind == SectionKind::RollupsV1 { &LAYERS_V1[..] } else { &LAYERS };
+    let needed = Layer { table, period: HOUR, has_durations: with_durations };
+
+    layers.iter().filter(|layer| layer.covers(needed)).map(|layer| layer.period).fold(HOUR, u64::min)
 }

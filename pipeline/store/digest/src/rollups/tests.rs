@@ -1,94 +1,213 @@
-//! Which pages a section has, and that a join gives the pages of all its spans.
+//! Which pages a section has, that a join gives the pages of all its spans, and that they answer as the spans do.
+
+mod answers;
+mod earlier_format;
 
 use std::ops::Range;
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, DictionaryArray, Int64Array, RecordBatch, TimestampNanosecondArray};
+use arrow::array::{
+    ArrayRef, DictionaryArray, Int32Array, Int64Array, RecordBatch, TimestampNanosecondArray,
+};
 use arrow::datatypes::Int32Type;
 use vivace_model::scan::TraceRuns;
-use vivace_model::schema::{DURATION_NANOS, NAME, START_TIME};
-use vivace_model::time_units::HOUR;
+use vivace_model::schema::{AttributeScope, DURATION_NANOS, KIND, NAME, START_TIME};
+use vivace_model::time_units::{HOUR, MINUTE, SECOND};
 use vivace_traceql::rollup::Rollup;
 
 use super::directory::{Directory, HOURS_MAX, PageRef};
-use super::layers::LAYERS;
-use super::{RollupsBuilder, join};
+use super::layers::{LAYERS, Layer};
+use super::page::Reading;
+use super::shards::Shards;
+use super::{RollupsBuilder, Table, header, join};
 use crate::testing::section;
 use crate::{JoinInput, Relocation, RowGroup, SectionBuilder, SectionKind, SectionReader};
 
-/// The rollups of the spans with these numbers. They start `step` apart, and have `name_count` different names.
-async fn built(spans: Range<u64>, step: u64, name_count: u64) -> SectionReader {
-    let names: Vec<String> = spans.clone().map(|span| format!("GET /{}", span % name_count)).collect();
-    let starts: Vec<i64> = spans.clone().map(|span| (span * step).cast_signed()).collect();
-    let durations: Vec<i64> = spans.map(|span| (span * span % 9973).cast_signed()).collect();
+const SERVER: i32 = 2;
+const CLIENT: i32 = 3;
+/// The start of the hour in which most spans start.
+const BEGIN: u64 = 490_000 * HOUR;
 
-    let columns: [(_, ArrayRef); 3] = [
-        (NAME, Arc::new(names.iter().map(String::as_str).collect::<DictionaryArray<Int32Type>>())),
-        (START_TIME, Arc::new(TimestampNanosecondArray::from(starts))),
-        (DURATION_NANOS, Arc::new(Int64Array::from(durations))),
+#[derive(Clone, Debug)]
+struct TestSpan {
+    start: u64,
+    duration: i64,
+    service: String,
+    name: String,
+    kind: i32,
+    pod: String,
+    route: Option<String>,
+    status_code: Option<i64>,
+    /// The route, if the resource has one.
+    resource_route: Option<String>,
+}
+
+/// A number below `count` that seems random.
+fn pick(number: u64, salt: u64, count: u64) -> u64 {
+    xxhash_rust::xxh3::xxh3_64_with_seed(&number.to_le_bytes(), salt) % count
+}
+
+/// The spans with these numbers, which start `step` apart. Each of the services has as many operations.
+fn traffic(numbers: Range<u64>, step: u64, services: u64, operations: u64) -> Vec<TestSpan> {
+    let span = |number: u64| {
+        let service = pick(number, 1, services);
+        let operation = pick(number, 2, operations);
+        TestSpan {
+            start: BEGIN + number * step,
+            duration: pick(number, 3, SECOND).cast_signed(),
+            service: format!("service-{service}"),
+            name: format!("GET /{operation}"),
+            kind: SERVER,
+            pod: format!("pod-{service}-{}", pick(number, 4, 2)),
+            route: (operation > 0).then(|| format!("/{operation}")),
+            status_code: (operation == 1).then_some(if pick(number, 5, 9) == 0 { 503 } else { 200 }),
+            resource_route: None,
+        }
+    };
+    numbers.map(span).collect()
+}
+
+fn batch(spans: &[TestSpan]) -> RecordBatch {
+    let texts = |text_of: fn(&TestSpan) -> Option<&str>| -> ArrayRef {
+        Arc::new(spans.iter().map(text_of).collect::<DictionaryArray<Int32Type>>())
+    };
+    let starts =
+        TimestampNanosecondArray::from_iter_values(spans.iter().map(|span| span.start.cast_signed()));
+    let status_codes: Int64Array = spans.iter().map(|span| span.status_code).collect();
+
+    let columns: [(String, ArrayRef); 9] = [
+        (START_TIME.into(), Arc::new(starts)),
+        (
+            DURATION_NANOS.into(),
+            Arc::new(Int64Array::from_iter_values(spans.iter().map(|span| span.duration))),
+        ),
+        (KIND.into(), Arc::new(Int32Array::from_iter_values(spans.iter().map(|span| span.kind)))),
+        (NAME.into(), texts(|span| Some(&span.name))),
+        (AttributeScope::Resource.column("service.name"), texts(|span| Some(&span.service))),
+        (AttributeScope::Resource.column("k8s.pod.name"), texts(|span| Some(&span.pod))),
+        (AttributeScope::Resource.column("http.route"), texts(|span| span.resource_route.as_deref())),
+        (AttributeScope::Span.column("http.route"), texts(|span| span.route.as_deref())),
+        (AttributeScope::Span.column("http.response.status_code"), Arc::new(status_codes)),
     ];
-    let batch = RecordBatch::try_from_iter(columns).unwrap();
-    let runs = Arc::new(TraceRuns::default());
+    RecordBatch::try_from_iter(columns).unwrap()
+}
 
-    let mut builder = Box::new(RollupsBuilder::new());
-    builder.add(&RowGroup { block: 0, number: 0, batch, encoded: Vec::new(), runs }).unwrap();
+async fn built(spans: &[TestSpan]) -> SectionReader {
+    let mut builder = Box::<RollupsBuilder>::default();
+    for (number, spans) in (0..).zip(spans.chunks(8192)) {
+        let runs = Arc::new(TraceRuns::default());
+        builder.add(&RowGroup { block: 0, number, batch: batch(spans), encoded: Vec::new(), runs }).unwrap();
+    }
     section(SectionKind::Rollups, async |writer| builder.finish(writer)).await.unwrap()
 }
 
-async fn joined(sections: [SectionReader; 2]) -> SectionReader {
-    let inputs = sections.map(|section| JoinInput { section, relocation: Relocation::Blocks(0..0) });
+/// The join of a section for each part.
+async fn joined(parts: &[&[TestSpan]]) -> SectionReader {
+    let mut inputs = Vec::new();
+    for spans in parts {
+        inputs.push(JoinInput { section: built(spans).await, relocation: Relocation::Blocks(0..0) });
+    }
     section(SectionKind::Rollups, async |writer| join(&inputs, writer).await).await.unwrap()
 }
 
-/// All pages of a section, decoded.
-async fn pages(section: &SectionReader) -> Vec<Rollup> {
-    let mut rollups = Vec::new();
-    for entry in Directory::of(section).unwrap().hours.into_values() {
-        for (range, shape) in entry.pages.into_iter().zip(LAYERS) {
-            if range.is_empty() {
-                continue;
-            }
-            let parts = section.parts(std::slice::from_ref(&range)).await.unwrap();
-            rollups.push(PageRef { range, shape }.decode(section, &parts[0]).unwrap());
+fn directory(section: &SectionReader) -> Directory {
+    header::directory_of(section, SectionKind::Rollups).unwrap()
+}
+
+async fn decoded(section: &SectionReader, page: &PageRef) -> Rollup {
+    let shape = page.layer.shape();
+    let reading = Reading { dimensions: (0..shape.dimensions).collect(), durations: shape.durations };
+
+    let parts = section.parts(std::slice::from_ref(&page.range)).await.unwrap();
+    page.decode(section, &parts[0], &reading).unwrap()
+}
+
+/// The layers that the first hour has no answer for.
+fn dropped(section: &SectionReader) -> Vec<Layer> {
+    let entry = &directory(section).hours[&(BEGIN / HOUR)];
+    LAYERS.into_iter().filter(|layer| entry.covering(*layer, Shards::ALL).next().is_none()).collect()
+}
+
+#[test]
+fn each_layer_comes_before_those_that_can_be_made_from_it() {
+    for (position, layer) in LAYERS.into_iter().enumerate() {
+        assert!(!LAYERS[position + 1..].iter().any(|later| later.covers(layer)), "{layer:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_join_has_the_pages_of_all_its_spans_although_a_small_input_has_few_layers() {
+    let spans = traffic(0..21_000, HOUR / 20_000, 4, 4);
+    let at_once = built(&spans).await;
+    let in_parts = joined(&[&spans[..19_900], &spans[19_900..]]).await;
+
+    let page_counts: Vec<usize> = directory(&at_once).hours.values().map(|entry| entry.pages.len()).collect();
+    assert!(page_counts[0] >= 8 && page_counts[1] == 3, "{page_counts:?}");
+
+    // The order of the tuples may differ.
+    let totals = |rollup: Rollup| {
+        let duration: f64 = rollup.durations.iter().map(|durations| durations.sum).sum();
+        (
+            rollup.spans(),
+            rollup.tuples.len(),
+            rollup.cells.len(),
+            rollup.sketches.len(),
+            duration,
+            rollup.periods,
+        )
+    };
+
+    for (expected, found) in directory(&at_once).hours.values().zip(directory(&in_parts).hours.values()) {
+        assert_eq!((expected.spans, expected.pages.len()), (found.spans, found.pages.len()));
+        for (expected, found) in expected.pages.iter().zip(&found.pages) {
+            assert_eq!(totals(decoded(&at_once, expected).await), totals(decoded(&in_parts, found).await));
         }
     }
-    rollups
-}
-
-fn span_count(rollup: &Rollup) -> u64 {
-    rollup.cells.iter().map(|cell| cell.count).sum()
 }
 
 #[tokio::test]
-async fn a_join_derives_the_summaries_that_an_input_lacks() {
-    let step = HOUR / 51_000;
-    let built_at_once = pages(&built(0..52_000, step, 3).await).await;
-    assert_eq!(built_at_once.len(), LAYERS.len() + 4, "only the first hour has summaries");
+async fn many_names_with_ids_take_about_as_few_bytes_as_one_name() {
+    let mut spans = traffic(0..20_000, 1000, 1, 1);
+    let with_one_name = built(&spans).await;
 
-    let with_summaries = built(0..50_400, step, 3).await;
-    let without_summaries = built(50_400..52_000, step, 3).await;
-    let section = joined([with_summaries, without_summaries]).await;
-    assert!(pages(&section).await == built_at_once);
-}
-
-#[tokio::test]
-async fn names_with_ids_take_no_more_bytes_than_a_single_name() {
-    for spans in [500, 5000] {
-        let with_ids = built(0..spans, 1000, u64::MAX).await;
-        let with_one_name = built(0..spans, 1000, 1).await;
-        assert!(with_ids.bytes() <= with_one_name.bytes(), "{} bytes for {spans} spans", with_ids.bytes());
+    for (number, span) in spans.iter_mut().enumerate() {
+        span.name = format!("GET /{number}");
     }
+    let with_ids = built(&spans).await;
+    assert!(with_ids.bytes() <= with_one_name.bytes() + 100, "{} bytes", with_ids.bytes());
 }
 
 #[tokio::test]
-async fn a_join_has_no_page_for_which_an_input_lacks_the_data() {
-    // These spans have too many cells for the layer of operations by minute.
-    let sparse = built(0..3000, HOUR / 3000, 100).await;
-    let section = joined([sparse, built(0..5, 1, 1).await]).await;
-    let spans_by_page: Vec<u64> = pages(&section).await.iter().map(span_count).collect();
-    assert_eq!(spans_by_page, [3005; 3]);
+async fn a_layer_is_dropped_only_in_the_hours_in_which_it_saves_too_little() {
+    let mut spans = traffic(0..6000, HOUR / 6000, 1, 100);
+    spans.extend(traffic(6000..12_000, HOUR / 6000, 1, 2));
+    let section = built(&spans).await;
 
-    let too_long = built(0..HOURS_MAX as u64 + 1, HOUR, 1).await;
-    let section = joined([too_long, built(0..5, 1, 1).await]).await;
-    assert!(section.header().is_empty());
+    let by_minute = Layer::durations(Table::Operations, MINUTE);
+    assert_eq!(dropped(&section), [by_minute]);
+    assert_eq!(directory(&section).hours[&(BEGIN / HOUR + 1)].pages[0].layer, by_minute);
+
+    // A page has all spans of its hour, so a join lacks what an input lacks.
+    assert_eq!(dropped(&joined(&[&spans, &traffic(0..5, 1, 1, 1)]).await), [by_minute]);
+}
+
+#[tokio::test]
+async fn wrong_clocks_leave_the_busiest_hours_their_pages() {
+    let mut spans = traffic(0..100, SECOND, 1, 1);
+    let first = spans[0].clone();
+    for number in 1..=HOURS_MAX as u64 {
+        let starts = [BEGIN - 7 * number * HOUR, BEGIN + 7 * number * HOUR];
+        spans.extend(starts.map(|start| TestSpan { start, ..first.clone() }));
+    }
+    let next_hour = traffic(3600..3700, SECOND, 1, 1);
+
+    let Directory { hours, strays } = directory(&joined(&[&spans, &next_hour]).await);
+    assert_eq!((hours.len(), strays.len()), (HOURS_MAX, 2));
+    for hour in [BEGIN / HOUR, BEGIN / HOUR + 1] {
+        assert!(hours[&hour].spans == 100 && !hours[&hour].pages.is_empty());
+    }
+    for span in spans {
+        let hour = span.start / HOUR;
+        assert_ne!(hours.contains_key(&hour), strays.iter().any(|stray| stray.contains(&hour)));
+    }
 }

@@ -11,7 +11,7 @@ use crate::tests::fixture::TRACE_HEX;
 const HOUR: u64 = 3600 * S;
 const FIRST: u64 = (NOW.0 / HOUR - 12) * HOUR;
 const SPANS: u64 = 1800;
-const BY_ROUTE: &str = "{ } | rate() by (span.http.route)";
+const BY_PATH: &str = "{ } | rate() by (span.url.path)";
 const BY_SERVICE: &str = "{ } | rate() by (resource.service.name)";
 
 /// A span every 12 seconds. With `has_odd_name`, one has a name that is too long for rollups.
@@ -19,7 +19,7 @@ fn block(has_odd_name: bool) -> TracesData {
     let span = |number: u64| Span {
         trace_id: u128::from(number + 1).to_be_bytes().to_vec(),
         span_id: vec![1; 8],
-        name: if has_odd_name && number == 0 { "x".repeat(2000) } else { "work".into() },
+        name: if has_odd_name && number == 0 { "x".repeat(5000) } else { "work".into() },
         start_time_unix_nano: FIRST + number * 12 * S,
         end_time_unix_nano: FIRST + number * 12 * S + 1000,
         attributes: vec![attribute("order.id", format!("order-{number}"))],
@@ -76,12 +76,12 @@ fn spans_of(plan: &Plan, path: AccessPath) -> u64 {
 async fn a_plan_says_why_a_query_scans_and_the_counter_does_once_it_runs() {
     let caller = with_digests(Config::default(), block(false)).await;
 
-    let plan = caller.plan(&series(BY_ROUTE)).await;
-    assert_eq!(plan.summary, "Scans about 1,800 spans, because `span.http.route` is in no rollup.");
+    let plan = caller.plan(&series(BY_PATH)).await;
+    assert_eq!(plan.summary, "Scans about 1,800 spans, because `span.url.path` is in no rollup.");
     assert_eq!(caller.fixture.metrics.spans_inspected.get(), 0);
     assert_eq!(caller.planned_spans("rollups", "attribute"), 0);
 
-    caller.get(&format!("/api/{}", series(BY_ROUTE))).await;
+    caller.get(&format!("/api/{}", series(BY_PATH))).await;
     assert_eq!(caller.fixture.metrics.spans_inspected.get(), SPANS);
     assert_eq!(caller.planned_spans("rollups", "attribute"), SPANS);
     assert_eq!(caller.planned_spans("scan", "used"), SPANS);
@@ -139,10 +139,10 @@ async fn a_refused_query_has_a_plan_and_an_invalid_one_has_none() {
     let config = Config { search_bytes_max: vivace_model::ByteSize(1), ..Config::default() };
     let caller = with_digests(config, block(false)).await;
 
-    let (status, refusal) = caller.send(&format!("/api/{}", series(BY_ROUTE))).await;
+    let (status, refusal) = caller.send(&format!("/api/{}", series(BY_PATH))).await;
     assert_eq!(status, 422);
 
-    let plan = caller.plan(&series(BY_ROUTE)).await;
+    let plan = caller.plan(&series(BY_PATH)).await;
     assert_eq!(plan.refusal.as_deref(), Some(refusal.trim()));
     assert_eq!(plan.obstacles[0].reason, "attribute");
 
@@ -162,13 +162,13 @@ async fn the_plan_for_a_caller_with_a_mask_depends_neither_on_the_data_nor_on_th
         Caller { mask: Some("{ resource.service.name = \"cart\" }"), range: full.range.clone(), ..empty };
 
     let routes =
-        [series(BY_ROUTE), series(BY_SERVICE), "search?q=%7B%7D".into(), format!("v2/traces/{TRACE_HEX}?")];
+        [series(BY_PATH), series(BY_SERVICE), "search?q=%7B%7D".into(), format!("v2/traces/{TRACE_HEX}?")];
     for route in routes {
         assert_eq!(full.plan(&route).await, empty.plan(&route).await, "{route}");
     }
 
-    let plan = full.plan(&series(BY_ROUTE)).await;
-    assert_eq!(plan.summary, "Has to scan, because `span.http.route` is in no rollup.");
+    let plan = full.plan(&series(BY_PATH)).await;
+    assert_eq!(plan.summary, "Has to scan, because `span.url.path` is in no rollup.");
     assert_eq!(plan.reads, []);
 }
 

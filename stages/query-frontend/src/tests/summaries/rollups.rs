@@ -5,6 +5,7 @@ use vivace_block::BlockReader;
 use vivace_digest::testing::digest_blocks;
 use vivace_digest::{Catalog, DigestFolder, MergedInput, derive};
 use vivace_proto::otlp::trace::Status;
+use vivace_proto::otlp::trace::span::Event;
 use vivace_testkit::{array_value, attribute, of_resource};
 
 use super::*;
@@ -14,24 +15,38 @@ const HOUR: u64 = 3600 * S;
 const FIRST: u64 = (NOW.0 / HOUR - 12) * HOUR;
 const SPANS: u64 = 1800;
 
-/// A span every 12 seconds, so some start on a border. The service `ids` has ids in its names, and `lists` a list as
-/// its version.
+/// A span every 12 seconds, so some start on a border. The service `large` has names that are too large for rollups,
+/// and `lists` a list as its version. Some spans have a dimension's key in another scope.
 fn resource_spans(number: u64, service: &str) -> ResourceSpans {
     let pick =
         |salt: u64, count: u64| (((number + 1) * salt).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 33) % count;
-    let start = FIRST + number * if service == "ids" { S } else { 12 * S };
+    let start = FIRST + number * if service == "large" { S } else { 12 * S };
+    let operation = pick(5, 3);
+
+    let mut span_attributes = vec![attribute("http.route", format!("/{operation}"))];
+    span_attributes.extend(match pick(29, 4) {
+        0 => Some(attribute("http.response.status_code", 503)),
+        1 => Some(attribute("http.response.status_code", "200")),
+        2 => Some(attribute("host.name", "peer")),
+        _ => None,
+    });
+    let event = Event { attributes: vec![attribute("error.type", "timeout")], ..Event::default() };
+
     let span = Span {
         trace_id: u128::from(number + 1).to_be_bytes().to_vec(),
         span_id: vec![service.len() as u8; 8],
         parent_span_id: if pick(3, 3) == 0 { Vec::new() } else { vec![99; 8] },
-        name: format!("GET /{}", if service == "ids" { number } else { pick(5, 3) }),
+        name: if service == "large" { "x".repeat(5000) } else { format!("GET /{operation}") },
         kind: 2 + pick(7, 2) as i32,
         status: (pick(11, 5) == 0).then(|| Status { code: 2, ..Status::default() }),
         trace_state: if pick(13, 4) == 0 { "ot=th:c".into() } else { String::new() },
         start_time_unix_nano: start,
         end_time_unix_nano: start + [0, 4095, 4096, 4097, pick(17, S), pick(19, S)][pick(23, 6) as usize],
+        attributes: span_attributes,
+        events: Vec::from_iter((pick(31, 9) == 0).then_some(event)),
         ..Span::default()
     };
+
     let version = match service {
         "lists" => array_value([1]),
         "cart" => Value::IntValue(1),
@@ -39,6 +54,8 @@ fn resource_spans(number: u64, service: &str) -> ResourceSpans {
     };
     let mut attributes = vec![attribute("service.name", service), attribute("service.version", version)];
     attributes.retain(|_| service != "nameless");
+    attributes.push(attribute("k8s.pod.name", format!("{service}-{}", pick(37, 2))));
+    attributes.push(attribute("host.name", "node"));
     of_resource(attributes, vec![span])
 }
 
@@ -99,13 +116,22 @@ async fn every_function_comes_from_rollups_alone() {
         "{ resource.service.version = nil } | min_over_time(duration) by (status)",
         "{ !(resource.service.name > resource.service.version) } | max_over_time(duration)",
         "({ status = error } | count_over_time()) / ({ resource.service.name = \"\" } | count_over_time())",
+        "{ span.http.response.status_code >= 500 } | rate() by (span.http.route, span.db.system)",
+        "{ .http.route != \"/1\" } | max_over_time(duration) by (.http.response.status_code, .service.name)",
+        "{ .error.type != nil || span.error.type != nil } | rate() by (.error.type)",
+        "{ .host.name = \"node\" } | quantile_over_time(duration, 0.9) by (resource.k8s.pod.name)",
     ];
     for query in queries {
         for step in ["7m", "2h", "1h&extrapolate=true"] {
             assert_eq!(pair.compare(&series(query, step)).await, 0, "{query} {step}");
         }
     }
-    assert!(pair.compare(&series("{ duration > 1ms } | rate()", "1h")).await > 0);
+    assert_eq!(pair.compare(&series("{ nestedSetParent < 0 } | rate()", "675s")).await, 0);
+
+    for query in ["{ duration > 1ms } | rate()", "{ } | rate() by (name, resource.k8s.pod.name)"] {
+        assert!(pair.compare(&series(query, "1h")).await > 0, "{query}");
+    }
+
     pair.0.iter_mut().for_each(|caller| caller.mask = Some("{ resource.service.name = \"cart\" }"));
     assert_eq!(pair.compare("/api/metrics/services?step=1h&extrapolate=true").await, 0);
 }
@@ -129,7 +155,7 @@ async fn minutes_that_a_border_cuts_are_read_from_spans() {
 
 #[tokio::test]
 async fn unknown_values_cost_only_the_queries_that_depend_on_them() {
-    for (service, attribute) in [("ids", "name"), ("lists", "resource.service.version")] {
+    for (service, attribute) in [("large", "name"), ("lists", "resource.service.version")] {
         let pair = Pair::new(Some(service)).await;
         assert!(pair.compare(&series(&format!("{{ }} | rate() by ({attribute})"), "1h")).await > 0);
         pair.compare(&series("{ resource.service.version = 1 || name = \"GET /7\" } | rate()", "1m")).await;
@@ -137,6 +163,26 @@ async fn unknown_values_cost_only_the_queries_that_depend_on_them() {
         assert_eq!(pair.compare(&series(&of_other, "1h")).await, 0);
         assert_eq!(pair.compare(&series("{ } | rate() by (resource.service.name)", "1m")).await, 0);
     }
+}
+
+#[tokio::test]
+async fn the_values_that_a_filter_or_a_mask_leaves_come_from_rollups() {
+    let mut pair = Pair::new(None).await;
+    let values = |tag: &str, filter: &str| format!("/api/v2/search/tag/{tag}/values?q={}", encoded(filter));
+
+    for tag in
+        ["name", "span.http.route", ".http.response.status_code", "resource.k8s.pod.name", ".host.name"]
+    {
+        assert_eq!(pair.compare(&values(tag, "{ resource.service.name = \"cart\" }")).await, 0, "{tag}");
+    }
+    pair.compare(&values("resource.service.name", "{ kind = server }")).await;
+
+    pair.ask_about(FIRST + 1234 * S..FIRST + 4 * HOUR + 7 * S);
+    pair.compare(&values("resource.k8s.pod.name", "{ resource.service.name = \"db\" }")).await;
+
+    pair.ask_about(FIRST..FIRST + 6 * HOUR);
+    pair.0.iter_mut().for_each(|caller| caller.mask = Some("{ resource.service.name = \"cart\" }"));
+    assert_eq!(pair.compare(&values("resource.k8s.pod.name", "")).await, 0);
 }
 
 #[tokio::test]

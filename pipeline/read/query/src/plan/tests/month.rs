@@ -60,6 +60,18 @@ pub(super) fn caller() -> Caller {
 
 impl Month {
     pub(super) fn new() -> Self {
+        Self::with_digests(|number, day| vec![digest(number, day, &SectionKind::OF_BLOCKS, &[])])
+    }
+
+    /// Each day has a digest of 0.4, and half of its blocks also have a new one.
+    pub(super) fn during_upgrade() -> Self {
+        Self::with_digests(|number, day| {
+            let earlier = digest(number, day, &[SectionKind::Names, SectionKind::RollupsV1], &[]);
+            vec![earlier, digest(number + 2 * DAYS, &day[..day.len() / 2], &SectionKind::OF_BLOCKS, &[])]
+        })
+    }
+
+    fn with_digests(digests_of_day: impl Fn(u64, &[BlockMeta]) -> Vec<Arc<DigestMeta>>) -> Self {
         let first = NOW.0 - DAYS * DAY;
         let block_time = DAY / BLOCKS_PER_DAY;
 
@@ -71,7 +83,7 @@ impl Month {
 
         let mut catalog = Catalog::default();
         for (number, day) in (0..).zip(blocks.chunks(BLOCKS_PER_DAY as usize)) {
-            catalog.digests.push(digest(2 * number, day, &SectionKind::OF_BLOCKS, &[]));
+            catalog.digests.extend(digests_of_day(2 * number, day));
             catalog.digests.push(digest(2 * number + 1, day, &[SectionKind::Calls], &calls_header(day)));
         }
         blocks.push(block(DAYS * BLOCKS_PER_DAY, NOW.0 - MINUTE, NOW.0));

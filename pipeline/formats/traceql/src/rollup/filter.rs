@@ -1,0 +1,195 @@
+//! Filters the tuples of a rollup as if each were a span.
+//! Owns: when an unknown value matters: the query names its dimension, and the known values do not rule the tuple out.
+//! Tuples that agree in the dimensions of the query form a group, which is tested once.
+
+use std::sync::Arc;
+
+use arrow::array::RecordBatch;
+use arrow::datatypes::Schema;
+
+use super::tuples::{Column, Groups, Tuples};
+use crate::ast::Attribute;
+use crate::eval::Node;
+use crate::select::{RangeFilter, Selector, SelectorStage, Spansets};
+use crate::spans::GivenValues;
+use crate::{EvalError, LabelKey, PlanKind, ScanPlan, Spans};
+
+/// The filters of a search, for rollups with certain dimensions.
+#[derive(Debug)]
+pub(super) struct TupleFilter {
+    plan: Arc<ScanPlan>,
+    /// The attributes that the query names, with their positions in a tuple.
+    named: Vec<(Attribute, usize)>,
+    needs_weights: bool,
+}
+
+/// Whether the spans of a tuple match. Of several tuples, the greatest decides.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Verdict {
+    NoMatch,
+    Match,
+    /// They may match, or their series is unknown. Only a scan can count them.
+    Unknown,
+}
+
+/// The tuples of a rollup that a search selects.
+#[derive(Debug)]
+pub(super) struct Matches {
+    pub(super) groups: Groups,
+    /// One for each group.
+    verdicts: Vec<Verdict>,
+    /// For each pipeline: the groups that it selects.
+    pub(super) by_pipeline: Vec<Vec<u32>>,
+}
+
+impl TupleFilter {
+    /// None if the search names an attribute that is no dimension.
+    pub(super) fn new(plan: &Arc<ScanPlan>, dimensions: &[Attribute], needs_weights: bool) -> Option<Self> {
+        let mut named = Vec::new();
+        for attribute in &plan.rollup_needs()?.attributes {
+            named.push((attribute.clone(), attribute.position_in(dimensions)?));
+        }
+        Some(Self { plan: Arc::clone(plan), named, needs_weights })
+    }
+
+    /// The positions of the dimensions that the query names.
+    pub(super) fn positions(&self) -> impl Iterator<Item = usize> {
+        self.named.iter().map(|(_, position)| *position)
+    }
+
+    /// # Errors
+    /// [`EvalError`] if the tuples lack a dimension, a filter fails, or the budget is over.
+    pub(super) fn apply(&self, tuples: &Tuples) -> Result<Matches, EvalError> {
+        let columns = self.columns_of(tuples)?;
+        let groups = Groups::by(columns.iter().copied(), tuples.len());
+        let mut verdicts = vec![Verdict::NoMatch; groups.first_tuples.len()];
+
+        let meter = self.plan.budget().meter();
+        let mut known_groups = Vec::new();
+        for (group, &tuple) in (0_u32..).zip(&groups.first_tuples) {
+            if self.is_known(&columns, tuple) {
+                known_groups.push(group);
+                continue;
+            }
+
+            meter.check()?;
+            let tuple = PartlyKnown { named: &self.named, columns: &columns, tuple };
+            if self.plan.selectors().iter().any(|selector| tuple.may_pass(selector)) {
+                verdicts[group as usize] = Verdict::Unknown;
+            }
+        }
+
+        let known_tuples: Vec<u32> =
+            known_groups.iter().map(|group| groups.first_tuples[*group as usize]).collect();
+        let mut by_pipeline = self.select(&columns, &known_tuples)?;
+        for selected in by_pipeline.iter_mut().flatten() {
+            *selected = known_groups[*selected as usize];
+            verdicts[*selected as usize] = Verdict::Match;
+        }
+
+        Ok(Matches { groups, verdicts, by_pipeline })
+    }
+
+    /// The columns of the named attributes, and then that of the weights if they are needed.
+    fn columns_of<'a>(&self, tuples: &'a Tuples) -> Result<Vec<&'a Column>, EvalError> {
+        let lacks_dimension = || EvalError::Batch("a rollup lacks a dimension of the query".into());
+        let (weights, dimensions) = tuples.columns().split_last().ok_or_else(lacks_dimension)?;
+
+        let mut columns: Vec<&Column> = Vec::new();
+        for position in self.positions() {
+            columns.push(dimensions.get(position).ok_or_else(lacks_dimension)?);
+        }
+        if self.needs_weights {
+            columns.push(weights);
+        }
+        Ok(columns)
+    }
+
+    fn is_known(&self, columns: &[&Column], tuple: u32) -> bool {
+        // A lookup returns a string that was sent empty, but not one that is missing. Rollups have both as empty.
+        if let PlanKind::TagValues { attribute, .. } = self.plan.kind()
+            && attribute.target.always_text()
+            && let Some(tag) = self.named.iter().position(|(named, _)| named.target == attribute.target)
+            && matches!(columns[tag].value(tuple), Some(LabelKey::Text(text)) if text.is_empty())
+        {
+            return false;
+        }
+
+        columns.iter().all(|column| column.value(tuple).is_some())
+    }
+
+    /// For each pipeline: the positions in `tuples` of those that it selects.
+    fn select(&self, columns: &[&Column], tuples: &[u32]) -> Result<Vec<Vec<u32>>, EvalError> {
+        let mut given = GivenValues { rows: tuples.len(), columns: Vec::new() };
+        for ((attribute, _), column) in self.named.iter().zip(columns) {
+            let values =
+                (0..).zip(tuples).filter_map(|(row, tuple)| Some((row, column.value(*tuple)?.value()?)));
+            given.columns.push((attribute.clone(), values.collect()));
+        }
+
+        let no_batch = RecordBatch::new_empty(Arc::new(Schema::empty()));
+        let meter = self.plan.budget().meter();
+        let spans = Spans::without_traces(&no_batch).with_given(&given).metered(&meter);
+
+        let mut by_pipeline: Vec<Vec<u32>> = Vec::new();
+        for selector in self.plan.selectors().iter() {
+            meter.check()?;
+            let rows = match by_pipeline.last() {
+                Some(previous) if selector.repeats => previous.clone(),
+                _ => selector.run(&spans, RangeFilter::All, false)?.rows,
+            };
+            by_pipeline.push(rows);
+        }
+        Ok(by_pipeline)
+    }
+}
+
+impl Matches {
+    pub(super) fn verdict(&self, tuple: u32) -> Verdict {
+        self.verdicts[self.groups.of_tuple[tuple as usize] as usize]
+    }
+}
+
+/// A tuple with an unknown value. Its methods return false only if no value in that place could pass.
+struct PartlyKnown<'a> {
+    named: &'a [(Attribute, usize)],
+    /// One for each of `named`.
+    columns: &'a [&'a Column],
+    tuple: u32,
+}
+
+impl PartlyKnown<'_> {
+    fn may_pass(&self, selector: &Selector) -> bool {
+        selector.stages().iter().all(|stage| match stage {
+            SelectorStage::Spansets(spansets) => self.may_be_among(spansets),
+            _ => true,
+        })
+    }
+
+    fn may_be_among(&self, spansets: &Spansets) -> bool {
+        match spansets {
+            Spansets::Filter(node) => self.may_meet(node),
+            Spansets::Or(left, right) => self.may_be_among(left) || self.may_be_among(right),
+            Spansets::Pipeline(selector) => self.may_pass(selector),
+            Spansets::And(..) | Spansets::Structural { .. } => true,
+        }
+    }
+
+    /// Compiled conditions have no negations, so it is safe to take each doubtful one as met.
+    fn may_meet(&self, node: &Node) -> bool {
+        match node {
+            Node::Constant(is_met) => *is_met,
+            Node::Leaf(leaf) => {
+                self.value(&leaf.attribute).is_none_or(|value| leaf.test.passes(value.value().as_slice()))
+            }
+            Node::All(nodes) => nodes.iter().all(|node| self.may_meet(node)),
+            Node::Any(nodes) => nodes.iter().any(|node| self.may_meet(node)),
+            Node::Computed(..) | Node::Pair { .. } | Node::Record(..) => true,
+        }
+    }
+
+    fn value(&self, attribute: &Attribute) -> Option<&LabelKey> {
+        let position = self.named.iter().position(|(named, _)| named.is_same_as(attribute))?;
+        self.columns[position].value(self.tuple)
+    }
+}

@@ -1,0 +1,248 @@
+//! Rollups and the scans of their gaps answer as a scan of all spans does, and leave little to scan.
+
+use std::collections::BTreeMap;
+
+use vivace_proto::internal::search::Kind;
+use vivace_proto::internal::search_job_part::Found;
+use vivace_proto::internal::{Search, SeriesKind, TagValuesKind};
+use vivace_traceql::rollup::RollupCollector;
+use vivace_traceql::{Collector, Grid, GroupLimit, PlanKind, ScanPlan, Spans};
+
+use super::*;
+use crate::rollups::{PageRun, plan_hours};
+
+/// The counts of all series by their labels, interval and value; or the values of a lookup, each with the count 1.
+type Totals = BTreeMap<String, u64>;
+
+/// Spans, and their rollups.
+struct Stored {
+    spans: Vec<TestSpan>,
+    batch: RecordBatch,
+    section: SectionReader,
+}
+
+/// What an answer took.
+#[derive(Debug)]
+struct Cost {
+    scanned_spans: usize,
+    gaps: usize,
+    bytes: u64,
+}
+
+fn series(query: &str, range: &Range<u64>, step: u64) -> Search {
+    let Grid { start, step, intervals } = Grid::range(range.start, range.end, step);
+    let kind = SeriesKind {
+        grid_start: start,
+        step,
+        intervals,
+        series_max: 100_000,
+        sketches: true,
+        ..Default::default()
+    };
+    search(query, range, Kind::Series(kind))
+}
+
+fn values(tag: &str, filter: &str, range: &Range<u64>) -> Search {
+    search(filter, range, Kind::TagValues(TagValuesKind { tag: tag.into(), values_max: 10_000 }))
+}
+
+fn search(query: &str, range: &Range<u64>, kind: Kind) -> Search {
+    Search { query: query.into(), start: range.start, end: range.end, kind: Some(kind), ..Search::default() }
+}
+
+fn add_to(totals: &mut Totals, found: Found) {
+    match found {
+        Found::Tags(tags) => totals.extend(tags.values.iter().map(|value| (format!("{value:?}"), 1))),
+        Found::Series(found) => {
+            for series in found.series {
+                for (index, (interval, count)) in series.intervals.iter().zip(&series.counts).enumerate() {
+                    let key = format!("{:?} {interval} {:?}", series.labels, series.values.get(index));
+                    *totals.entry(key).or_default() += count;
+                }
+            }
+        }
+        other => panic!("unexpected result: {other:?}"),
+    }
+}
+
+impl Stored {
+    /// The rollups are joined from two halves that share all hours.
+    async fn new(spans: Vec<TestSpan>) -> Self {
+        let half = |first: usize| spans.iter().skip(first).step_by(2).cloned().collect::<Vec<_>>();
+        let section = joined(&[&half(0), &half(1)]).await;
+        Self { batch: batch(&spans), spans, section }
+    }
+
+    fn scan(&self, search: &Search) -> Found {
+        let plan = ScanPlan::new(search).unwrap();
+        let mut collector = Collector::new(&plan);
+        collector.search(&plan, &Spans::without_traces(&self.batch)).unwrap();
+        collector.finish()
+    }
+
+    async fn read_rollups(&self, search: &Search) -> (Found, Vec<Range<u64>>) {
+        let plan = Arc::new(ScanPlan::new(search).unwrap());
+        let table = Table::having(&plan.rollup_needs().unwrap().attributes, SectionKind::Rollups).unwrap();
+        let mut collector = RollupCollector::new(&plan, table.dimensions(), GroupLimit::default()).unwrap();
+
+        let mut unread =
+            plan_hours(&self.section, SectionKind::Rollups, table, &plan, &mut collector).unwrap();
+        while !unread.is_empty() {
+            for run in PageRun::divide(std::mem::take(&mut unread), &plan, &collector) {
+                for hour in run.read(self.section.clone()).await.unwrap() {
+                    unread.extend(hour.unwrap().add_to(&mut collector).unwrap());
+                }
+            }
+        }
+
+        if let PlanKind::TagValues { values_max, .. } = plan.kind() {
+            let (values, gaps) = collector.finish_values(*values_max);
+            return (Found::Tags(values), gaps);
+        }
+        let (series, gaps) = collector.finish();
+        (Found::Series(series), gaps)
+    }
+
+    /// Checks that rollups give the answer of a scan.
+    async fn compare(&self, search: &Search) -> Cost {
+        let bytes_before = self.section.stats().bytes;
+        let (found, gaps) = self.read_rollups(search).await;
+
+        let mut totals = Totals::new();
+        add_to(&mut totals, found);
+        for gap in &gaps {
+            add_to(&mut totals, self.scan(&Search { start: gap.start, end: gap.end, ..search.clone() }));
+        }
+
+        let mut expected = Totals::new();
+        add_to(&mut expected, self.scan(search));
+        assert!(totals == expected, "{search:?}");
+
+        let is_scanned = |span: &&TestSpan| gaps.iter().any(|gap| gap.contains(&span.start));
+        Cost {
+            scanned_spans: self.spans.iter().filter(is_scanned).count(),
+            gaps: gaps.len(),
+            bytes: self.section.stats().bytes - bytes_before,
+        }
+    }
+}
+
+const HOURS: Range<u64> = BEGIN..BEGIN + 2 * HOUR;
+
+#[tokio::test]
+async fn any_step_and_range_scans_only_the_periods_that_it_cuts() {
+    let mut spans = traffic(0..14_400, SECOND / 2, 2, 3);
+    for span in spans.iter_mut().step_by(7) {
+        span.resource_route = Some("/any".into());
+    }
+    let stored = Stored::new(spans).await;
+
+    let queries = [
+        "{ span.http.response.status_code >= 500 } | rate() by (resource.service.name, name)",
+        "{ .http.route != nil } | histogram_over_time(duration) by (.http.route, span.http.route)",
+        "{ .service.name = \"service-1\" } | quantile_over_time(duration, 0.9) by (resource.k8s.pod.name)",
+        "{ span.http.route = nil || resource.service.name = \"service-0\" } | rate() by (.db.system)",
+    ];
+    for (seed, query) in (0..).zip(queries) {
+        for step in [7 * MINUTE, HOUR] {
+            assert_eq!(stored.compare(&series(query, &HOURS, step)).await.gaps, 0, "{query}");
+        }
+
+        for salt in 0..3 {
+            let range = BEGIN + pick(seed, salt, HOUR)..HOURS.end - pick(seed, salt + 10, HOUR / 2);
+            let step = 20 * MINUTE + pick(seed, salt + 20, HOUR);
+            let cost = stored.compare(&series(query, &range, step)).await;
+            assert!(cost.scanned_spans <= 120 * cost.gaps && cost.gaps <= 8, "{query}: {cost:?}");
+        }
+    }
+
+    let of_drilldown = series("{ kind = server } | rate() by (resource.service.name)", &HOURS, 675 * SECOND);
+    assert_eq!(stored.compare(&of_drilldown).await.gaps, 0);
+}
+
+#[tokio::test]
+async fn a_query_for_one_of_many_services_reads_its_shard() {
+    let stored = Stored::new(traffic(0..12_000, HOUR / 12_000, 100, 40)).await;
+
+    let of_all = stored.compare(&series("{ } | rate() by (name)", &HOURS, HOUR)).await;
+    let one = "{ resource.service.name = \"service-7\" }";
+    let of_one = stored.compare(&series(&format!("{one} | rate() by (name)"), &HOURS, HOUR)).await;
+    assert!(of_all.gaps + of_one.gaps == 0 && of_one.bytes < of_all.bytes / 5, "{of_all:?} {of_one:?}");
+
+    let two = format!("{one} || {{ resource.service.name = \"service-8\" && name != \"GET /1\" }}");
+    stored.compare(&series(&format!("{two} | histogram_over_time(duration) by (name)"), &HOURS, HOUR)).await;
+
+    // A minute that is cut is a gap in all shards.
+    let cut = stored.compare(&series("{ } | rate() by (span.http.route)", &HOURS, 1350 * SECOND + 1)).await;
+    assert!((1..1000).contains(&cut.scanned_spans), "{cut:?}");
+}
+
+#[tokio::test]
+async fn a_service_with_an_unknown_name_may_be_in_any_shard() {
+    let long_name = "x".repeat(5000);
+    let mut spans = traffic(0..8000, HOUR / 8000, 100, 100);
+    spans[0].service.clone_from(&long_name);
+    let stored = Stored::new(spans).await;
+
+    let query = format!("{{ resource.service.name = \"{long_name}\" }} | rate() by (name)");
+    assert_eq!(stored.compare(&series(&query, &HOURS, HOUR)).await.gaps, 1);
+}
+
+#[tokio::test]
+async fn one_odd_span_costs_at_most_its_minute() {
+    let mut spans = traffic(0..14_400, SECOND / 2, 2, 3);
+    spans[100].name = "long".repeat(300);
+    spans[5000] = TestSpan { name: "huge".repeat(2000), kind: CLIENT, ..spans[5000].clone() };
+    let stored = Stored::new(spans).await;
+
+    let scanned = async |query: &str| stored.compare(&series(query, &HOURS, HOUR)).await.scanned_spans;
+    assert_eq!(scanned("{ } | rate() by (name)").await, 120);
+    assert_eq!(scanned("{ kind = server } | rate() by (name)").await, 0);
+    assert_eq!(scanned("{ !(kind = client) && name =~ \"long.*\" } | rate()").await, 0);
+    assert_eq!(scanned("{ } | rate() by (span.http.route)").await, 0);
+}
+
+#[tokio::test]
+async fn ids_cost_a_service_only_its_rare_values() {
+    let mut spans = traffic(0..20_000, HOUR / 20_000, 2, 3);
+    for (number, span) in spans.iter_mut().enumerate().skip(10_000) {
+        if span.service == "service-0" {
+            span.name = format!("GET /items/{number}");
+            span.kind = CLIENT;
+        }
+    }
+    let stored = Stored::new(spans).await;
+
+    let scanned = async |query: &str| stored.compare(&series(query, &HOURS, HOUR)).await.scanned_spans;
+    assert_eq!(scanned("{ } | rate() by (name)").await, 10_000);
+    assert_eq!(scanned("{ kind = server } | rate() by (name)").await, 0);
+    assert_eq!(scanned("{ resource.service.name =~ \".*1\" } | rate() by (name)").await, 0);
+    assert_eq!(scanned("{ } | rate() by (span.http.route)").await, 0);
+}
+
+#[tokio::test]
+async fn strays_are_scanned_together() {
+    let stored = Stored::new(traffic(0..HOURS_MAX as u64 + 200, HOUR, 1, 1)).await;
+
+    let cost = stored.compare(&series("{ } | rate()", &(BEGIN..BEGIN + 2000 * HOUR), 100 * HOUR)).await;
+    assert_eq!((cost.gaps, cost.scanned_spans), (1, 200));
+}
+
+#[tokio::test]
+async fn filtered_values_include_those_of_spans_that_started_earlier() {
+    let mut spans = traffic(0..7200, SECOND, 2, 3);
+    for (number, route, duration) in [(10, "/stream", HOUR), (20, "/ended", MINUTE), (7190, "/later", 1)] {
+        spans[number].service = "service-0".into();
+        spans[number].route = Some(route.into());
+        spans[number].duration = duration.cast_signed();
+    }
+    let stored = Stored::new(spans).await;
+
+    let routes =
+        |range: &Range<u64>| values(".http.route", "{ resource.service.name = \"service-0\" }", range);
+    assert_eq!(stored.compare(&routes(&HOURS)).await.gaps, 0);
+    assert_eq!(stored.compare(&routes(&(BEGIN + HOUR..HOURS.end))).await.scanned_spans, 1);
+
+    let cost = stored.compare(&routes(&(BEGIN + 1234 * SECOND..HOURS.end - 20 * SECOND))).await;
+    assert!(cost.scanned_spans <= 120, "{cost:?}");
+}
