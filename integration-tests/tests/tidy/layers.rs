@@ -17,15 +17,8 @@ const LAYERS: &[&[&str]] = &[
     &["vivace-trace", "vivace-trace-file"],
     &["vivace-spans"],
     &["vivace-storage", "vivace-log", "vivace-ledger", "vivace-block", "vivace-traceql"],
-    &[
-        "vivace-block-builder",
-        "vivace-merge",
-        "vivace-digest",
-        "vivace-disk",
-        "vivace-access",
-        "vivace-input",
-        "vivace-job",
-    ],
+    &["vivace-block-builder", "vivace-merge", "vivace-disk", "vivace-access", "vivace-input", "vivace-job"],
+    &["vivace-digest"],
     &["vivace-query"],
     &["vivace-analysis"],
     &[

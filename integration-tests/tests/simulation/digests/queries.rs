@@ -133,7 +133,8 @@ impl QueryKind {
                 format!("/api/search?order={}&spss=20&q={}", any(&["newest", "slowest"]), any(SEARCHES))
             }
             Self::Series => {
-                let hints = &["", "with(extrapolate=true)"][..];
+                // So few spans are not estimated.
+                let hints = &["", "with(extrapolate=true)", "with(sample=true)"][..];
                 let [route, filter, function, groups, hint] =
                     [SERIES, FILTERS, FUNCTIONS, GROUPS, hints].map(any);
                 format!("/api/metrics/{route}q={filter} | {function} {groups} {hint}")

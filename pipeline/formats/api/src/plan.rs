@@ -39,6 +39,8 @@ pub enum AccessPath {
     ValueIndex,
     /// The Bloom filters of trace ids in blocks.
     BloomFilters,
+    /// The samples of whole traces that digests store.
+    StoredSamples,
     /// A scan of some row groups, or of some traces.
     Sample,
     /// A scan of blocks.
@@ -99,6 +101,7 @@ impl AccessPath {
             Self::TraceIdIndex => "trace_id_index",
             Self::ValueIndex => "value_index",
             Self::BloomFilters => "bloom_filters",
+            Self::StoredSamples => "stored_samples",
             Self::Sample => "sample",
             Self::Scan => "scan",
             Self::Other => "other",

@@ -3,7 +3,7 @@
 use vivace_model::scan::TimeRange;
 use vivace_proto::internal::{
     Calls, DigestLookup, DigestSection, OutOfRangeBlocks, RareTraces, RecentSource, RowGroupPicks, ScanBlock,
-    Search, StartWindow, TraceSubset,
+    Search, StartWindow, StoredSamples, TraceSubset,
 };
 
 /// A part of a search, which one querier runs.
@@ -30,6 +30,8 @@ pub enum Task {
     Draw(Draw),
     /// Asks the indexes of these digests which row groups have to be scanned.
     Lookup(Vec<DigestLookup>),
+    /// Estimates series from the stored samples of digests.
+    Samples(SampleScan),
     /// Counts the rollups of a digest.
     Rollups(DigestSection),
     /// Counts the calls between services that digests have.
@@ -104,6 +106,17 @@ pub struct Draw {
     pub picks: RowGroupPicks,
 }
 
+/// A scan of stored samples.
+#[derive(Clone, Debug, PartialEq)]
+pub struct SampleScan {
+    /// The digests, and the tier.
+    pub samples: StoredSamples,
+    /// As [`FullTraceScan::near`].
+    pub near: Option<TimeRange>,
+    /// For full traces: which of them reach far. It names no blocks.
+    pub out_of_range: Option<OutOfRangeBlocks>,
+}
+
 impl Task {
     /// The blocks that it reads for certain.
     #[must_use]
@@ -113,7 +126,7 @@ impl Task {
             | Self::FullTraces(FullTraceScan { sources, .. })
             | Self::Fetch(TraceFetch { sources, .. }) => &sources.blocks,
             Self::Subjob(Subjob { blocks, .. }) | Self::Draw(Draw { blocks, .. }) => blocks,
-            Self::Lookup(_) | Self::Rollups(_) | Self::Calls(_) => &[],
+            Self::Lookup(_) | Self::Samples(_) | Self::Rollups(_) | Self::Calls(_) => &[],
         }
     }
 
@@ -125,7 +138,7 @@ impl Task {
             | Self::FullTraces(FullTraceScan { sources, .. })
             | Self::Fetch(TraceFetch { sources, .. }) => sources.recent,
             Self::Calls(calls) => calls.recent,
-            Self::Subjob(_) | Self::Draw(_) | Self::Lookup(_) | Self::Rollups(_) => None,
+            Self::Subjob(_) | Self::Draw(_) | Self::Lookup(_) | Self::Samples(_) | Self::Rollups(_) => None,
         }
     }
 }

@@ -12,6 +12,6 @@ mod job;
 mod outcome;
 mod wire;
 
-pub use job::{Draw, FullTraceScan, Job, Sources, Subjob, Task, TraceFetch, TraceSeeds};
+pub use job::{Draw, FullTraceScan, Job, SampleScan, Sources, Subjob, Task, TraceFetch, TraceSeeds};
 pub use outcome::{FollowUp, Outcome};
 pub use wire::InvalidJob;

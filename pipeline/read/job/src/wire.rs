@@ -16,7 +16,9 @@ use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{FoundSeries, Gap, Gaps, JointSearch, LookedUp, Search, SearchJob, Subjobs};
 use vivace_traceql::{mark_extended, unmark_extended};
 
-use crate::{Draw, FollowUp, FullTraceScan, Job, Outcome, Sources, Subjob, Task, TraceFetch, TraceSeeds};
+use crate::{
+    Draw, FollowUp, FullTraceScan, Job, Outcome, SampleScan, Sources, Subjob, Task, TraceFetch, TraceSeeds,
+};
 
 /// Why a message is no job that this version can run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -67,6 +69,10 @@ impl Job {
             }
             Task::Draw(Draw { blocks, picks }) => SearchJob { blocks, picks: Some(picks), ..message(search) },
             Task::Lookup(lookups) => SearchJob { lookups, ..message(search) },
+            Task::Samples(SampleScan { samples, near, out_of_range }) => {
+                let (read_start, read_end) = bounds(near);
+                SearchJob { samples: Some(samples), read_start, read_end, out_of_range, ..message(search) }
+            }
             Task::Rollups(section) => SearchJob { rollups: Some(section), ..message(search) },
             Task::Calls(calls) => SearchJob { calls: Some(calls), ..message(search) },
         }
@@ -140,6 +146,9 @@ fn task_of(message: SearchJob, kind: &Kind, joint_tenants: Vec<String>) -> Task 
     let sources = Sources { blocks, recent, joint_tenants };
     let is_any_time = message.read_start == 0 && message.read_end == 0;
     let near = (!is_any_time).then_some(UnixNanos(message.read_start)..UnixNanos(message.read_end));
+    if let Some(samples) = message.samples {
+        return Task::Samples(SampleScan { samples, near, out_of_range });
+    }
     if matches!(kind, Kind::Summaries(_) | Kind::Spans(_)) {
         return Task::Fetch(TraceFetch { sources, near, out_of_range });
     }
@@ -188,7 +197,8 @@ impl Outcome {
             outcome.add_part(part);
         }
 
-        let reads_digests = matches!(task, Task::Lookup(_) | Task::Rollups(_) | Task::Calls(_));
+        let reads_digests =
+            matches!(task, Task::Lookup(_) | Task::Samples(_) | Task::Rollups(_) | Task::Calls(_));
         if reads_digests && outcome.follow_up.is_none() { Self::declined() } else { outcome }
     }
 

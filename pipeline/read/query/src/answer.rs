@@ -33,6 +33,10 @@ pub const FAR_TRACES: &str = "the answer may be partial: so many traces lack the
 /// A sample of 1 in N has a chance of 5 % to miss all of this many times N traces.
 const MISSED_TRACES_MAX: f64 = 3.0;
 
+/// What an answer says of [`Warnings::oversized_traces`].
+const OVERSIZED_TRACES: &str =
+    "the estimate may be too low: stored samples lack some traces of tens of thousands of spans";
+
 /// A message names at most this many damaged files.
 const NAMED_FILES_MAX: usize = 3;
 
@@ -88,6 +92,8 @@ pub struct Warnings {
     pub sampled: Option<u64>,
     /// How good the estimates from that sample are.
     pub accuracy: Option<Accuracy>,
+    /// The stored samples of the estimate do not stand for some traces, which are too large.
+    pub oversized_traces: bool,
     /// Files whose spans are missing.
     pub damaged: BTreeSet<DamagedFile>,
     /// Why spans of the remote source are missing.
@@ -107,6 +113,7 @@ impl Warnings {
         self.unweighted |= other.unweighted;
         self.sampled = self.sampled.max(other.sampled);
         self.accuracy = self.accuracy.into_iter().chain(other.accuracy).reduce(Accuracy::merge);
+        self.oversized_traces |= other.oversized_traces;
         self.damaged.extend(other.damaged);
         self.remote = self.remote.take().or(other.remote);
         self.far_traces |= other.far_traces;
@@ -167,6 +174,9 @@ impl Warnings {
         }
         if let Some(one_in) = self.sampled {
             reasons.push(sample_message(one_in, self.accuracy));
+        }
+        if self.oversized_traces {
+            reasons.push(OVERSIZED_TRACES.to_owned());
         }
         if !self.damaged.is_empty() {
             reasons.push(self.damage_message());

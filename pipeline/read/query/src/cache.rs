@@ -79,6 +79,9 @@ impl ResultCache {
             (Work::Rollups(read), Task::Rollups(section)) => {
                 Some(vec![BlockJob::of_rollups(&job.search, section, &read.time())?])
             }
+            (Work::Samples(read), Task::Samples(scan)) => {
+                Some(vec![BlockJob::of_samples(&job.search, scan, &read.time())?])
+            }
             _ => None,
         }
     }

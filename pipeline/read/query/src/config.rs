@@ -109,6 +109,8 @@ settings! {
         llm_file: PathBuf = PathBuf::new(),
         /// Use digests (indexes and rollups), which speed up long time ranges.
         digests_enabled: bool = true,
+        /// Estimate a metrics query that is too long to scan, instead of refusing it.
+        estimate_long_queries: bool = false,
         /// Memory for cached search results of single blocks; 0: no cache.
         result_cache_bytes: ByteSize = ByteSize::mib(64),
         /// URL of the Tempo that Vivace replaces, such as `http://tempo-query-frontend:3200`. Queries ask it

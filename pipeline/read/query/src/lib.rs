@@ -61,7 +61,7 @@ pub use reports::Reports;
 pub use request::tags::{Tags, TagsRequest};
 pub use request::{SearchRequest, SeriesRequest};
 pub use sample::{Sample, SampleRequest, SampledTrace};
-pub use search::sample_rate::SAMPLE_HINTS;
+pub use search::sampling::SAMPLE_HINTS;
 pub use search::series::TimeSeries;
 pub use trace::events::TraceEvents;
 pub use trace::filter::Hierarchy;

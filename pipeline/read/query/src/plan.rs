@@ -1,9 +1,9 @@
 //! Plans the jobs of a search in one partition.
 //!
 //! ```text
-//! SearchQuery ─► sample? ─► calls? ─► rollups? ─► scan ─► index? ─► Plan: jobs, and why no cheaper path has them
-//!                                                                     │
-//!                Plan ◄── gaps, row groups or subjobs ◄── FollowUp ◄──┘ querier
+//! SearchQuery ─► samples? ─► calls? ─► rollups? ─► scan ─► index? ─► Plan: jobs, and why no cheaper path has them
+//!                                                                      │
+//!                 Plan ◄── gaps, row groups or subjobs ◄── FollowUp ◄──┘ querier
 //! ```
 //!
 //! Each access path is a module. It says whether it suits a query, and returns jobs for a partition, or the reason why
@@ -28,6 +28,7 @@ mod runs;
 mod sample;
 mod scan;
 pub(crate) mod scope;
+mod stored_samples;
 mod subjobs;
 mod summaries;
 #[cfg(test)]
@@ -52,6 +53,7 @@ pub(crate) use self::planner::{Planner, SearchQuery, Suitability};
 pub(crate) use self::reason::{Reason, Rejection};
 pub(crate) use self::runs::RunQuery;
 use self::scope::{Portion, Window};
+pub(crate) use self::stored_samples::{Inventory, TierSize};
 pub(crate) use self::usage::{Amount, Usage};
 pub(crate) use self::work::{Plan, Priority, Summaries, Work};
 use crate::caller::Restricted;
@@ -99,6 +101,9 @@ impl Planner<'_> {
         if let Some(jobs) = self.sample_jobs() {
             return Plan::of(jobs);
         }
+        if let Portion::Attempt { tier: Some(one_in), .. } = self.query.portion {
+            return self.stored_samples_plan(one_in);
+        }
 
         let mut plan = Plan::default();
         match self.calls_job() {
@@ -129,6 +134,8 @@ impl Planner<'_> {
             (Work::Calls(_), FollowUp::Declined) => self.after_calls(None),
             (Work::Rollups(read), FollowUp::Gaps(gaps)) => self.after_rollups(read, Some(gaps)),
             (Work::Rollups(read), FollowUp::Declined) => self.after_rollups(read, None),
+            (Work::Samples(_), FollowUp::Gaps(gaps)) if gaps.is_empty() => Plan::default(),
+            (Work::Samples(read), FollowUp::Declined) => self.after_declined_samples(read)?,
             (Work::Lookup(lookup), FollowUp::RowGroups(named)) => self.after_lookup(lookup, named),
             (Work::Lookup(lookup), FollowUp::Declined) => self.after_lookup(lookup, Vec::new()),
             (Work::FullTraces(_) | Work::Subjob(_), FollowUp::Split(subjobs)) => {

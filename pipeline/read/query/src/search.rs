@@ -3,7 +3,7 @@
 mod candidate;
 mod limit_share;
 mod locations;
-pub(crate) mod sample_rate;
+pub(crate) mod sampling;
 mod searched_since;
 pub(crate) mod series;
 mod series_results;

@@ -206,7 +206,19 @@ impl BlockReader {
         let file = self.source(path, file_bytes, &Counters::default()).range(0..file_bytes).await?;
         let store = Arc::new(InMemory::new());
         store.put(path, file.into()).await.expect("an unconditional put into memory succeeds");
-        Self { store, ..self.clone() }.open(path, file_bytes).await
+        self.with_store(store).open(path, file_bytes).await
+    }
+
+    /// The store that it reads.
+    #[must_use]
+    pub const fn store(&self) -> &Arc<dyn ObjectStore> {
+        &self.store
+    }
+
+    /// A reader of another store, with the same caches. So a path must not name different files in both.
+    #[must_use]
+    pub fn with_store(&self, store: Arc<dyn ObjectStore>) -> Self {
+        Self { store, ..self.clone() }
     }
 
     fn source<'a>(&'a self, path: &'a Path, file_bytes: u64, counters: &'a Counters) -> FileSource<'a> {

@@ -7,6 +7,7 @@ use vivace_block::{BlockReader, BlockScan};
 use vivace_ledger::BlockMeta;
 use vivace_model::scan::Projection;
 
+use crate::samples::Draft;
 use crate::{
     DigestError, DigestFolder, DigestId, DigestMeta, DigestWriter, JoinInput, Relocation, RowGroup,
     SectionBuilder, SectionKind, SectionReader, attributes, rollups, trace_ids,
@@ -27,6 +28,9 @@ pub async fn build(
     kinds: &[SectionKind],
 ) -> Result<DigestMeta, DigestError> {
     let mut builders = Builders::new(kinds);
+    let rows = blocks.iter().map(|block| block.rows).sum();
+    let mut samples = kinds.contains(&SectionKind::Samples).then(|| Draft::new(rows));
+
     for (position, block) in (0..).zip(blocks) {
         let scan = if block.bytes <= IN_MEMORY_BYTES_MAX {
             reader.open_in_memory(&block.path(), block.bytes).await?
@@ -36,10 +40,20 @@ pub async fn build(
         for number in 0..scan.row_groups() {
             builders = builders.add(&scan, position, number).await?;
         }
+        if let Some(samples) = &mut samples {
+            // The draft keeps its blocks open until the end, so only a single one may be in memory.
+            let scan = if blocks.len() == 1 { scan } else { reader.open(&block.path(), block.bytes).await? };
+            Box::pin(samples.add_row_groups(block, &scan, (0..scan.row_groups()).collect())).await?;
+        }
     }
 
     let block_ids = blocks.iter().map(|block| block.id).collect();
-    builders.finish(folder.writer(id, block_ids)).await
+    let mut writer = builders.write(folder.writer(id, block_ids)).await?;
+    let written = match samples {
+        Some(samples) => Box::pin(samples.write(&mut writer)).await,
+        None => Ok(()),
+    };
+    writer.finish_or_abort(written).await
 }
 
 /// Computes sections in one pass over row groups. Its methods take it by value, because it moves to a compute thread.
@@ -82,15 +96,15 @@ impl Builders {
         .await
     }
 
-    /// Writes all sections, and completes the file.
-    pub(crate) async fn finish(self, mut writer: DigestWriter) -> Result<DigestMeta, DigestError> {
+    /// Writes and ends all sections.
+    pub(crate) async fn write(self, mut writer: DigestWriter) -> Result<DigestWriter, DigestError> {
         let write_sections = move || -> Result<DigestWriter, DigestError> {
             for builder in self.builders {
                 builder.finish(&mut writer)?;
             }
             Ok(writer)
         };
-        vivace_compute::run(write_sections).await?.finish().await
+        vivace_compute::run(write_sections).await
     }
 }
 
@@ -105,15 +119,31 @@ pub async fn join(
     digests: &[Arc<DigestMeta>],
 ) -> Result<DigestMeta, DigestError> {
     let mut join = Join::default();
+    let mut samples = Draft::default();
     let mut blocks = Vec::new();
     for digest in digests {
         let first_position = blocks.len() as u32;
         blocks.extend(&digest.blocks);
         let relocation = Relocation::Blocks(first_position..blocks.len() as u32);
-        join.add(folder, reader, digest, &SectionKind::OF_BLOCKS, &relocation)?;
+        join.add(folder, reader, digest, &SectionKind::JOINED, &relocation)?;
+
+        let section = open_section(folder, reader, digest, SectionKind::Samples)?;
+        Box::pin(samples.add_digest(&section)).await?;
     }
 
-    join.write(folder.writer(id, blocks)).await
+    join.write(samples, folder.writer(id, blocks)).await
+}
+
+pub(crate) fn open_section(
+    folder: &DigestFolder,
+    reader: &BlockReader,
+    digest: &DigestMeta,
+    kind: SectionKind,
+) -> Result<SectionReader, DigestError> {
+    let Some(section) = folder.section(digest, kind) else {
+        return Err(DigestError::damaged(&folder.path(digest.id), "it lacks a section"));
+    };
+    SectionReader::open(reader, &section, kind)
 }
 
 /// The sections that are joined into a digest.
@@ -133,27 +163,28 @@ impl Join {
         relocation: &Relocation,
     ) -> Result<(), DigestError> {
         for &kind in kinds {
-            let Some(section) = folder.section(digest, kind) else {
-                return Err(DigestError::damaged(&folder.path(digest.id), "it lacks a section"));
-            };
-            let section = SectionReader::open(reader, &section, kind)?;
+            let section = open_section(folder, reader, digest, kind)?;
             self.inputs.push((kind, JoinInput { section, relocation: relocation.clone() }));
         }
         Ok(())
     }
 
-    /// Writes the joined sections, and completes the file.
-    pub(crate) async fn write(mut self, mut writer: DigestWriter) -> Result<DigestMeta, DigestError> {
-        let written = self.write_sections(&mut writer).await;
+    /// Writes the joined sections and the samples, and completes the file.
+    pub(crate) async fn write(
+        mut self,
+        samples: Draft,
+        mut writer: DigestWriter,
+    ) -> Result<DigestMeta, DigestError> {
+        let written = self.write_sections(samples, &mut writer).await;
         writer.finish_or_abort(written).await
     }
 
-    async fn write_sections(&mut self, writer: &mut DigestWriter) -> Result<(), DigestError> {
-        for kind in SectionKind::OF_BLOCKS {
+    async fn write_sections(&mut self, samples: Draft, writer: &mut DigestWriter) -> Result<(), DigestError> {
+        for kind in SectionKind::JOINED {
             let inputs = self.take_inputs(kind);
             kind.join(&inputs, writer).await?;
         }
-        Ok(())
+        Box::pin(samples.write(writer)).await
     }
 
     fn take_inputs(&mut self, kind: SectionKind) -> Vec<JoinInput> {
@@ -163,6 +194,9 @@ impl Join {
 }
 
 impl SectionKind {
+    /// The sections that a [`Join`] makes from those of its inputs. Samples are drawn again.
+    pub(crate) const JOINED: [Self; 4] = [Self::TraceIds, Self::Values, Self::Names, Self::Rollups];
+
     /// The builder of this section, in a digest with the sections `all_kinds`.
     fn builder(self, all_kinds: &[Self]) -> Option<Box<dyn SectionBuilder>> {
         match self {
@@ -174,7 +208,8 @@ impl SectionKind {
             Self::Rollups => Some(Box::<rollups::RollupsBuilder>::default()),
             Self::RollupsV1 => None,
             // The builder of values also writes the names. Calls are counted from full traces, by `calls::Update`.
-            Self::Names | Self::Calls => None,
+            // Samples take a second pass over the rows.
+            Self::Names | Self::Calls | Self::Samples => None,
         }
     }
 
@@ -185,8 +220,9 @@ impl SectionKind {
             Self::Values => attributes::join_values(inputs, writer).await,
             Self::Names => attributes::join_names(inputs, writer).await,
             Self::Rollups => rollups::join(inputs, writer).await,
-            Self::RollupsV1 => Err(DigestError::build("rollups of an earlier format cannot be joined")),
-            Self::Calls => Err(DigestError::build("calls cannot be joined")),
+            Self::RollupsV1 | Self::Calls | Self::Samples => {
+                Err(DigestError::build("the section cannot be joined"))
+            }
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Makes the digest of a merged block from those of the merge's inputs, so that most rows are not read again.
 //!
-//! Indexes keep the entries of row groups that were copied, and the other row groups are read. Names and rollups are
-//! added up, because the output has the spans of the inputs.
+//! Indexes and samples keep what they have of row groups that were copied, and the other row groups are read. Names
+//! and rollups are added up, because the output has the spans of the inputs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,8 +13,9 @@ use vivace_model::scan::Projection;
 use vivace_model::schema::NESTED_SET_PARENT;
 use vivace_spans::numbers;
 
-use crate::build::{Builders, Join, build};
+use crate::build::{Builders, Join, build, open_section};
 use crate::hash_index::Location;
+use crate::samples::Draft;
 use crate::{DigestError, DigestFolder, DigestId, DigestMeta, Relocation, SectionKind};
 
 /// The relocation of sections that were computed from the output itself: it is the only block of the new digest.
@@ -45,7 +46,7 @@ pub async fn derive(
     let scan = reader.open(&output.path(), output.bytes).await?;
     let OutputLayout { relocations, rewritten } = OutputLayout::of(&scan, inputs)?;
     let mut join = Join::default();
-    let mut kinds_from_inputs = SectionKind::OF_BLOCKS.to_vec();
+    let mut kinds_from_inputs = SectionKind::JOINED.to_vec();
 
     // A merge can change one dimension of rollups: a server span stops being a root when it meets a client span with
     // the same id, as Zipkin sends them. Then the rollups of the inputs do not add up to those of the output.
@@ -65,14 +66,27 @@ pub async fn derive(
 
     // The inputs contribute index entries only for copied row groups, so the others are indexed from their rows.
     let mut builders = Builders::new(&SectionKind::INDEXES);
-    for number in rewritten {
+    for &number in &rewritten {
         builders = builders.add(&scan, 0, number).await?;
     }
     let (scratch, scratch_reader) = DigestFolder::in_memory();
-    let indexes = builders.finish(scratch.writer(id, Vec::new())).await?;
+    let indexes = builders.write(scratch.writer(id, Vec::new())).await?.finish().await?;
     join.add(&scratch, &scratch_reader, &indexes, &SectionKind::INDEXES, &IN_PLACE)?;
 
-    join.write(folder.writer(id, vec![output.id])).await
+    // A rewritten trace may have gained spans, and with them another class. So it is drawn again.
+    let mut samples = Draft::new(output.rows);
+    let mut unsampled = rewritten;
+    for (input, relocation) in inputs.iter().zip(&relocations) {
+        if let Some(digest) = &input.digest {
+            let section = open_section(folder, reader, digest, SectionKind::Samples)?;
+            Box::pin(samples.add_tier_of(&section)).await?;
+        } else if let Relocation::RowGroups(copies) = relocation {
+            unsampled.extend(copies.values().map(|number| *number as usize));
+        }
+    }
+    Box::pin(samples.add_row_groups(output, &scan, unsampled.into_iter().collect())).await?;
+
+    join.write(samples, folder.writer(id, vec![output.id])).await
 }
 
 /// Where the row groups of a merge's output come from.

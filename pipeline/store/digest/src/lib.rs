@@ -14,6 +14,7 @@ pub mod hash_index;
 mod meta;
 mod reader;
 pub mod rollups;
+pub mod samples;
 mod section_builder;
 mod sections;
 pub mod testing;

@@ -65,6 +65,14 @@ impl SectionReader {
         &self.header
     }
 
+    pub(crate) const fn path(&self) -> &Path {
+        &self.path
+    }
+
+    pub(crate) const fn block_reader(&self) -> &BlockReader {
+        &self.reader
+    }
+
     /// Size of all parts with their checksums.
     #[must_use]
     pub const fn bytes(&self) -> u64 {
@@ -98,6 +106,30 @@ impl SectionReader {
             _ => self.damaged("it is shorter than it should be"),
         })?;
         parts.into_iter().zip(&file_ranges).map(|(part, file_range)| self.verify(part, file_range)).collect()
+    }
+
+    /// Reads runs of neighbouring parts, and returns each run as one. It bypasses the caches and the counters: the
+    /// caller is a store, whose own reader has them.
+    pub(crate) async fn uncached_runs(&self, runs: &[Vec<Range<u64>>]) -> Result<Vec<Bytes>, DigestError> {
+        let in_file = |range: &Range<u64>| self.range.start + range.start..self.range.start + range.end;
+        let whole = |run: &Vec<Range<u64>>| Some(in_file(&(run.first()?.start..run.last()?.end)));
+        let ranges: Option<Vec<_>> = runs.iter().map(whole).collect();
+        let ranges = ranges.filter(|ranges| ranges.iter().all(|range| range.end <= self.range.end));
+        let ranges = ranges.ok_or_else(|| self.damaged("a part lies outside of its section"))?;
+
+        let read = self.reader.store().get_ranges(&self.path, &ranges).await;
+        let read = read.map_err(|error| DigestError::store(&self.path, error))?;
+
+        let mut contents = Vec::with_capacity(runs.len());
+        for (run, mut stored) in runs.iter().zip(read) {
+            let mut content = Vec::with_capacity(stored.len());
+            for range in run {
+                let part = stored.split_to(stored.len().min((range.end - range.start) as usize));
+                content.extend_from_slice(&self.verify(part, &in_file(range))?);
+            }
+            contents.push(content.into());
+        }
+        Ok(contents)
     }
 
     fn add_stats(&self, stats: ReadStats) {

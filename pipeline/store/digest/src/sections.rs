@@ -13,6 +13,8 @@ pub enum SectionKind {
     Rollups,
     /// The rollups of 0.4, which have fewer dimensions. They are only read.
     RollupsV1,
+    /// Copies of some whole traces, which stand for all.
+    Samples,
     /// Counts and durations of calls between services. They depend on neighbouring blocks, so a digest with this
     /// section has no other.
     Calls,
@@ -20,7 +22,8 @@ pub enum SectionKind {
 
 impl SectionKind {
     /// The sections that are a function of the digest's blocks alone.
-    pub const OF_BLOCKS: [Self; 4] = [Self::TraceIds, Self::Values, Self::Names, Self::Rollups];
+    pub const OF_BLOCKS: [Self; 5] =
+        [Self::TraceIds, Self::Values, Self::Names, Self::Rollups, Self::Samples];
     /// The sections that lead to row groups.
     pub const INDEXES: [Self; 2] = [Self::TraceIds, Self::Values];
     /// The formats of rollups that are read, the current one first. A digest has at most one of them.
@@ -35,6 +38,7 @@ impl SectionKind {
             Self::Names => "names/1",
             Self::Rollups => "rollups/2",
             Self::RollupsV1 => "rollups/1",
+            Self::Samples => "samples/1",
             Self::Calls => "calls/1",
         }
     }

@@ -61,7 +61,7 @@ impl DigestWriter {
     }
 
     /// The size of the current section so far.
-    const fn section_bytes(&self) -> u64 {
+    pub(crate) const fn section_bytes(&self) -> u64 {
         self.meta.bytes - self.section_start
     }
 

@@ -32,7 +32,7 @@ use super::input_rows::{InputRange, InputRow, InputRows};
 use super::output_schema::OutputSchema;
 use super::outputs::{Outputs, RowCounts, compute};
 use super::retry::retry;
-use crate::{KeepTraces, Merge};
+use crate::{KeepTraces, Merge, SelectTraces};
 
 /// Row groups that are read concurrently.
 const READS_AT_ONCE: usize = 4;
@@ -41,13 +41,15 @@ const KEPT_ONE_IN: usize = 4;
 
 /// A row group of an input.
 #[derive(Clone, Debug)]
-struct InputGroup {
-    scan: BlockScan,
+pub(super) struct InputGroup {
+    pub(super) scan: BlockScan,
     /// The position of its block among the inputs.
-    input: usize,
-    number: usize,
+    pub(super) input: usize,
+    pub(super) number: usize,
     /// Whether [`may_copy`] allows it, and the outputs have all columns of its block.
-    may_copy: bool,
+    pub(super) may_copy: bool,
+    /// Its traces that are written; none: all.
+    pub(super) selection: Option<Arc<dyn SelectTraces>>,
 }
 
 /// Whether a row group may be copied, as far as the directory of its block tells.
@@ -75,8 +77,18 @@ pub(super) async fn merge(
             input,
             number,
             may_copy: fits && may_copy(scan, number, &files.merge),
+            selection: None,
         }));
     }
+    merge_groups(groups, files, outputs).await
+}
+
+/// Writes the selected traces of row groups, and leaves the last file open.
+pub(super) async fn merge_groups(
+    mut groups: Vec<InputGroup>,
+    files: BlockFiles,
+    outputs: &mut Outputs<'_>,
+) -> Result<(BlockFiles, RowCounts), BlockError> {
     let keys = TraceKeys::new(files.merge.description.created);
     // Late spans make the first start of a row group much earlier than the rest.
     groups.sort_by_key(|group| group.scan.start_bounds(group.number).map(|(_, last)| last));
@@ -145,22 +157,30 @@ impl InputGroup {
         keys: TraceKeys,
     ) -> Result<(PlannedGroup, Vec<PlannedFragment>), BlockError> {
         let row_bytes = retry(|| self.scan.list_bytes(self.number)).await?;
-        let (may_copy, mut columns) =
-            (self.may_copy, Projection { fixed: [TRACE_ID].into(), ..Projection::default() });
-        if may_copy {
+        let mut columns = Projection { fixed: [TRACE_ID].into(), ..Projection::default() };
+        if self.may_copy {
             columns.fixed.extend([SPAN_ID, START_TIME, DURATION_NANOS]);
         }
         let batch = retry(|| self.scan.columns(self.number, &columns, None)).await?;
+
+        let may_copy = self.may_copy;
+        let selection = self.selection.clone();
         let summarize = move || {
             let runs = Arc::new(trace_runs(&batch)?);
-            let may_copy = may_copy && !may_have_duplicates(&batch, &runs)?;
+            let mut fragments = Vec::new();
+            for (trace, id) in runs.ids().iter().enumerate() {
+                if selection.as_ref().is_none_or(|selection| selection.selects(id)) {
+                    let rows = runs.rows_of(trace).len() as u32;
+                    fragments.push(PlannedFragment { trace: keys.of(id), group: planned, rows });
+                }
+            }
+
+            let may_copy = may_copy && fragments.len() == runs.len() && !may_have_duplicates(&batch, &runs)?;
             let stats = may_copy.then(|| stats_of(&batch, runs.len())).transpose()?;
-            let rows = |trace| runs.rows_of(trace).len() as u32;
-            let fragment =
-                |(trace, id)| PlannedFragment { trace: keys.of(id), group: planned, rows: rows(trace) };
-            Ok::<_, BlockError>((stats, runs.ids().iter().enumerate().map(fragment).collect(), runs))
+            Ok::<_, BlockError>((stats, fragments, runs))
         };
         let (mut stats, fragments, runs) = vivace_compute::run(summarize).await?;
+
         // Rewrite a row group whose Bloom filter is damaged.
         if stats.is_some() && retry(|| self.scan.missed_trace(self.number, &runs)).await?.is_some() {
             stats = None;

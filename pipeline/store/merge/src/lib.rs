@@ -21,6 +21,7 @@ mod block_files;
 mod by_id;
 mod by_time;
 mod column_gatherer;
+mod extract;
 mod input_rows;
 mod merge_window;
 mod output_file;
@@ -47,6 +48,7 @@ use vivace_spans::BlockConfig;
 use vivace_spans::slices::Size;
 
 use self::block_files::BlockFiles;
+pub use self::extract::{ExtractInput, ExtractedBlock, extract};
 use self::output_schema::OutputSchema;
 use self::outputs::{Outputs, RowCounts};
 use self::retry::retry;
@@ -94,6 +96,12 @@ pub trait KeepTraces: fmt::Debug + Send + Sync {
     fn keeps_all_since(&self, _start: UnixNanos) -> bool {
         false
     }
+}
+
+/// Selects the traces to [`extract`], by their ids alone.
+pub trait SelectTraces: fmt::Debug + Send + Sync {
+    /// Whether the trace is selected.
+    fn selects(&self, trace_id: &[u8; 16]) -> bool;
 }
 
 /// The inputs and parameters of a merge.

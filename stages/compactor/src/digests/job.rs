@@ -16,11 +16,13 @@ use super::plan::{DigestJob, JOIN_INPUTS_MAX};
 use crate::memory::DECODED_TIMES;
 use crate::shared::Shared;
 
-/// Memory of a join, which streams: the buffers of its inputs and of its upload.
-const JOIN_BYTES: u64 = 56 << 20;
-/// Memory of the builders: tables that have a cap, and the entries of indexes.
+/// Memory of a join, which streams: the buffers of its inputs and of its upload, and a file of samples with one decoded
+/// row group.
+const JOIN_BYTES: u64 = 112 << 20;
+/// Memory of the builders: tables that have a cap, and the entries of indexes and rosters. Samples are copied when the
+/// builders are gone, and take less than those and a decoded row group.
 const BUILD_BYTES: u64 = 56 << 20;
-const BUILD_ROW_BYTES: u64 = 32;
+const BUILD_ROW_BYTES: u64 = 34;
 /// A small job takes at most this multiple of the size of its inputs.
 const SMALL_TIMES: u64 = 64;
 /// The calls of a day are counted hourly once its blocks have one part in this many of the target size.

@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use vivace_block::BlockReader;
 use vivace_compute::FairSemaphore;
-use vivace_job::{Draw, FullTraceScan, Job, Outcome, Sources, Subjob, Task, TraceFetch, TraceSeeds};
+use vivace_job::{
+    Draw, FullTraceScan, Job, Outcome, SampleScan, Sources, Subjob, Task, TraceFetch, TraceSeeds,
+};
 use vivace_memory::Governor;
 use vivace_model::{Offset, TenantId, UnixNanos, WorkBudget};
 use vivace_proto::internal::{self, ScanBlock};
@@ -144,6 +146,12 @@ impl SearchJobRunner {
             }
             Task::Lookup(digests) => {
                 let (outcome, metrics) = Box::pin(search.look_up(&request, digests)).await?;
+                Ok(SearchAnswer::new(outcome, metrics, search.memory))
+            }
+            Task::Samples(SampleScan { samples, near, out_of_range }) => {
+                search.near = near;
+                search.out_of_range = self.out_of_range_blocks(out_of_range, &config);
+                let (outcome, metrics) = Box::pin(search.stored_samples(&samples)).await?;
                 Ok(SearchAnswer::new(outcome, metrics, search.memory))
             }
             Task::Rollups(section) => {

@@ -27,8 +27,9 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use vivace_model::UnixNanos;
+use vivace_digest::samples::is_drawn;
 use vivace_model::scan::TraceShare;
+use vivace_model::{TraceWeights, UnixNanos};
 use vivace_traceql::{Collector, PlanKind, TraceOrder};
 
 use self::candidates::{CandidateSources, Candidates};
@@ -51,6 +52,8 @@ pub(crate) enum TraceChoice {
     Rare(Box<RareTraces>),
     /// The traces of a subjob.
     Subset(Subset),
+    /// The traces of stored samples that these weights draw. A denser tier has others, too.
+    Drawn(Arc<TraceWeights>),
 }
 
 impl Search<'_> {
@@ -91,7 +94,7 @@ impl Search<'_> {
         };
 
         match &self.traces {
-            TraceChoice::All | TraceChoice::Subset(_) => {}
+            TraceChoice::All | TraceChoice::Subset(_) | TraceChoice::Drawn(_) => {}
             TraceChoice::Window(window) => sources.window = Some(window.clone()),
             TraceChoice::Rare(rare) => {
                 let (units, only) = Box::pin(rare.units(evaluation, sources.units)).await?;
@@ -191,6 +194,12 @@ impl Search<'_> {
     }
 
     fn sampled(&self, all: Candidates) -> Candidates {
+        if let TraceChoice::Drawn(weights) = &self.traces {
+            let ids = all.ids.iter().map(|id| id.to_be_bytes());
+            let drawn = ids.filter(|id| is_drawn(id, weights.of(id)));
+            return all.only(drawn.map(u128::from_be_bytes).collect());
+        }
+
         match self.sample {
             Some(sample) if !all.ids.is_empty() => all.only(rate::sampled_traces(sample, &all.ids).to_vec()),
             _ => all,

@@ -39,7 +39,7 @@ async fn the_spans_of_a_range_decide_and_not_its_length() {
 
     let refused = get(spans, 30).await;
     assert_eq!(refused.status, 400);
-    for part in ["about 4 billion spans", "within 30s", "such as 2days"] {
+    for part in ["about 4 billion spans", "within 30s", "such as 2days", "with(sample=true)"] {
         assert!(refused.text().contains(part), "{}", refused.text());
     }
     assert_eq!(get(traces, 2).await.status, 400);

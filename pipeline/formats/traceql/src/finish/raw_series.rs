@@ -68,6 +68,16 @@ impl SeriesMerger {
         })
     }
 
+    /// The spans that the pipeline with the fewest has counted, in a query without `compare()`.
+    #[must_use]
+    pub fn counted_spans(&self) -> u64 {
+        let spans = self.pipelines.iter().map(|merged| {
+            let counts = merged.partials.iter().map(|partial| partial.total() / merged.unit);
+            counts.fold(0, u64::saturating_add)
+        });
+        spans.min().unwrap_or(0)
+    }
+
     /// The spans in the baseline and in the selection of a query with `compare()`.
     #[must_use]
     pub fn compared_spans(&self) -> [u64; 2] {

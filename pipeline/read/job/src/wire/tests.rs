@@ -2,8 +2,8 @@
 
 use vivace_proto::internal::{
     self, BlockRef, Calls, DigestLookup, DigestSection, FoundTags, FoundTraces, OutOfRangeBlocks, RareTraces,
-    RecentSource, RemainingRowGroups, RowGroupPicks, ScanBlock, StartWindow, SummariesKind, TraceSubset,
-    TracesKind,
+    RecentSource, RemainingRowGroups, RowGroupPicks, ScanBlock, StartWindow, StoredSamples, SummariesKind,
+    TraceSubset, TracesKind,
 };
 
 use super::*;
@@ -36,8 +36,12 @@ fn subjob() -> Task {
     Task::Subjob(Subjob { blocks: blocks(), subset, may_split: true })
 }
 
-fn digest_tasks() -> [Task; 3] {
+fn digest_tasks() -> [Task; 4] {
+    let samples = StoredSamples { sections: vec![DigestSection::default()], one_in: 64, uniform: true };
+    let near = Some(UnixNanos(5)..UnixNanos(25));
+
     [
+        Task::Samples(SampleScan { samples, near, out_of_range: Some(OutOfRangeBlocks::default()) }),
         Task::Lookup(vec![DigestLookup::default()]),
         Task::Rollups(DigestSection::default()),
         Task::Calls(Calls::default()),
@@ -93,12 +97,13 @@ fn a_message_without_a_search_is_invalid() {
 
 #[test]
 fn every_follow_up_arrives_apart_from_the_results() {
-    let [lookup, rollups, _] = digest_tasks();
+    let [samples, lookup, rollups, _] = digest_tasks();
     let series = || vec![Found::Series(FoundSeries::default())];
     let traces = || vec![Found::Traces(FoundTraces::default())];
 
     for (task, results, follow_up) in [
         (&rollups, series(), Some(FollowUp::Gaps(Vec::new()))),
+        (&samples, series(), Some(FollowUp::Gaps(Vec::new()))),
         (&rollups, series(), Some(FollowUp::Gaps(vec![UnixNanos(1)..UnixNanos(2); 2]))),
         (&rollups, Vec::new(), Some(FollowUp::Declined)),
         (&lookup, Vec::new(), Some(FollowUp::RowGroups(vec![RemainingRowGroups::default()]))),

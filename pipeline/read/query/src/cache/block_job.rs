@@ -6,7 +6,7 @@ use std::cmp::Ordering;
 use std::ops::Range;
 
 use prost::Message;
-use vivace_job::{Job, Sources, Subjob, Task};
+use vivace_job::{Job, SampleScan, Sources, Subjob, Task};
 use vivace_ledger::BlockMeta;
 use vivace_model::{Sharding, TraceId};
 use vivace_proto::internal::search::Kind;
@@ -74,6 +74,18 @@ impl BlockJob {
 
         let key = CacheKey([search.encode_to_vec().as_slice(), section.path.as_bytes()].concat());
         Some(Self { job: Job { search, task: Task::Rollups(section.clone()) }, key, interval_offset })
+    }
+
+    /// A job of stored samples, for blocks whose spans start in `time`. Its key has the digests and the tier.
+    pub(super) fn of_samples(query: &Search, scan: &SampleScan, time: &Range<u64>) -> Option<Self> {
+        let (mut search, interval_offset) = within(query, time.start, time.end - 1)?;
+        if is_for_any_time(&search) {
+            set_time(&mut search, time);
+        }
+
+        let job = Job { search, task: Task::Samples(scan.clone()) };
+        let key = CacheKey(job.clone().into_message().encode_to_vec());
+        Some(Self { job, key, interval_offset })
     }
 
     /// A subjob whose first block is this one. Its row groups and traces are a part of the key.

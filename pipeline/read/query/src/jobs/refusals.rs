@@ -7,6 +7,7 @@ use std::time::Duration;
 use humantime::format_duration;
 use vivace_model::quantity::estimated_count;
 use vivace_model::{ByteSize, UnixNanos};
+use vivace_proto::internal::search::Kind;
 
 use crate::plan::scope::{Portion, Window};
 use crate::plan::{SearchQuery, spans_during};
@@ -75,7 +76,8 @@ impl Engine {
         spans: f64,
         queriers: usize,
     ) -> Result<(), QueryError> {
-        if matches!(query.portion, Portion::AtMost(most) if spans > most) {
+        if matches!(query.portion, Portion::AtMost(most) | Portion::Attempt { spans_max: most, .. } if spans > most)
+        {
             return Err(QueryError::RangeTooLong("the range has too many spans to read them all".into()));
         }
 
@@ -133,10 +135,13 @@ fn too_many_spans(query: &SearchQuery, spans: f64, suggested_spans: f64, timeout
         }
     }
 
+    let may_be_estimated = matches!(&query.search.kind, Some(Kind::Series(kind)) if kind.sample.is_none());
+    let hint = if may_be_estimated { ". For an estimate, add with(sample=true)" } else { "" };
+
     QueryError::RangeTooLong(format!(
         "the query would scan {estimate} than the queriers can within {} (VIVACE_QUERY_FRONTEND_QUERY_TIMEOUT). \
          Use {range}, filter by an id, or ask for metrics only by what rollups have, such as service, span name, \
-         route, status code or pod",
+         route, status code or pod{hint}",
         format_duration(timeout)
     ))
 }

@@ -22,6 +22,7 @@ use vivace_proto::internal::{JobCosts, SearchJobMetrics};
 
 use super::scan_meter::ScanMeter;
 use super::scheduler::{PlannedJob, Scheduler, Ticket};
+use crate::plan::scope::Portion;
 use crate::plan::{Findings, Plan, Planner, Priority, RunQuery, SearchQuery, Summaries, Usage, Work};
 use crate::queriers::{JobFailure, SearchJobAnswer, UnreadableBlock};
 use crate::view::PlannedPartition;
@@ -33,8 +34,8 @@ const SUBJOB_BYTES: usize = 600;
 /// What the search has to handle next.
 #[derive(Debug)]
 pub(crate) enum RunnerEvent {
-    /// A job has its answer.
-    JobDone { shard: usize, purpose: Purpose, found: Vec<Found>, permit: MemoryPermit },
+    /// A job has its answer. `is_scanned` says that it comes from spans, not from counts in digests.
+    JobDone { shard: usize, purpose: Purpose, is_scanned: bool, found: Vec<Found>, permit: MemoryPermit },
     /// All results of a shard are void: it is searched again.
     ShardReset { shard: usize },
 }
@@ -380,15 +381,20 @@ impl<'a> JobRunner<'a> {
         self.engine.check_speed(self.query, self.meter.started_spans() + waiting_spans, speed)
     }
 
-    /// A dry run notes a refusal, and goes on.
+    /// A dry run notes a refusal, and goes on. An attempt ends with any refusal, also in a dry run.
     fn unless_dry_run(&self, checked: Result<(), QueryError>) -> Result<(), QueryError> {
         match (checked, &self.query.caller.dry_run) {
+            (Err(refusal), _) if self.is_attempt() => Err(QueryError::RangeTooLong(refusal.to_string())),
             (Err(refusal), Some(dry_run)) => {
                 dry_run.note_refusal(&refusal);
                 Ok(())
             }
             (checked, _) => checked,
         }
+    }
+
+    const fn is_attempt(&self) -> bool {
+        matches!(self.query.portion, Portion::Attempt { .. })
     }
 
     fn start_jobs(&mut self, is_needed: impl Fn(Priority) -> bool) {
@@ -453,11 +459,12 @@ impl<'a> JobRunner<'a> {
             self.check_scan()?;
         }
 
+        let is_scanned = !work.reads_digests();
         let purpose = match work {
             Work::Summaries(Summaries { ids, reach, .. }) => Purpose::Summaries(ids, reach),
             _ => Purpose::Find,
         };
-        Ok(RunnerEvent::JobDone { shard, purpose, found: outcome.results, permit })
+        Ok(RunnerEvent::JobDone { shard, purpose, is_scanned, found: outcome.results, permit })
     }
 
     fn job_failed(
@@ -535,6 +542,11 @@ impl<'a> JobRunner<'a> {
 /// However a search ends, its plan counts: one that was refused or timed out says most about missing digests.
 impl Drop for JobRunner<'_> {
     fn drop(&mut self) {
+        // Another plan takes the place of an attempt that was given up.
+        if self.is_attempt() && (self.exceeds_size_limit || self.check_scan().is_err()) {
+            return;
+        }
+
         let mut usage = Usage::default();
         for shard in &self.shards {
             usage.merge(&shard.usage);
@@ -547,7 +559,7 @@ impl Drop for JobRunner<'_> {
                 must_scan: self.query.suits.is_none(),
                 stops_early: self.query.trace_order(),
                 may_skip: self.query.may_skip,
-                asks_for_sample: self.query.search.sample_rate().is_some(),
+                asks_for_sample: self.query.is_sampled(),
                 exceeds_size_limit: self.exceeds_size_limit,
                 start: Some(UnixNanos(self.query.search.start)),
                 refusal: None,

@@ -63,6 +63,7 @@ impl Work {
         match self {
             Self::Rollups(read) => read.blocks.iter().map(|block| spans_in(block, window)).sum(),
             Self::Calls(read) => read.spans,
+            Self::Samples(read) => read.spans,
             Self::Lookup(lookup) => lookup.scans.iter().map(|scan| scan.scan_spans(window)).sum(),
             _ => self.scan_spans(window),
         }
@@ -104,7 +105,8 @@ impl Usage {
 
         for work in &plan.jobs {
             let blocks = if work.reads_digests() { 0 } else { work.block_count() };
-            let spans = work.covered_spans(&query.blocks) / spans_one_in;
+            let is_scan = !matches!(work, Work::Rollups(_) | Work::Samples(_));
+            let spans = work.covered_spans(&query.blocks) / if is_scan { spans_one_in } else { 1.0 };
             self.add(path_of(work, query), Amount { jobs: 1, blocks, bytes: work.scan_bytes(), spans });
         }
 
@@ -128,6 +130,7 @@ fn path_of(work: &Work, query: &SearchQuery) -> AccessPath {
         Work::Recent { .. } => AccessPath::Recent,
         Work::Rollups(_) => AccessPath::Rollups,
         Work::Calls(_) => AccessPath::Calls,
+        Work::Samples(_) => AccessPath::StoredSamples,
         Work::Lookup(lookup) => lookup.path,
         Work::Draw { .. } | Work::Fetch { .. } => AccessPath::Sample,
         _ if query.search.sample_rate().is_some() => AccessPath::Sample,

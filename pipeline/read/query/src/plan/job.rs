@@ -1,7 +1,7 @@
 //! Turns planned work into the job that a querier gets. That happens when it starts, as most work of a search for the
 //! newest traces never does.
 
-use vivace_job::{Draw, FullTraceScan, Job, Sources, Subjob, Task, TraceFetch, TraceSeeds};
+use vivace_job::{Draw, FullTraceScan, Job, SampleScan, Sources, Subjob, Task, TraceFetch, TraceSeeds};
 use vivace_model::scan::TimeRange;
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{RareTraces, ScanBlock, Search, SummariesKind};
@@ -23,6 +23,13 @@ impl Planner<'_> {
 
         if let Some(Kind::Traces(kind) | Kind::SlowestTraces(kind)) = &mut search.kind {
             kind.limit = limit;
+        }
+        if let Some(Kind::Series(kind)) = &mut search.kind
+            && matches!(work, Work::Rollups(_) | Work::Samples(_))
+        {
+            // The rate is that of the scans beside it.
+            kind.sample = None;
+            kind.from_samples = matches!(work, Work::Samples(_));
         }
         if let Some(time) = work.during() {
             search.start = time.start.0;
@@ -59,6 +66,14 @@ impl Planner<'_> {
             }),
             Work::Rollups(read) => Task::Rollups(read.section.clone()),
             Work::Calls(read) => Task::Calls(read.calls.clone()),
+            Work::Samples(read) => Task::Samples(SampleScan {
+                samples: read.samples.clone(),
+                near: self.near(work),
+                out_of_range: self
+                    .query
+                    .full_traces
+                    .then(|| out_of_range_blocks(self.partition, &[], self.rule)),
+            }),
             Work::Lookup(lookup) => Task::Lookup(lookup.digests.clone()),
             Work::Draw { blocks, picks } => Task::Draw(Draw { blocks: whole_blocks(blocks), picks: *picks }),
             Work::Fetch { .. } | Work::Summaries(_) => {

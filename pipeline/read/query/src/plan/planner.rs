@@ -79,6 +79,11 @@ impl SearchQuery {
         matches!(self.trace_order(), Some(TraceOrder::Slowest))
     }
 
+    /// Whether it is a metrics query that reads a sample of some or all of its spans.
+    pub(crate) const fn is_sampled(&self) -> bool {
+        self.search.sample_rate().is_some() || matches!(self.portion, Portion::Attempt { tier: Some(_), .. })
+    }
+
     /// The order of a search for traces.
     pub(crate) const fn trace_order(&self) -> Option<TraceOrder> {
         match self.search.kind {

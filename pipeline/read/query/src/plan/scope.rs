@@ -18,6 +18,13 @@ pub(crate) enum Portion {
     All,
     /// The same, but the search is refused if that is more than this many spans.
     AtMost(f64),
+    /// One way to answer a metrics query, which has another if this is refused. That is no refusal of the query.
+    Attempt {
+        /// It is refused if it would scan more.
+        spans_max: f64,
+        /// Stored samples with at least one trace in this many answer in place of their blocks; none: they do not.
+        tier: Option<u32>,
+    },
     /// One row group for this many spans.
     RowGroupPer(f64),
     /// These traces, in the order of their starts.

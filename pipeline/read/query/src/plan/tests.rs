@@ -9,7 +9,7 @@ use std::fs;
 use vivace_job::Task;
 use vivace_model::reach::{Extent, Reach};
 use vivace_model::time_units::{HOUR, MINUTE};
-use vivace_proto::internal::{RemainingRowGroups, ScanBlock, Subjob};
+use vivace_proto::internal::{RemainingRowGroups, SampleRate, ScanBlock, Subjob};
 use vivace_traceql::ast::Attribute;
 use vivace_traceql::{TraceOrder, parse_lenient_filter};
 
@@ -18,6 +18,7 @@ use super::references::block_ref;
 use super::*;
 use crate::preview::plan_of;
 use crate::request::tags::TagLookup;
+use crate::search::sampling::{Attempt, SampleHint, Sampling};
 use crate::{Config, ParsedQuery, SearchRequest, SeriesRequest, Tags, TagsRequest};
 
 const SNAPSHOTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/plan/tests/plans.txt");
@@ -91,7 +92,7 @@ fn looked_up(lookup: &work::IndexLookup, matches: Matches) -> FollowUp {
 fn follow_up(query: &SearchQuery, work: &Work, matches: Matches) -> Option<FollowUp> {
     match work {
         Work::Lookup(lookup) => Some(looked_up(lookup, matches)),
-        Work::Rollups(_) => Some(FollowUp::Gaps(Vec::new())),
+        Work::Rollups(_) | Work::Samples(_) => Some(FollowUp::Gaps(Vec::new())),
         Work::Calls(_) => {
             Some(FollowUp::Gaps(Vec::from([UnixNanos(NOW.0 - HOUR)..UnixNanos(query.search.end)])))
         }
@@ -107,6 +108,7 @@ fn kind_of(work: &Work) -> String {
         Work::Subjob(_) => "subjob",
         Work::Rollups(_) => "rollups",
         Work::Calls(_) => "calls",
+        Work::Samples(_) => "samples",
         Work::Lookup(lookup) => return format!("lookup in {}", lookup.path.code()),
         Work::Draw { .. } => "draw",
         Work::Fetch { .. } => "fetch",
@@ -229,6 +231,26 @@ fn scan_questions() -> Vec<(&'static str, SearchQuery)> {
     ]
 }
 
+/// Queries with the hint `sample`, as their attempt with stored samples.
+fn estimated_questions(month: &Month) -> Vec<(&'static str, SearchQuery)> {
+    let estimate = |text: &str, range| {
+        let text = format!("{text} with(sample=true)");
+        let search = series(&text, range, HOUR);
+        let sampling =
+            Sampling::new(SampleHint::Adaptive, parsed(&text).ast(), &search, month.inventory(&search));
+        sampling.attempts().iter().find(|attempt| attempt.tier.is_some()).unwrap().search(&search)
+    };
+
+    vec![
+        ("an estimate by statement", estimate("{ } | sum_over_time(duration) by (span.db.query.text)", WEEK)),
+        ("an estimate of self time", estimate("{ } | sum_over_time(span:selfTime)", MONTH)),
+        (
+            "an estimated comparison",
+            estimate("{ nestedSetParent < 0 } | compare({ status = error }, 10)", DAY),
+        ),
+    ]
+}
+
 #[test]
 fn the_plans_of_common_questions_are_as_in_their_snapshots() {
     let month = Month::new();
@@ -238,6 +260,7 @@ fn the_plans_of_common_questions_are_as_in_their_snapshots() {
         (rare_questions(), Matches::InOneRowGroup),
         (digest_questions(), Matches::Everywhere),
         (scan_questions(), Matches::Everywhere),
+        (estimated_questions(&month), Matches::Everywhere),
     ] {
         for (title, query) in questions {
             let heading = format!("{title}: {}", query.search.query);
@@ -326,6 +349,23 @@ fn during_an_upgrade_each_block_counts_once_by_the_rollups_that_have_the_attribu
         blocks_by_source("{ } | rate() by (.http.route)"),
         [("rollups/2".into(), 4), ("scan".into(), 6)]
     );
+}
+
+#[test]
+fn only_the_scans_beside_stored_samples_have_a_rate() {
+    let month = Month::new();
+    let (_, query) = estimated_questions(&month).pop().unwrap();
+    let rate = SampleRate { traces_one_in: 8, row_groups_one_in: 2 };
+    let query = Attempt { tier: Some(512), rate: Some(rate), spans_max: Some(1e6) }.search(&query);
+    let planner = month.planner(&query);
+
+    let jobs = planner.plan().jobs;
+    assert_eq!(count_kinds(&jobs), "2 samples, 1 recent, 1 spans");
+    for work in &jobs {
+        let Some(Kind::Series(kind)) = planner.job(work, 0).search.kind else { panic!("{work:?}") };
+        let is_stored = matches!(work, Work::Samples(_));
+        assert_eq!((kind.from_samples, kind.sample), (is_stored, (!is_stored).then_some(rate)));
+    }
 }
 
 #[test]

@@ -10,7 +10,9 @@ use vivace_model::reach::Reach;
 use vivace_model::scan::TimeRange;
 use vivace_model::time_units::MINUTE;
 use vivace_model::{UnixNanos, nanos};
-use vivace_proto::internal::{Calls, DigestLookup, DigestSection, RowGroupPicks, StartWindow, Subjob};
+use vivace_proto::internal::{
+    Calls, DigestLookup, DigestSection, RowGroupPicks, StartWindow, StoredSamples, Subjob,
+};
 use vivace_traceql::TraceOrder;
 
 use super::reason::{Reason, Rejection};
@@ -39,6 +41,7 @@ pub(crate) enum Work {
     Subjob(Box<PlannedSubjob>),
     Rollups(RollupRead),
     Calls(CallsRead),
+    Samples(SampleRead),
     Lookup(Arc<IndexLookup>),
     /// Draws traces from some row groups of a block.
     Draw {
@@ -119,6 +122,16 @@ pub(crate) struct CallsRead {
     pub(super) spans: f64,
 }
 
+/// Scans the stored samples of digests.
+#[derive(Clone, Debug)]
+pub(crate) struct SampleRead {
+    pub(super) samples: StoredSamples,
+    /// The blocks of the digests that lie in the range.
+    pub(super) blocks: Blocks,
+    /// About the spans of the samples in the range.
+    pub(super) spans: f64,
+}
+
 /// Asks indexes which row groups some scans have to read.
 #[derive(Debug)]
 pub(crate) struct IndexLookup {
@@ -194,7 +207,7 @@ impl Work {
             // Recent data has the newest spans.
             Self::Recent { during: None } | Self::FullTraces(_) => Priority::First,
             // Further jobs wait for their answers.
-            Self::Rollups(_) | Self::Calls(_) | Self::Summaries(_) => Priority::First,
+            Self::Rollups(_) | Self::Calls(_) | Self::Samples(_) | Self::Summaries(_) => Priority::First,
         }
     }
 
@@ -212,7 +225,7 @@ impl Work {
         !matches!(self, Self::Summaries(_))
     }
 
-    /// Whether digests answer it, so that it scans no block.
+    /// Whether indexes or counts in digests answer it, so that it scans nothing.
     pub(crate) const fn reads_digests(&self) -> bool {
         matches!(self, Self::Rollups(_) | Self::Calls(_) | Self::Lookup(_))
     }
@@ -226,7 +239,9 @@ impl Work {
             | Self::Draw { blocks, .. }
             | Self::Fetch { blocks, .. } => blocks,
             Self::Subjob(subjob) => std::slice::from_ref(&subjob.block),
-            Self::Recent { .. } | Self::Rollups(_) | Self::Calls(_) | Self::Lookup(_) => &[],
+            Self::Recent { .. } | Self::Rollups(_) | Self::Calls(_) | Self::Samples(_) | Self::Lookup(_) => {
+                &[]
+            }
         }
     }
 
@@ -268,7 +283,12 @@ impl Work {
             Self::Spans(SpanScan { blocks, .. }) | Self::Draw { blocks, .. } | Self::Fetch { blocks, .. } => {
                 blocks.retain(|block| is_kept(block));
             }
-            Self::Recent { .. } | Self::Subjob(_) | Self::Rollups(_) | Self::Calls(_) | Self::Lookup(_) => {}
+            Self::Recent { .. }
+            | Self::Subjob(_)
+            | Self::Rollups(_)
+            | Self::Calls(_)
+            | Self::Samples(_)
+            | Self::Lookup(_) => {}
         }
     }
 }
@@ -277,8 +297,19 @@ impl RollupRead {
     /// A range that contains the starts of all spans of its blocks. It is whole minutes, as the times of pages are:
     /// a narrower one would seem to cut the first and the last hour.
     pub(crate) fn time(&self) -> std::ops::Range<u64> {
-        let first = self.blocks.iter().map(|block| block.start_min.0).min().unwrap_or_default();
-        let last = self.blocks.iter().map(|block| block.end_max.0).max().unwrap_or_default();
-        first / MINUTE * MINUTE..(last / MINUTE + 1).saturating_mul(MINUTE)
+        minutes_of(&self.blocks)
     }
+}
+
+impl SampleRead {
+    /// A range that contains the starts of all spans of its blocks.
+    pub(crate) fn time(&self) -> std::ops::Range<u64> {
+        minutes_of(&self.blocks)
+    }
+}
+
+fn minutes_of(blocks: &Blocks) -> std::ops::Range<u64> {
+    let first = blocks.iter().map(|block| block.start_min.0).min().unwrap_or_default();
+    let last = blocks.iter().map(|block| block.end_max.0).max().unwrap_or_default();
+    first / MINUTE * MINUTE..(last / MINUTE + 1).saturating_mul(MINUTE)
 }

@@ -25,6 +25,7 @@ pub(super) fn summary(findings: &Findings, main_rejection: Option<&Rejection>) -
             AccessPath::TraceIdIndex | AccessPath::ValueIndex => {
                 Some(format!("skips about {spans} by the {}", title(*path)))
             }
+            AccessPath::StoredSamples => Some(format!("estimates from about {spans} of stored samples")),
             AccessPath::Sample => Some(format!("scans a sample of about {spans}")),
             AccessPath::Scan => Some(match findings.stops_early {
                 Some(TraceOrder::Newest) => format!("scans up to {spans}, newest first"),
@@ -67,6 +68,7 @@ pub(super) const fn title(path: AccessPath) -> &'static str {
         AccessPath::TraceIdIndex => "index of trace ids",
         AccessPath::ValueIndex => "index of values",
         AccessPath::BloomFilters => "Bloom filters",
+        AccessPath::StoredSamples => "stored samples",
         AccessPath::Sample => "sample",
         AccessPath::Scan => "scan",
         AccessPath::Other => "other",
@@ -83,6 +85,7 @@ fn reason(Rejection { path, reason }: &Rejection) -> String {
         AccessPath::Rollups => "rollups",
         AccessPath::Calls => "counted calls",
         AccessPath::Names => "lists of names",
+        AccessPath::StoredSamples => "stored samples",
         _ => "indexes",
     };
 
@@ -135,8 +138,7 @@ pub(super) fn advice(Rejection { path, reason }: &Rejection, sample_helps: bool)
             "Rollups answer `histogram_over_time(duration)` and `quantile_over_time(duration, …)`."
         }
         (_, Reason::FullTraces | Reason::Comparison) if !sample_helps => return None,
-        (_, Reason::FullTraces) => "Add `with(sample=0.1)` for an estimate from a tenth of the traces.",
-        (_, Reason::Comparison) => "Add `with(sample=true)` for an estimate.",
+        (_, Reason::FullTraces | Reason::Comparison) => "Add `with(sample=true)` for an estimate.",
         (AccessPath::Calls, Reason::Step) => "Use a step of whole hours.",
         (_, Reason::Step) => "Use a step of whole minutes.",
         (AccessPath::Rollups, Reason::Gaps) => "Rollups fit best if the range and the step are whole hours.",
@@ -144,7 +146,7 @@ pub(super) fn advice(Rejection { path, reason }: &Rejection, sample_helps: bool)
         (_, Reason::NoCondition) => "Add a condition on an id, or on another rare value.",
         (_, Reason::Tenants) => "Ask one tenant at a time.",
         (_, Reason::Disabled) => "Set `VIVACE_QUERY_FRONTEND_DIGESTS_ENABLED=true`.",
-        (AccessPath::Rollups | AccessPath::Calls, Reason::Declined) => {
+        (AccessPath::Rollups | AccessPath::Calls | AccessPath::StoredSamples, Reason::Declined) => {
             "The log of the queriers says why, unless they are of an earlier release."
         }
         _ => return None,

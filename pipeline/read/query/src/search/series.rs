@@ -1,19 +1,22 @@
 //! Runs a metrics query, and merges its series.
-//! Owns: running it again, without sketches if they are too large, or with a larger sample if that was too small.
+//! Owns: running it again, without sketches if they are too large, or as the next attempt of `sampling`.
 //! Guarantee: the results of a partition that count are from one state of its ledger, so no span is counted twice.
 
+use std::collections::VecDeque;
+
+use futures::future::join_all;
 use vivace_memory::Part;
-use vivace_model::ErrorKind;
+use vivace_model::{ErrorKind, UnixNanos};
 use vivace_proto::internal::search::Kind;
 use vivace_traceql::ast::{Attribute, Body, MetricsExpr};
 use vivace_traceql::{FinishOptions, Finished, Grid, LocalDays, Series, SeriesMerger};
 
 use super::NO_TRACE_LIMIT;
-use super::sample_rate::SampleHint;
+use super::sampling::{SampleHint, Sampling};
 use super::series_results::{MergedSeries, PendingSeries, SeriesResults, mark_unknown_variances};
 use crate::answer::Reply;
 use crate::jobs::runner::{JobRunner, RunnerEvent};
-use crate::plan::SearchQuery;
+use crate::plan::{Inventory, SearchQuery};
 use crate::request::SeriesQuery;
 use crate::{Answer, Caller, Engine, QueryError, Reports, SeriesRequest, compute, compute_over};
 
@@ -50,6 +53,7 @@ struct SeriesSearch<'a> {
     engine: &'a Engine,
     query: &'a SeriesQuery,
     body: &'a MetricsExpr,
+    hint: SampleHint,
     options: FinishOptions,
     reports: Reports<TimeSeries>,
 }
@@ -69,13 +73,15 @@ impl Engine {
             let extrapolation = self.extrapolation(&caller);
             let compile_bytes = caller.compile_bytes(request.query.text());
             let is_masked = caller.is_masked();
+            let without_hint =
+                if config.estimate_long_queries { SampleHint::UnlessRefused } else { SampleHint::Exact };
             let query =
                 compute_over(compile_bytes, move || request.plan(&caller, &config, extrapolation)).await?;
 
             let has_extrapolate_hint = query.query.extrapolates().is_some();
             let finish =
                 move |merger: &SeriesMerger| finished_series(merger, has_extrapolate_hint, is_masked);
-            let mut answer = self.merged_series(&query, reports, finish).await?;
+            let mut answer = SeriesSearch::new(self, &query, without_hint, reports)?.finish(finish).await?;
 
             answer.warnings.truncated = answer.value.truncated.then(|| TOO_MANY_SERIES.to_owned());
             answer.warnings.approximate = answer.value.approximate;
@@ -92,21 +98,30 @@ impl Engine {
         reports: Reports<TimeSeries>,
         finish: impl FnOnce(&SeriesMerger) -> Result<T, QueryError> + Send + 'static,
     ) -> Result<Answer<T>, QueryError> {
-        let Answer { value: merged, warnings, totals, .. } =
-            SeriesSearch::new(self, query, reports)?.run().await?;
+        SeriesSearch::new(self, query, SampleHint::Exact, reports)?.finish(finish).await
+    }
 
-        compute(move || {
-            let value = finish(&merged.merger)?;
-            Ok(Answer { value, warnings, totals, memory: merged.memory.into() })
-        })
-        .await
+    /// What stored samples have of the spans of a search.
+    async fn inventory(&self, search: &SearchQuery) -> Result<Inventory, QueryError> {
+        let lookback = Some(self.now().since(UnixNanos(search.search.start)));
+        let states = self.views.current()?.partitions().to_vec();
+        let reads =
+            states.into_iter().map(|state| self.catalogs.planned(state, search.caller.tenants(), lookback));
+
+        let mut inventory = Inventory::default();
+        for partition in join_all(reads).await {
+            inventory.add(search, &partition);
+        }
+        Ok(inventory)
     }
 }
 
 impl<'a> SeriesSearch<'a> {
+    /// `without_hint` applies unless the query has the hint `sample`.
     fn new(
         engine: &'a Engine,
         query: &'a SeriesQuery,
+        without_hint: SampleHint,
         reports: Reports<TimeSeries>,
     ) -> Result<Self, QueryError> {
         let Body::Metrics(body) = &query.query.body else {
@@ -122,7 +137,22 @@ impl<'a> SeriesSearch<'a> {
             extrapolate: search.extrapolates(),
         };
 
-        Ok(Self { engine, query, body, options, reports })
+        let hint = SampleHint::of(&query.query).unwrap_or(without_hint);
+        Ok(Self { engine, query, body, hint, options, reports })
+    }
+
+    /// Runs it, and makes the result of its merged counts off the async threads.
+    async fn finish<T: Send + 'static>(
+        self,
+        finish: impl FnOnce(&SeriesMerger) -> Result<T, QueryError> + Send + 'static,
+    ) -> Result<Answer<T>, QueryError> {
+        let Answer { value: merged, warnings, totals, .. } = self.run().await?;
+
+        compute(move || {
+            let value = finish(&merged.merger)?;
+            Ok(Answer { value, warnings, totals, memory: merged.memory.into() })
+        })
+        .await
     }
 
     /// Adds up the series of the remote source and those of the rest of the time, and reserves memory to finish them.
@@ -167,30 +197,37 @@ impl<'a> SeriesSearch<'a> {
 
     /// Counts all spans, or as many as the hint `sample` asks for.
     async fn count_sample(&mut self, search: &SearchQuery) -> Result<Answer<MergedSeries>, QueryError> {
-        // Digests are exact, and cheaper than a sample.
-        let suits_digests = search.suits.rollups.is_ok() || search.suits.calls.is_ok();
-        let hint = if suits_digests { SampleHint::Exact } else { SampleHint::of(&self.query.query) };
+        if self.hint == SampleHint::Exact {
+            return self.count(search).await;
+        }
 
-        let mut rate = hint.first_rate(|| self.engine.spans_in_blocks(search))?;
-        let mut search = search.clone();
+        let inventory = self.engine.inventory(search).await?;
+        let sampling = Sampling::new(self.hint, &self.query.query, search, inventory);
+        let mut attempts = VecDeque::from(sampling.attempts());
 
         loop {
-            if let Some(Kind::Series(kind)) = &mut search.search.kind {
-                kind.sample = rate;
-            }
-            let mut answer = self.count(&search).await?;
+            let attempt = attempts.pop_front().expect("the last attempt is never given up");
+            let mut answer = match self.count(&attempt.search(search)).await {
+                Err(QueryError::RangeTooLong(_)) if attempt.spans_max.is_some() => continue,
+                counted => counted?,
+            };
 
-            let Some(used_rate) = rate else { return Ok(answer) };
-            // A dry run counts nothing that could correct the rate.
+            // A dry run counts nothing that could call for another attempt.
             if search.caller.dry_run.is_some() {
                 return Ok(answer);
             }
 
-            rate = hint.corrected_rate(used_rate, self.smaller_side(&answer.value.merger));
-            if rate == Some(used_rate) {
-                answer.warnings.sampled = Some(used_rate.one_in());
-                return Ok(answer);
+            let merger = &answer.value.merger;
+            let matches =
+                if sampling.is_comparison() { self.smaller_side(merger) } else { merger.counted_spans() };
+            if let Some(denser) = sampling.denser(&attempt, matches) {
+                attempts.push_front(denser);
+                continue;
             }
+
+            answer.warnings.sampled = attempt.one_in();
+            answer.warnings.oversized_traces = sampling.lacks_traces(&attempt);
+            return Ok(answer);
         }
     }
 
@@ -220,8 +257,8 @@ impl<'a> SeriesSearch<'a> {
             };
 
             match event {
-                Some(RunnerEvent::JobDone { shard, mut found, permit, .. }) => {
-                    if search.search.sample_rate().is_some() {
+                Some(RunnerEvent::JobDone { shard, is_scanned, mut found, permit, .. }) => {
+                    if is_scanned && search.search.sample_rate().is_some() {
                         found.iter_mut().for_each(mark_unknown_variances);
                     }
 

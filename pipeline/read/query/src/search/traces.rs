@@ -244,7 +244,7 @@ impl<'a> TraceSearch<'a> {
     fn handle(&mut self, event: Option<RunnerEvent>) -> Result<(), QueryError> {
         match event {
             // The job's permit covers its results until `memory` does.
-            Some(RunnerEvent::JobDone { shard, purpose, found, permit: _permit }) => {
+            Some(RunnerEvent::JobDone { shard, purpose, found, permit: _permit, .. }) => {
                 self.top.add(shard, &purpose, found)?;
 
                 let bytes = self.top.bytes();

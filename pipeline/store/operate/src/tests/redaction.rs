@@ -3,6 +3,8 @@
 use futures::TryStreamExt;
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
+use vivace_digest::samples::{TIERS, is_drawn};
+use vivace_digest::testing::digest_blocks;
 use vivace_model::ErrorKind;
 use vivace_model::block::BlockLayout::{ById, ByTime};
 use vivace_proto::internal::search::Kind;
@@ -198,6 +200,21 @@ proptest! {
             assert_eq!((left_ids, left.rows()), (kept_ids, kept.len() as u64), "{text}");
         });
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_stored_sample_keeps_a_redacted_trace() {
+    let sampled = (1..=u8::MAX).find(|trace| is_drawn(&trace_id(*trace), TIERS[0])).unwrap();
+    // Of a digest, only samples have the trace state.
+    let secret = Span { trace_state: format!("user={SECRET}"), ..span(sampled, 1, 0, "secret", Vec::new()) };
+
+    let rig = Rig::new();
+    rig.list_spans(vec![secret, span(sampled % 200 + 1, 1, 0, "other", Vec::new())]).await;
+    digest_blocks(&rig.bucket.store, &rig.state().await, 1).await.unwrap();
+    assert!(rig.files_with_secret().await.iter().any(|file| file.ends_with(".digest")));
+
+    rig.redact(&query(r#"{ name = "secret" }"#)).await.unwrap();
+    assert_eq!(rig.files_with_secret().await, [""; 0]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -193,7 +193,7 @@ async fn a_sample_is_advised_only_where_it_helps() {
         async |caller: &Caller, query: &str| caller.plan(&series(query)).await.obstacles[0].advice.clone();
 
     let caller = with_digests(Config::default(), block(false)).await;
-    assert!(advice(&caller, by_root).await.unwrap().contains("with(sample=0.1)"));
+    assert!(advice(&caller, by_root).await.unwrap().contains("with(sample=true)"));
     assert_eq!(advice(&caller, &format!("{by_root} with(sample=0.1)")).await, None);
 
     let config = Config { search_bytes_max: vivace_model::ByteSize(1), ..Config::default() };

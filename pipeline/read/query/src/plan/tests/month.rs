@@ -7,13 +7,14 @@ use object_store::ObjectStore;
 use object_store::memory::InMemory;
 use prost::Message;
 use serde_json::json;
+use vivace_digest::samples::{Header, TIERS, Tier, TierFile};
 use vivace_digest::{Catalog, DigestFolder, DigestMeta, SectionKind};
 use vivace_ledger::{BlockMeta, Entry, EntryBody, PartitionState};
 use vivace_model::reach::ReachRule;
 use vivace_model::time_units::{HOUR, MINUTE};
 use vivace_model::{BlockId, Offset, OffsetRange, Partition, TenantId, UnixNanos};
 
-use crate::plan::{Planner, SearchQuery, examples};
+use crate::plan::{Inventory, Planner, SearchQuery, examples};
 use crate::view::PlannedPartition;
 use crate::{Caller, Config};
 
@@ -98,6 +99,12 @@ impl Month {
         Self { config, partition, rule }
     }
 
+    pub(super) fn inventory(&self, query: &SearchQuery) -> Inventory {
+        let mut inventory = Inventory::default();
+        inventory.add(query, &self.partition);
+        inventory
+    }
+
     pub(super) fn planner<'a>(&'a self, query: &'a SearchQuery) -> Planner<'a> {
         Planner {
             query,
@@ -132,13 +139,26 @@ fn block(number: u64, start: u64, end: u64) -> BlockMeta {
 }
 
 fn digest(number: u64, blocks: &[BlockMeta], kinds: &[SectionKind], header: &[u8]) -> Arc<DigestMeta> {
-    let section = json!({"range": {"start": 0, "end": 100}, "header": BASE64_STANDARD.encode(header)});
+    let section = |kind: &SectionKind| {
+        let header = if *kind == SectionKind::Samples { &samples_header(blocks) } else { header };
+        json!({"range": {"start": 0, "end": 100}, "header": BASE64_STANDARD.encode(header)})
+    };
     let sections: serde_json::Map<_, _> =
-        kinds.iter().map(|kind| (kind.format().into(), section.clone())).collect();
+        kinds.iter().map(|kind| (kind.format().into(), section(kind))).collect();
     let blocks: Vec<_> = blocks.iter().map(|block| block.id).collect();
 
     let meta = json!({"id": id(number), "blocks": blocks, "bytes": 100, "checksum": 0, "sections": sections});
     serde_json::from_str(&meta.to_string()).unwrap()
+}
+
+/// Rare traces add a quarter to each tier.
+fn samples_header(blocks: &[BlockMeta]) -> Vec<u8> {
+    let rows: u64 = blocks.iter().map(|block| block.rows).sum();
+    let tier = |one_in: u32| {
+        let file = TierFile { rows: rows / u64::from(one_in) * 5 / 4, ..TierFile::default() };
+        Tier { one_in, files: vec![file], ..Tier::default() }
+    };
+    Header { rows, oversized_rows: 0, tiers: TIERS.map(tier).into() }.encode_to_vec()
 }
 
 /// All hours of a day are counted, but for the last one before now.

@@ -198,6 +198,9 @@ impl Dispatchable for Job {
             }
             _ if partition.is_some() => partition,
             Task::Rollups(section) => Some(xxh3_64(section.path.as_bytes())),
+            Task::Samples(scan) => {
+                scan.samples.sections.first().map(|section| xxh3_64(section.path.as_bytes()))
+            }
             Task::Lookup(digests) => {
                 // The folder stays the same while digests are joined.
                 let (folder, _) = digests.first()?.names.as_ref()?.path.rsplit_once('/')?;

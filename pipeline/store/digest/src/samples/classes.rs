@@ -1,0 +1,152 @@
+//! Gives each trace of a row group a class: that of its rarest span.
+//! A class is an operation of a service, whether it failed, and how much slower than usual it was.
+
+use arrow::array::{Array, AsArray, RecordBatch};
+use arrow::datatypes::{Int32Type, Int64Type};
+use hashbrown::HashMap;
+use vivace_model::scan::{Projection, TraceRuns};
+use vivace_model::schema::{AttributeScope, DURATION_NANOS, NAME, STATUS_CODE};
+use vivace_proto::otlp::trace::status::StatusCode;
+use vivace_spans::{ColumnError, numbers};
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+use super::roster::{Member, Roster, TRACE_ROWS_MAX};
+
+const SERVICE_KEY: &str = "service.name";
+/// A shorter span counts as this long: nobody looks for the slow ones among those.
+const DURATION_NANOS_MIN: i64 = 1 << 20;
+/// An operation with fewer spans has no usual duration of its own, and is compared with all spans.
+const OPERATION_SPANS_MIN: u32 = 8;
+/// A span is slow if its duration has this many more binary digits than usual. Beyond the maximum, all are alike.
+const SLOWNESS_MIN: u32 = 2;
+const SLOWNESS_MAX: u32 = 6;
+/// The handicap of a span that is neither slow nor failed. It halves with each digit of slowness; a failure has none.
+const ORDINARY_HANDICAP: u32 = 2 << SLOWNESS_MAX;
+/// Failed or not, times each slowness.
+const CLASSES_PER_OPERATION: usize = 2 * (SLOWNESS_MAX as usize + 1);
+
+/// The spans of one service and name.
+#[derive(Clone, Copy, Default)]
+struct Operation {
+    hash: u64,
+    spans: u32,
+    /// The sum of the binary digits of their durations.
+    digits: u64,
+}
+
+/// The class of a span.
+#[derive(Clone, Copy)]
+struct Class {
+    /// An index in the operations of the row group.
+    operation: u32,
+    failed: bool,
+    slowness: u8,
+}
+
+/// The columns that classes are made of.
+pub(super) fn projection() -> Projection {
+    Projection {
+        fixed: [NAME, STATUS_CODE, DURATION_NANOS].into(),
+        attributes: [(AttributeScope::Resource, SERVICE_KEY.to_owned())].into(),
+        ..Projection::default()
+    }
+}
+
+/// All traces of a row group, each with the weight 1. CPU-bound.
+pub(super) fn roster(batch: &RecordBatch, runs: &TraceRuns) -> Result<Roster, ColumnError> {
+    let (operations, classes) = classify_spans(batch)?;
+
+    let mut class_spans = vec![0_u32; operations.len() * CLASSES_PER_OPERATION];
+    for class in &classes {
+        class_spans[class.number()] += 1;
+    }
+    let commonness = |class: &&Class| u64::from(class_spans[class.number()]) * u64::from(class.handicap());
+
+    let mut roster = Roster::default();
+    for (trace, id) in runs.ids().iter().enumerate() {
+        let of_trace = &classes[runs.rows_of(trace)];
+        let Some(rarest) = of_trace.iter().min_by_key(commonness) else { continue };
+
+        let operation = operations[rarest.operation as usize].hash;
+        let class = xxh3_64_with_seed(&[u8::from(rarest.failed), rarest.slowness], operation);
+        let member = Member::new(*id, of_trace.len() as u32, class as u32, rarest.handicap());
+
+        let list = if member.rows > TRACE_ROWS_MAX { &mut roster.oversized } else { &mut roster.rare };
+        list.push(member);
+    }
+    Ok(roster)
+}
+
+/// The operations of a batch, and the class of each row.
+fn classify_spans(batch: &RecordBatch) -> Result<(Vec<Operation>, Vec<Class>), ColumnError> {
+    let durations = numbers::<Int64Type>(batch, DURATION_NANOS)?;
+    let statuses = numbers::<Int32Type>(batch, STATUS_CODE)?;
+    let services = string_hashes(batch, &AttributeScope::Resource.column(SERVICE_KEY));
+    let names = string_hashes(batch, NAME);
+
+    let mut operations = Vec::new();
+    let mut operation_numbers = HashMap::new();
+    let mut all = Operation::default();
+    let mut classes = Vec::with_capacity(batch.num_rows());
+    for (row, duration) in durations.iter().enumerate() {
+        let hash = services[row].rotate_left(1) ^ names[row];
+        let operation = *operation_numbers.entry(hash).or_insert_with(|| {
+            operations.push(Operation { hash, ..Operation::default() });
+            operations.len() as u32 - 1
+        });
+
+        operations[operation as usize].add(*duration);
+        all.add(*duration);
+        classes.push(Class { operation, failed: statuses[row] == StatusCode::Error as i32, slowness: 0 });
+    }
+
+    let usual_digits = |operation: &Operation| {
+        if operation.spans < OPERATION_SPANS_MIN { all.mean_digits() } else { operation.mean_digits() }
+    };
+    let usual_digits: Vec<u32> = operations.iter().map(usual_digits).collect();
+
+    for (class, duration) in classes.iter_mut().zip(durations) {
+        let slowness = digits(*duration).saturating_sub(usual_digits[class.operation as usize]);
+        if slowness >= SLOWNESS_MIN {
+            class.slowness = slowness.min(SLOWNESS_MAX) as u8;
+        }
+    }
+    Ok((operations, classes))
+}
+
+/// A hash of each row's string. It is 0 for those without one, and for all if the attribute has no column of strings.
+fn string_hashes(batch: &RecordBatch, column: &str) -> Vec<u64> {
+    let dictionary = batch.column_by_name(column).and_then(|column| column.as_dictionary_opt::<Int32Type>());
+    let strings = dictionary.and_then(|dictionary| dictionary.values().as_string_opt::<i32>());
+    let Some((dictionary, strings)) = dictionary.zip(strings) else { return vec![0; batch.num_rows()] };
+
+    let hashes: Vec<u64> = (0..strings.len()).map(|key| xxh3_64(strings.value(key).as_bytes())).collect();
+    dictionary.keys_iter().map(|key| key.map_or(0, |key| hashes[key])).collect()
+}
+
+fn digits(duration: i64) -> u32 {
+    duration.max(DURATION_NANOS_MIN).ilog2()
+}
+
+impl Operation {
+    fn add(&mut self, duration: i64) {
+        self.spans += 1;
+        self.digits += u64::from(digits(duration));
+    }
+
+    fn mean_digits(&self) -> u32 {
+        (self.digits as f64 / f64::from(self.spans)).round() as u32
+    }
+}
+
+impl Class {
+    /// Its number among the classes of the row group.
+    fn number(self) -> usize {
+        let within_operation = 2 * usize::from(self.slowness) + usize::from(self.failed);
+        self.operation as usize * CLASSES_PER_OPERATION + within_operation
+    }
+
+    const fn handicap(self) -> u32 {
+        if self.failed { 1 } else { ORDINARY_HANDICAP >> self.slowness }
+    }
+}

@@ -1,0 +1,170 @@
+//! Metrics from the stored samples of digests are near the exact ones, and scans step in where samples cannot.
+
+use vivace_digest::DigestFolder;
+use vivace_digest::samples::is_drawn;
+use vivace_digest::testing::digest_blocks;
+use vivace_model::{ByteSize, TenantId};
+use vivace_proto::internal::search_job_part::Found;
+use vivace_proto::internal::{FoundSeries, SearchJob};
+use vivace_proto::otlp::trace::Status;
+
+use super::*;
+use crate::tests::scripted::Scripted;
+
+const TRACES: u64 = 8000;
+/// The hint that asks for the densest tier, however few spans there are.
+const STORED: &str = "with(sample=0.015625)";
+const REFUNDS: &str = "{ span.step = `refund` } | count_over_time()";
+const CHILDREN: &str = "{ span.step != nil } | count_over_time()";
+
+fn trace_id(number: u64) -> [u8; 16] {
+    u128::from(number + 1).to_be_bytes()
+}
+
+/// The only trace that fails. The usual chance would not draw it.
+fn failed() -> u64 {
+    (1000..).find(|number| !is_drawn(&trace_id(*number), 64)).unwrap()
+}
+
+/// A root of 3 ms, and its child of 1 ms.
+fn spans(number: u64) -> [Span; 2] {
+    let start = BEGIN + S + number * S / 20;
+    let timed = |span: Span, millis: u64| Span {
+        trace_id: trace_id(number).to_vec(),
+        start_time_unix_nano: start,
+        end_time_unix_nano: start + millis * S / 1000,
+        ..span
+    };
+
+    let has_failed = number == failed();
+    let child = Span {
+        attributes: vec![attribute("step", if has_failed { "refund" } else { "pay" })],
+        status: has_failed.then(|| Status { code: 2, ..Status::default() }),
+        ..numbered_span(2, 1, "child")
+    };
+    [timed(numbered_span(1, 0, "root"), 3), timed(child, 1)]
+}
+
+/// Two blocks with a digest each.
+async fn with_samples(options: Options) -> Caller {
+    let block = |numbers: Range<u64>| TracesData {
+        resource_spans: vec![of_service("shop", numbers.flat_map(spans).collect())],
+    };
+    let blocks = [block(0..TRACES / 2), block(TRACES / 2..TRACES)];
+    let caller = Box::pin(Caller::with(options, &blocks, TracesData::default())).await;
+
+    let fixture = &caller.fixture;
+    digest_blocks(&fixture.store, &fixture.chain(home()).load().await.unwrap(), 1).await.unwrap();
+    caller
+}
+
+impl Caller {
+    async fn instant(&self, query: &str) -> Json {
+        self.get(&format!("/api/metrics/query?q={}", encoded(query))).await
+    }
+
+    /// The sum of all series.
+    async fn sum_of(&self, query: &str) -> f64 {
+        let answer = self.instant(query).await;
+        answer["series"].as_array().into_iter().flatten().filter_map(|series| series["value"].as_f64()).sum()
+    }
+}
+
+fn is_near(estimate: f64, exact: f64) -> bool {
+    (estimate / exact - 1.0).abs() < 0.25
+}
+
+#[tokio::test]
+async fn spans_structure_self_time_and_comparisons_are_estimated_from_few_spans() {
+    let caller = with_samples(Options::default()).await;
+    let inspected = &caller.fixture.metrics.spans_inspected;
+
+    for query in [
+        CHILDREN,
+        "{ name = `root` } > { span.step = `pay` } | count_over_time()",
+        "{ } | sum_over_time(span:selfTime)",
+        "{ } | compare({ name = `root` })",
+    ] {
+        let exact = caller.sum_of(query).await;
+
+        let before = inspected.get();
+        let estimate = caller.sum_of(&format!("{query} {STORED}")).await;
+        assert!(estimate != exact && is_near(estimate, exact), "{query}: {estimate} for {exact}");
+        assert!(inspected.get() - before < TRACES / 4, "{query}");
+
+        // Each comes from the cache now.
+        let before = inspected.get();
+        assert_eq!(caller.sum_of(&format!("{query} {STORED}")).await, estimate, "{query}");
+        assert_eq!(inspected.get(), before, "{query}");
+        assert_eq!(caller.sum_of(&format!("{query} with(sample=true)")).await, exact, "{query}");
+    }
+
+    let message = &caller.instant(&format!("{CHILDREN} {STORED}")).await["message"];
+    assert!(message.as_str().unwrap().contains("1 in 64 traces"), "{message}");
+
+    let plan =
+        caller.get(&format!("/api/plan/metrics/query?q={}", encoded(&format!("{CHILDREN} {STORED}")))).await;
+    assert!(plan["summary"].as_str().unwrap().starts_with("Estimates from about"), "{plan}");
+}
+
+#[tokio::test]
+async fn a_single_error_counts_once_but_gives_no_better_chance_under_a_mask() {
+    let mut caller = with_samples(Options::default()).await;
+    assert_eq!(caller.sum_of(&format!("{REFUNDS} {STORED}")).await, 1.0);
+
+    caller.mask = Some("{ name = `root` }");
+    let drawn = (0..TRACES).filter(|number| is_drawn(&trace_id(*number), 64)).count();
+    for visible in ["{ duration > 0 }", "{ traceDuration > 0 }"] {
+        let roots = caller.sum_of(&format!("{visible} | count_over_time() {STORED}")).await;
+        assert_eq!(roots, 64.0 * drawn as f64, "{visible}");
+    }
+}
+
+#[tokio::test]
+async fn the_blocks_of_damaged_samples_are_scanned() {
+    let caller = with_samples(Options::default()).await;
+    let fixture = &caller.fixture;
+    let state = fixture.chain(home()).load().await.unwrap();
+    let folder = DigestFolder::new(&fixture.store, state.topic(), home(), &TenantId::default());
+
+    // Samples are the last section.
+    for id in folder.files().await.unwrap() {
+        let mut file = fixture.store.get(&folder.path(id)).await.unwrap().bytes().await.unwrap().to_vec();
+        *file.last_mut().unwrap() ^= 1;
+        fixture.store.put(&folder.path(id), file.into()).await.unwrap();
+    }
+
+    assert_eq!(caller.sum_of(&format!("{CHILDREN} {STORED}")).await, TRACES as f64);
+    let structure = caller.sum_of(&format!("{{ name = `root` }} > {{ }} | count_over_time() {STORED}")).await;
+    assert!(is_near(structure, TRACES as f64), "{structure}");
+}
+
+#[tokio::test]
+async fn the_blocks_are_scanned_if_queriers_know_no_samples() {
+    let older = Scripted::new(|_: &SearchJob| Ok(Found::Series(FoundSeries::default())));
+    let caller = with_samples(Options { fake: Some(Arc::clone(&older) as _), ..Options::default() }).await;
+
+    for query in [CHILDREN, "{ } | sum_over_time(span:selfTime)"] {
+        older.jobs.lock().clear();
+        caller.instant(&format!("{query} {STORED}")).await;
+
+        let jobs = older.finds();
+        assert!(jobs.iter().any(|job| job.samples.is_some() && job.blocks.is_empty()), "{query}");
+        assert_eq!(jobs.iter().map(|job| job.blocks.len()).sum::<usize>(), 2, "{query}");
+    }
+}
+
+#[tokio::test]
+async fn a_setting_or_the_hint_lets_an_estimate_replace_a_refusal() {
+    for estimate_long_queries in [false, true] {
+        let config = Config { estimate_long_queries, search_bytes_max: ByteSize(1), ..Config::default() };
+        let caller = with_samples(Options { config, ..Options::default() }).await;
+        let status = async |hint: &str| {
+            caller.send(&format!("/api/metrics/query?q={}", encoded(&format!("{CHILDREN} {hint}")))).await.0
+        };
+
+        assert_eq!(status("").await == 200, estimate_long_queries);
+        assert_ne!(status("with(sample=false)").await, 200);
+        assert!(is_near(caller.sum_of(&format!("{CHILDREN} with(sample=true)")).await, TRACES as f64));
+    }
+}
