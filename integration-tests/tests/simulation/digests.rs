@@ -131,6 +131,8 @@ fn difference(without: &Value, with: &Value) -> Option<String> {
     match (without, with) {
         (Value::Object(first), Value::Object(second)) => (first.keys().chain(second.keys()))
             .filter(|key| *key != "exemplars" && !(*key == "metrics" && without[key].is_object()))
+            // The example of an error group.
+            .filter(|key| !(first.contains_key("healed") && ["traceID", "spanID"].contains(&key.as_str())))
             .find_map(|key| Some(format!(".{key}{}", difference(&without[key], &with[key])?))),
         (Value::Array(first), Value::Array(second)) => (0..first.len().max(second.len()))
             .find_map(|index| Some(format!("[{index}]{}", difference(&without[index], &with[index])?))),

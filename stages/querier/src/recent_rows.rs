@@ -101,7 +101,7 @@ pub(crate) async fn search(
     Ok(((found, metrics), rows.progress.through))
 }
 
-/// When the spans of recent data ran, as far as they may make these calls stale.
+/// When the spans of recent data started, as far as they may make these calls stale.
 pub(crate) async fn active_times(
     sources: &RecentSources,
     memory: &Arc<Governor>,

@@ -83,6 +83,16 @@ const CALLS: &[&str] = &[
     "/api/metrics/query?q={ } | count_over_time() by (parent.resource.service.name, resource.service.name)",
     "/api/metrics/query_range?step=$STEP&q={ parent.resource.service.name = `a` } | rate() by (name)",
 ];
+const ERRORS: &[&str] =
+    &["/api/metrics/errors?", "/api/metrics/errors?service=b", "/api/metrics/errors?environment=live"];
+const SLOWEST: &[&str] = &[
+    "{ }",
+    "{ resource.service.name = `b` }",
+    "{ name = `take` && kind = consumer }",
+    "{ status = error && nestedSetParent < 0 }",
+    "{ resource.deployment.environment.name = `live` && span.team = `red` }",
+    "{ kind = client } >> { status = error }",
+];
 const NAMES: &[&str] = &[
     "/api/v2/search/tags?",
     "/api/search/tags?",
@@ -109,6 +119,8 @@ pub(super) enum QueryKind {
     Series,
     Summary,
     Calls,
+    Errors,
+    Slowest,
     Names,
     Values,
 }
@@ -121,8 +133,17 @@ pub(super) struct Query {
 }
 
 impl QueryKind {
-    pub(super) const ALL: [Self; 7] =
-        [Self::Lookup, Self::Search, Self::Series, Self::Summary, Self::Calls, Self::Names, Self::Values];
+    pub(super) const ALL: [Self; 9] = [
+        Self::Lookup,
+        Self::Search,
+        Self::Series,
+        Self::Summary,
+        Self::Calls,
+        Self::Errors,
+        Self::Slowest,
+        Self::Names,
+        Self::Values,
+    ];
 
     /// A plain query is the most common one of its kind, over all days and without a mask.
     pub(super) fn query(self, history: &History, is_plain: bool, dice: &mut ChaCha8Rng) -> Query {
@@ -141,6 +162,10 @@ impl QueryKind {
             }
             Self::Summary => any(SUMMARIES).into(),
             Self::Calls => any(CALLS).into(),
+            Self::Errors => any(ERRORS).into(),
+            Self::Slowest => {
+                format!("/api/search?order=slowest&spss=20&limit={}&q={}", any(&["1", "5"]), any(SLOWEST))
+            }
             Self::Names => any(NAMES).into(),
             Self::Values => {
                 let filter = any(&["", "", "&q={ resource.service.name = `a` }"]);

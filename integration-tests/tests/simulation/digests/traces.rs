@@ -24,7 +24,8 @@ pub(super) fn trace(id: TraceId, number: usize, start: u64, dice: &mut ChaCha8Rn
         start + dice.random_range(0..SECOND)
     };
     let trace_state = one_of(&["", "", "", "ot=th:c", "ot=th:5"], dice);
-    let spans = (1..=dice.random_range(2..=7_u64)).map(|position| {
+    let span_count = dice.random_range(2..=7_u64);
+    let spans = (1..=span_count).map(|position| {
         let start = start + (position - 1) * one_of(&[0, 1000, SECOND, 9 * SECOND], dice);
         let parent = (position > 1).then(|| dice.random_range(1..position).to_be_bytes().to_vec());
         let role = if position == 1 { 0 } else { dice.random_range(1..5) };
@@ -37,7 +38,9 @@ pub(super) fn trace(id: TraceId, number: usize, start: u64, dice: &mut ChaCha8Rn
             kind: [2, 2, 3, 3, 5][role],
             start_time_unix_nano: start,
             end_time_unix_nano: start + (dice.random_range(0..2 * SECOND) >> dice.random_range(0..12)),
-            status: dice.random_bool(0.06).then(|| Status { code: 2, message: "failed".into() }),
+            status: dice
+                .random_bool(0.06)
+                .then(|| Status { code: 2, message: format!("order {} failed", number / 4) }),
             attributes: vec![
                 attribute("order", format!("o{number}-{position}")),
                 attribute("user", number as i64 * 10 + position as i64),
@@ -55,6 +58,9 @@ pub(super) fn trace(id: TraceId, number: usize, start: u64, dice: &mut ChaCha8Rn
         if number.is_multiple_of(ODD_EVERY) {
             make_odd(&mut span, &mut attributes, number, dice);
         }
+        if number % FAR_EVERY == 1 {
+            make_far(&mut span, position == span_count, dice);
+        }
         of_resource(attributes, vec![span])
     });
     spans.collect()
@@ -62,6 +68,20 @@ pub(super) fn trace(id: TraceId, number: usize, start: u64, dice: &mut ChaCha8Rn
 
 /// The spans of one in this many traces are odd.
 pub(super) const ODD_EVERY: usize = 8;
+
+/// One in this many traces goes on long after its root.
+const FAR_EVERY: usize = 32;
+
+/// The root is long enough that every search looks for the last span, whatever its range is.
+fn make_far(span: &mut Span, is_last: bool, dice: &mut ChaCha8Rng) {
+    if span.parent_span_id.is_empty() {
+        span.end_time_unix_nano += 20 * 60 * SECOND;
+    } else if is_last {
+        let delay = one_of(&[3, 21, 180, 1200], dice) * 60 * SECOND;
+        span.start_time_unix_nano += delay;
+        span.end_time_unix_nano += delay;
+    }
+}
 
 fn make_odd(span: &mut Span, resource: &mut Vec<KeyValue>, number: usize, dice: &mut ChaCha8Rng) {
     let order = attribute("order", format!("o{number}-1"));

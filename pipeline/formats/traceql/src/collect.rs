@@ -36,6 +36,7 @@ pub struct Collector {
     kind: Box<CollectorKind>,
     groups: GroupLimit,
     budget: WorkBudget,
+    limits_joins: bool,
 }
 
 #[derive(Debug)]
@@ -55,6 +56,7 @@ impl Collector {
             kind: Box::new(CollectorKind::new(plan)),
             groups: GroupLimit::default(),
             budget: plan.budget().clone(),
+            limits_joins: plan.limits_joins(),
         }
     }
 
@@ -110,7 +112,7 @@ impl Collector {
         }
         let meter = self.budget.meter();
         meter.check()?;
-        let batch = &batch.metered(&meter);
+        let batch = &batch.metered(&meter).with_limited_joins(self.limits_joins);
         match &mut *self.kind {
             CollectorKind::Traces(traces) => traces.add(batch),
             CollectorKind::Series(series) => series.add(batch),

@@ -28,6 +28,7 @@ mod eval;
 mod extensions;
 mod finish;
 mod grid;
+pub mod joins;
 mod lex;
 mod limits;
 mod local_days;

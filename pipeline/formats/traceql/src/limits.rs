@@ -24,7 +24,10 @@ impl Default for GroupLimit {
 
 impl GroupLimit {
     /// Fails if groups exceed the limit.
-    pub(crate) fn check(&self, bytes: usize) -> Result<(), EvalError> {
+    ///
+    /// # Errors
+    /// [`EvalError::TooLarge`] if the bytes exceed the limit.
+    pub fn check(&self, bytes: usize) -> Result<(), EvalError> {
         let advice = "group by fewer values, or ask about a shorter time or with a longer step";
         self.check_all(bytes, "groups", advice)
     }

@@ -43,10 +43,18 @@ impl TracesMerger {
         }
     }
 
-    /// Whether it has this trace.
-    #[must_use]
-    pub fn contains(&self, trace_id: &[u8]) -> bool {
-        self.traces.contains(trace_id)
+    /// Adds the results of a job that returns full traces. Several jobs may find the same trace, and one of them may
+    /// have missed its distant spans. So the version with most spans stays.
+    pub fn add_full(&mut self, found: FoundTraces) {
+        self.more |= found.more;
+
+        for trace in found.traces {
+            if self.traces.get(&trace.trace_id).is_some_and(|known| span_count(known) >= span_count(&trace)) {
+                continue;
+            }
+            self.traces.remove(&trace.trace_id);
+            self.more |= self.traces.insert(trace);
+        }
     }
 
     /// Estimated bytes of memory.
@@ -77,6 +85,11 @@ impl TracesMerger {
     pub fn finish(self) -> Vec<FoundTrace> {
         self.traces.into_sorted(self.limit)
     }
+}
+
+fn span_count(trace: &FoundTrace) -> u64 {
+    let services = trace.summary.iter().flat_map(|summary| &summary.services);
+    services.map(|service| u64::from(service.spans)).sum()
 }
 
 #[cfg(test)]

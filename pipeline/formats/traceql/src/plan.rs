@@ -245,6 +245,12 @@ impl ScanPlan {
         self.query.sampling_unit
     }
 
+    /// Whether spans are joined by the rule of [`crate::joins`].
+    #[must_use]
+    pub const fn limits_joins(&self) -> bool {
+        self.query.limits_joins
+    }
+
     /// Whether a trace with a selected span in the range is returned with all that were selected. Operators and
     /// aggregates select spans together; a filter finds those in the range, whatever values of the trace it uses.
     #[must_use]
@@ -348,7 +354,7 @@ impl ScanPlan {
             return Ok(vec![of_traces(ids, spans)]);
         }
         let traces = matches!(kind, PlanKind::Traces { .. });
-        let spans = &spans.metered(&meter);
+        let spans = &spans.metered(&meter).with_limited_joins(self.limits_joins());
         let in_range = self.in_range(spans, range)?;
         let keep = match &in_range {
             None => RangeFilter::All,

@@ -44,6 +44,8 @@ pub struct Spans<'a> {
     lists: Lists,
     /// Takes the place of the batch.
     given: Option<&'a GivenValues<'a>>,
+    /// Whether spans are joined by the rule of [`crate::joins`].
+    limits_joins: bool,
 }
 
 /// Rows that are not stored as spans, such as the tuples of a rollup: each attribute with its values by row.
@@ -110,6 +112,7 @@ impl<'a> Spans<'a> {
             selector: None,
             lists: Lists::Elements,
             given: None,
+            limits_joins: false,
         }
     }
 
@@ -130,6 +133,16 @@ impl<'a> Spans<'a> {
     #[must_use]
     pub const fn with_lists(self, lists: Lists) -> Self {
         Self { lists, ..self }
+    }
+
+    /// The same batch. If joins are limited, its spans are joined by the rule of [`crate::joins`].
+    #[must_use]
+    pub const fn with_limited_joins(self, limits_joins: bool) -> Self {
+        Self { limits_joins, ..self }
+    }
+
+    pub(crate) const fn limits_joins(&self) -> bool {
+        self.limits_joins
     }
 
     /// The same batch; work on it fails when the meter is exhausted.

@@ -1,31 +1,29 @@
 //! Errors, grouped by origin and message.
-//! Owns: which errors are the same. An origin is a failed span without a failed span below it, so callers that pass an
-//! error on do not count. Does not own: which messages are the same (`template`).
-
-mod template;
+//! Owns: joining the engine's groups, and describing them.
+//! Does not own: what an origin is, and which messages are the same ([`vivace_digest::origins`]).
 
 use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::LazyLock;
 
 use schemars::JsonSchema;
 use serde::Serialize;
 use vivace_api::changes::Timeline;
+use vivace_digest::origins::{
+    HOSTS, LABELS, MESSAGES, REASONS, Template, Variables, failed, generalize, healed_origins, origins,
+};
 use vivace_memory::{Part, Permit};
 use vivace_model::conventions::{Description, SpanFields};
+use vivace_proto::internal::OriginFilter;
 use vivace_query::{Group, Groups, Measures, QueryError, Stats, compute};
 use vivace_traceql::LabelKey;
-use vivace_traceql::ast::{
-    Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Kind, Pipeline, Relation, Status, Target,
-};
+use vivace_traceql::ast::{Attribute, Field, Intrinsic, Kind, Pipeline, Target};
 
-use self::template::{Template, Variables};
 use crate::Scope;
 use crate::name::Name;
 use crate::plain::rfc_3339;
-use crate::services::{is_request, is_root, service_of};
+use crate::services::service_of;
 use crate::timeline::Axis;
 
 /// Further groups count only in the total.
@@ -35,30 +33,6 @@ const POINTS: u64 = 60;
 /// The estimated memory of a string in a group, without its text.
 const STRING_BYTES: usize = 4 * size_of::<String>();
 
-/// The attributes that say why a span failed. The first [`MESSAGES`] are free text, the others types and codes.
-static REASONS: LazyLock<Vec<Attribute>> = LazyLock::new(|| {
-    let event = |key: &str| Attribute::new(Target::Event(key.into()));
-    vec![
-        Intrinsic::StatusMessage.into(),
-        event("exception.message"),
-        event("error.object"),
-        Attribute::span("error.message"),
-        Attribute::span("error"),
-        // The types and codes begin here.
-        Attribute::span("error.type"),
-        event("exception.type"),
-        event("error.kind"),
-        Attribute::span("http.response.status_code"),
-        Attribute::span("http.status_code"),
-        Attribute::span("rpc.response.status_code"),
-        Attribute::span("rpc.grpc.status_code"),
-    ]
-});
-const MESSAGES: usize = 5;
-
-/// The attributes that name what a client has called.
-static HOSTS: LazyLock<[Attribute; 2]> =
-    LazyLock::new(|| [Attribute::span("server.address"), Attribute::span("net.peer.name")]);
 /// A group with more hosts lists none.
 const HOSTS_MAX: usize = 3;
 
@@ -84,6 +58,10 @@ struct ErrorGroup {
     operation: String,
     /// Their reason. Ids and numbers that differ among them are `*`.
     message: String,
+    /// What `message` does not show, and tells them from other errors of the operation with the same message. An
+    /// example is `rpc.grpc.status_code = 14`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    details: Vec<String>,
     /// The hosts that were called, if there are at most three.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     hosts: BTreeSet<String>,
@@ -147,15 +125,18 @@ pub async fn errors(scope: Scope, service: Option<&str>, limit: usize) -> Result
     aggregate.grid = Some(axis.grid());
     // Jobs group by the exact message, so each failed span may be a group. Mostly, messages repeat.
     aggregate.expects_few_groups = true;
+    aggregate.origins = Some(OriginFilter {
+        service: service.map(str::to_owned),
+        environment: scope.environment_name.clone(),
+    });
 
+    // Counted errors expect the healed ones first.
     let mut by = vec![Attribute::service(), Intrinsic::Name.into()];
     by.extend_from_slice(&REASONS);
     let healed = aggregate.count(healed_origins(in_service.clone()), &by);
 
-    by.push(Intrinsic::Kind.into());
-    by.extend_from_slice(&*HOSTS);
     let measures = Measures { exemplar: true, ..Measures::times() };
-    let all = aggregate.group(origins(in_service.clone()), &by, measures);
+    let all = aggregate.group(origins(in_service.clone()), &LABELS, measures);
 
     let collector = Collector::new(axis, scope.engine.memory().empty(Part::Groups));
     let collect = move |collector: &mut Collector, groups: &Groups| {
@@ -177,32 +158,6 @@ pub async fn errors(scope: Scope, service: Option<&str>, limit: usize) -> Result
         scope.note_truncated();
     }
     compute(move || Ok(collector.finish(&scope, limit))).await
-}
-
-/// The failed spans that meet these conditions.
-fn failed(mut conditions: Vec<FieldExpr>) -> Pipeline {
-    conditions.insert(0, Intrinsic::Status.equals(Status::Error));
-    Pipeline::filter(conditions)
-}
-
-/// Those of them that have no failed span below them.
-fn origins(conditions: Vec<FieldExpr>) -> Pipeline {
-    failed(conditions).that_are_not(Relation::Ancestor, &failed(Vec::new()))
-}
-
-/// The origins below a request that succeeded, and below no failed root or consumer. Nobody waits for a consumer, so
-/// the success of its producer says nothing.
-fn healed_origins(mut conditions: Vec<FieldExpr>) -> Pipeline {
-    let succeeded = Intrinsic::Status.op(BinaryOp::NotEqual, Status::Error);
-    let successful_requests = Pipeline::filter([succeeded, is_request()]);
-
-    let is_consumer_or_root = FieldExpr::any([Intrinsic::Kind.equals(Kind::Consumer), is_root()]);
-    let failed_consumers_and_roots = failed(vec![is_consumer_or_root]);
-
-    conditions.push(Intrinsic::Kind.op(BinaryOp::NotEqual, Kind::Consumer));
-    origins(conditions)
-        .that_are(Relation::Descendant, &successful_requests)
-        .that_are_not(Relation::Descendant, &failed_consumers_and_roots)
 }
 
 impl Key {
@@ -294,6 +249,7 @@ impl Collector {
             service: key.service.text.clone(),
             operation: key.operation.text.clone(),
             message: reasons.message(),
+            details: self.details_of(key, &reasons),
             hosts: if hosts.len() <= HOSTS_MAX { hosts.clone() } else { BTreeSet::new() },
             count: stats.count,
             healed: *healed,
@@ -306,6 +262,34 @@ impl Collector {
         }
     }
 
+    /// The groups of the same operation, this one included.
+    fn groups_of_operation(&self, key: &Key) -> impl Iterator<Item = (&Key, &Occurrences)> {
+        let first =
+            Key { service: key.service.clone(), operation: key.operation.clone(), templates: Vec::new() };
+        let is_same = |other: &Key| other.service == key.service && other.operation == key.operation;
+        self.groups.range(first..).take_while(move |(other, _)| is_same(other))
+    }
+
+    /// The reasons in which a group differs from those of its operation that read alike.
+    fn details_of(&self, key: &Key, reasons: &ReasonTexts) -> Vec<String> {
+        let message = reasons.message();
+        let alike = self.groups_of_operation(key).filter(|(other, occurrences)| {
+            ReasonTexts::of(other, &occurrences.variables).message() == message
+        });
+        let alike: Vec<&Key> = alike.map(|(other, _)| other).collect();
+
+        let mut details = Vec::new();
+        for (index, reason) in REASONS.iter().enumerate() {
+            let differs = alike.iter().any(|other| other.templates[index] != key.templates[index]);
+            let text = reasons.0[index].trim();
+            if differs && !text.is_empty() {
+                let name = reason.written.trim_start_matches("span.").trim_start_matches("event.");
+                details.push(format!("{name} = {text}"));
+            }
+        }
+        details
+    }
+
     /// Selects a group by its first reason, and by the others as far as they rule out other errors of the operation.
     fn spans_of(&self, key: &Key, variables: &[Variables], first_reason: Option<usize>) -> Pipeline {
         let Key { service, operation, templates } = key;
@@ -313,11 +297,7 @@ impl Collector {
             vec![service.is_in(&Attribute::service()), operation.is_in(&Intrinsic::Name.into())];
 
         // These are the groups that the conditions so far select.
-        let mut selected: Vec<_> = self
-            .groups
-            .keys()
-            .filter(|other| other.service == *service && other.operation == *operation)
-            .collect();
+        let mut selected: Vec<_> = self.groups_of_operation(key).map(|(other, _)| other).collect();
 
         for (index, template) in templates.iter().enumerate() {
             let selected_before = selected.len();
@@ -337,11 +317,8 @@ impl Occurrences {
     fn merge(&mut self, stats: &Stats, variables: &[Variables]) {
         self.stats.add(stats);
 
-        let known_variables = self.variables.iter_mut().flatten();
-        for (known, new) in known_variables.zip(variables.iter().flatten()) {
-            if known != new {
-                *known = None;
-            }
+        for (known, other) in self.variables.iter_mut().zip(variables) {
+            generalize(known, other);
         }
     }
 }

@@ -29,6 +29,7 @@ pub struct Scope {
     pub(crate) caller: Caller,
     pub(crate) range: Range<UnixNanos>,
     pub(crate) environment: Option<FieldExpr>,
+    pub(crate) environment_name: Option<String>,
     extrapolate: bool,
     pub(crate) estimate: bool,
     /// What the aggregates so far add to the answer. Its value says whether any was extrapolated.
@@ -43,6 +44,7 @@ impl Scope {
             caller: caller.clone(),
             range,
             environment: None,
+            environment_name: None,
             extrapolate: false,
             estimate: false,
             notes: Arc::default(),
@@ -64,7 +66,7 @@ impl Scope {
     /// Leaves out the spans of other environments, if one is given.
     #[must_use]
     pub fn in_environment(self, name: Option<&str>) -> Self {
-        Self { environment: name.map(is_in_environment), ..self }
+        Self { environment: name.map(is_in_environment), environment_name: name.map(str::to_owned), ..self }
     }
 
     /// Runs an analysis as one query. `name` is what Vivace's own traces show of it.
@@ -141,8 +143,13 @@ impl Scope {
             Err(_) => "that took too long".to_owned(),
         };
 
-        self.notes.lock().warnings.omitted.push(Omission { loss, cause });
+        self.note_omission(loss, cause);
         None
+    }
+
+    /// Makes the answer say what it lacks, and why.
+    pub(crate) fn note_omission(&self, loss: &'static str, cause: String) {
+        self.notes.lock().warnings.omitted.push(Omission { loss, cause });
     }
 
     /// An aggregate of its spans, still without groupings.

@@ -32,6 +32,8 @@ pub struct ServiceMap {
     pub nodes: Vec<Node>,
     /// Those with most requests come first.
     pub edges: Vec<Edge>,
+    /// The server and consumer spans whose parent was not found. They are in no edge.
+    unjoined: u64,
 }
 
 /// Something that calls or is called.
@@ -85,7 +87,7 @@ pub async fn service_map(scope: Scope) -> Result<ServiceMap, QueryError> {
     let children_groupings = ChildrenGroupings::new(&mut aggregate);
     let service_groupings = ServiceGroupings::new(&mut aggregate);
     let calls = targets::group_calls(&mut aggregate);
-    let answer = scope.engine.aggregate_by_periods(&scope.caller, aggregate).await?;
+    let answer = scope.engine.aggregate(&scope.caller, aggregate).await?;
 
     // The groups that a truncated answer lacks may be those of calls without a name.
     let may_have_urls = answer.warnings.truncated.is_some() || targets::has_unnamed(&answer.value, calls);
@@ -101,7 +103,7 @@ pub async fn service_map(scope: Scope) -> Result<ServiceMap, QueryError> {
         map.add_services(groups);
         map.add_calls_between_services(&children);
         map.add_targets(targets);
-        map.finish()
+        map.finish(&children)
     };
     scope.read_answer(answer, read).await
 }
@@ -110,7 +112,7 @@ pub async fn service_map(scope: Scope) -> Result<ServiceMap, QueryError> {
 pub async fn dependencies(scope: Scope) -> Result<Vec<Edge>, QueryError> {
     let mut aggregate = scope.aggregate();
     let groupings = ChildrenGroupings::new(&mut aggregate);
-    let answer = scope.engine.aggregate_by_periods(&scope.caller, aggregate).await?;
+    let answer = scope.engine.aggregate(&scope.caller, aggregate).await?;
     let children = scope.read_answer(answer, move |groups| groupings.read(groups)).await?;
 
     let mut edges = Vec::new();
@@ -197,9 +199,14 @@ impl<'a> MapBuilder<'a> {
         self.nodes.push(Node { name, kind: target.kind, latency: Latency::of(&target.calls), query });
     }
 
-    fn finish(mut self) -> ServiceMap {
+    fn finish(mut self, children: &Children) -> ServiceMap {
+        if let Some(cause) = children.why_callers_are_unknown() {
+            self.scope.note_omission("the map may lack some calls", cause);
+        }
+
         self.edges.sort_by_key(|edge| Reverse(edge.latency.requests));
-        ServiceMap { seconds: self.scope.seconds(), nodes: self.nodes, edges: self.edges }
+        let unjoined = children.arrivals.values().map(|arrivals| arrivals.unjoined).sum();
+        ServiceMap { seconds: self.scope.seconds(), nodes: self.nodes, edges: self.edges, unjoined }
     }
 }
 

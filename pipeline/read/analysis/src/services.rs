@@ -10,7 +10,7 @@ use serde::Serialize;
 use vivace_model::time_units::MINUTE;
 use vivace_query::{Aggregate, Group, GroupingId, Groups, Measures, QueryError, Stats};
 use vivace_traceql::Grid;
-use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Kind, Literal, Pipeline};
+use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Kind, Literal, Pipeline};
 
 use crate::name::{Name, UniqueNames};
 use crate::{Latency, Scope};
@@ -179,14 +179,9 @@ pub(crate) fn service_of(group: Group<'_>) -> Name {
     Name::of(group.label(&Attribute::service()))
 }
 
-/// The condition that a span is the root of its trace. Only roots have a negative parent.
-pub(crate) fn is_root() -> FieldExpr {
-    Intrinsic::NestedSetParent.op(BinaryOp::Less, 0)
-}
-
 /// Servers, consumers and roots are requests.
 pub(crate) fn is_request() -> FieldExpr {
-    FieldExpr::any([Intrinsic::Kind.equals(Kind::Server), Intrinsic::Kind.equals(Kind::Consumer), is_root()])
+    FieldExpr::is_request()
 }
 
 /// The requests of a service.

@@ -34,7 +34,7 @@ pub enum Task {
     Samples(SampleScan),
     /// Counts the rollups of a digest.
     Rollups(DigestSection),
-    /// Counts the calls between services that digests have.
+    /// Reads what digests have counted of full traces: calls between services, errors, or durations.
     Calls(Calls),
 }
 
@@ -73,6 +73,9 @@ pub enum TraceSeeds {
     Window(StartWindow),
     /// The few that may meet the condition, by an index.
     Rare(RareTraces),
+    /// Those that have a span of this time, and of them only the traces that ran then. The time may lie outside the
+    /// range of the search. Jobs of several times may return the same trace.
+    During(TimeRange),
 }
 
 /// Some full traces of a partition. It reads no recent data, so its result never changes.

@@ -2,7 +2,7 @@
 
 use vivace_model::scan::TimeRange;
 use vivace_proto::internal::search_job_part::Found;
-use vivace_proto::internal::{RemainingRowGroups, Subjob};
+use vivace_proto::internal::{DurationBounds, RemainingRowGroups, Subjob};
 
 /// The answer to a job.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -20,6 +20,8 @@ pub enum FollowUp {
     Gaps(Vec<TimeRange>),
     /// Indexes leave these row groups. The blocks of digests that are not named have to be scanned whole.
     RowGroups(Vec<RemainingRowGroups>),
+    /// The slowest traces ran during these times.
+    DurationBounds(DurationBounds),
     /// Other jobs have to search these traces.
     Split(Vec<Subjob>),
     /// The querier could not use the digest, or is too old to know it. All its blocks have to be scanned.

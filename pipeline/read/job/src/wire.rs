@@ -5,7 +5,7 @@
 //!
 //! | the job has | an older querier | so |
 //! | --- | --- | --- |
-//! | a window, rare traces, or leave to split | does more work than it has to | nothing is done |
+//! | a window, a time of seeds, rare traces, or leave to split | does more work than it has to | nothing is done |
 //! | a digest | finds nothing, and names no follow-up | the outcome is [`FollowUp::Declined`] |
 //! | several tenants, a subset, or new TraceQL | would give a wrong answer | it gets a search that it refuses |
 
@@ -42,21 +42,23 @@ impl Job {
             Task::Spans(sources) => scan_message(search, sources),
             Task::FullTraces(scan) => {
                 let (read_start, read_end) = bounds(scan.near);
-                let (window, rare) = match scan.seeds {
-                    TraceSeeds::All => (None, None),
-                    TraceSeeds::Window(window) => (Some(window), None),
-                    TraceSeeds::Rare(rare) => (None, Some(rare)),
-                };
-
-                SearchJob {
+                let mut message = SearchJob {
                     read_start,
                     read_end,
                     out_of_range: scan.out_of_range,
                     may_split: scan.may_split,
-                    window,
-                    rare,
                     ..scan_message(search, scan.sources)
+                };
+
+                match scan.seeds {
+                    TraceSeeds::All => {}
+                    TraceSeeds::Window(window) => message.window = Some(window),
+                    TraceSeeds::Rare(rare) => message.rare = Some(rare),
+                    TraceSeeds::During(time) => {
+                        message.seed_time = Some(Gap { start: time.start.0, end: time.end.0 })
+                    }
                 }
+                message
             }
             Task::Subjob(Subjob { blocks, mut subset, may_split }) => {
                 let refused = without_kind(&search);
@@ -153,10 +155,11 @@ fn task_of(message: SearchJob, kind: &Kind, joint_tenants: Vec<String>) -> Task 
         return Task::Fetch(TraceFetch { sources, near, out_of_range });
     }
 
-    let seeds = match (message.rare, message.window) {
-        (Some(rare), _) => TraceSeeds::Rare(rare),
-        (None, Some(window)) => TraceSeeds::Window(window),
-        (None, None) => TraceSeeds::All,
+    let seeds = match (message.rare, message.window, message.seed_time) {
+        (Some(rare), ..) => TraceSeeds::Rare(rare),
+        (None, Some(window), _) => TraceSeeds::Window(window),
+        (None, None, Some(time)) => TraceSeeds::During(UnixNanos(time.start)..UnixNanos(time.end)),
+        (None, None, None) => TraceSeeds::All,
     };
     if near.is_none() && out_of_range.is_none() && seeds == TraceSeeds::All && !may_split {
         return Task::Spans(sources);
@@ -179,6 +182,7 @@ impl Outcome {
             Some(FollowUp::RowGroups(digests)) => {
                 parts.push(Found::LookedUp(LookedUp { digests, tags: None }))
             }
+            Some(FollowUp::DurationBounds(bounds)) => parts.push(Found::DurationBounds(bounds)),
             Some(FollowUp::Split(jobs)) => parts.push(Found::Subjobs(Subjobs { jobs })),
             Some(FollowUp::Declined) | None => {}
         }
@@ -212,6 +216,7 @@ impl Outcome {
                 self.results.extend(tags.map(Found::Tags));
                 self.follow_up = Some(FollowUp::RowGroups(digests));
             }
+            Found::DurationBounds(bounds) => self.follow_up = Some(FollowUp::DurationBounds(bounds)),
             Found::Subjobs(Subjobs { jobs }) => match &mut self.follow_up {
                 // Many subjobs take several parts.
                 Some(FollowUp::Split(earlier)) => earlier.extend(jobs),

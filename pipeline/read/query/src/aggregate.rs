@@ -4,12 +4,11 @@
 //! request: groupings ─► passes: masked metrics queries ─► jobs ─► groups: stats by labels and interval
 //! ```
 //!
-//! `periods` caches aggregates that need full traces, and `parts` runs those with more groups than a job returns.
+//! `parts` runs aggregates with more groups than a job returns.
 
 mod groups;
 mod parts;
 mod passes;
-mod periods;
 mod request;
 mod stats;
 

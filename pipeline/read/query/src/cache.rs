@@ -17,7 +17,7 @@ use self::block_job::{BlockJob, start_of};
 use crate::memory_budget::MemoryBudget;
 use crate::plan::Work;
 use crate::queriers::SearchJobAnswer;
-use crate::{Caller, Config, Metrics, QueryError};
+use crate::{Config, Metrics, QueryError};
 
 /// Answers by job, as length-delimited `SearchJobPart`s.
 #[derive(Clone, Debug)]
@@ -40,17 +40,9 @@ struct Entry {
     start: u64,
 }
 
-/// The key of a result. In the key of a block, the search has the tenant and the mask.
+/// The key of a result. The search in it has the tenant and the mask.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct CacheKey(Vec<u8>);
-
-impl CacheKey {
-    pub(crate) fn new(caller: &Caller, has_remote: bool, request: &[u8]) -> Self {
-        let mask = caller.mask.as_ref().map(|mask| mask.to_query().to_string());
-        // Keys of blocks are protobuf messages, which never begin with 0.
-        Self([format!("\0{:?}", (&caller.tenants, mask, has_remote)).as_bytes(), request].concat())
-    }
-}
 
 impl ResultCache {
     pub(crate) fn new(config: &Config, memory: &Arc<Governor>, metrics: Metrics) -> Self {
@@ -123,20 +115,11 @@ impl ResultCache {
         self.insert_entry(key, Entry { encoded: encoded.into(), start: start_of(&job.search) }).await;
     }
 
-    /// An encoded result.
-    pub(crate) async fn get_encoded(&self, key: &CacheKey) -> Option<Bytes> {
-        self.entry(key).await.map(|entry| entry.encoded)
-    }
-
     async fn entry(&self, key: &CacheKey) -> Option<Entry> {
         let known = self.answers.as_ref()?.get(&key.0).await;
         let counter = if known.is_some() { &self.metrics.cache_hits } else { &self.metrics.cache_misses };
         counter.inc();
         known
-    }
-
-    pub(crate) async fn insert_encoded(&self, key: &CacheKey, encoded: Bytes) {
-        self.insert_entry(key, Entry { encoded, start: 0 }).await;
     }
 
     async fn insert_entry(&self, key: &CacheKey, entry: Entry) {
@@ -156,30 +139,4 @@ fn decoded(mut bytes: Bytes) -> Option<Vec<Found>> {
         found.extend(SearchJobPart::decode_length_delimited(&mut bytes).ok()?.found);
     }
     Some(found)
-}
-
-#[cfg(test)]
-mod tests {
-    use vivace_traceql::VisibleSpans;
-
-    use super::*;
-
-    #[test]
-    fn tenants_masks_and_the_remote_source_have_keys_of_their_own() {
-        let key = |tenants: &str, mask: &str, has_remote| {
-            let tenants = tenants.split('|').map(|name| name.parse().unwrap()).collect();
-            let mask = (!mask.is_empty()).then(|| Arc::new(VisibleSpans::parse(mask).unwrap()));
-            CacheKey::new(&Caller::new(tenants, mask), has_remote, b"request")
-        };
-        let mask = "{ span.team = 1 }";
-        assert_eq!(key("ab", mask, false), key("ab", mask, false));
-        for other in [
-            key("a|b", mask, false),
-            key("ab", "", false),
-            key("ab", "{ span.team = 2 }", false),
-            key("ab", mask, true),
-        ] {
-            assert_ne!(key("ab", mask, false), other);
-        }
-    }
 }

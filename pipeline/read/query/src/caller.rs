@@ -53,11 +53,6 @@ impl Caller {
         Self { remote: false, ..self.clone() }
     }
 
-    /// The same caller, for queries whose results stay inside the engine.
-    pub(crate) fn without_mask(&self) -> Self {
-        Self { mask: None, ..self.clone() }
-    }
-
     /// The tenants whose spans are read.
     pub fn tenants(&self) -> &[TenantId] {
         &self.tenants

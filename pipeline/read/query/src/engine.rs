@@ -16,13 +16,13 @@ use vivace_model::{Clock, Limits, UnixNanos};
 use vivace_proto::internal::QuerierService;
 use vivace_runtime::{GrpcClient, ReadinessCheck, Watched};
 
-use crate::cache::{CacheKey, ResultCache};
+use crate::cache::ResultCache;
 use crate::memory_budget::MemoryBudget;
 use crate::queriers::{Dispatcher, Queriers};
 use crate::remote::RemoteSource;
 use crate::view::damage::Damage;
 use crate::view::{Catalogs, Views};
-use crate::{Caller, Config, Metrics};
+use crate::{Config, Metrics};
 
 /// Runs queries.
 #[derive(Debug)]
@@ -128,12 +128,6 @@ impl Engine {
     /// The name of the spans topic.
     pub fn topic(&self) -> &str {
         self.views.topic()
-    }
-
-    /// The cache key for the result of an encoded request whose time range begins at `start`.
-    pub(crate) fn cache_key(&self, caller: &Caller, start: UnixNanos, request: &[u8]) -> CacheKey {
-        let uses_remote = self.remote.as_ref().is_some_and(|remote| remote.covers(caller, start));
-        CacheKey::new(caller, uses_remote, request)
     }
 
     /// The states of the partitions that queries work with. Those whose ledger cannot be used are left out. There are

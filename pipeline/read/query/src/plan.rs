@@ -12,7 +12,7 @@
 //! Pure: everything comes from one state of the ledger, so that blocks and recent data fit together.
 //! Does not own: when jobs run (`jobs`), their messages (vivace-job).
 
-pub(crate) mod calls;
+mod calls;
 mod dry_run;
 mod estimate;
 #[cfg(test)]
@@ -76,13 +76,13 @@ impl SearchQuery {
             Search { tenant: String::new(), query: restricted.text.clone(), start, end, kind: Some(kind) };
 
         let suits = Suitability {
-            calls: calls::layer_for_query(&compiled, &search),
+            calls: Err(Reason::OtherKind),
             rollups: rollups::suit(&compiled, &restricted.query, &search),
             names: index::names_suit(&search),
             index: index::section_for(&compiled, &search),
         };
 
-        Ok(Self {
+        let mut query = Self {
             caller: caller.clone(),
             search,
             blocks,
@@ -91,7 +91,9 @@ impl SearchQuery {
             full_traces: compiled.needs_full_trace(),
             may_skip: !matches!(compiled.condition(), Condition::Always),
             suits,
-        })
+        };
+        query.suit_calls(&compiled);
+        Ok(query)
     }
 }
 
@@ -106,9 +108,11 @@ impl Planner<'_> {
         }
 
         let mut plan = Plan::default();
-        match self.calls_job() {
-            Ok(job) => return Plan::of(vec![job]),
-            Err(reason) => plan.reject(AccessPath::Calls, reason),
+        if !self.query.suits.bounds_after_lookup() {
+            match self.calls_job() {
+                Ok(job) => return Plan::of(vec![job]),
+                Err(reason) => plan.reject(AccessPath::Calls, reason),
+            }
         }
 
         if self.query.full_traces {
@@ -124,20 +128,25 @@ impl Planner<'_> {
         }
 
         self.put_behind_lookup(&mut plan);
-        plan
+        self.with_duration_bounds(plan)
     }
 
     /// The jobs for what a job has left.
     pub(crate) fn follow(&self, work: &Work, follow_up: FollowUp) -> Result<Plan, QueryError> {
         Ok(match (work, follow_up) {
             (Work::Calls(_), FollowUp::Gaps(gaps)) => self.after_calls(Some(gaps)),
+            (Work::Calls(read), FollowUp::DurationBounds(bounds)) => self.after_duration_bounds(read, bounds),
             (Work::Calls(_), FollowUp::Declined) => self.after_calls(None),
             (Work::Rollups(read), FollowUp::Gaps(gaps)) => self.after_rollups(read, Some(gaps)),
             (Work::Rollups(read), FollowUp::Declined) => self.after_rollups(read, None),
             (Work::Samples(_), FollowUp::Gaps(gaps)) if gaps.is_empty() => Plan::default(),
             (Work::Samples(read), FollowUp::Declined) => self.after_declined_samples(read)?,
-            (Work::Lookup(lookup), FollowUp::RowGroups(named)) => self.after_lookup(lookup, named),
-            (Work::Lookup(lookup), FollowUp::Declined) => self.after_lookup(lookup, Vec::new()),
+            (Work::Lookup(lookup), FollowUp::RowGroups(named)) => {
+                self.with_duration_bounds(self.after_lookup(lookup, named))
+            }
+            (Work::Lookup(lookup), FollowUp::Declined) => {
+                self.with_duration_bounds(self.after_lookup(lookup, Vec::new()))
+            }
             (Work::FullTraces(_) | Work::Subjob(_), FollowUp::Split(subjobs)) => {
                 self.subjobs(work, subjobs)?
             }

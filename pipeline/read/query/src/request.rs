@@ -175,6 +175,7 @@ impl SeriesRequest {
             series_max: u32::try_from(job_series_max(config.series_max)).unwrap_or(u32::MAX),
             sketches: !restricted.query.wants_tempo_quantiles(),
             extrapolation: extrapolates.then_some(extrapolation),
+            limits_joins: false,
         };
 
         let range = UnixNanos(grid.start)..UnixNanos(days.as_ref().map_or(grid.end(), LocalDays::end));

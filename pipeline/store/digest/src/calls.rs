@@ -1,31 +1,41 @@
-//! Calls: hourly rollups of spans by the service of their parent, and by what the service map groups them by.
+//! The hourly count of full traces: calls between services, origins of errors, and bounds of the durations of traces.
 //!
 //! ```text
-//! update: which hours ─► fragments: their row groups ─► count: full traces ─► table ─► day: pages and header
+//!                                                                    ┌─► table ─────┐
+//! update: which time ─► fragments: its row groups ─► count ─► tally ─┼─► errors ────┼─► day: pages and header
+//!                                                                    └─► durations ─┘
 //! ```
 //!
-//! A parent may be in any block, so these digests go by the time of spans, not by blocks. Spans that arrive after an
-//! hour was counted can therefore make it *stale*. Queries scan a stale hour until the compactor has counted it again.
+//! A parent may be in any block, so these digests go by the starts of spans, not by blocks. Spans are joined by the
+//! rule of [`vivace_traceql::joins`], as in the scans that the counts replace. Spans that arrive after an hour was
+//! counted can make it *stale*. Queries scan a stale hour until the compactor has counted it again.
 //!
 //! Guarantee: the counts of an hour are used only while
-//! - the blocks that they were counted from are live,
-//! - no other span ran near the hour (`hour`, `active_times`), and
+//! - the blocks that they were counted from are live, or were merged without loss (`staleness`),
+//! - no other span started in the hour or within minutes of it (`hour`, `start_times`), and
 //! - none of its open traces has got another span (`open`).
 
-mod active_times;
 mod count;
 mod day;
+mod durations;
 mod error;
+mod errors;
 mod fragments;
 mod hour;
+mod message_page;
 mod open;
+mod staleness;
+mod start_times;
 mod table;
-mod tree;
+mod tally;
 mod update;
 
-pub use self::active_times::{ActiveTimes, touched_ranges};
-pub use self::day::{Day, decode};
-pub use self::hour::{FAR_SLACK, Hour, OPEN_PAGE, SLACK};
+pub use self::day::Day;
+pub use self::durations::{DurationCollector, tests_only_dimensions};
+pub use self::errors::ErrorCollector;
+pub use self::hour::{FAR_SLACK, Hour, PERIOD, Page, SLACK};
 pub use self::open::{OpenTraces, TraceKey};
-pub use self::table::{DIMENSIONS, layer_for};
+pub use self::staleness::LosslessMerge;
+pub use self::start_times::{StartTimes, touched_ranges};
+pub use self::table::{DIMENSIONS, decode, dimensions_of, page_for};
 pub use self::update::Update;

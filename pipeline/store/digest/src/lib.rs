@@ -12,6 +12,7 @@ mod error;
 mod folder;
 pub mod hash_index;
 mod meta;
+pub mod origins;
 mod reader;
 pub mod rollups;
 pub mod samples;

@@ -15,8 +15,8 @@ pub enum SectionKind {
     RollupsV1,
     /// Copies of some whole traces, which stand for all.
     Samples,
-    /// Counts and durations of calls between services. They depend on neighbouring blocks, so a digest with this
-    /// section has no other.
+    /// What needs full traces: calls between services, origins of errors, and durations of traces. They depend on
+    /// neighbouring blocks, so a digest with this section has no other.
     Calls,
 }
 
@@ -39,7 +39,7 @@ impl SectionKind {
             Self::Rollups => "rollups/2",
             Self::RollupsV1 => "rollups/1",
             Self::Samples => "samples/1",
-            Self::Calls => "calls/1",
+            Self::Calls => "calls/2",
         }
     }
 

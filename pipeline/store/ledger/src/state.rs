@@ -1,7 +1,6 @@
 //! The state of a partition: its entries folded into live blocks and an end offset.
 //! Owns: the effect of each kind of entry. Does not own: whether an entry may follow (`rules`).
 
-mod last_redaction;
 mod redacted_tenants;
 mod restore;
 pub(crate) mod rules;
@@ -14,7 +13,6 @@ use std::time::Duration;
 use serde::{Deserialize, Deserializer, Serialize};
 use vivace_model::{BlockId, Offset, OffsetRange, Partition, Sharding, TenantId, UnixNanos};
 
-use self::last_redaction::LastRedaction;
 use self::redacted_tenants::RedactedTenants;
 pub(crate) use self::restore::List;
 use crate::account::Account;
@@ -54,8 +52,6 @@ pub(crate) struct Folded {
     redacted: Option<OffsetRange>,
     #[serde(default, skip_serializing_if = "RedactedTenants::is_empty")]
     redacted_tenants: RedactedTenants,
-    #[serde(skip)]
-    last_redaction: LastRedaction,
     /// Superseded blocks of earlier generations.
     #[serde(default, rename = "kept", deserialize_with = "emptied")]
     superseded: Blocks,
@@ -112,7 +108,6 @@ impl PartitionState {
             last: None,
             redacted: None,
             redacted_tenants: RedactedTenants::default(),
-            last_redaction: LastRedaction::default(),
             superseded: Blocks::new(account),
         }))
     }
@@ -193,13 +188,6 @@ impl PartitionState {
     #[must_use]
     pub fn redacted(&self) -> Option<OffsetRange> {
         self.0.redacted
-    }
-
-    /// The number of an entry after which the chain has no redaction. A cached result that depends on spans, but not on
-    /// the ids of their blocks, needs it in its key.
-    #[must_use]
-    pub fn last_redaction(&self) -> u64 {
-        self.0.last_redaction.0
     }
 
     /// Whether traces of this tenant may have been redacted, in any incarnation.
@@ -288,7 +276,6 @@ impl Folded {
     /// Must run before the inputs are removed.
     fn note_redacted(&mut self, body: &EntryBody) {
         let EntryBody::Redacted { inputs, .. } = body else { return };
-        self.last_redaction = LastRedaction(self.sequence);
         let blocks: Vec<_> = inputs.iter().filter_map(|id| self.live.get(*id)).collect();
         self.redacted_tenants.known.extend(blocks.iter().map(|block| block.tenant.clone()));
         // A salvage may lack the entries that listed the inputs.

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use tracing::debug;
+use tracing::{debug, warn};
 use vivace_digest::{
     Catalog, DigestError, DigestFolder, DigestId, DigestMeta, SectionKind, build, calls, derive, join,
 };
@@ -25,7 +25,7 @@ const BUILD_BYTES: u64 = 56 << 20;
 const BUILD_ROW_BYTES: u64 = 34;
 /// A small job takes at most this multiple of the size of its inputs.
 const SMALL_TIMES: u64 = 64;
-/// The calls of a day are counted hourly once its blocks have one part in this many of the target size.
+/// The calls of a day are counted every few minutes once its blocks have one part in this many of the target size.
 const LARGE_DAY_PARTS: u64 = 16;
 
 /// Writes the file of a digest. `stale` has digests of blocks that were just replaced.
@@ -74,7 +74,13 @@ pub(super) async fn count_calls(
     let Some(update) = calls::Update::next(blocks, catalog, large_bytes, now) else { return Ok(false) };
     let bytes = update.memory_bytes().min(memory.most_patiently(Part::Decode));
     let _memory = memory.reserve_patiently(Part::Decode, bytes, "a digest").await;
-    update.run(folder, &shared.reader, catalog, DigestId::new(now, shared.random().bytes()), bytes).await?;
+
+    let merges = shared.merge_inputs.lossless();
+    let id = DigestId::new(now, shared.random().bytes());
+    if let Some(failure) = update.run(folder, &shared.reader, catalog, &merges, id, bytes).await? {
+        shared.metrics().digest_failed(&failure);
+        warn!(error = causes(&failure), "failed to count some hours of calls; queries scan them");
+    }
     Ok(true)
 }
 

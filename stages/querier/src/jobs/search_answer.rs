@@ -85,7 +85,7 @@ fn split(found: Found, bytes_max: usize) -> Vec<Found> {
             split_list(jobs, bytes_max, |jobs| Found::Subjobs(Subjobs { jobs }))
         }
         // The query-frontend expects these in one part.
-        Found::Gaps(_) | Found::LookedUp(_) => vec![found],
+        Found::Gaps(_) | Found::LookedUp(_) | Found::DurationBounds(_) => vec![found],
     }
 }
 

@@ -159,10 +159,15 @@ impl SearchJobRunner {
                 Ok(SearchAnswer::new(outcome, metrics, search.memory))
             }
             Task::Calls(calls) => {
-                let recent_spans =
-                    Box::pin(recent_rows::active_times(recent, &self.memory, request.tenant, &calls, budget))
-                        .await?;
-                let (outcome, metrics) = Box::pin(search.calls(calls, &recent_spans)).await?;
+                let recent_spans = Box::pin(recent_rows::active_times(
+                    recent,
+                    &self.memory,
+                    request.tenant.clone(),
+                    &calls,
+                    budget,
+                ))
+                .await?;
+                let (outcome, metrics) = Box::pin(search.calls(request, calls, &recent_spans)).await?;
                 Ok(SearchAnswer::new(outcome, metrics, search.memory))
             }
         }
@@ -202,6 +207,7 @@ impl SearchJobRunner {
     fn trace_choice(&self, seeds: TraceSeeds, blocks: &mut Vec<ScanBlock>, config: &Config) -> TraceChoice {
         match seeds {
             TraceSeeds::All => TraceChoice::All,
+            TraceSeeds::During(time) => TraceChoice::During(time),
             TraceSeeds::Window(window) => {
                 TraceChoice::Window(UnixNanos(window.first)..=UnixNanos(window.last))
             }

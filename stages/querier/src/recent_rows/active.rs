@@ -1,4 +1,4 @@
-//! Finds out when the spans of recent data ran, and their traces. Late spans make the calls of their hours stale.
+//! Finds out when the spans of recent data started, and their traces. Late spans make counted hours stale.
 
 use arrow::array::RecordBatch;
 use vivace_digest::calls::TraceKey;
@@ -20,7 +20,7 @@ const QUERY: &str = "{ } | max_over_time(duration)";
 /// Keeps only the times and the traces of each batch.
 struct NoteTimes<'a>(&'a WorkBudget);
 
-/// When those spans of a tenant ran that started before `end`.
+/// The starts and the traces of a tenant's spans that started before `end`.
 pub(super) async fn find(
     sources: &RecentSources,
     from: RecentStart,
@@ -50,7 +50,7 @@ impl RowSink for NoteTimes<'_> {
     ) -> Result<RecentSpans, JobError> {
         compute_over(self.0, batch.num_rows(), move || {
             spans.traces.extend(runs.ids().iter().map(TraceKey::of));
-            spans.active.add_spans(&batch).map_err(|error| JobError::Recent(error.to_string()))?;
+            spans.starts.add_spans(&batch).map_err(|error| JobError::Recent(error.to_string()))?;
             Ok(spans)
         })
         .await

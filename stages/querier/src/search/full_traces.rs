@@ -28,7 +28,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use vivace_digest::samples::is_drawn;
-use vivace_model::scan::TraceShare;
+use vivace_model::scan::{TimeRange, TraceShare};
 use vivace_model::{TraceWeights, UnixNanos};
 use vivace_traceql::{Collector, PlanKind, TraceOrder};
 
@@ -48,6 +48,8 @@ pub(crate) enum TraceChoice {
     All,
     /// For the newest traces: candidates come only from units whose latest start is in this window.
     Window(RangeInclusive<UnixNanos>),
+    /// For the slowest traces: those that ran during this time.
+    During(TimeRange),
     /// The traces of the few rows that meet the condition.
     Rare(Box<RareTraces>),
     /// The traces of a subjob.
@@ -94,7 +96,7 @@ impl Search<'_> {
         };
 
         match &self.traces {
-            TraceChoice::All | TraceChoice::Subset(_) | TraceChoice::Drawn(_) => {}
+            TraceChoice::All | TraceChoice::Subset(_) | TraceChoice::Drawn(_) | TraceChoice::During(_) => {}
             TraceChoice::Window(window) => sources.window = Some(window.clone()),
             TraceChoice::Rare(rare) => {
                 let (units, only) = Box::pin(rare.units(evaluation, sources.units)).await?;
@@ -146,6 +148,13 @@ impl Search<'_> {
     ) -> Result<Split, JobError> {
         if let TraceChoice::Subset(subset) = &self.traces {
             let kept = subset.candidates(evaluation, sources.units).await?;
+            return Ok(Split { kept, parts: Vec::new() });
+        }
+
+        if let TraceChoice::During(time) = &self.traces
+            && !self.is_in_parts()
+        {
+            let kept = Box::pin(candidates::find_during(evaluation, sources, time)).await?;
             return Ok(Split { kept, parts: Vec::new() });
         }
 

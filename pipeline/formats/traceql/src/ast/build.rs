@@ -33,7 +33,13 @@ impl Attribute {
     /// `parent.resource.service.name`
     #[must_use]
     pub fn parent_service() -> Self {
-        let Self { target, written, .. } = Self::service();
+        Self::service().of_parent()
+    }
+
+    /// The same attribute of a span's parent.
+    #[must_use]
+    pub fn of_parent(self) -> Self {
+        let Self { target, written, .. } = self;
         Self { parent: true, target, written: format!("parent.{written}").into() }
     }
 }
@@ -95,6 +101,22 @@ impl FieldExpr {
     /// `a || b || …`; `false` without conditions.
     pub fn any(conditions: impl IntoIterator<Item = Self>) -> Self {
         Self::chain(BinaryOp::Or, conditions.into_iter().collect())
+    }
+
+    /// The condition that a span is the root of its trace.
+    #[must_use]
+    pub fn is_root() -> Self {
+        Intrinsic::NestedSetParent.op(BinaryOp::Less, 0)
+    }
+
+    /// The condition that a span is a request of its service: a server, a consumer, or a root.
+    #[must_use]
+    pub fn is_request() -> Self {
+        Self::any([
+            Intrinsic::Kind.equals(Kind::Server),
+            Intrinsic::Kind.equals(Kind::Consumer),
+            Self::is_root(),
+        ])
     }
 
     fn chain(op: BinaryOp, mut operands: Vec<Self>) -> Self {

@@ -112,6 +112,11 @@ impl<'a> Batch<'a> {
         Self { filter_batch: self.filter_batch.metered(meter), meter: Some(meter), ..self.clone() }
     }
 
+    /// See [`Spans::with_limited_joins`].
+    pub(super) fn with_limited_joins(self, limits_joins: bool) -> Self {
+        Self { filter_batch: self.filter_batch.with_limited_joins(limits_joins), ..self }
+    }
+
     /// The same batch for reading these attributes. Where a span has several events, links or values, it keeps one that
     /// met the conditions of the selector.
     pub(super) fn matching<'b>(

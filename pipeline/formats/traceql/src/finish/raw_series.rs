@@ -58,12 +58,11 @@ impl SeriesMerger {
         self.truncated
     }
 
-    /// The series of each pipeline, in the order of the query. Extrapolated counts are millionths unless `rounded`.
-    pub fn raw_series(&self, rounded: bool) -> impl Iterator<Item = impl Iterator<Item = RawSeries>> {
+    /// The series of each pipeline, in the order of the query.
+    pub fn raw_series(&self) -> impl Iterator<Item = impl Iterator<Item = RawSeries>> {
         self.pipelines.iter().map(move |merged| {
-            let unit = if rounded { merged.unit } else { 1 };
             merged.partials.iter().zip(merged.exemplars()).map(move |(partial, exemplars)| {
-                RawSeries::of(partial, unit, exemplars.into_iter().next().map(|(_, it)| it))
+                RawSeries::of(partial, merged.unit, exemplars.into_iter().next().map(|(_, it)| it))
             })
         })
     }

@@ -80,6 +80,16 @@ impl TopTraces {
         self.traces.contains_key(trace_id)
     }
 
+    pub(crate) fn get(&self, trace_id: &[u8]) -> Option<&FoundTrace> {
+        self.traces.get(trace_id)
+    }
+
+    pub(crate) fn remove(&mut self, trace_id: &[u8]) {
+        let Some(trace) = self.traces.remove(trace_id) else { return };
+        self.bytes -= bytes_of(&trace);
+        self.order.remove(&(self.ranking.rank_of(&trace), trace.trace_id));
+    }
+
     /// The start of a trace by its fragments so far.
     pub(crate) fn start_of(&self, trace_id: &[u8]) -> Option<u64> {
         Some(self.traces.get(trace_id)?.summary.as_ref()?.start)

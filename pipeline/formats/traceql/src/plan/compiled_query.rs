@@ -28,6 +28,7 @@ pub struct CompiledQuery {
     pub(super) output_columns: Projection,
     pub(super) exemplar_columns: Projection,
     pub(super) needs_full_trace: bool,
+    pub(super) limits_joins: bool,
     pub(super) hints: Hints,
     rollup_needs: Option<RollupNeeds>,
     pub(super) sampling_unit: Option<SamplingUnit>,
@@ -124,6 +125,7 @@ impl CompiledQuery {
             output_columns,
             exemplar_columns: Projection::default(),
             needs_full_trace,
+            limits_joins: false,
             hints: hints(query),
             rollup_needs: None,
             sampling_unit: None,
@@ -165,6 +167,10 @@ impl CompiledQuery {
         if kind.exemplars_max > 0 {
             exemplar_columns.fixed.extend([schema::TRACE_ID, schema::SPAN_ID]);
         }
+        let limits_joins = kind.limits_joins && needs_full_trace;
+        if limits_joins {
+            filter_columns.fixed.extend([schema::START_TIME, schema::DURATION_NANOS]);
+        }
         let selects_sets = selectors.iter().any(full_trace::selects_sets);
         let rollup_needs = RollupNeeds::of(kind, &found).filter(|_| !selects_sets);
         let sampling_unit = sampling_unit(kind, needs_full_trace);
@@ -185,6 +191,7 @@ impl CompiledQuery {
             output_columns,
             exemplar_columns,
             needs_full_trace,
+            limits_joins,
             hints: hints(query),
             rollup_needs,
             sampling_unit,
@@ -261,6 +268,7 @@ impl CompiledQuery {
             output_columns,
             exemplar_columns: Projection::default(),
             needs_full_trace,
+            limits_joins: false,
             hints: hints(query),
             rollup_needs: None,
             sampling_unit: None,
@@ -285,6 +293,7 @@ impl CompiledQuery {
             output_columns: summary(),
             exemplar_columns: Projection::default(),
             needs_full_trace: false,
+            limits_joins: false,
             hints: Hints::default(),
             rollup_needs: None,
             sampling_unit: None,

@@ -7,7 +7,7 @@ use arrow::array::FixedSizeBinaryArray;
 use vivace_model::Weight;
 use vivace_model::scan::TraceRuns;
 use vivace_model::schema::{DURATION_NANOS, LARGE_VALUE_BYTES, SPAN_ID, TRACE_STATE};
-use vivace_model::time_units::{HOUR, MINUTE};
+use vivace_model::time_units::HOUR;
 
 use super::bins::Bins;
 use super::tuples::{Column, Tuples};
@@ -40,21 +40,6 @@ struct PlacedSpan {
     /// The hour since 1970, the tuple, and the period within the hour. One number sorts faster than three.
     cell: u64,
     row: u32,
-}
-
-impl Rollup {
-    /// Rolls up these rows by minute: see [`EncodedSpans::roll_up`].
-    ///
-    /// # Errors
-    /// [`EvalError::Batch`] for a batch of another form.
-    pub fn of_spans(
-        spans: &Spans<'_>,
-        rows: &[u32],
-        dimensions: &[Attribute],
-    ) -> Result<Vec<Self>, EvalError> {
-        let shape = Shape { dimensions: dimensions.len(), period: MINUTE, durations: true };
-        EncodedSpans::new(spans, rows)?.roll_up(dimensions, shape)
-    }
 }
 
 impl<'a> EncodedSpans<'a> {
@@ -263,6 +248,9 @@ fn encode(spans: &Spans<'_>, rows: &[u32], attribute: &Attribute) -> Result<Colu
 fn encode_of_parents(spans: &Spans<'_>, rows: &[u32], attribute: &Attribute) -> Result<Column, EvalError> {
     let all_rows: Vec<u32> = (0..spans.rows() as u32).collect();
     let of_all_rows = encode(spans, &all_rows, &Attribute { parent: false, ..attribute.clone() })?;
+    if of_all_rows.values() == [Some(LabelKey::Nil)] {
+        return Ok(Column::constant(Some(LabelKey::Nil)));
+    }
 
     let mut values = of_all_rows.values().to_vec();
     let without_parent = values.len() as u32;

@@ -26,6 +26,20 @@ const fn inverse(relation: Relation) -> Relation {
     }
 }
 
+/// Divides the rows of both sides by their [`Spans::close_tops`], and visits each part that has rows of the right side.
+fn for_each_top(tops: &[u32], lefts: &mut [u32], rights: &mut [u32], mut visit: impl FnMut(&[u32], &[u32])) {
+    let top_of = |row: &u32| tops[*row as usize];
+    lefts.sort_by_key(top_of);
+    rights.sort_by_key(top_of);
+
+    for rights in rights.chunk_by(|row, next| top_of(row) == top_of(next)) {
+        let top = top_of(&rights[0]);
+        let first = lefts.partition_point(|row| top_of(row) < top);
+        let end = lefts.partition_point(|row| top_of(row) <= top);
+        visit(&lefts[first..end], rights);
+    }
+}
+
 /// An index of possible relatives; reuses its memory.
 #[derive(Debug, Default)]
 struct RelativesIndex {
@@ -69,6 +83,9 @@ impl<'a> Tree<'a> {
         let mut result = Mask::none(right.len());
         let (mut lefts, mut rights) = (Vec::new(), Vec::new());
         let mut relatives = RelativesIndex::default();
+        let is_transitive = matches!(relation, Relation::Ancestor | Relation::Descendant);
+        let tops = if is_transitive { spans.close_tops()? } else { None };
+
         for unit in 0..units.len() {
             units.rows(unit, right, &mut rights);
             spans.tick(1 + rights.len())?;
@@ -79,17 +96,24 @@ impl<'a> Tree<'a> {
             if lefts.is_empty() && !negated {
                 continue;
             }
-            self.find(inverse(relation), &rights, &lefts, &mut relatives, |row, found| {
-                if found != negated {
-                    result.set(row as usize);
-                }
-            });
-            if union {
-                self.find(relation, &lefts, &rights, &mut relatives, |row, found| {
-                    if found {
+
+            let mut relate = |lefts: &[u32], rights: &[u32]| {
+                self.find(inverse(relation), rights, lefts, &mut relatives, |row, found| {
+                    if found != negated {
                         result.set(row as usize);
                     }
                 });
+                if union {
+                    self.find(relation, lefts, rights, &mut relatives, |row, found| {
+                        if found {
+                            result.set(row as usize);
+                        }
+                    });
+                }
+            };
+            match &tops {
+                Some(tops) => for_each_top(tops, &mut lefts, &mut rights, relate),
+                None => relate(&lefts, &rights),
             }
         }
         Ok(result)

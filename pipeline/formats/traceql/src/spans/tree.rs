@@ -65,6 +65,8 @@ impl<'a> Spans<'a> {
                 found[row] = by_left.get(parents[row]);
             }
         }
+
+        self.forget_distant(&mut found)?;
         Ok(found)
     }
 
@@ -74,7 +76,7 @@ impl<'a> Spans<'a> {
             return Ok(Values::none());
         }
         let mut counts = vec![0_i64; self.rows()];
-        for parent in self.parent_rows()?.into_iter().flatten() {
+        for parent in self.close_parent_rows()?.into_iter().flatten() {
             counts[parent as usize] += 1;
         }
         Ok(Values::sparse((0..).zip(counts.into_iter().map(Value::Int)).collect()))

@@ -25,6 +25,9 @@ const NAMING: [(&str, &str); 6] = [
     ("server.address", EXTERNAL),
 ];
 static ATTRIBUTES: LazyLock<[Attribute; 6]> = LazyLock::new(|| NAMING.map(|(key, _)| Attribute::span(key)));
+/// The same attributes of the parent, but for databases: these are on the map even if their calls have children.
+pub(super) static PARENT_ATTRIBUTES: LazyLock<Vec<Attribute>> =
+    LazyLock::new(|| answerable_namings().map(|(key, _)| Attribute::span(key).of_parent()).collect());
 
 /// Something that is called and sends no spans.
 pub(super) struct Target {
@@ -50,6 +53,10 @@ struct Naming {
     /// The index of the attribute in [`NAMING`].
     index: usize,
     value: Name,
+}
+
+fn answerable_namings() -> impl Iterator<Item = (&'static str, &'static str)> {
+    NAMING.into_iter().filter(|(_, kind)| *kind != DATABASE)
 }
 
 fn is_call() -> FieldExpr {
@@ -85,7 +92,7 @@ pub(super) fn has_unnamed(groups: &Groups, calls: GroupingId) -> bool {
 pub(super) fn targets(
     groups: &Groups,
     calls: GroupingId,
-    answered: &BTreeMap<TargetKey, Stats>,
+    answered: &BTreeMap<TargetKey, u64>,
 ) -> Vec<Target> {
     let mut conditions = Conditions::default();
     let by_target_and_caller = groups.totals_by(calls, |group| {
@@ -101,8 +108,7 @@ pub(super) fn targets(
     let mut targets = Vec::new();
     for (target, callers) in callers_by_target {
         let calls: Stats = callers.values().sum();
-        let is_mostly_unanswered =
-            answered.get(&target).is_none_or(|answered| answered.count * 2 < calls.count);
+        let is_mostly_unanswered = answered.get(&target).is_none_or(|answered| answered * 2 < calls.count);
 
         if target.kind == DATABASE || is_mostly_unanswered {
             let conditions = conditions.of(&target);
@@ -125,6 +131,14 @@ pub(super) fn target_of(calls: Group<'_>) -> Option<TargetKey> {
     let first = namings(calls).next()?;
     let (_, kind) = NAMING[first.index];
     Some(TargetKey { name: first.value.text, kind })
+}
+
+/// The target that the parents of these spans name. They must be grouped by [`PARENT_ATTRIBUTES`].
+pub(super) fn target_of_parent(children: Group<'_>) -> Option<TargetKey> {
+    let mut labels =
+        PARENT_ATTRIBUTES.iter().map(|attribute| children.label(attribute)).zip(answerable_namings());
+    let (label, (_, kind)) = labels.find(|(label, _)| **label != LabelKey::Nil)?;
+    Some(TargetKey { name: Name::of(label).text, kind })
 }
 
 /// Makes the shortest conditions that tell the calls of targets apart.

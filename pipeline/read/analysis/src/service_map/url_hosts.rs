@@ -70,7 +70,7 @@ pub(super) async fn targets(scope: &Scope) -> Result<Vec<Target>, QueryError> {
         }
         targets
     };
-    let answer = scope.engine.aggregate_by_periods(&scope.caller, aggregate).await?;
+    let answer = scope.engine.aggregate(&scope.caller, aggregate).await?;
     scope.read_answer(answer, read).await
 }
 

@@ -54,6 +54,7 @@ fn every_kind_of_job_arrives_as_it_was_sent() {
         Task::Spans(sources(&[])),
         full_traces(sources(&[]), TraceSeeds::All),
         full_traces(sources(&["shop", "mail"]), TraceSeeds::Window(StartWindow { first: 1, last: 2 })),
+        full_traces(sources(&[]), TraceSeeds::During(UnixNanos(1)..UnixNanos(2))),
         full_traces(sources(&[]), TraceSeeds::Rare(RareTraces::default())),
         subjob(),
         Task::Draw(Draw { blocks: blocks(), picks: RowGroupPicks { first: 0.5, step: 2.0 } }),
@@ -104,6 +105,7 @@ fn every_follow_up_arrives_apart_from_the_results() {
     for (task, results, follow_up) in [
         (&rollups, series(), Some(FollowUp::Gaps(Vec::new()))),
         (&samples, series(), Some(FollowUp::Gaps(Vec::new()))),
+        (&rollups, series(), Some(FollowUp::DurationBounds(Default::default()))),
         (&rollups, series(), Some(FollowUp::Gaps(vec![UnixNanos(1)..UnixNanos(2); 2]))),
         (&rollups, Vec::new(), Some(FollowUp::Declined)),
         (&lookup, Vec::new(), Some(FollowUp::RowGroups(vec![RemainingRowGroups::default()]))),

@@ -28,8 +28,6 @@ pub struct Groups {
     pub(super) sampling: Sampling,
     /// The memory that merging the series took.
     pub(super) series_bytes: usize,
-    /// Whether the counts are millionths of spans, which [`Self::rounded`] makes whole.
-    in_millionths: bool,
     /// The estimated memory of the tables.
     bytes: usize,
     memory: Permit,
@@ -60,7 +58,6 @@ impl Groups {
             tables: aggregate.groupings.iter().map(empty_table).collect(),
             sampling: Sampling::default(),
             series_bytes: 0,
-            in_millionths: aggregate.in_millionths,
             bytes: 0,
             memory: memory.empty(Part::Groups),
         }
@@ -107,29 +104,13 @@ impl Groups {
         self.sampling.sampled && self.sampling.unweighted
     }
 
-    /// Rounds millionths to whole spans.
-    pub(super) fn rounded(mut self) -> Self {
-        if !self.in_millionths {
-            return self;
-        }
-
-        for table in &mut self.tables {
-            for (_, stats) in table.rows.values_mut().flatten() {
-                stats.round();
-            }
-        }
-        self.in_millionths = false;
-        self
-    }
-
     /// Adds the series of a pass.
     pub(super) fn add_series(&mut self, merger: &SeriesMerger, columns: &[Column]) -> Result<(), QueryError> {
         self.sampling.sampled |= merger.sampling().sampled;
         self.sampling.unweighted |= merger.sampling().unweighted;
         self.series_bytes += merger.bytes();
 
-        let rounded = !self.in_millionths;
-        for (column, series_of_column) in columns.iter().zip(merger.raw_series(rounded)) {
+        for (column, series_of_column) in columns.iter().zip(merger.raw_series()) {
             for series in series_of_column {
                 self.add_one_series(column, series)?;
             }
@@ -157,7 +138,7 @@ impl Groups {
     }
 
     /// Adds spans to a group, and reserves its memory.
-    pub(super) fn add(
+    fn add(
         &mut self,
         grouping: usize,
         labels: Vec<LabelKey>,

@@ -59,6 +59,16 @@ impl Engine {
 
         self.as_one_query(caller, "aggregate", move |caller| async move {
             let mut answer = Answer::new(());
+
+            // Dividing the range takes a count of its own, which would also come before a refusal.
+            if aggregate.expects_few_groups {
+                let whole = self.try_pass(&caller, &aggregate, aggregate.time(), true, &mut answer).await?;
+                if let Some(groups) = whole {
+                    state = compute(move || fold(&mut state, &groups).map(|()| state)).await?;
+                    return Ok(answer.map(|()| state));
+                }
+            }
+
             let mut parts = answer.absorb(self.divide_into_parts(&caller, spans, &aggregate).await?);
 
             // A dry run has not counted the spans that take a scan.
@@ -66,13 +76,16 @@ impl Engine {
                 parts.push(aggregate.time());
             }
 
-            let mut pass_size = PassSize::new(&aggregate, self.config.group_bytes_max.as_usize());
+            let mut pass_size = PassSize::new(self.config.group_bytes_max.as_usize());
             let mut remaining = parts.as_slice();
 
             while !remaining.is_empty() {
                 let (taken, later) = remaining.split_at(pass_size.parts.min(remaining.len()));
 
-                let Some(groups) = self.try_parts(&caller, &aggregate, taken, &mut answer).await? else {
+                let time = taken[0].start..taken[taken.len() - 1].end;
+                let Some(groups) =
+                    self.try_pass(&caller, &aggregate, time, taken.len() > 1, &mut answer).await?
+                else {
                     pass_size.shrink(taken.len());
                     continue;
                 };
@@ -88,17 +101,15 @@ impl Engine {
         .await
     }
 
-    /// The groups of some consecutive parts; none if they have too many for one pass. `answer` gets the costs.
-    async fn try_parts(
+    /// The groups of a time; none if it has too many for one pass, and the pass `can_shrink`. `answer` gets the costs.
+    async fn try_pass(
         &self,
         caller: &Caller,
         aggregate: &Aggregate,
-        parts: &[Range<u64>],
+        time: Range<u64>,
+        can_shrink: bool,
         answer: &mut Answer<()>,
     ) -> Result<Option<Groups>, QueryError> {
-        let time = parts[0].start..parts[parts.len() - 1].end;
-        let can_shrink = parts.len() > 1;
-
         match self.groups_of(caller, aggregate.during(time, aggregate.grid)).await {
             Ok(pass) if can_shrink && pass.warnings.truncated.is_some() => {
                 answer.totals.add(&pass.totals);
@@ -141,12 +152,10 @@ impl Engine {
 }
 
 impl PassSize {
-    const ALL_PARTS: usize = usize::MAX;
-
-    fn new(aggregate: &Aggregate, group_bytes_max: usize) -> Self {
+    const fn new(group_bytes_max: usize) -> Self {
         Self {
-            parts: if aggregate.expects_few_groups { Self::ALL_PARTS } else { 1 },
-            parts_max: Self::ALL_PARTS,
+            parts: 1,
+            parts_max: usize::MAX,
             // Later parts may have more groups than earlier ones.
             bytes_target: group_bytes_max / 2,
         }
@@ -159,11 +168,9 @@ impl PassSize {
     }
 
     /// A pass over `taken` parts had too many groups.
-    fn shrink(&mut self, taken: usize) {
+    const fn shrink(&mut self, taken: usize) {
         self.parts_max = taken / 2;
-
-        // A failed attempt at the whole range does not show how many parts fit.
-        self.parts = if self.parts == Self::ALL_PARTS { 1 } else { self.parts_max };
+        self.parts = self.parts_max;
     }
 }
 

@@ -15,7 +15,6 @@ use vivace_traceql::{CompiledQuery, EXEMPLAR_PER_SERIES, Grid, parse};
 use super::request::{Aggregate, Grouping, Measures};
 use crate::caller::Restricted;
 use crate::plan::SearchQuery;
-use crate::plan::calls;
 use crate::request::{SeriesQuery, job_series_max};
 use crate::{Caller, QueryError};
 
@@ -120,18 +119,22 @@ impl PassPlanner {
         grouping: &Grouping,
         functions: &[MetricsFunction],
     ) -> Result<Pipeline, QueryError> {
-        let parent_service = Attribute::parent_service();
+        // The map may name a parent and what it calls, if the mask applies to the parent, too.
+        let is_allowed_of_parent = |attribute: &Attribute| {
+            let own = Attribute { parent: false, ..attribute.clone() };
+            let is_of_map = self.aggregate.accepts_calls && attribute.parent && !own.reveals_other_spans();
+            is_of_map || *attribute == Attribute::parent_service()
+        };
 
-        let measured = functions.iter().filter_map(MetricsFunction::attribute);
-        for attribute in grouping.by.iter().chain(measured) {
-            if *attribute != parent_service {
-                self.caller.check(attribute)?;
-            }
+        for attribute in grouping.by.iter().filter(|attribute| !is_allowed_of_parent(attribute)) {
+            self.caller.check(attribute)?;
+        }
+        for attribute in functions.iter().filter_map(MetricsFunction::attribute) {
+            self.caller.check(attribute)?;
         }
 
-        // The service of a parent may be returned if the mask applies to the parent, too.
         let mut spans = grouping.spans.clone();
-        if self.caller.is_masked() && grouping.by.contains(&parent_service) {
+        if self.caller.is_masked() && grouping.by.iter().any(is_allowed_of_parent) {
             spans = spans.that_are(Relation::Child, &Pipeline::filter([]));
         }
 
@@ -186,7 +189,10 @@ impl PassPlanner {
         {
             let compiled =
                 CompiledQuery::compile(&restricted.query, kind).map_err(QueryError::of_evaluation)?;
-            search.suits.calls = calls::layer_for_map(&compiled, &search.search);
+            search.accept_calls(&compiled);
+        }
+        if let Some(filter) = &self.aggregate.origins {
+            search.accept_errors(filter.clone());
         }
 
         Ok(SeriesQuery { search, query: restricted.query, grid, exemplars_max, series_max: self.series_max })
@@ -203,6 +209,7 @@ impl PassPlanner {
             exemplars_max: if has_exemplars { EXEMPLAR_PER_SERIES } else { 0 },
             series_max: u32::try_from(series_max).unwrap_or(u32::MAX),
             sketches: true,
+            limits_joins: false,
             rare_exemplars_only: false,
             sample: None,
             from_samples: false,

@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use vivace_model::UnixNanos;
+use vivace_proto::internal::OriginFilter;
 use vivace_traceql::Grid;
 use vivace_traceql::ast::{Attribute, FieldExpr, Intrinsic, Pipeline};
 
@@ -29,10 +30,11 @@ pub struct Aggregate {
     /// results of the row groups that they cut are never used again.
     pub expects_few_groups: bool,
     /// Whether the counted calls of digests may answer, as for the service map. They know only whether a span is a root
-    /// and whether it has children, and of `http.url` only the origin, for client spans.
+    /// and whether it has children, and of `http.url` only the origin, for client spans. With this or
+    /// [`Self::origins`], spans are joined by the rule of [`vivace_traceql::joins`].
     pub accepts_calls: bool,
-    /// Whether extrapolated counts stay millionths, because several results are added up.
-    pub(super) in_millionths: bool,
+    /// Set if the groupings are these origins of errors, so that the counted errors of digests may answer.
+    pub origins: Option<OriginFilter>,
 }
 
 /// Which spans are grouped by what, and what is measured of each group.
@@ -40,7 +42,7 @@ pub struct Aggregate {
 pub(super) struct Grouping {
     /// The engine adds the caller's mask.
     pub(super) spans: Pipeline,
-    /// Empty: one group. Under a mask, [`Attribute::parent_service`] leaves out the spans without a visible parent.
+    /// Empty: one group. Under a mask, an attribute of the parent leaves out the spans without a visible parent.
     pub(super) by: Vec<Attribute>,
     pub(super) measures: Measures,
 }
@@ -81,7 +83,7 @@ impl Aggregate {
             job_groups_max: None,
             expects_few_groups: false,
             accepts_calls: false,
-            in_millionths: false,
+            origins: None,
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::iter::Sum;
 
-use vivace_model::{SpanId, TraceId, UnixNanos, Weight};
+use vivace_model::{SpanId, TraceId, UnixNanos};
 use vivace_proto::internal::Exemplar;
 
 /// Jobs return times as floats, which are exact only to this many nanoseconds.
@@ -11,37 +11,27 @@ const TIME_STEP: u64 = 1000;
 const EXEMPLAR_BYTES: usize = 2 * size_of::<Exemplar>();
 
 /// What was measured of some spans; other measures are zero or none. Durations are nanoseconds.
-// It is a protobuf message for the cache of periods.
-#[derive(Clone, prost::Message)]
+#[derive(Clone, Debug, Default)]
 pub struct Stats {
     /// The number of spans.
-    #[prost(uint64)]
     pub count: u64,
     /// The number of failed spans.
-    #[prost(uint64)]
     pub errors: u64,
     /// The sum of the measured attribute.
-    #[prost(double)]
     pub sum: f64,
     /// The minimum of the measured attribute.
-    #[prost(double, optional)]
     pub min: Option<f64>,
     /// The maximum of the measured attribute.
-    #[prost(double, optional)]
     pub max: Option<f64>,
     /// In the order of their durations.
-    #[prost(message, repeated)]
     pub(super) sketch: Vec<Bucket>,
-    #[prost(message, optional, boxed)]
     pub(super) exemplar: Option<Box<Exemplar>>,
 }
 
 /// The spans with one rounded duration.
-#[derive(Clone, Copy, prost::Message)]
+#[derive(Clone, Copy, Debug)]
 pub(super) struct Bucket {
-    #[prost(uint64)]
     pub(super) duration: u64,
-    #[prost(uint64)]
     pub(super) count: u64,
 }
 
@@ -69,6 +59,16 @@ impl Stats {
         }
     }
 
+    /// The minimum of the measured attribute; 0 if there is none.
+    pub fn min(&self) -> f64 {
+        self.min.unwrap_or_default()
+    }
+
+    /// The maximum of the measured attribute; 0 if there is none.
+    pub fn max(&self) -> f64 {
+        self.max.unwrap_or_default()
+    }
+
     /// Rounded durations, ascending, each with its number of spans.
     pub fn sketch(&self) -> impl Iterator<Item = (u64, u64)> + Clone {
         self.sketch.iter().map(|bucket| (bucket.duration, bucket.count))
@@ -92,22 +92,6 @@ impl Stats {
 
     fn exemplar_time(&self) -> Option<u64> {
         self.exemplar.as_ref().map(|exemplar| exemplar.time)
-    }
-
-    /// Rounds millionths to whole spans.
-    pub(super) fn round(&mut self) {
-        let unit = Weight::ONE.millionths();
-        let half = unit / 2;
-        self.count = self.count.saturating_add(half) / unit;
-        self.errors = self.errors.saturating_add(half) / unit;
-
-        // Each bucket takes over the remainder of the one before, so that they still add up to the count.
-        let mut remainder = half;
-        for bucket in &mut self.sketch {
-            let millionths = bucket.count.saturating_add(remainder);
-            bucket.count = millionths / unit;
-            remainder = millionths % unit;
-        }
     }
 
     /// The estimated bytes of memory, with the number of its interval.

@@ -342,7 +342,7 @@ impl<'a> JobRunner<'a> {
 
         // Only digests can tell how much is left to scan.
         if self.query.caller.dry_run.is_some() {
-            plan.jobs.retain(Work::reads_digests);
+            plan.jobs.retain(|work| work.reads_digests() && !work.is_tentative());
         }
 
         self.scheduler.add(number, plan.jobs);

@@ -1,151 +1,217 @@
-//! The access path of counted calls, which answer in place of full traces.
-//! Owns: which queries use calls, and what a querier must check before it counts an hour.
+//! The access path of the hourly count, which answers in place of full traces: with calls between services, with
+//! origins of errors, or with the times of the slowest traces.
+//! Owns: which queries use it, and what a querier must check before it counts an hour.
 //! Does not own: when an hour is valid (vivace-digest). The querier reports all other times as gaps, which are scanned.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
+use std::time::Duration;
 
 use vivace_api::plan::AccessPath;
 use vivace_digest::SectionKind;
-use vivace_digest::calls::{DIMENSIONS, Day, FAR_SLACK, Hour, OPEN_PAGE, SLACK, layer_for};
+use vivace_digest::calls::{
+    DIMENSIONS, Day, FAR_SLACK, Hour, PERIOD, Page, SLACK, dimensions_of, page_for, tests_only_dimensions,
+};
 use vivace_model::scan::TimeRange;
-use vivace_model::time_units::HOUR;
+use vivace_model::time_units::{HOUR, MINUTE};
 use vivace_model::{TenantId, UnixNanos};
 use vivace_proto::internal::search::Kind;
-use vivace_proto::internal::{Calls, CallsDay, CallsPage, DigestSection, Search, UncountedBlock};
+use vivace_proto::internal::{
+    Calls, CallsDay, CallsPage, DigestSection, DurationBounds, OriginFilter, Search, SeriesKind,
+    UncountedBlock,
+};
 use vivace_traceql::CompiledQuery;
 
 use super::estimate::spans_during;
-use super::planner::Planner;
+use super::planner::{Counted, Planner, SearchQuery};
 use super::reason::Reason;
 use super::references::{block_ref, recent_source};
 use super::rollups::require_dimensions;
-use super::work::{CallsRead, Plan, Work};
-use crate::view::PlannedPartition;
-use crate::{Caller, Config};
+use super::scope::{Window, widened};
+use super::work::{CallsRead, Plan, TracePart, TraceScan, Work};
 
 /// A shorter range is scanned: its two ends would cost about as much as all of it.
-const RANGE_MIN: u64 = 3 * HOUR;
+const RANGE_MIN: u64 = HOUR;
 /// With more times to check, the job would be too large a message.
 const CHECKED_TIMES_MAX: usize = 50_000;
 
-/// The layer of calls that answers a user's query: one that names the calling service.
-pub(super) fn layer_for_query(compiled: &CompiledQuery, search: &Search) -> Result<usize, Reason> {
-    let attributes = compiled.rollup_needs().map_or(&[][..], |needs| &needs.attributes);
-    if !attributes.iter().any(|attribute| attribute.parent) {
-        return Err(Reason::OtherKind);
-    }
+impl SearchQuery {
+    /// Decides what the hourly count has for a user's query: one for the slowest traces, or one that names the calling
+    /// service.
+    pub(super) fn suit_calls(&mut self, compiled: &CompiledQuery) {
+        let attributes = compiled.rollup_needs().map_or(&[][..], |needs| &needs.attributes);
 
-    layer(compiled, search, false)
-}
-
-/// The layer of calls that answers a query of the service map, which needs less detail of some attributes.
-pub(crate) fn layer_for_map(compiled: &CompiledQuery, search: &Search) -> Result<usize, Reason> {
-    layer(compiled, search, true)
-}
-
-fn layer(compiled: &CompiledQuery, search: &Search, is_map: bool) -> Result<usize, Reason> {
-    let Some(Kind::Series(kind)) = &search.kind else { return Err(Reason::OtherKind) };
-    let needs = compiled.rollup_needs().ok_or(Reason::OtherKind)?;
-
-    require_dimensions(&needs.attributes, &DIMENSIONS)?;
-    let layer = layer_for(needs, is_map).ok_or(Reason::OtherKind)?;
-
-    let is_at_hours = kind.step.is_multiple_of(HOUR) && kind.grid_start.is_multiple_of(HOUR);
-    if is_at_hours || kind.intervals == 1 { Ok(layer) } else { Err(Reason::Step) }
-}
-
-/// The tenant whose calls may answer. Calls know neither masks nor the traces of other tenants, and were counted with
-/// the default slacks.
-fn tenant_served<'a>(caller: &'a Caller, time: &Range<u64>, config: &Config) -> Result<&'a TenantId, Reason> {
-    if caller.is_masked() {
-        return Err(Reason::Mask);
-    }
-    let [tenant] = caller.tenants() else { return Err(Reason::Tenants) };
-
-    if time.end.saturating_sub(time.start) < RANGE_MIN {
-        return Err(Reason::ShortRange);
-    }
-    if config.trace_slack > SLACK || config.trace_slack_without_root > FAR_SLACK {
-        return Err(Reason::TraceSlack);
-    }
-
-    Ok(tenant)
-}
-
-/// The counted hours within a time whose sources are live.
-pub(crate) fn counted_hours(
-    partition: &PlannedPartition,
-    caller: &Caller,
-    time: &Range<u64>,
-    layer: usize,
-    config: &Config,
-) -> Result<Calls, Reason> {
-    let tenant = tenant_served(caller, time, config)?;
-    let whole_hours = time.start.div_ceil(HOUR)..time.end / HOUR;
-    let is_usable = |hour: &Hour| {
-        whole_hours.contains(&hour.number)
-            && !hour.pages[layer].is_empty()
-            && hour.sources.iter().all(|id| partition.is_live(*id))
-    };
-
-    let mut days = BTreeMap::new();
-    for (digest, section) in partition.sections(tenant, SectionKind::Calls) {
-        let Some(mut day) = Day::of(digest) else { continue };
-        day.hours.retain(is_usable);
-        if let Some(first) = day.hours.first() {
-            days.insert(first.number, (day, section));
+        if self.is_for_slowest() {
+            let is_decided = tests_only_dimensions(&compiled.condition());
+            self.suits.calls =
+                Ok(Counted::Durations { after_lookup: self.suits.index.is_ok() && !is_decided });
+        } else if attributes.iter().any(|attribute| attribute.parent) {
+            self.suits.calls = self.page_of_calls(compiled, false);
         }
     }
-    if days.is_empty() {
-        return Err(if config.digests_enabled { Reason::NoDigest } else { Reason::Disabled });
+
+    /// Lets calls answer a query of the service map, which needs less detail of some attributes.
+    pub(crate) fn accept_calls(&mut self, compiled: &CompiledQuery) {
+        // A mask may rule out calls, but must not change the rule.
+        self.limit_joins();
+        self.suits.calls = self.page_of_calls(compiled, true);
     }
 
-    // The querier checks that no span has arrived since an hour was counted, neither in blocks nor in recent data.
-    let mut calls = Calls { layer: layer as u32, recent: Some(recent_source(partition)), ..Calls::default() };
-    for block in partition.state.blocks(tenant, None) {
-        let times: Vec<_> = days.values().flat_map(|(day, _)| day.invalidation_ranges_in(&block)).collect();
-        if partition.reads(&block) && !times.is_empty() {
-            calls.uncounted.push(UncountedBlock { block: Some(block_ref(&block)), times });
+    /// Lets counted errors answer the query of error groups.
+    pub(crate) fn accept_errors(&mut self, filter: OriginFilter) {
+        self.limit_joins();
+
+        self.suits.calls = match series_kind(&self.search) {
+            // Unlike a later refusal, this one leaves the query to a sample.
+            _ if self.caller.is_masked() => Err(Reason::Mask),
+            Some(kind) if has_steps_of(kind, MINUTE) => Ok(Counted::Errors(filter)),
+            _ => Err(Reason::Step),
+        };
+    }
+
+    fn page_of_calls(&mut self, compiled: &CompiledQuery, is_map: bool) -> Result<Counted, Reason> {
+        let needs = compiled.rollup_needs().ok_or(Reason::OtherKind)?;
+        require_dimensions(&needs.attributes, &DIMENSIONS)?;
+        let page = page_for(needs, is_map).ok_or(Reason::OtherKind)?;
+
+        // The answer must not depend on whether the step and the range let calls be used.
+        self.limit_joins();
+
+        let period = if page == Page::Services { PERIOD } else { HOUR };
+        let is_at_periods = series_kind(&self.search).is_some_and(|kind| has_steps_of(kind, period));
+        if is_at_periods { Ok(Counted::Calls(page)) } else { Err(Reason::Step) }
+    }
+
+    /// Makes scans join spans as the hourly count does.
+    const fn limit_joins(&mut self) {
+        if let Some(Kind::Series(kind)) = &mut self.search.kind {
+            kind.limits_joins = true;
         }
     }
-    if calls.uncounted.iter().map(|block| block.times.len()).sum::<usize>() > CHECKED_TIMES_MAX {
-        return Err(Reason::LateSpans);
-    }
-
-    for (day, section) in days.into_values() {
-        calls.recent_ranges.extend(day.hours.iter().flat_map(Hour::invalidation_ranges));
-
-        // The pages say all that the querier needs of the header.
-        let section = Some(DigestSection { header: Default::default(), ..section });
-        let pages = day.hours.iter().map(|hour| page_of(hour, layer)).collect();
-        calls.days.push(CallsDay { section, pages });
-    }
-
-    Ok(calls)
 }
 
-fn page_of(hour: &Hour, layer: usize) -> CallsPage {
-    CallsPage {
-        hour: hour.number,
-        start: hour.pages[layer].start,
-        end: hour.pages[layer].end,
-        open_start: hour.pages[OPEN_PAGE].start,
-        open_end: hour.pages[OPEN_PAGE].end,
-    }
+const fn series_kind(search: &Search) -> Option<&SeriesKind> {
+    if let Some(Kind::Series(kind)) = &search.kind { Some(kind) } else { None }
+}
+
+/// Whether all borders between intervals are multiples of a period.
+const fn has_steps_of(kind: &SeriesKind, period: u64) -> bool {
+    kind.intervals == 1 || (kind.step.is_multiple_of(period) && kind.grid_start.is_multiple_of(period))
 }
 
 impl Planner<'_> {
     /// One job for all counted hours of the range.
     pub(super) fn calls_job(&self) -> Result<Work, Reason> {
-        let query = self.query;
-        let layer = query.suits.calls.clone()?;
-        let time = query.search.start..query.search.end;
-        let calls = counted_hours(self.partition, &query.caller, &time, layer, self.config)?;
+        let counted = self.query.suits.calls.as_ref().map_err(Reason::clone)?;
+        let tenant = self.tenant_with_calls()?;
+        let is_usable = |hour: &Hour| {
+            self.page_of(hour, counted).is_some() && hour.sources.iter().all(|id| self.partition.is_live(*id))
+        };
+
+        let mut days = BTreeMap::new();
+        for (digest, section) in self.partition.sections(tenant, SectionKind::Calls) {
+            let Some(mut day) = Day::of(digest) else { continue };
+            day.hours.retain(is_usable);
+            if let Some(first) = day.hours.first() {
+                days.insert(first.number, (day, section));
+            }
+        }
+        if days.is_empty() {
+            return Err(self.without_digest());
+        }
+
+        let mut calls = self.calls_without_hours();
+        calls.uncounted =
+            self.uncounted_blocks(tenant, &Vec::from_iter(days.values().map(|(day, _)| day)))?;
+        for (day, section) in days.into_values() {
+            calls.recent_ranges.extend(day.hours.iter().flat_map(Hour::invalidation_ranges));
+
+            // The pages say all that the querier needs of the header.
+            let section = Some(DigestSection { header: Default::default(), ..section });
+            let pages = day.hours.iter().filter_map(|hour| self.page_of(hour, counted)).collect();
+            calls.days.push(CallsDay { section, pages });
+        }
 
         let range = self.range();
-        let spans = self.blocks(&query.blocks).iter().map(|block| spans_during(block, &range)).sum();
-        Ok(Work::Calls(CallsRead { calls, spans }))
+        let spans = self.blocks(&self.query.blocks).iter().map(|block| spans_during(block, &range)).sum();
+        Ok(Work::Calls(CallsRead { calls, spans, duration_max: None }))
+    }
+
+    /// The tenant whose calls may answer. Calls know neither masks nor the traces of other tenants, and were counted
+    /// with the default slacks.
+    fn tenant_with_calls(&self) -> Result<&TenantId, Reason> {
+        let SearchQuery { caller, search, .. } = self.query;
+        if caller.is_masked() {
+            return Err(Reason::Mask);
+        }
+        let [tenant] = caller.tenants() else { return Err(Reason::Tenants) };
+
+        if search.end.saturating_sub(search.start) < RANGE_MIN {
+            return Err(Reason::ShortRange);
+        }
+        if self.config.trace_slack > SLACK || self.config.trace_slack_without_root > FAR_SLACK {
+            return Err(Reason::TraceSlack);
+        }
+
+        Ok(tenant)
+    }
+
+    fn calls_without_hours(&self) -> Calls {
+        let origins = match &self.query.suits.calls {
+            Ok(Counted::Errors(filter)) => Some(filter.clone()),
+            _ => None,
+        };
+        Calls { origins, recent: Some(recent_source(self.partition)), ..Calls::default() }
+    }
+
+    /// The blocks in which the querier checks that no span has arrived since an hour was counted.
+    fn uncounted_blocks(&self, tenant: &TenantId, days: &[&Day]) -> Result<Vec<UncountedBlock>, Reason> {
+        let mut uncounted = Vec::new();
+        for block in self.partition.state.blocks(tenant, None) {
+            let times: Vec<_> = days.iter().flat_map(|day| day.invalidation_ranges_in(&block)).collect();
+            if self.partition.reads(&block) && !times.is_empty() {
+                uncounted.push(UncountedBlock { block: Some(block_ref(&block)), times });
+            }
+        }
+
+        let checked_times: usize = uncounted.iter().map(|block| block.times.len()).sum();
+        if checked_times > CHECKED_TIMES_MAX { Err(Reason::LateSpans) } else { Ok(uncounted) }
+    }
+
+    /// The page of an hour that the search reads; none if the hour lacks it, or lies outside the range.
+    fn page_of(&self, hour: &Hour, counted: &Counted) -> Option<CallsPage> {
+        let time = hour.time();
+        let (page, range) = match counted {
+            Counted::Calls(Page::Services) if self.cuts(&time) => (Page::Periods, self.range()),
+            Counted::Calls(_) if self.cuts(&time) => return None,
+            Counted::Calls(page) => (*page, self.range()),
+            Counted::Errors(_) => (Page::Errors, self.range()),
+            Counted::Durations { .. } => (Page::Durations, widened(&self.range(), SLACK)),
+        };
+        if time.end <= range.start || range.end <= time.start {
+            return None;
+        }
+
+        let bytes = hour.page(page)?;
+        let open_bytes = hour.page(Page::Open).unwrap_or_default();
+        Some(CallsPage {
+            hour: hour.number,
+            start: bytes.start,
+            end: bytes.end,
+            open_start: open_bytes.start,
+            open_end: open_bytes.end,
+            dimensions: dimensions_of(page) as u32,
+            counted_end: time.end.0,
+        })
+    }
+
+    /// Whether a border of the range or of an interval lies within a time.
+    fn cuts(&self, time: &TimeRange) -> bool {
+        let range = self.range();
+        let has_several_intervals = series_kind(&self.query.search).is_some_and(|kind| {
+            let interval_of = |time: u64| time.checked_sub(kind.grid_start)?.checked_div(kind.step);
+            interval_of(time.start.0) != interval_of(time.end.0.saturating_sub(1))
+        });
+        time.start < range.start || range.end < time.end || has_several_intervals
     }
 
     /// Scans the gaps of calls. Without `gaps`, the querier has declined them, and the whole range is scanned.
@@ -155,6 +221,61 @@ impl Planner<'_> {
 
         let mut plan = Plan::of(gaps.into_iter().flat_map(|gap| self.scans_during(gap)).collect());
         plan.reject(AccessPath::Calls, reason);
+        plan
+    }
+
+    /// Scans the times of the slowest traces, each only if its bound shows that it is needed.
+    pub(super) fn after_duration_bounds(&self, read: &CallsRead, bounds: DurationBounds) -> Plan {
+        // The bounds of the times that were named have not been enough.
+        if read.duration_max.is_some() {
+            let mut plan = Plan::of(self.trace_scans(&self.query.blocks, None));
+            plan.reject(AccessPath::Calls, Reason::FewSlowMatches);
+            return plan;
+        }
+
+        // Bounds go by the starts of spans, but a search also finds the spans that began long before its range.
+        let start = self.range().start;
+        let mut plan =
+            Plan::of(vec![self.scan_for_slowest(start..start.after(Duration::from_nanos(1)), None)]);
+
+        for time in bounds.times {
+            let duration_max = time.duration_max.map(Duration::from_nanos);
+            plan.jobs.push(self.scan_for_slowest(UnixNanos(time.start)..UnixNanos(time.end), duration_max));
+        }
+
+        // The scan of all the rest follows a job without hours. So it counts, and may be refused, only if it is needed.
+        if let Some(rest_max) = bounds.rest_max {
+            let duration_max = Some(Duration::from_nanos(rest_max));
+            plan.jobs.push(Work::Calls(CallsRead {
+                calls: self.calls_without_hours(),
+                spans: 0.0,
+                duration_max,
+            }));
+        }
+
+        plan.reject(AccessPath::Calls, Reason::Gaps);
+        plan
+    }
+
+    fn scan_for_slowest(&self, time: TimeRange, duration_max: Option<Duration>) -> Work {
+        let blocks = self.blocks(&Window::Of(widened(&time, self.config.trace_slack)));
+        // Most of these scans never start, so their other blocks are listed only in the job.
+        Work::FullTraces(TraceScan {
+            blocks,
+            out_of_range: Vec::new(),
+            part: TracePart::Slowest { time, duration_max },
+        })
+    }
+
+    /// Lets the bounds of durations replace a scan of all traces that an index has not narrowed.
+    pub(super) fn with_duration_bounds(&self, mut plan: Plan) -> Plan {
+        let scans_all = matches!(plan.jobs[..], [Work::FullTraces(TraceScan { part: TracePart::All, .. })]);
+        if scans_all && self.query.suits.bounds_after_lookup() {
+            match self.calls_job() {
+                Ok(job) => return Plan::of(vec![job]),
+                Err(reason) => plan.reject(AccessPath::Calls, reason),
+            }
+        }
         plan
     }
 

@@ -77,7 +77,7 @@ impl Work {
 
     /// The share of a block that it scans.
     fn share(&self, block: &BlockMeta, window: &Window) -> f64 {
-        let in_range = match self.during() {
+        let in_range = match self.scanned_time() {
             Some(time) => share_during(block, time),
             None => share_in(block, window),
         };

@@ -52,13 +52,20 @@ impl Planner<'_> {
         match work {
             Work::Recent { .. } => Task::Spans(self.with_recent(Vec::new())),
             Work::Spans(scan) => Task::Spans(Sources { blocks: scanned_blocks(scan), ..Sources::default() }),
-            Work::FullTraces(scan) => Task::FullTraces(FullTraceScan {
-                sources: self.with_recent(whole_blocks(&scan.blocks)),
-                near: self.near(work),
-                out_of_range: Some(out_of_range_blocks(self.partition, &scan.out_of_range, self.rule)),
-                seeds: self.seeds(scan),
-                may_split: self.may_split,
-            }),
+            Work::FullTraces(scan) => {
+                let is_for_a_time = matches!(scan.part, TracePart::Slowest { .. });
+                let other_blocks = is_for_a_time.then(|| self.other_blocks(&Window::Any, &scan.blocks));
+                let other_blocks = other_blocks.as_ref().unwrap_or(&scan.out_of_range);
+
+                Task::FullTraces(FullTraceScan {
+                    sources: self.with_recent(whole_blocks(&scan.blocks)),
+                    near: self.near(work),
+                    out_of_range: Some(out_of_range_blocks(self.partition, other_blocks, self.rule)),
+                    seeds: self.seeds(scan),
+                    // Subjobs would have all traces of the blocks.
+                    may_split: self.may_split && !is_for_a_time,
+                })
+            }
             Work::Subjob(planned) => Task::Subjob(Subjob {
                 blocks: planned.subjob.blocks.clone(),
                 subset: planned.subjob.subset.clone().unwrap_or_default(),
@@ -98,7 +105,7 @@ impl Planner<'_> {
 
     /// The time in which all spans of full traces are read; none: any time.
     fn near(&self, work: &Work) -> Option<TimeRange> {
-        let window = work.during().cloned().map_or_else(|| self.query.blocks.clone(), Window::Of);
+        let window = work.scanned_time().cloned().map_or_else(|| self.query.blocks.clone(), Window::Of);
         match window.widened(self.config.trace_slack) {
             Window::Of(time) if self.query.full_traces => Some(time),
             _ => None,
@@ -108,6 +115,7 @@ impl Planner<'_> {
     fn seeds(&self, scan: &TraceScan) -> TraceSeeds {
         match &scan.part {
             TracePart::All | TracePart::During(_) => TraceSeeds::All,
+            TracePart::Slowest { time, .. } => TraceSeeds::During(time.clone()),
             TracePart::Window(window) => TraceSeeds::Window(*window),
             TracePart::Rare(remaining) => {
                 let all_blocks = scan.blocks.iter().chain(&scan.out_of_range);

@@ -6,11 +6,12 @@ use std::sync::Arc;
 
 use vivace_api::plan::AccessPath;
 use vivace_digest::SectionKind;
+use vivace_digest::calls::Page;
 use vivace_ledger::BlockMeta;
 use vivace_model::reach::ReachRule;
 use vivace_model::{TenantId, UnixNanos};
-use vivace_proto::internal::Search;
 use vivace_proto::internal::search::Kind;
+use vivace_proto::internal::{OriginFilter, Search};
 use vivace_traceql::{LocalDays, TraceOrder};
 
 use super::reason::{Reason, Rejection};
@@ -38,8 +39,7 @@ pub(crate) struct SearchQuery {
 /// Which access paths suit a query, whatever is stored.
 #[derive(Clone, Debug)]
 pub(crate) struct Suitability {
-    /// The layer of calls that has all its attributes.
-    pub(crate) calls: Result<usize, Reason>,
+    pub(crate) calls: Result<Counted, Reason>,
     /// The formats of rollups that have all its attributes, and suit its step.
     pub(crate) rollups: Result<Vec<RollupFormat>, Reason>,
     pub(crate) names: Result<(), Reason>,
@@ -53,6 +53,19 @@ pub(crate) struct RollupFormat {
     pub(crate) kind: SectionKind,
     /// The shortest period that it has for the query; nanoseconds.
     pub(crate) period: u64,
+}
+
+/// What the hourly count of full traces has for a query.
+#[derive(Clone, Debug)]
+pub(crate) enum Counted {
+    /// Calls, in the page that has all its attributes.
+    Calls(Page),
+    Errors(OriginFilter),
+    /// Bounds of the durations of traces.
+    Durations {
+        /// Whether an index is asked first, because the query has a condition that the bounds do not know.
+        after_lookup: bool,
+    },
 }
 
 /// Plans the jobs of one partition.
@@ -103,6 +116,10 @@ impl Suitability {
     /// Whether no path suits the query, so that it scans.
     pub(crate) const fn is_none(&self) -> bool {
         self.calls.is_err() && self.rollups.is_err() && self.names.is_err() && self.index.is_err()
+    }
+
+    pub(super) const fn bounds_after_lookup(&self) -> bool {
+        matches!(self.calls, Ok(Counted::Durations { after_lookup: true }))
     }
 
     /// The paths that do not suit the query, although they serve its kind.

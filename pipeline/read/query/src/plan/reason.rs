@@ -57,6 +57,8 @@ pub(crate) enum Reason {
     LateSpans,
     /// The digest has no answer for some times.
     Gaps,
+    /// Too few of the slowest traces match.
+    FewSlowMatches,
     /// Most row groups may meet the condition.
     CommonValue,
     /// The querier could not use the digest.
@@ -93,6 +95,7 @@ impl Reason {
             Self::NoDigest => "no_digest",
             Self::LateSpans => "late_spans",
             Self::Gaps => "gaps",
+            Self::FewSlowMatches => "few_slow_matches",
             Self::CommonValue => "common_value",
             Self::Declined => "declined",
         }

@@ -8,8 +8,10 @@ use std::fs;
 
 use vivace_job::Task;
 use vivace_model::reach::{Extent, Reach};
-use vivace_model::time_units::{HOUR, MINUTE};
-use vivace_proto::internal::{RemainingRowGroups, SampleRate, ScanBlock, Subjob};
+use vivace_model::time_units::{HOUR, MINUTE, SECOND};
+use vivace_proto::internal::{
+    BoundedTime, DurationBounds, RemainingRowGroups, SampleRate, ScanBlock, Subjob,
+};
 use vivace_traceql::ast::Attribute;
 use vivace_traceql::{TraceOrder, parse_lenient_filter};
 
@@ -88,11 +90,20 @@ fn looked_up(lookup: &work::IndexLookup, matches: Matches) -> FollowUp {
     FollowUp::RowGroups(digests)
 }
 
+/// The last hour is not counted, and two seconds before it have the slowest traces.
+fn duration_bounds() -> DurationBounds {
+    let second = |start, duration| BoundedTime { start, end: start + SECOND, duration_max: Some(duration) };
+    let last_hour = BoundedTime { start: NOW.0 - HOUR, end: NOW.0, duration_max: None };
+    let times = vec![last_hour, second(NOW.0 - 2 * HOUR, 9 * SECOND), second(NOW.0 - 9 * HOUR, 8 * SECOND)];
+    DurationBounds { times, rest_max: Some(SECOND) }
+}
+
 /// What a querier answers to a job of digests that are in order.
 fn follow_up(query: &SearchQuery, work: &Work, matches: Matches) -> Option<FollowUp> {
     match work {
         Work::Lookup(lookup) => Some(looked_up(lookup, matches)),
         Work::Rollups(_) | Work::Samples(_) => Some(FollowUp::Gaps(Vec::new())),
+        Work::Calls(_) if query.is_for_slowest() => Some(FollowUp::DurationBounds(duration_bounds())),
         Work::Calls(_) => {
             Some(FollowUp::Gaps(Vec::from([UnixNanos(NOW.0 - HOUR)..UnixNanos(query.search.end)])))
         }
@@ -200,6 +211,13 @@ fn digest_questions() -> Vec<(&'static str, SearchQuery)> {
         ("callers by the hour", series(CALLERS, WEEK, HOUR)),
         ("callers, default step", series(CALLERS, WEEK, 0)),
         ("callers of two hours", series(CALLERS, 2 * HOUR, HOUR)),
+        ("callers by the minute", series(CALLERS, 2 * HOUR, MINUTE)),
+        ("the slowest traces", search("{ }", MONTH, TraceOrder::Slowest)),
+        (
+            "the slowest of a service",
+            search("{ resource.service.name = \"cart\" }", MONTH, TraceOrder::Slowest),
+        ),
+        ("the slowest of a route", search("{ span.http.route = \"/cart\" }", MONTH, TraceOrder::Slowest)),
     ]
 }
 
@@ -227,7 +245,7 @@ fn scan_questions() -> Vec<(&'static str, SearchQuery)> {
         ("the newest traces", newest("{ }", MONTH)),
         ("the newest long traces", newest("{ traceDuration > 5s }", MONTH)),
         ("a URL by a pattern", newest("{ span.url.path =~ \".*/777\" }", MONTH)),
-        ("the slowest traces", search("{ }", MONTH, TraceOrder::Slowest)),
+        ("the slowest traces of half an hour", search("{ }", 30 * MINUTE, TraceOrder::Slowest)),
     ]
 }
 
@@ -381,12 +399,34 @@ fn calls_do_not_answer_a_caller_with_a_mask() {
 }
 
 #[test]
+fn all_traces_are_scanned_for_the_slowest_only_after_the_times_with_greater_bounds() {
+    let month = Month::new();
+    let query = search("{ }", MONTH, TraceOrder::Slowest);
+    let planner = month.planner(&query);
+
+    let calls = planner.plan().jobs.remove(0);
+    let mut jobs = planner.follow(&calls, FollowUp::DurationBounds(duration_bounds())).unwrap().jobs;
+    assert_eq!(count_kinds(&jobs), "2 full traces, 2 tentative full traces, 1 tentative calls");
+
+    // A job for one second still returns the matching spans of all the range.
+    assert_eq!(planner.job(&jobs[2], 20).search, planner.job(&calls, 20).search);
+
+    let rest = jobs.pop().unwrap();
+    assert_eq!(rest.priority(), Priority::Duration(std::time::Duration::from_secs(1)));
+    let plan = planner.follow(&rest, FollowUp::DurationBounds(DurationBounds::default())).unwrap();
+    assert_eq!(count_kinds(&plan.jobs), "1 full traces");
+}
+
+#[test]
 fn subjobs_go_by_their_starts_or_by_their_durations() {
     let month = Month::new();
 
     for (query, expected) in [
         (series("{ } | rate() by (rootName)", DAY, HOUR), Priority::Start(UnixNanos(90))),
-        (search("{ }", DAY, TraceOrder::Slowest), Priority::Duration(std::time::Duration::from_nanos(80))),
+        (
+            search("{ }", 30 * MINUTE, TraceOrder::Slowest),
+            Priority::Duration(std::time::Duration::from_nanos(80)),
+        ),
     ] {
         let planner = month.planner(&query);
         let parent = planner.plan().jobs.remove(0);

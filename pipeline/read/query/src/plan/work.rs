@@ -93,6 +93,12 @@ pub(super) enum TracePart {
     Window(StartWindow),
     /// Those with a span in the few row groups that an index has left.
     Rare(Arc<RowGroups>),
+    /// For the slowest traces: those that ran during this time, with their matching spans in all of the range.
+    Slowest {
+        time: TimeRange,
+        /// It is needed only for traces of up to this duration; none: of any.
+        duration_max: Option<Duration>,
+    },
 }
 
 /// Scans the full traces that another job has left.
@@ -114,12 +120,14 @@ pub(crate) struct RollupRead {
     pub(super) blocks: Blocks,
 }
 
-/// Counts the calls of the hours that have them.
+/// Reads the hours that are counted.
 #[derive(Clone, Debug)]
 pub(crate) struct CallsRead {
     pub(super) calls: Calls,
     /// About the spans of the whole range.
     pub(super) spans: f64,
+    /// Set if it only leads to a scan for the slowest traces, which is needed for traces of up to this duration.
+    pub(super) duration_max: Option<Duration>,
 }
 
 /// Scans the stored samples of digests.
@@ -192,6 +200,11 @@ impl Priority {
 impl Work {
     pub(crate) fn priority(&self) -> Priority {
         match self {
+            Self::FullTraces(TraceScan {
+                part: TracePart::Slowest { duration_max: Some(duration), .. },
+                ..
+            })
+            | Self::Calls(CallsRead { duration_max: Some(duration), .. }) => Priority::Duration(*duration),
             Self::Recent { during: Some(time) }
             | Self::Spans(SpanScan { part: SpanPart::During(time), .. })
             | Self::FullTraces(TraceScan { part: TracePart::During(time), .. })
@@ -216,6 +229,8 @@ impl Work {
         match self {
             Self::FullTraces(TraceScan { part: TracePart::Window(window), .. }) => window.last < u64::MAX,
             Self::Subjob(planned) => planned.subjob.duration_max.is_some(),
+            Self::FullTraces(TraceScan { part: TracePart::Slowest { duration_max, .. }, .. })
+            | Self::Calls(CallsRead { duration_max, .. }) => duration_max.is_some(),
             _ => false,
         }
     }
@@ -263,6 +278,14 @@ impl Work {
             | Self::Fetch { time, .. } => Some(time),
             Self::Subjob(subjob) => subjob.during.as_ref(),
             _ => None,
+        }
+    }
+
+    /// The time in which it finds its spans or traces, if that is not the whole range.
+    pub(super) fn scanned_time(&self) -> Option<&TimeRange> {
+        match self {
+            Self::FullTraces(TraceScan { part: TracePart::Slowest { time, .. }, .. }) => Some(time),
+            _ => self.during(),
         }
     }
 

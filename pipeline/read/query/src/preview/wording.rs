@@ -101,7 +101,7 @@ fn reason(Rejection { path, reason }: &Rejection) -> String {
             "the weights of sampled spans come from attributes that rollups lack".into()
         }
         Reason::Step if *path == AccessPath::Calls => {
-            "calls are counted by the hour, and the step cuts hours".into()
+            "the step cuts the periods in which calls are counted".into()
         }
         Reason::Step => "rollups are by the minute, and the step cuts too many minutes".into(),
         Reason::ShortRange => format!("{source} would save little in so short a time range"),
@@ -113,10 +113,11 @@ fn reason(Rejection { path, reason }: &Rejection) -> String {
         Reason::Disabled => "digests are turned off".into(),
         Reason::NoDigest => format!("the compactor has yet to make {source} of some blocks"),
         Reason::LateSpans => "too many late spans may have changed the counted calls".into(),
-        Reason::Gaps if *path == AccessPath::Calls => "the calls of some hours are not counted".into(),
+        Reason::Gaps if *path == AccessPath::Calls => "the calls of some times are not counted".into(),
         Reason::Gaps => {
             "the rollups of some hours are too coarse for the range or the step, or lack values".into()
         }
+        Reason::FewSlowMatches => "too few of the slowest traces match".into(),
         Reason::CommonValue => "the index finds possible matches in many row groups".into(),
         Reason::Declined if source == "indexes" => {
             "some indexes found too many row groups, or were unreadable".into()
@@ -139,7 +140,9 @@ pub(super) fn advice(Rejection { path, reason }: &Rejection, sample_helps: bool)
         }
         (_, Reason::FullTraces | Reason::Comparison) if !sample_helps => return None,
         (_, Reason::FullTraces | Reason::Comparison) => "Add `with(sample=true)` for an estimate.",
-        (AccessPath::Calls, Reason::Step) => "Use a step of whole hours.",
+        (AccessPath::Calls, Reason::Step) => {
+            "Use a multiple of five minutes as the step, or of an hour with span names."
+        }
         (_, Reason::Step) => "Use a step of whole minutes.",
         (AccessPath::Rollups, Reason::Gaps) => "Rollups fit best if the range and the step are whole hours.",
         (_, Reason::Filter) => "Look the values up without a filter.",

@@ -57,18 +57,13 @@ impl ShardTraces {
     }
 
     /// Adds the traces that a job has found.
-    pub(super) fn add_traces(&mut self, mut found: FoundTraces, are_full_traces: bool) {
+    pub(super) fn add_traces(&mut self, found: FoundTraces, are_full_traces: bool) {
         if found.more {
             let last = found.traces.last().map(|last| SortKey::of(self.order, last));
             self.cut_at = self.cut_at.max(last);
         }
 
-        // The jobs of several windows may find the same full trace.
-        if are_full_traces {
-            found.traces.retain(|trace| !self.merger.contains(&trace.trace_id));
-        }
-
-        self.merger.add(found);
+        if are_full_traces { self.merger.add_full(found) } else { self.merger.add(found) }
     }
 
     /// A full merger drops traces, but none that comes before the last one that it has.

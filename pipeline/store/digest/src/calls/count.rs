@@ -1,50 +1,46 @@
-//! Counts the calls of consecutive hours.
-//! Guarantee: a trace that is in several row groups is assembled as a search assembles it, so each span counts once.
+//! Counts the spans that started in a time: reads its traces, and assembles those that are in several row groups.
+//! Does not own: what is counted of them (`tally`).
+//! Guarantee: a trace is assembled as a search assembles it, so each span counts once.
 
 use std::collections::BTreeSet;
-use std::ops::Range;
+use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::TimestampNanosecondType;
-use bytes::Bytes;
 use vivace_block::merge_ranges;
-use vivace_model::scan::TraceRuns;
+use vivace_model::scan::{TimeRange, TraceRuns};
 use vivace_model::schema::START_TIME;
 use vivace_model::time_units::HOUR;
 use vivace_model::{BlockId, UnixNanos};
 use vivace_spans::{ASSEMBLE_COLUMNS, assemble, numbers};
-use vivace_traceql::rollup::Rollup;
 
 use super::day::HourWithPages;
 use super::error::CountError;
-use super::fragments::{FoundRowGroup, Fragments, TenantBlocks};
-use super::hour::{FAR_SLACK, Hour, LogPosition, SLACK};
-use super::table::{Counts, columns};
-use crate::rollups::page;
+use super::fragments::{FoundRowGroup, Fragments, GroupTraces, TenantBlocks};
+use super::hour::{FAR_SLACK, LogPosition, MARGIN, widened};
+use super::tally::Tally;
+use super::{errors, table};
 
 /// About the memory of a row that is assembled.
 const ROW_BYTES: usize = 512;
 
-/// Counts these hours, by their numbers since 1970. It fails if that takes more than about `bytes_max` of memory.
+/// Counts a time of whole periods, and returns its hours. If it begins within an hour, `earlier` has the start of that
+/// hour. It fails if that takes more than about `bytes_max` of memory.
 pub(super) async fn count(
     blocks: &TenantBlocks<'_>,
-    hours: Range<u64>,
+    time: TimeRange,
+    earlier: Option<HourWithPages>,
     bytes_max: usize,
     now: UnixNanos,
 ) -> Result<Vec<HourWithPages>, CountError> {
-    // Half of the memory is for trace ids, a quarter for rows, and a quarter for counts.
-    let fragments = Fragments::find(blocks, &hours, bytes_max / 2).await?;
-    let mut counter = Counter {
-        fragments,
-        counts: Counts::new(hours),
-        assembled_from: BTreeSet::new(),
-        bytes_max: bytes_max / 4,
-    };
+    // A quarter of the memory is for trace ids, a quarter for rows, and half for the counts.
+    let fragments = Fragments::find(blocks, &time, bytes_max / 4).await?;
+    let tally = vivace_compute::run(move || Tally::new(time, earlier, bytes_max / 2)).await;
+    let mut counter =
+        Counter { fragments, tally, assembled_from: BTreeSet::new(), row_bytes_max: bytes_max / 4 };
 
     for group in 0..counter.fragments.groups.len() {
-        if counter.fragments.groups[group].overlaps_hours {
-            counter = counter.add_unsplit_traces(group).await?;
-        }
+        counter = counter.add_unsplit_traces(group).await?;
     }
 
     let (chunks, mut counter) =
@@ -60,83 +56,78 @@ pub(super) async fn count(
 /// The state of [`count`]. Its async methods take it by value, because it moves to a compute thread and back.
 struct Counter {
     fragments: Fragments,
-    counts: Counts,
+    tally: Tally,
     /// Pairs of an hour and a block with a fragment of one of the hour's assembled traces.
     assembled_from: BTreeSet<(u64, BlockId)>,
-    /// The limit of the memory for rows. The counts have the same limit.
-    bytes_max: usize,
-}
-
-/// What the row groups have of one split trace.
-#[derive(Clone, Copy, Default)]
-struct SplitTrace {
-    /// Whether one of its row groups may have spans that started in the hours.
-    overlaps_hours: bool,
-    /// About the memory that assembling it takes.
-    bytes: usize,
+    row_bytes_max: usize,
 }
 
 impl Counter {
     /// Counts the traces that lie in this row group alone. They need not be assembled.
     async fn add_unsplit_traces(mut self, group: usize) -> Result<Self, CountError> {
-        let FoundRowGroup { scan, number, .. } = &self.fragments.groups[group];
-        let batch = scan.columns(*number, &columns(), None).await?;
+        let FoundRowGroup { scan, number, traces, .. } = &self.fragments.groups[group];
+        let GroupTraces::All(runs) = traces else { return Ok(self) };
+        let runs = Arc::clone(runs);
+        let scan = scan.clone();
+        let number = *number;
 
-        vivace_compute::run(move || {
-            let runs = &self.fragments.groups[group].runs;
-            let mut unsplit_traces = Vec::new();
-            for (trace, id) in (0..).zip(runs.ids()) {
-                if !self.fragments.is_split(id) {
-                    unsplit_traces.push(trace);
-                }
-            }
+        let batch = scan.columns(number, &table::columns(), None).await?;
+        let add_spans = move || {
+            let is_unsplit = |trace: &usize| !self.fragments.is_split(&runs.ids()[*trace]);
+            let traces: Vec<usize> = (0..runs.len()).filter(is_unsplit).collect();
+            let failed = self.tally.add(&batch, &runs, &traces)?;
 
-            self.counts.add(&batch, runs, &unsplit_traces)?;
-            self.check_memory(self.counts.bytes())?;
-            Ok(self)
-        })
-        .await
+            let rows = merge_ranges(failed.iter().map(|trace| runs.rows_of(*trace)));
+            let with_lengths = failed.iter().map(|trace| (&runs.ids()[*trace], runs.rows_of(*trace).len()));
+            Ok::<_, CountError>((self, rows, TraceRuns::of_runs(with_lengths)))
+        };
+        let (mut counter, failed_rows, failed_traces) = vivace_compute::run(add_spans).await?;
+        if failed_rows.is_empty() {
+            return Ok(counter);
+        }
+
+        // Few traces fail, so messages and events are read only for these.
+        let batch = scan.columns(number, &errors::COLUMNS, Some(&failed_rows)).await?;
+        vivace_compute::run(move || counter.tally.add_errors(&batch, &failed_traces).map(|()| counter)).await
     }
 
-    /// The split traces that may have spans of the hours, in chunks whose rows fit into memory.
+    /// The split traces, in chunks whose rows fit into memory.
     fn chunks_of_split_traces(&self) -> Result<Vec<Vec<[u8; 16]>>, CountError> {
-        let Fragments { groups, split_traces: ids, .. } = &self.fragments;
+        let ids = self.fragments.split_traces();
 
-        let mut traces = vec![SplitTrace::default(); ids.len()];
-        for group in groups {
-            for fragment in group.fragments_of(ids) {
-                let trace = &mut traces[fragment.id_index];
-                trace.overlaps_hours |= group.overlaps_hours;
-                trace.bytes += fragment.rows.len() * ROW_BYTES;
+        let mut sizes = vec![0; ids.len()];
+        for group in &self.fragments.groups {
+            for fragment in group.traces.fragments_of(&ids) {
+                sizes[fragment.id_index] += fragment.rows.len() * ROW_BYTES;
             }
         }
 
         let mut chunks = Vec::new();
         let mut bytes_left_in_chunk = 0;
-        for (id, trace) in ids.iter().zip(traces) {
-            if !trace.overlaps_hours {
-                continue;
+        for (id, bytes) in ids.into_iter().zip(sizes) {
+            if bytes > self.row_bytes_max {
+                return Err(CountError::TooLarge(self.row_bytes_max));
             }
-            self.check_memory(trace.bytes)?;
 
-            if trace.bytes > bytes_left_in_chunk {
+            if bytes > bytes_left_in_chunk {
                 chunks.push(Vec::new());
-                bytes_left_in_chunk = self.bytes_max;
+                bytes_left_in_chunk = self.row_bytes_max;
             }
-            chunks.last_mut().expect("the first trace begins a chunk").push(*id);
-            bytes_left_in_chunk -= trace.bytes;
+            chunks.last_mut().expect("the first trace begins a chunk").push(id);
+            bytes_left_in_chunk -= bytes;
         }
         Ok(chunks)
     }
 
     /// Reads the fragments of these traces, assembles them, and counts them.
     async fn add_split_traces(mut self, ids: Vec<[u8; 16]>) -> Result<Self, CountError> {
-        let mut projection = columns();
+        let mut projection = table::columns();
+        projection.merge(&errors::COLUMNS);
         projection.fixed.extend(ASSEMBLE_COLUMNS);
 
         let mut batches = Vec::new();
         for group in &self.fragments.groups {
-            let rows = merge_ranges(group.fragments_of(&ids).map(|fragment| fragment.rows));
+            let rows = merge_ranges(group.traces.fragments_of(&ids).map(|fragment| fragment.rows));
             if rows.is_empty() {
                 continue;
             }
@@ -151,9 +142,11 @@ impl Counter {
             let (assembled, runs) = assemble(&inputs)?;
             self.record_sources(&assembled, &runs)?;
 
-            let all_traces: Vec<u32> = (0..runs.len() as u32).collect();
-            self.counts.add(&assembled, &runs, &all_traces)?;
-            self.check_memory(self.counts.bytes())?;
+            let all_traces: Vec<usize> = (0..runs.len()).collect();
+            let failed = self.tally.add(&assembled, &runs, &all_traces)?;
+            if !failed.is_empty() {
+                self.tally.add_errors(&assembled, &runs)?;
+            }
             Ok(self)
         })
         .await
@@ -164,7 +157,7 @@ impl Counter {
         let starts = numbers::<TimestampNanosecondType>(assembled, START_TIME)?;
 
         for group in &self.fragments.groups {
-            for fragment in group.fragments_of(runs.ids()) {
+            for fragment in group.traces.fragments_of(runs.ids()) {
                 for row in runs.rows_of(fragment.id_index) {
                     let hour = starts[row].cast_unsigned() / HOUR;
                     self.assembled_from.insert((hour, group.block));
@@ -174,43 +167,18 @@ impl Counter {
         Ok(())
     }
 
-    const fn check_memory(&self, bytes: usize) -> Result<(), CountError> {
-        if bytes > self.bytes_max {
-            return Err(CountError::TooLarge(self.bytes_max));
-        }
-        Ok(())
-    }
-
     /// Encodes the pages of each hour, and records what they were counted from.
     fn finish(self, counted_until: LogPosition, now: UnixNanos) -> Result<Vec<HourWithPages>, CountError> {
-        let mut hours = Vec::new();
-        for (number, counts) in self.counts.by_hour {
-            let mut hour = Hour {
-                number,
-                counted_until,
-                has_orphans: counts.has_orphans,
-                unanswered_until: UnixNanos(counts.unanswered_until),
-                recount_at: counts.open_traces.is_sample.then(|| now.after(FAR_SLACK)),
-                ..Hour::default()
-            };
+        let mut hours = self.tally.finish(now.after(FAR_SLACK))?;
 
-            let of_hour = self.assembled_from.iter().filter(|(source_hour, _)| *source_hour == number);
-            hour.sources.extend(of_hour.map(|(_, block)| *block));
-            hour.sources.extend(self.fragments.blocks_active_during(hour.time_with_slack(SLACK)));
+        for HourWithPages { hour, .. } in &mut hours {
+            hour.counted_until = counted_until;
 
-            let open_page = counts.open_traces.encode();
-            let rollups = counts.finish();
-            let pages = [encode_page(rollups.by_service)?, encode_page(rollups.by_operation)?, open_page];
-            hours.push(HourWithPages { hour, pages });
+            let of_hour = self.assembled_from.iter().filter(|(number, _)| *number == hour.number);
+            let mut sources: Vec<_> = of_hour.map(|(_, block)| *block).collect();
+            sources.extend(self.fragments.blocks_with_starts_during(widened(&hour.time(), MARGIN)));
+            hour.sources.extend(sources);
         }
         Ok(hours)
-    }
-}
-
-/// The page of a layer. It is empty if the hour does not keep that layer.
-fn encode_page(rollup: Option<Rollup>) -> Result<Bytes, CountError> {
-    match rollup {
-        Some(rollup) => Ok(page::encode(&rollup)?.into()),
-        None => Ok(Bytes::new()),
     }
 }

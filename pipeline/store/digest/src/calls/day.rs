@@ -1,4 +1,4 @@
-//! The section of calls: a page for each hour of a day and each layer, and a header that says what they depend on.
+//! The section of calls: the pages of each hour of a day, and a header that says what they depend on.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -8,11 +8,8 @@ use prost::Message;
 use vivace_ledger::BlockMeta;
 use vivace_model::{BlockId, UnixNanos};
 use vivace_proto::internal::InvalidationRange;
-use vivace_traceql::rollup::Rollup;
 
-use super::hour::{FAR_SLACK, Hour, LogPosition, PAGES_PER_HOUR, time_of_hours};
-use super::table::LAYERS;
-use crate::rollups::page;
+use super::hour::{FAR_SLACK, Hour, LogPosition, PAGES_PER_HOUR, Page, time_of_hours, widened};
 use crate::{DigestError, DigestFolder, DigestId, DigestMeta, SectionKind, SectionReader};
 
 pub(super) const HOURS_PER_DAY: u64 = 24;
@@ -30,7 +27,7 @@ pub struct Day {
 }
 
 /// An hour with the bytes of its pages. A page that it lacks is empty.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct HourWithPages {
     pub(super) hour: Hour,
     pub(super) pages: [Bytes; PAGES_PER_HOUR],
@@ -62,8 +59,8 @@ struct HourHeader {
     incarnation: u32,
     #[prost(uint64, tag = "4")]
     offset: u64,
-    #[prost(bool, tag = "5")]
-    has_orphans: bool,
+    #[prost(uint32, tag = "5")]
+    minutes: u32,
     /// The start and the end of each page.
     #[prost(uint64, repeated, tag = "6")]
     pages: Vec<u64>,
@@ -71,9 +68,7 @@ struct HourHeader {
     invalidations: u32,
     #[prost(uint64, optional, tag = "8")]
     count_at: Option<u64>,
-    #[prost(uint64, tag = "9")]
-    unanswered_until: u64,
-    #[prost(uint64, optional, tag = "10")]
+    #[prost(uint64, optional, tag = "9")]
     recount_at: Option<u64>,
 }
 
@@ -94,10 +89,10 @@ impl Day {
         })
     }
 
-    /// The invalidation ranges that the spans of a live block must be checked against: a span that ran during one of
-    /// them makes its hour stale. There are none if the block's metadata or an earlier check rule that out.
+    /// The invalidation ranges that the spans of a live block must be checked against: a span that started during one
+    /// of them makes its hour stale. There are none if the block's metadata or an earlier check rule that out.
     pub fn invalidation_ranges_in(&self, block: &BlockMeta) -> impl Iterator<Item = InvalidationRange> {
-        let is_near = block.overlaps(&time_of_hours(&self.all_hours(), FAR_SLACK));
+        let is_near = block.overlaps(&widened(&time_of_hours(&self.all_hours()), FAR_SLACK));
         let needs_check = is_near && !self.checked_blocks.contains(&block.id);
 
         let hours = if needs_check { self.hours.as_slice() } else { &[] };
@@ -143,7 +138,7 @@ impl Day {
         let mut hour_headers: Vec<_> =
             hours.iter().map(|entry| HourHeader::new(&entry.hour, &blocks)).collect();
 
-        // The pages of a layer are neighbours, so that one request reads them.
+        // The pages of a kind are neighbours, so that one request reads them.
         let mut writer = folder.writer(id, blocks);
         for page in 0..PAGES_PER_HOUR {
             for (hour_header, entry) in hour_headers.iter_mut().zip(hours) {
@@ -168,6 +163,10 @@ impl HourWithPages {
         Self { hour, pages: Default::default() }
     }
 
+    pub(super) const fn page(&self, page: Page) -> &Bytes {
+        &self.pages[page as usize]
+    }
+
     /// See [`Hour::pending`].
     pub(super) fn pending(number: u64, count_at: UnixNanos) -> Self {
         Self::without_pages(Hour::pending(number, count_at))
@@ -183,11 +182,10 @@ impl HourHeader {
             sources: hour.sources.iter().map(position_of).collect(),
             incarnation: hour.counted_until.incarnation,
             offset: hour.counted_until.offset,
-            has_orphans: hour.has_orphans,
+            minutes: hour.minutes,
             pages: Vec::new(),
             invalidations: hour.invalidations,
             count_at: hour.count_at.map(|time| time.0),
-            unanswered_until: hour.unanswered_until.0,
             recount_at: hour.recount_at.map(|time| time.0),
         }
     }
@@ -207,17 +205,10 @@ impl HourHeader {
             sources: sources.collect::<Option<_>>()?,
             pages,
             counted_until: LogPosition { incarnation: self.incarnation, offset: self.offset },
-            has_orphans: self.has_orphans,
-            unanswered_until: UnixNanos(self.unanswered_until),
+            minutes: self.minutes,
             count_at: self.count_at.map(UnixNanos),
             recount_at: self.recount_at.map(UnixNanos),
             invalidations: self.invalidations,
         })
     }
-}
-
-/// Decodes a page of a layer; none if it is invalid.
-#[must_use]
-pub fn decode(page: &[u8], layer: usize) -> Option<Rollup> {
-    page::decode(page, LAYERS.get(layer)?.dimensions)
 }

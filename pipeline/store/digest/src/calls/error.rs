@@ -13,4 +13,6 @@ pub(super) enum CountError {
     Compress(#[from] std::io::Error),
     #[error("counting calls needs more than {0} bytes of memory")]
     TooLarge(usize),
+    #[error("an hour has too many different calls or errors to keep them")]
+    TooManyGroups,
 }

@@ -1,45 +1,52 @@
-//! Finds the row groups that have the traces of some hours.
-//! Owns: how far a trace is looked for. Memory: the trace ids of these row groups.
+//! Finds the row groups that have the traces of a time.
+//! Owns: how far a trace is looked for.
+//! Memory: the trace ids of the time. Of other row groups, it keeps only the fragments of these traces.
 
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use arrow::datatypes::Int64Type;
+use ahash::RandomState;
+use arrow::datatypes::Int32Type;
+use hashbrown::HashSet;
 use tracing::warn;
 use vivace_block::{BlockReader, BlockScan};
 use vivace_ledger::BlockMeta;
 use vivace_model::scan::{Projection, TimeRange, TraceRuns};
-use vivace_model::schema::DURATION_NANOS;
-use vivace_model::{BlockId, causes, nanos};
+use vivace_model::schema::NESTED_SET_PARENT;
+use vivace_model::{BlockId, causes};
 use vivace_proto::internal::DigestSection;
 use vivace_spans::numbers;
 
-use super::active_times::{ActiveTimes, overlap, time_of_row_group};
 use super::error::CountError;
-use super::hour::{FAR_SLACK, SLACK, time_of_hours};
-use super::tree::TreeColumns;
+use super::hour::{FAR_SLACK, MARGIN, SLACK, widened};
+use super::start_times::{StartTimes, may_start_during};
 use crate::hash_index::Location;
 use crate::{Catalog, Cover, Covered, DigestError, DigestFolder, SectionKind, SectionReader, trace_ids};
 
+/// The nested set parent of a span whose parent is missing.
+pub(super) const MISSING_PARENT: i32 = 0;
 /// Bloom filters are probed for at most this many traces. With more, reading all ids is faster.
 const PROBED_TRACES_MAX: usize = 4096;
-/// The trace of a longer span may reach beyond [`SLACK`].
-const LONG_SPAN: Duration = Duration::from_secs(SLACK.as_secs() / 2);
-/// How often a trace id may be in memory: it is copied to be sorted, and once more if it is looked for far away.
-const COPIES_OF_AN_ID: usize = 3;
+/// A longer trace may reach beyond [`SLACK`].
+const LONG_TRACE: Duration = Duration::from_secs(SLACK.as_secs() / 2);
+/// The memory of a trace in a row group: its id and rows, and its entries in the sets and lists of ids.
+const FRAGMENT_BYTES: usize = 80;
 
 /// Trace ids, ascending.
 pub(super) type SortedIds = Arc<[[u8; 16]]>;
+type IdSet = HashSet<[u8; 16], RandomState>;
 
-/// The row groups with spans of the hours, and those with other spans of their traces.
+/// The row groups with spans of the time, and those with other spans of their traces.
 #[derive(Debug)]
 pub(super) struct Fragments {
     pub(super) groups: Vec<FoundRowGroup>,
-    /// The traces that are in several of the row groups.
-    pub(super) split_traces: SortedIds,
-    /// The blocks that overlap the hours or their slack, and when their spans ran.
-    near_blocks: Vec<(BlockId, ActiveTimes)>,
+    /// The traces of the row groups that may have spans of the time.
+    traces: IdSet,
+    /// Those of them that are in several row groups.
+    split_traces: IdSet,
+    /// The blocks that overlap the time or its slack, and when their spans started.
+    near_blocks: Vec<(BlockId, StartTimes)>,
     /// How much more memory trace ids may take.
     bytes_left: usize,
     bytes_max: usize,
@@ -62,9 +69,16 @@ pub(super) struct FoundRowGroup {
     pub(super) scan: BlockScan,
     /// Its number in the block.
     pub(super) number: usize,
-    pub(super) runs: Arc<TraceRuns>,
-    /// Whether it may have spans that started in the hours. If not, it only completes their traces.
-    pub(super) overlaps_hours: bool,
+    pub(super) traces: GroupTraces,
+}
+
+/// What is kept of the traces of a row group.
+#[derive(Debug)]
+pub(super) enum GroupTraces {
+    /// It may have spans that started in the time.
+    All(Arc<TraceRuns>),
+    /// It only completes traces of the time. These are their ids and rows.
+    Completed(Vec<([u8; 16], Range<usize>)>),
 }
 
 /// The spans that one row group has of a trace that was asked for.
@@ -83,120 +97,136 @@ struct Candidates {
 }
 
 impl Fragments {
-    /// Finds all row groups within [`SLACK`] of the hours, and those within [`FAR_SLACK`] that have a trace which may
-    /// reach that far. It fails if their trace ids take more than `bytes_max`.
+    /// Finds the fragments within [`SLACK`] of the time, and within [`FAR_SLACK`] those of traces that may reach that
+    /// far. It fails if their trace ids take more than `bytes_max`.
     pub(super) async fn find(
         blocks: &TenantBlocks<'_>,
-        hours: &Range<u64>,
+        time: &TimeRange,
         bytes_max: usize,
     ) -> Result<Self, CountError> {
         let mut found = Self {
             groups: Vec::new(),
-            split_traces: SortedIds::default(),
+            traces: IdSet::default(),
+            split_traces: IdSet::default(),
             near_blocks: Vec::new(),
             bytes_left: bytes_max,
             bytes_max,
         };
-
-        let far_reaching = found.add_near_row_groups(blocks, hours).await?;
-        let far_reaching: SortedIds = vivace_compute::run(move || sorted(far_reaching).into()).await;
-
-        if !far_reaching.is_empty() {
-            let far_time = time_of_hours(hours, FAR_SLACK);
-            for candidates in blocks.find_traces(&far_reaching, &far_time).await? {
-                found.add_far_row_groups(blocks.reader, candidates, &far_reaching).await?;
-            }
-        }
-
-        let find_split_traces = move || {
-            found.split_traces = traces_in_several(&found.groups);
-            found
-        };
-        Ok(vivace_compute::run(find_split_traces).await)
-    }
-
-    /// Adds the row groups within [`SLACK`] of the hours. Returns the traces of the hours that may reach further.
-    async fn add_near_row_groups(
-        &mut self,
-        blocks: &TenantBlocks<'_>,
-        hours: &Range<u64>,
-    ) -> Result<Vec<[u8; 16]>, CountError> {
-        let time = time_of_hours(hours, Duration::ZERO);
-        let near_time = time_of_hours(hours, SLACK);
+        let near_time = widened(time, SLACK);
 
         let mut far_reaching = Vec::new();
-        for block in blocks.live {
-            if !block.overlaps(&near_time) {
-                continue;
-            }
+        let mut slack_groups = Vec::new();
+        for block in blocks.live.iter().filter(|block| block.overlaps(&near_time)) {
             let scan = blocks.reader.open(&block.path(), block.bytes).await?;
-            let active = ActiveTimes::of_block(&scan, &near_time).await?;
-            self.near_blocks.push((block.id, active));
+            found.near_blocks.push((block.id, StartTimes::of_block(&scan, &widened(time, MARGIN)).await?));
 
             for number in 0..scan.row_groups() {
-                if !overlap(&time_of_row_group(&scan, number), &near_time) {
-                    continue;
+                if may_start_during(&scan, number, time) {
+                    let runs = scan.runs(number).await?;
+                    far_reaching.extend(far_reaching_traces(&scan, number, &runs).await?);
+                    let traces = GroupTraces::All(runs);
+                    found.push(FoundRowGroup { block: block.id, scan: scan.clone(), number, traces })?;
+                } else if may_start_during(&scan, number, &near_time) {
+                    slack_groups.push((block.id, scan.clone(), number));
                 }
-                let mut group = FoundRowGroup::read(block, &scan, number).await?;
-                group.overlaps_hours = group.may_have_starts_during(&time);
-                if group.overlaps_hours {
-                    far_reaching.extend(group.far_reaching_traces().await?);
-                }
-                self.push(group)?;
             }
         }
-        Ok(far_reaching)
+
+        for (block, scan, number) in slack_groups {
+            found.add_completing(block, &scan, number).await?;
+        }
+
+        // The fragments of a split trace may be long together.
+        far_reaching.extend(&found.split_traces);
+        let far_reaching: SortedIds = vivace_compute::run(move || sorted(far_reaching).into()).await;
+        if !far_reaching.is_empty() {
+            for candidates in blocks.find_traces(&far_reaching, &widened(time, FAR_SLACK)).await? {
+                found.add_far_row_groups(blocks.reader, candidates, &near_time).await?;
+            }
+        }
+        Ok(found)
     }
 
-    /// Adds those of the candidates that are new, and have any of the traces.
+    /// Adds those of the candidates that lie outside the near time.
     async fn add_far_row_groups(
         &mut self,
         reader: &BlockReader,
         candidates: Candidates,
-        ids: &SortedIds,
+        near_time: &TimeRange,
     ) -> Result<(), CountError> {
         let Candidates { block, mut row_groups } = candidates;
-        row_groups.retain(|number| !self.contains(block.id, *number));
         if row_groups.is_empty() {
             return Ok(());
         }
+        row_groups.sort_unstable();
+        row_groups.dedup();
 
         let scan = reader.open(&block.path(), block.bytes).await?;
-        row_groups.retain(|number| *number < scan.row_groups());
-        for number in row_groups {
-            // Indexes and Bloom filters have false positives.
-            let group = FoundRowGroup::read(&block, &scan, number).await?;
-            if group.fragments_of(ids).next().is_some() {
-                self.push(group)?;
+        for number in row_groups.into_iter().filter(|number| *number < scan.row_groups()) {
+            let was_read = block.overlaps(near_time) && may_start_during(&scan, number, near_time);
+            if !was_read {
+                self.add_completing(block.id, &scan, number).await?;
             }
         }
         Ok(())
     }
 
-    fn contains(&self, block: BlockId, number: usize) -> bool {
-        self.groups.iter().any(|group| group.block == block && group.number == number)
+    /// Adds a row group without spans of the time, if it has any of its traces.
+    async fn add_completing(
+        &mut self,
+        block: BlockId,
+        scan: &BlockScan,
+        number: usize,
+    ) -> Result<(), CountError> {
+        let runs = scan.runs(number).await?;
+
+        let mut fragments = Vec::new();
+        for (trace, id) in runs.ids().iter().enumerate() {
+            if self.traces.contains(id) {
+                fragments.push((*id, runs.rows_of(trace)));
+            }
+        }
+        if fragments.is_empty() {
+            return Ok(());
+        }
+
+        self.push(FoundRowGroup {
+            block,
+            scan: scan.clone(),
+            number,
+            traces: GroupTraces::Completed(fragments),
+        })
     }
 
     fn push(&mut self, group: FoundRowGroup) -> Result<(), CountError> {
-        let bytes = COPIES_OF_AN_ID * group.runs.memory_bytes();
-        if bytes > self.bytes_left {
-            return Err(CountError::TooLarge(self.bytes_max));
-        }
+        let bytes = FRAGMENT_BYTES * group.traces.len();
+        self.bytes_left = self.bytes_left.checked_sub(bytes).ok_or(CountError::TooLarge(self.bytes_max))?;
 
-        self.bytes_left -= bytes;
+        for trace in 0..group.traces.len() {
+            let (id, _) = group.traces.get(trace);
+            let is_new = self.traces.insert(*id);
+            if !is_new {
+                self.split_traces.insert(*id);
+            }
+        }
         self.groups.push(group);
         Ok(())
     }
 
     /// Whether a trace is in several of the row groups.
     pub(super) fn is_split(&self, id: &[u8; 16]) -> bool {
-        self.split_traces.binary_search(id).is_ok()
+        self.split_traces.contains(id)
     }
 
-    /// The blocks of which a span may have run during a time. It must lie within [`SLACK`] of the hours.
-    pub(super) fn blocks_active_during(&self, time: TimeRange) -> impl Iterator<Item = BlockId> {
-        let active_blocks = self.near_blocks.iter().filter(move |(_, active)| active.overlaps(&time));
-        active_blocks.map(|(block, _)| *block)
+    /// The traces that are in several of the row groups, ascending.
+    pub(super) fn split_traces(&self) -> Vec<[u8; 16]> {
+        sorted(self.split_traces.iter().copied().collect())
+    }
+
+    /// The blocks of which a span started during a time. It must lie within [`MARGIN`] of the counted time.
+    pub(super) fn blocks_with_starts_during(&self, time: TimeRange) -> impl Iterator<Item = BlockId> {
+        let blocks = self.near_blocks.iter().filter(move |(_, starts)| starts.overlaps(&time));
+        blocks.map(|(block, _)| *block)
     }
 }
 
@@ -258,61 +288,63 @@ impl TenantBlocks<'_> {
     }
 }
 
-impl FoundRowGroup {
-    /// Reads the trace ids of a row group.
-    async fn read(block: &BlockMeta, scan: &BlockScan, number: usize) -> Result<Self, CountError> {
-        let runs = scan.runs(number).await?;
-        Ok(Self { block: block.id, scan: scan.clone(), number, runs, overlaps_hours: false })
+impl GroupTraces {
+    fn len(&self) -> usize {
+        match self {
+            Self::All(runs) => runs.len(),
+            Self::Completed(fragments) => fragments.len(),
+        }
     }
 
-    fn may_have_starts_during(&self, time: &TimeRange) -> bool {
-        let Some((first_start, last_start)) = self.scan.start_bounds(self.number) else { return true };
-        first_start < time.end && time.start <= last_start
+    /// The id and the rows of a trace.
+    fn get(&self, trace: usize) -> (&[u8; 16], Range<usize>) {
+        match self {
+            Self::All(runs) => (&runs.ids()[trace], runs.rows_of(trace)),
+            Self::Completed(fragments) => (&fragments[trace].0, fragments[trace].1.clone()),
+        }
     }
 
     /// What it has of these traces, in the order of its rows. The ids must ascend.
     pub(super) fn fragments_of(&self, ids: &[[u8; 16]]) -> impl Iterator<Item = Fragment> {
-        self.runs.ids().iter().enumerate().filter_map(move |(trace, id)| {
+        (0..self.len()).filter_map(move |trace| {
+            let (id, rows) = self.get(trace);
             let id_index = ids.binary_search_by_key(&sort_key(id), sort_key).ok()?;
-            Some(Fragment { id_index, rows: self.runs.rows_of(trace) })
+            Some(Fragment { id_index, rows })
         })
     }
+}
 
-    /// The traces that may reach beyond the slack: a parent is missing, a message has no consumer, or a span is long.
-    async fn far_reaching_traces(&self) -> Result<Vec<[u8; 16]>, CountError> {
-        // Durations are read only if the statistics allow a long span.
-        let may_have_long_span = self.scan.longest(self.number).is_none_or(|longest| longest > LONG_SPAN);
-        let mut projection = Projection { fixed: TreeColumns::NAMES.into(), ..Projection::default() };
-        if may_have_long_span {
-            projection.fixed.insert(DURATION_NANOS);
+/// The traces of a row group that may reach beyond the slack: a parent is missing, or they are long.
+async fn far_reaching_traces(
+    scan: &BlockScan,
+    number: usize,
+    runs: &Arc<TraceRuns>,
+) -> Result<Vec<[u8; 16]>, CountError> {
+    let projection = Projection { fixed: [NESTED_SET_PARENT].into(), ..Projection::default() };
+    let batch = scan.columns(number, &projection, None).await?;
+    let parents = numbers::<Int32Type>(&batch, NESTED_SET_PARENT)?;
+
+    // Times are read only if the statistics allow a long trace.
+    let statistics = scan.start_bounds(number).zip(scan.longest(number));
+    let is_short =
+        statistics.is_some_and(|((first, last), longest)| last.since(first) + longest <= LONG_TRACE);
+    let extents = if is_short { Arc::default() } else { scan.extents(number, runs).await? };
+
+    let mut far_reaching = Vec::new();
+    for (trace, id) in runs.ids().iter().enumerate() {
+        let time = extents.get(trace).map(|extent| extent.range());
+        let is_long = time.is_some_and(|time| time.end.since(time.start) > LONG_TRACE);
+        if is_long || parents[runs.rows_of(trace)].contains(&MISSING_PARENT) {
+            far_reaching.push(*id);
         }
-
-        let batch = self.scan.columns(self.number, &projection, None).await?;
-        let tree = TreeColumns::of(&batch)?;
-        let durations = if may_have_long_span { numbers::<Int64Type>(&batch, DURATION_NANOS)? } else { &[] };
-        let is_long = |row: usize| {
-            durations.get(row).is_some_and(|duration| duration.cast_unsigned() > nanos(LONG_SPAN))
-        };
-
-        let mut far_reaching = Vec::new();
-        for (trace, id) in self.runs.ids().iter().enumerate() {
-            if self.runs.rows_of(trace).any(|row| tree.leaves_trace_open(row) || is_long(row)) {
-                far_reaching.push(*id);
-            }
-        }
-        Ok(far_reaching)
     }
+    Ok(far_reaching)
 }
 
-/// The traces that are in more than one of the row groups.
-fn traces_in_several(groups: &[FoundRowGroup]) -> SortedIds {
-    let all_ids = sorted(groups.iter().flat_map(|group| group.runs.ids()).copied().collect());
-    let repeated = all_ids.chunk_by(|left, right| left == right).filter(|copies| copies.len() > 1);
-    repeated.map(|copies| copies[0]).collect()
-}
-
+/// Sorts ids, and removes duplicates.
 fn sorted(mut ids: Vec<[u8; 16]>) -> Vec<[u8; 16]> {
     ids.sort_unstable_by_key(sort_key);
+    ids.dedup();
     ids
 }
 

@@ -1,10 +1,10 @@
 //! What the calls of an hour were counted from, and which new spans make them stale.
 //! Owns: when they are still valid. The compactor and queries apply the same rule.
-//! Does not own: finding out whether a block has such spans (`active_times`, `open`).
+//! Does not own: finding out whether a block has such spans (`start_times`, `open`).
 //!
 //! The rule is stated as [`InvalidationRange`] messages, because the query-frontend sends them to queriers. The hour
-//! `hour` is stale if a span that it was not counted from ran during `[start, end)`. With `open_only`, only the spans
-//! of the hour's [open traces](super::OpenTraces) matter.
+//! `hour` is stale if a span that it was not counted from started during `[start, end)`. With `open_only`, only the
+//! spans of the hour's [open traces](super::OpenTraces) matter.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -12,34 +12,53 @@ use std::time::Duration;
 
 use vivace_ledger::BlockMeta;
 use vivace_model::scan::TimeRange;
-use vivace_model::time_units::HOUR;
+use vivace_model::time_units::{HOUR, MINUTE};
 use vivace_model::{BlockId, UnixNanos};
 use vivace_proto::internal::InvalidationRange;
+use vivace_traceql::joins::{CLOSE_SLACK, PARENT_REACH};
 
 /// The other spans of every trace are looked for this far around an hour.
 pub const SLACK: Duration = Duration::from_mins(30);
-/// The other spans of traces that lack a parent, or that may continue, are looked for this far.
-pub const FAR_SLACK: Duration = Duration::from_hours(24);
-/// The position of the [open traces](super::OpenTraces) among the pages of an hour.
-pub const OPEN_PAGE: usize = 2;
-/// An hour has a page for each layer, and then [`OPEN_PAGE`].
-pub(super) const PAGES_PER_HOUR: usize = OPEN_PAGE + 1;
+/// The other spans of traces that lack a parent, or that are long, are looked for this far.
+pub const FAR_SLACK: Duration = PARENT_REACH;
+/// A new span that starts this near may be closely joined with a span of the hour. Half of it is for the join, and
+/// half for spans that outlast the hour. The trace of a span that lasts longer still is open.
+pub(super) const MARGIN: Duration = CLOSE_SLACK.saturating_mul(2);
+/// An hour is counted in multiples of this many nanoseconds, and [`Page::Periods`] has periods of this length.
+pub const PERIOD: u64 = 5 * MINUTE;
+
+/// The pages of an hour, in the order of the file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Page {
+    /// A rollup of spans by their service, that of their parent, and what they call.
+    Services,
+    /// The same by [`PERIOD`], for ranges and steps that cut the hour.
+    Periods,
+    /// As [`Self::Services`], and by the name of the span.
+    Operations,
+    /// The origins of errors.
+    Errors,
+    /// Bounds of the durations of traces.
+    Durations,
+    /// The [open traces](super::OpenTraces).
+    Open,
+}
+
+pub(super) const PAGES_PER_HOUR: usize = Page::Open as usize + 1;
 
 /// An hour of a [`Day`](super::Day). It is either counted, or pending: then it has neither sources nor pages.
 #[derive(Clone, Debug, Default)]
 pub struct Hour {
     /// Hours since 1970.
     pub number: u64,
-    /// The blocks that it was counted from: those with spans within [`SLACK`], or with other spans of its traces.
+    /// How many of its first minutes are counted. The current hour has fewer than 60.
+    pub(super) minutes: u32,
+    /// The blocks that it was counted from: those with spans within [`MARGIN`], or with other spans of its traces.
     pub sources: BTreeSet<BlockId>,
-    /// Its page of each layer in the section, and [`OPEN_PAGE`]; empty if it lacks that page.
-    pub pages: [Range<u64>; PAGES_PER_HOUR],
+    /// The bytes of each [`Page`] in the section; empty if it lacks that page.
+    pub(super) pages: [Range<u64>; PAGES_PER_HOUR],
     /// How far the tenant's blocks reached in the log when the hour was counted.
     pub(super) counted_until: LogPosition,
-    /// Whether the parent of a span was missing.
-    pub(super) has_orphans: bool,
-    /// The latest end of a client or producer span without children.
-    pub(super) unanswered_until: UnixNanos,
     /// If the hour is pending: the time from which it should be counted.
     pub(super) count_at: Option<UnixNanos>,
     /// If it keeps only a sample of its open traces: the time from which it is counted once more, because the others
@@ -73,14 +92,17 @@ impl Hour {
         self.count_at.is_none()
     }
 
-    /// The time from its start to its end.
+    /// The time that is counted.
     #[must_use]
     pub fn time(&self) -> TimeRange {
-        self.time_with_slack(Duration::ZERO)
+        let start = self.number.saturating_mul(HOUR);
+        UnixNanos(start)..UnixNanos(start.saturating_add(u64::from(self.minutes) * MINUTE))
     }
 
-    pub(super) fn time_with_slack(&self, slack: Duration) -> TimeRange {
-        time_of_hours(&(self.number..self.number.saturating_add(1)), slack)
+    /// The bytes of a page in the section; none if it lacks that page.
+    #[must_use]
+    pub fn page(&self, page: Page) -> Option<Range<u64>> {
+        Some(self.pages[page as usize].clone()).filter(|bytes| !bytes.is_empty())
     }
 
     /// The invalidation ranges for spans that arrive after the hour was counted.
@@ -94,12 +116,9 @@ impl Hour {
         &self,
         block: &BlockMeta,
     ) -> impl Iterator<Item = InvalidationRange> {
-        let ranges = if self.was_counted_before(block) {
-            [Some(self.range_of_all_traces()), self.range_of_open_traces()]
-        } else {
-            // A replay may add spans at old offsets, so the hour and its slack are checked in every block.
-            [Some(self.range(self.time_with_slack(SLACK))), None]
-        };
+        // A replay may add spans at old offsets, so the hour itself is checked in every block.
+        let of_open_traces = self.range_of_open_traces().filter(|_| self.was_counted_before(block));
+        let ranges = [Some(self.range_of_all_traces()), of_open_traces];
 
         ranges.into_iter().flatten().filter(move |range| {
             self.is_counted() && block.overlaps(&time_of_range(range)) && !self.sources.contains(&block.id)
@@ -108,7 +127,7 @@ impl Hour {
 
     /// Whether a block may have spans of the hour's open traces that arrived after it was counted.
     pub(super) fn may_continue_in(&self, block: &BlockMeta) -> bool {
-        self.was_counted_before(block) && block.overlaps(&self.time_with_slack(FAR_SLACK))
+        self.was_counted_before(block) && block.overlaps(&widened(&self.time(), FAR_SLACK))
     }
 
     /// Whether the block has records that were in no block when the hour was counted.
@@ -118,22 +137,13 @@ impl Hour {
 
     /// The range in which any new span makes the hour stale.
     fn range_of_all_traces(&self) -> InvalidationRange {
-        let near = self.time_with_slack(SLACK);
-        let far = self.time_with_slack(FAR_SLACK);
-
-        // A missing parent may have run long before its child.
-        let start = if self.has_orphans { far.start } else { near.start };
-        // The other side of a call may start as long as the call lasts.
-        let end = self.unanswered_until.clamp(near.end, far.end);
-        self.range(start..end)
+        self.range(widened(&self.time(), MARGIN))
     }
 
     /// The range in which a new span of an open trace makes the hour stale; none if it has no open traces.
     fn range_of_open_traces(&self) -> Option<InvalidationRange> {
-        if self.pages[OPEN_PAGE].is_empty() {
-            return None;
-        }
-        Some(InvalidationRange { open_only: true, ..self.range(self.time_with_slack(FAR_SLACK)) })
+        self.page(Page::Open)?;
+        Some(InvalidationRange { open_only: true, ..self.range(widened(&self.time(), FAR_SLACK)) })
     }
 
     const fn range(&self, time: TimeRange) -> InvalidationRange {
@@ -141,11 +151,14 @@ impl Hour {
     }
 }
 
-/// The time of these hours since 1970, with a slack at both ends.
-pub(super) fn time_of_hours(hours: &Range<u64>, slack: Duration) -> TimeRange {
-    let start = UnixNanos(hours.start.saturating_mul(HOUR));
-    let end = UnixNanos(hours.end.saturating_mul(HOUR));
-    start.before(slack)..end.after(slack)
+/// The time of these hours since 1970.
+pub(super) const fn time_of_hours(hours: &Range<u64>) -> TimeRange {
+    UnixNanos(hours.start.saturating_mul(HOUR))..UnixNanos(hours.end.saturating_mul(HOUR))
+}
+
+/// A time with a slack at both ends.
+pub(super) fn widened(time: &TimeRange, slack: Duration) -> TimeRange {
+    time.start.before(slack)..time.end.after(slack)
 }
 
 pub(super) const fn time_of_range(range: &InvalidationRange) -> TimeRange {

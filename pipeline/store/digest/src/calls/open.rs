@@ -1,5 +1,5 @@
-//! The open traces of hours: those that lack a parent, or the consumer of a message.
-//! They may continue at any time, so later spans are compared with them by trace id.
+//! The open traces of hours: those in which a span that starts far from the hour can change what the hour has counted.
+//! Later spans are compared with them by trace id. Does not own: which traces are open (`tally`).
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use vivace_block::{BlockError, BlockScan};
 
-/// An hour keeps this many open traces. It has more if, for example, consumers begin traces of their own.
+/// An hour keeps this many open traces. It has more if, for example, the roots of traces are never sent.
 const KEPT_MAX: usize = 4096;
 /// The trace ids of this many row groups are read at once.
 const CONCURRENT_READS_MAX: usize = 4;
@@ -82,6 +82,12 @@ pub(super) struct OpenTracesBuilder {
 }
 
 impl OpenTracesBuilder {
+    /// Goes on with the traces of a page.
+    pub(super) fn resume(page: &[u8], is_sample: bool) -> Self {
+        let (keys, _) = page.as_chunks();
+        Self { keys: keys.iter().map(|key| TraceKey(u64::from_be_bytes(*key))).collect(), is_sample }
+    }
+
     pub(super) fn add(&mut self, id: &[u8; 16]) {
         self.keys.insert(TraceKey::of(id));
         if self.keys.len() > KEPT_MAX {

@@ -1,26 +1,28 @@
-//! The dimensions of calls, and counting spans by them.
-//! Owns: which layer answers a query, and what is kept of a URL.
+//! The dimensions of calls, and the rollups of an hour by them.
+//! Owns: which page answers a query, which pages an hour keeps, and what is kept of a URL.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
+use std::io;
 use std::ops::Range;
 use std::sync::{Arc, LazyLock};
 
 use arrow::array::{ArrayRef, DictionaryArray, Int32Array, RecordBatch, StringArray};
-use arrow::datatypes::{Field, Int32Type, Int64Type, Schema, TimestampNanosecondType};
+use arrow::datatypes::{Field, Int32Type, Schema};
+use bytes::Bytes;
 use vivace_model::scan::{Projection, TraceRuns};
 use vivace_model::schema::{
-    self, AttributeScope, DURATION_NANOS, KIND, NAME, NESTED_SET_LEFT, NESTED_SET_PARENT, NESTED_SET_RIGHT,
-    SPAN_ID, START_TIME, STATUS_CODE, TRACE_STATE,
+    self, AttributeScope, DURATION_NANOS, KIND, NAME, NESTED_SET_LEFT, NESTED_SET_PARENT, SPAN_ID,
+    START_TIME, STATUS_CODE, TRACE_STATE,
 };
 use vivace_model::time_units::HOUR;
 use vivace_spans::numbers;
-use vivace_traceql::ast::{Attribute, Intrinsic, Target};
-use vivace_traceql::rollup::{Rollup, Shape};
+use vivace_traceql::ast::{Attribute, Intrinsic, Kind, Target};
+use vivace_traceql::rollup::{EncodedSpans, Rollup, Shape};
 use vivace_traceql::{Lists, RollupNeeds, Spans, Value};
 
 use super::error::CountError;
-use super::open::OpenTracesBuilder;
-use super::tree::{CLIENT, TreeColumns};
+use super::hour::{PERIOD, Page};
+use crate::rollups::page;
 
 /// The attributes of the resource that are dimensions, beside the service.
 const RESOURCE_KEYS: [&str; 3] = ["service.version", "deployment.environment.name", "deployment.environment"];
@@ -33,29 +35,33 @@ const TARGET_KEYS: [&str; 6] = [
     "peer.service",
     "server.address",
 ];
+/// The first of these name databases. A database is on the map even if it sends spans, so no child is asked for it.
+const DATABASE_KEYS: usize = 2;
 const URL_KEY: &str = "http.url";
 /// The attribute that has the origin of the URL while a batch is counted.
 const ORIGIN_KEY: &str = "\0origin";
 
-/// The rollups of each hour are merged when all hours together have this many cells that wait for a merge.
+/// The rollups of batches are merged when they have this many cells.
 const UNMERGED_CELLS_MAX: usize = 20_000;
-/// An hour with more cells than this drops the names of operations, and if that is not enough, everything.
-const CELLS_MAX: usize = 10_000;
-/// Operations are kept if a cell has this many spans on average. Fewer are scanned as fast.
-const OPERATION_SPANS_MIN: u64 = 100;
+/// Only [`Page::Services`] may have more tuples.
+const DETAILED_TUPLES_MAX: usize = 10_000;
+/// The other pages of a whole hour are kept if each of their bytes stands for this many spans, or if they are small.
+const SPANS_PER_BYTE_MIN: u64 = 12;
+const SMALL_PAGE_BYTES: usize = 1024;
 
 /// The dimensions of calls, as queries name them. The name of the span is the last.
 pub static DIMENSIONS: LazyLock<Vec<Attribute>> = LazyLock::new(|| dimensions(URL_KEY));
 /// The positions of the dimensions that keep only what the service map needs: whether a span is a root, whether it has
 /// children, and the origin of its URL. Other queries would get wrong answers from them.
-const LOSSY_DIMENSIONS: Range<usize> = 13..16;
+const LOSSY_DIMENSIONS: Range<usize> = 17..20;
 
-/// The layer with all dimensions but the name of the span.
-const BY_SERVICE: Shape = Shape { dimensions: 16, period: HOUR, durations: true };
-/// The layer with all dimensions.
-const BY_OPERATION: Shape = Shape { dimensions: 17, ..BY_SERVICE };
-/// The layers in the order of their pages. An hour with too many cells drops the last one first.
-pub(super) const LAYERS: [Shape; 2] = [BY_SERVICE, BY_OPERATION];
+const BY_SERVICE: Shape = Shape { dimensions: 20, period: HOUR, durations: true };
+/// The pages of calls. An hour that lacks memory gives up the last one first.
+const LAYERS: [(Page, Shape); 3] = [
+    (Page::Services, BY_SERVICE),
+    (Page::Periods, Shape { period: PERIOD, ..BY_SERVICE }),
+    (Page::Operations, Shape { dimensions: BY_SERVICE.dimensions + 1, ..BY_SERVICE }),
+];
 
 /// The dimensions in the order in which they are stored. The URL is read from the attribute `url_key`.
 fn dimensions(url_key: &str) -> Vec<Attribute> {
@@ -64,6 +70,7 @@ fn dimensions(url_key: &str) -> Vec<Attribute> {
     let mut dimensions = vec![Attribute::service(), Attribute::parent_service()];
     dimensions.extend(RESOURCE_KEYS.map(of_resource));
     dimensions.extend(TARGET_KEYS.map(Attribute::span));
+    dimensions.extend(TARGET_KEYS[DATABASE_KEYS..].iter().map(|key| Attribute::span(key).of_parent()));
     dimensions.extend([
         Attribute::from(Intrinsic::Kind),
         Attribute::from(Intrinsic::Status),
@@ -76,9 +83,9 @@ fn dimensions(url_key: &str) -> Vec<Attribute> {
     dimensions
 }
 
-/// The smallest layer that answers a query of the service map, or another query that names the calling service.
+/// The smallest page that answers a query of the service map, or another query that names the calling service.
 #[must_use]
-pub fn layer_for(needs: &RollupNeeds, is_map: bool) -> Option<usize> {
+pub fn page_for(needs: &RollupNeeds, is_map: bool) -> Option<Page> {
     let positions = needs.attributes.iter().map(|attribute| attribute.position_in(&DIMENSIONS));
     let positions: Vec<usize> = positions.collect::<Option<_>>()?;
 
@@ -90,7 +97,21 @@ pub fn layer_for(needs: &RollupNeeds, is_map: bool) -> Option<usize> {
         }
     }
 
-    LAYERS.iter().position(|layer| positions.iter().all(|position| *position < layer.dimensions))
+    let names_operation = positions.contains(&BY_SERVICE.dimensions);
+    Some(if names_operation { Page::Operations } else { Page::Services })
+}
+
+/// How many dimensions a page has; 0 if it is no page of calls.
+#[must_use]
+pub fn dimensions_of(page: Page) -> usize {
+    LAYERS.iter().find(|(own, _)| *own == page).map_or(0, |(_, shape)| shape.dimensions)
+}
+
+/// Decodes a page of calls; none if it is invalid, or does not have this many dimensions.
+#[must_use]
+pub fn decode(bytes: &[u8], dimensions: usize) -> Option<Rollup> {
+    let is_known = LAYERS.iter().any(|(_, shape)| shape.dimensions == dimensions);
+    if is_known && !bytes.is_empty() { page::decode(bytes, dimensions) } else { None }
 }
 
 /// The columns that counting reads.
@@ -104,7 +125,6 @@ pub(super) fn columns() -> Projection {
         STATUS_CODE,
         TRACE_STATE,
         NESTED_SET_LEFT,
-        NESTED_SET_RIGHT,
         NESTED_SET_PARENT,
     ];
     let attributes = DIMENSIONS.iter().filter_map(|dimension| match &dimension.target {
@@ -114,143 +134,123 @@ pub(super) fn columns() -> Projection {
     Projection { fixed: fixed.into(), attributes: attributes.collect(), ..Projection::default() }
 }
 
-/// The counts of consecutive hours.
+/// Rolls up these rows of full traces: one rollup for each hour.
+pub(super) fn roll_up(
+    batch: &RecordBatch,
+    runs: &TraceRuns,
+    rows: &[u32],
+    with_operations: bool,
+) -> Result<Vec<Rollup>, CountError> {
+    let dimensions = dimensions(ORIGIN_KEY);
+    let kept = if with_operations { dimensions.len() } else { BY_SERVICE.dimensions };
+    let shape = Shape { dimensions: kept, period: PERIOD, durations: true };
+
+    let batch = with_origins(batch)?;
+    let spans = Spans::new(&batch, runs).with_limited_joins(true);
+    Ok(EncodedSpans::new(&spans, rows)?.roll_up(&dimensions, shape)?)
+}
+
+/// The calls of one hour.
 #[derive(Debug)]
-pub(super) struct Counts {
-    /// By the number of the hour since 1970.
-    pub(super) by_hour: BTreeMap<u64, HourCounts>,
-}
-
-/// The spans that started in one hour.
-#[derive(Debug, Default)]
-pub(super) struct HourCounts {
-    /// The result of the last merge, followed by the rollups that were added since.
-    rollups: Vec<Rollup>,
-    /// How many of the first [`LAYERS`] have not exceeded [`CELLS_MAX`].
-    layers_kept: usize,
-    /// Whether the parent of a span is missing.
-    pub(super) has_orphans: bool,
-    pub(super) open_traces: OpenTracesBuilder,
-    /// The latest end of a client or producer span without children; Unix nanoseconds.
-    pub(super) unanswered_until: u64,
-}
-
-/// The rollups of an hour; none for a layer that it does not keep.
-#[derive(Debug, Default)]
-pub(super) struct HourRollups {
-    pub(super) by_service: Option<Rollup>,
-    pub(super) by_operation: Option<Rollup>,
-}
-
-impl Counts {
-    pub(super) fn new(hours: Range<u64>) -> Self {
-        let empty_hour = || HourCounts { layers_kept: LAYERS.len(), ..HourCounts::default() };
-        Self { by_hour: hours.map(|number| (number, empty_hour())).collect() }
-    }
-
-    /// Counts the spans of these full traces that started in its hours.
-    pub(super) fn add(
-        &mut self,
-        batch: &RecordBatch,
-        runs: &TraceRuns,
-        traces: &[u32],
-    ) -> Result<(), CountError> {
-        let rows = self.record_missing_spans(batch, runs, traces)?;
-
-        let batch = with_origins(batch)?;
-        let spans = Spans::new(&batch, runs);
-        for rollup in Rollup::of_spans(&spans, &rows, &dimensions(ORIGIN_KEY))? {
-            let number = rollup.time().start / HOUR;
-            if let Some(hour) = self.by_hour.get_mut(&number) {
-                hour.rollups.push(rollup);
-            }
-        }
-
-        let unmerged_cells: usize = self.by_hour.values().map(HourCounts::unmerged_cells).sum();
-        if unmerged_cells > UNMERGED_CELLS_MAX {
-            for hour in self.by_hour.values_mut() {
-                if hour.rollups.len() > 1 {
-                    hour.merge();
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Records in each hour which parents and children its spans lack, because these would make it stale if they
-    /// arrived later. Returns the rows of the traces' spans that started in any of the hours.
-    fn record_missing_spans(
-        &mut self,
-        batch: &RecordBatch,
-        runs: &TraceRuns,
-        traces: &[u32],
-    ) -> Result<Vec<u32>, CountError> {
-        let starts = numbers::<TimestampNanosecondType>(batch, START_TIME)?;
-        let durations = numbers::<Int64Type>(batch, DURATION_NANOS)?;
-        let tree = TreeColumns::of(batch)?;
-
-        let mut rows = Vec::new();
-        for &trace in traces {
-            let trace = trace as usize;
-            for row in runs.rows_of(trace) {
-                let start = starts[row].cast_unsigned();
-                let Some(hour) = self.by_hour.get_mut(&(start / HOUR)) else { continue };
-                rows.push(row as u32);
-
-                hour.has_orphans |= tree.is_orphan(row);
-                if tree.is_unanswered_call(row) {
-                    let end = start.saturating_add_signed(durations[row]);
-                    hour.unanswered_until = hour.unanswered_until.max(end);
-                }
-                if tree.leaves_trace_open(row) {
-                    hour.open_traces.add(&runs.ids()[trace]);
-                }
-            }
-        }
-        Ok(rows)
-    }
-
+pub(super) struct Table {
+    /// The rollup of each page that it still keeps, in the order of [`LAYERS`].
+    layers: Vec<Layer>,
+    /// The rollups of the batches since the last merge.
+    unmerged: Vec<Rollup>,
     /// Estimated bytes of memory.
-    pub(super) fn bytes(&self) -> usize {
-        self.by_hour.values().flat_map(|hour| &hour.rollups).map(Rollup::bytes).sum()
-    }
+    bytes: usize,
 }
 
-impl HourCounts {
-    fn unmerged_cells(&self) -> usize {
-        self.rollups.iter().skip(1).map(|rollup| rollup.cells.len()).sum()
+#[derive(Debug)]
+struct Layer {
+    page: Page,
+    shape: Shape,
+    rollup: Rollup,
+}
+
+impl Table {
+    pub(super) fn new() -> Self {
+        let layers = LAYERS.map(|(page, shape)| Layer { page, shape, rollup: Rollup::merge(&[], shape) });
+        Self { layers: layers.into(), unmerged: Vec::new(), bytes: 0 }
     }
 
-    /// Merges the rollups into one, of the most detailed layer that has few enough cells. If all layers have too many,
-    /// it drops the rollups.
-    fn merge(&mut self) {
-        while self.layers_kept > 0 {
-            let shape = LAYERS[self.layers_kept - 1];
-            let inputs: Vec<&Rollup> = self.rollups.iter().collect();
-            let merged = Rollup::merge(&inputs, shape);
-
-            let fits = merged.cells.len() <= CELLS_MAX;
-            self.rollups = vec![merged];
-            if fits {
-                return;
+    /// Goes on with those pages that an earlier count has kept.
+    pub(super) fn resume(bytes_of: impl Fn(Page) -> Bytes) -> Self {
+        let mut table = Self { layers: Vec::new(), unmerged: Vec::new(), bytes: 0 };
+        for (page, shape) in LAYERS {
+            if let Some(rollup) = decode(&bytes_of(page), shape.dimensions) {
+                table.layers.push(Layer { page, shape, rollup });
             }
-            self.layers_kept -= 1;
         }
-        self.rollups.clear();
+
+        table.measure();
+        table
     }
 
-    /// The rollup of each layer that it keeps.
-    pub(super) fn finish(mut self) -> HourRollups {
+    pub(super) fn has_operations(&self) -> bool {
+        self.layers.iter().any(|layer| layer.page == Page::Operations)
+    }
+
+    pub(super) const fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Adds a rollup of [`roll_up`]. It must have operations if the table has them.
+    pub(super) fn add(&mut self, rollup: Rollup) {
+        self.bytes += rollup.bytes();
+        self.unmerged.push(rollup);
+
+        if self.unmerged.iter().map(|rollup| rollup.cells.len()).sum::<usize>() > UNMERGED_CELLS_MAX {
+            self.merge();
+        }
+    }
+
+    /// Adds the rollups of batches to each page, and gives up the detailed pages that have become too large.
+    pub(super) fn merge(&mut self) {
+        let unmerged = std::mem::take(&mut self.unmerged);
+        if unmerged.is_empty() {
+            return;
+        }
+
+        for layer in &mut self.layers {
+            let mut parts = vec![&layer.rollup];
+            parts.extend(&unmerged);
+            layer.rollup = Rollup::merge(&parts, layer.shape);
+        }
+
+        self.layers
+            .retain(|layer| layer.page == Page::Services || layer.rollup.tuples.len() <= DETAILED_TUPLES_MAX);
+        self.measure();
+    }
+
+    /// False if it has none left.
+    pub(super) fn give_up_a_page(&mut self) -> bool {
+        let had_a_page = self.layers.pop().is_some();
+        self.measure();
+        had_a_page
+    }
+
+    fn measure(&mut self) {
+        let rollups = self.layers.iter().map(|layer| &layer.rollup).chain(&self.unmerged);
+        self.bytes = rollups.map(Rollup::bytes).sum();
+    }
+
+    /// The pages that it keeps. Whether a detailed one is worth its bytes shows only when the hour is whole.
+    pub(super) fn encode(mut self, is_whole_hour: bool) -> io::Result<Vec<(Page, Vec<u8>)>> {
         self.merge();
-        let Some(merged) = self.rollups.pop() else { return HourRollups::default() };
 
-        let spans: u64 = merged.cells.iter().map(|cell| cell.count).sum();
-        let has_operations = self.layers_kept == LAYERS.len();
-        let is_faster_than_a_scan = spans >= OPERATION_SPANS_MIN * merged.cells.len() as u64;
+        let mut pages = Vec::new();
+        for Layer { page, rollup, .. } in self.layers {
+            let bytes = page::encode(&rollup)?;
+            let spans = rollup.spans();
 
-        let by_service = Some(Rollup::merge(&[&merged], BY_SERVICE));
-        let by_operation = (has_operations && is_faster_than_a_scan).then_some(merged);
-        HourRollups { by_service, by_operation }
+            let is_cheap =
+                bytes.len() <= SMALL_PAGE_BYTES || bytes.len() as u64 * SPANS_PER_BYTE_MIN <= spans;
+            if page == Page::Services || is_cheap || !is_whole_hour {
+                pages.push((page, bytes));
+            }
+        }
+        Ok(pages)
     }
 }
 
@@ -264,7 +264,7 @@ fn with_origins(batch: &RecordBatch) -> Result<RecordBatch, CountError> {
     let kinds = numbers::<Int32Type>(batch, KIND)?;
     let mut origins = OriginDictionary::new();
     let key_of_row = |row: usize| {
-        if kinds[row] != CLIENT {
+        if kinds[row] != Kind::Client as i32 {
             return None;
         }
         origins.key_of(urls.first(row)?)
@@ -330,10 +330,10 @@ fn origin_of(url: &str) -> Option<(&str, &str)> {
 mod tests {
     use super::*;
 
-    /// The layer for a query that names the calling service and one more attribute.
-    fn layer_with(attribute: Attribute, is_map: bool) -> Option<usize> {
+    /// The page for a query that names the calling service and one more attribute.
+    fn page_with(attribute: Attribute, is_map: bool) -> Option<Page> {
         let attributes = vec![Attribute::parent_service(), attribute];
-        layer_for(&RollupNeeds { attributes, ..RollupNeeds::default() }, is_map)
+        page_for(&RollupNeeds { attributes, ..RollupNeeds::default() }, is_map)
     }
 
     #[test]
@@ -347,12 +347,12 @@ mod tests {
         let lossy =
             [Intrinsic::NestedSetParent.into(), Intrinsic::ChildCount.into(), Attribute::span(URL_KEY)];
         for attribute in lossy {
-            assert_eq!(layer_with(attribute.clone(), true), Some(0));
-            assert_eq!(layer_with(attribute, false), None);
+            assert_eq!(page_with(attribute.clone(), true), Some(Page::Services));
+            assert_eq!(page_with(attribute, false), None);
         }
 
-        assert_eq!(layer_with(Intrinsic::Status.into(), false), Some(0));
-        assert_eq!(layer_with(Intrinsic::Name.into(), false), Some(1));
-        assert_eq!(layer_with(Attribute::span("user.id"), true), None);
+        assert_eq!(page_with(Intrinsic::Status.into(), false), Some(Page::Services));
+        assert_eq!(page_with(Intrinsic::Name.into(), false), Some(Page::Operations));
+        assert_eq!(page_with(Attribute::span("user.id"), true), None);
     }
 }

@@ -2,9 +2,10 @@
 //! Owns: which hours are counted, and when they are counted again.
 //!
 //! ```text
-//! complete ─► pending ─► counted ─► stale: a source is gone, or a new span lies in an invalidation range
-//!                ▲                    │
-//!                └────────────────────┘
+//! due ─► pending ─► counted ─► stale: a source is gone, or a new span lies in an invalidation range
+//!           ▲         ▲ │        │
+//!           │         └─┘ the current hour is extended
+//!           └────────────────────┘
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -15,20 +16,25 @@ use std::time::Duration;
 use tracing::warn;
 use vivace_block::{BlockError, BlockReader};
 use vivace_ledger::BlockMeta;
+use vivace_model::scan::TimeRange;
 use vivace_model::time_units::HOUR;
 use vivace_model::{BlockId, UnixNanos, causes};
-use vivace_proto::internal::InvalidationRange;
 
-use super::active_times::touched_ranges;
 use super::count::count;
 use super::day::{Day, HOURS_PER_DAY, HourWithPages};
 use super::error::CountError;
 use super::fragments::TenantBlocks;
-use super::hour::{Hour, OPEN_PAGE, SLACK, time_of_hours};
+use super::hour::{Hour, MARGIN, PERIOD, Page, time_of_hours, widened};
 use super::open::OpenTraces;
+use super::staleness::{Check, LosslessMerge};
 use crate::rollups::hours_with_spans;
 use crate::{Catalog, DigestError, DigestFolder, DigestId, DigestMeta, SectionKind, SectionReader};
 
+/// A time is counted when blocks have spans that end this much later. A span arrives after its end, so without more
+/// than the margin, each slow span would make the newest count stale.
+const LAG: Duration = MARGIN.saturating_mul(2);
+/// The current hour is extended by at least this many nanoseconds, because each count reads the ids around its time.
+const EXTENSION_MIN: u64 = 2 * PERIOD;
 /// The days of a block are counted at most this far back from its end: a wrong clock may put a span into 1970.
 const BLOCK_DAYS_MAX: u64 = 32;
 /// A small tenant waits for this many new hours, or for the end of the day.
@@ -36,15 +42,17 @@ const SMALL_TENANT_HOURS_MIN: usize = 12;
 /// An update counts further hours while the blocks near them have at most this many traces.
 const TRACES_MAX: u64 = 500_000;
 
-/// The memory of an update for rows and counts.
-const BASE_BYTES: usize = 32 << 20;
-/// The memory of an update for each trace of the blocks near its hours.
-const TRACE_BYTES: usize = 128;
+/// The memory of an update: at least the first, and at most the second. A time that needs more is counted in parts.
+const BYTES_MIN: usize = 32 << 20;
+const BYTES_MAX: usize = 192 << 20;
+/// In between, it takes this much for each span of the day, as each may have a tuple of its own.
+const SPAN_BYTES: usize = 2048;
 
-/// An hour that has become stale this often keeps getting late spans, so it is not counted again at once.
-const INVALIDATIONS_MAX: u32 = 8;
-/// How long an hour stays pending if it became stale too often, or if counting it failed.
-const RETRY_AFTER: Duration = Duration::from_hours(24);
+/// An hour that has become stale this often keeps getting late spans. From then on, it stays pending for a while.
+const INVALIDATIONS_MAX: u32 = 4;
+const PAUSE_AFTER_INVALIDATION: Duration = Duration::from_mins(15);
+/// How long an hour stays pending if counting it failed.
+const PAUSE_AFTER_FAILURE: Duration = Duration::from_hours(6);
 
 /// The next version of a day's digest.
 #[derive(Debug)]
@@ -54,8 +62,8 @@ pub struct Update<'a> {
     /// The day as the old digest has it. Without an old digest, it has no hours.
     day: Day,
     old_digest: Option<Arc<DigestMeta>>,
-    /// The hours of the day whose spans are in blocks, so that they should be counted by now.
-    complete_hours: Range<u64>,
+    /// The part of the day whose spans are in blocks, so that it should be counted by now. Unix nanoseconds.
+    due: Range<u64>,
     /// False if rollups show that no span started on the day.
     may_have_spans: bool,
     now: UnixNanos,
@@ -64,8 +72,8 @@ pub struct Update<'a> {
 impl<'a> Update<'a> {
     /// The update of the newest day that needs one. It sends no request.
     ///
-    /// Hours are counted as far as blocks have digests. If the blocks of a day have `large_bytes`, each of its hours is
-    /// counted as soon as it is complete.
+    /// Hours are counted as far as blocks have digests. If the blocks of a day have `large_bytes`, its current hour is
+    /// counted, too.
     #[must_use]
     pub fn next(
         blocks: &'a [Arc<BlockMeta>],
@@ -74,7 +82,7 @@ impl<'a> Update<'a> {
         now: UnixNanos,
     ) -> Option<Self> {
         let digested = digested_blocks(blocks, catalog);
-        let complete = complete_hours(&digested, now);
+        let due = due_time(&digested, now);
         let live: HashSet<BlockId> = blocks.iter().map(|block| block.id).collect();
         let days_with_spans = days_with_spans(catalog);
         let may_have_spans = |day: u64| days_with_spans.as_ref().is_none_or(|days| days.contains(&day));
@@ -93,51 +101,44 @@ impl<'a> Update<'a> {
         }
 
         for (day, old_digest) in days.into_values().rev() {
-            let all_hours = day.all_hours();
+            let time = time_of_hours(&day.all_hours());
+            let is_large = blocks_near(blocks, &time).map(|block| block.bytes).sum::<u64>() >= large_bytes;
+            let due_end = if is_large { due.end } else { due.end / HOUR * HOUR };
+
             let update = Self {
                 blocks,
                 old_digest,
-                complete_hours: all_hours.start.max(complete.start)..all_hours.end.min(complete.end),
+                due: due.start.max(time.start.0)..due_end.min(time.end.0),
                 may_have_spans: may_have_spans(day.number),
                 day,
                 now,
             };
-            if update.is_needed(&live, &digested, large_bytes) {
+            if update.is_needed(&live, &digested, is_large) {
                 return Some(update);
             }
         }
         None
     }
 
-    fn is_needed(&self, live: &HashSet<BlockId>, digested: &[&BlockMeta], large_bytes: u64) -> bool {
+    fn is_needed(&self, live: &HashSet<BlockId>, digested: &[&BlockMeta], is_large: bool) -> bool {
         let has_lost_source = |hour: &Hour| hour.sources.iter().any(|source| !live.contains(source));
         let has_obsolete_digest = || self.old_digest.is_some() && self.needs_no_digest();
 
-        self.has_enough_new_hours(large_bytes)
-            || self.day.hours.iter().any(|hour| self.should_count(hour) || has_lost_source(hour))
+        self.has_enough_new_hours(is_large)
+            || self.day.hours.iter().any(|hour| self.time_to_count(hour).is_some() || has_lost_source(hour))
             || has_obsolete_digest()
             || digested.iter().any(|block| self.day.must_check(block))
     }
 
     /// Each update rewrites the digest of the day, so a small tenant collects several new hours for it.
-    fn has_enough_new_hours(&self, large_bytes: u64) -> bool {
-        let new_hours = self.new_hours().count();
-        if new_hours == 0 {
-            return false;
-        }
-
-        let all_hours = self.day.all_hours();
-        let is_day_complete = self.complete_hours.end == all_hours.end;
-        if new_hours >= SMALL_TENANT_HOURS_MIN || is_day_complete {
-            return true;
-        }
-
-        let day_bytes: u64 = self.blocks_near(&all_hours).map(|block| block.bytes).sum();
-        day_bytes >= large_bytes
+    fn has_enough_new_hours(&self, is_large: bool) -> bool {
+        let is_day_over = self.due.end == self.day.all_hours().end * HOUR;
+        let new_hours_min = if is_large || is_day_over { 1 } else { SMALL_TENANT_HOURS_MIN };
+        self.new_hours().count() >= new_hours_min
     }
 
     fn needs_no_digest(&self) -> bool {
-        let has_blocks = self.blocks_near(&self.day.all_hours()).next().is_some();
+        let has_blocks = self.blocks_of_day().next().is_some();
         if !has_blocks {
             return true;
         }
@@ -149,42 +150,46 @@ impl<'a> Update<'a> {
     /// About the memory that it needs.
     #[must_use]
     pub fn memory_bytes(&self) -> usize {
-        // An update counts at least one hour, however many traces that has.
-        let all_hours = self.day.all_hours();
-        let traces_by_hour = all_hours.clone().map(|hour| self.traces_near(&(hour..hour + 1)));
-        let traces_of_busiest_hour = traces_by_hour.max().unwrap_or(0);
-        let traces = self.traces_near(&all_hours).min(TRACES_MAX).max(traces_of_busiest_hour);
+        let spans: u64 = self.blocks_of_day().map(|block| block.rows).sum();
+        let count_bytes = (spans as usize).saturating_mul(SPAN_BYTES).clamp(BYTES_MIN, BYTES_MAX);
 
         // The old pages are read, and then copied into the new file.
         let page_bytes = self.old_digest.as_ref().map_or(0, |digest| 2 * digest.bytes as usize);
-        BASE_BYTES + traces as usize * TRACE_BYTES + page_bytes
+        count_bytes + page_bytes
     }
 
-    /// Writes the digest `id`, and puts it into the catalog in place of the old one.
+    /// Writes the digest `id`, and puts it into the catalog in place of the old one. Hours stay valid if their sources
+    /// were replaced by `merges`, which are in the order in which they happened.
+    ///
+    /// Returns why some hours could not be counted, if that happened. Queries scan these.
     ///
     /// # Errors
     /// If the store fails.
     pub async fn run(
-        self,
+        mut self,
         folder: &DigestFolder,
         reader: &BlockReader,
         catalog: &mut Catalog,
+        merges: &[LosslessMerge],
         id: DigestId,
         bytes_max: usize,
-    ) -> Result<(), DigestError> {
+    ) -> Result<Option<DigestError>, DigestError> {
         let old_id = self.old_digest.as_ref().map(|digest| digest.id);
         if self.needs_no_digest() {
             catalog.replace(old_id.as_slice(), None, self.now);
-            return Ok(());
+            return Ok(None);
         }
 
         let mut hours = self.read_old_hours(folder, reader).await?;
         let open_traces =
-            OpenTraces::new(hours.iter().map(|entry| (entry.hour.number, entry.pages[OPEN_PAGE].clone())));
-        let stale = self.find_stale_hours(reader, &open_traces).await?;
-        for entry in &mut hours {
-            if stale.contains(&entry.hour.number) {
-                *entry = self.invalidated(&entry.hour);
+            OpenTraces::new(hours.iter().map(|entry| (entry.hour.number, entry.page(Page::Open).clone())));
+        let stale = Check::new(reader, open_traces).run(&mut self.day, self.blocks, merges).await?;
+
+        for (entry, checked) in hours.iter_mut().zip(&self.day.hours) {
+            if stale.contains(&checked.number) {
+                *entry = self.invalidated(checked);
+            } else if entry.hour.is_counted() {
+                entry.hour.sources.clone_from(&checked.sources);
             }
         }
 
@@ -192,11 +197,11 @@ impl<'a> Update<'a> {
         hours.sort_by_key(|entry| entry.hour.number);
 
         let blocks = TenantBlocks { live: self.blocks, reader, folder, catalog };
-        self.count_next_hours(&mut hours, &blocks, bytes_max).await?;
+        let failure = self.count_next_hours(&mut hours, &blocks, bytes_max).await?;
 
         let digest = self.updated_day(&hours).write(&hours, folder, id).await?;
         catalog.replace(old_id.as_slice(), Some(digest), self.now);
-        Ok(())
+        Ok(failure.map(DigestError::build))
     }
 
     /// The hours of the old digest. If that is missing or damaged, all of them are pending.
@@ -219,114 +224,82 @@ impl<'a> Update<'a> {
         }
     }
 
-    /// The hours that have lost a source, or that a span of another block has made stale.
-    async fn find_stale_hours(
-        &self,
-        reader: &BlockReader,
-        open_traces: &OpenTraces,
-    ) -> Result<BTreeSet<u64>, BlockError> {
-        let live: BTreeSet<BlockId> = self.blocks.iter().map(|block| block.id).collect();
-        let with_lost_source = self.day.hours.iter().filter(|hour| !hour.sources.is_subset(&live));
-        let mut stale: BTreeSet<u64> = with_lost_source.map(|hour| hour.number).collect();
-
-        for block in self.blocks {
-            let ranges: Vec<InvalidationRange> =
-                self.day.invalidation_ranges_in(block).filter(|range| !stale.contains(&range.hour)).collect();
-            if ranges.is_empty() {
-                continue;
-            }
-
-            let violated = match violated_ranges(reader, block, ranges.clone(), open_traces).await {
-                Ok(violated) => violated,
-                // A failure of the store says nothing about the block, so the update is tried again.
-                Err(error @ BlockError::Read { .. }) => return Err(error),
-                Err(error) => {
-                    warn!(error = causes(&error), "failed to read a block; the calls near it are stale");
-                    ranges
-                }
-            };
-            stale.extend(violated.iter().map(|range| range.hour));
-        }
-        Ok(stale)
-    }
-
     /// The pending hour that replaces a stale one.
     fn invalidated(&self, stale: &Hour) -> HourWithPages {
-        let count_at =
-            if stale.invalidations < INVALIDATIONS_MAX { self.now } else { self.now.after(RETRY_AFTER) };
+        let is_restless = stale.invalidations >= INVALIDATIONS_MAX;
+        let count_at = if is_restless { self.now.after(PAUSE_AFTER_INVALIDATION) } else { self.now };
 
         let mut pending = HourWithPages::pending(stale.number, count_at);
         pending.hour.invalidations = stale.invalidations.saturating_add(1);
         pending
     }
 
-    /// Counts the first consecutive hours that should be counted. The others are left to later updates.
+    /// Counts the first time that should be counted, and leaves the rest to later updates. Returns why it has failed or
+    /// left out pages, if it has.
     async fn count_next_hours(
         &self,
         hours: &mut [HourWithPages],
         blocks: &TenantBlocks<'_>,
         bytes_max: usize,
-    ) -> Result<(), BlockError> {
-        let Some(first) = hours.iter().position(|entry| self.should_count(&entry.hour)) else {
-            return Ok(());
-        };
+    ) -> Result<Option<CountError>, BlockError> {
+        let Some((first, mut time)) = self.next_time(hours) else { return Ok(None) };
         let hours = &mut hours[first..];
+        let is_extension = !time.start.0.is_multiple_of(HOUR);
 
-        let numbers = self.hours_to_count_together(hours);
-        let counted = self.count_as_many_as_fit(numbers, blocks, bytes_max).await?;
+        let counted = loop {
+            let earlier = is_extension.then(|| hours[0].clone());
+            let periods = (time.end.0 - time.start.0) / PERIOD;
+
+            match Box::pin(count(blocks, time.clone(), earlier, bytes_max, self.now)).await {
+                Ok(counted) => break counted,
+                Err(CountError::TooLarge(_)) if periods > 1 => {
+                    time.end = UnixNanos(time.start.0 + periods / 2 * PERIOD)
+                }
+                Err(CountError::Block(error @ BlockError::Read { .. })) => return Err(error),
+                Err(error) => {
+                    for entry in hours.iter_mut().take_while(|entry| entry.hour.time().start < time.end) {
+                        *entry =
+                            HourWithPages::pending(entry.hour.number, self.now.after(PAUSE_AFTER_FAILURE));
+                    }
+                    return Ok(Some(error));
+                }
+            }
+        };
+
+        let lacks_page = |entry: &HourWithPages| {
+            [Page::Services, Page::Errors, Page::Durations].iter().any(|page| entry.page(*page).is_empty())
+        };
+        let failure = counted.iter().any(lacks_page).then_some(CountError::TooManyGroups);
 
         for (old, mut new) in hours.iter_mut().zip(counted) {
             new.hour.invalidations = old.hour.invalidations;
             // An hour with too many open traces is recounted only once. If it was still valid, this was that recount.
-            if old.hour.is_counted() {
+            if old.hour.is_counted() && old.hour.time().end >= new.hour.time().end {
                 new.hour.recount_at = None;
             }
             *old = new;
         }
-        Ok(())
+        Ok(failure)
     }
 
-    /// The first of these hours, and the following ones until there is a gap, one need not be counted, or they have too
-    /// many traces.
-    fn hours_to_count_together(&self, hours: &[HourWithPages]) -> Range<u64> {
-        let first = hours[0].hour.number;
-        let traces_max = self.traces_near(&(first..first + 1)).max(TRACES_MAX);
+    /// The first of these hours that should be counted, and the time to count. That goes on through the following hours
+    /// until there is a gap, or they have too many traces.
+    fn next_time(&self, hours: &[HourWithPages]) -> Option<(usize, TimeRange)> {
+        let first = hours.iter().position(|entry| self.time_to_count(&entry.hour).is_some())?;
+        let mut time = self.time_to_count(&hours[first].hour)?;
 
-        let mut end = first;
-        for HourWithPages { hour, .. } in hours {
-            let is_next = hour.number == end && self.should_count(hour);
-            if !is_next || self.traces_near(&(first..end + 1)) > traces_max {
+        for entry in &hours[first + 1..] {
+            let Some(next) = self.time_to_count(&entry.hour).filter(|next| next.start == time.end) else {
+                break;
+            };
+
+            let both = time.start..next.end;
+            if blocks_near(self.blocks, &both).map(|block| block.traces).sum::<u64>() > TRACES_MAX {
                 break;
             }
-            end += 1;
+            time = both;
         }
-        first..end
-    }
-
-    /// Counts the hours, or fewer if memory is short. Hours that cannot be counted come back pending.
-    async fn count_as_many_as_fit(
-        &self,
-        mut numbers: Range<u64>,
-        blocks: &TenantBlocks<'_>,
-        bytes_max: usize,
-    ) -> Result<Vec<HourWithPages>, BlockError> {
-        loop {
-            let length = numbers.end - numbers.start;
-            match Box::pin(count(blocks, numbers.clone(), bytes_max, self.now)).await {
-                Ok(counted) => return Ok(counted),
-                Err(CountError::TooLarge(_)) if length > 1 => numbers.end = numbers.start + length / 2,
-                Err(CountError::Block(error @ BlockError::Read { .. })) => return Err(error),
-                Err(error) => {
-                    warn!(
-                        error = causes(&error),
-                        hours = length,
-                        "failed to count calls; queries scan these hours"
-                    );
-                    let retry_at = self.now.after(RETRY_AFTER);
-                    return Ok(numbers.map(|number| HourWithPages::pending(number, retry_at)).collect());
-                }
-            }
-        }
+        Some((first, time))
     }
 
     /// The day with these hours. Each of them was checked against all live blocks, or counted from them, so none of
@@ -343,49 +316,49 @@ impl<'a> Update<'a> {
         day
     }
 
-    /// The complete hours that the old digest lacks.
+    /// The hours that are due, at least in part, and that the old digest lacks.
     fn new_hours(&self) -> impl Iterator<Item = u64> {
-        self.complete_hours.clone().filter(|number| self.day.hours.iter().all(|hour| hour.number != *number))
+        let numbers = self.due.start / HOUR..self.due.end.div_ceil(HOUR);
+        numbers.filter(|number| self.day.hours.iter().all(|hour| hour.number != *number))
     }
 
-    /// Whether the time has come to count a pending hour, or to recount one that keeps a sample of its open traces.
-    fn should_count(&self, hour: &Hour) -> bool {
+    /// The part of an hour that should be counted now: all that is due of a pending hour, or of one that keeps a sample
+    /// of its open traces; or the rest of a counted one.
+    fn time_to_count(&self, hour: &Hour) -> Option<TimeRange> {
+        let whole = time_of_hours(&(hour.number..hour.number + 1));
+        let due_end = UnixNanos(self.due.end).min(whole.end);
         let has_come = |time: UnixNanos| time <= self.now;
-        if hour.count_at.is_some_and(has_come) {
-            return true;
+
+        if let Some(count_at) = hour.count_at {
+            // An hour is due no longer if the newest blocks were deleted.
+            let end = if due_end > whole.start { due_end } else { whole.end };
+            return has_come(count_at).then_some(whole.start..end);
         }
 
         // Without new blocks, a recount would give the same result.
-        hour.recount_at.is_some_and(has_come) && self.blocks.iter().any(|block| hour.may_continue_in(block))
+        let counted = hour.time();
+        if hour.recount_at.is_some_and(has_come)
+            && self.blocks.iter().any(|block| hour.may_continue_in(block))
+        {
+            return Some(counted);
+        }
+
+        let is_worth_it = due_end == whole.end || due_end.0 >= counted.end.0 + EXTENSION_MIN;
+        (counted.end < due_end && is_worth_it).then_some(counted.end..due_end)
     }
 
-    /// The blocks that overlap these hours or their slack.
-    fn blocks_near(&self, hours: &Range<u64>) -> impl Iterator<Item = &Arc<BlockMeta>> {
-        let time = time_of_hours(hours, SLACK);
-        self.blocks.iter().filter(move |block| block.overlaps(&time))
-    }
-
-    fn traces_near(&self, hours: &Range<u64>) -> u64 {
-        self.blocks_near(hours).map(|block| block.traces).sum()
+    fn blocks_of_day(&self) -> impl Iterator<Item = &Arc<BlockMeta>> {
+        blocks_near(self.blocks, &time_of_hours(&self.day.all_hours()))
     }
 }
 
-/// Keeps those invalidation ranges by which the spans of a block make an hour stale.
-async fn violated_ranges(
-    reader: &BlockReader,
-    block: &BlockMeta,
-    ranges: Vec<InvalidationRange>,
-    open_traces: &OpenTraces,
-) -> Result<Vec<InvalidationRange>, BlockError> {
-    let scan = reader.open(&block.path(), block.bytes).await?;
-    let mut violated = touched_ranges(&scan, ranges).await?;
-
-    // A range that is `open_only` is violated only if the block also has one of the hour's open traces.
-    if violated.iter().any(|range| range.open_only) {
-        let continued_hours = open_traces.hours_in(&scan).await?;
-        violated.retain(|range| !range.open_only || continued_hours.contains(&range.hour));
-    }
-    Ok(violated)
+/// The blocks that overlap a time or its margin.
+fn blocks_near<'a>(
+    blocks: &'a [Arc<BlockMeta>],
+    time: &TimeRange,
+) -> impl Iterator<Item = &'a Arc<BlockMeta>> + use<'a> {
+    let time = widened(time, MARGIN);
+    blocks.iter().filter(move |block| block.overlaps(&time))
 }
 
 /// The digests with indexes and rollups, as opposed to those of calls.
@@ -408,17 +381,16 @@ fn days_with_spans(catalog: &Catalog) -> Option<BTreeSet<u64>> {
     Some(days)
 }
 
-/// The hours since 1970 whose spans are in these blocks. They begin with the first span, and end at least [`SLACK`]
-/// before the last span and before now.
-fn complete_hours(blocks: &[&BlockMeta], now: UnixNanos) -> Range<u64> {
-    let mut first_hour = u64::MAX;
-    let mut end_hour = 0;
+/// The time whose spans are in these blocks, in Unix nanoseconds. It begins with the hour of the first span, and ends
+/// with a period that is [`LAG`] before the last span and before now.
+fn due_time(blocks: &[&BlockMeta], now: UnixNanos) -> Range<u64> {
+    let mut start = u64::MAX;
+    let mut end = 0;
     for block in blocks {
-        let complete_until = block.end_max.min(now).before(SLACK);
-        first_hour = first_hour.min(block.start_min.0 / HOUR);
-        end_hour = end_hour.max(complete_until.0 / HOUR);
+        start = start.min(block.start_min.0);
+        end = end.max(block.end_max.min(now).before(LAG).0);
     }
-    first_hour..end_hour
+    start / HOUR * HOUR..end / PERIOD * PERIOD
 }
 
 /// The days since 1970 that are counted because of a block.

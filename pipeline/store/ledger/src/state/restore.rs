@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use vivace_model::{Offset, OffsetRange};
 
-use super::{Folded, LastRedaction, PartitionState, rules};
+use super::{Folded, PartitionState, rules};
 use crate::{Retired, Violation};
 
 /// The lists of blocks in a state.
@@ -47,9 +47,6 @@ impl PartitionState {
         }
         // An earlier release has written the snapshot.
         rest.redacted_tenants.unknown |= rest.redacted.is_some() && rest.redacted_tenants.is_empty();
-        if !rest.redacted_tenants.is_empty() {
-            rest.last_redaction = LastRedaction(sequence);
-        }
         Ok(Self(Arc::new(Folded { live, retired, superseded, ..rest })))
     }
 }

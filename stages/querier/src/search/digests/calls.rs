@@ -1,6 +1,9 @@
-//! Answers a metrics query from the calls that digests have counted.
-//! Guarantee: each time of the range is counted or a gap. An hour is a gap if a span that it lacks ran near it, or
-//! belongs to one of its open traces.
+//! Answers a search from the hourly count of full traces: with series of calls or errors, or with the times of the
+//! slowest traces.
+//! Guarantee: each time of the range is counted or a gap. An hour is a gap if a span that it lacks started in or near
+//! it, or belongs to one of its open traces.
+
+mod sum;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,19 +13,15 @@ use futures::future::join_all;
 use futures::{StreamExt, TryStreamExt, stream};
 use tracing::debug;
 use vivace_block::BlockScan;
-use vivace_digest::calls::{
-    ActiveTimes, DIMENSIONS, FAR_SLACK, OpenTraces, TraceKey, decode, touched_ranges,
-};
+use vivace_digest::calls::{OpenTraces, StartTimes, TraceKey, touched_ranges};
 use vivace_digest::{SectionKind, SectionReader};
 use vivace_job::Outcome;
-use vivace_model::nanos;
-use vivace_model::time_units::HOUR;
 use vivace_proto::internal::{
-    Calls, CallsDay, CallsPage, InvalidationRange, JobCosts, SearchJobMetrics, UncountedBlock,
+    self, Calls, CallsDay, CallsPage, InvalidationRange, JobCosts, SearchJobMetrics, UncountedBlock,
 };
-use vivace_traceql::rollup::RollupCollector;
 
-use super::{counted, reported};
+use self::sum::Sum;
+use super::reported;
 use crate::compute::compute;
 use crate::search::Search;
 use crate::search::scan_units::path_of;
@@ -35,10 +34,10 @@ const TIMES_BYTES: usize = 1 << 20;
 /// About the memory for the open traces of a day, and the trace ids that are compared with them.
 const OPEN_BYTES: usize = 4 << 20;
 
-/// When the spans of recent data ran, and their traces.
+/// When the spans of recent data started, and their traces.
 #[derive(Debug, Default)]
 pub(crate) struct RecentSpans {
-    pub(crate) active: ActiveTimes,
+    pub(crate) starts: StartTimes,
     pub(crate) traces: Vec<TraceKey>,
 }
 
@@ -52,21 +51,14 @@ struct TouchingBlock {
 /// The pages that were read of one day's section.
 struct DayPages {
     section: SectionReader,
-    /// Each with its hour.
-    pages: Vec<(u64, Bytes)>,
-}
-
-/// The hours that were counted so far.
-struct Sum {
-    collector: RollupCollector,
-    /// The end of the last one.
-    end: u64,
+    pages: Vec<(CallsPage, Bytes)>,
 }
 
 impl Search<'_> {
-    /// The series of the hours that are still valid. The job is declined if calls do not answer the query.
+    /// The sum of the hours that are still valid. The job is declined if their pages do not answer the search.
     pub(crate) async fn calls(
         &self,
+        request: internal::Search,
         mut calls: Calls,
         recent: &RecentSpans,
     ) -> Result<(Outcome, SearchJobMetrics), JobError> {
@@ -77,7 +69,7 @@ impl Search<'_> {
             day.pages.retain(|page| !stale.contains(&page.hour));
         }
 
-        let outcome = match self.count_calls(&calls.days, calls.layer as usize, &mut metrics).await {
+        let outcome = match self.add_up(request, calls, &mut metrics).await {
             // The days have more spans than a job of blocks, so only a scan shows whether the query is too large.
             Err(JobError::Search(error)) => {
                 debug!(%error, "calls do not answer a query; its blocks are read instead");
@@ -98,7 +90,7 @@ impl Search<'_> {
     ) -> Result<BTreeSet<u64>, JobError> {
         let checks = stream::iter(std::mem::take(&mut calls.uncounted)).map(|block| self.check_block(block));
         let blocks: Vec<_> = checks.buffered(self.config.blocks_concurrent_max).boxed().try_collect().await?;
-        let in_recent = recent.active.touched(std::mem::take(&mut calls.recent_ranges));
+        let in_recent = recent.starts.touched(std::mem::take(&mut calls.recent_ranges));
 
         // A span near an hour makes it stale. One that is further away does so only if it is of an open trace.
         let mut stale = BTreeSet::new();
@@ -114,14 +106,8 @@ impl Search<'_> {
         for day in &calls.days {
             let open =
                 open_trace_pages(day, |hour| maybe_continued.contains(&hour) && !stale.contains(&hour));
-            if open.pages.is_empty() {
-                continue;
-            }
-
-            // A scan finds the rest of these traces only if its range reaches that far.
-            let far_hours = nanos(FAR_SLACK) / HOUR;
-            for hour in self.continued_hours(&open, &blocks, recent, metrics).await? {
-                stale.extend(hour..=hour.saturating_add(far_hours));
+            if !open.pages.is_empty() {
+                stale.extend(self.continued_hours(&open, &blocks, recent, metrics).await?);
             }
         }
 
@@ -156,6 +142,7 @@ impl Search<'_> {
         let Some(DayPages { section, pages }) = self.read_day(open).await else { return Ok(hours) };
         JobCosts::add(&mut metrics.costs, costs::of_block(section.stats()));
 
+        let pages = pages.into_iter().map(|(page, bytes)| (page.hour, bytes));
         let open = compute(self.plan.budget(), move || Ok(OpenTraces::new(pages))).await?;
         let mut continued: BTreeSet<_> =
             recent.traces.iter().flat_map(|trace| open.hours_of(*trace)).collect();
@@ -170,16 +157,19 @@ impl Search<'_> {
         Ok(continued)
     }
 
-    async fn count_calls(
+    async fn add_up(
         &self,
-        days: &[CallsDay],
-        layer: usize,
+        request: internal::Search,
+        calls: Calls,
         metrics: &mut SearchJobMetrics,
     ) -> Result<Outcome, JobError> {
-        let Some(collector) = RollupCollector::new(&self.plan, &DIMENSIONS, self.group_limit()) else {
+        let Calls { days, origins, .. } = calls;
+        let plan = Arc::clone(&self.plan);
+        let limit = self.group_limit();
+        let new_sum = move || Ok(Sum::new(&plan, &request, origins, limit)?);
+        let Some(mut sum) = compute(self.plan.budget(), new_sum).await? else {
             return Ok(Outcome::declined());
         };
-        let mut sum = Sum { collector, end: 0 };
 
         let day_bytes = days.iter().map(stored_bytes).fold(1, usize::max);
         let days_at_once = READ_BYTES_MAX.div_ceil(day_bytes).min(self.config.blocks_concurrent_max);
@@ -194,16 +184,19 @@ impl Search<'_> {
 
                 let memory = Arc::clone(&self.memory);
                 let add = move || {
-                    sum.add(day, layer)?;
-                    memory.reserve_groups(sum.collector.bytes())?;
+                    for (page, bytes) in &day.pages {
+                        if !sum.add(page, bytes)? {
+                            day.section.report_fallback(&day.section.damaged("a page of calls is invalid"));
+                        }
+                    }
+                    memory.reserve_groups(sum.bytes())?;
                     Ok(sum)
                 };
                 sum = compute(self.plan.budget(), add).await?;
             }
         }
 
-        sum.collector.add_gap(&(sum.end..u64::MAX));
-        compute(self.plan.budget(), move || Ok(counted(sum.collector))).await
+        compute(self.plan.budget(), move || Ok(sum.finish())).await
     }
 
     /// None after a failure, which is counted and logged.
@@ -212,7 +205,7 @@ impl Search<'_> {
         let ranges: Vec<_> = day.pages.iter().map(|page| page.start..page.end).collect();
         let contents = reported(&section, section.parts(&ranges).await)?;
 
-        let pages = day.pages.iter().map(|page| page.hour).zip(contents).collect();
+        let pages = day.pages.iter().copied().zip(contents).collect();
         Some(DayPages { section, pages })
     }
 }
@@ -227,26 +220,4 @@ fn open_trace_pages(day: &CallsDay, is_needed: impl Fn(u64) -> bool) -> CallsDay
 
 fn stored_bytes(day: &CallsDay) -> usize {
     day.pages.iter().map(|page| page.end.saturating_sub(page.start) as usize).sum()
-}
-
-impl Sum {
-    /// Adds the hours of a day. The time between them is a gap, and so is the hour of an invalid page.
-    fn add(&mut self, day: DayPages, layer: usize) -> Result<(), JobError> {
-        let DayPages { section, pages } = day;
-
-        for (hour, page) in pages {
-            let start = hour.saturating_mul(HOUR);
-            let is_in_order = start >= self.end;
-
-            match decode(&page, layer) {
-                Some(rollup) if is_in_order => {
-                    self.collector.add_gap(&(self.end..start));
-                    self.collector.add(&rollup)?;
-                    self.end = start.saturating_add(HOUR);
-                }
-                _ => section.report_fallback(&section.damaged("a page of calls is invalid")),
-            }
-        }
-        Ok(())
-    }
 }

@@ -96,6 +96,46 @@ pub(super) fn find<'a>(
     })
 }
 
+/// The traces of the share that ran during a time, and may match. The near time of the sources lies around it.
+pub(super) async fn find_during(
+    evaluation: &Arc<Evaluation>,
+    sources: CandidateSources<'_>,
+    time: &TimeRange,
+) -> Result<Candidates, JobError> {
+    // The range of the search may be far longer than the near time, so it does not make a unit near.
+    let mut finder = CandidateFinder::around(evaluation, sources, time, TimesNeeded::Extents);
+    let numbers = finder.numbers_of(|unit| unit.may_run_during(time));
+    let units = finder.near.with_times(numbers).await?;
+
+    let prune = |indexed: IndexedUnit| async move {
+        let may_match = may_match(evaluation, &indexed.unit).await?;
+        Ok((indexed, may_match))
+    };
+    let pruned = concurrently(evaluation, units.clone(), prune).await?;
+    let matching = matching(evaluation, pruned, &mut None).await?;
+
+    let time = time.clone();
+    let share = finder.share;
+    let gather = move || {
+        let mut potential = PotentialCandidates::default();
+        for (indexed, matching) in units.iter().zip(matching) {
+            for (trace, id) in indexed.runs.ids().iter().enumerate() {
+                // A fragment without the root may have come late. Then no other time knows how long its trace is.
+                let lacks_root = indexed.extent(trace).is_some_and(|extent| !extent.has_root());
+                if (matching[trace] || lacks_root) && indexed.ran(trace, &time) && share.has(id) {
+                    potential.matching.push(indexed.id(trace));
+                }
+            }
+        }
+        Ok(potential)
+    };
+    let potential = compute(evaluation.plan().budget(), gather).await?;
+    evaluation.ids.reserve_candidates(potential.matching.len())?;
+
+    let near = Box::pin(finder.choose(potential, |_| true)).await?;
+    Box::pin(finder.with_far(near)).await
+}
+
 /// The traces of the units in the time range. CPU-bound.
 fn potential_in_range(
     units: &[ClassifiedUnit],
@@ -140,7 +180,16 @@ impl<'a> CandidateFinder<'a> {
         sources: CandidateSources<'a>,
         needed: TimesNeeded,
     ) -> Self {
-        let range = evaluation.plan().range();
+        Self::around(evaluation, sources, evaluation.plan().range(), needed)
+    }
+
+    /// The same for candidates that ran during this range.
+    fn around(
+        evaluation: &'a Arc<Evaluation>,
+        sources: CandidateSources<'a>,
+        range: &TimeRange,
+        needed: TimesNeeded,
+    ) -> Self {
         let (units, outside) = sources.near_and_outside(range);
         let far_rule = sources.far_rule(range, &outside);
 

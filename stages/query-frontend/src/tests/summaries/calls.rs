@@ -1,10 +1,15 @@
-//! The service map and metrics by the calling service are the same with counted calls as without them.
+//! The service map, metrics by the calling service, error groups and the slowest traces are the same with the hourly
+//! count as without it.
 
+mod late_spans;
+
+use serde_json::json;
 use vivace_block::{BlockReader, ReaderConfig};
 use vivace_digest::calls::{FAR_SLACK, Update};
 use vivace_digest::testing::digest_blocks;
 use vivace_digest::{DigestFolder, DigestId, SectionKind, build};
 use vivace_model::UnixNanos;
+use vivace_proto::otlp::trace::Status;
 use vivace_testkit::{attribute, of_service};
 
 use super::*;
@@ -14,6 +19,7 @@ const HOUR: u64 = 60 * MINUTE;
 /// Five hours before a midnight.
 const FIRST: u64 = (NOW.0 / (24 * HOUR) - 2) * 24 * HOUR - 5 * HOUR;
 const MAP: &str = "/api/metrics/service-map?";
+const ERRORS: &str = "/api/metrics/errors?";
 const SERVER: i32 = 2;
 const CLIENT: i32 = 3;
 const PRODUCER: i32 = 4;
@@ -36,6 +42,10 @@ fn at(minute: u64, trace: u64, service: &str, span: Span) -> ResourceSpans {
     )
 }
 
+fn failed(message: &str, span: Span) -> Span {
+    Span { status: Some(Status { code: 2, message: message.into() }), ..span }
+}
+
 /// Twelve hours, with a block for each hour and one for the service `cart`. Traces cross hours, some spans are in two
 /// blocks, consumers come three hours after their producers, and trace 100 lacks its root.
 fn blocks() -> Vec<TracesData> {
@@ -50,6 +60,13 @@ fn blocks() -> Vec<TracesData> {
             (minute + trace % 2, "cart", span(4, 2, SERVER, vec![])),
             (minute + 1, "cart", span(5, 4, CLIENT, vec![attribute("db.system", "redis")])),
         ];
+        if trace % 4 < 2 {
+            spans[2].2 = failed(&format!("order {trace} was declined"), spans[2].2.clone());
+            spans[4].2 = failed("timeout", spans[4].2.clone());
+        }
+        if trace % 4 == 1 {
+            spans[0].2 = failed("gave up", spans[0].2.clone());
+        }
         if trace == 10 {
             spans.push((minute, "web", span(6, 1, PRODUCER, vec![attribute("messaging.system", "kafka")])));
             spans.push((minute + 180, "mail", span(7, 6, CONSUMER, vec![])));
@@ -109,7 +126,9 @@ impl Pair {
         }
         while let Some(update) = Update::next(&blocks, &catalog, 0, now) {
             updates += 1;
-            update.run(&folder, &reader, &mut catalog, id(updates), 8 << 20).await.unwrap();
+            let failure =
+                update.run(&folder, &reader, &mut catalog, &[], id(updates), 32 << 20).await.unwrap();
+            assert!(failure.is_none(), "{failure:?}");
         }
         folder.save(&catalog).await.unwrap();
         updates
@@ -126,26 +145,39 @@ impl Pair {
                 "1h",
             ),
             series("{ parent.resource.service.name = nil } | max_over_time(duration)", "1h"),
+            series("{ } | rate() by (parent.resource.service.name)", "10m"),
+            ERRORS.to_owned(),
+            format!("{ERRORS}service=cart"),
+            format!("{ERRORS}environment=live"),
+            slowest("{ }", 3),
+            slowest("{ resource.service.name = \"cart\" && status = error }", 20),
+            slowest("{ kind = producer }", 1),
+            slowest("{ span.db.system = \"redis\" } << { kind = server }", 2),
             format!("{MAP}extrapolate=true"),
             MAP.to_owned(),
         ];
-        let (inspected, mut last) = (&self.0[1].fixture.metrics.spans_inspected, Default::default());
+
+        let mut last = Default::default();
         for path in paths {
-            let before = inspected.get();
-            let [without, with] =
-                [self.0[0].get(&path).await, self.0[1].get(&path).await].map(|mut answer| {
-                    answer["metrics"].take();
-                    answer["series"]
-                        .as_array_mut()
-                        .into_iter()
-                        .flatten()
-                        .for_each(|it| it["exemplars"] = Json::Null);
-                    answer
-                });
-            assert_eq!(without, with, "{path}");
-            last = (with, inspected.get() - before);
+            last = self.same_answer(&path).await;
         }
         last
+    }
+
+    /// The answer of both, and how many spans were read for it in spite of digests.
+    async fn same_answer(&self, path: &str) -> (Json, u64) {
+        let inspected = &self.0[1].fixture.metrics.spans_inspected;
+        let before = inspected.get();
+
+        let [without, with] = [self.0[0].get(path).await, self.0[1].get(path).await].map(without_examples);
+        assert_eq!(without, with, "{path}");
+        (with, inspected.get() - before)
+    }
+
+    fn set_range(&mut self, minutes: Range<u64>) {
+        for caller in &mut self.0 {
+            caller.range = FIRST + minutes.start * MINUTE..FIRST + minutes.end * MINUTE;
+        }
     }
 
     async fn add_block(&self, resource_spans: Vec<ResourceSpans>) {
@@ -158,13 +190,24 @@ impl Pair {
     }
 }
 
-fn requests(map: &Json, from: &str, to: &str) -> Option<u64> {
-    list(map, "edges").iter().find(|edge| edge["from"] == from && edge["to"] == to)?["requests"].as_u64()
+fn slowest(query: &str, limit: u32) -> String {
+    format!("/api/search?order=slowest&spss=10&limit={limit}&q={}", encoded(query))
 }
 
-/// The root of trace 100, six hours before its child.
-fn late_parent() -> Vec<ResourceSpans> {
-    vec![at(130, 100, "cron", span(1, 0, SERVER, vec![]))]
+/// Removes the costs, and the examples, which a scan chooses differently.
+fn without_examples(mut answer: Json) -> Json {
+    answer["metrics"].take();
+    for series in answer["series"].as_array_mut().into_iter().flatten() {
+        series["exemplars"].take();
+    }
+    for group in answer["groups"].as_array_mut().into_iter().flatten() {
+        assert!(group["traceID"].take().is_string() && group["spanID"].take().is_string(), "{group}");
+    }
+    answer
+}
+
+fn requests(map: &Json, from: &str, to: &str) -> Option<u64> {
+    list(map, "edges").iter().find(|edge| edge["from"] == from && edge["to"] == to)?["requests"].as_u64()
 }
 
 #[tokio::test]
@@ -181,124 +224,64 @@ async fn whole_hours_need_no_spans() {
 }
 
 #[tokio::test]
-async fn a_late_parent_counts_from_recent_data() {
-    let pair = Pair::new().await;
-    for caller in &pair.0 {
-        caller.fixture.append(home(), &[TracesData { resource_spans: late_parent() }]).await;
-    }
-    assert_eq!(requests(&pair.compare().await.0, "cron", "mail"), Some(1));
+async fn counted_errors_need_no_spans_and_have_the_variables_of_their_range() {
+    let mut pair = Pair::new().await;
+    let messages = |answer: &Json| -> Json {
+        let row = |group: &Json| json!([group["message"], group["count"], group["healed"]]);
+        list(answer, "groups").iter().map(row).collect()
+    };
+
+    let (answer, inspected) = pair.same_answer(ERRORS).await;
+    assert_eq!(messages(&answer), json!([["order * was declined", 17, 9], ["timeout", 16, 8]]));
+    assert_eq!(inspected, 0);
+
+    // The first hour has two orders, and the range only the second.
+    pair.set_range(25..90);
+    let (answer, inspected) = pair.same_answer(ERRORS).await;
+    assert_eq!(messages(&answer), json!([["timeout", 1, 0], ["order 1 was declined", 1, 0]]));
+    assert_eq!(inspected, 0);
 }
 
 #[tokio::test]
-async fn a_late_parent_counts_from_a_block() {
+async fn a_search_for_the_slowest_reads_only_their_times() {
     let pair = Pair::new().await;
-    pair.add_block(late_parent()).await;
-    assert_eq!(requests(&pair.compare().await.0, "cron", "mail"), Some(1));
+    let (answer, inspected) = pair.same_answer(&slowest("{ }", 1)).await;
+
+    // Its consumer came three hours late.
+    assert!(answer["traces"][0]["durationMs"].as_u64() >= Some(3 * 3_600_000), "{answer}");
+    let scanned = pair.0[0].fixture.metrics.spans_inspected.get();
+    assert!(inspected <= scanned && inspected < 30, "{inspected} of {scanned}");
 }
 
 #[tokio::test]
-async fn a_wrong_clock_makes_no_other_hour_stale() {
-    let pair = Pair::new().await;
-    let of_1970 = Span { start_time_unix_nano: S, end_time_unix_nano: 2 * S, ..span(1, 0, SERVER, vec![]) };
-    pair.add_block(vec![of_service("web", vec![of_1970]), at(800, 101, "web", span(1, 0, SERVER, vec![]))])
+async fn an_hour_that_is_counted_in_parts_gives_the_same_answers() {
+    let mut pair = Pair::new().await;
+    pair.set_range(600..750);
+
+    for minute in [715, 735, 755] {
+        let request = failed(&format!("order {minute} is lost"), span(1, 0, SERVER, vec![]));
+        pair.add_block(vec![
+            at(minute, minute, "web", request),
+            at(minute, minute, "cart", span(2, 1, SERVER, vec![])),
+        ])
         .await;
-    assert_eq!(pair.compare().await.1, 0);
-}
-
-fn changed(mut spans: ResourceSpans, change: impl FnOnce(&mut Span)) -> ResourceSpans {
-    change(&mut spans.scope_spans[0].spans[0]);
-    spans
-}
-
-/// A trace with a span at time 0, and one with only its start at time 0.
-fn with_unset_times(minute: u64) -> Vec<ResourceSpans> {
-    let of_trace = |id| at(minute, 101, "web", span(id, id - 1, SERVER, vec![]));
-    vec![
-        of_trace(1),
-        changed(of_trace(2), |it| (it.start_time_unix_nano, it.end_time_unix_nano) = (0, S)),
-        changed(of_trace(3), |it| it.start_time_unix_nano = 0),
-    ]
-}
-
-#[tokio::test]
-async fn unset_times_in_a_later_trace_make_no_hour_stale() {
-    let pair = Pair::new().await;
-    pair.add_block(with_unset_times(800)).await;
-    assert_eq!(pair.compare().await.1, 0);
-}
-
-#[tokio::test]
-async fn days_without_spans_get_no_digest() {
-    // It checks that only two days are written.
-    let pair = Pair::with(with_unset_times(10)).await;
-    assert_eq!(pair.compare().await.1, 0);
-}
-
-#[tokio::test]
-async fn a_late_child_answers_a_long_call_at_once() {
-    let call = at(10, 102, "job", span(1, 0, CLIENT, vec![attribute("peer.service", "x")]));
-    let pair = Pair::with(vec![changed(call, |it| it.end_time_unix_nano += 3 * HOUR)]).await;
-    assert_eq!(requests(&pair.compare().await.0, "job", "x"), Some(1));
-    pair.add_block(vec![at(130, 102, "worker", span(2, 1, SERVER, vec![]))]).await;
-    let map = pair.compare().await.0;
-    assert_eq!(["x", "worker"].map(|to| requests(&map, "job", to)), [None, Some(1)]);
-}
-
-/// A message without its consumer, and a span without its parent.
-fn open_traces() -> Vec<ResourceSpans> {
-    let message = span(1, 0, PRODUCER, vec![attribute("messaging.system", "kafka")]);
-    vec![at(10, 9002, "job", message), at(70, 9003, "early", span(2, 1, SERVER, vec![]))]
-}
-
-/// The rest of [`open_traces`], nine and ten hours later.
-fn continuations() -> Vec<ResourceSpans> {
-    vec![
-        at(610, 9002, "worker", span(2, 1, CONSUMER, vec![])),
-        at(610, 9003, "job", span(1, 0, SERVER, vec![])),
-    ]
-}
-
-/// Checks that the map has the [`continuations`], and returns how many spans were read for it.
-async fn assert_continued(pair: &Pair) -> u64 {
-    let (map, inspected) = pair.compare().await;
-    assert_eq!(["kafka", "worker", "early"].map(|to| requests(&map, "job", to)), [None, Some(1), Some(1)]);
-    inspected
-}
-
-#[tokio::test]
-async fn open_traces_go_on_in_recent_data() {
-    let pair = Pair::with(open_traces()).await;
-    for caller in &pair.0 {
-        caller.fixture.append(home(), &[TracesData { resource_spans: continuations() }]).await;
+        assert!(pair.count_calls(NOW).await > 0);
+        pair.compare().await;
     }
-    assert_continued(&pair).await;
+
+    pair.set_range(600..745);
+    assert_eq!(pair.same_answer(ERRORS).await.1, 0);
+    assert_eq!(pair.compare().await.1, 0);
 }
 
 #[tokio::test]
-async fn open_traces_go_on_in_a_block() {
-    let pair = Pair::with(open_traces()).await;
-    pair.add_block(continuations()).await;
-    assert_continued(&pair).await;
-}
+async fn many_services_with_many_operations_are_counted() {
+    let operation = |id: u64| Span { name: format!("operation {id}"), ..span(id, 0, SERVER, vec![]) };
+    let of_service =
+        |service: u64| (1..=100).map(move |id| at(10, 1000 + service, &service.to_string(), operation(id)));
 
-#[tokio::test]
-async fn hours_whose_open_traces_went_on_are_counted_again() {
-    let pair = Pair::with(open_traces()).await;
-    pair.add_block(continuations()).await;
-    pair.count_calls(NOW).await;
-    assert_eq!(assert_continued(&pair).await, 0);
-}
-
-#[tokio::test]
-async fn an_hour_with_too_many_open_traces_is_counted_once_more() {
-    let others = (200..4400).map(|trace| at(10, trace, "log", span(1, 0, PRODUCER, vec![])));
-    let pair = Pair::with(others.chain(open_traces()).collect()).await;
-    let next_day = NOW.after(FAR_SLACK);
-    assert_eq!(pair.count_calls(next_day).await, 0, "nothing has arrived");
-    pair.add_block(continuations()).await;
-    pair.count_calls(next_day).await;
-    assert_continued(&pair).await;
-    pair.add_block(vec![at(800, 104, "web", span(1, 0, SERVER, vec![]))]).await;
-    pair.count_calls(next_day).await;
-    assert_eq!(pair.count_calls(next_day.after(FAR_SLACK)).await, 0);
+    let pair = Pair::with((0..300).flat_map(of_service).collect()).await;
+    let (map, inspected) = pair.same_answer(MAP).await;
+    assert!(list(&map, "nodes").len() > 300);
+    assert_eq!(inspected, 0);
 }

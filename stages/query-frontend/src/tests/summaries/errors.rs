@@ -130,3 +130,17 @@ async fn an_error_is_healed_if_its_request_succeeded_and_waited_for_it() {
     assert_eq!(groups, json!([[3, 2], [1, 0]]));
     assert_eq!(caller.get("/api/metrics/errors?service=shop").await["total"], 0);
 }
+
+#[tokio::test]
+async fn groups_that_read_alike_say_what_tells_them_apart() {
+    let with_code = |id, code: i64| Span {
+        attributes: vec![attribute("rpc.grpc.status_code", code), attribute("error.type", "Status")],
+        ..failed(id, 0, "call failed")
+    };
+    let spans = vec![with_code(1, 14), with_code(2, 14), with_code(3, 14), with_code(4, 4), with_code(5, 4)];
+    let groups = vec![of_service("a", spans), of_service("b", vec![with_code(6, 4)])];
+
+    let answer = Caller::of_block(groups).await.get("/api/metrics/errors?").await;
+    let details: Json = list(&answer, "groups").iter().map(|group| group["details"].clone()).collect();
+    assert_eq!(details, json!([["rpc.grpc.status_code = 14"], ["rpc.grpc.status_code = 4"], null]));
+}

@@ -121,7 +121,7 @@ async fn every_kind_of_query_has_a_plan_that_changes_no_later_answer() {
         (format!("v2/traces/{TRACE_HEX}?"), AccessPath::TraceIdIndex),
         ("metrics/services?points=6".into(), AccessPath::Rollups),
         ("metrics/service-map?".into(), AccessPath::Scan),
-        ("metrics/errors?".into(), AccessPath::Recent),
+        ("metrics/errors?".into(), AccessPath::Scan),
     ] {
         let plan = caller.plan(&route).await;
         assert!(plan.reads.iter().any(|read| read.path == path), "{route}: {plan:?}");

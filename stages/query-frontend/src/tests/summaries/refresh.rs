@@ -130,5 +130,5 @@ async fn errors_with_few_messages_take_one_pass_however_many_they_are() {
     let hits = caller.fixture.metrics.cache_hits.get();
     let (second, read) = ask(&mut caller, "/api/metrics/errors?", 10).await;
     assert_eq!((&second["total"], read), (&first["total"], 0));
-    assert_eq!(caller.fixture.metrics.cache_hits.get() - hits, 2, "the count and one pass");
+    assert_eq!(caller.fixture.metrics.cache_hits.get() - hits, 1, "one pass");
 }

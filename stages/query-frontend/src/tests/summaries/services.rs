@@ -146,7 +146,7 @@ async fn a_mask_leaves_the_edges_between_visible_spans() {
 }
 
 #[tokio::test]
-async fn cached_periods_serve_a_map_until_spans_arrive_late() {
+async fn a_map_joins_spans_that_are_hours_apart_or_arrive_late() {
     const HOUR: u64 = 3600 * S;
     let ago = |hours: u64, span: Span| {
         let (start, end) = (span.start_time_unix_nano - hours * HOUR, span.end_time_unix_nano - hours * HOUR);
@@ -168,9 +168,7 @@ async fn cached_periods_serve_a_map_until_spans_arrive_late() {
     caller.range.start = BEGIN - 18 * HOUR;
     assert_eq!(edges(&caller).await, json!([["a", "b", 19]]));
     caller.range.start += S;
-    let hits = caller.fixture.metrics.cache_hits.get();
     let map = caller.get("/api/metrics/service-map?").await;
-    assert!(caller.fixture.metrics.cache_hits.get() >= hits + 34, "one for each half hour");
     check_quantiles(&caller, &map["edges"][0]).await;
     assert_eq!(edges(&caller).await, json!([["a", "b", 18]]));
     // A child within the range, then a parent that started before it.
@@ -181,7 +179,6 @@ async fn cached_periods_serve_a_map_until_spans_arrive_late() {
         caller.fixture.append(home(), &[TracesData { resource_spans: vec![late] }]).await;
         assert_eq!(edges(&caller).await, expected);
     }
-    // Callers with different masks share no period.
     caller.mask = Some(r#"{ resource.service.name != "a" }"#);
     assert_eq!(edges(&caller).await, json!([["d", "c", 18]]));
     caller.mask = Some(r#"{ resource.service.name != "d" }"#);

@@ -7,6 +7,7 @@ use object_store::ObjectStore;
 use object_store::memory::InMemory;
 use prost::Message;
 use serde_json::json;
+use vivace_digest::calls::Page;
 use vivace_digest::samples::{Header, TIERS, Tier, TierFile};
 use vivace_digest::{Catalog, DigestFolder, DigestMeta, SectionKind};
 use vivace_ledger::{BlockMeta, Entry, EntryBody, PartitionState};
@@ -51,6 +52,8 @@ struct HourHeader {
     hour: u32,
     #[prost(uint32, repeated, tag = "2")]
     sources: Vec<u32>,
+    #[prost(uint32, tag = "5")]
+    minutes: u32,
     #[prost(uint64, repeated, tag = "6")]
     pages: Vec<u64>,
 }
@@ -167,8 +170,10 @@ fn calls_header(blocks: &[BlockMeta]) -> Vec<u8> {
     let hours = (0..24_u32).filter(|hour| day_start + u64::from(hour + 1) * HOUR < NOW.0);
     let sources: Vec<_> = (0..blocks.len() as u32).collect();
 
+    // Each hour has all pages but that of open traces.
+    let pages = [0, 10].repeat(Page::Open as usize);
     let hours =
-        hours.map(|hour: u32| HourHeader { hour, sources: sources.clone(), pages: vec![0, 10, 10, 20] });
+        hours.map(|hour| HourHeader { hour, sources: sources.clone(), minutes: 60, pages: pages.clone() });
     CallsHeader { day: (day_start / DAY) as u32, hours: hours.collect() }.encode_to_vec()
 }
 

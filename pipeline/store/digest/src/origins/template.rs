@@ -19,8 +19,8 @@ const STATUS_CODE_PREFIXES: [&str; 5] = ["HTTP", "status", "Status", "code", "Co
 const STATUS_CODE_DIGITS_MAX: usize = 3;
 
 /// What the values of an attribute have in common within a group.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Template {
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub enum Template {
     /// All have this value.
     Exact(LabelKey),
     /// All are messages that differ only in their variables.
@@ -33,23 +33,33 @@ pub(super) enum Template {
 }
 
 /// The ids and numbers of a template; none where the messages of a group differ.
-pub(super) type Variables = Vec<Option<String>>;
+pub type Variables = Vec<Option<String>>;
 
 /// How a template is written.
-struct Notation {
+struct Notation<'a> {
     escape: fn(&str) -> String,
     /// It stands for a variable in which the messages differ.
-    wildcard: &'static str,
+    wildcard: &'a str,
     /// It stands for the rest of a message that is cut.
     ellipsis: &'static str,
 }
 
-const PLAIN_TEXT: Notation = Notation { escape: str::to_owned, wildcard: "*", ellipsis: "…" };
-const PATTERN: Notation = Notation { escape: regex::escape, wildcard: VARIABLE, ellipsis: ".+" };
+const PLAIN_TEXT: Notation<'_> = Notation { escape: str::to_owned, wildcard: "*", ellipsis: "…" };
+const PATTERN: Notation<'_> = Notation { escape: regex::escape, wildcard: VARIABLE, ellipsis: ".+" };
+
+/// Forgets those of the `known` variables in which another message with the same template differs.
+pub fn generalize(known: &mut [Option<String>], other: &[Option<String>]) {
+    for (known, other) in known.iter_mut().zip(other) {
+        if known != other {
+            *known = None;
+        }
+    }
+}
 
 impl Template {
     /// The template of a value, and what the value has in its variables. Only messages have variables.
-    pub(super) fn of(value: &LabelKey, is_message: bool) -> (Self, Variables) {
+    #[must_use]
+    pub fn of(value: &LabelKey, is_message: bool) -> (Self, Variables) {
         match value {
             LabelKey::Text(text) if is_message && !is_bare_status_code(text) => Self::of_message(text),
             _ => (Self::Exact(value.clone()), Vec::new()),
@@ -77,12 +87,35 @@ impl Template {
     }
 
     /// The value, with `*` where the messages differ.
-    pub(super) fn text(&self, variables: &Variables) -> String {
+    #[must_use]
+    pub fn text(&self, variables: &Variables) -> String {
         self.write(variables, &PLAIN_TEXT)
     }
 
+    /// How many variables it has.
+    pub(crate) const fn variable_count(&self) -> usize {
+        match self {
+            Self::Exact(_) => 0,
+            Self::Message { fixed, .. } => fixed.len() - 1,
+        }
+    }
+
+    /// The inverse of [`Self::of`]: one value that stands for all messages of a group. So a digest answers with
+    /// labels, as a scan does.
+    pub(crate) fn stand_in(&self, variables: &[Option<String>]) -> LabelKey {
+        if let Self::Exact(value) = self {
+            return value.clone();
+        }
+
+        // A variable of this length is read as an unknown one. The last character fits into no message that was cut.
+        let wildcard = format!("x{}", "0".repeat(MESSAGE_BYTES_MAX));
+        let notation = Notation { escape: str::to_owned, wildcard: &wildcard, ellipsis: "\u{10ffff}" };
+        LabelKey::Text(self.write(variables, &notation).into())
+    }
+
     /// The condition that an attribute has one of the values.
-    pub(super) fn condition(&self, attribute: &Attribute, variables: &Variables) -> FieldExpr {
+    #[must_use]
+    pub fn condition(&self, attribute: &Attribute, variables: &Variables) -> FieldExpr {
         match self {
             Self::Exact(value) => attribute.equals(value.literal()),
             Self::Message { is_cut: false, .. } if !variables.contains(&None) => {
@@ -92,7 +125,7 @@ impl Template {
         }
     }
 
-    fn write(&self, variables: &Variables, notation: &Notation) -> String {
+    fn write(&self, variables: &[Option<String>], notation: &Notation<'_>) -> String {
         let Notation { escape, wildcard, ellipsis } = notation;
         match self {
             Self::Exact(LabelKey::Nil) => String::new(),
@@ -131,4 +164,25 @@ fn next_variable(text: &str) -> Option<regex::Match<'_>> {
             && STATUS_CODE_PREFIXES.iter().any(|prefix| before.ends_with(prefix));
         !is_status_code
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stand_in_has_the_template_and_the_variables_that_it_was_made_of() {
+        let wide = format!("a{} 7", "😀".repeat(60));
+        let long = format!("order 7 {} 8\nat 9", "x".repeat(300));
+
+        for message in ["", "503", "1234", "v1.a2 got HTTP 404 after 1.5s", "\npanic 7\nat 8", &wide, &long] {
+            let (template, known) = Template::of(&LabelKey::Text(message.into()), true);
+            let unknown = vec![None; template.variable_count()];
+
+            for variables in [known, unknown] {
+                let stand_in = template.stand_in(&variables);
+                assert_eq!(Template::of(&stand_in, true), (template.clone(), variables), "{message}");
+            }
+        }
+    }
 }

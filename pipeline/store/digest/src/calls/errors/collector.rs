@@ -1,0 +1,243 @@
+//! Answers the metrics query of error groups from pages of errors, with the series that a scan would return. Only the
+//! messages differ: one stands in for all that have the same template.
+//! Owns: the gaps: times without counts, and minutes with errors that a border of the query cuts.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::ops::Range;
+
+use ahash::RandomState;
+use hashbrown::HashMap;
+use vivace_model::time_units::MINUTE;
+use vivace_proto::internal::{Exemplar, FoundSeries, Label, OriginFilter, PartialSeries};
+use vivace_traceql::ast::{Attribute, Intrinsic, MetricsFunction};
+use vivace_traceql::{Grid, LabelKey, PlanKind, ScanPlan};
+
+use super::page::{Cell, StoredGroup, StoredPage, stand_ins, template_bytes};
+use crate::calls::message_page;
+use crate::origins::{LABELS, Template, Variables, generalize};
+
+/// A group's strings and steps are in the series of each pipeline, too.
+const COPIES: usize = 4;
+
+/// Collects the series of one job. All times are Unix nanoseconds.
+#[derive(Debug)]
+pub struct ErrorCollector {
+    filter: OriginFilter,
+    grid: Grid,
+    range: Range<u64>,
+    /// What each pipeline measures, and the positions of its labels in [`LABELS`].
+    pipelines: Vec<(Measure, Vec<usize>)>,
+    groups: HashMap<Vec<Template>, Sum, RandomState>,
+    gaps: Vec<Range<u64>>,
+    /// The end of the last hour that was added.
+    end: u64,
+    bytes: usize,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Measure {
+    Healed,
+    FirstStart,
+    LastEnd,
+}
+
+/// The origins of a group so far.
+#[derive(Debug)]
+struct Sum {
+    variables: Variables,
+    /// By interval of the grid.
+    steps: BTreeMap<u32, Cell>,
+    exemplar: Option<Exemplar>,
+}
+
+impl ErrorCollector {
+    /// None if pages of errors cannot answer the search.
+    #[must_use]
+    pub fn new(plan: &ScanPlan, filter: OriginFilter) -> Option<Self> {
+        let PlanKind::Series { pipelines, grid, ratios: None, .. } = plan.kind() else { return None };
+
+        let mut measures = Vec::new();
+        for (number, (function, by)) in pipelines.iter().enumerate() {
+            let positions = by.iter().map(|label| label.position_in(&LABELS)).collect::<Option<_>>()?;
+            measures.push((Measure::of(number, function)?, positions));
+        }
+
+        let range = plan.range().start.0..plan.range().end.0;
+        Some(Self {
+            filter,
+            grid: *grid,
+            end: range.start,
+            range,
+            pipelines: measures,
+            groups: HashMap::default(),
+            gaps: Vec::new(),
+            bytes: 0,
+        })
+    }
+
+    /// Adds the page of a counted time. Times must ascend. False if the page is invalid.
+    pub fn add(&mut self, time: &Range<u64>, page: &[u8]) -> bool {
+        let Some(page) = message_page::decode::<StoredPage>(page) else { return false };
+        let with_templates = |mut stored: StoredGroup| Some((stored.take_templates()?, stored));
+        let Some(groups) = page.groups.into_iter().map(with_templates).collect::<Option<Vec<_>>>() else {
+            return false;
+        };
+
+        self.add_gap(self.end..time.start);
+        self.end = self.end.max(time.end);
+
+        let service = Attribute::service().position_in(&LABELS).expect("the service is a label");
+        let wanted_service =
+            self.filter.service.as_deref().map(|name| Template::Exact(LabelKey::Text(name.into())));
+        for ((templates, variables), stored) in groups {
+            let is_in_service = wanted_service.as_ref().is_none_or(|wanted| templates[service] == *wanted);
+            let is_in_environment =
+                self.filter.environment.as_ref().is_none_or(|name| stored.environments.contains(name));
+            if is_in_service && is_in_environment {
+                self.add_group(templates, variables, &stored);
+            }
+        }
+        true
+    }
+
+    fn add_group(&mut self, templates: Vec<Template>, common: Variables, stored: &StoredGroup) {
+        let mut counted = Vec::new();
+        let mut is_cut = false;
+        for (number, cell) in stored.cells().enumerate() {
+            let minute = minute_of(cell.first_start);
+            match self.interval_of(&minute) {
+                Some(interval) => counted.push((number, interval, cell)),
+                None => {
+                    is_cut = true;
+                    self.add_gap(minute);
+                }
+            }
+        }
+        let Some((first, ..)) = counted.first() else { return };
+
+        // The messages of the other minutes must not make a variable unknown.
+        let variables = if is_cut {
+            let mut variables = stored.variables_of(*first, &common);
+            for (number, ..) in &counted {
+                generalize(&mut variables, &stored.variables_of(*number, &common));
+            }
+            variables
+        } else {
+            common
+        };
+
+        let is_counted = |exemplar: &&Exemplar| self.interval_of(&minute_of(exemplar.time)).is_some();
+        let exemplar = [&stored.last, &stored.first].into_iter().find(is_counted).cloned();
+
+        let sum = self.groups.entry(templates).or_insert_with_key(|templates| {
+            self.bytes += COPIES * template_bytes(templates);
+            Sum { variables: variables.clone(), steps: BTreeMap::new(), exemplar: None }
+        });
+        generalize(&mut sum.variables, &variables);
+        sum.exemplar = exemplar.or(sum.exemplar.take());
+
+        for (_, interval, cell) in counted {
+            match sum.steps.entry(interval) {
+                Entry::Occupied(known) => known.into_mut().merge(&cell),
+                Entry::Vacant(place) => self.bytes += place.insert(cell).bytes(),
+            }
+        }
+    }
+
+    /// The interval that counts all of a time.
+    fn interval_of(&self, time: &Range<u64>) -> Option<u32> {
+        let interval = self.grid.interval(time.start)?;
+        let end = self.range.end.min(self.grid.timestamp(interval));
+        (self.range.start <= time.start && time.end <= end).then_some(interval)
+    }
+
+    fn add_gap(&mut self, time: Range<u64>) {
+        let gap = time.start.max(self.range.start)..time.end.min(self.range.end);
+        if !gap.is_empty() && !self.gaps.contains(&gap) {
+            self.gaps.push(gap);
+        }
+    }
+
+    /// Estimated bytes of the results.
+    #[must_use]
+    pub const fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// The series, and the gaps, ascending.
+    #[must_use]
+    pub fn finish(mut self) -> (FoundSeries, Vec<Range<u64>>) {
+        self.add_gap(self.end..self.range.end);
+        self.gaps.sort_unstable_by_key(|gap| gap.start);
+
+        let mut series = Vec::new();
+        for (templates, sum) in &self.groups {
+            let values = stand_ins(templates, &sum.variables);
+
+            for (pipeline, (measure, positions)) in (0..).zip(&self.pipelines) {
+                let label = |position: &usize| Label {
+                    name: LABELS[*position].written.to_string(),
+                    value: values[*position].message(),
+                };
+                let partial = PartialSeries {
+                    pipeline,
+                    labels: positions.iter().map(label).collect(),
+                    ..sum.series(*measure)
+                };
+                if !partial.intervals.is_empty() {
+                    series.push(partial);
+                }
+            }
+        }
+
+        series.sort_by_key(|series| series.pipeline);
+        (FoundSeries { series, ..FoundSeries::default() }, self.gaps)
+    }
+}
+
+impl Measure {
+    /// What the pipeline with this number measures: see [`OriginFilter`].
+    fn of(pipeline: usize, function: &MetricsFunction) -> Option<Self> {
+        match (pipeline, function) {
+            (0, MetricsFunction::CountOverTime) => Some(Self::Healed),
+            (1.., MetricsFunction::MinOverTime(time)) if *time == Intrinsic::StartTime.into() => {
+                Some(Self::FirstStart)
+            }
+            (1.., MetricsFunction::MaxOverTime(time)) if *time == Intrinsic::EndTime.into() => {
+                Some(Self::LastEnd)
+            }
+            _ => None,
+        }
+    }
+}
+
+impl Sum {
+    /// Its series, still without labels.
+    fn series(&self, measure: Measure) -> PartialSeries {
+        let mut series = PartialSeries::default();
+        for (interval, cell) in &self.steps {
+            let (count, value) = match measure {
+                Measure::Healed => (cell.healed, None),
+                Measure::FirstStart => (cell.count, Some(cell.first_start as f64)),
+                Measure::LastEnd => (cell.count, Some(cell.last_end as f64)),
+            };
+
+            if count > 0 {
+                series.intervals.push(*interval);
+                series.counts.push(count);
+                series.values.extend(value);
+            }
+        }
+
+        if measure != Measure::Healed {
+            series.exemplars.extend(self.exemplar.clone());
+        }
+        series
+    }
+}
+
+const fn minute_of(time: u64) -> Range<u64> {
+    let start = time / MINUTE * MINUTE;
+    start..start.saturating_add(MINUTE)
+}

@@ -1,0 +1,263 @@
+//! Adds full traces to the hours in which their spans started.
+//! Owns: which traces are open, and what is given up when the counts outgrow their memory.
+//! Does not own: the contents of pages (`table`, `errors`, `durations`).
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use arrow::array::RecordBatch;
+use arrow::datatypes::{Int32Type, Int64Type, TimestampNanosecondType};
+use bytes::Bytes;
+use vivace_model::scan::{TimeRange, TraceRuns};
+use vivace_model::schema::{DURATION_NANOS, NESTED_SET_PARENT, START_TIME, STATUS_CODE};
+use vivace_model::time_units::{HOUR, MINUTE};
+use vivace_model::{UnixNanos, nanos};
+use vivace_spans::numbers;
+use vivace_traceql::ast::Status;
+use vivace_traceql::joins::CLOSE_SLACK;
+
+use super::day::HourWithPages;
+use super::durations::{BatchDurations, Durations};
+use super::error::CountError;
+use super::errors::{self, Errors};
+use super::fragments::MISSING_PARENT;
+use super::hour::{Hour, PAGES_PER_HOUR, Page};
+use super::open::OpenTracesBuilder;
+use super::table::{self, Table};
+
+/// The counts of a time, by hour.
+#[derive(Debug)]
+pub(super) struct Tally {
+    /// Unix nanoseconds.
+    time: Range<u64>,
+    /// By the number of the hour since 1970.
+    hours: BTreeMap<u64, HourTally>,
+    bytes_max: usize,
+}
+
+/// The spans that started in one hour.
+#[derive(Debug)]
+struct HourTally {
+    /// What is known of it from an earlier count of its first minutes.
+    hour: Hour,
+    table: Table,
+    /// None once there are too many.
+    errors: Option<Errors>,
+    durations: Option<Durations>,
+    open_traces: OpenTracesBuilder,
+}
+
+/// The columns of a batch that show which traces are open.
+struct TraceColumns<'a> {
+    starts: &'a [i64],
+    durations: &'a [i64],
+    parents: &'a [i32],
+    statuses: &'a [i32],
+}
+
+impl Tally {
+    /// If the time begins within an hour, `earlier` has the counts of that hour so far.
+    pub(super) fn new(time: TimeRange, earlier: Option<HourWithPages>, bytes_max: usize) -> Self {
+        let time = time.start.0..time.end.0;
+        let numbers = time.start / HOUR..time.end.div_ceil(HOUR);
+
+        let mut hours: BTreeMap<_, _> = numbers.map(|number| (number, HourTally::new(number))).collect();
+        if let Some(earlier) = earlier {
+            hours.insert(earlier.hour.number, HourTally::resume(earlier));
+        }
+        Self { time, hours, bytes_max }
+    }
+
+    /// Counts these full traces, except for their errors. Returns those that have a failed span.
+    pub(super) fn add(
+        &mut self,
+        batch: &RecordBatch,
+        runs: &TraceRuns,
+        traces: &[usize],
+    ) -> Result<Vec<usize>, CountError> {
+        let columns = TraceColumns::of(batch)?;
+        let mut failed_traces = Vec::new();
+        let mut rows = Vec::new();
+
+        for (number, hour) in &mut self.hours {
+            let time = (number * HOUR).max(self.time.start)..((number + 1) * HOUR).min(self.time.end);
+            let mut of_hour = Vec::new();
+
+            for &trace in traces {
+                let counted_rows = rows.len();
+                let own_rows = runs.rows_of(trace).filter(|row| time.contains(&columns.start(*row)));
+                rows.extend(own_rows.map(|row| row as u32));
+                if rows.len() == counted_rows {
+                    continue;
+                }
+
+                of_hour.push(trace);
+                if columns.has_failed(runs.rows_of(trace)) {
+                    failed_traces.push(trace);
+                }
+                if columns.is_open(runs.rows_of(trace), &time) {
+                    hour.open_traces.add(&runs.ids()[trace]);
+                }
+            }
+
+            if let Some(durations) = hour.durations.as_mut().filter(|_| !of_hour.is_empty()) {
+                durations.add(&BatchDurations { batch, runs, traces: &of_hour, time })?;
+            }
+        }
+
+        rows.sort_unstable();
+        let with_operations = self.hours.values().any(|hour| hour.table.has_operations());
+        for rollup in table::roll_up(batch, runs, &rows, with_operations)? {
+            if let Some(hour) = self.hours.get_mut(&(rollup.time().start / HOUR)) {
+                hour.table.add(rollup);
+            }
+        }
+        self.keep_within_memory()?;
+
+        failed_traces.sort_unstable();
+        failed_traces.dedup();
+        Ok(failed_traces)
+    }
+
+    /// Counts the origins of errors in full traces that have the [`errors::COLUMNS`].
+    pub(super) fn add_errors(&mut self, batch: &RecordBatch, runs: &TraceRuns) -> Result<(), CountError> {
+        errors::for_each_origin(batch, runs, |origin| {
+            let hour =
+                self.hours.get_mut(&(origin.start / HOUR)).filter(|_| self.time.contains(&origin.start));
+            if let Some(errors) = hour.and_then(|hour| hour.errors.as_mut()) {
+                errors.add(origin);
+            }
+        })?;
+        self.keep_within_memory()
+    }
+
+    /// Several hours that do not fit fail, so that fewer are tried. A single one gives up pages.
+    fn keep_within_memory(&mut self) -> Result<(), CountError> {
+        // Merging takes as much again.
+        let bytes_max = self.bytes_max / 2;
+        if self.bytes() <= bytes_max {
+            return Ok(());
+        }
+
+        for hour in self.hours.values_mut() {
+            hour.table.merge();
+        }
+        if self.hours.len() > 1 && self.bytes() > bytes_max {
+            return Err(CountError::TooLarge(self.bytes_max));
+        }
+
+        for hour in self.hours.values_mut() {
+            while hour.bytes() > bytes_max && hour.give_up_a_page() {}
+        }
+        Ok(())
+    }
+
+    fn bytes(&self) -> usize {
+        self.hours.values().map(HourTally::bytes).sum()
+    }
+
+    /// The hours with their pages. One that keeps only a sample of its open traces is counted again at `recount_at`.
+    pub(super) fn finish(self, recount_at: UnixNanos) -> Result<Vec<HourWithPages>, CountError> {
+        let mut hours = Vec::new();
+        for (number, tally) in self.hours {
+            let HourTally { mut hour, table, errors, durations, open_traces } = tally;
+            let counted_nanos = (self.time.end - number * HOUR).min(HOUR);
+            hour.minutes = (counted_nanos / MINUTE) as u32;
+            hour.recount_at = open_traces.is_sample.then_some(recount_at);
+
+            let mut pages: [Bytes; PAGES_PER_HOUR] = Default::default();
+            for (page, bytes) in table.encode(counted_nanos == HOUR)? {
+                pages[page as usize] = bytes.into();
+            }
+            if let Some(errors) = errors {
+                pages[Page::Errors as usize] = errors.encode()?.into();
+            }
+            if let Some(durations) = durations {
+                pages[Page::Durations as usize] = durations.encode()?.into();
+            }
+            pages[Page::Open as usize] = open_traces.encode();
+
+            // Until the digest is written, only the lengths of the pages are known.
+            hour.pages = pages.each_ref().map(|page| 0..page.len() as u64);
+            hours.push(HourWithPages { hour, pages });
+        }
+        Ok(hours)
+    }
+}
+
+impl HourTally {
+    fn new(number: u64) -> Self {
+        Self {
+            hour: Hour { number, ..Hour::default() },
+            table: Table::new(),
+            errors: Some(Errors::default()),
+            durations: Some(Durations::default()),
+            open_traces: OpenTracesBuilder::default(),
+        }
+    }
+
+    fn resume(earlier: HourWithPages) -> Self {
+        Self {
+            table: Table::resume(|page| earlier.page(page).clone()),
+            errors: Errors::decode(earlier.page(Page::Errors)),
+            durations: Durations::decode(earlier.page(Page::Durations)),
+            open_traces: OpenTracesBuilder::resume(
+                earlier.page(Page::Open),
+                earlier.hour.recount_at.is_some(),
+            ),
+            hour: earlier.hour,
+        }
+    }
+
+    fn bytes(&self) -> usize {
+        let error_bytes = self.errors.as_ref().map_or(0, Errors::bytes);
+        let duration_bytes = self.durations.as_ref().map_or(0, Durations::bytes);
+        self.table.bytes() + error_bytes + duration_bytes
+    }
+
+    /// Gives up the errors if they take most memory, and else the most detailed page. False if no page is left.
+    fn give_up_a_page(&mut self) -> bool {
+        let table_bytes = self.table.bytes();
+        self.errors.take_if(|errors| errors.bytes() > table_bytes).is_some()
+            || self.table.give_up_a_page()
+            || self.durations.take().is_some()
+    }
+}
+
+impl<'a> TraceColumns<'a> {
+    fn of(batch: &'a RecordBatch) -> Result<Self, CountError> {
+        Ok(Self {
+            starts: numbers::<TimestampNanosecondType>(batch, START_TIME)?,
+            durations: numbers::<Int64Type>(batch, DURATION_NANOS)?,
+            parents: numbers::<Int32Type>(batch, NESTED_SET_PARENT)?,
+            statuses: numbers::<Int32Type>(batch, STATUS_CODE)?,
+        })
+    }
+
+    const fn start(&self, row: usize) -> u64 {
+        self.starts[row].cast_unsigned()
+    }
+
+    fn has_failed(&self, rows: Range<usize>) -> bool {
+        self.statuses[rows].contains(&(Status::Error as i32))
+    }
+
+    /// Whether a span that starts beyond the margin of a time can change what the time has counted of this trace:
+    /// - it may be a missing parent;
+    /// - it may be the child of a span that outlasts the time;
+    /// - it may lie below a failed span, by way of spans outside the time.
+    fn is_open(&self, mut rows: Range<usize>, time: &Range<u64>) -> bool {
+        if self.parents[rows.clone()].contains(&MISSING_PARENT) {
+            return true;
+        }
+
+        let slack = nanos(CLOSE_SLACK);
+        let has_failed = self.has_failed(rows.clone());
+        rows.any(|row| {
+            let start = self.start(row);
+            let end = start.saturating_add(self.durations[row].max(0).cast_unsigned());
+            let reaches_out = start.saturating_add(slack) < time.start || end >= time.end + slack;
+            reaches_out && (has_failed || time.contains(&start))
+        })
+    }
+}

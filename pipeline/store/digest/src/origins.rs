@@ -1,0 +1,79 @@
+//! The origins of errors, and what they are grouped by. Scans and the hourly count both use this definition.
+//! Owns: which spans are origins, and which attributes say why they failed. An origin is a failed span without a failed
+//! span below it, so callers that pass an error on do not count.
+//! Does not own: which messages are the same (`template`), which spans are below which ([`vivace_traceql::joins`]).
+//!
+//! Digests store the result, so a change here or in `template` needs a new version of the section of calls.
+
+mod template;
+
+use std::sync::LazyLock;
+
+use vivace_traceql::ast::{
+    Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Kind, Pipeline, Relation, Status, Target,
+};
+
+pub use self::template::{Template, Variables, generalize};
+
+/// The attributes that say why a span failed. The first [`MESSAGES`] are free text, the others types and codes.
+pub static REASONS: LazyLock<Vec<Attribute>> = LazyLock::new(|| {
+    let event = |key: &str| Attribute::new(Target::Event(key.into()));
+    vec![
+        Intrinsic::StatusMessage.into(),
+        event("exception.message"),
+        event("error.object"),
+        Attribute::span("error.message"),
+        Attribute::span("error"),
+        // The types and codes begin here.
+        Attribute::span("error.type"),
+        event("exception.type"),
+        event("error.kind"),
+        Attribute::span("http.response.status_code"),
+        Attribute::span("http.status_code"),
+        Attribute::span("rpc.response.status_code"),
+        Attribute::span("rpc.grpc.status_code"),
+    ]
+});
+/// How many of the [`REASONS`] are messages.
+pub const MESSAGES: usize = 5;
+
+/// The attributes that name what a client has called.
+pub static HOSTS: LazyLock<[Attribute; 2]> =
+    LazyLock::new(|| [Attribute::span("server.address"), Attribute::span("net.peer.name")]);
+
+/// All that origins are grouped by. The [`REASONS`] come first.
+pub static LABELS: LazyLock<Vec<Attribute>> = LazyLock::new(|| {
+    let mut labels = REASONS.clone();
+    labels.extend([Attribute::service(), Intrinsic::Name.into(), Intrinsic::Kind.into()]);
+    labels.extend_from_slice(&*HOSTS);
+    labels
+});
+
+/// The failed spans that meet these conditions.
+#[must_use]
+pub fn failed(mut conditions: Vec<FieldExpr>) -> Pipeline {
+    conditions.insert(0, Intrinsic::Status.equals(Status::Error));
+    Pipeline::filter(conditions)
+}
+
+/// Those of them that have no failed span below them.
+#[must_use]
+pub fn origins(conditions: Vec<FieldExpr>) -> Pipeline {
+    failed(conditions).that_are_not(Relation::Ancestor, &failed(Vec::new()))
+}
+
+/// The origins below a request that succeeded, and below no failed root or consumer. Nobody waits for a consumer, so
+/// the success of its producer says nothing.
+#[must_use]
+pub fn healed_origins(mut conditions: Vec<FieldExpr>) -> Pipeline {
+    let succeeded = Intrinsic::Status.op(BinaryOp::NotEqual, Status::Error);
+    let successful_requests = Pipeline::filter([succeeded, FieldExpr::is_request()]);
+
+    let is_consumer_or_root = FieldExpr::any([Intrinsic::Kind.equals(Kind::Consumer), FieldExpr::is_root()]);
+    let failed_consumers_and_roots = failed(vec![is_consumer_or_root]);
+
+    conditions.push(Intrinsic::Kind.op(BinaryOp::NotEqual, Kind::Consumer));
+    origins(conditions)
+        .that_are(Relation::Descendant, &successful_requests)
+        .that_are_not(Relation::Descendant, &failed_consumers_and_roots)
+}

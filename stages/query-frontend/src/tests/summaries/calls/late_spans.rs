@@ -1,0 +1,179 @@
+//! Spans that arrive after their hour was counted, or far from the rest of their trace.
+
+use super::*;
+
+/// The root of trace 100, six hours before its child.
+fn late_parent() -> Vec<ResourceSpans> {
+    vec![at(130, 100, "cron", span(1, 0, SERVER, vec![]))]
+}
+
+#[tokio::test]
+async fn a_late_parent_counts_from_recent_data() {
+    let pair = Pair::new().await;
+    for caller in &pair.0 {
+        caller.fixture.append(home(), &[TracesData { resource_spans: late_parent() }]).await;
+    }
+    assert_eq!(requests(&pair.compare().await.0, "cron", "mail"), Some(1));
+}
+
+#[tokio::test]
+async fn a_late_parent_counts_from_a_block() {
+    let pair = Pair::new().await;
+    pair.add_block(late_parent()).await;
+    assert_eq!(requests(&pair.compare().await.0, "cron", "mail"), Some(1));
+}
+
+#[tokio::test]
+async fn a_wrong_clock_makes_no_other_hour_stale() {
+    let pair = Pair::new().await;
+    let of_1970 = Span { start_time_unix_nano: S, end_time_unix_nano: 2 * S, ..span(1, 0, SERVER, vec![]) };
+    pair.add_block(vec![of_service("web", vec![of_1970]), at(800, 101, "web", span(1, 0, SERVER, vec![]))])
+        .await;
+    assert_eq!(pair.compare().await.1, 0);
+}
+
+fn changed(mut spans: ResourceSpans, change: impl FnOnce(&mut Span)) -> ResourceSpans {
+    change(&mut spans.scope_spans[0].spans[0]);
+    spans
+}
+
+/// A trace with a span at time 0, and one with only its start at time 0.
+fn with_unset_times(minute: u64) -> Vec<ResourceSpans> {
+    let of_trace = |id| at(minute, 101, "web", span(id, id - 1, SERVER, vec![]));
+    vec![
+        of_trace(1),
+        changed(of_trace(2), |it| (it.start_time_unix_nano, it.end_time_unix_nano) = (0, S)),
+        changed(of_trace(3), |it| it.start_time_unix_nano = 0),
+    ]
+}
+
+#[tokio::test]
+async fn unset_times_in_a_later_trace_make_no_hour_stale() {
+    let pair = Pair::new().await;
+    pair.add_block(with_unset_times(800)).await;
+    assert_eq!(pair.compare().await.1, 0);
+}
+
+#[tokio::test]
+async fn days_without_spans_get_no_digest() {
+    // It checks that only two days are written.
+    let pair = Pair::with(with_unset_times(10)).await;
+    assert_eq!(pair.compare().await.1, 0);
+}
+
+#[tokio::test]
+async fn a_late_child_answers_a_long_call_at_once() {
+    let call = at(10, 102, "job", span(1, 0, CLIENT, vec![attribute("peer.service", "x")]));
+    let pair = Pair::with(vec![changed(call, |it| it.end_time_unix_nano += 3 * HOUR)]).await;
+    assert_eq!(requests(&pair.compare().await.0, "job", "x"), Some(1));
+    pair.add_block(vec![at(130, 102, "worker", span(2, 1, SERVER, vec![]))]).await;
+    let map = pair.compare().await.0;
+    assert_eq!(["x", "worker"].map(|to| requests(&map, "job", to)), [None, Some(1)]);
+}
+
+/// A message without its consumer, and a span without its parent.
+fn open_traces() -> Vec<ResourceSpans> {
+    let message = span(1, 0, PRODUCER, vec![attribute("messaging.system", "kafka")]);
+    vec![at(10, 9002, "job", message), at(70, 9003, "early", span(2, 1, SERVER, vec![]))]
+}
+
+/// The rest of [`open_traces`], nine and ten hours later.
+fn continuations() -> Vec<ResourceSpans> {
+    vec![
+        at(610, 9002, "worker", span(2, 1, CONSUMER, vec![])),
+        at(610, 9003, "job", span(1, 0, SERVER, vec![])),
+    ]
+}
+
+/// Checks that the map has the [`continuations`], and returns how many spans were read for it.
+async fn assert_continued(pair: &Pair) -> u64 {
+    let (map, inspected) = pair.compare().await;
+    assert_eq!(["kafka", "worker", "early"].map(|to| requests(&map, "job", to)), [None, Some(1), Some(1)]);
+    inspected
+}
+
+#[tokio::test]
+async fn open_traces_go_on_in_recent_data() {
+    let pair = Pair::with(open_traces()).await;
+    for caller in &pair.0 {
+        caller.fixture.append(home(), &[TracesData { resource_spans: continuations() }]).await;
+    }
+    assert_continued(&pair).await;
+}
+
+#[tokio::test]
+async fn open_traces_go_on_in_a_block() {
+    let pair = Pair::with(open_traces()).await;
+    pair.add_block(continuations()).await;
+    assert_continued(&pair).await;
+}
+
+#[tokio::test]
+async fn hours_whose_open_traces_went_on_are_counted_again() {
+    let pair = Pair::with(open_traces()).await;
+    pair.add_block(continuations()).await;
+    pair.count_calls(NOW).await;
+    assert_eq!(assert_continued(&pair).await, 0);
+}
+
+#[tokio::test]
+async fn an_hour_with_too_many_open_traces_is_counted_once_more() {
+    let others = (200..4400).map(|trace| at(70, trace, "log", span(2, 1, SERVER, vec![])));
+    let pair = Pair::with(others.chain(open_traces()).collect()).await;
+    let next_day = NOW.after(FAR_SLACK);
+    assert_eq!(pair.count_calls(next_day).await, 0, "nothing has arrived");
+    pair.add_block(continuations()).await;
+    pair.count_calls(next_day).await;
+    assert_continued(&pair).await;
+    pair.add_block(vec![at(800, 104, "web", span(1, 0, SERVER, vec![]))]).await;
+    pair.count_calls(next_day).await;
+    assert_eq!(pair.count_calls(next_day.after(FAR_SLACK)).await, 0);
+}
+
+#[tokio::test]
+async fn a_consumer_beyond_the_reach_of_its_producer_makes_no_edge_but_a_warning() {
+    let mut pair = Pair::with(open_traces()).await;
+    pair.add_block(vec![at(10 + 25 * 60, 9002, "worker", span(2, 1, CONSUMER, vec![]))]).await;
+    pair.count_calls(NOW).await;
+    pair.set_range(0..26 * 60);
+
+    let (map, _) = pair.same_answer(MAP).await;
+    assert_eq!(["kafka", "worker"].map(|to| requests(&map, "job", to)), [Some(1), None]);
+    assert_eq!(map["unjoined"], 3);
+    let warning = map["message"].as_str().unwrap();
+    assert!(warning.contains("1 request of worker, no parent span was found within 24 hours"), "{warning}");
+}
+
+#[tokio::test]
+async fn a_stream_or_a_late_span_makes_only_the_hour_of_its_start_stale() {
+    let mut pair = Pair::with(open_traces()).await;
+    let stream = at(30, 103, "feed", span(1, 0, SERVER, vec![]));
+    pair.add_block(vec![changed(stream, |span| span.end_time_unix_nano += 24 * HOUR)]).await;
+
+    assert!(pair.compare().await.1 > 0);
+    pair.set_range(60..660);
+    assert_eq!(pair.compare().await.1, 0);
+}
+
+#[tokio::test]
+async fn a_failure_long_after_its_parent_has_ended_is_an_origin_of_its_own() {
+    let pair = Pair::with(vec![at(10, 104, "job", failed("not sent", span(1, 0, PRODUCER, vec![])))]).await;
+    pair.add_block(vec![at(200, 104, "worker", failed("not read", span(2, 1, CONSUMER, vec![])))]).await;
+
+    let (answer, _) = pair.same_answer(ERRORS).await;
+    let messages = texts(list(&answer, "groups"), "message");
+    assert!(messages.contains(&"not sent") && messages.contains(&"not read"), "{messages:?}");
+}
+
+#[tokio::test]
+async fn a_late_span_makes_a_counted_trace_the_slowest_of_its_service() {
+    let pair = Pair::with(vec![at(10, 105, "job", span(1, 0, PRODUCER, vec![]))]).await;
+    pair.add_block(vec![at(500, 105, "worker", span(2, 1, CONSUMER, vec![]))]).await;
+
+    // The late span is found by a scan at first, and by its own count later.
+    for _ in 0..2 {
+        let (answer, _) = pair.same_answer(&slowest("{ resource.service.name = \"job\" }", 1)).await;
+        assert!(answer["traces"][0]["durationMs"].as_u64() > Some(8 * 3_600_000), "{answer}");
+        pair.count_calls(NOW).await;
+    }
+}
