@@ -32,6 +32,15 @@ pub(super) struct Item {
     pub(super) moments: Moments,
 }
 
+/// What the values of a quantile's items are.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Resolution {
+    /// Those of a sketch. The values of its spans may be up to this many times as large or as small.
+    Rounded(f64),
+    /// The upper edges of Tempo's buckets, between which its quantiles are interpolated.
+    Buckets,
+}
+
 /// An estimated count or sum.
 #[derive(Clone, Copy, Debug, Default)]
 struct Total {
@@ -135,19 +144,24 @@ impl Estimator {
     }
 
     /// The margin of a quantile in each interval: the values whose rank may be the quantile's. The items are ordered
-    /// by interval and value. Their values are rounded, and may be up to `rounding` times as large or as small.
-    pub(super) fn quantiles(self, items: &[Item], quantile: f64, rounding: f64) -> Vec<Margin> {
+    /// by interval and value.
+    pub(super) fn quantiles(self, items: &[Item], quantile: f64, resolution: Resolution) -> Vec<Margin> {
         let intervals = || items.chunk_by(|a, b| a.interval == b.interval);
         let sides: Vec<(Total, Total)> = intervals().map(|items| sides_of(items, quantile)).collect();
         let missed_below = self.missed(sides.iter().map(|(below, _)| *below), 1.0);
         let missed_above = self.missed(sides.iter().map(|(_, above)| *above), 1.0);
+
+        let rounding = match resolution {
+            Resolution::Rounded(factor) => factor,
+            Resolution::Buckets => 1.0,
+        };
 
         let mut margins = self.counts(items);
         for (items, (below, above)) in intervals().zip(&sides) {
             // A missed trace moves the rank that is sought, too.
             let trace_below = (1.0 - quantile) * missed_below.trace(*below);
             let trace_above = quantile * missed_above.trace(*above);
-            let (low, high) = quantile_bounds(items, quantile, trace_below, trace_above);
+            let (low, high) = quantile_bounds(items, quantile, trace_below, trace_above, resolution);
 
             let margin = &mut margins[items[0].interval as usize];
             let support = if low.is_some() && high.is_some() { margin.support } else { Support::Few };
@@ -279,22 +293,42 @@ fn quantile_bounds(
     quantile: f64,
     trace_below: f64,
     trace_above: f64,
+    resolution: Resolution,
 ) -> (Option<f64>, Option<f64>) {
     let all = items.iter().fold(Rank::default(), Rank::with);
-    let is_too_low = |rank: Rank| {
+    let greatest_excess = |rank: Rank| {
         let excess = rank.excess(quantile, all);
-        excess.value + reach(excess.variance, trace_below) < 0.0
+        excess.value + reach(excess.variance, trace_below)
     };
-    let is_high_enough = |rank: Rank| {
+    let least_excess = |rank: Rank| {
         let excess = rank.excess(quantile, all);
-        excess.value >= reach(excess.variance, trace_above)
+        excess.value - reach(excess.variance, trace_above)
     };
 
-    let ranks = items.iter().scan(Rank::default(), |rank, item| {
-        *rank = rank.with(item);
-        Some((item.value, *rank))
-    });
-    let low = ranks.clone().find(|(_, rank)| !is_too_low(*rank)).filter(|_| is_too_low(Rank::default()));
-    let high = ranks.clone().find(|(_, rank)| is_high_enough(*rank));
-    (low.map(|(value, _)| value), high.map(|(value, _)| value))
+    (zero_of(items, resolution, greatest_excess), zero_of(items, resolution, least_excess))
+}
+
+/// The value at which a function of the rank first reaches 0; none if it begins there, or never gets there.
+fn zero_of(items: &[Item], resolution: Resolution, function: impl Fn(Rank) -> f64) -> Option<f64> {
+    let mut rank = Rank::default();
+    let mut before = Some(function(rank)).filter(|result| *result < 0.0)?;
+    let mut value_before = 0.0;
+
+    for item in items {
+        rank = rank.with(item);
+        let result = function(rank);
+
+        if result >= 0.0 {
+            // As Tempo does: on a logarithmic scale, from the edge before or else from half the own one.
+            let lower_edge_share = if value_before > 0.0 { value_before / item.value } else { 0.5 };
+            return Some(match resolution {
+                Resolution::Rounded(_) => item.value,
+                Resolution::Buckets => item.value * lower_edge_share.powf(result / (result - before)),
+            });
+        }
+
+        before = result;
+        value_before = item.value;
+    }
+    None
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use vivace_proto::internal::Exemplar;
 
-use super::estimator::{Estimator, Item};
+use super::estimator::{Estimator, Item, Resolution};
 use super::margin::Margin;
 use super::merged_pipeline::{MergedPipeline, Partial};
 use super::{Labels, Line, compare, split_bucket};
@@ -144,8 +144,9 @@ fn sketch_lines(merged: &MergedPipeline, quantiles: &[f64], divisor: f64) -> Vec
             labels.push((Arc::clone(&name), LabelKey::float(*quantile)));
             let samples =
                 sketches.quantiles(*quantile, &merged.grid).into_iter().map(|value| value / divisor);
-            let margins = merged
-                .margins(&[partial], |estimator, items| estimator.quantiles(items, *quantile, rounding));
+            let margins = merged.margins(&[partial], |estimator, items| {
+                estimator.quantiles(items, *quantile, Resolution::Rounded(rounding))
+            });
             Line {
                 labels,
                 samples: samples.collect(),
@@ -168,19 +169,18 @@ struct Buckets<'a> {
 }
 
 impl Buckets<'_> {
-    /// The margins of a quantile, to whole buckets; none if the counts are exact.
+    /// The margins of a quantile; none if the counts are exact.
     fn margins(&self, merged: &MergedPipeline, quantile: f64) -> Vec<Margin> {
         let Some(estimator) = merged.estimator else { return Vec::new() };
 
         let mut items = Vec::new();
         for (edge, partial) in &self.edges {
-            let middle = edge / SQRT_2;
-            items.extend(merged.items(partial).into_iter().map(|item| Item { value: middle, ..item }));
+            items.extend(merged.items(partial).into_iter().map(|item| Item { value: *edge, ..item }));
         }
 
         // The sort is stable, so the values of an interval still ascend.
         items.sort_by_key(|item| item.interval);
-        estimator.quantiles(&items, quantile, SQRT_2 * SKETCH_ROUNDING)
+        estimator.quantiles(&items, quantile, Resolution::Buckets)
     }
 }
 
@@ -224,9 +224,10 @@ fn quantile_lines(
                 let sample = buckets::quantile(*quantile, &counts) / divisor;
                 line.samples.push(sample);
 
-                // Tempo's quantile may lie between two buckets that have spans.
+                // Tempo rounds the rank to whole spans, which may take it beyond a narrow margin.
                 if let Some(margin) = line.margins.get_mut(interval as usize) {
                     margin.low = margin.low.min(sample);
+                    margin.high = margin.high.max(sample);
                 }
             }
         }

@@ -39,7 +39,7 @@ fn a_point_of_few_traces_is_marked_and_one_of_none_is_left_out() {
     assert_eq!(points(series), [Some((160_000.0, Support::Enough)), None, Some((64.0, Support::Few)), None]);
 
     let single = series.margins[2];
-    assert_eq!((single.low, single.high.round()), (1.0, 358.0));
+    assert_eq!((single.low, single.high.round()), (1.0, 359.0));
 
     let accuracy = finished.accuracy.unwrap();
     assert_eq!(((100.0 * accuracy.margin.unwrap()).round(), accuracy.too_few), (4.0, 0.5));
