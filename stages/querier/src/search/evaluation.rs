@@ -50,7 +50,7 @@ pub(crate) struct Evaluation {
     pub(crate) rows_max: usize,
     /// The columns that are read for the selected spans of a row group; none if the filter columns include all.
     output_columns: Option<Projection>,
-    /// The same if the filter has left out the starts.
+    /// The same if the collector needs no starts.
     output_columns_without_starts: Option<Projection>,
     memory: Arc<JobMemory>,
     pub(crate) ids: Arc<IdMemory>,
@@ -176,10 +176,10 @@ impl Evaluation {
     }
 
     /// The columns that are read for the selected spans of a unit; none if the filter batch has all.
-    fn output_columns(&self, unit: &ScanUnit) -> Option<&Projection> {
+    fn output_columns(&self, unit: &ScanUnit, without_starts: bool) -> Option<&Projection> {
         if unit.is_recent() {
             None
-        } else if self.defers_starts(unit) {
+        } else if without_starts {
             self.output_columns_without_starts.as_ref()
         } else {
             self.output_columns.as_ref()

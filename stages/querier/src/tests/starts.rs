@@ -70,9 +70,12 @@ async fn starts_are_read_only_if_the_answer_depends_on_them() {
 async fn matches_in_few_traces_keep_their_exemplars() {
     let one_large_trace: Vec<_> = (1..=250).map(|id| test_span(7, id, id - 1, id.into(), "rare")).collect();
 
-    for spans in [small_traces(), one_large_trace] {
-        let (found, _) = answer(&spans, &series("{ name = `rare` } | rate()", 600)).await;
-        let forced = format!("{{ name = `rare` }} | {WITH_STARTS} | rate()");
+    // The job for a whole block has no range.
+    for (spans, end) in [(small_traces(), 0), (small_traces(), 2 * START), (one_large_trace, 0)] {
+        let series = |query: &str, step_seconds| Search { start: 0, end, ..series(query, step_seconds) };
+
+        let (found, _) = answer(&spans, &series("{ name = `rare` } | max_over_time(duration)", 600)).await;
+        let forced = format!("{{ name = `rare` }} | {WITH_STARTS} | max_over_time(duration)");
         assert_eq!(found, answer(&spans, &series(&forced, 600)).await.0);
 
         let Found::Series(found) = found else { panic!("{found:?}") };

@@ -17,8 +17,7 @@ impl ScanPlan {
         self.output_columns_besides(self.filter_columns_within())
     }
 
-    /// As [`Self::output_columns_to_read`], after [`Self::filter_columns_without_starts`]. By then the filter batch has
-    /// the starts, or they are not needed.
+    /// As [`Self::output_columns_to_read`], if the collector needs no starts: see [`Self::needs_starts`].
     #[must_use]
     pub fn output_columns_without_starts(&self) -> Option<Projection> {
         let mut filter = self.filter_columns_within().clone();

@@ -22,7 +22,7 @@ impl Evaluation {
     ) -> Result<Collector, JobError> {
         let Selection { filter, selected, pinned: _pinned, permit } = selection;
 
-        let columns_to_read = self.output_columns(&filter.unit);
+        let columns_to_read = self.output_columns(&filter.unit, filter.approximate_start.is_some());
         let has_output_columns = columns_to_read.is_none();
 
         // One selection of single spans is needed as it is, which is not worth changing threads.

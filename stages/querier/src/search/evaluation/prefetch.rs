@@ -33,7 +33,7 @@ impl Evaluation {
         let reads_output_of_each_match =
             matches!(self.plan.kind(), PlanKind::Series { .. } | PlanKind::TagValues { .. } | PlanKind::Draw);
         if reads_output_of_each_match
-            && let Some(output) = self.output_columns(unit)
+            && let Some(output) = self.output_columns(unit, self.defers_starts(unit))
             && pinned.stored_bytes(output)? <= SPECULATIVE_BYTES_MAX
         {
             columns.push(output);
@@ -50,7 +50,7 @@ impl Evaluation {
         pinned: &PinnedUnit,
         rows: Option<&[Range<usize>]>,
     ) -> Result<(), JobError> {
-        let Some(output) = self.remote_output_columns(unit) else { return Ok(()) };
+        let Some(output) = self.remote_output_columns(unit, self.defers_starts(unit)) else { return Ok(()) };
 
         let mut columns = vec![self.filter_columns(unit), output];
         columns.extend(self.starts_to_prefetch(unit, pinned)?);
@@ -64,7 +64,8 @@ impl Evaluation {
         selected: &[Selected],
         pinned: &PinnedUnit,
     ) -> Result<(), JobError> {
-        let Some(output) = self.remote_output_columns(&filter.unit) else { return Ok(()) };
+        let without_starts = filter.approximate_start.is_some();
+        let Some(output) = self.remote_output_columns(&filter.unit, without_starts) else { return Ok(()) };
 
         let all_rows_match = selected.iter().any(|selected| selected.rows.len() == filter.unit.rows());
         let is_needed = match self.plan.kind() {
@@ -83,7 +84,7 @@ impl Evaluation {
     }
 
     /// The output columns, if they take a request of their own to a bucket.
-    fn remote_output_columns(&self, unit: &ScanUnit) -> Option<&Projection> {
-        if self.reads.is_remote() { self.output_columns(unit) } else { None }
+    fn remote_output_columns(&self, unit: &ScanUnit, without_starts: bool) -> Option<&Projection> {
+        if self.reads.is_remote() { self.output_columns(unit, without_starts) } else { None }
     }
 }

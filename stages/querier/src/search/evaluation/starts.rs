@@ -60,6 +60,11 @@ impl Evaluation {
             return Ok(());
         }
 
+        // Series without a range read them with their output columns.
+        if !self.plan.filter_columns_within().fixed.contains(START_TIME) {
+            return Ok(());
+        }
+
         let starts = filter.unit.read(&STARTS, filter.read.as_deref(), permit).await?;
         filter.add_columns(&starts)
     }

@@ -116,7 +116,7 @@ impl IntervalTable {
         }
     }
 
-    /// As [`Self::count`] or [`Self::fold`], with a count for each pair. A value is in a sum once for each `unit` of it.
+    /// As [`Self::count`] or [`Self::fold`], with a count for each pair. A sum has a value once for each `unit` of it.
     pub(crate) fn weigh(
         &mut self,
         slots: &[u32],
