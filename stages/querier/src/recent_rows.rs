@@ -257,7 +257,7 @@ impl RecentRows<'_> {
         vivace_traceql::mark_extended(&mut search);
 
         let plan = &self.search.plan;
-        let query = RowsQuery { search, near: self.search.near.clone(), share, budget: plan.budget(), sink };
+        let query = RowsQuery { search, near: self.search.recent_time(), share, budget: plan.budget(), sink };
         let RecentAnswer { answer, through, .. } = self.sources.find(&query, self.request.start).await?;
 
         self.progress.through = self.progress.through.min(through);

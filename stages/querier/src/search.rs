@@ -39,6 +39,7 @@ use vivace_job::{FollowUp, Outcome};
 use vivace_model::scan::{TimeRange, TraceShare};
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{SampleRate, ScanBlock, SearchJobMetrics, Subjob};
+use vivace_traceql::joins::PARENT_REACH;
 use vivace_traceql::{Collector, GroupLimit, PlanKind, ScanPlan, TraceOrder};
 
 pub(crate) use self::digests::RecentSpans;
@@ -92,6 +93,18 @@ impl Search<'_> {
             collector: self.new_collector(&self.plan),
             recent: Vec::new(),
         }
+    }
+
+    /// The time whose recent traces a search for full traces reads; none: any time.
+    pub(crate) fn recent_time(&self) -> Option<TimeRange> {
+        let near = self.near.clone()?;
+
+        // Recent data cannot be asked for single traces later. A scan that stands in for a stale hour has to see the
+        // spans that made it stale, however far away they start. A single second belongs to a valid hour.
+        let is_for_gap =
+            matches!(&self.traces, TraceChoice::During(time) if time.end.since(time.start).as_secs() > 1);
+        let reaches_far = is_for_gap || self.plan.limits_joins();
+        Some(if reaches_far { near.start.before(PARENT_REACH)..near.end.after(PARENT_REACH) } else { near })
     }
 
     /// Searches one unit by itself.

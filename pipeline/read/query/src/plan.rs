@@ -92,7 +92,7 @@ impl SearchQuery {
             may_skip: !matches!(compiled.condition(), Condition::Always),
             suits,
         };
-        query.suit_calls(&compiled);
+        query.suit_calls(&restricted.query, &compiled);
         Ok(query)
     }
 }

@@ -16,10 +16,11 @@ use vivace_model::time_units::{HOUR, MINUTE};
 use vivace_model::{TenantId, UnixNanos};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{
-    Calls, CallsDay, CallsPage, DigestSection, DurationBounds, OriginFilter, Search, SeriesKind,
+    Calls, CallsDay, CallsPage, DigestSection, DurationBounds, OriginFilter, Search, SeriesKind, TracesKind,
     UncountedBlock,
 };
 use vivace_traceql::CompiledQuery;
+use vivace_traceql::ast::Query;
 
 use super::estimate::spans_during;
 use super::planner::{Counted, Planner, SearchQuery};
@@ -33,17 +34,22 @@ use super::work::{CallsRead, Plan, TracePart, TraceScan, Work};
 const RANGE_MIN: u64 = HOUR;
 /// With more times to check, the job would be too large a message.
 const CHECKED_TIMES_MAX: usize = 50_000;
+/// If bounds of durations do not know a filter, many times may be scanned in vain. That is risked only in place of a
+/// scan with the spans of this many jobs.
+const UNKNOWN_FILTER_JOBS_MIN: f64 = 4.0;
 
 impl SearchQuery {
     /// Decides what the hourly count has for a user's query: one for the slowest traces, or one that names the calling
     /// service.
-    pub(super) fn suit_calls(&mut self, compiled: &CompiledQuery) {
+    pub(super) fn suit_calls(&mut self, query: &Query, compiled: &CompiledQuery) {
         let attributes = compiled.rollup_needs().map_or(&[][..], |needs| &needs.attributes);
 
         if self.is_for_slowest() {
-            let is_decided = tests_only_dimensions(&compiled.condition());
-            self.suits.calls =
-                Ok(Counted::Durations { after_lookup: self.suits.index.is_ok() && !is_decided });
+            // A search for the slowest always needs full traces. One for the newest shows whether its query does.
+            let newest = CompiledQuery::compile(query, &Kind::Traces(TracesKind::default()));
+            let knows_filter = newest
+                .is_ok_and(|newest| !newest.needs_full_trace() && tests_only_dimensions(&newest.condition()));
+            self.suits.calls = Ok(Counted::Durations { knows_filter });
         } else if attributes.iter().any(|attribute| attribute.parent) {
             self.suits.calls = self.page_of_calls(compiled, false);
         }
@@ -103,6 +109,14 @@ impl Planner<'_> {
     pub(super) fn calls_job(&self) -> Result<Work, Reason> {
         let counted = self.query.suits.calls.as_ref().map_err(Reason::clone)?;
         let tenant = self.tenant_with_calls()?;
+
+        let range = self.range();
+        let spans = self.blocks(&self.query.blocks).iter().map(|block| spans_during(block, &range)).sum();
+        let is_small = spans < UNKNOWN_FILTER_JOBS_MIN * self.config.job_rows_max as f64;
+        if is_small && matches!(counted, Counted::Durations { knows_filter: false }) {
+            return Err(Reason::ShortRange);
+        }
+
         let is_usable = |hour: &Hour| {
             self.page_of(hour, counted).is_some() && hour.sources.iter().all(|id| self.partition.is_live(*id))
         };
@@ -131,8 +145,6 @@ impl Planner<'_> {
             calls.days.push(CallsDay { section, pages });
         }
 
-        let range = self.range();
-        let spans = self.blocks(&self.query.blocks).iter().map(|block| spans_during(block, &range)).sum();
         Ok(Work::Calls(CallsRead { calls, spans, duration_max: None }))
     }
 

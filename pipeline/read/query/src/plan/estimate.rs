@@ -111,16 +111,18 @@ impl Usage {
         }
 
         let scanned: f64 = plan.jobs.iter().map(|work| work.scan_spans(&query.blocks)).sum();
-        if scanned <= 0.0 {
-            return;
+        if scanned > 0.0 {
+            for rejection in &plan.rejections {
+                *self.rejected_spans.entry(rejection.clone()).or_default() += scanned;
+            }
         }
 
-        for rejection in &plan.rejections {
-            *self.rejected_spans.entry(rejection.clone()).or_default() += scanned;
-        }
-        if let Some(parent) = parent {
+        // An index may also leave its spans to the bounds of durations.
+        let calls = plan.jobs.iter().filter(|work| matches!(work, Work::Calls(_)));
+        let passed_on = scanned + calls.map(|work| work.covered_spans(&query.blocks)).sum::<f64>();
+        if let Some(parent) = parent.filter(|_| passed_on > 0.0) {
             let answered = &mut self.reads.entry(path_of(parent, query)).or_default().spans;
-            *answered = (*answered - scanned / spans_one_in).max(0.0);
+            *answered = (*answered - passed_on / spans_one_in).max(0.0);
         }
     }
 }

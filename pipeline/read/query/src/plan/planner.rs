@@ -63,8 +63,8 @@ pub(crate) enum Counted {
     Errors(OriginFilter),
     /// Bounds of the durations of traces.
     Durations {
-        /// Whether an index is asked first, because the query has a condition that the bounds do not know.
-        after_lookup: bool,
+        /// Whether they are bounds of the matching traces alone.
+        knows_filter: bool,
     },
 }
 
@@ -118,8 +118,9 @@ impl Suitability {
         self.calls.is_err() && self.rollups.is_err() && self.names.is_err() && self.index.is_err()
     }
 
+    /// Whether an index is asked first, because it can test a filter that the bounds of durations do not know.
     pub(super) const fn bounds_after_lookup(&self) -> bool {
-        matches!(self.calls, Ok(Counted::Durations { after_lookup: true }))
+        self.index.is_ok() && matches!(self.calls, Ok(Counted::Durations { knows_filter: false }))
     }
 
     /// The paths that do not suit the query, although they serve its kind.

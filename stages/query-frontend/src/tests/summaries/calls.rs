@@ -95,7 +95,12 @@ impl Pair {
     async fn with(spans: Vec<ResourceSpans>) -> Self {
         let mut blocks = blocks();
         blocks[0].resource_spans.extend(spans);
-        let config = || Config { result_cache_bytes: vivace_model::ByteSize(0), ..Config::default() };
+        // Beside such small jobs, the blocks are worth the bounds of durations for any filter.
+        let config = || Config {
+            result_cache_bytes: vivace_model::ByteSize(0),
+            job_rows_max: 30,
+            ..Config::default()
+        };
         let caller = |config| Box::pin(Caller::new(config, &blocks, TracesData::default()));
         let pair = Self(
             [caller(config()).await, caller(config()).await]
@@ -245,12 +250,20 @@ async fn counted_errors_need_no_spans_and_have_the_variables_of_their_range() {
 #[tokio::test]
 async fn a_search_for_the_slowest_reads_only_their_times() {
     let pair = Pair::new().await;
-    let (answer, inspected) = pair.same_answer(&slowest("{ }", 1)).await;
+    let search = slowest("{ }", 1);
 
     // Its consumer came three hours late.
+    let (answer, _) = pair.same_answer(&search).await;
     assert!(answer["traces"][0]["durationMs"].as_u64() >= Some(3 * 3_600_000), "{answer}");
-    let scanned = pair.0[0].fixture.metrics.spans_inspected.get();
-    assert!(inspected <= scanned && inspected < 30, "{inspected} of {scanned}");
+
+    let plan = pair.0[1].get(&search.replace("/api/", "/api/plan/")).await;
+    assert!(texts(list(&plan, "reads"), "path").contains(&"calls"), "{plan}");
+
+    let metrics = pair.0[1].get(&search).await["metrics"].take();
+    assert!(
+        metrics["completedJobs"].as_u64().unwrap() * 2 < metrics["totalJobs"].as_u64().unwrap(),
+        "{metrics}"
+    );
 }
 
 #[tokio::test]
@@ -266,8 +279,9 @@ async fn an_hour_that_is_counted_in_parts_gives_the_same_answers() {
         ])
         .await;
         assert!(pair.count_calls(NOW).await > 0);
-        pair.compare().await;
     }
+
+    pair.compare().await;
 
     pair.set_range(600..745);
     assert_eq!(pair.same_answer(ERRORS).await.1, 0);

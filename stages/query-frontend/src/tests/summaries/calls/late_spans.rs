@@ -132,14 +132,15 @@ async fn an_hour_with_too_many_open_traces_is_counted_once_more() {
 
 #[tokio::test]
 async fn a_consumer_beyond_the_reach_of_its_producer_makes_no_edge_but_a_warning() {
-    let mut pair = Pair::with(open_traces()).await;
+    let message = span(1, 0, PRODUCER, vec![attribute("messaging.system", "jobs")]);
+    let mut pair = Pair::with(vec![at(10, 9002, "job", message)]).await;
     pair.add_block(vec![at(10 + 25 * 60, 9002, "worker", span(2, 1, CONSUMER, vec![]))]).await;
     pair.count_calls(NOW).await;
     pair.set_range(0..26 * 60);
 
     let (map, _) = pair.same_answer(MAP).await;
-    assert_eq!(["kafka", "worker"].map(|to| requests(&map, "job", to)), [Some(1), None]);
-    assert_eq!(map["unjoined"], 3);
+    assert_eq!(["jobs", "worker"].map(|to| requests(&map, "job", to)), [Some(1), None]);
+    assert_eq!(map["unjoined"], 2);
     let warning = map["message"].as_str().unwrap();
     assert!(warning.contains("1 request of worker, no parent span was found within 24 hours"), "{warning}");
 }
@@ -167,13 +168,15 @@ async fn a_failure_long_after_its_parent_has_ended_is_an_origin_of_its_own() {
 
 #[tokio::test]
 async fn a_late_span_makes_a_counted_trace_the_slowest_of_its_service() {
-    let pair = Pair::with(vec![at(10, 105, "job", span(1, 0, PRODUCER, vec![]))]).await;
-    pair.add_block(vec![at(500, 105, "worker", span(2, 1, CONSUMER, vec![]))]).await;
-
     // The late span is found by a scan at first, and by its own count later.
-    for _ in 0..2 {
+    for is_counted in [false, true] {
+        let pair = Pair::with(vec![at(10, 105, "job", span(1, 0, PRODUCER, vec![]))]).await;
+        pair.add_block(vec![at(500, 105, "worker", span(2, 1, CONSUMER, vec![]))]).await;
+        if is_counted {
+            pair.count_calls(NOW).await;
+        }
+
         let (answer, _) = pair.same_answer(&slowest("{ resource.service.name = \"job\" }", 1)).await;
         assert!(answer["traces"][0]["durationMs"].as_u64() > Some(8 * 3_600_000), "{answer}");
-        pair.count_calls(NOW).await;
     }
 }
