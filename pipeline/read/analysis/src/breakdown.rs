@@ -27,7 +27,7 @@ const POD_KEYS: [&str; 3] = ["k8s.pod.name", "service.instance.id", "host.name"]
 #[derive(Clone, Debug)]
 pub struct By {
     attributes: Vec<Attribute>,
-    /// Whether digests have these attributes, so that no spans need to be read.
+    /// Whether digests have these attributes in every combination, so that no spans need to be read.
     is_digested: bool,
 }
 

@@ -115,7 +115,7 @@ impl RollupsBuilder {
     fn encode_layer(&self, layer: Layer) -> Result<Vec<EncodedPage>, DigestError> {
         let mut pages = Vec::new();
         for (&hour, entry) in &self.directory.hours {
-            if entry.has_small_page_for(layer) {
+            if entry.can_do_without(layer) {
                 continue;
             }
             let Some(rollup) = self.hours.get(&hour).and_then(|hour| hour.rollup_of(layer)) else { continue };

@@ -19,6 +19,8 @@ pub(super) const HOURS_MAX: usize = 1024;
 const NEAR_HOURS: u64 = 48;
 /// A page of this size is read about as fast as a smaller one, so the layers that it covers are not stored.
 const SMALL_PAGE_BYTES: u64 = 8 << 10;
+/// An hour with fewer spans has so few cells that a summary of them would be mostly tuples and exemplars.
+const SUMMARY_SPANS_MIN: u64 = 50_000;
 /// Pages of about this size in all are read at once.
 const RUN_BYTES_MAX: usize = 4 << 20;
 
@@ -125,9 +127,15 @@ impl HourEntry {
         })
     }
 
-    /// Whether a page of the layer would save next to nothing.
-    pub(super) fn has_small_page_for(&self, layer: Layer) -> bool {
-        self.covering(layer, Shards::ALL).any(|pages| pages.size() <= SMALL_PAGE_BYTES)
+    /// Whether a page of the layer would save little over one that the hour has already.
+    pub(super) fn can_do_without(&self, layer: Layer) -> bool {
+        let Some(smallest) = self.covering(layer, Shards::ALL).map(|pages| pages.size()).min() else {
+            return false;
+        };
+
+        // Long ranges read the hourly durations, so even a quiet hour keeps these.
+        let is_summary = layer.period < HOUR || !layer.has_durations;
+        smallest <= SMALL_PAGE_BYTES || (is_summary && self.spans < SUMMARY_SPANS_MIN)
     }
 }
 

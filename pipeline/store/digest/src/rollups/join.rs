@@ -95,14 +95,18 @@ fn join_hours(inputs: &[Input]) -> Directory {
 fn targets(inputs: &[Input], joined: &Directory, layer: Layer) -> Vec<Target> {
     let mut targets = Vec::new();
     for (&hour, entry) in &joined.hours {
-        if entry.has_small_page_for(layer) {
+        if entry.can_do_without(layer) {
             continue;
         }
 
         let entries = inputs.iter().filter_map(|input| input.directory.hours.get(&hour));
-        let pages = entries.flat_map(|entry| &entry.pages).filter(|page| page.layer == layer);
-        let was_divided = pages.clone().any(|page| page.shards != Shards::ALL);
-        let is_large = pages.map(PageRef::size).sum::<u64>() > UNDIVIDED_BYTES_MAX;
+        let pages = entries.flat_map(|entry| &entry.pages);
+
+        // The inputs may all lack the layer, but the other layers of its table have as many tuples.
+        let was_divided =
+            pages.clone().any(|page| page.layer.table == layer.table && page.shards != Shards::ALL);
+        let bytes: u64 = pages.filter(|page| page.layer == layer).map(PageRef::size).sum();
+        let is_large = bytes > UNDIVIDED_BYTES_MAX;
 
         let of_pages = Shards::of_pages(was_divided || is_large);
         targets.extend(of_pages.into_iter().map(|shards| Target { hour, layer, shards }));

@@ -16,7 +16,7 @@ use vivace_model::time_units::{HOUR, MINUTE, SECOND};
 use vivace_traceql::rollup::Rollup;
 
 use super::directory::{Directory, HOURS_MAX, PageRef};
-use super::layers::{LAYERS, Layer};
+use super::layers::{FINEST_LAYERS, LAYERS, Layer};
 use super::page::Reading;
 use super::shards::Shards;
 use super::{RollupsBuilder, Table, header, join};
@@ -136,10 +136,10 @@ fn each_layer_comes_before_those_that_can_be_made_from_it() {
 }
 
 #[tokio::test]
-async fn a_join_has_the_pages_of_all_its_spans_although_a_small_input_has_few_layers() {
-    let spans = traffic(0..21_000, HOUR / 20_000, 4, 4);
+async fn a_join_has_the_pages_of_all_its_spans_although_its_inputs_have_fewer_layers() {
+    let spans = traffic(0..61_000, HOUR / 60_000, 4, 4);
     let at_once = built(&spans).await;
-    let in_parts = joined(&[&spans[..19_900], &spans[19_900..]]).await;
+    let in_parts = joined(&[&spans[..40_000], &spans[40_000..]]).await;
 
     let page_counts: Vec<usize> = directory(&at_once).hours.values().map(|entry| entry.pages.len()).collect();
     assert!(page_counts[0] >= 8 && page_counts[1] == 3, "{page_counts:?}");
@@ -163,6 +163,17 @@ async fn a_join_has_the_pages_of_all_its_spans_although_a_small_input_has_few_la
             assert_eq!(totals(decoded(&at_once, expected).await), totals(decoded(&in_parts, found).await));
         }
     }
+}
+
+#[tokio::test]
+async fn a_quiet_hour_has_only_its_finest_layers_and_those_with_hourly_durations() {
+    let section = built(&traffic(0..20_000, HOUR / 20_000, 3, 4)).await;
+
+    for page in &directory(&section).hours[&(BEGIN / HOUR)].pages {
+        let is_hourly = page.layer == Layer::durations(page.layer.table, HOUR);
+        assert!(is_hourly || FINEST_LAYERS.contains(&page.layer), "{page:?}");
+    }
+    assert_eq!(dropped(&section), []);
 }
 
 #[tokio::test]

@@ -237,4 +237,7 @@ async fn the_start_page_and_the_page_of_a_service_come_from_rollups_alone() {
     for route in ["changes", "metrics/breakdown", "metrics/heatmap", "metrics/environments"] {
         assert_eq!(pair.compare(&format!("/api/{route}?service=cart&extrapolate=true")).await, 0, "{route}");
     }
+    for by in ["pod", "http.route&by=http.response.status_code"] {
+        assert_eq!(pair.compare(&format!("/api/metrics/breakdown?service=cart&by={by}")).await, 0, "{by}");
+    }
 }

@@ -39,7 +39,7 @@ async fn the_header_locates_a_page_whose_spans_are_as_they_were_sent() {
     let spans_in =
         |period| of_front.cells.iter().filter(|cell| cell.period == period).map(|cell| cell.count).sum();
     let spans: [u64; 2] = [0, 1].map(spans_in);
-    assert_eq!(spans, [38, 112]);
+    assert_eq!(spans, [38, 102], "two for each of 70 traces");
     assert!(!of_front.sketches.is_empty() && !of_front.exemplars.is_empty());
 }
 
