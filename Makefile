@@ -4,9 +4,8 @@
 export PATH := $(PATH):$(HOME)/.cargo/bin
 
 # Incremental code is not inlined: it is quick to build again and slow to run. These commands run many tests, so they
-# compile each crate as a whole. Plain `cargo test` stays incremental.
+# turn it off. Plain `cargo test` stays incremental.
 export CARGO_INCREMENTAL ?= 0
-export CARGO_PROFILE_DEV_CODEGEN_UNITS ?= 1
 
 .PHONY: help setup run demo test test-all nightly drill matrix scaling upgrades golden limits check chart cluster image package test-package chart-pages pages simulate fairness bench bench-stack bench-month bench-search bench-long-traces bench-look-back bench-beside bench-formats bench-merge bench-parts bench-web web pictures
 
