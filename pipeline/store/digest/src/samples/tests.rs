@@ -88,7 +88,7 @@ async fn a_single_error_and_a_slow_trace_are_in_every_tier_despite_a_storm_of_er
     let mut shop = Shop::new();
     let block = shop.block((0..66_000).map(trace).flat_map(Trace::spans)).await;
     let digest = shop.build(std::slice::from_ref(&block)).await;
-    assert!(digest.bytes < block.bytes / 4, "the room that a compactor takes under a disk limit");
+    assert!(digest.bytes < block.bytes / 4, "more than the room that a compactor takes: {digest:?}");
 
     let header = Header::of(&shop.section(&digest)).unwrap();
     assert_eq!(header.tiers.iter().map(|tier| tier.one_in).collect::<Vec<_>>(), [64, 512]);

@@ -115,7 +115,9 @@ impl Search<'_> {
         let tasks = if tiers.iter().all(|tier| tier.is_as_requested) {
             self.tasks_for_single_spans(units)
         } else {
-            concurrently(&evaluation, units, |unit| task_for_drawn(&evaluation, unit, &weights)).await?
+            let tasks =
+                concurrently(&evaluation, units, |unit| task_for_drawn(&evaluation, unit, &weights)).await?;
+            tasks.into_iter().flatten().collect()
         };
         let collector = evaluation.run(collector, tasks).await?;
         self.results(SearchState { evaluation, collector, recent }, &blocks).await
@@ -144,16 +146,21 @@ impl Tier {
     }
 }
 
-/// The task for those traces of a unit that their weights draw.
+/// The task for those traces of a unit that their weights draw; none if there are none.
 async fn task_for_drawn(
     evaluation: &Evaluation,
     unit: ScanUnit,
     weights: &TraceWeights,
-) -> Result<UnitTask, JobError> {
+) -> Result<Option<UnitTask>, JobError> {
     let _permit = evaluation.permit(unit.rows() * size_of::<[u8; 16]>()).await?;
     let runs = unit.runs().await?;
 
     let drawn = (0..).zip(runs.ids()).filter(|(_, id)| is_drawn(id, weights.of(id)));
-    let traces = drawn.map(|(trace, _)| trace).collect();
-    Ok(UnitTask { traces: Some(traces), prune: true, ..UnitTask::all_of(unit) })
+    let traces: Vec<_> = drawn.map(|(trace, _)| trace).collect();
+    if traces.is_empty() {
+        return Ok(None);
+    }
+
+    // Single spans are selected without their traces, so the others cannot be filtered out afterwards.
+    Ok(Some(UnitTask { traces: Some(traces), sparse: true, prune: true, ..UnitTask::all_of(unit) }))
 }

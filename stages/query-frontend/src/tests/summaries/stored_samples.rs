@@ -102,8 +102,10 @@ async fn spans_structure_self_time_and_comparisons_are_estimated_from_few_spans(
     let message = &caller.instant(&format!("{CHILDREN} {STORED}")).await["message"];
     assert!(message.as_str().unwrap().contains("1 in 64 traces"), "{message}");
 
-    let plan =
-        caller.get(&format!("/api/plan/metrics/query?q={}", encoded(&format!("{CHILDREN} {STORED}")))).await;
+    let Range { start, end } = caller.range;
+    let query = encoded(&format!("{CHILDREN} {STORED}"));
+    let plan = format!("/api/plan/metrics/query?q={query}&start={start}&end={end}");
+    let plan = caller.fixture.get(&plan, &[]).await.json();
     assert!(plan["summary"].as_str().unwrap().starts_with("Estimates from about"), "{plan}");
 }
 
@@ -114,7 +116,7 @@ async fn a_single_error_counts_once_but_gives_no_better_chance_under_a_mask() {
 
     caller.mask = Some("{ name = `root` }");
     let drawn = (0..TRACES).filter(|number| is_drawn(&trace_id(*number), 64)).count();
-    for visible in ["{ duration > 0 }", "{ traceDuration > 0 }"] {
+    for visible in ["{ }", "{ duration > 1ms }", "{ traceDuration > 1ms }"] {
         let roots = caller.sum_of(&format!("{visible} | count_over_time() {STORED}")).await;
         assert_eq!(roots, 64.0 * drawn as f64, "{visible}");
     }

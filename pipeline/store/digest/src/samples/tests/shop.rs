@@ -17,6 +17,7 @@ use vivace_model::{BlockId, Offset, OffsetRange, Partition, Sharding, TenantId, 
 use vivace_proto::otlp::trace::{Span, Status, TracesData};
 use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock, numbers};
 use vivace_testkit::{numbered_span, of_service};
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::build::open_section;
 use crate::samples::Header;
@@ -72,8 +73,10 @@ impl Trace {
         };
 
         let status = self.failed.then(|| Status { code: 2, ..Status::default() });
-        let child = Span { status, ..numbered_span(2, 1, self.child) };
-        [timed(numbered_span(1, 0, "checkout"), self.millis), timed(child, 5)]
+        // Real ids do not compress.
+        let root_id = xxh3_64(&self.number.to_le_bytes());
+        let child = Span { status, ..numbered_span(xxh3_64(&root_id.to_le_bytes()), root_id, self.child) };
+        [timed(numbered_span(root_id, 0, "checkout"), self.millis), timed(child, 5)]
     }
 }
 
