@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use vivace_model::UnixNanos;
-use vivace_model::quantity::{exact_duration, percent, within_margin};
+use vivace_model::quantity::{exact_duration, percent};
 use vivace_model::time_units::{DAY, SECOND};
 use vivace_traceql::Grid;
 
@@ -53,7 +53,7 @@ impl Series {
     /// A value with the digits that the series supports.
     fn show(&self, value: f64, unit: Unit) -> String {
         match &self.estimated {
-            Some(estimated) => unit.show(within_margin(value, estimated.margin.unwrap_or(MARGIN_DEFAULT))),
+            Some(estimated) => unit.show_estimate(value, estimated.margin.unwrap_or(MARGIN_DEFAULT)),
             None => unit.show(value),
         }
     }

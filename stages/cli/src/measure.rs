@@ -1,9 +1,12 @@
 //! The unit of a metrics query, and its values as people read them.
 
 use vivace_model::counted;
-use vivace_model::quantity::{duration, significant};
+use vivace_model::quantity::{duration, estimated_duration, significant, within_margin};
 use vivace_model::time_units::SECOND;
 use vivace_traceql::ast::{BinaryOp, Body, MetricsExpr, MetricsFunction, Query};
+
+/// From this margin on, a third digit says nothing.
+const TWO_DIGITS_MARGIN: f64 = 0.01;
 
 /// The unit of the values of a metrics query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,6 +68,17 @@ impl Unit {
             }
         }
     }
+
+    /// An estimate with the digits that its margin supports. `margin` is a share of the value.
+    pub(super) fn show_estimate(self, value: f64, margin: f64) -> String {
+        let value = within_margin(value, margin);
+
+        // An exact duration has three digits even if the last is 0.
+        if self == Self::Seconds && value > 0.0 && margin >= TWO_DIGITS_MARGIN {
+            return estimated_duration((value * SECOND as f64).round() as u64);
+        }
+        self.show(value)
+    }
 }
 
 #[cfg(test)]
@@ -87,5 +101,6 @@ mod tests {
             assert_eq!(unit.show(value), shown, "{query}");
         }
         assert_eq!(Unit::Seconds.show(-90.0), "-1.50 min");
+        assert_eq!(Unit::Seconds.show_estimate(0.0412, 0.14), "41 ms");
     }
 }

@@ -3,9 +3,10 @@
 use vivace_digest::DigestFolder;
 use vivace_digest::samples::is_drawn;
 use vivace_digest::testing::digest_blocks;
+use vivace_model::time_units::HOUR;
 use vivace_model::{ByteSize, TenantId};
 use vivace_proto::internal::search_job_part::Found;
-use vivace_proto::internal::{FoundSeries, SearchJob};
+use vivace_proto::internal::{FoundSeries, PartialSeries, SearchJob};
 use vivace_proto::otlp::trace::Status;
 
 use super::*;
@@ -169,4 +170,56 @@ async fn a_setting_or_the_hint_lets_an_estimate_replace_a_refusal() {
         assert_ne!(status("with(sample=false)").await, 200);
         assert!(is_near(caller.sum_of(&format!("{CHILDREN} with(sample=true)")).await, TRACES as f64));
     }
+}
+
+/// No scan is allowed, so `sample=true` gives estimates.
+async fn without_scans() -> Caller {
+    let config = Config { search_bytes_max: ByteSize(1), ..Config::default() };
+    with_samples(Options { config, ..Options::default() }).await
+}
+
+#[tokio::test]
+async fn summaries_say_if_they_are_estimates() {
+    let scanning = with_samples(Options::default()).await;
+    let estimating = without_scans().await;
+
+    for route in
+        ["metrics/breakdown", "metrics/heatmap", "metrics/errors", "metrics/service-map", "search/facets"]
+    {
+        let path = format!("/api/{route}?sample=true");
+        let exact = scanning.get(&path).await;
+        assert_eq!((exact.get("estimate"), exact.get("message")), (None, None), "{route}");
+
+        let estimate = estimating.get(&path).await;
+        assert_eq!(estimate["estimate"]["oneIn"], 64, "{route}: {estimate}");
+        assert!(estimate["estimate"]["margin"].as_f64().unwrap() > 0.0, "{route}: {estimate}");
+    }
+}
+
+#[tokio::test]
+async fn estimated_facets_have_an_exact_total_where_rollups_have_it() {
+    let mut caller = without_scans().await;
+    caller.range = BEGIN / HOUR * HOUR - HOUR..NOW.0.next_multiple_of(HOUR);
+
+    let all = caller.get("/api/search/facets?sample=true").await;
+    assert_eq!(all["estimate"]["oneIn"], 64, "{all}");
+    assert_eq!(all["total"], serde_json::json!({"spans": 2 * TRACES, "exact": true}));
+
+    let paid =
+        caller.get(&format!("/api/search/facets?sample=true&q={}", encoded("{ span.step = `pay` }"))).await;
+    assert_eq!(paid["total"], serde_json::json!({"spans": paid["spans"], "exact": false}));
+}
+
+#[tokio::test]
+async fn the_sample_of_an_older_querier_has_no_known_margin() {
+    let older = Scripted::new(|_: &SearchJob| {
+        let scaled = PartialSeries { intervals: vec![0], counts: vec![40_000], ..PartialSeries::default() };
+        Ok(Found::Series(FoundSeries { series: vec![scaled], truncated: false }))
+    });
+    let caller = with_samples(Options { fake: Some(older as _), ..Options::default() }).await;
+
+    let query = encoded(&format!("{CHILDREN} with(sample=0.25)"));
+    let answer = caller.get(&format!("/api/metrics/query?hints=true&q={query}")).await;
+    assert!(answer["message"].as_str().unwrap().contains("with an unknown margin"), "{answer}");
+    assert_eq!(answer["series"][0].get("high"), None, "{answer}");
 }
