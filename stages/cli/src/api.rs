@@ -307,9 +307,8 @@ impl Api {
 
 /// What a response lacks, by its headers. An estimate from a sample lacks nothing: the query has asked for it.
 pub(super) fn gaps(response: &Response) -> impl Iterator<Item = String> {
-    let is_cut = response.header("x-vivace-truncated").is_some();
-    let has_reason = response.header("x-vivace-warning").is_some();
-    response.warnings().chain((is_cut && !has_reason).then(|| TRUNCATED.to_owned()))
+    let truncated = response.header("x-vivace-truncated").map(|_| TRUNCATED.to_owned());
+    response.warnings().chain(truncated)
 }
 
 /// Prints an answer in JSON with line breaks.

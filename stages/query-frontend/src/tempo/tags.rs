@@ -14,7 +14,7 @@ pub(super) const INTRINSIC_SCOPE: &str = "intrinsic";
 const ERROR_TAG: &str = "error";
 
 const CUT: &str = "the list is cut: it has only the first names or values (limit, VIVACE_QUERY_FRONTEND_TAGS_MAX), \
-                   and no value over 64 KiB; narrow the filter or the time range";
+                   and no value over 64 KiB";
 
 /// The parameters of a lookup.
 pub(super) struct TagLookup {

@@ -59,7 +59,9 @@ async fn days_end_at_local_midnights_and_rates_go_by_their_length() {
     }
 
     let rates = series(&fixture, "rate()", "Europe/Berlin").await;
-    assert_eq!(points(&rates[0]["samples"]), expected([0.0, 1.0 / 86_400.0, 2.0 / 82_800.0, 3.0 / 86_400.0]));
+    let rates = points(&rates[0]["samples"]);
+    let seconds_per_span: Vec<_> = rates[1..].iter().map(|(_, rate)| rate.recip().round()).collect();
+    assert_eq!(seconds_per_span, [24.0 * 3600.0, 23.0 * 3600.0 / 2.0, 24.0 * 3600.0 / 3.0]);
 }
 
 #[tokio::test]

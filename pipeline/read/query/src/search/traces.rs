@@ -31,6 +31,8 @@ use crate::{Answer, Caller, Engine, QueryError, Reports, SearchRequest, compute_
 
 /// With a high limit, sorting the traces after each answer would cost more than it saves.
 const TRACES_PER_UPDATE: usize = 1024;
+/// From then on, a search completes its traces while it runs. At its deadline, scans may leave no room for that.
+const COMPLETE_AFTER: Duration = Duration::from_millis(500);
 /// A search keeps this long, or one in so many parts of its timeout, to complete the traces that it has found.
 const WIND_DOWN_MAX: Duration = Duration::from_secs(1);
 const WIND_DOWN_ONE_IN: u32 = 10;
@@ -42,6 +44,7 @@ struct TraceSearch<'a> {
     /// Covers the traces in `top`.
     memory: Permit,
     top: TopTraces,
+    began: Instant,
     runner: JobRunner<'a>,
 }
 
@@ -110,7 +113,8 @@ impl<'a> TraceSearch<'a> {
         let locations = TraceLocations::new(&runner, tenants, &view, &engine.views, prunes_partitions);
         let top = TopTraces::new(query, &runner, locations, job_limit);
 
-        Ok(Self { engine, query, memory: engine.memory.empty(Part::Groups), top, runner })
+        let memory = engine.memory.empty(Part::Groups);
+        Ok(Self { engine, query, memory, top, began: Instant::now(), runner })
     }
 
     /// Runs the search, but stops shortly before its deadline if it has got anywhere. Returns how far back that is.
@@ -158,8 +162,7 @@ impl<'a> TraceSearch<'a> {
         }
 
         // Tempo is asked last.
-        let unread = self.runner.unread()?.rank_max(TraceOrder::Newest);
-        let unread = unread.max(self.engine.remote_end(search).unwrap_or_default().0);
+        let unread = self.unread_rank()?.max(self.engine.remote_end(search).unwrap_or_default().0);
 
         let end = if search.search.end == 0 { self.engine.now().0 } else { search.search.end };
         // The time is the end of a block, which may be that of a hidden span.
@@ -222,6 +225,10 @@ impl<'a> TraceSearch<'a> {
             events += 1;
             if events % events_per_update == 0 {
                 self.top.update();
+                if order == TraceOrder::Newest && self.began.elapsed() >= COMPLETE_AFTER {
+                    let unread_rank = self.unread_rank();
+                    self.top.request_summaries(&mut self.runner, unread_rank);
+                }
             }
         }
     }
@@ -257,8 +264,13 @@ impl<'a> TraceSearch<'a> {
         Ok(())
     }
 
+    /// The greatest rank that unfinished jobs may find; none without such jobs.
+    fn unread_rank(&self) -> Option<u64> {
+        self.runner.unread().map(|priority| priority.rank_max(self.query.order))
+    }
+
     fn report(&mut self, reports: &mut Reports<Vec<FoundTrace>>) {
-        let unread_rank = self.runner.unread().map(|priority| priority.rank_max(self.query.order));
+        let unread_rank = self.unread_rank();
         self.top.update();
         self.top.request_summaries(&mut self.runner, unread_rank);
 

@@ -1,6 +1,6 @@
 // A search that takes long: how far back it has looked, stopping it, and going on from there.
 
-import { type JSX, Show } from "solid-js";
+import { createSignal, type JSX, Show } from "solid-js";
 import { type Search, searchPlan, searchSoFar } from "../api/search";
 import type { SearchProgress } from "../api/types";
 import { Time } from "../ui/parts";
@@ -8,6 +8,8 @@ import { createPlannedLoad, type PlannedLoad } from "./PlanNote";
 import { joined, stopped } from "./rounds";
 
 export interface SearchLoad extends PlannedLoad<SearchProgress> {
+  /** How far back it has looked, unless it has searched all, or its answer is still that of another question. */
+  searchedSince: () => string | undefined;
   /** Ends the running request, and keeps what it has found. */
   stop: () => void;
   /** Searches the rest of the range, and adds its traces. */
@@ -15,6 +17,7 @@ export interface SearchLoad extends PlannedLoad<SearchProgress> {
 }
 
 export function createSearch(question: () => Search): SearchLoad {
+  const [isReporting, setReporting] = createSignal(false);
   let toContinue: SearchProgress | undefined;
   let stopping = new AbortController();
 
@@ -28,12 +31,14 @@ export function createSearch(question: () => Search): SearchLoad {
 
       // The latest result that says how far it has looked.
       let latest: SearchProgress | undefined = earlier && { ...earlier, done: undefined };
+      setReporting(latest !== undefined);
       if (latest) report(latest, 0);
 
       const watch = (line: SearchProgress, done: number): void => {
         const soFar = joined(earlier, line, asked.limit);
         if (line.searchedSince) latest = soFar;
         report(latest && !line.searchedSince ? latest : soFar, done);
+        if (!signal.aborted) setReporting(true);
       };
 
       try {
@@ -51,18 +56,17 @@ export function createSearch(question: () => Search): SearchLoad {
     toContinue = load.value();
     load.reload();
   };
-  return { ...load, stop: () => stopping.abort(), goOn };
+  const searchedSince = (): string | undefined =>
+    isReporting() || !load.loading() ? load.value()?.searchedSince : undefined;
+  return { ...load, searchedSince, stop: () => stopping.abort(), goOn };
 }
 
 /** Nothing once the whole range is searched. */
 export function Reach(props: { load: SearchLoad }): JSX.Element {
-  const isRunning = (): boolean => !props.load.value()?.done;
-  // While another question loads, the answer is still that of the one before.
-  const since = (): string | undefined =>
-    isRunning() || !props.load.loading() ? props.load.value()?.searchedSince : undefined;
+  const isRunning = (): boolean => props.load.loading();
 
   return (
-    <Show when={since()}>
+    <Show when={props.load.searchedSince()}>
       {(nanos) => (
         <p class="notice" data-state={isRunning() ? "loading" : "partial"}>
           <b>{isRunning() ? "Searching." : "Incomplete."}</b> Looked back to <Time millis={Number(nanos()) / 1e6} />.{" "}

@@ -152,7 +152,7 @@ function Traces(): JSX.Element {
                     />
                   </div>
                   <Reach load={found} />
-                  <div classList={{ stale: found.loading() && !answer().searchedSince }}>
+                  <div classList={{ stale: found.loading() && !found.searchedSince() }}>
                     <Show when={!isScatter()} fallback={<Scatter traces={answer().traces} query={query()} />}>
                       <Results traces={answer().traces} query={query()} isSlowest={order() === "slowest"} />
                       <Show when={answer().traces.length >= limit() && step() < LIMITS.length - 1}>
