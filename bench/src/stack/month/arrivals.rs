@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use prost::{DecodeError, Message};
 use vivace_model::Partition;
-use vivace_model::time_units::{HOUR, MINUTE, SECOND};
+use vivace_model::time_units::{DAY, HOUR, MINUTE, SECOND};
 use vivace_proto::otlp::trace::{ResourceSpans, Span, TracesData};
 
 use super::dice::Dice;
@@ -29,6 +29,10 @@ const CONSUMER_DELAY_MAX: u64 = 40 * MINUTE;
 /// be scanned for the empty days of the month.
 const UNSET_CLOCKS_ONE_IN: u64 = 10_000;
 const UNSET_CLOCKS_DURING: Range<u64> = MIDNIGHT * SECOND..MIDNIGHT * SECOND + 30 * MINUTE;
+/// Before yesterday, each partition has about one root in this time that claims to have taken hours. So the slowest
+/// traces of a month are not in the copies, where a search would read each of them 30 times.
+const OVERLONG_ROOT_EVERY: u64 = 5 * MINUTE;
+const OVERLONG_MIN: u64 = LONG_MAX + CONSUMER_DELAY_MAX;
 /// All spans of a trace arrive within this time.
 const ARRIVAL_MAX: u64 = LONG_MAX + CONSUMER_DELAY_MAX + UPLOAD_DELAY_SECONDS_MAX * SECOND;
 
@@ -58,6 +62,8 @@ struct Trace<'a> {
     /// How far the clocks of all its pods are behind.
     clock_error: u64,
     is_rootless: bool,
+    /// How much later than the true one the reported end of its root is.
+    root_excess: u64,
 }
 
 /// The spans that SDKs have not delivered yet.
@@ -110,7 +116,8 @@ impl Arrivals {
 
                 let ids = ids.get_or_insert_with(|| Ids::new(trace.seed, partition));
                 let clock_error = trace.clock_error + pod.clock_error();
-                span.encode(ids, start - clock_error, end - clock_error, &mut encoded);
+                let excess = if span.is_root() { trace.root_excess } else { 0 };
+                span.encode(ids, start - clock_error, end + excess - clock_error, &mut encoded);
                 put_field(
                     batches.spans.entry((arrival, pod, span.scope)).or_default(),
                     SPANS_FIELD,
@@ -149,7 +156,13 @@ impl Arrivals {
         }
 
         let is_rootless = dice.one_in(ROOTLESS_ONE_IN);
-        Trace { template, seed: dice.number(), start, stretch, consumer_delay, clock_error, is_rootless }
+        let seed = dice.number();
+
+        let mut root_excess = 0;
+        if start < MIDNIGHT * SECOND - DAY && dice.below(OVERLONG_ROOT_EVERY) < self.trace_interval {
+            root_excess = OVERLONG_MIN + dice.below(HOUR);
+        }
+        Trace { template, seed, start, stretch, consumer_delay, clock_error, is_rootless, root_excess }
     }
 }
 

@@ -64,7 +64,8 @@ impl<'a> Bucket<'a> {
         Ok(Self { installation, ingester, files })
     }
 
-    /// Asks a new query-frontend and a new querier. The peak is that of the larger one.
+    /// Asks a new query-frontend and a new querier. The peak is the querier's: in a month, most of the
+    /// query-frontend's memory is for its consumers of the further partitions.
     pub(super) async fn ask(&mut self, question: &Question, range: &Range<u64>) -> Result<Measured> {
         // A copy has the ids of other partitions, so a lookup must ask all.
         let prunes = !question.is_lookup() || self.installation.partitions == PARTITIONS;
@@ -87,7 +88,7 @@ impl<'a> Bucket<'a> {
             cpu_seconds,
             reads: counts.gets.load(Relaxed) - reads_before,
             bytes: counts.get_bytes.load(Relaxed) - bytes_before,
-            peak_bytes: readers.frontend.peak_bytes()?.max(readers.queriers[0].peak_bytes()?),
+            peak_bytes: readers.queriers[0].peak_bytes()?,
         })
     }
 

@@ -102,7 +102,15 @@ const PANELS: &[(&str, &str)] = &[
 ];
 
 pub(super) fn all(needle: &Needle) -> Vec<Question> {
-    [searches(needle), lists(), metrics(), summaries(), pages()].concat()
+    [vec![least()], searches(needle), lists(), metrics(), summaries(), pages()].concat()
+}
+
+/// It reads no block, so it shows what every question costs. In a month, most of that is due to the further partitions.
+fn least() -> Question {
+    let mut question =
+        question("the last second", "/api/metrics/query", Some("{ } | count_over_time()"), Aim::Query);
+    question.request.seconds_max = 1;
+    question
 }
 
 fn searches(needle: &Needle) -> Vec<Question> {
