@@ -20,8 +20,8 @@ const GROUPS_MAX = 100;
 /** Rows of each table that are shown at first. */
 const FIRST = 5;
 
-/** With `beginsWithData`, its complete time begins later than the range. */
-type Found = WithComplete<Errors> & { beginsWithData: boolean };
+/** It has `dataSince` if the data begins within the range. */
+type Found = WithComplete<Errors> & { dataSince?: number };
 
 const unhealed = (group: ErrorGroup): number => Math.max(group.count - group.healed, 0);
 const isHealed = (group: ErrorGroup): boolean => unhealed(group) === 0;
@@ -30,14 +30,15 @@ const shownCount = (group: ErrorGroup): number => unhealed(group) || group.heale
 
 function Times(props: { group: ErrorGroup; found: Found }): JSX.Element {
   const mark = (): string => (props.found.estimate ? "≈ " : "");
+  const read = (): Range => ({ from: props.found.dataSince ?? props.found.complete.from, to: props.found.timeline.endMs });
   return (
     <>
       <Switch>
-        <Match when={!reachesEdge(props.group, props.found.complete)}>
+        <Match when={!reachesEdge(props.group, read())}>
           {mark()}
           <Minute millis={Date.parse(props.group.first)} />
         </Match>
-        <Match when={props.found.beginsWithData}>
+        <Match when={props.found.dataSince}>
           <span title="They occur from the first stored spans on">all along</span>
         </Match>
         <Match when={true}>
@@ -136,21 +137,17 @@ function Groups(props: { found: Found; healed: boolean }): JSX.Element {
   );
 }
 
-/** The time by which the data has begun, if it begins within the range. */
-function dataStartOf(overview: Overview | undefined, range: Range): number | undefined {
+/** Takes the time before the first data out of the complete one. The data begins somewhere within a step. */
+function withDataStart(answer: WithComplete<Errors>, overview: Overview | undefined): Found {
   const since = overview?.comparedSinceMs;
-  return overview && since && since > range.from ? since + overview.timeline.stepMs : undefined;
+  if (!overview || !since || since <= answer.complete.from) return answer;
+
+  return { ...answer, dataSince: since, complete: { ...answer.complete, from: since + overview.timeline.stepMs } };
 }
 
 /** The overview tells when the data begins. */
 export function ErrorGroups(props: { service?: string; overview: Overview | undefined }): JSX.Element {
   const load = createPacedRefinedLoad("traces", () => ({ service: props.service, limit: GROUPS_MAX }), errors);
-  const withDataStart = (answer: WithComplete<Errors>): Found => {
-    const dataStart = dataStartOf(props.overview, answer.complete);
-    const complete = { ...answer.complete, from: dataStart ?? answer.complete.from };
-    return { ...answer, complete, beginsWithData: dataStart !== undefined };
-  };
-
   return (
     <section>
       <div class="heading">
@@ -165,8 +162,8 @@ export function ErrorGroups(props: { service?: string; overview: Overview | unde
               when={answer().total}
               fallback={<p class="soft">No errors in {answer().estimate ? "the sample" : "this time"}.</p>}
             >
-              <Groups found={withDataStart(answer())} healed={false} />
-              <Groups found={withDataStart(answer())} healed={true} />
+              <Groups found={withDataStart(answer(), props.overview)} healed={false} />
+              <Groups found={withDataStart(answer(), props.overview)} healed={true} />
             </Show>
             <Show when={answer().more}>
               <p class="soft show-all">Only the {GROUPS_MAX} most frequent errors are listed.</p>

@@ -28,7 +28,7 @@ export type Edge = MaybeSilent<MapEdge> & {
   tone?: Tone;
 };
 
-export interface Graph extends Omit<ServiceMap, "nodes" | "edges"> {
+export interface Graph extends Omit<ServiceMap, "nodes" | "edges" | "unjoined"> {
   nodes: Node[];
   edges: Edge[];
 }
