@@ -32,6 +32,8 @@ export function searchPlan(question: Search, signal: AbortSignal): Promise<Plan>
   return getJson("/api/plan/search", paramsOf(question), signal);
 }
 
+const progressOf = ({ metrics }: SearchProgress): number => (metrics.completedJobs ?? 0) / (metrics.totalJobs || 1);
+
 /** The answer, which has `searchedSince` if its time ran out. With `end`, only the range before that is searched. */
 export async function searchSoFar(
   question: Search,
@@ -48,9 +50,8 @@ export async function searchSoFar(
     const found: SearchLine = JSON.parse(line);
     if ("error" in found) throw new ApiError(found.error.status, found.error.message, found.error.code);
 
-    const progress = (found.metrics.completedJobs ?? 0) / (found.metrics.totalJobs || 1);
     if (found.done) answer = found;
-    else if (found.traces.length || found.searchedSince) report?.(found, progress);
+    else if (found.traces.length || found.searchedSince) report?.(found, progressOf(found));
   }
   if (!answer) throw new ApiError(0, "The answer broke off");
   return answer;

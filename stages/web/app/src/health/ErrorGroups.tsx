@@ -30,7 +30,10 @@ const shownCount = (group: ErrorGroup): number => unhealed(group) || group.heale
 
 function Times(props: { group: ErrorGroup; found: Found }): JSX.Element {
   const mark = (): string => (props.found.estimate ? "≈ " : "");
-  const read = (): Range => ({ from: props.found.dataSince ?? props.found.complete.from, to: props.found.timeline.endMs });
+  const read = (): Range => ({
+    from: props.found.dataSince ?? props.found.complete.from,
+    to: props.found.timeline.endMs,
+  });
   return (
     <>
       <Switch>

@@ -92,7 +92,10 @@ export function RequestKinds(): JSX.Element {
         {(kinds) => (
           <>
             <Partial message={gapsOf(kinds()) ?? mean.error()?.message ?? mean.value()?.message} />
-            <Show when={kinds().rows.length} fallback={<p class="soft">No root spans in {kinds().estimate ? "the sample" : "this time"}.</p>}>
+            <Show
+              when={kinds().rows.length}
+              fallback={<p class="soft">No root spans in {kinds().estimate ? "the sample" : "this time"}.</p>}
+            >
               <table class="spent" aria-label="Kinds of requests">
                 <thead>
                   <tr>

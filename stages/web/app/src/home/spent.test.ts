@@ -2,7 +2,8 @@ import { expect, test } from "vitest";
 import { spentBy } from "./spent";
 
 function node(depth: number, service: string, name: string, ms: number, background = false) {
-  return { depth, kind: "operation" as const, service, name, background, window: { calls: 1, ms, errors: 0 } };
+  const changed = { calls: false, ms: false, totalMs: false };
+  return { depth, kind: "operation" as const, service, name, background, window: { calls: 1, ms, errors: 0 }, changed };
 }
 
 const TREE = [

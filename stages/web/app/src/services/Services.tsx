@@ -68,7 +68,10 @@ export default function Services(): JSX.Element {
             <Extrapolated when={map().extrapolated} />
             <Show when={map().nodes.length > 0} fallback={<NoServices />}>
               <Drawing map={around(map(), chosen())} />
-              <Show when={around(map(), chosen()).edges.length > 0} fallback={map().estimate ? <Empty title="The sample has no such calls" /> : <NoCalls />}>
+              <Show
+                when={around(map(), chosen()).edges.length > 0}
+                fallback={map().estimate ? <Empty title="The sample has no such calls" /> : <NoCalls />}
+              >
                 <Calls map={around(map(), chosen())} />
               </Show>
             </Show>
