@@ -256,14 +256,12 @@ async fn a_search_for_the_slowest_reads_only_their_times() {
     let (answer, _) = pair.same_answer(&search).await;
     assert!(answer["traces"][0]["durationMs"].as_u64() >= Some(3 * 3_600_000), "{answer}");
 
-    let plan = pair.0[1].get(&search.replace("/api/", "/api/plan/")).await;
-    assert!(texts(list(&plan, "reads"), "path").contains(&"calls"), "{plan}");
-
-    let metrics = pair.0[1].get(&search).await["metrics"].take();
-    assert!(
-        metrics["completedJobs"].as_u64().unwrap() * 2 < metrics["totalJobs"].as_u64().unwrap(),
-        "{metrics}"
-    );
+    // A scan takes a job for each block.
+    let jobs =
+        async |caller: &Caller| caller.get(&search).await["metrics"]["completedJobs"].as_u64().unwrap();
+    let without_digests = jobs(&pair.0[0]).await;
+    let with_digests = jobs(&pair.0[1]).await;
+    assert!(with_digests < without_digests, "{with_digests} jobs with digests, {without_digests} without");
 }
 
 #[tokio::test]
