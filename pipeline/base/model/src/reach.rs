@@ -10,6 +10,8 @@ use crate::scan::TimeRange;
 
 /// A trace is still arriving for this long after it began: SDKs export every five seconds, and roots end last.
 const ARRIVING: Duration = Duration::from_secs(20);
+/// Spans that begin further ahead of the clock were not just sent by a host whose clock is a little fast.
+const AHEAD_MAX: Duration = Duration::from_mins(5);
 /// No shorter trace is long, however small the slack is.
 const LONG_MIN: Duration = Duration::from_secs(60);
 
@@ -95,11 +97,16 @@ impl ReachRule {
     pub fn of(&self, known: Extent) -> Reach {
         if u64::from(known.last_second - known.first_second) > self.long.as_secs() {
             Reach::Everywhere
-        } else if known.has_root || u64::from(known.first_second) >= self.arriving_since.as_secs() {
+        } else if known.has_root || self.is_arriving(known) {
             Reach::Near
         } else {
             Reach::SlackWithoutRoot
         }
+    }
+
+    fn is_arriving(&self, known: Extent) -> bool {
+        let latest = self.arriving_since.after(ARRIVING + AHEAD_MAX);
+        (self.arriving_since.as_secs()..=latest.as_secs()).contains(&known.first_second.into())
     }
 
     /// The time that [`Reach::SlackWithoutRoot`] covers.
@@ -134,6 +141,8 @@ mod tests {
             (extent(100, 101, false), Reach::SlackWithoutRoot),
             (extent(NOW - 21, NOW, false), Reach::SlackWithoutRoot),
             (extent(NOW - 20, NOW - 10, false), Reach::Near),
+            (extent(NOW + 60, NOW + 61, false), Reach::Near),
+            (extent(NOW + 3600, NOW + 3601, false), Reach::SlackWithoutRoot),
             (extent(NOW - 2000, NOW, false), Reach::Everywhere),
         ] {
             assert_eq!(rule(1800).of(known), reach, "{known:?}");
