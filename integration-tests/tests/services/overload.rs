@@ -275,7 +275,8 @@ async fn queries_of_many_patterns_stop_nobody_else() {
         let mut heavy = JoinSet::new();
         for _ in 0..2 {
             let vivace = Arc::clone(&vivace);
-            heavy.spawn(async move { search(&vivace, ".*u.{200}", 60).await });
+            // Neither a literal nor the end of a value rules it out, so each byte has to be matched.
+            heavy.spawn(async move { search(&vivace, ".*u.{200}[^uv].*|", 60).await });
         }
         let begun = eventually(LIMIT, || async {
             ensure!(busy_threads(&vivace).await > 0, "the queries have not begun");

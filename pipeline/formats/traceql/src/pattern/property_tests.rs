@@ -11,7 +11,7 @@ use super::go_syntax::from_go_syntax;
 fn pattern() -> impl Strategy<Value = String> {
     let any_text = select(&["", ".*", ".*", ".*", "(.*)", ".*?", ".+", "(?-s:.*)", "^", "$"][..]);
     let atom = select(
-        &["a", "ab", "k", "é", "\n", "(ab|ba)", "(a|)", "[ab]", "b?", ".*", r"\b", r"\B", "(?m:^)"][..],
+        &["a", "ab", "k", "é", "\n", "(ab|bb)", "(a|)", "[ab]", "b?", ".*", r"\b", r"\B", "(?m:^)"][..],
     );
 
     let middle = prop::collection::vec(atom, 0..3).prop_map(|atoms| atoms.concat());
