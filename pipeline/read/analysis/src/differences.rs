@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use vivace_api::differences::{Comparison, Difference, Sides, ValueCount};
+use vivace_api::differences::{Comparison, Sides, ValueCount};
 use vivace_model::UnixNanos;
 use vivace_query::{
     Answer, Caller, ESTIMATED, Engine, QueryError, Reports, SAMPLE_HINTS, SeriesRequest, compute,
@@ -22,7 +22,7 @@ use vivace_traceql::ast::{Body, Literal, MetricsExpr, MetricsFunction, Query};
 use vivace_traceql::{Finished, Series, instant};
 
 use self::operations::MainOperations;
-pub use self::ranking::{AttributeCounts, rank};
+pub use self::ranking::{AttributeCounts, SpanWeights, rank};
 use self::summary::summary;
 use crate::Scope;
 
@@ -101,20 +101,19 @@ async fn compare(
     let answer = engine.series(caller, request, Reports::none()).await?;
 
     compute(move || {
-        // Only the spans that were read are evidence, so the counts of a sample are scaled up after the ranking.
+        // Only the spans that were read are evidence, so the ranking needs their weights.
         let weights = side_weights(&answer.value.finished, answer.warnings.sampled.unwrap_or(1));
-        let attributes = read_counts(&answer.value.finished, weights);
+        let attributes = read_counts(&answer.value.finished);
 
         // Every span has a name.
         let all_spans = attributes.get("name").map(|counts| counts.total).unwrap_or_default();
-        let mut differences = rank(attributes, all_spans, selection);
+        let differences = rank(attributes, all_spans, weights, selection);
         let summary = summary(differences.first(), all_spans, among.as_ref());
-        scale(&mut differences, weights);
 
         let mut comparison = Comparison {
             summary,
             among: among.map(|main| format!("({})", main.condition)),
-            spans: scaled(all_spans, weights),
+            spans: all_spans,
             differences,
             message: answer.warnings.message(),
             only_sampled: answer.warnings.is_only_sampled(),
@@ -131,18 +130,17 @@ async fn compare(
 
 /// The spans that a sampled one stands for, on each side. Failed and slow traces have better chances than one in
 /// `one_in`, and are often just what is selected.
-fn side_weights(finished: &Finished, one_in: u64) -> Sides {
+fn side_weights(finished: &Finished, one_in: u64) -> SpanWeights {
     let weight_of = |series_type: &str| {
         let total = finished.series.iter().find(|series| counts_all_spans(series, series_type))?;
         let spans = *total.samples.first()?;
 
         // An exact count has no margin.
-        let weight = spans / total.margins.first()?.evidence_for(spans);
-        Some((weight.min(spans) as u64).clamp(1, one_in.max(1)))
+        Some(total.margins.first()?.span_weight(spans, one_in as f64))
     };
-    Sides {
-        selected: weight_of("selection_total").unwrap_or(1),
-        others: weight_of("baseline_total").unwrap_or(1),
+    SpanWeights {
+        selected: weight_of("selection_total").unwrap_or(1.0),
+        others: weight_of("baseline_total").unwrap_or(1.0),
     }
 }
 
@@ -153,22 +151,6 @@ fn counts_all_spans(series: &Series, series_type: &str) -> bool {
     is_of_type && series.labels.iter().any(|(name, _)| &**name == "name")
 }
 
-const fn scaled(spans: Sides, weights: Sides) -> Sides {
-    Sides {
-        selected: spans.selected.saturating_mul(weights.selected),
-        others: spans.others.saturating_mul(weights.others),
-    }
-}
-
-fn scale(differences: &mut [Difference], weights: Sides) {
-    for Difference { values, alike, .. } in differences {
-        for value in values {
-            value.spans = scaled(value.spans, weights);
-        }
-        scale(alike, weights);
-    }
-}
-
 /// A value of an attribute. Values are ordered by their literals.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct ValueKey<'a> {
@@ -177,9 +159,9 @@ struct ValueKey<'a> {
     text: Cow<'a, str>,
 }
 
-/// Reads the series of `compare()`, divided by the weights of their sides. Each series has one label for a value of an
-/// attribute. The label `__meta_type` names its side, and says whether it is the total of the attribute.
-fn read_counts(finished: &Finished, weights: Sides) -> BTreeMap<String, AttributeCounts> {
+/// Reads the series of `compare()`. Each series has one label for a value of an attribute. The label `__meta_type`
+/// names its side, and says whether it is the total of the attribute.
+fn read_counts(finished: &Finished) -> BTreeMap<String, AttributeCounts> {
     let mut attributes = BTreeMap::<String, AttributeCounts>::new();
     let mut values = BTreeMap::<ValueKey<'_>, Sides>::new();
 
@@ -204,9 +186,9 @@ fn read_counts(finished: &Finished, weights: Sides) -> BTreeMap<String, Attribut
         };
 
         if series_type.starts_with("selection") {
-            sides.selected += (spans / weights.selected as f64).round() as u64;
+            sides.selected += spans.round() as u64;
         } else {
-            sides.others += (spans / weights.others as f64).round() as u64;
+            sides.others += spans.round() as u64;
         }
     }
 

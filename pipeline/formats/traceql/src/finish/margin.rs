@@ -53,10 +53,18 @@ impl Margin {
         Some((self.high - self.low) / 2.0 / value.abs()).filter(|share| share.is_finite())
     }
 
-    /// About how many independent spans would give a count this margin.
+    /// How many spans of this count each independent one stands for: 1 if it is exact, and at most `one_in`.
     #[must_use]
-    pub fn evidence_for(self, count: f64) -> f64 {
-        self.relative_to(count).map_or(0.0, |share| (DEVIATIONS / share).powi(2))
+    pub fn span_weight(self, count: f64, one_in: f64) -> f64 {
+        // Only the lower bound shows the variance, unless it is as low as a sample allows. The upper one also allows
+        // for traces that the sample lacks.
+        let weight = if self.low > count / one_in {
+            let variance = ((count - self.low) / DEVIATIONS).powi(2);
+            1.0 + variance / count
+        } else {
+            count
+        };
+        weight.min(one_in).max(1.0)
     }
 
     /// The margin in another unit.

@@ -86,10 +86,46 @@ pub struct AttributeCounts {
     pub truncated: bool,
 }
 
+/// How many spans each one that was read stands for, on each side. Only those that were read are evidence.
+#[derive(Clone, Copy, Debug)]
+pub struct SpanWeights {
+    /// In the selection.
+    pub selected: f64,
+    /// In the baseline.
+    pub others: f64,
+}
+
+impl SpanWeights {
+    /// All spans were read.
+    pub const EXACT: Self = Self { selected: 1.0, others: 1.0 };
+
+    /// The spans that were read for these counts.
+    fn evidence(self, spans: Sides) -> Evidence {
+        Evidence {
+            selected: spans.selected as f64 / self.selected,
+            others: spans.others as f64 / self.others,
+        }
+    }
+}
+
+/// Numbers of spans that were read. Those of an estimate have fractions.
+#[derive(Clone, Copy)]
+struct Evidence {
+    selected: f64,
+    others: f64,
+}
+
+impl Evidence {
+    fn sum(self) -> f64 {
+        self.selected + self.others
+    }
+}
+
 /// The attributes that differ, the likeliest cause first. `all` counts all spans; `selection` has selected them.
 pub fn rank(
     attributes: BTreeMap<String, AttributeCounts>,
     all: Sides,
+    weights: SpanWeights,
     mut selection: FieldExpr,
 ) -> Vec<Difference> {
     if all.selected == 0 || all.others == 0 {
@@ -101,7 +137,7 @@ pub fn rank(
     for (name, counts) in attributes {
         let is_candidate =
             !ends_with(&name, &INCIDENTAL) && !selected_by.iter().any(|by| restates(&name, by));
-        if is_candidate && let Some(difference) = difference(name, counts, all) {
+        if is_candidate && let Some(difference) = difference(name, counts, all, weights) {
             ranked.push(difference);
         }
     }
@@ -175,7 +211,12 @@ fn ends_with(name: &str, endings: &[&str]) -> bool {
 }
 
 /// The values of an attribute that differ, or else its presence. None if nothing differs.
-fn difference(attribute: String, counts: AttributeCounts, all: Sides) -> Option<Difference> {
+fn difference(
+    attribute: String,
+    counts: AttributeCounts,
+    all: Sides,
+    weights: SpanWeights,
+) -> Option<Difference> {
     let AttributeCounts { total, mut values, truncated } = counts;
     let listed_spans: u64 = values.iter().map(|value| sum(value.spans)).sum();
     let has_unlisted_values = listed_spans < sum(total);
@@ -185,11 +226,11 @@ fn difference(attribute: String, counts: AttributeCounts, all: Sides) -> Option<
     values.retain(|value| {
         // A missing message only repeats that the span has not failed.
         let is_no_message = attribute == "statusMessage" && value.text.is_empty();
-        let is_unique = has_unlisted_values && sum(value.spans) == 1;
-        !is_no_message && !is_unique && differs(value.spans, all, gap_min)
+        let is_unique = has_unlisted_values && is_at_most_one(weights.evidence(value.spans).sum());
+        !is_no_message && !is_unique && differs(value.spans, all, weights, gap_min)
     });
     if values.is_empty() {
-        if !differs(total, all, gap_min) {
+        if !differs(total, all, weights, gap_min) {
             return None;
         }
         values.push(ValueCount { text: "any value".into(), literal: None, spans: total });
@@ -216,23 +257,30 @@ fn score(spans: Sides, all: Sides) -> f64 {
 }
 
 /// Whether the shares of both sides differ by at least `gap_min`, and hardly by chance.
-fn differs(spans: Sides, all: Sides, gap_min: f64) -> bool {
+fn differs(spans: Sides, all: Sides, weights: SpanWeights, gap_min: f64) -> bool {
     let gap = gap(spans, all);
-    // One span among several is no pattern, however rare its value is.
-    let is_single = spans.selected == 1 && all.selected > 1 && gap > 0.0;
+    let hits = weights.evidence(spans);
+    let all = weights.evidence(all);
 
-    !is_single && gap.abs() >= gap_min && g_statistic(spans, all) >= SIGNIFICANT
+    // One span among several is no pattern, however rare its value is.
+    let is_single = is_at_most_one(hits.selected) && !is_at_most_one(all.selected) && gap > 0.0;
+
+    !is_single && gap.abs() >= gap_min && g_statistic(hits, all) >= SIGNIFICANT
+}
+
+fn is_at_most_one(spans: f64) -> bool {
+    spans.round() <= 1.0
 }
 
 /// The statistic of a G-test. A z-test would take a few spans with a rare value for significant.
-fn g_statistic(spans: Sides, all: Sides) -> f64 {
-    let separate = log_likelihood(spans.selected, all.selected) + log_likelihood(spans.others, all.others);
-    let pooled = log_likelihood(sum(spans), sum(all));
+fn g_statistic(hits: Evidence, all: Evidence) -> f64 {
+    let separate = log_likelihood(hits.selected, all.selected) + log_likelihood(hits.others, all.others);
+    let pooled = log_likelihood(hits.sum(), all.sum());
     2.0 * (separate - pooled)
 }
 
 /// The log-likelihood of `hits` among `all`, if their share is the true probability.
-fn log_likelihood(hits: u64, all: u64) -> f64 {
-    let term = |count: u64| if count == 0 { 0.0 } else { count as f64 * (count as f64 / all as f64).ln() };
-    term(hits) + term(all.saturating_sub(hits))
+fn log_likelihood(hits: f64, all: f64) -> f64 {
+    let term = |count: f64| if count > 0.0 { count * (count / all).ln() } else { 0.0 };
+    term(hits) + term(all - hits)
 }

@@ -16,7 +16,7 @@ fn attribute(name: &str, selected: u64, others: u64, unlisted: u64) -> Counted {
 /// Compares `selected` spans with 1,000 others.
 fn ranked(selected: u64, selection: &str, attributes: impl IntoIterator<Item = Counted>) -> Vec<Difference> {
     let selection = vivace_traceql::parse_lenient_filter(selection).unwrap();
-    rank(attributes.into_iter().collect(), Sides { selected, others: 1000 }, selection)
+    rank(attributes.into_iter().collect(), Sides { selected, others: 1000 }, SpanWeights::EXACT, selection)
 }
 
 fn names(differences: &[Difference]) -> Vec<&str> {
@@ -109,4 +109,20 @@ fn the_service_comes_before_the_name_of_the_span_and_other_names_before_the_rest
     let found = ranked(100, SLOW, all.map(|name| attribute(name, 80, 50, 0)));
     assert_eq!(names(&found), all[..1]);
     assert_eq!(names(&found[0].alike), all[1..]);
+}
+
+#[test]
+fn weights_lessen_the_evidence_and_leave_the_counts() {
+    let all = Sides { selected: 100, others: 1000 };
+    let weighted = |selected: f64| {
+        let selection = vivace_traceql::parse_lenient_filter(SLOW).unwrap();
+        let attributes = BTreeMap::from([attribute("span.build", 74, 100, 0)]);
+        rank(attributes, all, SpanWeights { selected, others: 8.0 }, selection)
+    };
+
+    assert_eq!(
+        summary(weighted(3.0).first(), all, None),
+        "74 % of the selected spans have build = 1, and 10 % of the others."
+    );
+    assert!(weighted(64.0).is_empty());
 }

@@ -12,7 +12,7 @@ use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Literal, Statu
 use super::candidate::Cohorts;
 use super::requests::Requests;
 use super::statistics::{Observation, first_per_request, ratio, total_weight};
-use crate::differences::{AttributeCounts, rank};
+use crate::differences::{AttributeCounts, SpanWeights, rank};
 
 /// The requests of a cohort whose attributes are counted.
 const REQUESTS_MAX: usize = 300;
@@ -141,7 +141,7 @@ fn compare(
     let known =
         [selected_by.clone(), Intrinsic::Status.equals(Status::Error), Attribute::service().is_present()];
     let spans = Sides { selected: affected.len() as u64, others: control.len() as u64 };
-    let differences = rank(counts, spans, FieldExpr::all(known));
+    let differences = rank(counts, spans, SpanWeights::EXACT, FieldExpr::all(known));
     Comparison { spans, differences, ..Comparison::default() }
 }
 

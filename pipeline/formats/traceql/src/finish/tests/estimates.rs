@@ -111,3 +111,16 @@ fn an_unknown_variance_gives_no_upper_bound() {
         assert_eq!((margin.high, margin.support), (f64::INFINITY, Support::Few), "{function}");
     }
 }
+
+#[test]
+fn the_weight_of_a_span_follows_from_the_traces_that_were_read() {
+    let weight_of = |partial: PartialSeries| {
+        let finished = estimated("{ } | count_over_time() by (span.route)", [partial]);
+        let series = &finished.series[0];
+        series.margins[0].span_weight(series.samples[0], ONE_IN as f64).round()
+    };
+
+    assert_eq!(weight_of(counted(0, &[text("span.route", "a")], &[(0, 100)])), 1.0);
+    assert_eq!(weight_of(sampled(0, "a", &[(0, 100)])), 64.0);
+    assert_eq!(weight_of(sampled(0, "a", &[(0, 1)])), 64.0);
+}
