@@ -225,6 +225,9 @@ pub struct Row {
     pub trends: Vec<Trend>,
     /// The step in which the values first occurred; none if they did from the first data on.
     pub since_ms: Option<u64>,
+    /// Marks an estimate that too few traces support. Its share of errors and its durations say little.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub too_few: bool,
 }
 
 /// Spans by their start and duration.

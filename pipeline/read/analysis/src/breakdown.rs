@@ -234,6 +234,7 @@ impl Table {
                 numbers: series.numbers(&frame, &spans),
                 trends: shifts.iter().map(|shift| shift.trend(&spans)).collect(),
                 since_ms: arrival(series, &all_rows).map(|step| millis(self.axis.time(step))),
+                too_few: series.is_too_few(series.total.count),
             });
         }
 

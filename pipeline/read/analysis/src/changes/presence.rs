@@ -79,7 +79,14 @@ fn arrives_at(step: usize, part: &Series, all: &Series) -> bool {
     }
 
     let since_then = step..part.active().end;
-    let share = part.count(since_then.clone()) as f64 / all.count(since_then) as f64;
+    let spans = part.count(since_then.clone());
+
+    // The share of a few sampled spans is that of the steps in which they happen to lie.
+    if part.is_too_few(spans) {
+        return false;
+    }
+
+    let share = spans as f64 / all.count(since_then) as f64;
     let expected_spans = part.stored(all.count(absent_steps)) * share;
 
     // A rare value comes and goes. One that comes back must take over.

@@ -21,6 +21,9 @@ const UNSETTLED_ONE_IN: u64 = 20;
 /// It has means and quantiles if it has that part of the spans.
 const CUT_STEP_ONE_IN: u64 = 4;
 
+/// Shares and quantiles of an estimate need so many sampled spans of the usual weight.
+const SAMPLED_SPANS_MIN: u64 = 10;
+
 /// Longer ranges can show a daily pattern.
 const SHORT_RANGE_MAX: u64 = 2 * HOUR;
 /// A short range is compared with so many times its length, up to this time, but at least with its own length.
@@ -129,6 +132,11 @@ impl Series {
         count as f64 / self.weight.unwrap_or(1.0).max(1.0) / self.sampled_one_in.unwrap_or(1) as f64
     }
 
+    /// Whether a count is an estimate from too few spans to say more about them.
+    pub(crate) fn is_too_few(&self, count: u64) -> bool {
+        self.sampled_one_in.is_some_and(|one_in| count / SAMPLED_SPANS_MIN < one_in)
+    }
+
     /// From its first to its last step.
     pub(crate) fn active(&self) -> Range<usize> {
         match (self.steps.keys().next(), self.steps.keys().next_back()) {
@@ -158,7 +166,10 @@ impl Series {
         let step_before = self.count(step.saturating_sub(1)..step);
 
         let is_sliver = !frame.is_whole(step) && stats.count < step_before / CUT_STEP_ONE_IN;
-        (!is_sliver).then_some(stats)
+
+        // Failed and slow traces have better chances, so a step without a usual trace would look alarming.
+        let has_only_rare_traces = self.sampled_one_in.is_some_and(|one_in| stats.count < one_in);
+        (!is_sliver && !has_only_rare_traces).then_some(stats)
     }
 
     /// Its totals and curves. It needs the measures of [`quantiles`].

@@ -236,6 +236,31 @@ fn a_version_arrives_by_a_deploy_or_a_rollback_but_not_by_being_rare() {
 }
 
 #[test]
+fn a_value_does_not_arrive_with_its_only_sampled_span() {
+    let sampled = |spans: &[u64]| {
+        let mut series = counts(spans);
+        series.sampled_one_in = Some(64);
+        series
+    };
+    let all = sampled(&[640; 40]);
+    let arrival_of = |last_step: u64| arrival(&sampled(&[vec![0; 39], vec![last_step]].concat()), &all);
+
+    assert_eq!(arrival_of(64), None);
+    assert_eq!(arrival_of(640), Some(39));
+}
+
+#[test]
+fn a_step_with_only_a_rare_trace_has_no_share_of_errors() {
+    let frame = frame_of_an_hour();
+    let mut series = counts(&[64, 64, 1]);
+    assert!(series.drawable(2, &frame).is_some());
+
+    series.sampled_one_in = Some(64);
+    assert!(series.drawable(1, &frame).is_some());
+    assert!(series.drawable(2, &frame).is_none());
+}
+
+#[test]
 fn one_sampled_error_counts_once_whatever_it_stands_for() {
     let frame = frame_of_an_hour();
     let mut series = counts(&[1000; 240]);

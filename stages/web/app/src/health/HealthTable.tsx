@@ -40,7 +40,7 @@ export function Figure(props: {
     const isSilent = props.numbers.trends.some(({ kind }) => kind === "silent");
     if (props.of === "rate")
       return { text: isSilent ? "silent" : rate(props.numbers.rate), which: "requests", q: requests && query };
-    if (!requests) return { text: "–" };
+    if (!requests || props.numbers.tooFew) return { text: "–" };
     return props.of === "errors"
       ? {
           text: percent(errorShare(props.numbers)),
@@ -113,7 +113,7 @@ export function HealthTable<T extends Numbers>(props: Props<T>): JSX.Element {
                 )}
               </Index>
               <td class="median number soft">
-                {row().requests ? about(duration(row().p50), props.estimate, row().requests) : "–"}
+                {row().requests && !row().tooFew ? about(duration(row().p50), props.estimate, row().requests) : "–"}
               </td>
               <td class="trends">
                 <Index each={row().trends}>

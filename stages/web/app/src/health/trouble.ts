@@ -19,7 +19,7 @@ export function tones(numbers: Numbers): Record<"rate" | "errors" | "latency", T
   const has = (...kinds: Trend["kind"][]): boolean => numbers.trends.some(({ kind }) => kinds.includes(kind));
   return {
     rate: has("silent", "lessTraffic", "moreTraffic") ? "changed" : undefined,
-    errors: has("errors") || isFailing(numbers) ? "failing" : undefined,
+    errors: has("errors") || (isFailing(numbers) && !numbers.tooFew) ? "failing" : undefined,
     latency: has("slower") ? "changed" : undefined,
   };
 }
