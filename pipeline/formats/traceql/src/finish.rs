@@ -9,6 +9,7 @@ mod functions;
 mod margin;
 mod math;
 mod merged_pipeline;
+mod rare_spans;
 mod raw_series;
 mod sketches;
 mod stages;
@@ -24,7 +25,7 @@ use vivace_proto::internal::{Exemplar, FoundSeries, PartialSeries, Weighting};
 
 use self::estimator::Estimator;
 use self::merged_pipeline::MergedPipeline;
-use crate::ast::{Literal, MetricsExpr, MetricsFunction};
+use crate::ast::{Attribute, Literal, MetricsExpr, MetricsFunction, Pipeline};
 use crate::collect::labels::LabelKey;
 use crate::collect::series::BUCKET;
 use crate::limits::SeriesMemory;
@@ -175,9 +176,9 @@ impl SeriesMerger {
             most if is_compare => most.max(COMPARE_SERIES_MAX),
             most => most,
         };
-        let pipelines = functions
-            .into_iter()
-            .map(|(function, by)| MergedPipeline::new(function.clone(), by.is_empty(), grid, &options));
+        let pipelines = functions.into_iter().map(|(spans, function, by)| {
+            MergedPipeline::new(spans, function.clone(), by.is_empty(), grid, &options)
+        });
         let (pipelines, groups) = (pipelines.collect(), options.groups);
         let sampling = options.extrapolate.then(Sampling::default);
         Self { body: body.clone(), series_max, groups, pipelines, truncated: false, sampling }
@@ -371,10 +372,10 @@ pub fn instant(finished: &Finished) -> impl Iterator<Item = (&[(Arc<str>, Litera
 /// The metrics pipelines of a query, in the order in which they are written.
 fn pipelines_of<'a>(
     body: &'a MetricsExpr,
-    into: &mut Vec<(&'a MetricsFunction, &'a [crate::ast::Attribute])>,
+    into: &mut Vec<(&'a Pipeline, &'a MetricsFunction, &'a [Attribute])>,
 ) {
     match body {
-        MetricsExpr::Pipeline { function, by, .. } => into.push((function, by)),
+        MetricsExpr::Pipeline { spans, function, by } => into.push((spans, function, by)),
         MetricsExpr::Stage { input, .. } => pipelines_of(input, into),
         MetricsExpr::Number(_) => {}
         MetricsExpr::Binary { left, right, .. } => {

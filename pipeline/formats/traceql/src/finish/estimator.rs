@@ -20,6 +20,8 @@ pub(super) struct Estimator {
     pub(super) intervals: usize,
     /// Whether the measured values cannot be negative.
     pub(super) is_unsigned: bool,
+    /// Whether the query asks for failed or slow spans, whose traces may all have less than the usual weight.
+    pub(super) counts_rare_spans: bool,
 }
 
 /// What all jobs have counted in an interval of a series, or for one value of its quantiles.
@@ -54,6 +56,8 @@ struct Missed {
     series: Total,
     /// What one trace of the usual weight would add to the series.
     usual_trace: f64,
+    /// Whether the series has enough rare spans to show their weights. A usual trace then only widens its margins.
+    is_rare: bool,
     intervals: usize,
 }
 
@@ -78,7 +82,7 @@ impl Estimator {
             // Traces of one span each, such as requests, have no tail.
             let first_span = trace.min(self.one_in - 1.0);
             let large_trace = first_span + TAIL_FACTOR * (trace - first_span);
-            Margin::new(low, count.value + reach(count.variance, large_trace), count.support(trace))
+            Margin::new(low, count.value + reach(count.variance, large_trace), missed.support(count))
         });
         margins.collect()
     }
@@ -116,7 +120,7 @@ impl Estimator {
             let trace_spans = missed_spans.trace(point.count());
             let trace_sum = missed_sum.trace(point.sum());
             let support =
-                point.count().support(trace_spans).min(point.sum().support(trace_sum).max(Support::Few));
+                missed_spans.support(point.count()).min(missed_sum.support(point.sum()).max(Support::Few));
 
             let (value, inward, outward) = reaches(point, trace_spans, TAIL_FACTOR * trace_sum);
             if value < 0.0 {
@@ -190,7 +194,13 @@ impl Estimator {
             series.value += total.value.abs();
             series.variance += total.variance;
         }
-        Missed { series, usual_trace: (self.one_in - 1.0) * per_span, intervals: self.intervals }
+
+        Missed {
+            series,
+            usual_trace: (self.one_in - 1.0) * per_span,
+            is_rare: self.counts_rare_spans && series.value >= TRACES_MIN * per_span,
+            intervals: self.intervals,
+        }
     }
 }
 
@@ -219,16 +229,6 @@ impl Total {
         // Positive and negative values may cancel each other.
         (self.variance / self.value.abs()).min(self.variance.sqrt())
     }
-
-    fn support(self, trace: f64) -> Support {
-        if self.value == 0.0 && trace > 0.0 {
-            Support::None
-        } else if self.value.abs() < TRACES_MIN * trace {
-            Support::Few
-        } else {
-            Support::Enough
-        }
-    }
 }
 
 impl Missed {
@@ -236,7 +236,25 @@ impl Missed {
     fn trace(self, point: Total) -> f64 {
         // Even if all sampled traces had a chance of 1, others may exist. One of them is shared by all points.
         let share = (point.value.abs() / self.series.value).max(1.0 / self.intervals as f64);
-        point.trace().max(self.series.trace()).max(share * self.usual_trace)
+        self.sampled_trace(point).max(share * self.usual_trace)
+    }
+
+    /// What a sampled trace adds to a point, typically.
+    fn sampled_trace(self, point: Total) -> f64 {
+        point.trace().max(self.series.trace())
+    }
+
+    fn support(self, point: Total) -> Support {
+        let missed_trace = self.trace(point);
+        let typical_trace = if self.is_rare { self.sampled_trace(point) } else { missed_trace };
+
+        if point.value == 0.0 && missed_trace > 0.0 {
+            Support::None
+        } else if point.value.abs() < TRACES_MIN * typical_trace {
+            Support::Few
+        } else {
+            Support::Enough
+        }
     }
 }
 

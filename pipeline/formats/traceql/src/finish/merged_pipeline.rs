@@ -13,8 +13,8 @@ use super::estimator::{Estimator, Item};
 use super::margin::Margin;
 use super::sketches::Sketches;
 use super::steps::Steps;
-use super::{Labels, split_bucket};
-use crate::ast::MetricsFunction;
+use super::{Labels, rare_spans, split_bucket};
+use crate::ast::{MetricsFunction, Pipeline};
 use crate::collect::labels::LabelKey;
 use crate::collect::series::exemplars::Exemplars;
 use crate::collect::series::interval_table::Fold;
@@ -42,6 +42,8 @@ pub(super) struct MergedPipeline {
     /// None unless some counts come from a sample.
     pub(super) estimator: Option<Estimator>,
     pub(super) partials: Vec<Partial>,
+    /// See [`Estimator::counts_rare_spans`].
+    counts_rare_spans: bool,
     exemplars: Exemplars,
     /// Indexes of the partial series, each with the hash of its labels, so that growing reads no labels.
     numbers: HashTable<(u64, u32)>,
@@ -60,7 +62,13 @@ pub(super) struct Partial {
 }
 
 impl MergedPipeline {
-    pub(super) fn new(function: MetricsFunction, single: bool, grid: Grid, options: &FinishOptions) -> Self {
+    pub(super) fn new(
+        spans: &Pipeline,
+        function: MetricsFunction,
+        single: bool,
+        grid: Grid,
+        options: &FinishOptions,
+    ) -> Self {
         let exemplars = Exemplars::new(grid.intervals, options.exemplars_max);
         let sketched = options.sketches && matches!(function, MetricsFunction::QuantileOverTime(..));
         let counts = matches!(function, MetricsFunction::Rate | MetricsFunction::CountOverTime);
@@ -75,6 +83,7 @@ impl MergedPipeline {
             unit: if options.extrapolate { Weight::ONE.millionths() } else { 1 },
             estimator: None,
             partials,
+            counts_rare_spans: rare_spans::are_rare(spans),
             exemplars,
             numbers,
             hasher,
@@ -219,6 +228,7 @@ impl MergedPipeline {
             one_in: one_in as f64,
             intervals: self.grid.intervals as usize,
             is_unsigned: Measure::of(&self.function).is_time(),
+            counts_rare_spans: self.counts_rare_spans,
         });
     }
 

@@ -124,3 +124,22 @@ fn the_weight_of_a_span_follows_from_the_traces_that_were_read() {
     assert_eq!(weight_of(sampled(0, "a", &[(0, 100)])), 64.0);
     assert_eq!(weight_of(sampled(0, "a", &[(0, 1)])), 64.0);
 }
+
+#[test]
+fn failed_and_slow_spans_that_stand_for_themselves_are_enough() {
+    let first_point = |filter: &str, spans: u64| {
+        let query = format!("{{ {filter} }} | count_over_time() by (span.route)");
+        let series = counted(0, &[text("span.route", "a")], &[(0, spans)]);
+        points(&estimated(&query, [series]).series[0])[0].unwrap()
+    };
+
+    for filter in ["status = error", "kind = server && status = error", "duration > 2s"] {
+        assert_eq!(first_point(filter, 100), (100.0, Support::Enough), "{filter}");
+        assert_eq!(first_point(filter, 3), (3.0, Support::Few), "{filter}");
+    }
+
+    // The sample may lack usual traces of these.
+    for filter in ["", "kind = server || status = error", "duration > 1ms"] {
+        assert_eq!(first_point(filter, 100), (100.0, Support::Few), "{filter}");
+    }
+}
