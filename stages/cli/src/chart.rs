@@ -65,14 +65,17 @@ impl Series {
         match &self.estimated {
             None => format!("mean {mean}"),
             // The steps without a sampled span are missing, so the mean would be too high.
-            Some(estimated) if 2 * estimated.too_few.len() > self.samples.len() => {
-                "too few traces in the sample".to_owned()
-            }
+            Some(_) if self.is_doubtful() => "too few traces in the sample".to_owned(),
             Some(Estimated { margin: Some(margin), .. }) => {
                 format!("mean about {mean}, steps ±{}", percent(*margin))
             }
             Some(Estimated { margin: None, .. }) => format!("mean {mean} in the sample"),
         }
+    }
+
+    /// Whether too few traces support most of its values.
+    pub(super) fn is_doubtful(&self) -> bool {
+        self.estimated.as_ref().is_some_and(|estimated| 2 * estimated.too_few.len() > self.samples.len())
     }
 
     fn is_doubtful_at(&self, time: u64) -> bool {

@@ -284,10 +284,12 @@ fn with_values(series: &[Series], grid: Grid, unit: Unit) -> Vec<Series> {
     series.iter().map(within).filter(has_values).collect()
 }
 
-/// The series with the highest means, in the order in which they were.
+/// The series with the highest means, in the order in which they were. Doubtful estimates are chosen last.
 fn highest(series: Vec<Series>, limit: usize) -> Vec<Series> {
     let mut ranked: Vec<_> = series.into_iter().enumerate().collect();
-    ranked.sort_by(|(_, a), (_, b)| b.mean().total_cmp(&a.mean()));
+    ranked.sort_by(|(_, a), (_, b)| {
+        a.is_doubtful().cmp(&b.is_doubtful()).then_with(|| b.mean().total_cmp(&a.mean()))
+    });
     ranked.truncate(limit);
     ranked.sort_by_key(|(position, _)| *position);
     ranked.into_iter().map(|(_, series)| series).collect()
@@ -424,6 +426,18 @@ mod tests {
         let doubtful = drawn(json!([{"samples": [weak]}]));
         assert!(doubtful.starts_with("all spans  too few traces in the sample\n"), "{doubtful}");
         assert_eq!(drawn(json!([])), "no data in the sample\n");
+    }
+
+    #[test]
+    fn a_series_of_too_few_traces_displaces_no_other() {
+        let series = |labels: &str, value: f64, too_few: &[u64]| Series {
+            labels: labels.into(),
+            samples: vec![(100_000, value)],
+            estimated: Some(Estimated { margin: None, too_few: too_few.iter().copied().collect() }),
+        };
+
+        let chosen = highest(vec![series("noise", 900.0, &[100_000]), series("steady", 10.0, &[])], 1);
+        assert_eq!(chosen[0].labels, "steady");
     }
 
     #[test]

@@ -97,7 +97,7 @@ impl Estimator {
 
     /// The margin of the mean of each interval.
     pub(super) fn means(self, items: &[Item]) -> Vec<Margin> {
-        self.of_sums(items, |point, trace_spans, trace_sum| {
+        let mut margins = self.of_sums(items, |point, trace_spans, trace_sum| {
             let mean = point.value / point.spans;
             let variance = residual_variance(point.moments, mean);
 
@@ -105,7 +105,23 @@ impl Estimator {
             let inward = reach(variance, 0.0).hypot(reach(0.0, mean.abs() * trace_spans));
             let outward = reach(variance, trace_sum);
             (mean, inward / point.spans, outward / point.spans)
-        })
+        });
+
+        self.drop_biased(items, &mut margins);
+        margins
+    }
+
+    /// Leaves out the points that lack a trace of the usual weight. Their values are those of failed and slow traces.
+    fn drop_biased(self, items: &[Item], margins: &mut [Margin]) {
+        if self.counts_rare_spans {
+            return;
+        }
+
+        for (point, margin) in self.points(items).iter().zip(margins) {
+            if point.spans < self.one_in {
+                margin.support = Support::None;
+            }
+        }
     }
 
     /// `reaches` gets a point, and the spans and the sum of a missed trace. It returns the point's value, and how far
@@ -172,6 +188,8 @@ impl Estimator {
             *margin =
                 Margin::new(low.unwrap_or(0.0) / rounding, high.unwrap_or(f64::INFINITY) * rounding, support);
         }
+
+        self.drop_biased(items, &mut margins);
         margins
     }
 

@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 
 use super::Line;
+use super::margin::{Margin, Support};
 use crate::EvalError;
 use crate::ast::{BinaryOp, Literal, SecondStage};
 
@@ -11,8 +12,8 @@ pub(super) fn apply(stage: &SecondStage, lines: &mut Vec<Line>) -> Result<(), Ev
     lines.iter_mut().for_each(Line::drop_unsupported);
 
     match stage {
-        SecondStage::TopK(count) => keep_first(lines, *count, |a, b| b.total_cmp(a)),
-        SecondStage::BottomK(count) => keep_first(lines, *count, f64::total_cmp),
+        SecondStage::TopK(count) => keep_first(lines, *count, |margin| margin.low, |a, b| b.total_cmp(a)),
+        SecondStage::BottomK(count) => keep_first(lines, *count, |margin| margin.high, f64::total_cmp),
         SecondStage::Filter(op, literal) => {
             let limit = number(literal)?;
             let holds = comparison(*op)?;
@@ -37,21 +38,41 @@ fn drop_empty(lines: &mut Vec<Line>) {
     }
 }
 
-/// Keeps the first samples of each interval in the given order; labels decide between equal ones.
-fn keep_first(lines: &mut [Line], count: usize, order: impl Fn(&f64, &f64) -> Ordering) {
+/// Keeps the first samples of each interval in the given order; labels decide between equal ones. An estimate of too
+/// few traces competes with its worse bound, or the noise of a sample would win.
+fn keep_first(
+    lines: &mut [Line],
+    count: usize,
+    worse_bound: fn(&Margin) -> f64,
+    order: impl Fn(&f64, &f64) -> Ordering,
+) {
     lines.sort_by(|a, b| a.labels.cmp(&b.labels));
     let intervals = lines.first().map_or(0, |line| line.samples.len());
-    let mut ranked: Vec<(f64, usize)> = Vec::with_capacity(lines.len());
+    let mut ranked: Vec<Candidate> = Vec::with_capacity(lines.len());
+
     for interval in 0..intervals {
-        let samples = lines.iter().map(|line| line.samples[interval]).zip(0..);
         ranked.clear();
-        ranked.extend(samples.filter(|(sample, _)| !sample.is_nan()));
+        for (index, line) in lines.iter().enumerate() {
+            let sample = line.samples[interval];
+            let doubtful = line.margins.get(interval).filter(|margin| margin.support != Support::Enough);
+            if !sample.is_nan() {
+                ranked.push(Candidate { line: index, score: doubtful.map_or(sample, worse_bound), sample });
+            }
+        }
+
         // A stable sort keeps equal samples in the order of labels.
-        ranked.sort_by(|a, b| order(&a.0, &b.0));
-        for (_, line) in ranked.iter().skip(count) {
-            lines[*line].samples[interval] = f64::NAN;
+        ranked.sort_by(|a, b| order(&a.score, &b.score).then_with(|| order(&a.sample, &b.sample)));
+        for candidate in ranked.iter().skip(count) {
+            lines[candidate.line].samples[interval] = f64::NAN;
         }
     }
+}
+
+/// A sample that competes with the others of its interval.
+struct Candidate {
+    line: usize,
+    score: f64,
+    sample: f64,
 }
 
 fn comparison(op: BinaryOp) -> Result<fn(f64, f64) -> bool, EvalError> {

@@ -27,3 +27,12 @@ test("a step with too few sampled traces is a gap, but counts for the mean", () 
   });
   expect(line("{ } | avg_over_time(duration)", samples, { estimate })?.mean).toBe(30);
 });
+
+test("a line of too few sampled traces does not come first, however high it is", () => {
+  const series = [{ value: 900, tooFew: true }, { value: 10 }].map((sample) => ({
+    labels: [],
+    samples: [{ ...sample, timestampMs: "1000" }],
+  }));
+  const more = { series, estimate: { oneIn: 50, margin: 0.5 } } as Partial<Answered>;
+  expect(line("{ } | avg_over_time(duration)", [], more)?.mean).toBe(10);
+});

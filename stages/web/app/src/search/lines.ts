@@ -59,7 +59,9 @@ function lineOf(series: Series, answer: Answered): Line {
   };
 }
 
-/** The highest mean first. */
+/** The highest mean first. Lines of an estimate that have only points of too few traces come last. */
 export function linesOf(answer: Answered): Line[] {
-  return answer.series.map((series) => lineOf(series, answer)).sort((a, b) => b.mean - a.mean);
+  const doubt = (line: Line): number => Number(!!answer.estimate && line.highest === undefined);
+  const lines = answer.series.map((series) => lineOf(series, answer));
+  return lines.sort((a, b) => doubt(a) - doubt(b) || b.mean - a.mean);
 }

@@ -143,3 +143,33 @@ fn failed_and_slow_spans_that_stand_for_themselves_are_enough() {
         assert_eq!(first_point(filter, 100), (100.0, Support::Few), "{filter}");
     }
 }
+
+#[test]
+fn rare_traces_alone_give_no_mean_and_no_quantile_unless_the_query_asks_for_them() {
+    let rare = PartialSeries { values: vec![2e9], ..counted(0, &[text("span.route", "a")], &[(0, 1)]) };
+    let series_count = |filter: &str, function: &str| {
+        let query = format!("{{ {filter} }} | {function} by (span.route)");
+        let Body::Metrics(body) = parse(&query).unwrap().body else { panic!("{query} is no metrics query") };
+
+        let mut merger =
+            SeriesMerger::new(&body, GRID, FinishOptions { sketches: true, ..FinishOptions::default() });
+        merger.add(found([rare.clone()])).unwrap();
+        merger.estimate(ONE_IN);
+        merger.finish().unwrap().series.len()
+    };
+
+    for function in ["avg_over_time(duration)", "quantile_over_time(duration, 0.5)"] {
+        assert_eq!(series_count("", function), 0, "{function}");
+        assert_eq!(series_count("status = error", function), 1, "{function}");
+    }
+}
+
+#[test]
+fn a_point_of_few_traces_does_not_win_by_chance() {
+    let series =
+        [sampled(0, "a", &[(0, 9)]), counted(0, &[text("span.route", "b")], &[(0, 500), (1, 50_000)])];
+    let top = estimated("{ } | count_over_time() by (span.route) | topk(1)", series);
+
+    assert_eq!(top.series.len(), 1);
+    assert_eq!(top.series[0].samples[0], 500.0);
+}
