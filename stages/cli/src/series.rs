@@ -9,7 +9,7 @@ use vivace_api::differences::{Comparison, Sides};
 use vivace_api::messages::{self, MetricsResponse};
 use vivace_model::UnixNanos;
 use vivace_model::time_units::DAY;
-use vivace_traceql::ast::{Body, Literal, MetricsExpr, MetricsFunction, Query};
+use vivace_traceql::ast::{Body, Literal, MetricsExpr, MetricsFunction, Query, SAMPLE_HINTS};
 use vivace_traceql::{Grid, LocalDays, default_step};
 
 use super::api::{Api, Parameters, UnknownRoute};
@@ -117,7 +117,7 @@ pub(super) fn with_sample_hint(traceql: &str) -> Result<String> {
         "--estimate is for numbers, but this query lists traces: add a function such as | rate(), or leave it out"
     );
 
-    if query.hints.iter().all(|(name, _)| name != SAMPLE) {
+    if query.hints.iter().all(|(name, _)| !SAMPLE_HINTS.contains(&name.as_str())) {
         query.hints.push((SAMPLE.to_owned(), Literal::Bool(true)));
     }
     Ok(query.to_string())
@@ -446,6 +446,7 @@ mod tests {
 
         assert_eq!(hints("{ } | rate()"), [(SAMPLE.to_owned(), Literal::Bool(true))]);
         assert_eq!(hints("{ } | rate() with(sample=0.5)"), [(SAMPLE.to_owned(), Literal::Float(0.5))]);
+        assert_eq!(hints("{ } | rate() with(trace_sample=0.5)").len(), 1);
         assert!(with_sample_hint("{ }").unwrap_err().to_string().contains("lists traces"));
     }
 

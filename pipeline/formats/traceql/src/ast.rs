@@ -15,6 +15,9 @@ pub use self::build::Field;
 pub use self::function::{MetricsFunction, SimpleFunction};
 pub use self::intrinsic::{Intrinsic, IntrinsicScope, IntrinsicType};
 
+/// Tempo's names of the hint that asks for a sample. Here all of them sample traces.
+pub const SAMPLE_HINTS: [&str; 3] = ["sample", "trace_sample", "span_sample"];
+
 /// A query: what it selects and how it should be run.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Query {

@@ -7,13 +7,10 @@
 use vivace_digest::samples::TIERS;
 use vivace_proto::internal::SampleRate;
 use vivace_proto::internal::search::Kind;
-use vivace_traceql::ast::{Body, Literal, MetricsExpr, MetricsFunction, Query};
+use vivace_traceql::ast::{Body, Literal, MetricsExpr, MetricsFunction, Query, SAMPLE_HINTS};
 
 use crate::plan::scope::Portion;
 use crate::plan::{Inventory, SearchQuery, TierSize};
-
-/// Tempo's names of the hint. Here all of them sample traces.
-pub const SAMPLE_HINTS: [&str; 3] = ["sample", "trace_sample", "span_sample"];
 
 /// The spans that take about half a second of processor time: as single spans, as full traces, and in `compare()`.
 const SINGLE_SPANS_BUDGET: f64 = 4e6;
