@@ -15,7 +15,8 @@ use super::roster::{Member, Roster, TRACE_ROWS_MAX};
 const SERVICE_KEY: &str = "service.name";
 /// A shorter span counts as this long: nobody looks for the slow ones among those.
 const DURATION_NANOS_MIN: i64 = 1 << 20;
-/// An operation with fewer spans has no usual duration of its own, and is compared with all spans.
+/// The operations of a service with fewer spans count as one. If that still has fewer, it has no usual duration of its
+/// own, and is compared with all spans.
 const OPERATION_SPANS_MIN: u32 = 8;
 /// A span is slow if its duration has this many more binary digits than usual. Beyond the maximum, all are alike.
 const SLOWNESS_MIN: u32 = 2;
@@ -29,6 +30,8 @@ const CLASSES_PER_OPERATION: usize = 2 * (SLOWNESS_MAX as usize + 1);
 #[derive(Clone, Copy, Default)]
 struct Operation {
     hash: u64,
+    /// The hash of the service alone.
+    service: u64,
     spans: u32,
     /// The sum of the binary digits of their durations.
     digits: u64,
@@ -91,7 +94,7 @@ fn classify_spans(batch: &RecordBatch) -> Result<(Vec<Operation>, Vec<Class>), C
     for (row, duration) in durations.iter().enumerate() {
         let hash = services[row].rotate_left(1) ^ names[row];
         let operation = *operation_numbers.entry(hash).or_insert_with(|| {
-            operations.push(Operation { hash, ..Operation::default() });
+            operations.push(Operation { hash, service: services[row], ..Operation::default() });
             operations.len() as u32 - 1
         });
 
@@ -100,18 +103,42 @@ fn classify_spans(batch: &RecordBatch) -> Result<(Vec<Operation>, Vec<Class>), C
         classes.push(Class { operation, failed: statuses[row] == StatusCode::Error as i32, slowness: 0 });
     }
 
+    let (operations, pooled_numbers) = pool_infrequent(&operations);
     let usual_digits = |operation: &Operation| {
         if operation.spans < OPERATION_SPANS_MIN { all.mean_digits() } else { operation.mean_digits() }
     };
     let usual_digits: Vec<u32> = operations.iter().map(usual_digits).collect();
 
     for (class, duration) in classes.iter_mut().zip(durations) {
+        class.operation = pooled_numbers[class.operation as usize];
+
         let slowness = digits(*duration).saturating_sub(usual_digits[class.operation as usize]);
         if slowness >= SLOWNESS_MIN {
             class.slowness = slowness.min(SLOWNESS_MAX) as u8;
         }
     }
     Ok((operations, classes))
+}
+
+/// Makes one operation of the infrequent ones of each service, and returns the new number of each. Otherwise every
+/// name with an id in it would be a rare class, and together they would displace the rare errors.
+fn pool_infrequent(operations: &[Operation]) -> (Vec<Operation>, Vec<u32>) {
+    let mut pooled = Vec::new();
+    let mut pool_numbers = HashMap::new();
+    let mut new_numbers = Vec::with_capacity(operations.len());
+
+    for operation in operations {
+        let hash = if operation.spans < OPERATION_SPANS_MIN { operation.service } else { operation.hash };
+        let number = *pool_numbers.entry(hash).or_insert_with(|| {
+            pooled.push(Operation { hash, service: operation.service, ..Operation::default() });
+            pooled.len() - 1
+        });
+
+        pooled[number].spans += operation.spans;
+        pooled[number].digits += operation.digits;
+        new_numbers.push(number as u32);
+    }
+    (pooled, new_numbers)
 }
 
 /// A hash of each row's string. It is 0 for those without one, and for all if the attribute has no column of strings.

@@ -156,6 +156,27 @@ async fn a_rare_trace_is_whole_after_a_merge_has_joined_its_fragments() {
 }
 
 #[tokio::test]
+async fn ids_in_span_names_do_not_displace_rare_errors() {
+    let has_failed = |number: &u64| number % 200 == 1;
+    let spans = |number: u64| {
+        let [root, mut child] = Trace { failed: has_failed(&number), ..Trace::new(number) }.spans();
+        if number.is_multiple_of(2) {
+            child.name = format!("GET /items/{number}");
+        }
+        [root, child]
+    };
+
+    let mut shop = Shop::new();
+    let block = shop.block((0..4000).flat_map(spans)).await;
+    let digest = shop.build(&[block]).await;
+
+    let traces = shop.traces(&digest, 64).await.unwrap();
+    for failed in (0..4000).filter(has_failed) {
+        assert_eq!(traces.get(&trace_id(failed)).map(|trace| trace.weight), Some(1), "trace {failed}");
+    }
+}
+
+#[tokio::test]
 async fn a_giant_trace_is_left_out_and_counted() {
     let giant = (0..).find(|number| is_drawn(&trace_id(*number), 64)).unwrap();
     let [root, child] = Trace::new(giant).spans();
