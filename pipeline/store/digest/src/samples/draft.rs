@@ -42,6 +42,8 @@ pub(crate) struct Draft {
     rows: u64,
     roster: Roster,
     sources: Vec<Source>,
+    /// Whether the tier of another digest was added. It may have had no files.
+    has_tiers: bool,
 }
 
 /// Row groups that have all traces of a tier, and maybe others.
@@ -86,6 +88,7 @@ impl Draft {
         let densest = header.tier(TIERS[0]).ok_or_else(|| section.damaged("it lacks its densest tier"))?;
         let tier = densest.open(section).await?;
 
+        self.has_tiers = true;
         self.roster.append(tier.roster);
         for block in &tier.blocks {
             self.sources.push(Source::of_tier(block, densest.one_in).await?);
@@ -100,7 +103,6 @@ impl Draft {
         scan: &BlockScan,
         row_groups: Vec<usize>,
     ) -> Result<(), DigestError> {
-        let has_tiers = self.sources.iter().any(Source::is_tier) || !self.roster.oversized.is_empty();
         let listed: HashSet<_> =
             self.roster.rare.iter().chain(&self.roster.oversized).map(Member::id).collect();
         let mut superseded = HashSet::new();
@@ -113,7 +115,7 @@ impl Draft {
             rows += runs.rows() as u64;
 
             let may_be_in_tier = |id: &&[u8; 16]| listed.contains(*id) || is_drawn(id, TIERS[0]);
-            if has_tiers {
+            if self.has_tiers {
                 superseded.extend(runs.ids().iter().filter(may_be_in_tier));
             }
         }

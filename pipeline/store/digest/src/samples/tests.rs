@@ -188,7 +188,8 @@ async fn a_giant_trace_is_left_out_and_counted() {
 
     let mut shop = Shop::new();
     let block = shop.block((0..TRACE_ROWS_MAX).map(numbered).chain([root])).await;
-    let built = shop.build(&[block]).await;
+    let late_fragment = shop.block([numbered(TRACE_ROWS_MAX)].into_iter()).await;
+    let built = shop.build(&[block, late_fragment]).await;
 
     for digest in [shop.join(std::slice::from_ref(&built)).await, built] {
         let header = Header::of(&shop.section(&digest)).unwrap();
