@@ -2,6 +2,8 @@
 //! newest traces never does.
 
 use vivace_job::{Draw, FullTraceScan, Job, SampleScan, Sources, Subjob, Task, TraceFetch, TraceSeeds};
+use vivace_model::UnixNanos;
+use vivace_model::reach::ReachRule;
 use vivace_model::scan::TimeRange;
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{RareTraces, ScanBlock, Search, SummariesKind};
@@ -73,14 +75,18 @@ impl Planner<'_> {
             }),
             Work::Rollups(read) => Task::Rollups(read.section.clone()),
             Work::Calls(read) => Task::Calls(read.calls.clone()),
-            Work::Samples(read) => Task::Samples(SampleScan {
-                samples: read.samples.clone(),
-                near: self.near(work),
-                out_of_range: self
-                    .query
-                    .full_traces
-                    .then(|| out_of_range_blocks(self.partition, &[], self.rule)),
-            }),
+            Work::Samples(read) => {
+                // The job is its own cache key, so it must not have the current time.
+                let rule = ReachRule { arriving_since: UnixNanos(0), ..*self.rule };
+                Task::Samples(SampleScan {
+                    samples: read.samples.clone(),
+                    near: self.near(work),
+                    out_of_range: self
+                        .query
+                        .full_traces
+                        .then(|| out_of_range_blocks(self.partition, &[], &rule)),
+                })
+            }
             Work::Lookup(lookup) => Task::Lookup(lookup.digests.clone()),
             Work::Draw { blocks, picks } => Task::Draw(Draw { blocks: whole_blocks(blocks), picks: *picks }),
             Work::Fetch { .. } | Work::Summaries(_) => {

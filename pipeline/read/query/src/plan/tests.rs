@@ -387,6 +387,19 @@ fn only_the_scans_beside_stored_samples_have_a_rate() {
 }
 
 #[test]
+fn the_job_of_sampled_full_traces_does_not_change_with_the_clock() {
+    let month = Month::new();
+    let query = series("{ } | sum_over_time(span:selfTime)", WEEK, HOUR);
+    let query = Attempt { tier: Some(512), rate: None, spans_max: Some(1e6) }.search(&query);
+    let planner = month.planner(&query);
+
+    let jobs = planner.plan().jobs;
+    let work = jobs.iter().find(|work| matches!(work, Work::Samples(_))).unwrap();
+    let vivace_job::Task::Samples(scan) = planner.job(work, 0).task else { panic!("{work:?}") };
+    assert_eq!(scan.out_of_range.unwrap().arriving_since, 0);
+}
+
+#[test]
 fn calls_do_not_answer_a_caller_with_a_mask() {
     let month = Month::new();
     let mask = vivace_traceql::VisibleSpans::parse("{ resource.service.name = \"cart\" }").unwrap();
