@@ -22,6 +22,8 @@ const EXACT_SPANS_MIN: f64 = 1e6;
 const UNSAMPLED_SHARE: f64 = 0.125;
 /// A span that does not match costs less. So if few do, a tier may have this many times the spans of the budget.
 const FEW_MATCHES_TIMES: f64 = 2.0;
+/// If no tier has enough matches, an exact scan may have this many times the spans of the budget.
+const LAST_RESORT_TIMES: f64 = 12.0;
 
 /// A larger share than one in N would save little.
 const ONE_IN_MIN: u32 = 4;
@@ -163,8 +165,10 @@ impl<'a> Sampling<'a> {
 
         if let Some(used_tier) = used.tier {
             let is_affordable = |tier: &&TierSize| tier.spans <= FEW_MATCHES_TIMES * self.budget();
-            let densest = self.inventory.tiers.iter().find(is_affordable)?;
-            return (densest.one_in < used_tier).then(|| self.beside_digests(Some(*densest)));
+            return match self.inventory.tiers.iter().find(is_affordable) {
+                Some(densest) if densest.one_in < used_tier => Some(self.beside_digests(Some(*densest))),
+                _ => self.last_resort(),
+            };
         }
 
         // A comparison with an empty side would say nothing, so it may take longer. That side may be just too small
@@ -181,6 +185,13 @@ impl<'a> Sampling<'a> {
     /// Whether the samples of an attempt lack traces because of their size.
     pub(crate) const fn lacks_traces(&self, attempt: &Attempt) -> bool {
         attempt.tier.is_some() && self.inventory.lacks_traces
+    }
+
+    /// An exact scan, unless it is far beyond the budget. A sampled scan would lose the rare traces that tiers have.
+    fn last_resort(&self) -> Option<Attempt> {
+        let spans_max = LAST_RESORT_TIMES * self.budget();
+        let is_allowed = self.hint == SampleHint::Adaptive && self.inventory.spans <= spans_max;
+        is_allowed.then_some(Attempt { spans_max: Some(spans_max), ..Attempt::default() })
     }
 
     /// A stored tier that is at least as dense as the hint asks for, and a scan at its rate.

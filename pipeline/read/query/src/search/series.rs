@@ -204,11 +204,15 @@ impl<'a> SeriesSearch<'a> {
         let inventory = self.engine.inventory(search).await?;
         let sampling = Sampling::new(self.hint, &self.query.query, search, inventory);
         let mut attempts = VecDeque::from(sampling.attempts());
+        let mut given_up = Vec::new();
 
         loop {
             let attempt = attempts.pop_front().expect("the last attempt is never given up");
             let mut answer = match self.count(&attempt.search(search)).await {
-                Err(QueryError::RangeTooLong(_)) if attempt.spans_max.is_some() => continue,
+                Err(QueryError::RangeTooLong(_)) if attempt.spans_max.is_some() => {
+                    given_up.push(attempt);
+                    continue;
+                }
                 counted => counted?,
             };
 
@@ -220,7 +224,11 @@ impl<'a> SeriesSearch<'a> {
             let merger = &answer.value.merger;
             let matches =
                 if sampling.is_comparison() { self.smaller_side(merger) } else { merger.counted_spans() };
-            if let Some(denser) = sampling.denser(&attempt, matches) {
+            if let Some(denser) = sampling.denser(&attempt, matches)
+                && !given_up.contains(&denser)
+            {
+                // If the denser one is given up, this one answers after all, mostly from the cache.
+                attempts.push_front(attempt);
                 attempts.push_front(denser);
                 continue;
             }

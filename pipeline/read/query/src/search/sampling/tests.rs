@@ -100,6 +100,19 @@ fn few_matches_lead_to_a_denser_tier_within_the_budget() {
 }
 
 #[test]
+fn few_matches_in_the_densest_tier_lead_to_an_exact_scan_of_hours_but_not_of_a_day() {
+    let query = query(BY_STATEMENT);
+    let denser = |spans, matches| {
+        let sampling = sampling(&query, sampled(spans, 0.0));
+        sampling.denser(&sampling.attempts()[1], matches).map(|attempt| attempt.one_in())
+    };
+
+    assert_eq!(denser(DAY_SPANS / 4.0, 0), Some(None));
+    assert_eq!(denser(DAY_SPANS / 4.0, 1_000_000), None);
+    assert_eq!(denser(DAY_SPANS, 0), None);
+}
+
+#[test]
 fn a_comparison_without_stored_samples_scans_more_if_a_side_is_small() {
     let query = query(COMPARISON);
     let sampling = sampling(&query, unsampled(27e6));
