@@ -35,7 +35,7 @@ const MISSED_TRACES_MAX: f64 = 3.0;
 
 /// What an answer says of [`Warnings::oversized_traces`].
 const OVERSIZED_TRACES: &str =
-    "the estimate may be too low: stored samples lack some traces of tens of thousands of spans";
+    "the estimate may be too low: stored samples lack some traces of over a thousand spans";
 
 /// A message names at most this many damaged files.
 const NAMED_FILES_MAX: usize = 3;

@@ -27,8 +27,8 @@ pub(crate) struct Inventory {
     pub(crate) unsampled_spans: f64,
     /// What it reads with each of [`TIERS`].
     pub(crate) tiers: [TierSize; TIERS.len()],
-    /// Whether the samples lack traces because of their size.
-    pub(crate) lacks_traces: bool,
+    /// About the spans of the traces that are too large for any tier.
+    pub(crate) oversized_spans: f64,
 }
 
 /// A tier of all digests of a query.
@@ -38,6 +38,10 @@ pub(crate) struct TierSize {
     pub(crate) one_in: u32,
     /// About its spans in the time range.
     pub(crate) spans: f64,
+    /// About the large traces in the time range that have only the usual chance.
+    pub(crate) large_traces: f64,
+    /// Their spans.
+    pub(crate) large_spans: f64,
 }
 
 /// A digest with usable samples.
@@ -62,7 +66,7 @@ impl Inventory {
 
         for digest in digests {
             self.spans += spans_of(&digest.blocks, &query.blocks);
-            self.lacks_traces |= digest.header.oversized_rows > 0;
+            self.oversized_spans += digest.share(&query.blocks) * digest.header.oversized_rows as f64;
 
             for (sum, one_in) in self.tiers.iter_mut().zip(TIERS) {
                 sum.add(digest.tier_size(one_in, &query.blocks));
@@ -80,14 +84,26 @@ impl TierSize {
     fn add(&mut self, other: Self) {
         self.one_in = self.one_in.max(other.one_in);
         self.spans += other.spans;
+        self.large_traces += other.large_traces;
+        self.large_spans += other.large_spans;
     }
 }
 
 impl SampledDigest {
     fn tier_size(&self, one_in: u32, window: &Window) -> TierSize {
         let Some(tier) = self.header.tier(one_in) else { return TierSize::default() };
-        let share = spans_of(&self.blocks, window) / self.header.rows.max(1) as f64;
-        TierSize { one_in: tier.one_in, spans: share * tier.rows() as f64 }
+        let share = self.share(window);
+        TierSize {
+            one_in: tier.one_in,
+            spans: share * tier.rows() as f64,
+            large_traces: share * tier.large_traces as f64,
+            large_spans: share * tier.large_rows as f64,
+        }
+    }
+
+    /// The share of its spans that are in the window.
+    fn share(&self, window: &Window) -> f64 {
+        spans_of(&self.blocks, window) / self.header.rows.max(1) as f64
     }
 }
 

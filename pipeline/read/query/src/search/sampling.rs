@@ -36,6 +36,11 @@ const STEP_MATCHES_MIN: u64 = 100;
 /// When a comparison scans more, its rate aims at this many spans of the smaller side.
 const SIDE_SPANS_TARGET: u64 = 2 * MATCHES_MIN;
 
+/// Once a tier draws this many large traces, its margins show how much they vary.
+const LARGE_TRACES_MIN: f64 = 5.0;
+/// An answer does not mention traces that its sample may lack if they have at most this share of all spans.
+const NEGLIGIBLE_SHARE: f64 = 0.001;
+
 /// What a query asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SampleHint {
@@ -182,9 +187,21 @@ impl<'a> Sampling<'a> {
         self.is_comparison
     }
 
-    /// Whether the samples of an attempt lack traces because of their size.
-    pub(crate) const fn lacks_traces(&self, attempt: &Attempt) -> bool {
-        attempt.tier.is_some() && self.inventory.lacks_traces
+    /// Whether the samples of an attempt may lack large traces that matter, without a sign in the margins.
+    pub(crate) fn lacks_traces(&self, attempt: &Attempt) -> bool {
+        // The traces may be hidden ones.
+        if self.search.caller.is_masked() {
+            return false;
+        }
+        let Some(tier) = self.inventory.tiers.iter().find(|tier| Some(tier.one_in) == attempt.tier) else {
+            return false;
+        };
+
+        let mut lacking_spans = self.inventory.oversized_spans;
+        if tier.large_traces / f64::from(tier.one_in) < LARGE_TRACES_MIN {
+            lacking_spans += tier.large_spans;
+        }
+        lacking_spans > NEGLIGIBLE_SHARE * self.inventory.spans
     }
 
     /// An exact scan, unless it is far beyond the budget. A sampled scan would lose the rare traces that tiers have.

@@ -10,7 +10,7 @@ use vivace_proto::otlp::trace::status::StatusCode;
 use vivace_spans::{ColumnError, numbers};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use super::roster::{Member, Roster, TRACE_ROWS_MAX};
+use super::roster::{Member, Roster, SMALL_TRACE_ROWS_MAX, TRACE_ROWS_MAX};
 
 const SERVICE_KEY: &str = "service.name";
 /// A shorter span counts as this long: nobody looks for the slow ones among those.
@@ -23,6 +23,8 @@ const SLOWNESS_MIN: u32 = 2;
 const SLOWNESS_MAX: u32 = 6;
 /// The handicap of a span that is neither slow nor failed. It halves with each digit of slowness; a failure has none.
 const ORDINARY_HANDICAP: u32 = 2 << SLOWNESS_MAX;
+/// A large trace takes the room of many, so its handicap is multiplied by its spans over this.
+const USUAL_TRACE_ROWS: u32 = 16;
 /// Failed or not, times each slowness.
 const CLASSES_PER_OPERATION: usize = 2 * (SLOWNESS_MAX as usize + 1);
 
@@ -71,11 +73,19 @@ pub(super) fn roster(batch: &RecordBatch, runs: &TraceRuns) -> Result<Roster, Co
         let Some(rarest) = of_trace.iter().min_by_key(commonness) else { continue };
 
         let operation = operations[rarest.operation as usize].hash;
-        let class = xxh3_64_with_seed(&[u8::from(rarest.failed), rarest.slowness], operation);
-        let member = Member::new(*id, of_trace.len() as u32, class as u32, rarest.handicap());
+        let rows = of_trace.len() as u32;
+        let is_large = rows > SMALL_TRACE_ROWS_MAX;
+        let class =
+            xxh3_64_with_seed(&[u8::from(rarest.failed), rarest.slowness, u8::from(is_large)], operation);
+        let member = |handicap| Member::new(*id, rows, class as u32, handicap);
 
-        let list = if member.rows > TRACE_ROWS_MAX { &mut roster.oversized } else { &mut roster.rare };
-        list.push(member);
+        if rows > TRACE_ROWS_MAX {
+            roster.oversized.push(member(rarest.handicap()));
+        } else if is_large {
+            roster.large.push(member(rarest.handicap() * (rows / USUAL_TRACE_ROWS)));
+        } else {
+            roster.rare.push(member(rarest.handicap()));
+        }
     }
     Ok(roster)
 }

@@ -103,8 +103,8 @@ impl Draft {
         scan: &BlockScan,
         row_groups: Vec<usize>,
     ) -> Result<(), DigestError> {
-        let listed: HashSet<_> =
-            self.roster.rare.iter().chain(&self.roster.oversized).map(Member::id).collect();
+        let Roster { rare, oversized, large } = &self.roster;
+        let listed: HashSet<_> = rare.iter().chain(oversized).chain(large).map(Member::id).collect();
         let mut superseded = HashSet::new();
 
         let mut added = Roster::default();
@@ -136,6 +136,7 @@ impl Draft {
     fn supersede(&mut self, traces: HashSet<[u8; 16]>) {
         self.roster.rare.retain(|member| !traces.contains(&member.id()));
         self.roster.oversized.retain(|member| !traces.contains(&member.id()));
+        self.roster.large.retain(|member| !traces.contains(&member.id()));
 
         let traces = Arc::new(traces);
         for source in self.sources.iter_mut().filter(|source| source.is_tier()) {
@@ -177,8 +178,8 @@ impl Draft {
         scratch_reader: &BlockReader,
         writer: &mut DigestWriter,
     ) -> Result<Tier, DigestError> {
-        let roster = writer.append(&self.roster.encode_to_vec());
-        let mut tier = Tier { one_in, roster_start: roster.start, roster_end: roster.end, files: Vec::new() };
+        let roster = writer.append(&self.encoded_roster(one_in));
+        let mut tier = Tier { one_in, roster_start: roster.start, roster_end: roster.end, ..Tier::default() };
 
         let ids = |members: &[Member]| Arc::new(members.iter().map(Member::id).collect());
         let selection = Selection {
@@ -187,6 +188,11 @@ impl Draft {
             oversized: ids(&self.roster.oversized),
             superseded: Arc::default(),
         };
+
+        for member in self.roster.large.iter().filter(|member| !selection.rare.contains(&member.id())) {
+            tier.large_traces += 1;
+            tier.large_rows += u64::from(member.rows);
+        }
 
         let mut kept = Vec::new();
         for sources in divide_among_files(&self.sources, one_in) {
@@ -219,6 +225,14 @@ impl Draft {
         }
         Ok(tier)
     }
+
+    /// Only joins need the list of large traces, and they read the densest tier.
+    fn encoded_roster(&self, one_in: u32) -> Vec<u8> {
+        if one_in == TIERS[0] {
+            return self.roster.encode_to_vec();
+        }
+        Roster { large: Vec::new(), ..self.roster.clone() }.encode_to_vec()
+    }
 }
 
 /// The traces of a row group, and those of them that may become rare traces of a tier.
@@ -233,6 +247,9 @@ async fn draw_rare(scan: &BlockScan, number: usize) -> Result<(Arc<TraceRuns>, R
         let mut roster = classes::roster(&batch, &runs).map_err(DigestError::build)?;
         // This bounds the memory. It leaves more than a tier takes, so that the choice is made among all row groups.
         roster.thin(RARE_ROWS_MIN);
+
+        // Large traces are few, and only the budget of a tier shows whether they fit.
+        roster.rare.extend(&roster.large);
         Ok((runs, roster))
     })
     .await

@@ -44,6 +44,12 @@ pub struct Tier {
     /// None if no trace was drawn.
     #[prost(message, repeated, tag = "4")]
     pub files: Vec<TierFile>,
+    /// The digest's traces of over a thousand spans that are not among the rare ones of this tier.
+    #[prost(uint64, tag = "5")]
+    pub large_traces: u64,
+    /// Their spans.
+    #[prost(uint64, tag = "6")]
+    pub large_rows: u64,
 }
 
 /// A block of a tier.

@@ -14,6 +14,9 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 /// A trace with more spans in a block is in no tier: it would outweigh all others, or be missed without a sign.
 pub const TRACE_ROWS_MAX: u32 = 32_768;
 
+/// A trace with more spans is large: a sample may miss a few of them, and with them a good part of all spans.
+pub(super) const SMALL_TRACE_ROWS_MAX: u32 = 1024;
+
 /// Any seed that neither partitions nor senders sample by.
 const SEED: u64 = 0x7361_6d70_6c65_7331;
 
@@ -37,6 +40,9 @@ pub(super) struct Roster {
     /// Those with more than [`TRACE_ROWS_MAX`] spans.
     #[prost(message, repeated, tag = "2")]
     pub(super) oversized: Vec<Member>,
+    /// All others with more than [`SMALL_TRACE_ROWS_MAX`], drawn or not. Only the densest tier lists them.
+    #[prost(message, repeated, tag = "3")]
+    pub(super) large: Vec<Member>,
 }
 
 /// The spans of a trace in one row group.
@@ -84,6 +90,7 @@ impl Roster {
     pub(super) fn append(&mut self, mut other: Self) {
         self.rare.append(&mut other.rare);
         self.oversized.append(&mut other.oversized);
+        self.large.append(&mut other.large);
     }
 
     /// Lowers the chances of rare traces until their spans are at most `rows_max`, most of all in common classes.

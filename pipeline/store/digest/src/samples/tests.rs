@@ -177,6 +177,39 @@ async fn ids_in_span_names_do_not_displace_rare_errors() {
 }
 
 #[tokio::test]
+async fn a_large_failed_trace_is_rare_where_it_fits_and_counted_where_not() {
+    let large = (5000..).find(|number| !is_drawn(&trace_id(*number), 64)).unwrap();
+    let [root, child] = Trace { failed: true, ..Trace::new(large) }.spans();
+    let numbered = |number: u64| {
+        let mut span = child.clone();
+        span.span_id = (number + 9).to_be_bytes().to_vec();
+        span
+    };
+
+    let mut shop = Shop::new();
+    let ordinary = (0..1000).map(Trace::new).flat_map(Trace::spans);
+    let block = shop.block(ordinary.chain((0..1100).map(numbered)).chain([root])).await;
+    let built = shop.build(std::slice::from_ref(&block)).await;
+
+    for digest in [shop.join(std::slice::from_ref(&built)).await, built] {
+        let header = Header::of(&shop.section(&digest)).unwrap();
+        assert_eq!((header.tiers[0].large_traces, header.tiers[0].large_rows), (1, 1101));
+    }
+
+    // As a part of a million spans, it fits the budget of the densest tier.
+    let scan = shop.reader().open(&block.path(), block.bytes).await.unwrap();
+    let mut draft = Draft::new(1_000_000);
+    draft.add_row_groups(&block, &scan, (0..scan.row_groups()).collect()).await.unwrap();
+    let write = async move |writer: &mut DigestWriter| Box::pin(draft.write(writer)).await;
+    let section = crate::testing::section(SectionKind::Samples, write).await.unwrap();
+
+    let header = Header::of(&section).unwrap();
+    let densest = header.tiers[0].open(&section).await.unwrap();
+    assert!(densest.rare_traces(64).any(|rare| rare == (trace_id(large), 1)));
+    assert_eq!((header.tiers[0].large_traces, header.tiers[1].large_traces), (0, 1));
+}
+
+#[tokio::test]
 async fn a_giant_trace_is_left_out_and_counted() {
     let giant = (0..).find(|number| is_drawn(&trace_id(*number), 64)).unwrap();
     let [root, child] = Trace::new(giant).spans();

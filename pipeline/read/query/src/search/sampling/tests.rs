@@ -21,8 +21,12 @@ fn query(text: &str) -> SeriesQuery {
 }
 
 fn sampled(spans: f64, unsampled_spans: f64) -> Inventory {
-    let tiers = TIERS.map(|one_in| TierSize { one_in, spans: 1.25 * spans / f64::from(one_in) });
-    Inventory { spans: spans + unsampled_spans, unsampled_spans, tiers, lacks_traces: false }
+    let tiers = TIERS.map(|one_in| TierSize {
+        one_in,
+        spans: 1.25 * spans / f64::from(one_in),
+        ..TierSize::default()
+    });
+    Inventory { spans: spans + unsampled_spans, unsampled_spans, tiers, oversized_spans: 0.0 }
 }
 
 fn unsampled(spans: f64) -> Inventory {
@@ -123,4 +127,25 @@ fn a_comparison_without_stored_samples_scans_more_if_a_side_is_small() {
     assert_eq!(denser(6400), Some(Some(16)));
     assert_eq!(denser(640), Some(None));
     assert_eq!(denser(0), Some(None));
+}
+
+#[test]
+fn an_estimate_warns_of_large_traces_that_matter_and_that_its_margins_cannot_show() {
+    let warns = |query: &SeriesQuery, large_traces: f64, oversized_spans: f64| {
+        let mut inventory = Inventory { oversized_spans, ..sampled(DAY_SPANS, 0.0) };
+        inventory.tiers[0].large_traces = large_traces;
+        inventory.tiers[0].large_spans = 5000.0 * large_traces;
+
+        let sampling = sampling(query, inventory);
+        assert!(!sampling.lacks_traces(&Attempt::default()));
+        sampling.lacks_traces(&sampling.attempts()[1])
+    };
+
+    let mut query = query(BY_STATEMENT);
+    assert_eq!([1.0, 100.0, 1000.0].map(|traces| warns(&query, traces, 0.0)), [false, true, false]);
+    assert_eq!([40_000.0, 4e6].map(|spans| warns(&query, 0.0, spans)), [false, true]);
+
+    let mask = vivace_traceql::VisibleSpans::parse("{ name = `root` }").unwrap();
+    query.search.caller = Caller::new(vec![TenantId::default()], Some(mask.into()));
+    assert!(!warns(&query, 100.0, 4e6));
 }

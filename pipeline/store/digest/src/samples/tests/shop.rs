@@ -88,7 +88,7 @@ impl Shop {
     }
 
     /// A reader with empty caches.
-    fn reader(&self) -> BlockReader {
+    pub(super) fn reader(&self) -> BlockReader {
         BlockReader::new(Arc::clone(&self.store), Default::default(), Default::default())
     }
 
