@@ -395,7 +395,7 @@ fn the_job_of_sampled_full_traces_does_not_change_with_the_clock() {
 
     let jobs = planner.plan().jobs;
     let work = jobs.iter().find(|work| matches!(work, Work::Samples(_))).unwrap();
-    let vivace_job::Task::Samples(scan) = planner.job(work, 0).task else { panic!("{work:?}") };
+    let Task::Samples(scan) = planner.job(work, 0).task else { panic!("{work:?}") };
     assert_eq!(scan.out_of_range.unwrap().arriving_since, 0);
 }
 
