@@ -61,6 +61,8 @@ pub(crate) struct JobRunner<'a> {
     shards: Vec<Shard<'a>>,
     scheduler: Scheduler,
     meter: ScanMeter,
+    /// Measures only the probes.
+    probe_meter: ScanMeter,
     tasks: FuturesUnordered<BoxFuture<'a, TaskResult>>,
     /// Limits requests to queriers: a job of several blocks sends several.
     requests: Arc<Semaphore>,
@@ -134,6 +136,7 @@ impl<'a> JobRunner<'a> {
             shards: Vec::new(),
             scheduler: Scheduler::new(jobs_max),
             meter: ScanMeter::new(queriers),
+            probe_meter: ScanMeter::new(queriers),
             tasks: FuturesUnordered::new(),
             requests: Arc::new(Semaphore::new(jobs_max)),
             queriers,
@@ -360,6 +363,7 @@ impl<'a> JobRunner<'a> {
     /// Refuses a search that needs all its jobs, once their cost shows that it cannot finish.
     fn check_speed(&mut self) -> Result<(), QueryError> {
         let Some(speed) = self.meter.take_speed() else { return Ok(()) };
+        let speed = speed.max(self.probe_meter.spans_per_second().unwrap_or_default());
         if self.query.is_for_newest() || self.engine.check_speed(self.query, self.scan_spans(), speed).is_ok()
         {
             return Ok(());
@@ -367,10 +371,15 @@ impl<'a> JobRunner<'a> {
 
         // Cached results cost nothing. Looking for them takes time, so only a search that seems too long does.
         let mut waiting_spans = 0.0;
-        for PlannedJob { shard, work } in self.scheduler.waiting() {
+        let mut scans = Vec::new();
+        for (position, PlannedJob { shard, work, .. }) in self.scheduler.waiting().enumerate() {
             let Some(planner) = self.planner(*shard) else { continue };
             if !self.engine.cache.contains(work, &planner.job(work, self.shards[*shard].limit)) {
-                waiting_spans += work.evaluated_spans(&planner.query.blocks);
+                let spans = work.evaluated_spans(&planner.query.blocks);
+                waiting_spans += spans;
+                if spans > 0.0 && !work.is_tentative() {
+                    scans.push(position);
+                }
             }
         }
 
@@ -378,7 +387,13 @@ impl<'a> JobRunner<'a> {
         if waiting_spans == 0.0 {
             return Ok(());
         }
-        self.engine.check_speed(self.query, self.meter.started_spans() + waiting_spans, speed)
+
+        // The filter may skip most older blocks, so the newest do not show what the others cost.
+        let checked = self.engine.check_speed(self.query, self.meter.started_spans() + waiting_spans, speed);
+        if checked.is_err() && self.query.may_skip {
+            self.scheduler.probe(&scans);
+        }
+        if self.scheduler.is_probing() { Ok(()) } else { checked }
     }
 
     /// A dry run notes a refusal, and goes on. An attempt ends with any refusal, also in a dry run.
@@ -401,7 +416,7 @@ impl<'a> JobRunner<'a> {
         let engine = self.engine;
         let is_long = engine.is_long_scan(self.query, self.scan_spans(), self.queriers);
 
-        while let Some(PlannedJob { shard, work }) = self.scheduler.next(&is_needed) {
+        while let Some(PlannedJob { shard, work, .. }) = self.scheduler.next(&is_needed) {
             let planner = self.planner(*shard).expect("a shard has no waiting job while it is planned again");
             let spans = work.evaluated_spans(&planner.query.blocks);
             if is_long && !self.meter.admits(spans) {
@@ -430,7 +445,12 @@ impl<'a> JobRunner<'a> {
         let FinishedJob { ticket, generation, job, spans, result } = finished;
         let answer = result.as_ref().and_then(|result| result.as_ref().ok());
         self.scheduler.finish(ticket, answer.map_or(0, SearchJobAnswer::traces));
-        self.meter.finish(spans, answer.map(|answer| &answer.metrics));
+
+        let metrics = answer.map(|answer| &answer.metrics);
+        self.meter.finish(spans, metrics);
+        if job.is_probe {
+            self.probe_meter.measure(spans, metrics);
+        }
 
         match result {
             // The shard was reset meanwhile.
@@ -442,7 +462,7 @@ impl<'a> JobRunner<'a> {
     }
 
     fn job_answered(&mut self, job: PlannedJob, answer: SearchJobAnswer) -> Result<RunnerEvent, QueryError> {
-        let PlannedJob { shard, work } = job;
+        let PlannedJob { shard, work, .. } = job;
         let SearchJobAnswer { mut outcome, metrics, permit } = answer;
         self.shards[shard].run.renumber(&mut outcome.results);
         self.shards[shard].totals.count(&metrics, &work);
@@ -520,7 +540,7 @@ impl<'a> JobRunner<'a> {
 
     /// Runs a job again without a damaged block. Other results stay valid: the state is the same.
     fn retry_without_block(&mut self, job: PlannedJob, block: &UnreadableBlock) -> Result<(), QueryError> {
-        let PlannedJob { shard, mut work } = job;
+        let PlannedJob { shard, mut work, .. } = job;
         let Some(partition) = &mut self.shards[shard].planned else { return Ok(()) };
         self.engine.damage.exclude(block, &partition.state, &mut partition.damaged)?;
 

@@ -65,7 +65,11 @@ impl ScanMeter {
         }
         self.running_scans -= 1;
         self.running_spans -= spans;
+        self.measure(spans, metrics);
+    }
 
+    /// Counts the cost of a scan that has ended.
+    pub(super) fn measure(&mut self, spans: f64, metrics: Option<&SearchJobMetrics>) {
         let is_cached = |metrics: &&SearchJobMetrics| metrics.costs.unwrap_or_default().cpu == 0;
         let Some(metrics) = metrics.filter(|metrics| !is_cached(metrics)) else { return };
 
@@ -91,7 +95,8 @@ impl ScanMeter {
         self.spans_per_second()
     }
 
-    fn spans_per_second(&self) -> Option<f64> {
+    /// The spans in a second that idle queriers would reach; none if nothing was measured.
+    pub(super) fn spans_per_second(&self) -> Option<f64> {
         let processors = f64::from(self.processors) * self.queriers as f64;
         let seconds = self.measured_time.as_secs_f64();
         (seconds > 0.0).then(|| self.measured_spans / seconds * processors)

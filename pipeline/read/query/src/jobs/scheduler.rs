@@ -4,6 +4,8 @@
 //! - it is tentative, and jobs run that may make it needless,
 //! - or it reads blocks for the newest traces, and enough such jobs run already.
 //!
+//! Probes are the exception: they start before all others.
+//!
 //! Pure: it neither runs jobs nor knows the time.
 
 use std::cmp::Reverse;
@@ -11,11 +13,14 @@ use std::collections::{HashMap, VecDeque};
 
 use crate::plan::{Priority, Work};
 
+/// So many scans stand for all that wait.
+const PROBES: usize = 4;
+
 /// The waiting and the running jobs of a search.
 #[derive(Debug)]
 pub(super) struct Scheduler {
     slots: usize,
-    /// Summaries, then the others by descending priority.
+    /// Summaries, then probes, then the others by descending priority.
     waiting: VecDeque<PlannedJob>,
     running: HashMap<Ticket, RunningJob>,
     started: u64,
@@ -23,6 +28,7 @@ pub(super) struct Scheduler {
     first_wave: Option<usize>,
     /// None if the search needs all its jobs.
     pace: Option<Pace>,
+    has_probed: bool,
 }
 
 /// Work for one shard.
@@ -30,6 +36,8 @@ pub(super) struct Scheduler {
 pub(super) struct PlannedJob {
     pub(super) shard: usize,
     pub(super) work: Work,
+    /// Whether it runs early, to show what the waiting scans cost.
+    pub(super) is_probe: bool,
 }
 
 /// Names a job that has started.
@@ -40,6 +48,7 @@ pub(super) struct Ticket(u64);
 struct RunningJob {
     priority: Priority,
     is_tentative: bool,
+    is_probe: bool,
     load: Load,
 }
 
@@ -79,6 +88,7 @@ impl Scheduler {
             started: 0,
             first_wave: None,
             pace: None,
+            has_probed: false,
         }
     }
 
@@ -97,15 +107,37 @@ impl Scheduler {
             return;
         }
 
-        self.waiting.extend(jobs.into_iter().map(|work| PlannedJob { shard, work }));
-        self.waiting
-            .make_contiguous()
-            .sort_by_cached_key(|job| (job.work.finds(), Reverse(job.work.priority())));
+        self.waiting.extend(jobs.into_iter().map(|work| PlannedJob { shard, work, is_probe: false }));
+        self.sort();
+    }
+
+    /// Lets a few evenly spread scans start first, once in a search. `scans` are positions among the waiting jobs.
+    pub(super) fn probe(&mut self, scans: &[usize]) {
+        if self.has_probed || scans.is_empty() {
+            return;
+        }
+        self.has_probed = true;
+
+        for part in 0..PROBES {
+            let middle = (2 * part + 1) * scans.len() / (2 * PROBES);
+            self.waiting[scans[middle]].is_probe = true;
+        }
+        self.sort();
+    }
+
+    /// Whether a probe has yet to answer.
+    pub(super) fn is_probing(&self) -> bool {
+        self.waiting.iter().any(|job| job.is_probe) || self.running.values().any(|job| job.is_probe)
+    }
+
+    fn sort(&mut self) {
+        let order = |job: &PlannedJob| (job.work.finds(), !job.is_probe, Reverse(job.work.priority()));
+        self.waiting.make_contiguous().sort_by_cached_key(order);
     }
 
     /// Adds a job for summaries in front of all others.
     pub(super) fn add_first(&mut self, shard: usize, work: Work) {
-        self.waiting.push_front(PlannedJob { shard, work });
+        self.waiting.push_front(PlannedJob { shard, work, is_probe: false });
     }
 
     /// Forgets the waiting jobs of a shard.
@@ -136,14 +168,19 @@ impl Scheduler {
 
     /// Starts the [next](Self::next) job, unless the pace holds it back.
     pub(super) fn start(&mut self, is_cached: bool) -> Option<(Ticket, PlannedJob)> {
-        let work = &self.waiting.front()?.work;
+        let PlannedJob { work, is_probe, .. } = self.waiting.front()?;
         let load = match work {
             Work::Summaries(_) => Load::Summaries,
             _ if work.blocks().is_empty() => Load::Light,
             _ if is_cached => Load::Cached,
             _ => Load::Blocks,
         };
-        let running = RunningJob { priority: work.priority(), is_tentative: work.is_tentative(), load };
+        let running = RunningJob {
+            priority: work.priority(),
+            is_tentative: work.is_tentative(),
+            is_probe: *is_probe,
+            load,
+        };
 
         if load == Load::Blocks && !self.begin_scan() {
             return None;
@@ -173,7 +210,12 @@ impl Scheduler {
 
     /// The greatest priority of the jobs that may still find something.
     pub(super) fn unfinished(&self) -> Option<Priority> {
-        let waiting = self.waiting.iter().find(|job| job.work.finds()).map(|job| job.work.priority());
+        let waiting = self
+            .waiting
+            .iter()
+            .filter(|job| job.work.finds())
+            .take(PROBES + 1)
+            .map(|job| job.work.priority());
         let running = self.running.values().filter(|job| job.load != Load::Summaries).map(|job| job.priority);
         running.chain(waiting).max()
     }
