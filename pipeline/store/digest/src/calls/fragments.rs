@@ -29,7 +29,7 @@ pub(super) const MISSING_PARENT: i32 = 0;
 /// Bloom filters are probed for at most this many traces. With more, reading all ids is faster.
 const PROBED_TRACES_MAX: usize = 4096;
 /// A longer trace may reach beyond [`SLACK`].
-const LONG_TRACE: Duration = Duration::from_secs(SLACK.as_secs() / 2);
+pub(super) const LONG_TRACE: Duration = Duration::from_secs(SLACK.as_secs() / 2);
 /// The memory of a trace in a row group: its id and rows, and its entries in the sets and lists of ids.
 const FRAGMENT_BYTES: usize = 80;
 

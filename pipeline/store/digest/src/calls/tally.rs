@@ -20,7 +20,7 @@ use super::day::HourWithPages;
 use super::durations::{BatchDurations, Durations};
 use super::error::CountError;
 use super::errors::{self, Errors};
-use super::fragments::MISSING_PARENT;
+use super::fragments::{LONG_TRACE, MISSING_PARENT};
 use super::hour::{Hour, PAGES_PER_HOUR, Page};
 use super::open::OpenTracesBuilder;
 use super::table::{self, Table};
@@ -238,16 +238,27 @@ impl<'a> TraceColumns<'a> {
         self.starts[row].cast_unsigned()
     }
 
+    fn end(&self, row: usize) -> u64 {
+        self.start(row).saturating_add(self.durations[row].max(0).cast_unsigned())
+    }
+
+    fn is_long(&self, rows: Range<usize>) -> bool {
+        let start = rows.clone().map(|row| self.start(row)).min().unwrap_or_default();
+        let end = rows.map(|row| self.end(row)).max().unwrap_or_default();
+        end - start > nanos(LONG_TRACE)
+    }
+
     fn has_failed(&self, rows: Range<usize>) -> bool {
         self.statuses[rows].contains(&(Status::Error as i32))
     }
 
     /// Whether a span that starts beyond the margin of a time can change what the time has counted of this trace:
     /// - it may be a missing parent;
+    /// - it may lengthen a long trace, which searches follow in all blocks;
     /// - it may be the child of a span that outlasts the time;
     /// - it may lie below a failed span, by way of spans outside the time.
     fn is_open(&self, mut rows: Range<usize>, time: &Range<u64>) -> bool {
-        if self.parents[rows.clone()].contains(&MISSING_PARENT) {
+        if self.parents[rows.clone()].contains(&MISSING_PARENT) || self.is_long(rows.clone()) {
             return true;
         }
 
@@ -255,9 +266,30 @@ impl<'a> TraceColumns<'a> {
         let has_failed = self.has_failed(rows.clone());
         rows.any(|row| {
             let start = self.start(row);
-            let end = start.saturating_add(self.durations[row].max(0).cast_unsigned());
+            let end = self.end(row);
             let reaches_out = start.saturating_add(slack) < time.start || end >= time.end + slack;
             reaches_out && (has_failed || time.contains(&start))
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_trace_is_open_although_it_ends_within_its_hour() {
+        let is_open = |minutes: u64| {
+            let columns = TraceColumns {
+                starts: &[(HOUR + 10 * MINUTE).cast_signed()],
+                durations: &[(minutes * MINUTE).cast_signed()],
+                parents: &[-1],
+                statuses: &[0],
+            };
+            columns.is_open(0..1, &(HOUR..2 * HOUR))
+        };
+
+        assert!(!is_open(15));
+        assert!(is_open(16));
     }
 }
