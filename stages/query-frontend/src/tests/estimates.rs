@@ -10,7 +10,7 @@ use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{FoundSeries, FoundTraces, JobCosts, SearchJob, SearchJobMetrics};
 
 use super::fixture::Fixture;
-use super::scripted::{Scripted, block_at};
+use super::scripted::{Scripted, block_at, paths};
 use crate::Config;
 
 const DAY: u64 = 86_400;
@@ -95,6 +95,27 @@ async fn a_costly_scan_is_refused_after_its_first_jobs() {
     assert_eq!((refused.status.as_u16(), refused.header("x-vivace-error-code")), (400, "range_too_long"));
     assert!(refused.text().contains("such as 5h"), "{}", refused.text());
     assert!(querier.finds().len() < 12, "{} jobs", querier.finds().len());
+}
+
+#[tokio::test]
+async fn a_filtered_scan_is_refused_only_if_older_blocks_are_costly_too() {
+    let filtered = rate_since(DAY).replace("%7B%7D", "%7Bspan.b%3D%22x%22%7D");
+    let (_, fixture) = day_of_blocks(Duration::from_secs(2)).await;
+    assert_eq!(fixture.get(&filtered, &[]).await.header("x-vivace-error-code"), "range_too_long");
+
+    let (querier, fixture) = day_of_blocks(Duration::ZERO).await;
+    let blocks = fixture.chain(Partition(0)).load().await.unwrap().live().to_vec();
+    let newest = blocks.iter().filter(|block| block.start_min > UnixNanos::from_secs(DAY + 600 * 92));
+    let costly: Vec<String> = newest.map(|block| block.path().to_string()).collect();
+
+    let own = Arc::downgrade(&querier);
+    *querier.script.lock() = Box::new(move |job| {
+        let is_costly = paths(job).iter().any(|path| costly.contains(path));
+        let cpu = nanos(Duration::from_millis(if is_costly { 2000 } else { 1 }));
+        own.upgrade().unwrap().metrics.lock().costs = Some(JobCosts { cpu, ..JobCosts::default() });
+        Ok(Found::Series(FoundSeries::default()))
+    });
+    assert_eq!(fixture.get(&filtered, &[]).await.status, 200);
 }
 
 #[tokio::test]

@@ -21,7 +21,7 @@ type Pause = Box<dyn Fn(&SearchJob) -> Duration + Send + Sync>;
 
 /// A querier that answers searches by a script, and records the jobs.
 pub(super) struct Scripted {
-    script: Mutex<Script>,
+    pub(super) script: Mutex<Script>,
     pub(super) jobs: Mutex<Vec<SearchJob>>,
     /// What each answer reports.
     pub(super) metrics: Mutex<SearchJobMetrics>,
