@@ -21,7 +21,7 @@ use vivace_spans::numbers;
 use vivace_traceql::ast::{
     Attribute, BinaryOp, Body, Intrinsic, MetricsExpr, MetricsFunction, Pipeline, Query,
 };
-use vivace_traceql::{CompiledQuery, LabelKey, Lists, ScanPlan, Spans, Value};
+use vivace_traceql::{CompiledQuery, LabelKey, Lists, ScanPlan, Spans, Value, Values};
 
 pub use self::collector::ErrorCollector;
 use self::page::{Cell, Group, Key, StoredPage, templates_of};
@@ -96,20 +96,20 @@ pub(super) fn for_each_origin(
     let labels = labels.collect::<Result<Vec<_>, _>>()?;
     let environments = ENVIRONMENT_KEYS.iter().map(|key| spans.values(&Attribute::resource(key)));
     let environments = environments.collect::<Result<Vec<_>, _>>()?;
+    let whole_services = spans.with_lists(Lists::Whole).values(&Attribute::service())?;
+    let services = spans.values(&Attribute::service())?;
 
     for origin_row in origin_rows {
         let row = origin_row as usize;
         let values = labels.iter().map(|values| values.first(row).map_or(LabelKey::Nil, LabelKey::of));
         let (templates, variables) = templates_of(values);
 
-        let mut key = Key { templates, environments: Vec::new() };
-        for values in &environments {
-            values.each(row, |value| {
-                if let Value::Text(name) = value {
-                    key.environments.push(name.to_owned());
-                }
-            });
-        }
+        let is_list = matches!(whole_services.first(row), Some(Value::Nested(_)));
+        let key = Key {
+            templates,
+            environments: environments.iter().flat_map(|values| strings_of(values, row)).collect(),
+            listed_services: if is_list { strings_of(&services, row) } else { Vec::new() },
+        };
 
         let start = starts[row].cast_unsigned();
         let trace_id = runs.ids()[runs.trace_of(row)].to_vec();
@@ -127,6 +127,17 @@ pub(super) fn for_each_origin(
         });
     }
     Ok(())
+}
+
+/// The strings of a row that `=` compares with.
+fn strings_of(values: &Values<'_>, row: usize) -> Vec<String> {
+    let mut strings = Vec::new();
+    values.each(row, |value| {
+        if let Value::Text(text) = value {
+            strings.push(text.to_owned());
+        }
+    });
+    strings
 }
 
 impl Errors {

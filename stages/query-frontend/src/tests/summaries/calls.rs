@@ -9,6 +9,7 @@ use vivace_digest::calls::{FAR_SLACK, Update};
 use vivace_digest::testing::digest_blocks;
 use vivace_digest::{DigestFolder, DigestId, SectionKind, build};
 use vivace_model::UnixNanos;
+use vivace_proto::otlp::common::{AnyValue, ArrayValue};
 use vivace_proto::otlp::trace::Status;
 use vivace_testkit::{attribute, of_service};
 
@@ -245,6 +246,19 @@ async fn counted_errors_need_no_spans_and_have_the_variables_of_their_range() {
     let (answer, inspected) = pair.same_answer(ERRORS).await;
     assert_eq!(messages(&answer), json!([["timeout", 1, 0], ["order 1 was declined", 1, 0]]));
     assert_eq!(inspected, 0);
+}
+
+#[tokio::test]
+async fn counted_errors_are_found_by_an_item_of_a_service_name_that_is_a_list() {
+    let values = ["l1", "l2"].into_iter().filter_map(|name| attribute("", name).value).collect();
+    let list = AnyValue { value: Some(Value::ArrayValue(ArrayValue { values })) };
+    let mut spans = at(10, 104, "job", failed("lost", span(1, 0, SERVER, vec![])));
+    spans.resource.as_mut().unwrap().attributes =
+        vec![KeyValue { value: Some(list), ..attribute("service.name", "") }];
+
+    let pair = Pair::with(vec![spans]).await;
+    let (answer, _) = pair.same_answer(&format!("{ERRORS}service=l1")).await;
+    assert_eq!(answer["total"], 1);
 }
 
 #[tokio::test]

@@ -91,7 +91,8 @@ impl ErrorCollector {
         let wanted_service =
             self.filter.service.as_deref().map(|name| Template::Exact(LabelKey::Text(name.into())));
         for ((templates, variables), stored) in groups {
-            let is_in_service = wanted_service.as_ref().is_none_or(|wanted| templates[service] == *wanted);
+            let is_in_service = wanted_service.as_ref().is_none_or(|wanted| templates[service] == *wanted)
+                || self.filter.service.as_ref().is_some_and(|name| stored.listed_services.contains(name));
             let is_in_environment =
                 self.filter.environment.as_ref().is_none_or(|name| stored.environments.contains(name));
             if is_in_service && is_in_environment {

@@ -19,6 +19,8 @@ pub(super) struct Key {
     /// One for each of [`LABELS`].
     pub(super) templates: Vec<Template>,
     pub(super) environments: Vec<String>,
+    /// The items of a service name that is a list. Its label is the whole list, but a filter matches any item.
+    pub(super) listed_services: Vec<String>,
 }
 
 /// The origins of one group and hour.
@@ -73,6 +75,8 @@ pub(super) struct StoredGroup {
     /// For each minute: its value of each variable that differs within the hour. Empty: it differs within the minute.
     #[prost(string, repeated, tag = "9")]
     variables: Vec<String>,
+    #[prost(string, repeated, tag = "10")]
+    pub(super) listed_services: Vec<String>,
 }
 
 /// The template of each of the [`LABELS`], and the variables of all.
@@ -110,7 +114,8 @@ pub(super) fn template_bytes(templates: &[Template]) -> usize {
 
 impl Key {
     pub(super) fn bytes(&self) -> usize {
-        template_bytes(&self.templates) + self.environments.iter().map(String::len).sum::<usize>()
+        let names = self.environments.iter().chain(&self.listed_services);
+        template_bytes(&self.templates) + names.map(String::len).sum::<usize>()
     }
 }
 
@@ -141,6 +146,7 @@ impl Group {
         let mut stored = StoredGroup {
             labels: labels.iter().map(|label| label.message().unwrap_or_default()).collect(),
             environments: key.environments.clone(),
+            listed_services: key.listed_services.clone(),
             first: self.first.clone(),
             last: self.last.clone(),
             ..StoredGroup::default()
@@ -210,7 +216,7 @@ impl StoredGroup {
             );
         }
 
-        let key = Key { templates, environments: self.environments };
+        let key = Key { templates, environments: self.environments, listed_services: self.listed_services };
         Some((key, Group { cells, first: self.first, last: self.last }))
     }
 }
