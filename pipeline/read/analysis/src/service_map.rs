@@ -200,7 +200,8 @@ impl<'a> MapBuilder<'a> {
     }
 
     fn finish(mut self, children: &Children) -> ServiceMap {
-        if let Some(cause) = children.why_callers_are_unknown() {
+        let slack_without_root = self.scope.engine.config().trace_slack_without_root;
+        if let Some(cause) = children.why_callers_are_unknown(slack_without_root) {
             self.scope.note_omission("the map may lack some calls", cause);
         }
 
