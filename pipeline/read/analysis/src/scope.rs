@@ -152,6 +152,11 @@ impl Scope {
         self.notes.lock().warnings.omitted.push(Omission { loss, cause });
     }
 
+    /// Notes what the answer may lack because of spans that were never sent.
+    pub(crate) fn note_unsent(&self, reason: String) {
+        self.notes.lock().warnings.unsent = Some(reason);
+    }
+
     /// An aggregate of its spans, still without groupings.
     pub(crate) fn aggregate(&self) -> Aggregate {
         let mut aggregate = Aggregate::new(self.range.clone());

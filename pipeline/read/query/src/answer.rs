@@ -84,6 +84,8 @@ pub struct Warnings {
     pub truncated: Option<String>,
     /// Optional parts of an analysis that have failed.
     pub omitted: Vec<Omission>,
+    /// What the answer may lack because of spans that were never sent. No limit has cut it.
+    pub unsent: Option<String>,
     /// Quantiles come from buckets instead of sketches.
     pub approximate: bool,
     /// Some sampled spans were counted once instead of being extrapolated.
@@ -109,6 +111,7 @@ impl Warnings {
     pub fn merge(&mut self, other: Self) {
         self.truncated = self.truncated.take().or(other.truncated);
         self.omitted.extend(other.omitted);
+        self.unsent = self.unsent.take().or(other.unsent);
         self.approximate |= other.approximate;
         self.unweighted |= other.unweighted;
         self.sampled = self.sampled.max(other.sampled);
@@ -165,6 +168,9 @@ impl Warnings {
         }
         for Omission { loss, cause } in &self.omitted {
             reasons.push(format!("{loss}: {cause}"));
+        }
+        if let Some(reason) = &self.unsent {
+            reasons.push(reason.clone());
         }
         if self.approximate {
             reasons.push(APPROXIMATE.to_owned());
@@ -307,6 +313,15 @@ impl Totals {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn spans_that_were_never_sent_are_no_cut() {
+        let mut warnings = Warnings::default();
+        warnings.merge(Warnings { unsent: Some("no parent".into()), ..Warnings::default() });
+
+        assert_eq!(warnings.message().unwrap(), "no parent");
+        assert!(!warnings.is_cut());
+    }
 
     #[test]
     fn an_omission_does_not_hide_a_limit_that_is_reached_later() {
