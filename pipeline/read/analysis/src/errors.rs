@@ -18,7 +18,7 @@ use vivace_model::conventions::{Description, SpanFields};
 use vivace_proto::internal::OriginFilter;
 use vivace_query::{Group, Groups, Measures, QueryError, Stats, compute};
 use vivace_traceql::LabelKey;
-use vivace_traceql::ast::{Attribute, Field, Intrinsic, Kind, Pipeline, Target};
+use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Kind, Target};
 
 use crate::Scope;
 use crate::name::Name;
@@ -113,6 +113,7 @@ struct Occurrences {
     hosts: BTreeSet<String>,
     /// The number of those that did not make their request fail.
     healed: u64,
+    has_producers: bool,
     series: Vec<u64>,
 }
 
@@ -199,13 +200,22 @@ impl Collector {
             Entry::Vacant(entry) => {
                 let series = vec![0; self.axis.len()];
                 self.memory.grow(size_of_val(&series[..]) + string_bytes(entry.key(), &variables, group))?;
-                entry.insert(Occurrences { stats, variables, hosts: BTreeSet::new(), healed: 0, series })
+                entry.insert(Occurrences {
+                    stats,
+                    variables,
+                    hosts: BTreeSet::new(),
+                    healed: 0,
+                    has_producers: false,
+                    series,
+                })
             }
         };
 
         for (step, stats) in group.intervals {
             occurrences.series[*step as usize] += stats.count;
         }
+
+        occurrences.has_producers |= *group.label(&Intrinsic::Kind.into()) == LabelKey::Kind(Kind::Producer);
 
         if occurrences.hosts.len() <= HOSTS_MAX
             && let Some(host) = called_host(group)
@@ -241,9 +251,13 @@ impl Collector {
     }
 
     fn describe(&self, scope: &Scope, key: &Key, occurrences: &Occurrences) -> ErrorGroup {
-        let Occurrences { stats, variables, hosts, healed, series } = occurrences;
+        let Occurrences { stats, variables, hosts, healed, has_producers, series } = occurrences;
         let reasons = ReasonTexts::of(key, variables);
         let exemplar = stats.exemplar();
+
+        // A producer is an origin although its consumer fails later. A search would join both, and not find it.
+        let conditions = self.conditions_of(key, variables, reasons.first());
+        let spans = if *has_producers { failed(conditions) } else { origins(conditions) };
 
         ErrorGroup {
             service: key.service.text.clone(),
@@ -258,7 +272,7 @@ impl Collector {
             last: rfc_3339(stats.last()),
             trace_id: exemplar.map(|(trace_id, _)| trace_id.to_string()),
             span_id: exemplar.map(|(_, span_id)| span_id.to_string()),
-            query: scope.narrow(self.spans_of(key, variables, reasons.first())).to_string(),
+            query: scope.narrow(spans).to_string(),
         }
     }
 
@@ -291,7 +305,12 @@ impl Collector {
     }
 
     /// Selects a group by its first reason, and by the others as far as they rule out other errors of the operation.
-    fn spans_of(&self, key: &Key, variables: &[Variables], first_reason: Option<usize>) -> Pipeline {
+    fn conditions_of(
+        &self,
+        key: &Key,
+        variables: &[Variables],
+        first_reason: Option<usize>,
+    ) -> Vec<FieldExpr> {
         let Key { service, operation, templates } = key;
         let mut conditions =
             vec![service.is_in(&Attribute::service()), operation.is_in(&Intrinsic::Name.into())];
@@ -308,7 +327,7 @@ impl Collector {
                 conditions.push(template.condition(&REASONS[index], &variables[index]));
             }
         }
-        origins(conditions)
+        conditions
     }
 }
 

@@ -164,6 +164,9 @@ async fn a_failure_long_after_its_parent_has_ended_is_an_origin_of_its_own() {
     let (answer, _) = pair.same_answer(ERRORS).await;
     let messages = texts(list(&answer, "groups"), "message");
     assert!(messages.contains(&"not sent") && messages.contains(&"not read"), "{messages:?}");
+
+    let of_producer = list(&answer, "groups").iter().find(|group| group["message"] == "not sent").unwrap();
+    assert_eq!(pair.0[0].count(of_producer["query"].as_str().unwrap()).await, 1);
 }
 
 #[tokio::test]
