@@ -1,6 +1,6 @@
 //! Bounds of the durations of an hour's traces, so that a search for the slowest knows where to look.
 //!
-//! For each tuple of service, environment, name, kind, status and root, the page has the few seconds in which its spans
+//! For each tuple of service, environment, name, kind, status and root, the page has the few times in which its spans
 //! of the slowest traces started, each with the duration of that trace, and one bound for the rest of the hour.
 //!
 //! Guarantee: if a span of a trace started in the hour, then each tuple of the trace has a bound of at least the
@@ -27,13 +27,16 @@ use vivace_traceql::{ColumnVector, Lists, SpanTimes, Spans, Value, Values};
 
 pub use self::collector::{DurationCollector, tests_only_dimensions};
 use self::page::{
-    MICROSECOND, NAME_POSITION, NO_TEXT, RESOURCE_KEYS, StoredPage, StoredTuple, TEXTS, UNKNOWN_TEXT,
+    MICROSECOND, NAME_POSITION, NO_TEXT, NamedTime, RESOURCE_KEYS, StoredPage, StoredTuple, TEXTS,
+    UNKNOWN_TEXT,
 };
 use super::error::CountError;
 use super::message_page;
 
-/// A tuple names this many seconds.
-const SECONDS_MAX: usize = 6;
+/// A tuple names this many times.
+const TIMES_MAX: usize = 6;
+/// A named time goes on after a pause of up to this many seconds.
+const PAUSE_MAX: u32 = 60;
 /// An hour with more tuples forgets the names of spans.
 const TUPLES_MAX: usize = 2000;
 /// A longer string is unknown.
@@ -72,8 +75,7 @@ struct Tuple {
 /// The slowest traces of a tuple. Durations are microseconds, rounded up.
 #[derive(Debug, Default)]
 struct Slowest {
-    /// Pairs of a duration and a second of the hour.
-    seconds: Vec<(u64, u32)>,
+    times: Vec<NamedTime>,
     /// The bound for all other seconds; none if they have no span.
     rest: Option<u64>,
 }
@@ -166,8 +168,8 @@ impl Durations {
             tuple.texts[NAME_POSITION] = UNKNOWN_TEXT;
             let merged = self.tuples.entry(tuple).or_default();
             merged.rest = merged.rest.max(slowest.rest);
-            for (duration, second) in slowest.seconds {
-                merged.add(duration, second);
+            for time in slowest.times {
+                merged.add_time(time);
             }
         }
     }
@@ -192,9 +194,18 @@ impl Durations {
         }
 
         let stored = |(tuple, slowest): (Tuple, Slowest)| {
-            let (durations, seconds) = slowest.seconds.into_iter().unzip();
+            let Slowest { times, rest } = slowest;
             let Tuple { texts, kind, status, is_root } = tuple;
-            StoredTuple { texts: texts.into(), kind, status, is_root, durations, seconds, rest: slowest.rest }
+            StoredTuple {
+                texts: texts.into(),
+                kind,
+                status,
+                is_root,
+                durations: times.iter().map(|time| time.duration).collect(),
+                seconds: times.iter().map(|time| time.first).collect(),
+                rest,
+                following: times.iter().map(|time| time.last - time.first).collect(),
+            }
         };
         let tuples = tuples.into_iter().map(stored).collect();
         message_page::encode(&StoredPage { texts, tuples, forgets_names: self.forgets_names })
@@ -212,8 +223,7 @@ impl Durations {
             }
 
             let tuple = Tuple { texts, kind: stored.kind, status: stored.status, is_root: stored.is_root };
-            let seconds = stored.durations.iter().copied().zip(stored.seconds.iter().copied()).collect();
-            durations.tuples.insert(tuple, Slowest { seconds, rest: stored.rest });
+            durations.tuples.insert(tuple, Slowest { times: stored.times().collect(), rest: stored.rest });
         }
         Some(durations)
     }
@@ -224,21 +234,46 @@ impl Slowest {
         if self.rest.is_some_and(|rest| duration <= rest) {
             return;
         }
-
-        match self.seconds.iter_mut().find(|(_, own)| *own == second) {
-            Some((longest, _)) => *longest = duration.max(*longest),
-            None => self.seconds.push((duration, second)),
+        if self.times.iter().any(|time| time.duration >= duration && time.includes(second, 0)) {
+            return;
         }
 
-        if self.seconds.len() > SECONDS_MAX {
-            self.seconds.sort_unstable_by(|left, right| right.cmp(left));
-            self.rest = self.rest.max(self.seconds.pop().map(|(shortest, _)| shortest));
+        // The spans of one trace share a time. Otherwise a loop of calls would push its own trace into the rest.
+        let of_same_trace =
+            |time: &&mut NamedTime| time.duration == duration && time.includes(second, PAUSE_MAX);
+        if let Some(time) = self.times.iter_mut().find(of_same_trace) {
+            time.first = time.first.min(second);
+            time.last = time.last.max(second);
+        } else {
+            self.add_time(NamedTime { duration, first: second, last: second });
         }
+    }
+
+    fn add_time(&mut self, new: NamedTime) {
+        let is_superseded = |time: &NamedTime| {
+            time.duration <= new.duration && new.first <= time.first && time.last <= new.last
+        };
+        self.times.retain(|time| !is_superseded(time));
+        self.times.push(new);
+
+        if self.times.len() > TIMES_MAX {
+            self.times.sort_unstable_by(|left, right| right.cmp(left));
+            self.rest = self.rest.max(self.times.pop().map(|shortest| shortest.duration));
+        }
+    }
+}
+
+impl NamedTime {
+    /// Whether a second lies in it, give or take so many.
+    const fn includes(&self, second: u32, slack: u32) -> bool {
+        self.first.saturating_sub(slack) <= second && second <= self.last.saturating_add(slack)
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use vivace_model::scan::Condition;
+
     use super::*;
 
     #[test]
@@ -250,11 +285,34 @@ mod tests {
             slowest.add(*duration, *second);
         }
 
-        assert_eq!(slowest.seconds.len(), SECONDS_MAX);
+        assert!(slowest.times.len() <= TIMES_MAX);
         for (duration, second) in spans {
-            let of_second = slowest.seconds.iter().find(|(_, own)| *own == second).map(|(bound, _)| *bound);
+            let of_second =
+                slowest.times.iter().filter(|time| time.includes(second, 0)).map(|time| time.duration).max();
             assert!(Some(duration) <= of_second.max(slowest.rest));
         }
         assert!(slowest.rest < Some(100), "the slowest seconds are named");
+    }
+
+    #[test]
+    fn a_loop_of_calls_makes_only_its_own_seconds_a_scan() {
+        let mut slowest = Slowest::default();
+        for second in (0..3600).step_by(100) {
+            slowest.add(u64::from(second), second);
+        }
+        for second in (1005..1015).rev() {
+            slowest.add(11_000_000, second);
+        }
+
+        let tuple = Tuple { texts: [NO_TEXT; TEXTS], kind: 0, status: 0, is_root: false };
+        let mut durations = Durations::default();
+        durations.tuples.insert(tuple, slowest);
+        let resumed = Durations::decode(&durations.encode().unwrap()).unwrap();
+
+        let mut collector = DurationCollector::new(Condition::Always, 0..HOUR, 1);
+        assert!(collector.add(&(0..HOUR), &resumed.encode().unwrap()));
+        let times = collector.finish().times;
+        assert_eq!((times[0].start, times[0].end), (1005 * SECOND, 1015 * SECOND));
+        assert!(times[1].duration_max < Some(SECOND));
     }
 }

@@ -66,13 +66,13 @@ impl DurationCollector {
         self.add_gap_until(time.start);
         self.end = self.end.max(time.end);
 
-        let mut by_second = BTreeMap::<u32, u64>::new();
+        let mut by_seconds = BTreeMap::<(u32, u32), u64>::new();
         let mut rest = None;
         for tuple in page.tuples.iter().filter(|tuple| may_meet(&page, tuple, &self.condition)) {
             rest = rest.max(tuple.rest);
-            for (second, duration) in tuple.seconds.iter().zip(&tuple.durations) {
-                let longest = by_second.entry(*second).or_default();
-                *longest = (*longest).max(*duration);
+            for named in tuple.times() {
+                let longest = by_seconds.entry((named.first, named.last)).or_default();
+                *longest = named.duration.max(*longest);
             }
         }
 
@@ -80,9 +80,11 @@ impl DurationCollector {
             self.add_bound(time.clone(), rest);
         }
         // The scan of the whole hour comes before that of a second with a lower bound, and includes it.
-        for (second, duration) in by_second.into_iter().filter(|(_, duration)| Some(*duration) > rest) {
-            let start = time.start.saturating_add(u64::from(second) * SECOND);
-            self.add_bound(start..start.saturating_add(SECOND), duration);
+        for ((first, last), duration) in by_seconds.into_iter().filter(|(_, duration)| Some(*duration) > rest)
+        {
+            let start = time.start.saturating_add(u64::from(first) * SECOND);
+            let end = time.start.saturating_add((u64::from(last) + 1) * SECOND);
+            self.add_bound(start..end, duration);
         }
 
         if self.bounded.len() > 2 * self.times_max {

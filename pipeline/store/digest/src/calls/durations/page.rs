@@ -1,5 +1,7 @@
 //! The page of durations, as it is stored.
 
+use std::iter::repeat;
+
 use prost::Message;
 
 /// The unit of durations, in nanoseconds.
@@ -42,10 +44,30 @@ pub(super) struct StoredTuple {
     /// The bound for each of `seconds`.
     #[prost(uint64, repeated, tag = "5")]
     pub(super) durations: Vec<u64>,
-    /// Seconds of the hour.
+    /// The seconds of the hour in which its named times begin.
     #[prost(uint32, repeated, tag = "6")]
     pub(super) seconds: Vec<u32>,
     /// The bound for all other seconds; none if they have no span.
     #[prost(uint64, optional, tag = "7")]
     pub(super) rest: Option<u64>,
+    /// For each of `seconds`: how many of the following ones its time includes.
+    #[prost(uint32, repeated, tag = "8")]
+    pub(super) following: Vec<u32>,
+}
+
+/// Some seconds of the hour, and the longest of the traces with a span that started in them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct NamedTime {
+    pub(super) duration: u64,
+    pub(super) first: u32,
+    pub(super) last: u32,
+}
+
+impl StoredTuple {
+    pub(super) fn times(&self) -> impl Iterator<Item = NamedTime> {
+        let following = self.following.iter().copied().chain(repeat(0));
+        self.durations.iter().zip(&self.seconds).zip(following).map(|((&duration, &first), following)| {
+            NamedTime { duration, first, last: first.saturating_add(following) }
+        })
+    }
 }
