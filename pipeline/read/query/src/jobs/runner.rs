@@ -475,7 +475,12 @@ impl<'a> JobRunner<'a> {
             }
 
             let plan = self.planner(shard).map(|planner| planner.follow(&work, follow_up)).transpose()?;
-            self.add_plan(shard, plan.unwrap_or_default(), Some(&work))?;
+            let plan = plan.unwrap_or_default();
+            if plan.supersedes_parent {
+                outcome.results.clear();
+            }
+
+            self.add_plan(shard, plan, Some(&work))?;
             self.check_scan()?;
         }
 

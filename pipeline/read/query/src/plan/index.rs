@@ -94,7 +94,7 @@ impl Planner<'_> {
             narrowed_span_scans(&lookup.scans, &remaining)
         };
 
-        let mut plan = Plan { jobs, rejections: lookup.rejections.clone() };
+        let mut plan = Plan { rejections: lookup.rejections.clone(), ..Plan::of(jobs) };
         if !is_complete {
             plan.reject(lookup.path, Reason::Declined);
         } else if !remaining.are_few() {

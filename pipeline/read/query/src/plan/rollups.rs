@@ -28,8 +28,8 @@ use super::work::{Blocks, Plan, RollupRead, Work};
 const RANGE_MIN: u64 = HOUR;
 /// A shorter step must not cut periods, because about everything would be scanned.
 const CUTTING_STEP_MIN: u64 = 5 * MINUTE;
-/// The scan of a period that is cut takes a job, and reads about this many spans, however few the period has.
-const SPANS_PER_CUT: u64 = 2 * ROW_GROUP_ROWS;
+/// The scan of a gap takes a job, and reads about this many spans, however few the gap has.
+const SPANS_PER_GAP: u64 = 2 * ROW_GROUP_ROWS;
 
 /// The formats of rollups that answer most of a search. There is at least one.
 pub(super) fn suit(
@@ -172,24 +172,33 @@ impl Planner<'_> {
         rest
     }
 
-    /// Whether scanning the periods that the query cuts costs less than scanning the blocks. Where spans are sparse,
-    /// many of those scans would read the same row group. One cut an hour, and the ends of the range, are always fine.
+    /// Whether scanning the periods that the query cuts costs less than scanning the blocks.
     fn has_few_cuts(&self, read: &RollupRead, period: u64) -> bool {
         let Some(cuts) = Cuts::of(&self.query.search) else { return true };
-        let time = read.time();
-
-        let hours = cuts.clip(&time).map_or(0, |time| (time.end - time.start).div_ceil(HOUR));
-        let spans: f64 = read.blocks.iter().map(|block| spans_in(block, &self.query.blocks)).sum();
-        let cuts_max = (hours + 2).max(spans as u64 / SPANS_PER_CUT);
-        cuts.within(&time, period).count() as u64 <= cuts_max
+        cuts.within(&read.time(), period).count() as u64 <= self.gaps_max(read)
     }
 
-    /// Scans the gaps of rollups. Without `gaps`, the querier has declined them, and all their blocks are scanned.
+    /// With more gaps, it is cheaper to scan the blocks: where spans are sparse, many scans of gaps would read the same
+    /// row group. One gap an hour, and the ends of the range, are always fine.
+    fn gaps_max(&self, read: &RollupRead) -> u64 {
+        let search = &self.query.search;
+        let time = read.time();
+        let hours = time.end.min(search.end).saturating_sub(time.start.max(search.start)).div_ceil(HOUR);
+
+        let spans: f64 = read.blocks.iter().map(|block| spans_in(block, &self.query.blocks)).sum();
+        (hours + 2).max(spans as u64 / SPANS_PER_GAP)
+    }
+
+    /// Scans the gaps of rollups, or all their blocks if there are too many. Without `gaps`, the querier has declined
+    /// the rollups.
     pub(super) fn after_rollups(&self, read: &RollupRead, gaps: Option<Vec<TimeRange>>) -> Plan {
         let mut plan = Plan::default();
-        let Some(gaps) = gaps else {
+        let reason = if gaps.is_some() { Reason::Gaps } else { Reason::Declined };
+        plan.reject(AccessPath::Rollups, reason);
+
+        let Some(gaps) = gaps.filter(|gaps| gaps.len() as u64 <= self.gaps_max(read)) else {
             plan.jobs = self.span_scans(read.blocks.clone(), None);
-            plan.reject(AccessPath::Rollups, Reason::Declined);
+            plan.supersedes_parent = true;
             return plan;
         };
 
@@ -197,8 +206,6 @@ impl Planner<'_> {
             let blocks = read.blocks.iter().filter(|block| block.overlaps(&gap)).cloned().collect();
             plan.jobs.extend(self.span_scans(blocks, Some(gap)));
         }
-
-        plan.reject(AccessPath::Rollups, Reason::Gaps);
         plan
     }
 }

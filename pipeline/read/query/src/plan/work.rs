@@ -27,6 +27,8 @@ pub(crate) struct Plan {
     pub(crate) jobs: Vec<Work>,
     /// Why no cheaper path answers for what these jobs scan.
     pub(crate) rejections: Vec<Rejection>,
+    /// Its jobs also count what the job before them has found, so the results of that job must be dropped.
+    pub(crate) supersedes_parent: bool,
 }
 
 /// What one job does.
@@ -178,7 +180,7 @@ pub(crate) enum Priority {
 
 impl Plan {
     pub(super) const fn of(jobs: Vec<Work>) -> Self {
-        Self { jobs, rejections: Vec::new() }
+        Self { jobs, rejections: Vec::new(), supersedes_parent: false }
     }
 
     pub(super) fn reject(&mut self, path: AccessPath, reason: Reason) {

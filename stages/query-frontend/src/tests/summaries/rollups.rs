@@ -16,11 +16,17 @@ const FIRST: u64 = (NOW.0 / HOUR - 12) * HOUR;
 const SPANS: u64 = 1800;
 
 /// A span every 12 seconds, so some start on a border. The service `large` has names that are too large for rollups,
-/// and `lists` a list as its version. Some spans have a dimension's key in another scope.
+/// `scattered` such a name every three minutes, and `lists` a list as its version. Some spans have a dimension's key in
+/// another scope.
 fn resource_spans(number: u64, service: &str) -> ResourceSpans {
     let pick =
         |salt: u64, count: u64| (((number + 1) * salt).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 33) % count;
-    let start = FIRST + number * if service == "large" { S } else { 12 * S };
+    let start = match service {
+        "large" => FIRST + number * S,
+        "scattered" => FIRST + number * 60 * S,
+        _ => FIRST + number * 12 * S,
+    };
+    let has_large_name = service == "large" || (service == "scattered" && number.is_multiple_of(3));
     let operation = pick(5, 3);
 
     let mut span_attributes = vec![attribute("http.route", format!("/{operation}"))];
@@ -36,7 +42,7 @@ fn resource_spans(number: u64, service: &str) -> ResourceSpans {
         trace_id: u128::from(number + 1).to_be_bytes().to_vec(),
         span_id: vec![service.len() as u8; 8],
         parent_span_id: if pick(3, 3) == 0 { Vec::new() } else { vec![99; 8] },
-        name: if service == "large" { "x".repeat(5000) } else { format!("GET /{operation}") },
+        name: if has_large_name { "x".repeat(5000) } else { format!("GET /{operation}") },
         kind: 2 + pick(7, 2) as i32,
         status: (pick(11, 5) == 0).then(|| Status { code: 2, ..Status::default() }),
         trace_state: if pick(13, 4) == 0 { "ot=th:c".into() } else { String::new() },
@@ -163,6 +169,12 @@ async fn unknown_values_cost_only_the_queries_that_depend_on_them() {
         assert_eq!(pair.compare(&series(&of_other, "1h")).await, 0);
         assert_eq!(pair.compare(&series("{ } | rate() by (resource.service.name)", "1m")).await, 0);
     }
+}
+
+#[tokio::test]
+async fn many_scattered_gaps_cost_one_scan_of_the_blocks() {
+    let pair = Pair::new(Some("scattered")).await;
+    assert_eq!(pair.compare(&series("{ } | rate() by (name)", "1h")).await, SPANS + 300);
 }
 
 #[tokio::test]
