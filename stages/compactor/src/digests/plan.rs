@@ -53,6 +53,16 @@ impl DigestJob {
             Self::Join(digests) => digests.iter().map(|digest| digest.bytes).sum(),
         }
     }
+
+    /// Whether it only makes a new digest for blocks that are among the [`outdated_blocks`].
+    pub(super) fn is_rebuild(&self, outdated: &HashSet<BlockId>) -> bool {
+        match self {
+            Self::Build(blocks) | Self::Index(blocks) => {
+                blocks.iter().all(|block| outdated.contains(&block.id))
+            }
+            Self::Join(_) => false,
+        }
+    }
 }
 
 /// A block that should have a digest.
@@ -154,6 +164,12 @@ pub(super) fn superseded(catalog: &Catalog) -> Vec<DigestId> {
 
     let superseded = catalog.digests.iter().filter(|digest| digest.is_outdated() && is_rebuilt(digest));
     superseded.map(|digest| digest.id).collect()
+}
+
+/// The blocks that have a digest of an earlier version.
+pub(super) fn outdated_blocks(catalog: &Catalog) -> HashSet<BlockId> {
+    let outdated = catalog.digests.iter().filter(|digest| digest.is_outdated());
+    outdated.flat_map(|digest| &digest.blocks).copied().collect()
 }
 
 /// The blocks that have a current digest.

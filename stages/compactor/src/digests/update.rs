@@ -14,7 +14,7 @@ use vivace_ledger::{BlockMeta, PartitionState};
 use vivace_model::{BlockId, UnixNanos, causes};
 use vivace_runtime::caught;
 
-use super::plan::{Candidate, DigestJob, plan, superseded};
+use super::plan::{Candidate, DigestJob, outdated_blocks, plan, superseded};
 use super::{check, job};
 use crate::shared::Shared;
 
@@ -136,12 +136,8 @@ impl<'a> Update<'a> {
             let mut jobs = plan(&candidates, &self.catalog);
             jobs.retain(|job| job.output_bytes() <= self.shared.dependencies.room.left());
             self.progress.backlog = jobs.len().max(1);
-            let goes_on = match jobs.first() {
-                Some(job) if !self.shared.dependencies.room.take(job.output_bytes()) => false,
-                Some(job) => self.run_job(job, stale).await?,
-                None => self.update_calls(blocks).await?,
-            };
-            if !goes_on {
+
+            if !self.run_next(&jobs, blocks, stale).await? {
                 self.progress.backlog = 0;
                 break;
             }
@@ -150,8 +146,35 @@ impl<'a> Update<'a> {
         Ok(())
     }
 
-    /// Returns false if the state of the ledger is outdated.
+    /// Runs the most urgent job, or counts calls. Returns whether there may be more to do.
+    async fn run_next(
+        &mut self,
+        jobs: &[DigestJob],
+        blocks: &[Arc<BlockMeta>],
+        stale: &[Arc<DigestMeta>],
+    ) -> Result<bool, DigestError> {
+        let outdated = outdated_blocks(&self.catalog);
+        if let Some(job) = jobs.iter().find(|job| !job.is_rebuild(&outdated)) {
+            return self.run_job(job, stale).await;
+        }
+
+        // Rebuilds come last: an outdated digest still answers, while queries scan for calls that are not counted.
+        if self.update_calls(blocks).await? {
+            return Ok(true);
+        }
+
+        match jobs.first() {
+            Some(rebuild) => self.run_job(rebuild, stale).await,
+            None => Ok(false),
+        }
+    }
+
+    /// Returns false if the disk has no room, or the state of the ledger is outdated.
     async fn run_job(&mut self, job: &DigestJob, stale: &[Arc<DigestMeta>]) -> Result<bool, DigestError> {
+        if !self.shared.dependencies.room.take(job.output_bytes()) {
+            return Ok(false);
+        }
+
         let (inputs, blocks): (Vec<_>, Vec<_>) = match job {
             DigestJob::Build(blocks) | DigestJob::Index(blocks) => {
                 (Vec::new(), blocks.iter().map(|block| block.id).collect())

@@ -273,3 +273,20 @@ fn a_digest_of_an_earlier_version_stays_until_all_its_blocks_have_a_new_one() {
         assert!(!fixture.folder().files().await.unwrap().contains(&outdated));
     });
 }
+
+#[test]
+fn calls_are_counted_before_the_digests_of_an_earlier_version_are_rebuilt() {
+    paused(async {
+        let mut fixture = Fixture::with_final_blocks(11, 0).await;
+        fixture.ingest_slowly(3, HOUR).await;
+        fixture.add_outdated_digest().await;
+
+        fixture.start("a");
+        sleep(MINUTE).await;
+
+        // A catalog lists its digests in the order in which they were made.
+        let digests = fixture.folder().catalog().await.unwrap().digests;
+        assert!(digests.first().unwrap().has(SectionKind::Calls), "{digests:?}");
+        assert!(digests.last().unwrap().is_complete(), "{digests:?}");
+    });
+}
