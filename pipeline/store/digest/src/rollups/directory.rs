@@ -11,6 +11,7 @@ use vivace_traceql::rollup::Rollup;
 use super::layers::Layer;
 use super::page::{self, Reading};
 use super::shards::Shards;
+use super::tables::Table;
 use crate::{DigestError, SectionReader};
 
 /// At most this many hours get pages. That bounds the header, whatever the clocks of senders say.
@@ -129,6 +130,13 @@ impl HourEntry {
 
     /// Whether a page of the layer would save little over one that the hour has already.
     pub(super) fn can_do_without(&self, layer: Layer) -> bool {
+        // Usually the other dimensions of operations follow from the name, so these pages would repeat theirs.
+        if layer.table == Table::Names
+            && self.covering(layer, Shards::ALL).any(|pages| pages.layer.table == Table::Operations)
+        {
+            return true;
+        }
+
         let Some(smallest) = self.covering(layer, Shards::ALL).map(|pages| pages.size()).min() else {
             return false;
         };

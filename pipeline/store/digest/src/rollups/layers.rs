@@ -24,7 +24,7 @@ const CELL_BYTES: usize = 2;
 const DURATIONS_BYTES: usize = 12;
 
 /// The layers of `rollups/2` in the order of the file. Each comes before those that can be made from it.
-pub(super) const LAYERS: [Layer; 18] = [
+pub(super) const LAYERS: [Layer; 21] = [
     Layer::durations(Table::Operations, MINUTE),
     Layer::counts(Table::Operations, MINUTE),
     Layer::durations(Table::Operations, FIVE_MINUTES),
@@ -43,6 +43,9 @@ pub(super) const LAYERS: [Layer; 18] = [
     Layer::durations(Table::Services, FIVE_MINUTES),
     Layer::durations(Table::Services, HOUR),
     Layer::counts(Table::Services, HOUR),
+    Layer::durations(Table::Names, MINUTE),
+    Layer::counts(Table::Names, MINUTE),
+    Layer::durations(Table::Names, FIVE_MINUTES),
 ];
 
 /// The layers that are made from spans, the smallest first. All others can be made from them.

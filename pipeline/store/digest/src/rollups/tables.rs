@@ -1,4 +1,4 @@
-//! The dimensions of rollups. They are in three tables, because all in one would multiply operations by instances.
+//! The dimensions of rollups. They are in several tables, because one would multiply operations by instances.
 //! Owns: which table answers a query.
 
 use std::sync::LazyLock;
@@ -104,6 +104,8 @@ static OPERATIONS_V1: LazyLock<Vec<Attribute>> = LazyLock::new(|| {
 pub enum Table {
     /// The service and its environment, and the kind, status and root flag of the span. The other tables begin so, too.
     Services,
+    /// Also the name of the span. It has pages only where those of operations are too large.
+    Names,
     /// Also the name of the span, its route and outcome, and the dependency that it calls.
     Operations,
     /// Also the pod, the host and the zone.
@@ -119,7 +121,7 @@ impl Table {
     #[must_use]
     pub const fn of_section(kind: SectionKind) -> &'static [Self] {
         match kind {
-            SectionKind::Rollups => &[Self::Services, Self::Operations, Self::Instances],
+            SectionKind::Rollups => &[Self::Services, Self::Names, Self::Operations, Self::Instances],
             SectionKind::RollupsV1 => &[Self::ServicesV1, Self::OperationsV1],
             _ => &[],
         }
@@ -143,6 +145,7 @@ impl Table {
     pub fn dimensions(self) -> &'static [Attribute] {
         match self {
             Self::Services => &SERVICES,
+            Self::Names => &OPERATIONS[..=SERVICES.len()],
             Self::Operations => &OPERATIONS,
             Self::Instances => &INSTANCES,
             Self::ServicesV1 => &OPERATIONS_V1[..OPERATIONS_V1.len() - 1],
@@ -150,11 +153,13 @@ impl Table {
         }
     }
 
-    /// Whether its dimensions begin with those of the other.
+    /// Whether its pages can stand for those of the other. Its dimensions then begin with those of the other.
     pub(super) fn covers(self, other: Self) -> bool {
         let is_extension = matches!(
             (self, other),
-            (Self::Operations | Self::Instances, Self::Services) | (Self::OperationsV1, Self::ServicesV1)
+            (Self::Operations | Self::Instances, Self::Services)
+                | (Self::Operations, Self::Names)
+                | (Self::OperationsV1, Self::ServicesV1)
         );
         self == other || is_extension
     }

@@ -195,11 +195,12 @@ async fn a_layer_is_dropped_only_in_the_hours_in_which_it_saves_too_little() {
     let section = built(&spans).await;
 
     let by_minute = Layer::durations(Table::Operations, MINUTE);
-    assert_eq!(dropped(&section), [by_minute]);
+    let too_large = [by_minute, Layer::durations(Table::Names, MINUTE)];
+    assert_eq!(dropped(&section), too_large);
     assert_eq!(directory(&section).hours[&(BEGIN / HOUR + 1)].pages[0].layer, by_minute);
 
     // A page has all spans of its hour, so a join lacks what an input lacks.
-    assert_eq!(dropped(&joined(&[&spans, &traffic(0..5, 1, 1, 1)]).await), [by_minute]);
+    assert_eq!(dropped(&joined(&[&spans, &traffic(0..5, 1, 1, 1)]).await), too_large);
 }
 
 #[tokio::test]

@@ -220,6 +220,26 @@ async fn ids_cost_a_service_only_its_rare_values() {
     assert_eq!(scanned("{ } | rate() by (span.http.route)").await, 0);
 }
 
+/// An hour of one service. Each of its operations ends with each of the status codes.
+fn with_status_codes(spans: u64, operations: u64, status_codes: u64) -> Vec<TestSpan> {
+    let mut spans = traffic(0..spans, HOUR / spans, 1, operations);
+    for (number, span) in (0..).zip(&mut spans) {
+        span.status_code = Some(200 + pick(number, 6, status_codes).cast_signed());
+    }
+    spans
+}
+
+#[tokio::test]
+async fn names_keep_their_minutes_where_operations_lose_them() {
+    let stored = Stored::new(with_status_codes(20_000, 10, 30)).await;
+    assert!(dropped(&stored.section).contains(&Layer::durations(Table::Operations, MINUTE)));
+
+    for step in [MINUTE, 5 * MINUTE] {
+        let search = series("{ } | quantile_over_time(duration, 0.95) by (name)", &HOURS, step);
+        assert_eq!(stored.compare(&search).await.gaps, 0);
+    }
+}
+
 #[tokio::test]
 async fn strays_are_scanned_together() {
     let stored = Stored::new(traffic(0..HOURS_MAX as u64 + 200, HOUR, 1, 1)).await;
