@@ -9,7 +9,7 @@ use ahash::RandomState;
 use hashbrown::HashMap;
 
 use super::Rollup;
-use super::tuples::{Column, Tuples};
+use super::tuples::{Column, Groups, Tuples};
 use crate::LabelKey;
 
 /// The budget of a service, in tuples.
@@ -26,6 +26,7 @@ struct Service {
     tuples: Vec<u32>,
     /// What they take of its budget.
     size: usize,
+    budget: usize,
 }
 
 /// The tuples of a rollup after one step towards its budget, still at their indexes; none if no step is left to take.
@@ -74,8 +75,8 @@ fn oversized_services(tuples: &Tuples) -> Vec<Service> {
         budget /= 2;
     }
 
-    services.retain(|service| service.size > budget);
-    services
+    let oversized = services.into_iter().filter(|service| service.size > budget);
+    oversized.map(|service| Service { budget, ..service }).collect()
 }
 
 /// What each tuple takes of the budget of its service.
@@ -94,15 +95,17 @@ fn sizes_of(tuples: &Tuples) -> Vec<usize> {
 }
 
 impl Service {
-    /// The dimension in which it has most values, and the tuples that have the rarer half of them. Values that are
-    /// equally rare go together, so all ids go at once. None if it has one value in each dimension.
+    /// Of the dimensions that are not spared, the one in which it has most values, and the tuples that have the rarer
+    /// half of them. Values that are equally rare go together, so all ids go at once. None if it has one value in each
+    /// dimension.
     fn rarest_values(&self, tuples: &Tuples, spans_by_tuple: &[u64]) -> Option<(usize, Vec<u32>)> {
+        let spared = self.spared_dimensions(tuples);
         let (dimension, column, mut spans_by_code) = tuples
             .distinct_columns()
             .filter(|(_, column)| !column.is_constant())
             .map(|(dimension, column)| (dimension, column, self.spans_by_code(column, spans_by_tuple)))
             .filter(|(.., spans_by_code)| spans_by_code.len() > 1)
-            .max_by_key(|(.., spans_by_code)| spans_by_code.len())?;
+            .max_by_key(|(dimension, _, spans_by_code)| (*dimension >= spared, spans_by_code.len()))?;
         spans_by_code.retain(|code, _| column.values()[*code as usize].is_some());
 
         let mut counts: Vec<u64> = spans_by_code.values().copied().collect();
@@ -112,6 +115,24 @@ impl Service {
         let is_rare =
             |tuple: &u32| spans_by_code.get(&column.code(*tuple)).is_some_and(|spans| *spans <= median);
         Some((dimension, self.tuples.iter().copied().filter(is_rare).collect()))
+    }
+
+    /// How many of the first dimensions have, with the weight, at most half of its budget in tuples. Queries need the
+    /// first ones most, so a host must not cost the name its values only because their product is large.
+    ///
+    /// 0 if all are within that: then large values exceed the budget, wherever they are.
+    fn spared_dimensions(&self, tuples: &Tuples) -> usize {
+        let own = tuples.select(&self.tuples);
+        let Some((weights, dimensions)) = own.columns().split_last() else { return 0 };
+
+        let exceeds_half = |last: &usize| {
+            let columns = dimensions[..=*last].iter().chain([weights]).map(Arc::as_ref);
+            Groups::by(columns, own.len()).first_tuples.len() > self.budget / 2
+        };
+
+        let varying = own.distinct_columns().filter(|(_, column)| !column.is_constant());
+        let positions = varying.map(|(position, _)| position);
+        positions.take_while(|position| *position < dimensions.len()).find(exceeds_half).unwrap_or(0)
     }
 
     fn spans_by_code(&self, column: &Column, spans_by_tuple: &[u64]) -> HashMap<u32, u64, RandomState> {

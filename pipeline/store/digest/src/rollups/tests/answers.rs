@@ -241,6 +241,15 @@ async fn names_keep_their_minutes_where_operations_lose_them() {
 }
 
 #[tokio::test]
+async fn names_and_routes_stay_known_if_a_later_dimension_multiplies_them() {
+    let stored = Stored::new(with_status_codes(14_000, 120, 60)).await;
+
+    let gaps = async |query: &str| stored.compare(&series(query, &HOURS, HOUR)).await.gaps;
+    assert_eq!(gaps("{ } | rate() by (name, span.http.route)").await, 0);
+    assert_eq!(gaps("{ } | rate() by (span.http.response.status_code)").await, 1);
+}
+
+#[tokio::test]
 async fn strays_are_scanned_together() {
     let stored = Stored::new(traffic(0..HOURS_MAX as u64 + 200, HOUR, 1, 1)).await;
 
