@@ -18,6 +18,15 @@ impl Side {
             Self::End => Hir::concat(vec![pattern, Hir::look(Look::End)]),
         }
     }
+
+    /// The parts of a concatenation without the `^` or `$` on this side, which a match of the full text implies.
+    fn without_anchor(self, parts: &[Hir]) -> &[Hir] {
+        match (self, parts) {
+            (Self::Start, [first, rest @ ..]) if *first.kind() == HirKind::Look(Look::Start) => rest,
+            (Self::End, [rest @ .., last]) if *last.kind() == HirKind::Look(Look::End) => rest,
+            _ => parts,
+        }
+    }
 }
 
 /// The pattern with an anchor at each end, or without the `.*` that is there.
@@ -46,13 +55,15 @@ fn without_any_text(pattern: &Hir, side: Side) -> Option<Hir> {
         }
         HirKind::Capture(capture) => without_any_text(&capture.sub, side),
         HirKind::Concat(parts) => {
+            // A concatenation has at least two parts, so one is left.
+            let parts = side.without_anchor(parts);
             let outermost = match side {
                 Side::Start => 0,
                 Side::End => parts.len() - 1,
             };
             let open = without_any_text(&parts[outermost], side)?;
 
-            let mut parts = parts.clone();
+            let mut parts = parts.to_vec();
             parts[outermost] = open;
             Some(Hir::concat(parts))
         }
@@ -87,6 +98,9 @@ mod tests {
         for (pattern, searched) in [
             ("word", "^word$"),
             (".*word.*", "word"),
+            ("^.*word.*$", "word"),
+            ("^(.*word.*)$", "word"),
+            ("(?m)^.*word.*$", "^(?m:^).*word.*(?m:$)$"),
             ("word.*", "^word"),
             ("(.*?word)", "word$"),
             ("(?i).*word.*", "(?i)word"),
