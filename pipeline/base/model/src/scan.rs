@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::schema::{AttributeScope, EVENTS, LINKS, TRACE_ID};
 use crate::{TraceId, UnixNanos, indexed_keys};
@@ -289,6 +290,12 @@ impl TraceShare {
 
 /// The times `[start, end)`.
 pub type TimeRange = Range<UnixNanos>;
+
+/// A time with a slack at both ends.
+#[must_use]
+pub fn widened(time: &TimeRange, slack: Duration) -> TimeRange {
+    time.start.before(slack)..time.end.after(slack)
+}
 
 /// Whether a span ran during the range. One that ended as the range began did not, unless it also started then.
 #[must_use]

@@ -11,7 +11,7 @@ use vivace_digest::SectionKind;
 use vivace_digest::calls::{
     DIMENSIONS, Day, FAR_SLACK, Hour, PERIOD, Page, SLACK, dimensions_of, page_for, tests_only_dimensions,
 };
-use vivace_model::scan::TimeRange;
+use vivace_model::scan::{TimeRange, widened};
 use vivace_model::time_units::{HOUR, MINUTE};
 use vivace_model::{TenantId, UnixNanos};
 use vivace_proto::internal::search::Kind;
@@ -27,7 +27,7 @@ use super::planner::{Counted, Planner, SearchQuery};
 use super::reason::Reason;
 use super::references::{block_ref, recent_source};
 use super::rollups::require_dimensions;
-use super::scope::{Window, widened};
+use super::scope::Window;
 use super::work::{CallsRead, Plan, TracePart, TraceScan, Work};
 
 /// A shorter range is scanned: its two ends would cost about as much as all of it.

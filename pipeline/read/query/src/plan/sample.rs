@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use vivace_model::scan::widened;
 use vivace_model::{UnixNanos, nanos};
 use vivace_proto::internal::{DrawnTrace, RowGroupPicks};
 
 use super::estimate::spans_in;
 use super::planner::Planner;
-use super::scope::{Portion, Window, widened};
+use super::scope::{Portion, Window};
 use super::work::Work;
 
 /// Spans in other blocks are looked for this far around the matching span, unless the slack of searches is shorter.

@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use vivace_model::scan::widened;
 use vivace_model::{Partition, UnixNanos};
 use vivace_proto::internal::DrawnTrace;
 
@@ -58,8 +59,4 @@ impl Window {
             Self::Any | Self::Since(_) => (0, 0),
         }
     }
-}
-
-pub(super) fn widened(range: &Range<UnixNanos>, by: Duration) -> Range<UnixNanos> {
-    range.start.before(by)..range.end.after(by)
 }

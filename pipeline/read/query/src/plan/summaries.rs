@@ -3,9 +3,10 @@
 use vivace_digest::{Cover, SectionKind};
 use vivace_model::UnixNanos;
 use vivace_model::reach::{Extent, Reach};
+use vivace_model::scan::widened;
 
 use super::planner::Planner;
-use super::scope::{Window, widened};
+use super::scope::Window;
 use super::work::{Summaries, Work};
 
 impl Planner<'_> {

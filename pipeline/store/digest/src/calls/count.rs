@@ -8,7 +8,7 @@ use std::sync::Arc;
 use arrow::array::RecordBatch;
 use arrow::datatypes::TimestampNanosecondType;
 use vivace_block::merge_ranges;
-use vivace_model::scan::{TimeRange, TraceRuns};
+use vivace_model::scan::{TimeRange, TraceRuns, widened};
 use vivace_model::schema::START_TIME;
 use vivace_model::time_units::HOUR;
 use vivace_model::{BlockId, UnixNanos};
@@ -17,7 +17,7 @@ use vivace_spans::{ASSEMBLE_COLUMNS, assemble, numbers};
 use super::day::HourWithPages;
 use super::error::CountError;
 use super::fragments::{FoundRowGroup, Fragments, GroupTraces, TenantBlocks};
-use super::hour::{FAR_SLACK, LogPosition, MARGIN, widened};
+use super::hour::{FAR_SLACK, LogPosition, MARGIN};
 use super::tally::Tally;
 use super::{errors, table};
 

@@ -6,10 +6,11 @@ use std::ops::Range;
 use bytes::Bytes;
 use prost::Message;
 use vivace_ledger::BlockMeta;
+use vivace_model::scan::widened;
 use vivace_model::{BlockId, UnixNanos};
 use vivace_proto::internal::InvalidationRange;
 
-use super::hour::{FAR_SLACK, Hour, LogPosition, PAGES_PER_HOUR, Page, time_of_hours, widened};
+use super::hour::{FAR_SLACK, Hour, LogPosition, PAGES_PER_HOUR, Page, time_of_hours};
 use crate::{DigestError, DigestFolder, DigestId, DigestMeta, SectionKind, SectionReader};
 
 pub(super) const HOURS_PER_DAY: u64 = 24;

@@ -12,14 +12,14 @@ use hashbrown::HashSet;
 use tracing::warn;
 use vivace_block::{BlockReader, BlockScan};
 use vivace_ledger::BlockMeta;
-use vivace_model::scan::{Projection, TimeRange, TraceRuns};
+use vivace_model::scan::{Projection, TimeRange, TraceRuns, widened};
 use vivace_model::schema::NESTED_SET_PARENT;
 use vivace_model::{BlockId, causes};
 use vivace_proto::internal::DigestSection;
 use vivace_spans::numbers;
 
 use super::error::CountError;
-use super::hour::{FAR_SLACK, MARGIN, SLACK, widened};
+use super::hour::{FAR_SLACK, MARGIN, SLACK};
 use super::start_times::{StartTimes, may_start_during};
 use crate::hash_index::Location;
 use crate::{Catalog, Cover, Covered, DigestError, DigestFolder, SectionKind, SectionReader, trace_ids};

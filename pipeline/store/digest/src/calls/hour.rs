@@ -11,7 +11,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use vivace_ledger::BlockMeta;
-use vivace_model::scan::TimeRange;
+use vivace_model::scan::{TimeRange, widened};
 use vivace_model::time_units::{HOUR, MINUTE};
 use vivace_model::{BlockId, UnixNanos};
 use vivace_proto::internal::InvalidationRange;
@@ -154,11 +154,6 @@ impl Hour {
 /// The time of these hours since 1970.
 pub(super) const fn time_of_hours(hours: &Range<u64>) -> TimeRange {
     UnixNanos(hours.start.saturating_mul(HOUR))..UnixNanos(hours.end.saturating_mul(HOUR))
-}
-
-/// A time with a slack at both ends.
-pub(super) fn widened(time: &TimeRange, slack: Duration) -> TimeRange {
-    time.start.before(slack)..time.end.after(slack)
 }
 
 pub(super) const fn time_of_range(range: &InvalidationRange) -> TimeRange {

@@ -16,7 +16,7 @@ use std::time::Duration;
 use tracing::warn;
 use vivace_block::{BlockError, BlockReader};
 use vivace_ledger::BlockMeta;
-use vivace_model::scan::TimeRange;
+use vivace_model::scan::{TimeRange, widened};
 use vivace_model::time_units::HOUR;
 use vivace_model::{BlockId, UnixNanos, causes};
 
@@ -24,7 +24,7 @@ use super::count::count;
 use super::day::{Day, HOURS_PER_DAY, HourWithPages};
 use super::error::CountError;
 use super::fragments::TenantBlocks;
-use super::hour::{Hour, MARGIN, PERIOD, Page, time_of_hours, widened};
+use super::hour::{Hour, MARGIN, PERIOD, Page, time_of_hours};
 use super::open::OpenTraces;
 use super::staleness::{Check, LosslessMerge};
 use crate::rollups::hours_with_spans;
