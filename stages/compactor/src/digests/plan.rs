@@ -159,6 +159,11 @@ pub(super) fn plan(candidates: &[Candidate], catalog: &Catalog) -> Vec<DigestJob
 
 /// The outdated digests whose blocks all have a current one. Until then they stay, because queries would have to scan.
 pub(super) fn superseded(catalog: &Catalog) -> Vec<DigestId> {
+    // This runs after each job, and only an upgrade leaves outdated digests.
+    if !catalog.digests.iter().any(|digest| digest.is_outdated()) {
+        return Vec::new();
+    }
+
     let digested = digested_blocks(catalog);
     let is_rebuilt = |digest: &DigestMeta| digest.blocks.iter().all(|id| digested.contains(id));
 

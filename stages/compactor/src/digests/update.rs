@@ -131,13 +131,16 @@ impl<'a> Update<'a> {
         mut candidates: Vec<Candidate>,
         stale: &[Arc<DigestMeta>],
     ) -> Result<(), DigestError> {
+        // Jobs make no outdated digests, and a block that they have rebuilt gets no further job.
+        let outdated = outdated_blocks(&self.catalog);
+
         for _ in 0..JOBS_MAX {
             candidates.retain(|candidate| !self.progress.failed_blocks.contains(&candidate.block.id));
             let mut jobs = plan(&candidates, &self.catalog);
             jobs.retain(|job| job.output_bytes() <= self.shared.dependencies.room.left());
             self.progress.backlog = jobs.len().max(1);
 
-            if !self.run_next(&jobs, blocks, stale).await? {
+            if !self.run_next(&jobs, &outdated, blocks, stale).await? {
                 self.progress.backlog = 0;
                 break;
             }
@@ -150,11 +153,11 @@ impl<'a> Update<'a> {
     async fn run_next(
         &mut self,
         jobs: &[DigestJob],
+        outdated: &HashSet<BlockId>,
         blocks: &[Arc<BlockMeta>],
         stale: &[Arc<DigestMeta>],
     ) -> Result<bool, DigestError> {
-        let outdated = outdated_blocks(&self.catalog);
-        if let Some(job) = jobs.iter().find(|job| !job.is_rebuild(&outdated)) {
+        if let Some(job) = jobs.iter().find(|job| !job.is_rebuild(outdated)) {
             return self.run_job(job, stale).await;
         }
 
