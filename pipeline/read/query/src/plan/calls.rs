@@ -52,6 +52,7 @@ impl SearchQuery {
             self.suits.calls = Ok(Counted::Durations { knows_filter });
         } else if attributes.iter().any(|attribute| attribute.parent) {
             self.suits.calls = self.page_of_calls(compiled, false);
+            self.require_steps_of_calls();
         }
     }
 
@@ -60,18 +61,31 @@ impl SearchQuery {
         // A mask may rule out calls, but must not change the rule.
         self.limit_joins();
         self.suits.calls = self.page_of_calls(compiled, true);
+        self.require_steps_of_calls();
     }
 
     /// Lets counted errors answer the query of error groups.
     pub(crate) fn accept_errors(&mut self, filter: OriginFilter) {
         self.limit_joins();
 
-        self.suits.calls = match series_kind(&self.search) {
-            // Unlike a later refusal, this one leaves the query to a sample.
-            _ if self.caller.is_masked() => Err(Reason::Mask),
-            Some(kind) if has_steps_of(kind, MINUTE) => Ok(Counted::Errors(filter)),
-            _ => Err(Reason::Step),
+        // Unlike a later refusal, this one leaves the query to a sample.
+        self.suits.calls =
+            if self.caller.is_masked() { Err(Reason::Mask) } else { Ok(Counted::Errors(filter)) };
+        self.require_steps_of_calls();
+    }
+
+    /// Rules out the hourly count if the steps cut its shortest periods.
+    pub(super) fn require_steps_of_calls(&mut self) {
+        let period = match &self.suits.calls {
+            Ok(Counted::Errors(_)) => MINUTE,
+            Ok(Counted::Calls(Page::Services)) => PERIOD,
+            Ok(Counted::Calls(_)) => HOUR,
+            Ok(Counted::Durations { .. }) | Err(_) => return,
         };
+
+        if !series_kind(&self.search).is_some_and(|kind| has_steps_of(kind, period)) {
+            self.suits.calls = Err(Reason::Step);
+        }
     }
 
     fn page_of_calls(&mut self, compiled: &CompiledQuery, is_map: bool) -> Result<Counted, Reason> {
@@ -81,10 +95,7 @@ impl SearchQuery {
 
         // The answer must not depend on whether the step and the range let calls be used.
         self.limit_joins();
-
-        let period = if page == Page::Services { PERIOD } else { HOUR };
-        let is_at_periods = series_kind(&self.search).is_some_and(|kind| has_steps_of(kind, period));
-        if is_at_periods { Ok(Counted::Calls(page)) } else { Err(Reason::Step) }
+        Ok(Counted::Calls(page))
     }
 
     /// Makes scans join spans as the hourly count does.

@@ -2,13 +2,11 @@
 //! Queriers, caches and Tempo know only those.
 
 use vivace_model::UnixNanos;
-use vivace_model::time_units::HOUR;
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_traceql::Run;
 
 use super::planner::SearchQuery;
-use super::reason::Reason;
 use super::scope::Window;
 
 /// The part of a search that is planned as one: all of it, or one run of its steps.
@@ -46,11 +44,8 @@ impl SearchQuery {
             kind.intervals = grid.intervals;
         }
 
-        // A few zones change their clocks by half an hour.
-        let is_at_hours = grid.start.is_multiple_of(HOUR) && grid.step.is_multiple_of(HOUR);
-        if !is_at_hours && query.suits.calls.is_ok() {
-            query.suits.calls = Err(Reason::Step);
-        }
+        // The run may lie between other borders than the steps of the whole search.
+        query.require_steps_of_calls();
 
         Some(RunQuery { query, run: Some(run) })
     }

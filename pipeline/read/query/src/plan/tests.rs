@@ -1,5 +1,6 @@
 //! The plans of common questions, on a fixed ledger. `VIVACE_TEST_WRITE_SNAPSHOTS=1` writes `tests/plans.txt` again.
 
+mod calls;
 mod month;
 
 use std::collections::BTreeMap;
