@@ -28,6 +28,8 @@ mod staleness;
 mod start_times;
 mod table;
 mod tally;
+#[cfg(test)]
+mod tests;
 mod update;
 
 pub use self::day::Day;

@@ -64,7 +64,7 @@ pub struct Hour {
     /// If it keeps only a sample of its open traces: the time from which it is counted once more, because the others
     /// may have continued unnoticed. It stays valid meanwhile.
     pub(super) recount_at: Option<UnixNanos>,
-    /// How often it has become stale.
+    /// How often it has become stale, or its count has failed.
     pub(super) invalidations: u32,
 }
 

@@ -53,6 +53,8 @@ const INVALIDATIONS_MAX: u32 = 4;
 const PAUSE_AFTER_INVALIDATION: Duration = Duration::from_mins(15);
 /// How long an hour stays pending if counting it failed.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_hours(6);
+/// A missing block was usually just deleted, so the next state of the ledger lacks it. The pause doubles each time.
+const PAUSE_AFTER_MISSING_BLOCK: Duration = Duration::from_mins(1);
 
 /// The next version of a day's digest.
 #[derive(Debug)]
@@ -234,6 +236,20 @@ impl<'a> Update<'a> {
         pending
     }
 
+    /// The pending hour that replaces one whose count has failed.
+    fn failed(&self, hour: &Hour, error: &CountError) -> HourWithPages {
+        let pause = match error {
+            CountError::Block(BlockError::Missing { .. }) => {
+                PAUSE_AFTER_MISSING_BLOCK.saturating_mul(2_u32.saturating_pow(hour.invalidations))
+            }
+            _ => PAUSE_AFTER_FAILURE,
+        };
+
+        let mut pending = HourWithPages::pending(hour.number, self.now.after(pause.min(PAUSE_AFTER_FAILURE)));
+        pending.hour.invalidations = hour.invalidations.saturating_add(1);
+        pending
+    }
+
     /// Counts the first time that should be counted, and leaves the rest to later updates. Returns why it has failed or
     /// left out pages, if it has.
     async fn count_next_hours(
@@ -258,8 +274,7 @@ impl<'a> Update<'a> {
                 Err(CountError::Block(error @ BlockError::Read { .. })) => return Err(error),
                 Err(error) => {
                     for entry in hours.iter_mut().take_while(|entry| entry.hour.time().start < time.end) {
-                        *entry =
-                            HourWithPages::pending(entry.hour.number, self.now.after(PAUSE_AFTER_FAILURE));
+                        *entry = self.failed(&entry.hour, &error);
                     }
                     return Ok(Some(error));
                 }
