@@ -18,6 +18,7 @@ use ahash::RandomState;
 use arrow::array::RecordBatch;
 use arrow::datatypes::{Int32Type, TimestampNanosecondType};
 use hashbrown::HashMap;
+use vivace_model::nanos;
 use vivace_model::scan::TraceRuns;
 use vivace_model::schema::{KIND, NESTED_SET_PARENT, START_TIME, STATUS_CODE};
 use vivace_model::time_units::{HOUR, SECOND};
@@ -31,6 +32,7 @@ use self::page::{
     UNKNOWN_TEXT,
 };
 use super::error::CountError;
+use super::hour::SLACK;
 use super::message_page;
 
 /// A tuple names this many times.
@@ -97,7 +99,9 @@ impl Durations {
 
             let own_start =
                 |row: usize| Some(starts[row].cast_unsigned()).filter(|start| time.contains(start));
-            let Some(first_start) = rows.clone().find_map(own_start) else { continue };
+            let Some(first_start) = rows.clone().filter_map(own_start).min() else { continue };
+            let last_start = rows.clone().filter_map(own_start).fold(first_start, u64::max);
+            let outlasts_slack = end.saturating_sub(start) > nanos(SLACK);
 
             for row in rows {
                 let tuple = Tuple {
@@ -106,8 +110,14 @@ impl Durations {
                     status: statuses[row],
                     is_root: parents[row] < 0,
                 };
-                let second = own_start(row).unwrap_or(first_start) % HOUR / SECOND;
-                self.tuples.entry(tuple).or_default().add(duration, second as u32);
+                let slowest = self.tuples.entry(tuple).or_default();
+                slowest.add(duration, second_of(own_start(row).unwrap_or(first_start)));
+
+                // The scan of a second does not follow a fragment that looks finished. One at an end lacks the root.
+                if outlasts_slack {
+                    slowest.add(duration, second_of(first_start));
+                    slowest.add(duration, second_of(last_start));
+                }
             }
         }
 
@@ -268,6 +278,11 @@ impl NamedTime {
     const fn includes(&self, second: u32, slack: u32) -> bool {
         self.first.saturating_sub(slack) <= second && second <= self.last.saturating_add(slack)
     }
+}
+
+/// The second of its hour that a time is in.
+const fn second_of(time: u64) -> u32 {
+    (time % HOUR / SECOND) as u32
 }
 
 #[cfg(test)]

@@ -183,3 +183,13 @@ async fn a_late_span_makes_a_counted_trace_the_slowest_of_its_service() {
         assert!(answer["traces"][0]["durationMs"].as_u64() > Some(8 * 3_600_000), "{answer}");
     }
 }
+
+#[tokio::test]
+async fn a_trace_that_resumes_within_its_hour_is_ranked_whole() {
+    let pair = Pair::with(vec![at(5, 105, "job", span(1, 0, PRODUCER, vec![]))]).await;
+    pair.add_block(vec![at(55, 105, "worker", span(2, 1, CONSUMER, vec![]))]).await;
+    pair.count_calls(NOW).await;
+
+    let (answer, _) = pair.same_answer(&slowest("{ resource.service.name = \"job\" }", 1)).await;
+    assert!(answer["traces"][0]["durationMs"].as_u64() > Some(50 * 60_000), "{answer}");
+}
