@@ -30,6 +30,10 @@ pub const FAR_TRACES: &str = "the answer may be partial: so many traces lack the
     beyond the time range; use a shorter range, or set VIVACE_QUERY_FRONTEND_TRACE_SLACK_WITHOUT_ROOT=0s if roots \
     are never sent";
 
+/// What an answer says of [`Warnings::unjoined_trace`].
+pub const UNJOINED_TRACE: &str = "one or more traces are too large to join all their spans, so their calls, errors and \
+    durations may be off; a service may be reusing a trace id";
+
 /// A sample of 1 in N has a chance of 5 % to miss all of this many times N traces.
 const MISSED_TRACES_MAX: f64 = 3.0;
 
@@ -102,6 +106,8 @@ pub struct Warnings {
     pub remote: Option<String>,
     /// Some traces without a root were not followed beyond the time range.
     pub far_traces: bool,
+    /// The fragments of a very large trace were not joined.
+    pub unjoined_trace: bool,
     /// A search for the newest traces has only looked back to this time, which is a whole second.
     pub searched_since: Option<UnixNanos>,
 }
@@ -120,6 +126,7 @@ impl Warnings {
         self.damaged.extend(other.damaged);
         self.remote = self.remote.take().or(other.remote);
         self.far_traces |= other.far_traces;
+        self.unjoined_trace |= other.unjoined_trace;
         self.searched_since = self.searched_since.max(other.searched_since);
     }
 
@@ -192,6 +199,9 @@ impl Warnings {
         }
         if self.far_traces {
             reasons.push(FAR_TRACES.to_owned());
+        }
+        if self.unjoined_trace {
+            reasons.push(UNJOINED_TRACE.to_owned());
         }
 
         if reasons.is_empty() { None } else { Some(reasons.join("; ")) }

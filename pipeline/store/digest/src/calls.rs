@@ -14,12 +14,15 @@
 //! - the blocks that they were counted from are live, or were merged without loss (`staleness`),
 //! - no other span started in the hour or within minutes of it (`hour`, `start_times`), and
 //! - none of its open traces has got another span (`open`).
+//!
+//! An hour says if it [is partial](Hour::is_partial): it may lack far parents, or has a trace too large to assemble.
 
 mod count;
 mod day;
 mod durations;
 mod error;
 mod errors;
+mod far_traces;
 mod fragments;
 mod hour;
 mod message_page;
@@ -28,6 +31,7 @@ mod staleness;
 mod start_times;
 mod table;
 mod tally;
+mod tenant_blocks;
 #[cfg(test)]
 mod tests;
 mod update;
@@ -35,9 +39,11 @@ mod update;
 pub use self::day::Day;
 pub use self::durations::{DurationCollector, tests_only_dimensions};
 pub use self::errors::ErrorCollector;
+pub use self::far_traces::LONG_TRACE;
 pub use self::hour::{FAR_SLACK, Hour, PERIOD, Page, SLACK};
 pub use self::open::{OpenTraces, TraceKey};
 pub use self::staleness::LosslessMerge;
 pub use self::start_times::{StartTimes, touched_ranges};
 pub use self::table::{DIMENSIONS, decode, dimensions_of, page_for};
+pub use self::tenant_blocks::FOLLOWED_ROW_GROUPS_MAX;
 pub use self::update::Update;

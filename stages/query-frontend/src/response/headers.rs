@@ -3,7 +3,7 @@
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use vivace_proto::internal::JobCosts;
-use vivace_query::{Answer, Engine, FAR_TRACES, Trace, Warnings};
+use vivace_query::{Answer, Engine, FAR_TRACES, Trace, UNJOINED_TRACE, Warnings};
 
 /// Browsers and Grafana show it, and proxies keep it.
 const SERVER_TIMING: HeaderName = HeaderName::from_static("server-timing");
@@ -25,7 +25,9 @@ const HEADER_BYTES_MAX: usize = 4 << 10;
 
 /// The costs of an answer, and the spans that it lacks.
 pub(crate) fn describe<T>(answer: &Answer<T>) -> HeaderMap {
-    let Warnings { damaged, remote, far_traces, .. } = &answer.warnings;
+    let Warnings { damaged, remote, far_traces, unjoined_trace, .. } = &answer.warnings;
+    let warning = far_traces.then_some(FAR_TRACES).or(unjoined_trace.then_some(UNJOINED_TRACE));
+
     let mut bytes = 0;
     let paths = damaged.iter().map(|file| file.path.as_str()).take_while(|path| {
         bytes += path.len() + 1;
@@ -35,7 +37,7 @@ pub(crate) fn describe<T>(answer: &Answer<T>) -> HeaderMap {
         (SERVER_TIMING, server_timing(answer.totals.costs)),
         (DAMAGED_BLOCKS, printable(&Vec::from_iter(paths).join(","))),
         (REMOTE_WARNING, remote.as_deref().and_then(printable)),
-        (WARNING, far_traces.then_some(FAR_TRACES).and_then(printable)),
+        (WARNING, warning.and_then(printable)),
         (TRUNCATED, answer.warnings.is_cut().then(|| HeaderValue::from_static("true"))),
     ];
     headers.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()

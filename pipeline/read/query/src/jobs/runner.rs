@@ -467,6 +467,7 @@ impl<'a> JobRunner<'a> {
         self.shards[shard].run.renumber(&mut outcome.results);
         self.shards[shard].totals.count(&metrics, &work);
         self.warnings.far_traces |= metrics.far_traces_skipped;
+        self.warnings.unjoined_trace |= metrics.has_unjoined_trace;
 
         if let Some(follow_up) = outcome.follow_up {
             if let FollowUp::Split(subjobs) = &follow_up {

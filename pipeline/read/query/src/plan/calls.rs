@@ -4,20 +4,23 @@
 //! Does not own: when an hour is valid (vivace-digest). The querier reports all other times as gaps, which are scanned.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use vivace_api::plan::AccessPath;
 use vivace_digest::SectionKind;
 use vivace_digest::calls::{
-    DIMENSIONS, Day, FAR_SLACK, Hour, PERIOD, Page, SLACK, dimensions_of, page_for, tests_only_dimensions,
+    DIMENSIONS, Day, FAR_SLACK, FOLLOWED_ROW_GROUPS_MAX, Hour, PERIOD, Page, SLACK, dimensions_of, page_for,
+    tests_only_dimensions,
 };
+use vivace_ledger::BlockMeta;
 use vivace_model::scan::{TimeRange, widened};
 use vivace_model::time_units::{HOUR, MINUTE};
 use vivace_model::{TenantId, UnixNanos};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{
-    Calls, CallsDay, CallsPage, DigestSection, DurationBounds, OriginFilter, Search, SeriesKind, TracesKind,
-    UncountedBlock,
+    Calls, CallsDay, CallsPage, DigestSection, DurationBounds, OriginFilter, OutOfRangeBlocks, Search,
+    SeriesKind, TracesKind, UncountedBlock,
 };
 use vivace_traceql::CompiledQuery;
 use vivace_traceql::ast::Query;
@@ -25,7 +28,7 @@ use vivace_traceql::ast::Query;
 use super::estimate::spans_during;
 use super::planner::{Counted, Planner, SearchQuery};
 use super::reason::Reason;
-use super::references::{block_ref, recent_source};
+use super::references::{block_ref, out_of_range_blocks, recent_source};
 use super::rollups::require_dimensions;
 use super::scope::Window;
 use super::work::{CallsRead, Plan, TracePart, TraceScan, Work};
@@ -98,6 +101,11 @@ impl SearchQuery {
         Ok(Counted::Calls(page))
     }
 
+    /// Whether its scans join spans as the hourly count does.
+    pub(crate) const fn limits_joins(&self) -> bool {
+        matches!(series_kind(&self.search), Some(SeriesKind { limits_joins: true, .. }))
+    }
+
     /// Makes scans join spans as the hourly count does.
     const fn limit_joins(&mut self) {
         if let Some(Kind::Series(kind)) = &mut self.search.kind {
@@ -128,8 +136,12 @@ impl Planner<'_> {
             return Err(Reason::ShortRange);
         }
 
+        // A partial hour makes the answer warn. That is not worth it where one job could scan the whole range.
+        let accepts_partial = spans > self.config.job_rows_max as f64;
         let is_usable = |hour: &Hour| {
-            self.page_of(hour, counted).is_some() && hour.sources.iter().all(|id| self.partition.is_live(*id))
+            self.page_of(hour, counted).is_some()
+                && (accepts_partial || !hour.is_partial())
+                && hour.sources.iter().all(|id| self.partition.is_live(*id))
         };
 
         let mut days = BTreeMap::new();
@@ -224,6 +236,8 @@ impl Planner<'_> {
             open_end: open_bytes.end,
             dimensions: dimensions_of(page) as u32,
             counted_end: time.end.0,
+            may_lack_parents: hour.may_lack_parents(),
+            has_oversized_trace: hour.has_oversized_trace,
         })
     }
 
@@ -288,6 +302,16 @@ impl Planner<'_> {
             out_of_range: Vec::new(),
             part: TracePart::Slowest { time, duration_max },
         })
+    }
+
+    /// How a scan of full traces looks for them in other blocks. Where the hourly count may answer instead, the scan
+    /// gives up the same endless traces, so that none makes it read all blocks.
+    pub(super) fn far_blocks(&self, scan: &TraceScan, blocks: &[Arc<BlockMeta>]) -> OutOfRangeBlocks {
+        let is_beside_count = self.query.limits_joins() || matches!(scan.part, TracePart::Slowest { .. });
+        OutOfRangeBlocks {
+            row_groups_max: is_beside_count.then_some(FOLLOWED_ROW_GROUPS_MAX as u32),
+            ..out_of_range_blocks(self.partition, blocks, self.rule)
+        }
     }
 
     /// Lets the bounds of durations replace a scan of all traces that an index has not narrowed.

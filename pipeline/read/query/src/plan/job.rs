@@ -62,7 +62,7 @@ impl Planner<'_> {
                 Task::FullTraces(FullTraceScan {
                     sources: self.with_recent(whole_blocks(&scan.blocks)),
                     near: self.near(work),
-                    out_of_range: Some(out_of_range_blocks(self.partition, other_blocks, self.rule)),
+                    out_of_range: Some(self.far_blocks(scan, other_blocks)),
                     seeds: self.seeds(scan),
                     // Subjobs would have all traces of the blocks.
                     may_split: self.may_split && !is_for_a_time,

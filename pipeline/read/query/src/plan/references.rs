@@ -51,6 +51,7 @@ pub(super) fn out_of_range_blocks(
         long: nanos(rule.long),
         slack_without_root: nanos(rule.slack_without_root),
         arriving_since: rule.arriving_since.0,
+        row_groups_max: None,
     }
 }
 

@@ -1,6 +1,7 @@
 //! Counts the spans that started in a time: reads its traces, and assembles those that are in several row groups.
 //! Does not own: what is counted of them (`tally`).
-//! Guarantee: a trace is assembled as a search assembles it, so each span counts once.
+//! Guarantee: a trace is assembled as a search assembles it, so each span counts once. An oversized trace is not,
+//! and its hours say so.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,17 +13,16 @@ use vivace_model::scan::{TimeRange, TraceRuns, widened};
 use vivace_model::schema::START_TIME;
 use vivace_model::time_units::HOUR;
 use vivace_model::{BlockId, UnixNanos};
-use vivace_spans::{ASSEMBLE_COLUMNS, assemble, numbers};
+use vivace_spans::numbers;
 
 use super::day::HourWithPages;
 use super::error::CountError;
-use super::fragments::{FoundRowGroup, Fragments, GroupTraces, TenantBlocks};
+use super::far_traces::FarTraces;
+use super::fragments::{FoundRowGroup, Fragments, GroupTraces};
 use super::hour::{FAR_SLACK, LogPosition, MARGIN};
 use super::tally::Tally;
+use super::tenant_blocks::TenantBlocks;
 use super::{errors, table};
-
-/// About the memory of a row that is assembled.
-const ROW_BYTES: usize = 512;
 
 /// Counts a time of whole periods, and returns its hours. If it begins within an hour, `earlier` has the start of that
 /// hour. It fails if that takes more than about `bytes_max` of memory.
@@ -33,24 +33,39 @@ pub(super) async fn count(
     bytes_max: usize,
     now: UnixNanos,
 ) -> Result<Vec<HourWithPages>, CountError> {
-    // A quarter of the memory is for trace ids, a quarter for rows, and half for the counts.
-    let fragments = Fragments::find(blocks, &time, bytes_max / 4).await?;
-    let tally = vivace_compute::run(move || Tally::new(time, earlier, bytes_max / 2)).await;
-    let mut counter =
-        Counter { fragments, tally, assembled_from: BTreeSet::new(), row_bytes_max: bytes_max / 4 };
+    // A quarter of the memory is for trace ids, and a quarter for rows. The rest is for the pages of indexes at first,
+    // and then for the counts.
+    let near_fragments = Fragments::find_near(blocks, &time, bytes_max / 4).await?;
+    let (chunks, mut fragments) = with_chunks(near_fragments).await;
+
+    let may_sample = now < time.end.after(FAR_SLACK);
+    let far_traces = FarTraces::find(&fragments, chunks).await?;
+    let follows_all = far_traces.follow(&mut fragments, blocks, may_sample).await?;
+    let (chunks, fragments) = with_chunks(fragments).await;
+
+    let oversized_traces = fragments.oversized_traces.clone();
+    let tally = vivace_compute::run(move || Tally::new(time, earlier, oversized_traces, bytes_max / 2)).await;
+    let mut counter = Counter { fragments, tally, assembled_from: BTreeSet::new() };
 
     for group in 0..counter.fragments.groups.len() {
         counter = counter.add_unsplit_traces(group).await?;
     }
-
-    let (chunks, mut counter) =
-        vivace_compute::run(move || (counter.chunks_of_split_traces(), counter)).await;
-    for ids in chunks? {
+    for ids in chunks {
         counter = counter.add_split_traces(ids).await?;
     }
 
     let counted_until = blocks.live.iter().map(|block| LogPosition::end_of(block)).max().unwrap_or_default();
-    vivace_compute::run(move || counter.finish(counted_until, now)).await
+    let mut hours = vivace_compute::run(move || counter.finish(counted_until)).await?;
+    if !follows_all {
+        for entry in &mut hours {
+            entry.hour.plan_recount(now);
+        }
+    }
+    Ok(hours)
+}
+
+async fn with_chunks(mut fragments: Fragments) -> (Vec<Vec<[u8; 16]>>, Fragments) {
+    vivace_compute::run(move || (fragments.chunks_of_split_traces(), fragments)).await
 }
 
 /// The state of [`count`]. Its async methods take it by value, because it moves to a compute thread and back.
@@ -59,11 +74,10 @@ struct Counter {
     tally: Tally,
     /// Pairs of an hour and a block with a fragment of one of the hour's assembled traces.
     assembled_from: BTreeSet<(u64, BlockId)>,
-    row_bytes_max: usize,
 }
 
 impl Counter {
-    /// Counts the traces that lie in this row group alone. They need not be assembled.
+    /// Counts the traces that lie in this row group alone, and its fragments of oversized ones.
     async fn add_unsplit_traces(mut self, group: usize) -> Result<Self, CountError> {
         let FoundRowGroup { scan, number, traces, .. } = &self.fragments.groups[group];
         let GroupTraces::All(runs) = traces else { return Ok(self) };
@@ -91,55 +105,13 @@ impl Counter {
         vivace_compute::run(move || counter.tally.add_errors(&batch, &failed_traces).map(|()| counter)).await
     }
 
-    /// The split traces, in chunks whose rows fit into memory.
-    fn chunks_of_split_traces(&self) -> Result<Vec<Vec<[u8; 16]>>, CountError> {
-        let ids = self.fragments.split_traces();
-
-        let mut sizes = vec![0; ids.len()];
-        for group in &self.fragments.groups {
-            for fragment in group.traces.fragments_of(&ids) {
-                sizes[fragment.id_index] += fragment.rows.len() * ROW_BYTES;
-            }
-        }
-
-        let mut chunks = Vec::new();
-        let mut bytes_left_in_chunk = 0;
-        for (id, bytes) in ids.into_iter().zip(sizes) {
-            if bytes > self.row_bytes_max {
-                return Err(CountError::TooLarge(self.row_bytes_max));
-            }
-
-            if bytes > bytes_left_in_chunk {
-                chunks.push(Vec::new());
-                bytes_left_in_chunk = self.row_bytes_max;
-            }
-            chunks.last_mut().expect("the first trace begins a chunk").push(id);
-            bytes_left_in_chunk -= bytes;
-        }
-        Ok(chunks)
-    }
-
     /// Reads the fragments of these traces, assembles them, and counts them.
     async fn add_split_traces(mut self, ids: Vec<[u8; 16]>) -> Result<Self, CountError> {
         let mut projection = table::columns();
         projection.merge(&errors::COLUMNS);
-        projection.fixed.extend(ASSEMBLE_COLUMNS);
-
-        let mut batches = Vec::new();
-        for group in &self.fragments.groups {
-            let rows = merge_ranges(group.traces.fragments_of(&ids).map(|fragment| fragment.rows));
-            if rows.is_empty() {
-                continue;
-            }
-            let batch = group.scan.columns(group.number, &projection, Some(&rows)).await?;
-            let all_rows = 0..batch.num_rows();
-            batches.push((batch, all_rows));
-        }
+        let (assembled, runs) = self.fragments.assemble(&ids, projection).await?;
 
         vivace_compute::run(move || {
-            let inputs: Vec<_> =
-                batches.iter().map(|(batch, rows)| (batch, std::slice::from_ref(rows))).collect();
-            let (assembled, runs) = assemble(&inputs)?;
             self.record_sources(&assembled, &runs)?;
 
             let all_traces: Vec<usize> = (0..runs.len()).collect();
@@ -168,8 +140,8 @@ impl Counter {
     }
 
     /// Encodes the pages of each hour, and records what they were counted from.
-    fn finish(self, counted_until: LogPosition, now: UnixNanos) -> Result<Vec<HourWithPages>, CountError> {
-        let mut hours = self.tally.finish(now.after(FAR_SLACK))?;
+    fn finish(self, counted_until: LogPosition) -> Result<Vec<HourWithPages>, CountError> {
+        let mut hours = self.tally.finish()?;
 
         for HourWithPages { hour, .. } in &mut hours {
             hour.counted_until = counted_until;

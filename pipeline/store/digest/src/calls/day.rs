@@ -71,6 +71,8 @@ struct HourHeader {
     count_at: Option<u64>,
     #[prost(uint64, optional, tag = "9")]
     recount_at: Option<u64>,
+    #[prost(bool, tag = "10")]
+    has_oversized_trace: bool,
 }
 
 impl Day {
@@ -188,6 +190,7 @@ impl HourHeader {
             invalidations: hour.invalidations,
             count_at: hour.count_at.map(|time| time.0),
             recount_at: hour.recount_at.map(|time| time.0),
+            has_oversized_trace: hour.has_oversized_trace,
         }
     }
 
@@ -209,6 +212,7 @@ impl HourHeader {
             minutes: self.minutes,
             count_at: self.count_at.map(UnixNanos),
             recount_at: self.recount_at.map(UnixNanos),
+            has_oversized_trace: self.has_oversized_trace,
             invalidations: self.invalidations,
         })
     }

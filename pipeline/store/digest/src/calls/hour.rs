@@ -61,9 +61,11 @@ pub struct Hour {
     pub(super) counted_until: LogPosition,
     /// If the hour is pending: the time from which it should be counted.
     pub(super) count_at: Option<UnixNanos>,
-    /// If it keeps only a sample of its open traces: the time from which it is counted once more, because the others
-    /// may have continued unnoticed. It stays valid meanwhile.
+    /// If it may lack far parents: the time from which it is counted once more. It stays valid meanwhile. Either they
+    /// were not looked for, or spans have arrived while it kept only a sample of its open traces.
     pub(super) recount_at: Option<UnixNanos>,
+    /// Whether one of its traces was too large to be assembled, so that each fragment was counted by itself.
+    pub has_oversized_trace: bool,
     /// How often it has become stale, or its count has failed.
     pub(super) invalidations: u32,
 }
@@ -90,6 +92,24 @@ impl Hour {
 
     pub(super) const fn is_counted(&self) -> bool {
         self.count_at.is_none()
+    }
+
+    /// Whether some of its spans may have a parent within [`FAR_SLACK`] that it does not know of.
+    #[must_use]
+    pub const fn may_lack_parents(&self) -> bool {
+        self.recount_at.is_some()
+    }
+
+    /// Whether a scan may join more of its spans.
+    #[must_use]
+    pub const fn is_partial(&self) -> bool {
+        self.may_lack_parents() || self.has_oversized_trace
+    }
+
+    /// Notes that it may lack far parents. It is counted again when all of them are in blocks, and not within a day.
+    pub(super) fn plan_recount(&mut self, now: UnixNanos) {
+        let end = time_of_hours(&(self.number..self.number + 1)).end;
+        self.recount_at.get_or_insert(now.max(end.after(SLACK)).after(FAR_SLACK));
     }
 
     /// The time that is counted.
@@ -123,11 +143,6 @@ impl Hour {
         ranges.into_iter().flatten().filter(move |range| {
             self.is_counted() && block.overlaps(&time_of_range(range)) && !self.sources.contains(&block.id)
         })
-    }
-
-    /// Whether a block may have spans of the hour's open traces that arrived after it was counted.
-    pub(super) fn may_continue_in(&self, block: &BlockMeta) -> bool {
-        self.was_counted_before(block) && block.overlaps(&widened(&self.time(), FAR_SLACK))
     }
 
     /// Whether the block has records that were in no block when the hour was counted.

@@ -47,6 +47,12 @@ impl OpenTraces {
         Self { entries }
     }
 
+    /// Whether a page of this size may lack some open traces.
+    #[must_use]
+    pub const fn is_sample(page_bytes: u64) -> bool {
+        page_bytes >= (KEPT_MAX * size_of::<TraceKey>()) as u64
+    }
+
     /// The hours in which a trace is open.
     pub fn hours_of(&self, trace: TraceKey) -> impl Iterator<Item = u64> {
         let first = self.entries.partition_point(|(key, _)| *key < trace);
@@ -77,22 +83,19 @@ impl OpenTraces {
 #[derive(Debug, Default)]
 pub(super) struct OpenTracesBuilder {
     keys: BTreeSet<TraceKey>,
-    /// Whether some traces were left out.
-    pub(super) is_sample: bool,
 }
 
 impl OpenTracesBuilder {
     /// Goes on with the traces of a page.
-    pub(super) fn resume(page: &[u8], is_sample: bool) -> Self {
+    pub(super) fn resume(page: &[u8]) -> Self {
         let (keys, _) = page.as_chunks();
-        Self { keys: keys.iter().map(|key| TraceKey(u64::from_be_bytes(*key))).collect(), is_sample }
+        Self { keys: keys.iter().map(|key| TraceKey(u64::from_be_bytes(*key))).collect() }
     }
 
     pub(super) fn add(&mut self, id: &[u8; 16]) {
         self.keys.insert(TraceKey::of(id));
         if self.keys.len() > KEPT_MAX {
             self.keys.pop_last();
-            self.is_sample = true;
         }
     }
 

@@ -27,23 +27,30 @@ pub struct LosslessMerge {
 pub(super) struct Check<'a> {
     reader: &'a BlockReader,
     open_traces: OpenTraces,
-    /// The numbers of the stale hours so far.
-    stale: BTreeSet<u64>,
+    findings: Findings,
+}
+
+/// The numbers of some hours.
+#[derive(Debug, Default)]
+pub(super) struct Findings {
+    pub(super) stale: BTreeSet<u64>,
+    /// Those with open traces that a new span may belong to, judging by its start.
+    pub(super) within_reach: BTreeSet<u64>,
 }
 
 impl<'a> Check<'a> {
-    pub(super) const fn new(reader: &'a BlockReader, open_traces: OpenTraces) -> Self {
-        Self { reader, open_traces, stale: BTreeSet::new() }
+    pub(super) fn new(reader: &'a BlockReader, open_traces: OpenTraces) -> Self {
+        Self { reader, open_traces, findings: Findings::default() }
     }
 
-    /// Replaces the sources of the day's hours by the outputs of these merges, the earliest first. Returns the hours
-    /// that have lost a source nevertheless, or that a span of another block has made stale.
+    /// Replaces the sources of the day's hours by the outputs of these merges, the earliest first. An hour is stale
+    /// if it has lost a source nevertheless, or if a span of another block changes it.
     pub(super) async fn run(
         mut self,
         day: &mut Day,
         live_blocks: &[Arc<BlockMeta>],
         merges: &[LosslessMerge],
-    ) -> Result<BTreeSet<u64>, BlockError> {
+    ) -> Result<Findings, BlockError> {
         let live: BTreeSet<BlockId> = live_blocks.iter().map(|block| block.id).collect();
 
         for merge in merges {
@@ -54,12 +61,12 @@ impl<'a> Check<'a> {
         }
 
         let with_lost_source = day.hours.iter().filter(|hour| !hour.sources.is_subset(&live));
-        self.stale.extend(with_lost_source.map(|hour| hour.number));
+        self.findings.stale.extend(with_lost_source.map(|hour| hour.number));
 
         for block in live_blocks {
             self.check(block, day.invalidation_ranges_in(block).collect()).await?;
         }
-        Ok(self.stale)
+        Ok(self.findings)
     }
 
     /// A source is never checked. So before the output of a merge becomes one, its other inputs are.
@@ -89,7 +96,7 @@ impl<'a> Check<'a> {
         block: &BlockMeta,
         mut ranges: Vec<InvalidationRange>,
     ) -> Result<(), BlockError> {
-        ranges.retain(|range| !self.stale.contains(&range.hour));
+        ranges.retain(|range| !self.findings.stale.contains(&range.hour));
         if ranges.is_empty() {
             return Ok(());
         }
@@ -103,17 +110,20 @@ impl<'a> Check<'a> {
                 ranges
             }
         };
-        self.stale.extend(violated.iter().map(|range| range.hour));
+        self.findings.stale.extend(violated.iter().map(|range| range.hour));
         Ok(())
     }
 
     async fn violated_ranges(
-        &self,
+        &mut self,
         block: &BlockMeta,
         ranges: Vec<InvalidationRange>,
     ) -> Result<Vec<InvalidationRange>, BlockError> {
         let scan = self.reader.open(&block.path(), block.bytes).await?;
         let mut violated = touched_ranges(&scan, ranges).await?;
+        self.findings
+            .within_reach
+            .extend(violated.iter().filter(|range| range.open_only).map(|range| range.hour));
 
         // A range that is `open_only` is violated only if the block also has one of the hour's open traces.
         if violated.iter().any(|range| range.open_only) {
@@ -165,9 +175,9 @@ mod tests {
         let mut day = Day { hours: vec![hour], ..Day::default() };
         let reader = BlockReader::new(Arc::new(InMemory::new()), ReaderConfig::default(), Default::default());
 
-        let stale =
+        let findings =
             Check::new(&reader, OpenTraces::new([])).run(&mut day, &[block(5)], merges).await.unwrap();
-        stale.is_empty()
+        findings.stale.is_empty()
     }
 
     #[tokio::test]

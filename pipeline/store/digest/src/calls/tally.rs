@@ -2,16 +2,16 @@
 //! Owns: which traces are open, and what is given up when the counts outgrow their memory.
 //! Does not own: the contents of pages (`table`, `errors`, `durations`).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::{Int32Type, Int64Type, TimestampNanosecondType};
 use bytes::Bytes;
+use vivace_model::nanos;
 use vivace_model::scan::{TimeRange, TraceRuns};
 use vivace_model::schema::{DURATION_NANOS, NESTED_SET_PARENT, START_TIME, STATUS_CODE};
 use vivace_model::time_units::{HOUR, MINUTE};
-use vivace_model::{UnixNanos, nanos};
 use vivace_spans::numbers;
 use vivace_traceql::ast::Status;
 use vivace_traceql::joins::CLOSE_SLACK;
@@ -20,7 +20,7 @@ use super::day::HourWithPages;
 use super::durations::{BatchDurations, Durations};
 use super::error::CountError;
 use super::errors::{self, Errors};
-use super::fragments::{LONG_TRACE, MISSING_PARENT};
+use super::far_traces::{LONG_TRACE, MISSING_PARENT};
 use super::hour::{Hour, PAGES_PER_HOUR, Page};
 use super::open::OpenTracesBuilder;
 use super::table::{self, Table};
@@ -32,6 +32,8 @@ pub(super) struct Tally {
     time: Range<u64>,
     /// By the number of the hour since 1970.
     hours: BTreeMap<u64, HourTally>,
+    /// These come in fragments.
+    oversized_traces: BTreeSet<[u8; 16]>,
     bytes_max: usize,
 }
 
@@ -57,7 +59,12 @@ struct TraceColumns<'a> {
 
 impl Tally {
     /// If the time begins within an hour, `earlier` has the counts of that hour so far.
-    pub(super) fn new(time: TimeRange, earlier: Option<HourWithPages>, bytes_max: usize) -> Self {
+    pub(super) fn new(
+        time: TimeRange,
+        earlier: Option<HourWithPages>,
+        oversized_traces: BTreeSet<[u8; 16]>,
+        bytes_max: usize,
+    ) -> Self {
         let time = time.start.0..time.end.0;
         let numbers = time.start / HOUR..time.end.div_ceil(HOUR);
 
@@ -65,7 +72,7 @@ impl Tally {
         if let Some(earlier) = earlier {
             hours.insert(earlier.hour.number, HourTally::resume(earlier));
         }
-        Self { time, hours, bytes_max }
+        Self { time, hours, oversized_traces, bytes_max }
     }
 
     /// Counts these full traces, except for their errors. Returns those that have a failed span.
@@ -91,10 +98,17 @@ impl Tally {
                     continue;
                 }
 
-                of_hour.push(trace);
                 if columns.has_failed(runs.rows_of(trace)) {
                     failed_traces.push(trace);
                 }
+
+                // Such a trace goes on all the time. It would keep each hour stale, and make each one the slowest.
+                if self.oversized_traces.contains(&runs.ids()[trace]) {
+                    hour.hour.has_oversized_trace = true;
+                    continue;
+                }
+
+                of_hour.push(trace);
                 if columns.is_open(runs.rows_of(trace), &time) {
                     hour.open_traces.add(&runs.ids()[trace]);
                 }
@@ -156,14 +170,13 @@ impl Tally {
         self.hours.values().map(HourTally::bytes).sum()
     }
 
-    /// The hours with their pages. One that keeps only a sample of its open traces is counted again at `recount_at`.
-    pub(super) fn finish(self, recount_at: UnixNanos) -> Result<Vec<HourWithPages>, CountError> {
+    /// The hours with their pages.
+    pub(super) fn finish(self) -> Result<Vec<HourWithPages>, CountError> {
         let mut hours = Vec::new();
         for (number, tally) in self.hours {
             let HourTally { mut hour, table, errors, durations, open_traces } = tally;
             let counted_nanos = (self.time.end - number * HOUR).min(HOUR);
             hour.minutes = (counted_nanos / MINUTE) as u32;
-            hour.recount_at = open_traces.is_sample.then_some(recount_at);
 
             let mut pages: [Bytes; PAGES_PER_HOUR] = Default::default();
             for (page, bytes) in table.encode(counted_nanos == HOUR)? {
@@ -201,10 +214,7 @@ impl HourTally {
             table: Table::resume(|page| earlier.page(page).clone()),
             errors: Errors::decode(earlier.page(Page::Errors)),
             durations: Durations::decode(earlier.page(Page::Durations)),
-            open_traces: OpenTracesBuilder::resume(
-                earlier.page(Page::Open),
-                earlier.hour.recount_at.is_some(),
-            ),
+            open_traces: OpenTracesBuilder::resume(earlier.page(Page::Open)),
             hour: earlier.hour,
         }
     }

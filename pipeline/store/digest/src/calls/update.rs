@@ -23,10 +23,10 @@ use vivace_model::{BlockId, UnixNanos, causes};
 use super::count::count;
 use super::day::{Day, HOURS_PER_DAY, HourWithPages};
 use super::error::CountError;
-use super::fragments::TenantBlocks;
 use super::hour::{Hour, MARGIN, PERIOD, Page, time_of_hours};
 use super::open::OpenTraces;
-use super::staleness::{Check, LosslessMerge};
+use super::staleness::{Check, Findings, LosslessMerge};
+use super::tenant_blocks::TenantBlocks;
 use crate::rollups::hours_with_spans;
 use crate::{Catalog, DigestError, DigestFolder, DigestId, DigestMeta, SectionKind, SectionReader};
 
@@ -185,13 +185,19 @@ impl<'a> Update<'a> {
         let mut hours = self.read_old_hours(folder, reader).await?;
         let open_traces =
             OpenTraces::new(hours.iter().map(|entry| (entry.hour.number, entry.page(Page::Open).clone())));
-        let stale = Check::new(reader, open_traces).run(&mut self.day, self.blocks, merges).await?;
+        let Findings { stale, within_reach } =
+            Check::new(reader, open_traces).run(&mut self.day, self.blocks, merges).await?;
 
         for (entry, checked) in hours.iter_mut().zip(&self.day.hours) {
             if stale.contains(&checked.number) {
                 *entry = self.invalidated(checked);
             } else if entry.hour.is_counted() {
                 entry.hour.sources.clone_from(&checked.sources);
+
+                let is_sample = OpenTraces::is_sample(entry.page(Page::Open).len() as u64);
+                if is_sample && within_reach.contains(&checked.number) {
+                    entry.hour.plan_recount(self.now);
+                }
             }
         }
 
@@ -288,10 +294,6 @@ impl<'a> Update<'a> {
 
         for (old, mut new) in hours.iter_mut().zip(counted) {
             new.hour.invalidations = old.hour.invalidations;
-            // An hour with too many open traces is recounted only once. If it was still valid, this was that recount.
-            if old.hour.is_counted() && old.hour.time().end >= new.hour.time().end {
-                new.hour.recount_at = None;
-            }
             *old = new;
         }
         Ok(failure)
@@ -337,8 +339,8 @@ impl<'a> Update<'a> {
         numbers.filter(|number| self.day.hours.iter().all(|hour| hour.number != *number))
     }
 
-    /// The part of an hour that should be counted now: all that is due of a pending hour, or of one that keeps a sample
-    /// of its open traces; or the rest of a counted one.
+    /// The part of an hour that should be counted now: all that is due of a pending hour, all of one whose recount has
+    /// come, or the rest of a counted one.
     fn time_to_count(&self, hour: &Hour) -> Option<TimeRange> {
         let whole = time_of_hours(&(hour.number..hour.number + 1));
         let due_end = UnixNanos(self.due.end).min(whole.end);
@@ -350,11 +352,8 @@ impl<'a> Update<'a> {
             return has_come(count_at).then_some(whole.start..end);
         }
 
-        // Without new blocks, a recount would give the same result.
         let counted = hour.time();
-        if hour.recount_at.is_some_and(has_come)
-            && self.blocks.iter().any(|block| hour.may_continue_in(block))
-        {
+        if hour.recount_at.is_some_and(has_come) {
             return Some(counted);
         }
 

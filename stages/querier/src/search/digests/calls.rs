@@ -103,7 +103,12 @@ impl Search<'_> {
             }
         }
 
-        for day in &calls.days {
+        for day in &mut calls.days {
+            // A sample of open traces cannot show that none has gone on.
+            for page in day.pages.iter_mut().filter(|page| maybe_continued.contains(&page.hour)) {
+                page.may_lack_parents |= OpenTraces::is_sample(page.open_end.saturating_sub(page.open_start));
+            }
+
             let open =
                 open_trace_pages(day, |hour| maybe_continued.contains(&hour) && !stale.contains(&hour));
             if !open.pages.is_empty() {
@@ -196,6 +201,10 @@ impl Search<'_> {
             }
         }
 
+        for page in days.iter().flat_map(|day| &day.pages) {
+            metrics.far_traces_skipped |= page.may_lack_parents;
+            metrics.has_unjoined_trace |= page.has_oversized_trace;
+        }
         compute(self.plan.budget(), move || Ok(sum.finish())).await
     }
 

@@ -121,7 +121,10 @@ impl OutOfRangeUnits<'_> {
     /// The units that may have more spans of the traces, of blocks with spans in the range; none: of all.
     async fn units(&self, ids: &[u128], range: Option<TimeRange>) -> Result<Vec<IndexedUnit>, JobError> {
         let ids: TraceIds = ids.iter().map(|id| id.to_be_bytes()).collect();
-        let may_have = may_contain(&self.outside, &ids, self.evaluation.concurrent).await?;
+        let in_other_blocks = self.blocks.units(&ids, range).await?;
+
+        let followed = self.blocks.followed(&ids);
+        let may_have = may_contain(&self.outside, &followed, self.evaluation.concurrent).await?;
 
         let mut units = Vec::new();
         for (unit, may_have) in self.outside.iter().zip(may_have) {
@@ -129,7 +132,7 @@ impl OutOfRangeUnits<'_> {
                 units.push(unit.clone());
             }
         }
-        units.extend(self.blocks.units(&ids, range).await?);
+        units.extend(in_other_blocks);
 
         index(self.evaluation, units).await
     }

@@ -46,7 +46,9 @@ impl OutOfRangeBlocks {
             arriving_since: UnixNanos(out_of_range.arriving_since),
         };
         let block = |number: usize| out_of_range.blocks.get(number)?.block.as_ref();
-        let indexes = TraceIndexes::new(reader, memory, out_of_range.indexes, block);
+        let row_groups_max = out_of_range.row_groups_max.map_or(usize::MAX, |most| most as usize);
+        let indexes = TraceIndexes::new(reader, memory, out_of_range.indexes, block)
+            .with_row_groups_max(row_groups_max);
 
         Self {
             rule,
@@ -71,14 +73,28 @@ impl OutOfRangeBlocks {
         range: Option<TimeRange>,
     ) -> Result<Vec<ScanUnit>, JobError> {
         let mut blocks: Vec<BlockRef> = self.within(range).collect();
-        let indexed = self.indexes.row_groups(&blocks, ids).await?;
+        let mut indexed = self.indexes.row_groups(&blocks, ids).await?;
+
+        // Smaller indexes still name the row groups of an endless trace, so the lookup is repeated without it.
+        let followed = self.followed(ids);
+        if followed.is_empty() {
+            return Ok(Vec::new());
+        }
+        if followed.len() < ids.len() {
+            indexed = self.indexes.row_groups(&blocks, &followed).await?;
+        }
 
         // Blocks that need no read must not count towards those that are read concurrently.
         blocks.retain(|block| !indexed.get(&block.path).is_some_and(Vec::is_empty));
 
-        let opened = stream::iter(blocks).map(|block| self.open(block, ids, &indexed));
+        let opened = stream::iter(blocks).map(|block| self.open(block, &followed, &indexed));
         let opened: Vec<Option<Arc<Block>>> = opened.buffered(self.concurrent).boxed().try_collect().await?;
         Ok(opened.iter().flatten().flat_map(Block::units).collect())
+    }
+
+    /// Those of the traces that [`Self::units`] has not given up, because they are in too many row groups.
+    pub(crate) fn followed(&self, ids: &TraceIds) -> TraceIds {
+        self.indexes.retained(ids)
     }
 
     /// The blocks with spans in the range; none: all.
@@ -97,6 +113,7 @@ impl OutOfRangeBlocks {
     /// Adds what was read to the metrics.
     pub(crate) fn count(&self, metrics: &mut SearchJobMetrics) {
         metrics.far_traces_skipped |= self.skipped_traces.load(Ordering::Relaxed);
+        metrics.has_unjoined_trace |= self.indexes.has_left_out();
         self.indexes.count(&mut metrics.bytes_read, &mut metrics.costs);
         self.filters.count(metrics);
         for block in &*self.opened.lock() {

@@ -2,16 +2,17 @@
 //! Owns: choosing between an index and the Bloom filters of its blocks, and counting what is read.
 //! Guarantee: a digest that cannot be read fails no job; its blocks are left to their filters.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use futures::{StreamExt, TryStreamExt, stream};
+use parking_lot::Mutex;
 use vivace_block::BlockReader;
 use vivace_digest::{SectionKind, SectionReader, hash_index, trace_ids};
 use vivace_memory::{Governor, MemoryExhausted};
 use vivace_proto::internal::{BlockRef, JobCosts, TraceIdIndex};
 
-use super::trace_filters::path_of;
+use super::trace_filters::{TraceIds, path_of};
 use crate::costs;
 use crate::job_memory::reserve_small_read;
 
@@ -36,6 +37,9 @@ pub(crate) struct TraceIndexes {
     sections: Vec<SectionReader>,
     /// By the path of a block.
     entries: HashMap<String, IndexEntry>,
+    /// A trace in more row groups of one index is left out there.
+    row_groups_max: usize,
+    left_out: Mutex<BTreeSet<[u8; 16]>>,
 }
 
 /// Where the indexes have a block.
@@ -70,7 +74,33 @@ impl TraceIndexes {
             sections.push(section);
         }
 
-        Self { reader: Arc::clone(reader), memory: Arc::clone(memory), sections, entries }
+        Self {
+            reader: Arc::clone(reader),
+            memory: Arc::clone(memory),
+            sections,
+            entries,
+            row_groups_max: usize::MAX,
+            left_out: Mutex::default(),
+        }
+    }
+
+    /// Leaves out the traces that are in more row groups of one index.
+    pub(super) fn with_row_groups_max(self, row_groups_max: usize) -> Self {
+        Self { row_groups_max, ..self }
+    }
+
+    /// Whether it has left out a trace.
+    pub(super) fn has_left_out(&self) -> bool {
+        !self.left_out.lock().is_empty()
+    }
+
+    /// Those of the traces that it has not left out so far.
+    pub(super) fn retained(&self, ids: &TraceIds) -> TraceIds {
+        let left_out = self.left_out.lock();
+        if left_out.is_empty() {
+            return Arc::clone(ids);
+        }
+        ids.iter().filter(|id| !left_out.contains(*id)).copied().collect()
     }
 
     /// Looks the traces up in the indexes of these blocks.
@@ -109,18 +139,23 @@ impl TraceIndexes {
     ) -> Result<IndexedRowGroups, MemoryExhausted> {
         let id_count = ids.len() as u64;
         let index_cost = id_count.min(section.bytes().div_ceil(REQUEST_BYTES));
-        if self.filters_cost(blocks, id_count).await < index_cost {
+        // Filters cannot tell which trace is in too many row groups.
+        let is_limited = self.row_groups_max < usize::MAX && !blocks.is_empty();
+        if !is_limited && self.filters_cost(blocks, id_count).await < index_cost {
             return Ok(IndexedRowGroups::new());
         }
 
         let _pages = reserve_small_read(&self.memory, hash_index::find_bytes(section, ids.len())).await?;
-        let locations = match trace_ids::find(section, ids).await {
-            Ok(locations) => locations,
+        let found = trace_ids::find_within(section, ids, self.row_groups_max).await;
+        let trace_ids::Found { locations, left_out } = match found {
+            Ok(found) => found,
             Err(error) => {
                 section.report_fallback(&error);
                 return Ok(IndexedRowGroups::new());
             }
         };
+
+        self.left_out.lock().extend(left_out);
 
         let mut row_groups = IndexedRowGroups::new();
         for &(position, block) in blocks {

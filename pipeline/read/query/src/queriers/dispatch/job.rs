@@ -174,6 +174,7 @@ impl SearchJobAnswer {
         self.metrics.spans_inspected += metrics.spans_inspected;
         self.metrics.traces_inspected += metrics.traces_inspected;
         self.metrics.far_traces_skipped |= metrics.far_traces_skipped;
+        self.metrics.has_unjoined_trace |= metrics.has_unjoined_trace;
         self.metrics.processors = self.metrics.processors.max(metrics.processors);
         JobCosts::add(&mut self.metrics.costs, metrics.costs);
     }

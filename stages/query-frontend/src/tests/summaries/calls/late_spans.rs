@@ -1,5 +1,7 @@
 //! Spans that arrive after their hour was counted, or far from the rest of their trace.
 
+use vivace_query::{FAR_TRACES, UNJOINED_TRACE};
+
 use super::*;
 
 /// The root of trace 100, six hours before its child.
@@ -122,12 +124,27 @@ async fn an_hour_with_too_many_open_traces_is_counted_once_more() {
     let pair = Pair::with(others.chain(open_traces()).collect()).await;
     let next_day = NOW.after(FAR_SLACK);
     assert_eq!(pair.count_calls(next_day).await, 0, "nothing has arrived");
+
     pair.add_block(continuations()).await;
+    pair.count_calls(NOW).await;
     pair.count_calls(next_day).await;
     assert_continued(&pair).await;
-    pair.add_block(vec![at(800, 104, "web", span(1, 0, SERVER, vec![]))]).await;
-    pair.count_calls(next_day).await;
     assert_eq!(pair.count_calls(next_day.after(FAR_SLACK)).await, 0);
+}
+
+#[tokio::test]
+async fn an_hour_with_too_many_open_traces_warns_until_it_is_counted_again() {
+    for is_checked in [false, true] {
+        let others = (200..4400).map(|trace| at(70, trace, "log", span(2, 1, SERVER, vec![])));
+        let pair = Pair::with(others.chain(open_traces()).collect()).await;
+        pair.add_block(continuations()).await;
+        if is_checked {
+            pair.count_calls(NOW).await;
+        }
+
+        let map = pair.0[1].get(MAP).await;
+        assert!(map["message"].as_str().unwrap().contains(FAR_TRACES), "{map}");
+    }
 }
 
 #[tokio::test]
@@ -192,4 +209,29 @@ async fn a_trace_that_resumes_within_its_hour_is_ranked_whole() {
 
     let (answer, _) = pair.same_answer(&slowest("{ resource.service.name = \"job\" }", 1)).await;
     assert!(answer["traces"][0]["durationMs"].as_u64() > Some(50 * 60_000), "{answer}");
+}
+
+#[tokio::test]
+async fn a_leaked_trace_id_costs_no_scan_but_a_warning() {
+    let leaked = |minute: u64| {
+        let spans = (2..9000).map(|id| {
+            changed(at(minute, 0, "leak", span(2, 1, SERVER, vec![])), |span| {
+                span.trace_id = vec![7; 16];
+                span.span_id = ((minute << 32) + id).to_be_bytes().to_vec();
+            })
+        });
+        spans.collect()
+    };
+    let pair = Pair::with(leaked(10)).await;
+    pair.add_block(leaked(200)).await;
+    pair.count_calls(NOW).await;
+
+    let inspected = &pair.0[1].fixture.metrics.spans_inspected;
+    let before = inspected.get();
+    let counted = pair.0[1].get(MAP).await;
+    assert_eq!(inspected.get(), before);
+    assert!(counted["message"].as_str().unwrap().contains(UNJOINED_TRACE), "{counted}");
+
+    let scanned = pair.0[0].get(MAP).await;
+    assert_eq!((&counted["nodes"], &counted["edges"]), (&scanned["nodes"], &scanned["edges"]));
 }
