@@ -200,8 +200,7 @@ impl<'a> MapBuilder<'a> {
     }
 
     fn finish(mut self, children: &Children) -> ServiceMap {
-        let slack_without_root = self.scope.engine.config().trace_slack_without_root;
-        if let Some(cause) = children.why_callers_are_unknown(slack_without_root) {
+        if let Some(cause) = children.why_callers_are_unknown() {
             self.scope.note_unsent(format!("the map may lack some calls: {cause}"));
         }
 

@@ -2,7 +2,6 @@
 //! Does not own: which spans are joined ([`vivace_traceql::joins`]).
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use vivace_model::counted;
 use vivace_model::time_units::{HOUR, SECOND};
@@ -58,24 +57,16 @@ pub(super) struct ChildrenGroupings {
 }
 
 impl Children {
-    /// Names the service with most unknown callers, if any has so many that an edge may be missing. Scans look for
-    /// a parent as far as `slack_without_root`.
-    pub(super) fn why_callers_are_unknown(&self, slack_without_root: Duration) -> Option<String> {
+    /// Names the service with most unknown callers, if any has so many that an edge may be missing.
+    pub(super) fn why_callers_are_unknown(&self) -> Option<String> {
         let affected = self.arrivals.iter().filter(|(_, arrivals)| {
             arrivals.unjoined > 0 && arrivals.unjoined.saturating_mul(UNJOINED_ONE_IN) >= arrivals.all
         });
         let (service, arrivals) = affected.max_by_key(|(_, arrivals)| arrivals.unjoined)?;
 
-        let reach = if slack_without_root < PARENT_REACH {
-            "nearby (see VIVACE_QUERY_FRONTEND_TRACE_SLACK_WITHOUT_ROOT)".to_owned()
-        } else {
-            format!("within {} hours", PARENT_REACH.as_secs() / (HOUR / SECOND))
-        };
-        Some(format!(
-            "for {} of {}, no parent span was found {reach}",
-            counted(arrivals.unjoined, "request"),
-            service.text
-        ))
+        let requests = counted(arrivals.unjoined, "request");
+        let hours = PARENT_REACH.as_secs() / (HOUR / SECOND);
+        Some(format!("for {requests} of {}, no parent span was found within {hours} hours", service.text))
     }
 }
 
@@ -147,24 +138,5 @@ impl ChildrenGroupings {
             return None;
         }
         Some(ServicePair { caller: Name::of(caller), callee: Name::of(callee) })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_warning_claims_no_reach_that_scans_lack() {
-        let service = Name::of(&LabelKey::Text("mail".into()));
-        let children = Children {
-            calls: BTreeMap::new(),
-            consumers: BTreeMap::new(),
-            answered: BTreeMap::new(),
-            arrivals: BTreeMap::from([(service, Arrivals { all: 2, unjoined: 2 })]),
-        };
-
-        assert!(children.why_callers_are_unknown(PARENT_REACH).unwrap().ends_with("within 24 hours"));
-        assert!(children.why_callers_are_unknown(Duration::ZERO).unwrap().contains("found nearby"));
     }
 }

@@ -466,7 +466,8 @@ impl<'a> JobRunner<'a> {
         let SearchJobAnswer { mut outcome, metrics, permit } = answer;
         self.shards[shard].run.renumber(&mut outcome.results);
         self.shards[shard].totals.count(&metrics, &work);
-        self.warnings.far_traces |= metrics.far_traces_skipped;
+        // The warning advises this setting, which says that roots are never sent.
+        self.warnings.far_traces |= metrics.far_traces_skipped && !self.rule.slack_without_root.is_zero();
         self.warnings.unjoined_trace |= metrics.has_unjoined_trace;
 
         if let Some(follow_up) = outcome.follow_up {

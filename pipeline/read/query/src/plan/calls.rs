@@ -10,10 +10,11 @@ use std::time::Duration;
 use vivace_api::plan::AccessPath;
 use vivace_digest::SectionKind;
 use vivace_digest::calls::{
-    DIMENSIONS, Day, FAR_SLACK, FOLLOWED_ROW_GROUPS_MAX, Hour, PERIOD, Page, SLACK, dimensions_of, page_for,
-    tests_only_dimensions,
+    DIMENSIONS, Day, FAR_SLACK, FOLLOWED_ROW_GROUPS_MAX, Hour, LONG_TRACE, PERIOD, Page, SLACK,
+    dimensions_of, page_for, tests_only_dimensions,
 };
 use vivace_ledger::BlockMeta;
+use vivace_model::reach::ReachRule;
 use vivace_model::scan::{TimeRange, widened};
 use vivace_model::time_units::{HOUR, MINUTE};
 use vivace_model::{TenantId, UnixNanos};
@@ -171,8 +172,7 @@ impl Planner<'_> {
         Ok(Work::Calls(CallsRead { calls, spans, duration_max: None }))
     }
 
-    /// The tenant whose calls may answer. Calls know neither masks nor the traces of other tenants, and were counted
-    /// with the default slacks.
+    /// The tenant whose calls may answer. Calls know neither masks nor the traces of other tenants.
     fn tenant_with_calls(&self) -> Result<&TenantId, Reason> {
         let SearchQuery { caller, search, .. } = self.query;
         if caller.is_masked() {
@@ -183,7 +183,11 @@ impl Planner<'_> {
         if search.end.saturating_sub(search.start) < RANGE_MIN {
             return Err(Reason::ShortRange);
         }
-        if self.config.trace_slack > SLACK || self.config.trace_slack_without_root > FAR_SLACK {
+
+        // Calls and errors have a rule of their own, but the duration of a trace depends on the settings.
+        let has_other_slack =
+            self.config.trace_slack != SLACK || self.config.trace_slack_without_root > FAR_SLACK;
+        if has_other_slack && self.query.is_for_slowest() {
             return Err(Reason::TraceSlack);
         }
 
@@ -304,13 +308,34 @@ impl Planner<'_> {
         })
     }
 
+    /// The time around the range in which all spans of full traces are read. The settings do not shorten it for the
+    /// rule of the hourly count.
+    pub(super) fn trace_slack(&self) -> Duration {
+        if self.query.limits_joins() { self.config.trace_slack.max(SLACK) } else { self.config.trace_slack }
+    }
+
     /// How a scan of full traces looks for them in other blocks. Where the hourly count may answer instead, the scan
-    /// gives up the same endless traces, so that none makes it read all blocks.
+    /// looks as far as that, and gives up the same endless traces.
     pub(super) fn far_blocks(&self, scan: &TraceScan, blocks: &[Arc<BlockMeta>]) -> OutOfRangeBlocks {
-        let is_beside_count = self.query.limits_joins() || matches!(scan.part, TracePart::Slowest { .. });
+        let reach = match &scan.part {
+            // It stands for a scan of the range, which would see all fragments there.
+            TracePart::Slowest { time, duration_max } => {
+                let range = widened(&self.range(), SLACK);
+                let to_farther_end = time.end.since(range.start).max(range.end.since(time.start));
+                to_farther_end.min(duration_max.unwrap_or(FAR_SLACK)).min(FAR_SLACK)
+            }
+            _ if self.query.limits_joins() => FAR_SLACK,
+            _ => return out_of_range_blocks(self.partition, blocks, self.rule),
+        };
+
+        let rule = ReachRule {
+            long: self.rule.long.max(LONG_TRACE),
+            slack_without_root: self.rule.slack_without_root.max(reach),
+            ..*self.rule
+        };
         OutOfRangeBlocks {
-            row_groups_max: is_beside_count.then_some(FOLLOWED_ROW_GROUPS_MAX as u32),
-            ..out_of_range_blocks(self.partition, blocks, self.rule)
+            row_groups_max: Some(FOLLOWED_ROW_GROUPS_MAX as u32),
+            ..out_of_range_blocks(self.partition, blocks, &rule)
         }
     }
 

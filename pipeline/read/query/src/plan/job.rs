@@ -112,7 +112,7 @@ impl Planner<'_> {
     /// The time in which all spans of full traces are read; none: any time.
     fn near(&self, work: &Work) -> Option<TimeRange> {
         let window = work.scanned_time().cloned().map_or_else(|| self.query.blocks.clone(), Window::Of);
-        match window.widened(self.config.trace_slack) {
+        match window.widened(self.trace_slack()) {
             Window::Of(time) if self.query.full_traces => Some(time),
             _ => None,
         }

@@ -64,7 +64,7 @@ impl Planner<'_> {
 
     /// The jobs for the full traces of a window. A trace may be in any block, so each job has them all.
     pub(super) fn trace_scans(&self, window: &Window, during: Option<TimeRange>) -> Vec<Work> {
-        let blocks = self.blocks(&window.widened(self.config.trace_slack));
+        let blocks = self.blocks(&window.widened(self.trace_slack()));
         let out_of_range = match window {
             Window::Of(_) => self.other_blocks(&Window::Any, &blocks),
             Window::Any | Window::Since(_) => Vec::new(),

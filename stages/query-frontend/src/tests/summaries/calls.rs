@@ -94,14 +94,15 @@ impl Pair {
 
     /// With further spans in the first block.
     async fn with(spans: Vec<ResourceSpans>) -> Self {
+        Self::configured(Config::default(), spans).await
+    }
+
+    async fn configured(config: Config, spans: Vec<ResourceSpans>) -> Self {
         let mut blocks = blocks();
         blocks[0].resource_spans.extend(spans);
         // Beside such small jobs, the blocks are worth the bounds of durations for any filter.
-        let config = || Config {
-            result_cache_bytes: vivace_model::ByteSize(0),
-            job_rows_max: 30,
-            ..Config::default()
-        };
+        let config =
+            || Config { result_cache_bytes: vivace_model::ByteSize(0), job_rows_max: 30, ..config.clone() };
         let caller = |config| Box::pin(Caller::new(config, &blocks, TracesData::default()));
         let pair = Self(
             [caller(config()).await, caller(config()).await]

@@ -235,3 +235,24 @@ async fn a_leaked_trace_id_costs_no_scan_but_a_warning() {
     let scanned = pair.0[0].get(MAP).await;
     assert_eq!((&counted["nodes"], &counted["edges"]), (&scanned["nodes"], &scanned["edges"]));
 }
+
+#[tokio::test]
+async fn shorter_slacks_do_not_change_the_map() {
+    let config =
+        Config { trace_slack: Duration::ZERO, trace_slack_without_root: Duration::ZERO, ..Config::default() };
+    let mut pair = Pair::configured(config, vec![]).await;
+
+    // The hour of the consumer that came three hours late.
+    pair.set_range(360..420);
+    let (map, inspected) = pair.same_answer(MAP).await;
+    assert_eq!((requests(&map, "web", "mail"), inspected), (Some(1), 0));
+}
+
+#[tokio::test]
+async fn a_late_consumer_makes_its_trace_the_slowest_without_a_slack_for_missing_roots() {
+    let config = Config { trace_slack_without_root: Duration::ZERO, ..Config::default() };
+    let pair = Pair::configured(config, vec![]).await;
+
+    let (answer, _) = pair.same_answer(&slowest("{ }", 1)).await;
+    assert!(answer["traces"][0]["durationMs"].as_u64() >= Some(3 * 3_600_000), "{answer}");
+}
