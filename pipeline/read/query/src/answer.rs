@@ -298,6 +298,8 @@ pub struct Totals {
     pub traces_inspected: u64,
     /// Processor time and reads of the queriers.
     pub costs: Option<JobCosts>,
+    /// Whether the hourly count of full traces was used.
+    pub used_calls: bool,
 }
 
 impl Totals {
@@ -309,6 +311,7 @@ impl Totals {
         self.bytes_inspected += other.bytes_inspected;
         self.spans_inspected += other.spans_inspected;
         self.traces_inspected += other.traces_inspected;
+        self.used_calls |= other.used_calls;
         JobCosts::add(&mut self.costs, other.costs);
     }
 

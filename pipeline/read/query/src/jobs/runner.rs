@@ -625,6 +625,7 @@ impl Totals {
         self.bytes_inspected += metrics.bytes_read;
         self.spans_inspected += metrics.spans_inspected;
         self.traces_inspected += metrics.traces_inspected;
+        self.used_calls |= matches!(work, Work::Calls(_));
         JobCosts::add(&mut self.costs, metrics.costs);
     }
 }

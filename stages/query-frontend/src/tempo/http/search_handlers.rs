@@ -151,6 +151,9 @@ pub(super) const SEARCH: Operation = Operation {
     ..Operation::GET
 };
 
+/// What the bounds of durations cannot know. Nothing shows whether there is such a trace.
+const RANKED_BY_COUNTS: &str = "A trace that pauses for over a day, or goes on under a second root, may be ranked by only one of its parts.";
+
 async fn traces(
     Extension(uncounted): Extension<Uncounted>,
     request: ApiRequest,
@@ -180,6 +183,7 @@ async fn search(request: ApiRequest, stream: Option<Uncounted>) -> Result<Respon
 
     // Only lines have a field that says what is missing.
     let takes_partial = stream.is_some();
+    let has_hints = params.flag("hints")?;
     let search = move |api: Arc<Api>, reports| async move {
         let found = if takes_partial {
             api.engine.search_so_far(&caller, request, reports).await?
@@ -193,7 +197,10 @@ async fn search(request: ApiRequest, stream: Option<Uncounted>) -> Result<Respon
         }
 
         let sent = api.sent(&caller, &query, range);
-        let suggestions = requested.find(sent, Outcome::Count(found.value.len())).await;
+        let mut suggestions = requested.find(sent, Outcome::Count(found.value.len())).await;
+        if has_hints && found.totals.used_calls {
+            suggestions.push(RANKED_BY_COUNTS.to_owned().into());
+        }
         Ok::<_, QueryError>((found, Remarks { suggestions, ..Remarks::default() }))
     };
 

@@ -256,3 +256,18 @@ async fn a_late_consumer_makes_its_trace_the_slowest_without_a_slack_for_missing
     let (answer, _) = pair.same_answer(&slowest("{ }", 1)).await;
     assert!(answer["traces"][0]["durationMs"].as_u64() >= Some(3 * 3_600_000), "{answer}");
 }
+
+#[tokio::test]
+async fn a_search_by_bounds_says_that_it_may_not_join_a_second_root() {
+    let pair = Pair::with(vec![at(10, 105, "job", span(1, 0, SERVER, vec![]))]).await;
+    pair.add_block(vec![at(500, 105, "job", span(2, 0, SERVER, vec![]))]).await;
+    pair.count_calls(NOW).await;
+    let search = format!("{}&hints=true", slowest("{ }", 1));
+
+    let scanned = pair.0[0].get(&search).await;
+    assert!(scanned["traces"][0]["durationMs"].as_u64() > Some(8 * 3_600_000), "{scanned}");
+    assert!(!scanned.to_string().contains("second root"), "{scanned}");
+
+    let counted = pair.0[1].get(&search).await;
+    assert!(counted["hints"].to_string().contains("second root"), "{counted}");
+}
