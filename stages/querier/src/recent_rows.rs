@@ -105,7 +105,7 @@ pub(crate) async fn search(
 pub(crate) async fn active_times(
     sources: &RecentSources,
     memory: &Arc<Governor>,
-    tenant: String,
+    tenants: &[TenantId],
     calls: &Calls,
     budget: &WorkBudget,
 ) -> Result<RecentSpans, JobError> {
@@ -116,7 +116,13 @@ pub(crate) async fn active_times(
     let end = calls.recent_ranges.iter().map(|range| range.end).fold(1, u64::max);
 
     let _messages = memory.reserve_waiting(Part::Tail, MESSAGES_BYTES, MESSAGES_WAIT_MAX).await?;
-    active::find(sources, source.into(), tenant, end, budget).await
+    let mut spans = RecentSpans::default();
+    for tenant in tenants {
+        let of_tenant = active::find(sources, source.into(), tenant.as_str().to_owned(), end, budget).await?;
+        spans.starts.merge(of_tenant.starts);
+        spans.traces.extend(of_tenant.traces);
+    }
+    Ok(spans)
 }
 
 /// Whether the search makes summaries of traces.

@@ -159,14 +159,10 @@ impl SearchJobRunner {
                 Ok(SearchAnswer::new(outcome, metrics, search.memory))
             }
             Task::Calls(calls) => {
-                let recent_spans = Box::pin(recent_rows::active_times(
-                    recent,
-                    &self.memory,
-                    request.tenant.clone(),
-                    &calls,
-                    budget,
-                ))
-                .await?;
+                let tenants = tenants(&request, &calls.joint_tenants)?;
+                let recent_spans =
+                    Box::pin(recent_rows::active_times(recent, &self.memory, &tenants, &calls, budget))
+                        .await?;
                 let (outcome, metrics) = Box::pin(search.calls(request, calls, &recent_spans)).await?;
                 Ok(SearchAnswer::new(outcome, metrics, search.memory))
             }

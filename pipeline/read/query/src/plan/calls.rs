@@ -172,13 +172,22 @@ impl Planner<'_> {
         Ok(Work::Calls(CallsRead { calls, spans, duration_max: None }))
     }
 
-    /// The tenant whose calls may answer. Calls know neither masks nor the traces of other tenants.
+    /// The tenant whose calls may answer. Calls know neither masks nor the spans that a trace has in other tenants, so
+    /// no other may have blocks within reach. The querier checks their recent data.
     fn tenant_with_calls(&self) -> Result<&TenantId, Reason> {
         let SearchQuery { caller, search, .. } = self.query;
         if caller.is_masked() {
             return Err(Reason::Mask);
         }
-        let [tenant] = caller.tenants() else { return Err(Reason::Tenants) };
+
+        let reach = widened(&self.range(), FAR_SLACK);
+        let has_blocks =
+            |tenant: &&TenantId| self.partition.state.blocks(tenant, Some(reach.clone())).next().is_some();
+        let mut with_blocks = self.tenants.iter().filter(has_blocks);
+        let tenant = with_blocks.next();
+        if with_blocks.next().is_some() {
+            return Err(Reason::Tenants);
+        }
 
         if search.end.saturating_sub(search.start) < RANGE_MIN {
             return Err(Reason::ShortRange);
@@ -191,7 +200,7 @@ impl Planner<'_> {
             return Err(Reason::TraceSlack);
         }
 
-        Ok(tenant)
+        tenant.ok_or_else(|| self.without_digest())
     }
 
     fn calls_without_hours(&self) -> Calls {
@@ -199,7 +208,12 @@ impl Planner<'_> {
             Ok(Counted::Errors(filter)) => Some(filter.clone()),
             _ => None,
         };
-        Calls { origins, recent: Some(recent_source(self.partition)), ..Calls::default() }
+        Calls {
+            origins,
+            recent: Some(recent_source(self.partition)),
+            joint_tenants: self.joint_tenants(),
+            ..Calls::default()
+        }
     }
 
     /// The blocks in which the querier checks that no span has arrived since an hour was counted.

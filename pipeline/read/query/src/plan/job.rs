@@ -102,11 +102,15 @@ impl Planner<'_> {
     }
 
     fn with_recent(&self, blocks: Vec<ScanBlock>) -> Sources {
-        let joint_tenants = match self.tenants {
+        Sources { blocks, recent: Some(recent_source(self.partition)), joint_tenants: self.joint_tenants() }
+    }
+
+    /// The tenants of a job, if it has several.
+    pub(super) fn joint_tenants(&self) -> Vec<String> {
+        match self.tenants {
             [] | [_] => Vec::new(),
             several => several.iter().map(|tenant| tenant.as_str().to_owned()).collect(),
-        };
-        Sources { blocks, recent: Some(recent_source(self.partition)), joint_tenants }
+        }
     }
 
     /// The time in which all spans of full traces are read; none: any time.

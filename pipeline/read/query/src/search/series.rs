@@ -98,7 +98,12 @@ impl Engine {
         reports: Reports<TimeSeries>,
         finish: impl FnOnce(&SeriesMerger) -> Result<T, QueryError> + Send + 'static,
     ) -> Result<Answer<T>, QueryError> {
-        SeriesSearch::new(self, query, SampleHint::Exact, reports)?.finish(finish).await
+        // The hourly count answers any range of the map and of error groups, but not for these callers.
+        let caller = &query.search.caller;
+        let lacks_calls = query.search.limits_joins() && (caller.is_masked() || caller.tenants().len() > 1);
+        let without_hint = if lacks_calls { SampleHint::UnlessRefused } else { SampleHint::Exact };
+
+        SeriesSearch::new(self, query, without_hint, reports)?.finish(finish).await
     }
 
     /// What stored samples have of the spans of a search.

@@ -62,6 +62,11 @@ impl StartTimes {
         Ok(())
     }
 
+    /// Adds the starts of other spans.
+    pub fn merge(&mut self, other: Self) {
+        self.minutes.extend(other.minutes);
+    }
+
     /// Keeps those invalidation ranges during which a span started.
     #[must_use]
     pub fn touched(&self, mut ranges: Vec<InvalidationRange>) -> Vec<InvalidationRange> {

@@ -197,6 +197,18 @@ async fn summaries_say_if_they_are_estimates() {
 }
 
 #[tokio::test]
+async fn a_caller_with_a_mask_gets_an_estimated_map_in_place_of_a_refusal() {
+    let mask = Some("{ resource.service.name = `shop` }");
+    let scanning = Caller { mask, ..with_samples(Options::default()).await };
+    let estimating = Caller { mask, ..without_scans().await };
+
+    for path in ["/api/metrics/service-map?", "/api/metrics/errors?"] {
+        assert_eq!(scanning.get(path).await.get("estimate"), None, "{path}");
+        assert_eq!(estimating.get(path).await["estimate"]["oneIn"], 64, "{path}");
+    }
+}
+
+#[tokio::test]
 async fn estimated_facets_have_an_exact_total_where_rollups_have_it() {
     let mut caller = without_scans().await;
     caller.range = BEGIN / HOUR * HOUR - HOUR..NOW.0.next_multiple_of(HOUR);

@@ -21,3 +21,29 @@ fn calls_answer_for_days_that_begin_between_whole_hours() {
         assert_eq!(count_kinds(&month.planner(&runs[0].query).plan().jobs), "1 calls", "{zone}");
     }
 }
+
+#[test]
+fn calls_answer_for_several_tenants_if_only_one_has_blocks() {
+    let month = Month::new();
+    let mut query = series(BY_CALLER, WEEK, HOUR);
+    query.caller = Caller::new(vec!["idle".parse().unwrap(), caller().tenants()[0].clone()], None);
+    let planner = month.planner(&query);
+
+    let Task::Calls(calls) = planner.job(&planner.plan().jobs[0], 0).task else { panic!("it scans") };
+    assert!(!calls.days.is_empty());
+    assert_eq!(calls.joint_tenants.len(), 2, "the recent data of both is checked");
+}
+
+#[test]
+fn only_the_scans_beside_calls_give_up_endless_traces() {
+    let month = Month::new();
+    let row_groups_max = |text: &str| {
+        let query = series(text, 30 * MINUTE, MINUTE);
+        let planner = month.planner(&query);
+        let Task::FullTraces(scan) = planner.job(&planner.plan().jobs[0], 0).task else { panic!("{text}") };
+        scan.out_of_range.unwrap().row_groups_max
+    };
+
+    assert!(row_groups_max(BY_CALLER).is_some());
+    assert_eq!(row_groups_max("{ } | rate() by (rootName)"), None);
+}
