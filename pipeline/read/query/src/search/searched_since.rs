@@ -1,6 +1,6 @@
 //! How far back a search for the newest traces has looked for certain. Pure.
 //! Guarantee: a search that ends at that time finds all traces that this one has not returned. It repeats one only if
-//! that trace ran through all the time that was searched.
+//! that trace ran through all the time that was searched, as far as whole units tell.
 
 use std::ops::Range;
 
@@ -25,19 +25,20 @@ pub(super) fn searched_since(
     unit: u64,
 ) -> Option<UnixNanos> {
     let after = |time: u64| (time / unit).saturating_add(1).saturating_mul(unit);
-    let earliest = after(unread.max(range.start));
+    let mut since = after(unread.max(range.start));
 
-    // A trace that runs across the time would be found from both sides, so the time moves behind it.
+    // Behind a trace that lasts until the end, no time is left. Repeating that one is better than never getting on.
+    found.retain(|trace| after(trace.end) < range.end);
+
+    // Any other that runs across the time would be found from both sides, so the time moves behind it.
     found.sort_by_key(|trace| (trace.is_whole, trace.start));
-    let mut since = earliest;
     for trace in found {
         if !trace.is_whole || trace.start < since {
             since = since.max(after(trace.end));
         }
     }
 
-    // Behind a very long trace no time may be left. Repeating that trace is better than never getting on.
-    [since, earliest].into_iter().find(|time| *time < range.end).map(UnixNanos)
+    (since < range.end).then_some(UnixNanos(since))
 }
 
 #[cfg(test)]
@@ -67,5 +68,11 @@ mod tests {
     #[test]
     fn a_trace_that_runs_through_all_of_it_does_not_hold_the_search_back() {
         assert_eq!(since(499, &[(400, 2000, true)]), Some(500));
+    }
+
+    #[test]
+    fn beside_such_a_trace_no_short_one_repeats() {
+        assert_eq!(since(499, &[(400, 2000, true), (495, 505, true)]), Some(510));
+        assert_eq!(since(499, &[(495, 705, true), (700, 2000, true)]), Some(710));
     }
 }
