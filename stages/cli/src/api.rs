@@ -10,7 +10,6 @@ use reqwest::{StatusCode, Url};
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
-use vivace_api::messages::SearchResponse;
 use vivace_api::{ApiError, Client, PROTOBUF, Request, Response};
 use vivace_model::{ErrorCode, TraceId};
 
@@ -98,6 +97,11 @@ pub(super) struct Api {
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub(super) struct UnknownRoute(String);
+
+/// The error of a request whose time ran out at the server, or at a proxy.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(super) struct TimedOut(pub(super) String);
 
 /// What the terminal itself reads of a trace in JSON.
 #[derive(Default, Deserialize)]
@@ -197,21 +201,10 @@ impl Api {
     pub(super) async fn search(
         &self,
         parameters: &Parameters,
-        mut watch: impl FnMut(SearchResponse) + Send,
-    ) -> Result<SearchResponse> {
-        let mut watch_line = |line: &[u8]| {
-            // These lines are only progress. What is wrong with an answer shows in its last line.
-            if let Ok(answer @ SearchResponse { error: None, .. }) = serde_json::from_slice(line) {
-                watch(answer);
-            }
-        };
-
+        mut watch: impl FnMut(&[u8]) + Send,
+    ) -> Result<Response> {
         let request = self.request(&["api", "search"], parameters, "application/x-ndjson, application/json");
-        let response = self.checked(request.send_watching(&mut watch_line).await)?;
-        match memory::decode_json(&response.last_line())? {
-            SearchResponse { error: Some(error), .. } => bail!("{}", printable(&error.message)),
-            answer => Ok(answer),
-        }
+        Ok(self.checked(request.send_watching(&mut watch).await)?.last_line())
     }
 
     /// Sends a request, and prints the warnings of its response.
@@ -249,7 +242,12 @@ impl Api {
                 self.name, self.endpoint.name, self.endpoint.option
             ))),
             ApiError::Refused { status, code, text, .. } => {
-                anyhow!(self.refused(status, code.as_deref(), &text))
+                let message = self.refused(status, code.as_deref(), &text);
+                if status == StatusCode::GATEWAY_TIMEOUT {
+                    TimedOut(message).into()
+                } else {
+                    anyhow!(message)
+                }
             }
             ApiError::TooLarge { .. } => memory::exceeded_by("the answer"),
             other => other.into(),

@@ -1,5 +1,6 @@
 //! `vivace query`: lists traces. `series.rs` draws what metrics queries return.
 
+mod answer;
 mod comparison;
 mod failures;
 mod rounds;
@@ -18,6 +19,7 @@ use vivace_api::messages::SearchResponse;
 use vivace_api::resolve::TypedKind;
 use vivace_input::{SimpleSearch, narrow};
 use vivace_model::{Clock, SystemClock, UnixNanos};
+use vivace_traceql::TraceOrder;
 use vivace_traceql::ast::Body;
 
 use self::rounds::{Found, Question};
@@ -28,7 +30,8 @@ use super::series::{self, MetricsQuery};
 use super::suggestions;
 use super::terminal::{Terminal, printable};
 use crate::meaning::{Meaning, Search};
-use crate::{filter, plan, times, trace};
+use crate::output::print_with;
+use crate::{filter, indented, plan, times, trace};
 
 /// Spans of each trace that a query in TraceQL shows.
 const SPANS_DEFAULT: u32 = 3;
@@ -140,19 +143,26 @@ pub(super) async fn run(
         parameters.push(suggestions::parameter());
     }
 
-    let question = Question { parameters, range: range.clone(), limit: options.limit as usize };
+    let order = if options.slowest { TraceOrder::Slowest } else { TraceOrder::Newest };
+    let question = Question { parameters, range: range.clone(), order, limit: options.limit as usize };
     if options.plan {
         return Ok((plan::run(api, &["search"], &question.first_request(), terminal).await?, None));
     }
+
+    let found = rounds::search(api, &question, interrupted()).await?;
+    let is_complete = found.answer.message.is_empty();
+    if !is_complete {
+        api.note_partial();
+    }
+
+    let next_step = found.rest.as_ref().map(|rest| going_on(api, &traceql, options, rest));
     if api.json {
-        api.print_json(&["api", "search"], &question.first_request()).await?;
+        print_json(&found, next_step.as_ref())?;
         return Ok((String::new(), None));
     }
 
-    let Found { mut answer, rest } = rounds::search(api, &question, interrupted()).await?;
-    if !answer.message.is_empty() {
-        api.note_partial();
-    } else if has_words && answer.traces.is_empty() {
+    let mut answer = found.answer.decode()?;
+    if is_complete && has_words && answer.traces.is_empty() {
         answer.hints.push(match meaning.absent_trace {
             Some(id) => format!("There is no trace {id}, so this was searched as text."),
             None => "One span must match all words. `vivace services` lists the services.".into(),
@@ -172,10 +182,9 @@ pub(super) async fn run(
     let table = Table { terminal, spans: spans as usize, attributes: is_written, now, failures };
 
     // After a partial answer, the range is not what was searched.
-    let is_complete = answer.message.is_empty();
     let searched = is_complete.then(|| suggestions::searched(api, &traceql, range.as_ref(), terminal));
     let mut shown = traces(&answer, options, &searched.unwrap_or_default(), &table);
-    shown.extend(rest.map(|rest| going_on(api, &traceql, options, &rest, terminal)));
+    shown.extend(next_step.iter().flatten().map(|line| terminal.uncut().note(line)));
 
     let range = range.unwrap_or(with_traces(options.period.range_or_hour(now)?, &answer));
     Ok((shown, api.page(&["search"], &page_parameters(&traceql, options, &range))))
@@ -188,14 +197,22 @@ async fn interrupted() {
     }
 }
 
-/// How far back a search has looked, and the command for the rest of its time.
-fn going_on(
-    api: &Api,
-    traceql: &str,
-    options: &QueryOptions,
-    rest: &Range<UnixNanos>,
-    terminal: Terminal,
-) -> String {
+/// Prints the answer for scripts. What it lacks also goes to stderr, where people see it.
+fn print_json(found: &Found, next_step: Option<&[String; 2]>) -> Result<()> {
+    let json = found.answer.to_json(found.rest.as_ref().map(|rest| rest.end))?;
+    print_with(|out| indented::write(out, &json))?;
+
+    if !found.answer.message.is_empty() {
+        crate::print_error(&format!("vivace: {}", printable(&found.answer.message)));
+    }
+    for line in next_step.into_iter().flatten() {
+        crate::print_error(&printable(line));
+    }
+    Ok(())
+}
+
+/// Two lines: how far back a search has looked, and the command for the rest of its time.
+fn going_on(api: &Api, traceql: &str, options: &QueryOptions, rest: &Range<UnixNanos>) -> [String; 2] {
     let mut repeated = Parameters::new();
     if options.limit != LIMIT_DEFAULT {
         repeated.push(("--limit", options.limit.to_string()));
@@ -203,10 +220,12 @@ fn going_on(
     repeated.extend(options.spans.map(|spans| ("--spans", spans.to_string())));
     repeated.extend(api.options.iter().cloned());
 
-    let command = rounds::command(traceql, rest, &repeated);
-    let terminal = terminal.uncut();
-    terminal.note(&format!("searched back to {}; this goes on from there:", times::shown(rest.end)))
-        + &terminal.note(&command)
+    let mut flags = Vec::new();
+    flags.extend(options.slowest.then_some("--slowest"));
+    flags.extend(api.json.then_some("--json"));
+
+    let reach = format!("searched back to {}; this goes on from there:", times::shown(rest.end));
+    [reach, rounds::command(traceql, rest, &repeated, &flags)]
 }
 
 fn search_parameters(traceql: &str, options: &QueryOptions) -> Parameters {
@@ -316,7 +335,10 @@ fn traces(answer: &SearchResponse, options: &QueryOptions, searched: &str, table
         out = format!("no traces found\n{searched}");
     } else if traces.len() >= options.limit as usize {
         let order = if options.slowest { "slowest" } else { "newest" };
-        out += &table.terminal.note(&format!("these are the {order} {}: --limit lists more", options.limit));
+        let caveat = if answer.message.is_empty() { "" } else { " that were found" };
+        out += &table
+            .terminal
+            .note(&format!("these are the {order} {}{caveat}: --limit lists more", options.limit));
     }
     out + &series::partial(&answer.message, table.terminal)
         + &suggestions::of(&answer.suggestions, &answer.hints, table.terminal)
@@ -411,6 +433,18 @@ mod tests {
     }
 
     #[test]
+    fn the_command_that_goes_on_keeps_the_order_and_the_format() {
+        let api = Api::new(QUERY_API, &Options { json: true, ..Options::default() }).unwrap();
+        let options = QueryOptions { limit: 5, slowest: true, ..QueryOptions::default() };
+
+        let [_, command] = going_on(&api, ALL, &options, &(UnixNanos(0)..UnixNanos::from_secs(60)));
+        assert_eq!(
+            command,
+            "vivace query '{ }' --start 0 --end 1970-01-01T00:01:00Z --limit 5 --slowest --json"
+        );
+    }
+
+    #[test]
     fn a_list_says_what_it_lacks() {
         let table = Table::default();
         let options = QueryOptions { limit: 1, slowest: true, ..QueryOptions::default() };
@@ -420,7 +454,7 @@ mod tests {
             json!({"traces": [{"rootServiceName": "<root span not yet received>"}], "message": "damage"});
         let cut = traces(&message(answer), &options, "", &table);
         assert!(
-            cut.ends_with("(no root span)\nthese are the slowest 1: --limit lists more\npartial: damage\n"),
+            cut.ends_with("(no root span)\nthese are the slowest 1 that were found: --limit lists more\npartial: damage\n"),
             "{cut}"
         );
     }

@@ -38,6 +38,9 @@ pub struct SearchResponse {
 
 #[derive(Debug, Deserialize)]
 pub struct StreamError {
+    /// The HTTP status that it would have had.
+    #[serde(default)]
+    pub status: u16,
     pub code: Option<String>,
     pub message: String,
 }

@@ -1,20 +1,28 @@
 //! Runs a search in as many requests as it takes: each goes on where the time of the one before ran out.
 //! Guarantee: a search that is interrupted, or fails after it has got anywhere, keeps what it has found.
+//!
+//! The slowest traces may be anywhere, so the server cannot tell how far it got with them. If their time runs out,
+//! the range is searched in parts, the newest first.
 
 use std::collections::HashSet;
 use std::ops::Range;
 
-use anyhow::Result;
-use vivace_api::messages::{SearchResponse, Trace};
+use anyhow::{Result, bail};
+use reqwest::StatusCode;
 use vivace_model::{UnixNanos, counted};
+use vivace_traceql::TraceOrder;
 
-use crate::api::{Api, Parameters};
+use super::answer::Answer;
+use crate::api::{Api, Parameters, TimedOut};
 use crate::period::parameters;
 use crate::progress::StatusLine;
-use crate::{suggestions, times};
+use crate::terminal::printable;
+use crate::{memory, suggestions, times};
 
-/// The server joins its warnings by this.
-const SEPARATOR: &str = "; ";
+/// Each timeout multiplies the number of parts by this.
+const PARTS_FACTOR: u64 = 4;
+/// If so small a part times out, its size is not the cause.
+const PARTS_MAX: u64 = 64;
 
 /// A search for traces.
 pub(super) struct Question {
@@ -22,14 +30,15 @@ pub(super) struct Question {
     pub(super) parameters: Parameters,
     /// None: all times.
     pub(super) range: Option<Range<UnixNanos>>,
+    pub(super) order: TraceOrder,
     pub(super) limit: usize,
 }
 
 /// What a search has found.
 #[derive(Default)]
 pub(super) struct Found {
-    pub(super) answer: SearchResponse,
-    /// The time that is left to search, if the search has ended early and can go on.
+    pub(super) answer: Answer,
+    /// The time that is left to search, if the search has got anywhere, and is not done.
     pub(super) rest: Option<Range<UnixNanos>>,
 }
 
@@ -39,14 +48,25 @@ impl Question {
         [parameters(self.range.as_ref()), self.parameters.clone()].concat()
     }
 
-    /// Suggestions for the rest of the range would be taken for those of all of it.
-    fn request_for(&self, rest: &Range<UnixNanos>) -> Parameters {
+    /// Suggestions for a part of the range would be taken for those of all of it.
+    fn request_for(&self, part: &Range<UnixNanos>) -> Parameters {
         let others = self.parameters.iter().filter(|parameter| **parameter != suggestions::parameter());
-        parameters(Some(rest)).into_iter().chain(others.cloned()).collect()
+        parameters(Some(part)).into_iter().chain(others.cloned()).collect()
     }
 
-    fn rest_before(&self, since: u64) -> Range<UnixNanos> {
-        self.range.as_ref().map_or(UnixNanos(0), |range| range.start)..UnixNanos(since)
+    fn rest_before(&self, since: UnixNanos) -> Range<UnixNanos> {
+        self.range.as_ref().map_or(UnixNanos(0), |range| range.start)..since
+    }
+
+    /// The time of the next request, if the range is divided into `parts`. None before the first request.
+    fn next_part(&self, rest: Option<&Range<UnixNanos>>, parts: u64) -> Option<Range<UnixNanos>> {
+        let Some(range) = self.range.as_ref().filter(|_| parts > 1) else { return rest.cloned() };
+        let end = rest.unwrap_or(range).end;
+        let length = (range.end.0 - range.start.0).div_ceil(parts);
+
+        // The command that goes on names whole seconds.
+        let start = UnixNanos::from_secs(UnixNanos(end.0.saturating_sub(length)).as_secs());
+        Some(start.max(range.start)..end)
     }
 }
 
@@ -55,31 +75,34 @@ pub(super) async fn search(api: &Api, question: &Question, interrupted: impl Fut
     let mut interrupted = std::pin::pin!(interrupted);
     let mut status = StatusLine::default();
     let mut found = Found::default();
+    let mut parts = 1;
 
     loop {
+        let part = question.next_part(found.rest.as_ref(), parts);
         let request =
-            found.rest.as_ref().map_or_else(|| question.first_request(), |rest| question.request_for(rest));
+            part.as_ref().map_or_else(|| question.first_request(), |part| question.request_for(part));
 
         // A line that cannot say how far it has looked does not replace one that can.
-        let mut latest = SearchResponse::default();
-        let watch = |line: SearchResponse| {
-            if line.searched_since.is_some() || latest.searched_since.is_none() {
+        let mut latest = Answer::default();
+        let watch = |line: Answer| {
+            if line.searched_since().is_some() || latest.searched_since().is_none() {
                 latest = line;
             }
-            status.show(&found.progress(&latest));
+            status.show(&found.progress(&latest, question.limit));
         };
 
         let result = tokio::select! {
             biased;
             _ = &mut interrupted => None,
-            result = api.search(&request, watch) => Some(result),
+            result = last_line(api, &request, watch) => Some(result),
         };
 
-        let has_progress = found.rest.is_some() || latest.searched_since.is_some();
+        let has_progress = part.is_some() || latest.searched_since().is_some();
+        let may_divide = question.order == TraceOrder::Slowest && parts < PARTS_MAX;
         let reason = match result {
             Some(Ok(answer)) => {
-                let rest_before = found.rest.take();
-                found.add(answer, question);
+                let rest_before = found.rest.clone();
+                found.add_answer(answer, part.as_ref(), question);
 
                 // Only a faulty server names the same time twice.
                 if found.rest.is_none() {
@@ -87,102 +110,106 @@ pub(super) async fn search(api: &Api, question: &Question, interrupted: impl Fut
                 } else if found.rest != rest_before {
                     continue;
                 }
-                latest = SearchResponse::default();
+                latest = Answer::default();
                 "the search gets no further".to_owned()
+            }
+            Some(Err(error)) if may_divide && error.is::<TimedOut>() => {
+                found.add_unfinished(latest, question);
+                parts *= PARTS_FACTOR;
+                continue;
             }
             Some(Err(error)) if has_progress => error.to_string(),
             Some(Err(error)) => return Err(error),
             None => "the search was interrupted".to_owned(),
         };
 
-        // Without a time of their own, these traces would be found again in the rest.
-        if latest.searched_since.is_some() || found.rest.is_none() {
-            found.add(latest, question);
-        }
-        found.warn(&reason);
+        found.add_unfinished(latest, question);
+        found.answer.warn(&reason);
         return Ok(found);
     }
 }
 
+/// The answer to one request. `watch` gets the lines before it.
+async fn last_line(api: &Api, request: &Parameters, mut watch: impl FnMut(Answer) + Send) -> Result<Answer> {
+    let watch_line = |line: &[u8]| {
+        // These lines are only progress. What is wrong with an answer shows in its last line.
+        if let Ok(answer) = serde_json::from_slice::<Answer>(line)
+            && answer.error.is_none()
+        {
+            watch(answer);
+        }
+    };
+
+    let answer: Answer = memory::decode_json(&api.search(request, watch_line).await?)?;
+    match &answer.error {
+        None => Ok(answer),
+        Some(error) if error.status == StatusCode::GATEWAY_TIMEOUT => {
+            bail!(TimedOut(printable(&error.message).into_owned()))
+        }
+        Some(error) => bail!("{}", printable(&error.message)),
+    }
+}
+
 impl Found {
-    /// Adds the answer for the time that was left, or its latest line.
-    fn add(&mut self, mut answer: SearchResponse, question: &Question) {
-        let since = answer.searched_since.map(|since| since.0);
-
-        // The first warning of a search that has run out of time says just that.
-        let is_out_of_time = answer.done && since.is_some();
-        for warning in answer.message.split(SEPARATOR).skip(usize::from(is_out_of_time)) {
-            self.warn(warning);
+    /// Adds the answer for a part of the range, or without one for all of it.
+    fn add_answer(&mut self, answer: Answer, part: Option<&Range<UnixNanos>>, question: &Question) {
+        // The traces of requests that timed out are from all over the range. Their parts will find them again.
+        if self.rest.is_none() {
+            self.answer.traces.clear();
         }
 
-        // The search for the rest finds older traces again.
-        answer.traces.retain(|trace| since.is_none_or(|since| end_of(trace) >= since));
-        self.add_traces(answer.traces, question.limit);
-        self.answer.hints.extend(answer.hints);
-        self.answer.suggestions.extend(answer.suggestions);
-
-        let final_traces =
-            |since: u64| self.answer.traces.iter().filter(|trace| start_of(trace) >= since).count();
-        let unfinished = since.filter(|since| final_traces(*since) < question.limit);
-        self.rest = unfinished.map(|since| question.rest_before(since));
+        let since = answer.searched_since().or(part.map(|part| part.start));
+        self.add(answer, since, question);
     }
 
-    fn add_traces(&mut self, mut more: Vec<Trace>, limit: usize) {
-        let traces = &mut self.answer.traces;
-        if traces.is_empty() {
-            *traces = more;
-            return;
+    /// Adds the latest line of a request that has no answer.
+    fn add_unfinished(&mut self, line: Answer, question: &Question) {
+        // Without a time of their own, its traces would be found again in the rest.
+        let since = line.searched_since();
+        if since.is_some() || self.rest.is_none() {
+            self.add(line, since, question);
         }
-
-        // A trace that ran through all the time of a request may come again.
-        let known: HashSet<&str> = traces.iter().map(|trace| trace.id.as_str()).collect();
-        more.retain(|trace| !known.contains(trace.id.as_str()));
-
-        traces.extend(more);
-        traces.sort_by_key(|trace| std::cmp::Reverse(start_of(trace)));
-        traces.truncate(limit);
     }
 
-    fn warn(&mut self, warning: &str) {
-        let message = &mut self.answer.message;
-        if message.contains(warning) {
-            return;
-        }
+    fn add(&mut self, answer: Answer, since: Option<UnixNanos>, question: &Question) {
+        self.answer.add(answer, question.order, question.limit);
 
-        if !message.is_empty() {
-            message.push_str(SEPARATOR);
-        }
-        message.push_str(warning);
+        let has_all = |since: UnixNanos| {
+            let final_traces = self.answer.traces.iter().filter(|trace| trace.start >= since);
+            question.order == TraceOrder::Newest && final_traces.count() >= question.limit
+        };
+        let rest = since.filter(|since| !has_all(*since)).map(|since| question.rest_before(since));
+        self.rest = rest.filter(|rest| !rest.is_empty());
     }
 
     /// The status line, while a request runs whose latest line is this.
-    fn progress(&self, latest: &SearchResponse) -> String {
-        let since = latest.searched_since.map(|since| UnixNanos(since.0));
-        let since = since.or(self.rest.as_ref().map(|rest| rest.end));
-
+    fn progress(&self, latest: &Answer, limit: usize) -> String {
+        let since = latest.searched_since().or(self.rest.as_ref().map(|rest| rest.end));
         let reach = since
             .map_or_else(|| "searching".into(), |since| format!("searched back to {}", times::clock(since)));
-        let traces = counted(self.answer.traces.len() + latest.traces.len(), "trace");
-        format!("{reach}, {traces} so far; Ctrl-C stops")
+
+        let ids: HashSet<_> =
+            self.answer.traces.iter().chain(&latest.traces).map(|trace| &trace.id).collect();
+        format!("{reach}, {} so far; Ctrl-C stops", counted(ids.len().min(limit), "trace"))
     }
 }
 
-const fn start_of(trace: &Trace) -> u64 {
-    trace.start_time_unix_nano.0
-}
-
-fn end_of(trace: &Trace) -> u64 {
-    start_of(trace).saturating_add(trace.duration_nanos.unwrap_or_default().0)
-}
-
 /// The command that searches the rest, for a shell.
-pub(super) fn command(traceql: &str, rest: &Range<UnixNanos>, options: &Parameters) -> String {
+pub(super) fn command(
+    traceql: &str,
+    rest: &Range<UnixNanos>,
+    options: &Parameters,
+    flags: &[&str],
+) -> String {
     let start = if rest.start == UnixNanos(0) { "0".to_owned() } else { times::shown(rest.start) };
     let period = [("--start", start), ("--end", times::shown(rest.end))];
 
     let mut command = format!("vivace query {}", quoted(traceql));
     for (option, value) in period.iter().chain(options) {
         command += &format!(" {option} {}", quoted(value));
+    }
+    for flag in flags {
+        command += &format!(" {flag}");
     }
     command
 }
@@ -200,6 +227,7 @@ mod tests {
     use axum::http::Uri;
     use serde_json::{Value, json};
     use vivace_model::time_units::SECOND;
+    use vivace_traceql::TraceOrder::{Newest, Slowest};
 
     use super::*;
     use crate::{Options, QUERY_API};
@@ -217,6 +245,7 @@ mod tests {
     /// Searches the seconds from 100 to 900 on a server with these responses. Also returns the queries of the requests.
     async fn search_with(
         responses: &[&[Value]],
+        order: TraceOrder,
         limit: usize,
         interrupted: impl Future,
     ) -> (Found, Vec<String>) {
@@ -237,7 +266,7 @@ mod tests {
 
         let api = Api::new(QUERY_API, &Options { endpoint, ..Options::default() }).unwrap();
         let range = Some(UnixNanos::from_secs(100)..UnixNanos::from_secs(900));
-        let question = Question { parameters: vec![suggestions::parameter()], range, limit };
+        let question = Question { parameters: vec![suggestions::parameter()], range, order, limit };
         let found = tokio::select! {
             found = search(&api, &question, interrupted) => found.unwrap(),
             ended = server => panic!("{ended:?}"),
@@ -256,7 +285,8 @@ mod tests {
         let second = line(&[599, 500], Some(400), OUT_OF_TIME);
         let last = line(&[200], None, "");
 
-        let (found, requests) = search_with(&[&[first], &[second], &[last]], 20, pending::<()>()).await;
+        let (found, requests) =
+            search_with(&[&[first], &[second], &[last]], Newest, 20, pending::<()>()).await;
 
         assert_eq!(requests, ["start=100&end=900&hints=true", "start=100&end=600", "start=100&end=400"]);
         assert_eq!(ids(&found), ["800", "599", "500", "200"]);
@@ -268,7 +298,7 @@ mod tests {
         let responses: [&[Value]; 2] =
             [&[line(&[800], Some(600), OUT_OF_TIME)], &[line(&[500, 450], Some(400), OUT_OF_TIME)]];
 
-        let (found, _) = search_with(&responses, 2, pending::<()>()).await;
+        let (found, _) = search_with(&responses, Newest, 2, pending::<()>()).await;
 
         assert_eq!(ids(&found), ["800", "500"]);
         assert_eq!((found.answer.message.as_str(), found.rest), ("", None));
@@ -279,7 +309,7 @@ mod tests {
         let failure = json!({"error": {"message": "busy"}});
         let responses: [&[Value]; 2] = [&[line(&[800, 300], Some(600), OUT_OF_TIME)], &[failure]];
 
-        let (found, _) = search_with(&responses, 20, pending::<()>()).await;
+        let (found, _) = search_with(&responses, Newest, 20, pending::<()>()).await;
 
         assert_eq!(ids(&found), ["800"], "the rest finds the other again");
         assert_eq!(found.answer.message, "busy");
@@ -288,16 +318,70 @@ mod tests {
 
     #[tokio::test]
     async fn an_interrupted_search_is_partial() {
-        let (found, _) = search_with(&[], 20, ready(())).await;
+        let (found, _) = search_with(&[], Newest, 20, ready(())).await;
         assert_eq!((found.answer.message.as_str(), found.rest), ("the search was interrupted", None));
+    }
+
+    /// A line with traces by their starts and durations.
+    fn slow_line(traces: &[(u64, u64)]) -> Value {
+        let trace = |(start, seconds): &(u64, u64)| json!({"traceID": start.to_string(), "startTimeUnixNano": start * SECOND, "durationNanos": seconds * SECOND});
+        json!({"traces": traces.iter().map(trace).collect::<Vec<_>>()})
+    }
+
+    fn timeout() -> Value {
+        json!({"error": {"status": 504, "message": "too slow"}})
+    }
+
+    #[tokio::test]
+    async fn the_slowest_are_searched_in_parts_after_a_timeout() {
+        let responses: [&[Value]; 5] = [
+            &[timeout()],
+            &[slow_line(&[(690, 20), (800, 3)])],
+            &[slow_line(&[(690, 20), (600, 1)])],
+            &[slow_line(&[])],
+            &[slow_line(&[(200, 9)])],
+        ];
+
+        let (found, requests) = search_with(&responses, Slowest, 2, pending::<()>()).await;
+
+        let parts = ["start=700&end=900", "start=500&end=700", "start=300&end=500", "start=100&end=300"];
+        assert_eq!(requests[1..], parts);
+        assert_eq!(ids(&found), ["690", "200"]);
+        assert_eq!((found.answer.message.as_str(), found.rest), ("", None));
+    }
+
+    #[tokio::test]
+    async fn parts_shrink_only_so_far_and_the_rest_is_named() {
+        let responses: [&[Value]; 5] =
+            [&[timeout()], &[slow_line(&[(800, 3)])], &[timeout()], &[timeout()], &[timeout()]];
+
+        let (found, requests) = search_with(&responses, Slowest, 1, pending::<()>()).await;
+
+        assert_eq!(requests[2..], ["start=500&end=700", "start=650&end=700", "start=687&end=700"]);
+        assert_eq!((ids(&found), found.answer.message.as_str()), (vec!["800"], "too slow"));
+        assert_eq!(found.rest, Some(UnixNanos::from_secs(100)..UnixNanos::from_secs(700)));
+    }
+
+    #[test]
+    fn the_traces_of_a_timeout_stay_until_a_part_is_done() {
+        let range = Some(UnixNanos::from_secs(100)..UnixNanos::from_secs(900));
+        let question = Question { parameters: Vec::new(), range, order: Slowest, limit: 1 };
+        let answer = |traces| serde_json::from_str(&slow_line(traces).to_string()).unwrap();
+        let mut found = Found::default();
+
+        found.add_unfinished(answer(&[(200, 9)]), &question);
+        assert_eq!(ids(&found), ["200"]);
+
+        found.add_answer(answer(&[(800, 3)]), question.next_part(None, 4).as_ref(), &question);
+        assert_eq!(ids(&found), ["800"], "the command for the rest lists the other");
     }
 
     #[test]
     fn the_command_for_the_rest_is_safe_in_a_shell() {
         let rest = UnixNanos(0)..UnixNanos::from_secs(1_780_000_000);
         assert_eq!(
-            command(r#"{ name = "it's $HOME" }"#, &rest, &vec![("--tenant", "a|b".into())]),
-            r#"vivace query '{ name = "it'\''s $HOME" }' --start 0 --end 2026-05-28T20:26:40Z --tenant 'a|b'"#
+            command(r#"{ name = "it's $HOME" }"#, &rest, &vec![("--tenant", "a|b".into())], &["--json"]),
+            r#"vivace query '{ name = "it'\''s $HOME" }' --start 0 --end 2026-05-28T20:26:40Z --tenant 'a|b' --json"#
         );
     }
 }
