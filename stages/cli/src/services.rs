@@ -94,7 +94,10 @@ pub(super) async fn run(
     let first = first_step(overview.services.iter().map(|it| &it.numbers)) as u64;
     let start = UnixNanos::from_millis(overview.timeline.start_ms + first * overview.timeline.step_ms)
         .max(subject.range.start);
-    let period = format!("The table covers the time {}.", during(&(start..subject.range.end)));
+    let period = format!(
+        "The table covers the time {}. Quantiles are within 2 %.",
+        during(&(start..subject.range.end))
+    );
     let notes = [
         (!overview.services.is_empty(), period.as_str()),
         (more, "--limit lists more rows."),
@@ -103,7 +106,12 @@ pub(super) async fn run(
     ];
     out.push('\n');
     out.extend(notes.iter().filter(|(applies, _)| *applies).map(|(_, note)| terminal.note(note)));
-    out += &partial(&message.or(overview.message).unwrap_or_default(), terminal);
+
+    // The headlines and the table come from different requests, and each may lack something.
+    let mut messages: Vec<_> = overview.message.into_iter().chain(message).collect();
+    messages.dedup();
+    out.extend(messages.iter().map(|message| partial(message, terminal)));
+
     let (view, mut parameters) = subject.view();
     parameters.extend(options.by.first().map(|it| ("by", it.clone())));
     Ok((out, api.page(&[view], &parameters)))

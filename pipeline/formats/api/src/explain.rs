@@ -94,7 +94,9 @@ pub struct Side {
 }
 
 impl Side {
-    const fn is_estimate(&self) -> bool {
+    /// Whether its numbers come from a sample of its requests.
+    #[must_use]
+    pub const fn is_estimate(&self) -> bool {
         self.sampled < self.requests
     }
 

@@ -2,7 +2,7 @@
 //! Guarantee: sentences are wrapped, not cut. A query stays one line, so that it can be copied.
 
 use vivace_api::explain::{Example, Explanation, Finding, FindingKind, Node, NodeKind, NodeValues, Side};
-use vivace_model::quantity::{duration, percent};
+use vivace_model::quantity::{duration, estimated_duration, percent};
 use vivace_model::time_units::MILLISECOND;
 use vivace_model::{UnixNanos, counted};
 
@@ -27,7 +27,8 @@ pub(super) struct Layout {
 
 impl Layout {
     pub(super) fn draw(self, explanation: &Explanation) -> String {
-        let Explanation { summary, summary_parts, baseline, findings, tree, message, .. } = explanation;
+        let Explanation { summary, summary_parts, window, baseline, findings, tree, message, .. } =
+            explanation;
         let mut out = String::new();
         let headline = sentence(summary, summary_parts, self.terminal);
         self.paragraph(Style::Bold, &format!("{headline}."), &mut out);
@@ -49,7 +50,8 @@ impl Layout {
 
         if self.details && !tree.is_empty() {
             out.push('\n');
-            self.tree(tree, is_compared, &mut out);
+            let is_estimate = baseline.iter().chain([window]).any(Side::is_estimate);
+            self.tree(tree, is_compared, is_estimate, &mut out);
         }
 
         out.push('\n');
@@ -138,7 +140,7 @@ impl Layout {
         self.margin().add(Style::Dim, &format!("{label:10}{text}")).end(self.terminal.uncut(), out);
     }
 
-    fn tree(self, nodes: &[Node], is_compared: bool, out: &mut String) {
+    fn tree(self, nodes: &[Node], is_compared: bool, is_estimate: bool, out: &mut String) {
         let baseline_columns = if is_compared { "baseline  calls  " } else { "" };
         let heading = format!("{baseline_columns}{:>8}{:>7}  the mean request", "time", "calls");
         self.margin().add(Style::Dim, &heading).end(self.terminal, out);
@@ -146,20 +148,24 @@ impl Layout {
         let mut ancestors: Vec<&Node> = Vec::new();
         for node in nodes {
             ancestors.truncate(node.depth);
-            self.row(node, &ancestors, is_compared).end(self.terminal, out);
+            self.row(node, &ancestors, is_compared, is_estimate).end(self.terminal, out);
             ancestors.push(node);
         }
 
         if nodes.iter().any(|node| node.background) {
             self.paragraph(Style::Dim, "Requests do not wait for the rows with ~.", out);
         }
+        if is_estimate {
+            let chance = if is_compared { " A difference without a finding may be chance." } else { "" };
+            self.paragraph(Style::Dim, &format!("The rows are estimates from a sample.{chance}"), out);
+        }
     }
 
     /// The numbers of a row are means over the requests of its root's operation.
-    fn row(self, node: &Node, ancestors: &[&Node], is_compared: bool) -> Line {
+    fn row(self, node: &Node, ancestors: &[&Node], is_compared: bool, is_estimate: bool) -> Line {
         let root = ancestors.first().copied().unwrap_or(node);
         let baseline_cells = if is_compared {
-            cells(node.baseline.unwrap_or_default(), root.baseline.unwrap_or_default())
+            cells(node.baseline.unwrap_or_default(), root.baseline.unwrap_or_default(), is_estimate)
         } else {
             String::new()
         };
@@ -171,7 +177,7 @@ impl Layout {
 
         self.margin()
             .add(Style::Dim, &baseline_cells)
-            .add(Style::Plain, &cells(node.window, root.window))
+            .add(Style::Plain, &cells(node.window, root.window, is_estimate))
             .add(Style::Plain, &" ".repeat(node.depth.min(DEPTH_MAX)))
             .add(Style::Dim, if node.background { "~ " } else { "" })
             .add(Style::Bold, &service)
@@ -194,13 +200,14 @@ const fn is_span(node: &Node) -> bool {
 }
 
 /// The time and the calls of a row, for each request of its root's operation.
-fn cells(values: NodeValues, root: NodeValues) -> String {
+fn cells(values: NodeValues, root: NodeValues, is_estimate: bool) -> String {
     let is_absent = root.calls == 0.0 || (values.calls == 0.0 && values.ms == 0.0);
     if is_absent {
         return format!("{:>8}{:>7}  ", "-", "-");
     }
 
-    let time = time(values.ms / root.calls);
+    let nanos = (values.ms / root.calls * MILLISECOND as f64) as u64;
+    let time = if is_estimate { estimated_duration(nanos) } else { duration(nanos) };
     let calls_to_two_decimals = (values.calls / root.calls * 100.0).round() / 100.0;
     format!("{time:>8}{:>7}  ", Unit::Number.show(calls_to_two_decimals))
 }
@@ -209,15 +216,12 @@ fn side(label: &str, side: &Side) -> String {
     let requests = side.requests_in_words();
     let range = during(&(UnixNanos::from_millis(side.start_ms)..UnixNanos::from_millis(side.end_ms)));
     let numbers = if side.sampled > 0 {
-        format!(", mean {}, {} failed", side.mean_in_words(), percent(side.error_share))
+        let about = if side.is_estimate() { "about " } else { "" };
+        format!(", mean {}, {about}{} failed", side.mean_in_words(), percent(side.error_share))
     } else {
         String::new()
     };
     format!("{label} {requests} {range}{numbers}")
-}
-
-fn time(millis: f64) -> String {
-    duration((millis * MILLISECOND as f64) as u64)
 }
 
 #[cfg(test)]
@@ -236,8 +240,24 @@ mod tests {
 
         let estimated = written(1_200);
         assert!(estimated.starts_with("Window: about 4.7 million requests "), "{estimated}");
-        assert!(estimated.contains(", mean about 40 ms ±8 %, "), "{estimated}");
-        assert!(written(4_743_112).contains(", mean 39.8 ms, "));
+        assert!(estimated.contains(", mean about 40 ms ±8 %, about 0 % failed"), "{estimated}");
+        assert!(written(4_743_112).contains(", mean 39.8 ms, 0 % failed"));
+    }
+
+    #[test]
+    fn the_mean_request_of_a_sample_is_rounded_and_called_an_estimate() {
+        let explanation = message(json!({
+            "window": {"requests": 90_000, "sampled": 900},
+            "baseline": {"requests": 9, "sampled": 9},
+            "tree": [{"name": "GET", "window": {"calls": 1, "ms": 41.27}, "baseline": {"calls": 1, "ms": 38.61}}],
+        }));
+
+        let drawn = Layout { details: true, ..Layout::default() }.draw(&explanation);
+        assert!(drawn.contains("39 ms      1     41 ms      1"), "{drawn}");
+        assert!(
+            drawn.contains("estimates from a sample. A difference without a finding may be chance."),
+            "{drawn}"
+        );
     }
 
     #[test]

@@ -125,6 +125,7 @@ async fn an_incident_is_found_explained_and_searched_in_words() {
             ("why --slower-than 100ms", "Baseline: 420 requests"),
             ("why service.version=2 --baseline-query service.version=1", "Baseline: 420 requests"),
             ("services", "● orders"),
+            ("services", "Quantiles are within 2 %."),
             ("services orders --by version", "33 %"),
             ("query orders slow --environment prod", "these are the slowest 20"),
             ("query --environment test", "these have: \"prod\""),
