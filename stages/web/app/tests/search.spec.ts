@@ -1,9 +1,9 @@
 // The search, on the traces of the demo.
 
 import type { Page } from "@playwright/test";
-import type { Facets } from "../src/api/types";
+import type { Facets, FoundTrace } from "../src/api/types";
 import { brief, count } from "../src/format";
-import { answerOnce, drag, expect, expectAccessible, holdBack, reloadWithAnswer, settled, test } from "./fixtures";
+import { type Demo, drag, expect, expectAccessible, holdBack, reloadWithAnswer, settled, test } from "./fixtures";
 
 const CHECKOUT = '{ resource.service.name = "checkout" }';
 
@@ -25,6 +25,9 @@ test("traces and counts are those of the API, in both orders", async ({ page, de
   await expect(page.locator(".histogram h2")).toHaveText(`${count(facets.spans)} matching spans`);
   const counts = facets.facets.flatMap((facet) => facet.values.map((value) => brief(value.count)));
   await expect(page.locator(".facets li .soft")).toHaveText(counts);
+  await expect(page.getByText("Rarer values are not listed")).toHaveCount(
+    facets.facets.filter(({ more }) => more).length,
+  );
   for (const order of ["Slowest", "Newest"]) {
     await page.getByRole("link", { name: order, exact: true }).click();
     const params = { q: CHECKOUT, limit: 50, order: order.toLowerCase(), ...demo.range };
@@ -140,18 +143,61 @@ test("a search that waits, is partial or fails says so", async ({ page, demo }) 
   await expectAccessible(page);
 });
 
+/** Answers each search that has this start and end in the server's place, whenever it comes, and no other. */
+async function answerSearch(page: Page, { start, end }: Demo["range"], lines: object[]): Promise<void> {
+  await page.route(
+    ({ pathname, searchParams }) =>
+      pathname.endsWith("/api/search") &&
+      searchParams.get("start") === `${start}000000000` &&
+      searchParams.get("end") === `${end}000000000`,
+    (route) => route.fulfill({ body: lines.map((line) => `${JSON.stringify(line)}\n`).join("") }),
+  );
+}
+
+async function tracesOf(demo: Demo, params: Record<string, string | number>): Promise<FoundTrace[]> {
+  return (await demo.server.api<{ traces: FoundTrace[] }>("search", { q: "{ }", limit: 50, ...params })).traces;
+}
+
+const paddedIds = (traces: FoundTrace[]): string[] => traces.map(({ traceID }) => traceID.padStart(32, "0"));
+
 test("a search whose time runs out says how far it has looked, and goes on from there", async ({ page, demo }) => {
-  const searchedSince = `${Date.now() + 60_000}000000`;
-  const line = { traces: [], metrics: {}, done: true, searchedSince, message: "the search ran out of time" };
-  await answerOnce(page, "search", 200, `${JSON.stringify(line)}\n`);
+  const rest = { start: demo.range.start, end: demo.range.end - 60 };
+  const line = {
+    metrics: {},
+    done: true,
+    searchedSince: `${rest.end}000000000`,
+    message: "the search ran out of time",
+  };
+  const older = await tracesOf(demo, rest);
+  expect(older).toHaveLength(50);
 
-  await page.goto(`${demo.server.url}/search?${demo.times}`);
-  await expect(page.getByRole("heading", { name: "No trace matches so far" })).toBeVisible();
-  await expect(page.locator("[data-state=partial]")).toContainText("Incomplete. Looked back to");
+  // The second time, the first answer has a trace that the rest finds again.
+  for (const traces of [[], older.slice(0, 1)]) {
+    await answerSearch(page, demo.range, [{ ...line, traces }]);
+    await page.goto(`${demo.server.url}/search?${demo.times}`);
+    await expect(
+      page.getByRole("heading", { name: traces.length ? "1 trace so far" : "No trace matches so far" }),
+    ).toBeVisible();
+    await expect(page.locator("[data-state=partial]")).toContainText("Incomplete. Looked back to");
 
-  const rest = page.waitForRequest((request) => new URL(request.url()).searchParams.get("end") === searchedSince);
-  await page.getByRole("button", { name: "Search further back" }).click();
-  await rest;
-  await expect(page.locator("[data-row]")).toHaveCount(50);
-  await expect(page.getByRole("button", { name: "Search further back" })).toHaveCount(0);
+    await page.getByRole("button", { name: "Search further back" }).click();
+    await expect(page.getByRole("heading", { name: "The 50 newest traces" })).toBeVisible();
+    expect(await ids(page)).toEqual(paddedIds(older));
+    await expect(page.getByRole("button", { name: /^(Stop|Search further back)$/ })).toHaveCount(0);
+  }
+});
+
+test("a search for the slowest keeps its traces at the timeout, and goes on in parts", async ({ page, demo }) => {
+  const slowest = await tracesOf(demo, { order: "slowest", ...demo.range });
+  const timeout = { error: { status: 504, code: "timeout", message: "query was not answered within 30s" } };
+  await answerSearch(page, demo.range, [{ traces: slowest.slice(0, 2), metrics: {} }, timeout]);
+
+  await page.goto(`${demo.server.url}/search?${demo.times}&order=slowest`);
+  await expect(page.locator("[data-state=partial]")).toContainText("there may be slower traces");
+  await expect(page.getByRole("heading", { name: "2 traces so far" })).toBeVisible();
+
+  await page.getByRole("button", { name: "Search in parts" }).click();
+  await expect(page.getByRole("heading", { name: "The 50 slowest traces" })).toBeVisible();
+  expect(await ids(page)).toEqual(paddedIds(slowest));
+  await expect(page.locator("[data-state=partial]")).toHaveCount(0);
 });

@@ -34,15 +34,16 @@ export function searchPlan(question: Search, signal: AbortSignal): Promise<Plan>
 
 const progressOf = ({ metrics }: SearchProgress): number => (metrics.completedJobs ?? 0) / (metrics.totalJobs || 1);
 
-/** The answer, which has `searchedSince` if its time ran out. With `end`, only the range before that is searched. */
+/** The answer, which has `searchedSince` if its time ran out. With `part`, only that time is searched. */
 export async function searchSoFar(
   question: Search,
   signal: AbortSignal,
   report?: Report<SearchProgress>,
-  end?: string,
+  part?: { start?: string; end: string },
 ): Promise<SearchProgress> {
-  // Suggestions for the rest of the range would be taken for those of all of it.
-  const params = end ? { ...paramsOf(question), end, hints: undefined } : paramsOf(question);
+  // Suggestions for a part of the range would be taken for those of all of it.
+  const all = paramsOf(question);
+  const params = part ? { ...all, start: part.start ?? all.start, end: part.end, hints: undefined } : all;
   const response = await request("/api/search", params, signal, "application/x-ndjson");
 
   let answer: SearchProgress | undefined;

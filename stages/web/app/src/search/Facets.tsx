@@ -103,6 +103,9 @@ export function Facets(props: { load: RefinedLoad<Answer>; query: string }): JSX
                     )}
                   </Index>
                 </ul>
+                <Show when={facet().more}>
+                  <p class="soft cut">Rarer values are not listed</p>
+                </Show>
               </section>
             )}
           </Index>

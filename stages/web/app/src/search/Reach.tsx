@@ -1,53 +1,77 @@
 // A search that takes long: how far back it has looked, stopping it, and going on from there.
 
 import { createSignal, type JSX, Show } from "solid-js";
+import { isTimeout } from "../api/http";
 import { type Search, searchPlan, searchSoFar } from "../api/search";
 import type { SearchProgress } from "../api/types";
+import { capitalized } from "../format";
+import type { Report } from "../load";
 import { Time } from "../ui/parts";
 import { createPlannedLoad, type PlannedLoad } from "./PlanNote";
-import { joined, stopped } from "./rounds";
+import { divided, type Found, isUnfinished, joined, nextPart, stopped, withAnswer } from "./rounds";
 
-export interface SearchLoad extends PlannedLoad<SearchProgress> {
-  /** How far back it has looked, unless it has searched all, or its answer is still that of another question. */
-  searchedSince: () => string | undefined;
+export interface SearchLoad extends PlannedLoad<Found> {
+  /** What it has found so far, unless it has searched all, or its answer is still that of another question. */
+  unfinished: () => Found | undefined;
   /** Ends the running request, and keeps what it has found. */
   stop: () => void;
   /** Searches the rest of the range, and adds its traces. */
   goOn: () => void;
 }
 
-export function createSearch(question: () => Search): SearchLoad {
-  const [isReporting, setReporting] = createSignal(false);
-  let toContinue: SearchProgress | undefined;
-  let stopping = new AbortController();
+/** Goes on from what was found earlier: with one request, or with all parts of a divided range. */
+async function searchOn(
+  asked: Search,
+  earlier: Found | undefined,
+  signal: AbortSignal,
+  report: Report<Found>,
+): Promise<Found> {
+  let latest = earlier;
 
-  const load = createPlannedLoad<Search, SearchProgress>(
-    question,
-    async (asked, signal, report) => {
-      const earlier = toContinue;
-      toContinue = undefined;
-      stopping = new AbortController();
-      const stop = stopping.signal;
-
-      // The latest result that says how far it has looked.
-      let latest: SearchProgress | undefined = earlier && { ...earlier, done: undefined };
-      setReporting(latest !== undefined);
-      if (latest) report(latest, 0);
+  try {
+    do {
+      const part = nextPart(latest, asked.range);
+      // The traces of a request that timed out are from all over the range. Their parts will find them again.
+      const before = latest && !latest.searchedSince ? { ...latest, traces: [] } : latest;
 
       const watch = (line: SearchProgress, done: number): void => {
-        const soFar = joined(earlier, line, asked.limit);
-        if (line.searchedSince) latest = soFar;
-        report(latest && !line.searchedSince ? latest : soFar, done);
-        if (!signal.aborted) setReporting(true);
+        // A line that cannot say how far it has looked does not replace one that can.
+        if (!latest?.searchedSince) latest = joined(earlier, line, asked);
+        else if (line.searchedSince) latest = joined(before, line, asked);
+        report(latest, done);
       };
 
-      try {
-        const answer = await searchSoFar(asked, AbortSignal.any([signal, stop]), watch, earlier?.searchedSince);
-        return joined(earlier, answer, asked.limit);
-      } catch (error) {
-        if (!latest) throw error;
-        return stopped(latest, stop.aborted ? undefined : (error as Error).message);
-      }
+      latest = withAnswer(before, await searchSoFar(asked, signal, watch, part), part, asked);
+      if (latest.parts) report({ ...latest, done: undefined }, 0);
+    } while (latest.parts);
+    return latest;
+  } catch (error) {
+    if (asked.order === "slowest" && isTimeout(error as Error)) return divided(latest);
+    if (!latest || !isUnfinished(latest)) throw error;
+    return stopped(latest, signal.aborted ? undefined : (error as Error).message);
+  }
+}
+
+export function createSearch(question: () => Search): SearchLoad {
+  const [isReporting, setReporting] = createSignal(false);
+  let toContinue: Found | undefined;
+  let stopping = new AbortController();
+
+  const load = createPlannedLoad<Search, Found>(
+    question,
+    (asked, signal, report) => {
+      const earlier = toContinue && { ...toContinue, done: undefined, failure: undefined };
+      toContinue = undefined;
+      stopping = new AbortController();
+
+      const show: Report<Found> = (found, done) => {
+        report(found, done);
+        if (!signal.aborted) setReporting(true);
+      };
+      setReporting(false);
+      if (earlier) show(earlier, 0);
+
+      return searchOn(asked, earlier, AbortSignal.any([signal, stopping.signal]), show);
     },
     searchPlan,
   );
@@ -56,22 +80,27 @@ export function createSearch(question: () => Search): SearchLoad {
     toContinue = load.value();
     load.reload();
   };
-  const searchedSince = (): string | undefined =>
-    isReporting() || !load.loading() ? load.value()?.searchedSince : undefined;
-  return { ...load, searchedSince, stop: () => stopping.abort(), goOn };
+  const unfinished = (): Found | undefined =>
+    (isReporting() || !load.loading()) && isUnfinished(load.value()) ? load.value() : undefined;
+  return { ...load, unfinished, stop: () => stopping.abort(), goOn };
 }
 
 /** Nothing once the whole range is searched. */
 export function Reach(props: { load: SearchLoad }): JSX.Element {
   const isRunning = (): boolean => props.load.loading();
+  const goingOn = (found: Found): string => (found.searchedSince ? "Search further back" : "Search in parts");
 
   return (
-    <Show when={props.load.searchedSince()}>
-      {(nanos) => (
+    <Show when={props.load.unfinished()}>
+      {(found) => (
         <p class="notice" data-state={isRunning() ? "loading" : "partial"}>
-          <b>{isRunning() ? "Searching." : "Incomplete."}</b> Looked back to <Time millis={Number(nanos()) / 1e6} />.{" "}
+          <b>{isRunning() ? "Searching." : "Incomplete."}</b>{" "}
+          <Show when={found().failure}>{(failure) => `${capitalized(failure())}. `}</Show>
+          <Show when={found().searchedSince} fallback="The time ran out, so there may be slower traces.">
+            Looked back to <Time millis={Number(found().searchedSince) / 1e6} />.
+          </Show>{" "}
           <button type="button" class="link" onClick={() => (isRunning() ? props.load.stop() : props.load.goOn())}>
-            {isRunning() ? "Stop" : "Search further back"}
+            {isRunning() ? "Stop" : goingOn(found())}
           </button>
         </p>
       )}

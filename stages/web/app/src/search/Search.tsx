@@ -20,6 +20,7 @@ import { Histogram } from "./Histogram";
 import { PlanBelow, WithPlan } from "./PlanNote";
 import { createSearch, Reach } from "./Reach";
 import { Results } from "./Results";
+import { isUnfinished } from "./rounds";
 import { Scatter } from "./Scatter";
 import { createSeries, Series } from "./Series";
 import "./search.css";
@@ -97,7 +98,7 @@ function Traces(): JSX.Element {
   // Counts are limited to a shorter time range than searches.
   const isCounted = (): boolean => !hasCode(summary.error(), "range_too_long");
   const title = (traces: number): string => {
-    if (found.value()?.searchedSince) return `${counted(traces, "trace")} so far`;
+    if (!found.value()?.done || isUnfinished(found.value())) return `${counted(traces, "trace")} so far`;
     return traces < limit() ? counted(traces, "trace") : `The ${count(traces)} ${order()} traces`;
   };
   return (
@@ -111,7 +112,7 @@ function Traces(): JSX.Element {
                 <>
                   <Partial message={answer().message} />
                   <Reach load={found} />
-                  <Show when={!answer().searchedSince} fallback={<Empty title="No trace matches so far" />}>
+                  <Show when={!isUnfinished(answer())} fallback={<Empty title="No trace matches so far" />}>
                     <Nothing suggestions={suggestionsOf(answer())} />
                   </Show>
                 </>
@@ -152,7 +153,7 @@ function Traces(): JSX.Element {
                     />
                   </div>
                   <Reach load={found} />
-                  <div classList={{ stale: found.loading() && !found.searchedSince() }}>
+                  <div classList={{ stale: found.loading() && !found.unfinished() }}>
                     <Show when={!isScatter()} fallback={<Scatter traces={answer().traces} query={query()} />}>
                       <Results traces={answer().traces} query={query()} isSlowest={order() === "slowest"} />
                       <Show when={answer().traces.length >= limit() && step() < LIMITS.length - 1}>

@@ -1,40 +1,105 @@
 // Joins the answers of a search that takes several requests: each goes on where the one before has ended.
+// The slowest traces may be anywhere, so the server cannot tell how far it got with them. If their time runs out, the
+// range is searched in parts, the newest first.
 
+import type { Range } from "../address";
 import type { FoundTrace, SearchProgress } from "../api/types";
 
 /** The server joins its warnings by this. */
 const SEPARATOR = "; ";
+/** Each timeout multiplies the number of parts by this. */
+const PARTS_FACTOR = 4;
+/** If so small a part times out, its size is not the cause. */
+const PARTS_MAX = 64;
+
+/** What a search has found in all its requests. */
+export interface Found extends SearchProgress {
+  /** Into how many parts the range is divided, until all are searched. */
+  parts?: number;
+  /** Why its last request has failed. Unlike a warning, that is over once it goes on. */
+  failure?: string;
+}
+
+/** Which traces a search lists. */
+interface Selection {
+  order: "newest" | "slowest";
+  limit: number;
+}
+
+/** The time of a request, in Unix nanoseconds. Without `start`, it begins with the range. */
+export interface Part {
+  start?: string;
+  end: string;
+}
 
 /** Nanoseconds are too large for numbers. */
 const startOf = (trace: FoundTrace): bigint => BigInt(trace.startTimeUnixNano ?? 0);
-const endOf = (trace: FoundTrace): bigint => startOf(trace) + BigInt(trace.durationNanos ?? 0);
+const durationOf = (trace: FoundTrace): bigint => BigInt(trace.durationNanos ?? 0);
+const endOf = (trace: FoundTrace): bigint => startOf(trace) + durationOf(trace);
+
+export const isUnfinished = (found: Found | undefined): boolean => !!(found?.searchedSince || found?.parts);
 
 /** The first warning of a search that has run out of time says just that, which the page shows in its own way. */
 function warningsOf({ message, searchedSince, done }: SearchProgress): string[] {
   return message?.split(SEPARATOR).slice(done && searchedSince ? 1 : 0) ?? [];
 }
 
-/** The traces of earlier requests, with those of the next. `searchedSince` stays only if more traces may follow. */
-export function joined(earlier: SearchProgress | undefined, next: SearchProgress, limit: number): SearchProgress {
-  let traces = next.traces;
-  if (earlier) {
-    // A trace that ran through all the time of a request may come again.
-    const known = new Set(earlier.traces.map(({ traceID }) => traceID));
-    traces = [...earlier.traces, ...traces.filter(({ traceID }) => !known.has(traceID))];
-    traces = traces.sort((a, b) => Number(startOf(b) - startOf(a))).slice(0, limit);
+/** The first of some traces, each once. */
+function firstOf(traces: FoundTrace[], { order, limit }: Selection): FoundTrace[] {
+  // A trace that runs across the end of a request comes twice. The shorter one lacks some of its spans.
+  const byId = new Map<string, FoundTrace>();
+  for (const trace of traces) {
+    const known = byId.get(trace.traceID);
+    if (!known || durationOf(trace) > durationOf(known)) byId.set(trace.traceID, trace);
   }
 
-  const since = next.searchedSince ?? (next.done ? undefined : earlier?.searchedSince);
-  const hasAll = since !== undefined && traces.filter((trace) => startOf(trace) >= BigInt(since)).length >= limit;
-  const warnings = new Set([...(earlier?.message?.split(SEPARATOR) ?? []), ...warningsOf(next)]);
+  // As on the server, ties go to the greater id.
+  const rankOf = order === "slowest" ? durationOf : startOf;
+  const idOf = (trace: FoundTrace): bigint => BigInt(`0x0${trace.traceID}`);
+  return [...byId.values()].sort((a, b) => Number(rankOf(b) - rankOf(a) || idOf(b) - idOf(a))).slice(0, limit);
+}
 
+/** The traces of earlier requests, with those of the next. `searchedSince` stays only if more traces may follow. */
+export function joined(earlier: Found | undefined, next: SearchProgress, selection: Selection): Found {
+  const traces = earlier ? firstOf([...earlier.traces, ...next.traces], selection) : next.traces;
+
+  const since = next.searchedSince ?? (next.done ? undefined : earlier?.searchedSince);
+  const finalTraces = since === undefined ? [] : traces.filter((trace) => startOf(trace) >= BigInt(since));
+  const hasAll = next.done && finalTraces.length >= selection.limit;
+
+  const warnings = new Set([...(earlier?.message?.split(SEPARATOR) ?? []), ...warningsOf(next)]);
   const message = [...warnings].join(SEPARATOR) || undefined;
-  return { ...next, traces, message, searchedSince: hasAll && next.done ? undefined : since };
+  return { ...next, traces, message, searchedSince: hasAll ? undefined : since, parts: earlier?.parts };
+}
+
+/** The time of the next request; none before the first. */
+export function nextPart(found: Found | undefined, range: Range): Part | undefined {
+  if (!found?.parts) return found?.searchedSince ? { end: found.searchedSince } : undefined;
+
+  const to = found.searchedSince ? Math.round(Number(found.searchedSince) / 1e6) : Math.ceil(range.to);
+  const from = to - Math.ceil((range.to - range.from) / found.parts);
+  return { start: from > range.from ? `${from}000000` : undefined, end: `${to}000000` };
+}
+
+/** As `joined`, for the last line of a request. The time before its part is what is left to search. */
+export function withAnswer(
+  earlier: Found | undefined,
+  answer: SearchProgress,
+  part: Part | undefined,
+  selection: Selection,
+): Found {
+  const found = joined(earlier, answer, selection);
+  return part?.start ? { ...found, searchedSince: part.start } : { ...found, parts: undefined };
 }
 
 /** The answer of a search that ends early. Older traces are left out, as the search for the rest finds them again. */
-export function stopped(latest: SearchProgress, reason?: string): SearchProgress {
+export function stopped(latest: Found, failure?: string): Found {
   const since = BigInt(latest.searchedSince ?? 0);
-  const message = [latest.message, reason].filter(Boolean).join(SEPARATOR) || undefined;
-  return { ...latest, traces: latest.traces.filter((trace) => endOf(trace) >= since), message, done: true };
+  return { ...latest, traces: latest.traces.filter((trace) => endOf(trace) >= since), failure, done: true };
+}
+
+/** The answer of a search for the slowest whose time has run out. It goes on in smaller parts. */
+export function divided(latest: Found | undefined): Found {
+  const found = latest ?? { traces: [], metrics: {} };
+  return { ...stopped(found), parts: Math.min((found.parts ?? 1) * PARTS_FACTOR, PARTS_MAX) };
 }
