@@ -49,6 +49,9 @@ pub struct Node {
     latency: Latency,
     /// TraceQL that finds its requests.
     query: String,
+    /// Its part of the map's `unjoined`, if it has any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    unjoined: Option<u64>,
 }
 
 /// The calls from one node to another.
@@ -102,6 +105,7 @@ pub async fn service_map(scope: Scope) -> Result<ServiceMap, QueryError> {
         let mut map = MapBuilder::new(&map_scope, &service_groupings);
         map.add_services(groups);
         map.add_calls_between_services(&children);
+        map.add_unjoined(&children);
         map.add_targets(targets);
         map.finish(&children)
     };
@@ -144,7 +148,7 @@ impl<'a> MapBuilder<'a> {
     fn add_service(&mut self, service: Service) {
         let Service { name, latency, query, value, .. } = service;
         self.service_nodes.insert(value, name.clone());
-        self.nodes.push(Node { name, kind: "service", latency, query });
+        self.nodes.push(Node { name, kind: "service", latency, query, unjoined: None });
     }
 
     fn add_calls_between_services(&mut self, children: &Children) {
@@ -162,6 +166,17 @@ impl<'a> MapBuilder<'a> {
             self.add_service(without_requests);
         }
         self.service_nodes[service].clone()
+    }
+
+    fn add_unjoined(&mut self, children: &Children) {
+        let mut by_node = BTreeMap::new();
+        for (service, arrivals) in &children.arrivals {
+            by_node.extend(self.service_nodes.get(service).map(|node| (node, arrivals.unjoined)));
+        }
+
+        for node in &mut self.nodes {
+            node.unjoined = by_node.get(&node.name).copied().filter(|unjoined| *unjoined > 0);
+        }
     }
 
     /// Adds the targets with most calls.
@@ -196,7 +211,8 @@ impl<'a> MapBuilder<'a> {
         }
 
         let query = Pipeline::filter(target.conditions).to_string();
-        self.nodes.push(Node { name, kind: target.kind, latency: Latency::of(&target.calls), query });
+        let latency = Latency::of(&target.calls);
+        self.nodes.push(Node { name, kind: target.kind, latency, query, unjoined: None });
     }
 
     fn finish(mut self, children: &Children) -> ServiceMap {

@@ -3,6 +3,7 @@
 import type { ServiceMap } from "../src/api/types";
 import { count, digits, duration, percent, rate } from "../src/format";
 import { answerOnce, expect, expectAccessible, holdBack, reloadWithAnswer, test } from "./fixtures";
+import { until } from "./server";
 import { otlp, traceId } from "./spans";
 
 const ROUTE = "metrics/service-map";
@@ -71,6 +72,23 @@ test("a silent service stays in the list and on the map, with its former callers
   await expect(page.locator(".edge", { hasText: "no spans now" })).toContainText("shop calls bank");
   await page.locator(".node", { hasText: "sends no spans" }).click();
   await expect(page.locator(".identity")).toHaveText(/^bank.*last span/);
+});
+
+test("requests whose caller sent no span are noted quietly, on the map and with their service", async ({
+  page,
+  start,
+}) => {
+  const server = await start();
+  await server.send(
+    otlp(traceId(1), [{ id: 2, parent: 1, kind: 2, service: "gateway", name: "GET /", from: 0, to: 5 }]),
+  );
+  await until(async () => (await server.api<ServiceMap>(ROUTE, { since: "15m" })).unjoined === 1);
+
+  for (const view of ["services", "service?name=gateway"]) {
+    await page.goto(`${server.url}/${view}`);
+    await expect(page.locator(".unjoined")).toContainText("No caller was found for 1 request of gateway.");
+    await expect(page.locator("[data-state=partial]")).toHaveCount(0);
+  }
 });
 
 test("loading, empty, error, and a map that is partial and too large", async ({ page, plain }) => {

@@ -8,7 +8,15 @@ import { about } from "../estimate";
 import { brief, ESTIMATED } from "../format";
 import { createPacedRefinedLoad } from "../health/paced";
 import { isFailing } from "../health/trouble";
-import { callsPerRequest, type Edge, figuresOf, type Graph, remark } from "../services/calls";
+import {
+  callsPerRequest,
+  type Edge,
+  estimateOfCounts,
+  figuresOf,
+  type Graph,
+  remark,
+  unknownCallers,
+} from "../services/calls";
 import { withDetails } from "../services/details";
 import { EstimateNote } from "../ui/EstimateNote";
 import { Service } from "../ui/parts";
@@ -30,7 +38,7 @@ function Neighbour(props: { name: string; type: string | undefined; edge: Edge; 
       </td>
       <td class="number">
         <a class="amount" href={calls()} title="Show these calls">
-          {about(brief(props.edge.requests), props.map.estimate, props.edge.requests)}
+          {about(brief(props.edge.requests), estimateOfCounts(props.map), props.edge.requests)}
         </a>
       </td>
       <td class="number wide">{callsPerRequest(props.edge, props.map.estimate)}</td>
@@ -94,6 +102,14 @@ export function Neighbours(props: { service: string; overview: Overview | undefi
           <>
             <Partial message={map().message} />
             <Side map={map()} service={props.service} end="from" title="Caller" none="No span shows a caller." />
+            <Show
+              when={unknownCallers(
+                map().nodes.filter(({ name }) => name === props.service),
+                map(),
+              )}
+            >
+              {(sentence) => <p class="soft unjoined">{sentence()}</p>}
+            </Show>
             <Side map={map()} service={props.service} end="to" title="Callee" none="No span shows a callee." />
           </>
         )}

@@ -4,14 +4,14 @@ import { createMemo, createSignal, For, type JSX, Show } from "solid-js";
 import { go, href, hrefWith, param, range } from "../address";
 import { changes } from "../api/changes";
 import { serviceMap } from "../api/summaries";
-import { aboutCount, OF_UNKNOWN_SAMPLE } from "../estimate";
+import { aboutCount } from "../estimate";
 import { count, ESTIMATED } from "../format";
 import { isFailing } from "../health/trouble";
 import { createLoad, createRefinedLoad } from "../load";
 import { EstimateNote } from "../ui/EstimateNote";
 import { Failed, Service, useTitle } from "../ui/parts";
 import { Empty, Extrapolated, Loaded, Partial } from "../ui/states";
-import { around, callsPerRequest, figuresOf, type Graph, remark } from "./calls";
+import { around, callsPerRequest, estimateOfCounts, figuresOf, type Graph, remark, unknownCallers } from "./calls";
 import { Drawing } from "./Drawing";
 import { withDetails } from "./details";
 import "./services.css";
@@ -74,6 +74,9 @@ export default function Services(): JSX.Element {
               >
                 <Calls map={around(map(), chosen())} />
               </Show>
+              <Show when={unknownCallers(around(map(), chosen()).nodes, map())}>
+                {(sentence) => <p class="soft unjoined">{sentence()}</p>}
+              </Show>
             </Show>
           </div>
         )}
@@ -106,9 +109,7 @@ function NoCalls(): JSX.Element {
 function Calls(props: { map: Graph }): JSX.Element {
   const [all, setAll] = createSignal(false);
   const types = createMemo(() => new Map(props.map.nodes.map((node) => [node.name, node.type])));
-  // Counts of spans that were sampled before they were stored are estimates, too.
-  const calls = (requests: number): string =>
-    aboutCount(requests, props.map.estimate ?? (props.map.extrapolated ? OF_UNKNOWN_SAMPLE : undefined));
+  const calls = (requests: number): string => aboutCount(requests, estimateOfCounts(props.map));
   return (
     <div class="calls">
       <table aria-label="Calls, the most frequent first">

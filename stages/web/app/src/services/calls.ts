@@ -1,8 +1,8 @@
 // What the map and the table of calls share. Owns: what is noted on nodes and edges, and which part of a map is shown.
 
 import type { MapEdge, MapNode, Overview, ServiceMap } from "../api/types";
-import { about, type Estimate } from "../estimate";
-import { digits, duration, percent, rate } from "../format";
+import { about, aboutCounted, type Estimate, OF_UNKNOWN_SAMPLE } from "../estimate";
+import { counted, digits, duration, percent, rate } from "../format";
 import { errorShare, isFailing, type Tone, toneOf } from "../health/trouble";
 
 /** The page adds nodes and edges that have fallen silent. They have no durations. */
@@ -38,6 +38,10 @@ export const NODES_MAX = 200;
 export const EDGES_MAX = 300;
 /** From this many calls per request, or this factor, an edge says so: it may be a loop or retries. */
 export const REPEATED = 1.5;
+/** A sentence names this many services. */
+const NAMED_MAX = 3;
+/** The server's warning about unjoined requests. It joins its warnings by semicolons. */
+const UNKNOWN_CALLERS = /the map may lack some calls: .*, no parent span was found [^;]*/;
 
 export function callsPerRequest({ rise, perRequest, requests }: Edge, estimate?: Estimate): string {
   if (rise) return `${rise.before.toFixed(1)} → ${rise.now.toFixed(1)}`;
@@ -67,6 +71,32 @@ export function figuresOf(calls: Requests, map: Graph): Record<"rate" | "errors"
 export function described(calls: Requests, map: Graph): string {
   const { rate, errors, p95 } = figuresOf(calls, map);
   return `${rate}, ${errors} errors, p95 ${p95}`;
+}
+
+/** What the counts of a map are estimated from, if anything: spans may have been sampled before they were stored. */
+export function estimateOfCounts(map: Graph): Estimate | undefined {
+  return map.estimate ?? (map.extrapolated ? OF_UNKNOWN_SAMPLE : undefined);
+}
+
+/** A sentence on the requests of some nodes that are in no edge; none if all are in one. */
+export function unknownCallers(nodes: Node[], map: Graph): string | undefined {
+  const affected = nodes.filter(({ unjoined }) => unjoined).sort((a, b) => Number(b.unjoined) - Number(a.unjoined));
+  if (!affected.length) return undefined;
+
+  const counts = affected
+    .slice(0, NAMED_MAX)
+    .map(
+      ({ name, unjoined }) =>
+        `${aboutCounted(Number(unjoined), estimateOfCounts(map), "request")} of ${name || "no service"}`,
+    );
+  const others =
+    affected.length > NAMED_MAX ? `, and some of ${counted(affected.length - NAMED_MAX, "other service")}` : "";
+  return `No caller was found for ${counts.join(", ")}${others}. Browsers and load balancers often send no spans.`;
+}
+
+/** The warnings of a map, but for the one that `unknownCallers` puts more quietly: nobody may be able to mend it. */
+export function withoutUnknownCallers(message: string | undefined): string | undefined {
+  return message?.replace(UNKNOWN_CALLERS, "").replace(/^; |; $|(; ); /, "$1") || undefined;
 }
 
 /** The map with what changed. A service that fell silent stays on it. */

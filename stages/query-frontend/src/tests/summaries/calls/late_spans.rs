@@ -158,6 +158,11 @@ async fn a_consumer_beyond_the_reach_of_its_producer_makes_no_edge_but_a_warning
     let (map, _) = pair.same_answer(MAP).await;
     assert_eq!(["jobs", "worker"].map(|to| requests(&map, "job", to)), [Some(1), None]);
     assert_eq!(map["unjoined"], 2);
+
+    let nodes = map["nodes"].as_array().unwrap();
+    let unjoined = |name: &str| nodes.iter().find(|node| node["name"] == name).unwrap()["unjoined"].as_u64();
+    assert_eq!(["worker", "job"].map(unjoined), [Some(1), None]);
+
     let warning = map["message"].as_str().unwrap();
     assert!(warning.contains("1 request of worker, no parent span was found within 24 hours"), "{warning}");
 }
