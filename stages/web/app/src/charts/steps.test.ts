@@ -6,6 +6,7 @@ import {
   isWhole,
   stepOfSample,
   stepsOfQuery,
+  timeOfStep,
   withoutPartialCounts,
   withoutPartialValues,
 } from "./steps";
@@ -57,4 +58,16 @@ test("days begin at local midnight, also after a change of clocks, and weeks on 
   expect(timeline.startMs).toBe(Date.parse("2026-03-27T00:00+01:00"));
   expect(stepOfSample(timeline, Date.parse("2026-03-31T00:00+02:00"))).toBe(3);
   expect(stepsOfQuery(range, 7 * 86_400_000).timeline.startMs).toBe(Date.parse("2026-03-23T00:00+01:00"));
+});
+
+test("a day after a change of clocks is named by its own midnights, and the last one is not lost", () => {
+  vi.stubEnv("TZ", "Europe/Berlin");
+  const range = { from: Date.parse("2026-03-29T12:00+02:00"), to: Date.parse("2026-03-31T00:30+02:00") };
+  const { timeline } = stepsOfQuery(range, 86_400_000);
+
+  expect([timeline.startMs, timeline.points]).toEqual([Date.parse("2026-03-29T00:00+01:00"), 3]);
+  expect(timeOfStep(timeline, 1)).toEqual({
+    from: Date.parse("2026-03-30T00:00+02:00"),
+    to: Date.parse("2026-03-31T00:00+02:00"),
+  });
 });

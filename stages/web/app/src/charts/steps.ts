@@ -14,9 +14,12 @@ const DAY = 86_400_000;
 /** Steps of weeks are counted from this time on a clock. */
 const FIRST_MONDAY = 4 * DAY;
 
+/** With `isLocal`, its steps end at midnight in the chosen zone, also after a change of clocks. */
+export type Steps = Timeline & { isLocal?: boolean };
+
 /** Counts for each step of a timeline. */
 export interface Counted {
-  timeline: Timeline;
+  timeline: Steps;
   /** The time of which they have all spans. */
   complete: Range;
 }
@@ -26,26 +29,34 @@ export function arrivedPart({ from, to }: Range): Range {
   return { from, to: Math.min(to, Date.now() - EXPORT_DELAY) };
 }
 
-/** The parameters of a metrics query for such steps. Those of whole days end at local midnight. */
-export function stepParams(stepMs: number): { step: string; timeZone?: string } {
+export interface StepParams {
+  step: string;
+  timeZone?: string;
+}
+
+/** The parameters of a metrics query for such steps. Those of whole days end at local midnight. Reactive. */
+export function stepParams(stepMs: number): StepParams {
   return { step: `${stepMs / 1000}s`, timeZone: stepMs % DAY === 0 ? zoneId() : undefined };
 }
 
-function startOfStep(time: number, stepMs: number): number {
-  if (stepMs % DAY !== 0) return time - (time % stepMs);
-
-  const origin = stepMs % (7 * DAY) === 0 ? FIRST_MONDAY : 0;
-  return time - ((wallClock(time).getTime() - origin) % stepMs);
+/** When a clock in the chosen zone shows a time, which is counted as if in UTC. */
+function timeOfClock(clock: number): number {
+  const offsetAt = (time: number): number => wallClock(time).getTime() - time;
+  return clock - offsetAt(clock - offsetAt(clock));
 }
 
 /** The steps of a metrics query that touch its range. The server counts them whole, also beyond that range. */
 export function stepsOfQuery({ from, to }: Range, stepMs: number): Counted {
-  const startMs = startOfStep(from, stepMs);
-  const points = Math.ceil((to - startMs) / stepMs);
-  return {
-    timeline: { startMs, endMs: to, stepMs, points },
-    complete: arrivedPart({ from: startMs, to: startMs + points * stepMs }),
-  };
+  const isLocal = stepMs % DAY === 0;
+  const clockOf = (time: number): number => (isLocal ? wallClock(time).getTime() : time);
+  const origin = stepMs % (7 * DAY) === 0 ? FIRST_MONDAY : 0;
+
+  const firstClock = clockOf(from) - ((clockOf(from) - origin) % stepMs);
+  const startMs = isLocal ? timeOfClock(firstClock) : firstClock;
+  const points = Math.ceil((clockOf(to) - firstClock) / stepMs);
+
+  const timeline = { startMs, endMs: to, stepMs, points, isLocal };
+  return { timeline, complete: arrivedPart({ from: startMs, to: timeOfStep(timeline, points).from }) };
 }
 
 /** The step of a sample of a metrics query, which has the time at which its step ends. */
@@ -55,14 +66,16 @@ export function stepOfSample({ startMs, stepMs }: Timeline, timestampMs: string 
 }
 
 /** The time of a step, also beyond the end of the timeline. */
-export function timeOfStep({ startMs, stepMs }: Timeline, step: number): Range {
-  return { from: startMs + step * stepMs, to: startMs + (step + 1) * stepMs };
+export function timeOfStep({ startMs, stepMs, isLocal }: Steps, step: number): Range {
+  const border = (steps: number): number =>
+    isLocal ? timeOfClock(wallClock(startMs).getTime() + steps * stepMs) : startMs + steps * stepMs;
+  return { from: border(step), to: border(step + 1) };
 }
 
 /** The share of a step whose spans are all counted, from 0 to 1. */
 function coverage({ timeline, complete }: Counted, step: number): number {
   const { from, to } = timeOfStep(timeline, step);
-  return Math.max(Math.min(to, complete.to) - Math.max(from, complete.from), 0) / timeline.stepMs;
+  return Math.max(Math.min(to, complete.to) - Math.max(from, complete.from), 0) / (to - from);
 }
 
 export const isWhole = (counted: Counted, step: number): boolean => coverage(counted, step) >= WHOLE;

@@ -8,8 +8,8 @@ import type { Facets } from "../api/types";
 import { attribute } from "../api/values";
 import { offersOfPart } from "../charts/Offer";
 import { Plot, stepFor } from "../charts/Plot";
-import { type Counted, isWhole, stepParams, stepsOfQuery, timeOfStep } from "../charts/steps";
-import { aboutCount, aboutCounted, type Estimated, gapsOf, OF_UNKNOWN_SAMPLE } from "../estimate";
+import { type Counted, isWhole, type StepParams, stepParams, stepsOfQuery, timeOfStep } from "../charts/steps";
+import { aboutCount, aboutCounted, type Estimate, type Estimated, gapsOf, OF_UNKNOWN_SAMPLE } from "../estimate";
 import { brief, period } from "../format";
 import { createRefinedLoad } from "../load";
 import { hasSamplingHint, withStage } from "../query/conditions";
@@ -26,6 +26,8 @@ interface Bar {
   high: number;
   /** Whether enough traces support that estimate. */
   isSupported: boolean;
+  /** Whether too few support that of the failed spans. */
+  hasFewFailed: boolean;
 }
 
 interface Bars extends Counted, Estimated {
@@ -36,16 +38,27 @@ interface Bars extends Counted, Estimated {
 interface Question {
   query: string;
   range: Range;
+  stepMs: number;
+  /** Another zone has other days, so it is another question. */
+  stepping: StepParams;
 }
 
-async function fetchBars({ query, range }: Question, sample: boolean, signal: AbortSignal): Promise<Bars> {
+function questionOf(query: string, range: Range): Question {
   const stepMs = stepFor(range, Math.min(Math.max(innerWidth / 20, 40), 120));
+  return { query, range, stepMs, stepping: stepParams(stepMs) };
+}
+
+async function fetchBars(
+  { query, range, stepMs, stepping }: Question,
+  sample: boolean,
+  signal: AbortSignal,
+): Promise<Bars> {
   const steps = stepsOfQuery(range, stepMs);
   const q = withStage(query, "count_over_time() by (status)");
-  const params = { q, ...stepParams(stepMs), exemplars: 1, hints: true, sample };
+  const params = { q, ...stepping, exemplars: 1, hints: true, sample };
   const { series, estimate, message, onlySampled } = await overTime(range, params, signal);
 
-  const empty = (): Bar => ({ all: 0, failed: 0, low: 0, high: 0, isSupported: !estimate });
+  const empty = (): Bar => ({ all: 0, failed: 0, low: 0, high: 0, isSupported: !estimate, hasFewFailed: false });
   const bars = Array.from({ length: steps.timeline.points }, empty);
   for (const ofStatus of series) {
     const isFailed = attribute(ofStatus.labels, "status") === "error";
@@ -58,9 +71,15 @@ async function fetchBars({ query, range }: Question, sample: boolean, signal: Ab
       bar.low += Number(point.low ?? point.value);
       bar.high += Number(point.high ?? point.value);
       bar.isSupported ||= !point.tooFew;
+      bar.hasFewFailed ||= isFailed && !!point.tooFew;
     }
   }
   return { ...steps, range, bars, estimate, message, onlySampled };
+}
+
+function failedOf(bar: Bar, estimate: Estimate | undefined): string {
+  if (estimate && !bar.failed) return "none of the sample";
+  return bar.hasFewFailed ? "a few of the sample" : aboutCount(bar.failed, estimate);
 }
 
 function describe(answer: Bars, step: number): string {
@@ -71,8 +90,7 @@ function describe(answer: Bars, step: number): string {
 
   const interval = estimate ? ` (${brief(Math.round(bar.low))} to ${brief(Math.round(bar.high))})` : "";
   const soFar = isWhole(answer, step) ? "" : " so far";
-  const failed = estimate && !bar.failed ? "none of the sample" : aboutCount(bar.failed, estimate);
-  return `${time}: ${aboutCounted(bar.all, estimate, "span")}${interval}${soFar}, ${failed} failed`;
+  return `${time}: ${aboutCounted(bar.all, estimate, "span")}${interval}${soFar}, ${failedOf(bar, estimate)} failed`;
 }
 
 function barSeries(color: string, alpha: number): uPlot.Series {
@@ -89,12 +107,14 @@ function Chart(props: { answer: Bars; query: string }): JSX.Element {
   const data = (): uPlot.AlignedData => {
     const { timeline, bars } = props.answer;
     const isSure = (bar: Bar, step: number): boolean => bar.isSupported && isWhole(props.answer, step);
+    const isFailedSure = (bar: Bar, step: number): boolean => !bar.hasFewFailed && isWhole(props.answer, step);
     return [
       bars.map((_, step) => timeOfStep(timeline, step).from + timeline.stepMs / 2),
       bars.map((bar, step) => (isSure(bar, step) ? bar.all : null)),
       bars.map((bar, step) => (isSure(bar, step) ? null : bar.all)),
       // Errors stand on the axis, where few of them can be seen.
-      bars.map(({ failed }) => failed),
+      bars.map((bar, step) => (isFailedSure(bar, step) ? bar.failed : null)),
+      bars.map((bar, step) => (isFailedSure(bar, step) ? null : bar.failed)),
     ];
   };
   const highestStep = (): number => {
@@ -108,7 +128,7 @@ function Chart(props: { answer: Bars; query: string }): JSX.Element {
       height={124}
       range={props.answer.range}
       data={data()}
-      series={[barSeries("bar", 1), barSeries("bar", 0.35), barSeries("error", 1)]}
+      series={[barSeries("bar", 1), barSeries("bar", 0.35), barSeries("error", 1), barSeries("error", 0.45)]}
       y={{ range: (_plot, _least, most) => [0, Math.max(most, 2)] }}
       format={(value) => (Number.isInteger(value) ? brief(value) : "")}
       offers={(part) => offersOfPart(props.query, part, props.answer.range)}
@@ -129,7 +149,7 @@ function titleOf(facets: Facets | undefined): string {
 /** The facets have the number of spans in the range: the first and the last bar reach beyond it. */
 export function Histogram(props: { query: string; facets: Facets | undefined }): JSX.Element {
   const load = createRefinedLoad(
-    () => ({ query: props.query, range: range() }),
+    () => questionOf(props.query, range()),
     fetchBars,
     ({ query }) => (hasSamplingHint(query) ? "never" : "atOnce"),
   );

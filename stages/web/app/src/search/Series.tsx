@@ -7,7 +7,7 @@ import { overTime, overTimePlan } from "../api/summaries";
 import { attribute } from "../api/values";
 import { type Cells, Heatmap } from "../charts/Heatmap";
 import { stepFor } from "../charts/Plot";
-import { stepParams, stepsOfQuery } from "../charts/steps";
+import { type StepParams, stepParams, stepsOfQuery } from "../charts/steps";
 import { gapsOf } from "../estimate";
 import { counted } from "../format";
 import { createRefinedLoad, type RefinedLoad } from "../load";
@@ -25,22 +25,27 @@ interface Question {
   q: string;
   range: Range;
   stepMs: number;
+  /** Another zone has other days, so it is another question. */
+  stepping: StepParams;
 }
 
 /** One of the two requests for a question. */
 type Pass = Question & { sample: boolean };
 type SeriesLoad = RefinedLoad<Answered & Question> & PlannedLoad<Answered & Question>;
 
-function paramsOf({ q, stepMs, sample }: Pass): Params<"/api/metrics/query_range"> {
+function paramsOf({ q, stepping, sample }: Pass): Params<"/api/metrics/query_range"> {
   // A suggestion says so if spans were sampled.
-  return { q, ...stepParams(stepMs), exemplars: 1, hints: true, extrapolate: true, sample };
+  return { q, ...stepping, exemplars: 1, hints: true, extrapolate: true, sample };
 }
 
 export function createSeries(query: () => string): SeriesLoad {
   const { watch, plan } = createPlanner((pass: Pass, signal) => overTimePlan(pass.range, paramsOf(pass), signal));
 
   const load = createRefinedLoad(
-    (): Question => ({ q: query(), range: range(), stepMs: stepFor(range(), 120) }),
+    (): Question => {
+      const stepMs = stepFor(range(), 120);
+      return { q: query(), range: range(), stepMs, stepping: stepParams(stepMs) };
+    },
     async (question, sample, signal) => {
       const pass = { ...question, sample };
       const steps = stepsOfQuery(question.range, question.stepMs);
