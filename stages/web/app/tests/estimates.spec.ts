@@ -2,7 +2,7 @@
 // exact answers into estimates.
 
 import type { Locator, Page } from "@playwright/test";
-import type { RangeResponse } from "../src/api/types";
+import type { Facets, RangeResponse } from "../src/api/types";
 import { expect, expectAccessible, settled, test } from "./fixtures";
 
 const ESTIMATE = { oneIn: 512, margin: 0.04 };
@@ -136,6 +136,29 @@ test("a search is headed by the exact count if there is one, else by an estimate
   await page.getByRole("complementary").getByRole("button", { name: "Count exactly" }).click();
   await expect(page.locator(".histogram h2")).toHaveText(/^[\d,]+ matching spans$/);
   await expect(page.getByRole("complementary")).not.toContainText("≈");
+});
+
+test("completions mark estimated counts, and say that their list is cut", async ({ page, demo }) => {
+  await estimating<Facets>(page, "search/facets", ({ facets }) => Object.assign(facets[0] ?? {}, { more: true }));
+  await page.goto(`${demo.server.url}/services?${demo.times}`);
+  await expect(page.getByRole("textbox", { name: "Search" })).toHaveAttribute("contenteditable");
+
+  await page.keyboard.press("/");
+  await page.keyboard.type("{ resource.service.name = ");
+  await expect(page.locator(".cm-completionDetail").first()).toContainText("≈");
+  await expect(page.locator(".cm-completionDetail").last()).toHaveText("there are more than can be listed");
+});
+
+test("too few failed spans of a sample get no number", async ({ page, demo }) => {
+  await estimating<RangeResponse>(page, "metrics/query_range", (answer) => {
+    const [line] = answer.series;
+    const labels = [{ key: "status", value: { stringValue: "error" } }];
+    if (line)
+      answer.series.push({ ...line, labels, samples: line.samples.map((sample) => ({ ...sample, tooFew: true })) });
+  });
+
+  await page.goto(`${demo.server.url}/search?${demo.times}&q={ status != error }`);
+  await expect(page.locator(".histogram").getByRole("img")).toHaveAccessibleName(/a few of the sample failed/);
 });
 
 test("each part of a service's page has its estimate, and leaving ends the exact requests", async ({ page, demo }) => {

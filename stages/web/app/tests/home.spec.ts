@@ -40,6 +40,18 @@ test("its numbers are those of the API, and two clicks lead to why a service is 
   await expect(page.getByRole("complementary").locator("p.soft").first()).toContainText("payment");
 });
 
+test("the longest list of requests still says that it is cut", async ({ page, demo }) => {
+  await page.route(
+    (url) => url.pathname.endsWith("/api/metrics/breakdown"),
+    async (route) => route.fulfill({ json: { ...(await (await route.fetch()).json()), more: true } }),
+  );
+
+  await page.goto(`${demo.server.url}/?${demo.times}`);
+  await page.getByRole("button", { name: "Show more requests" }).click();
+  await expect(page.getByText("Rarer requests are not listed.")).toBeVisible();
+  await settled(page);
+});
+
 test("errors are listed by origin, and lead to their spans and to an example", async ({ page, demo }) => {
   await page.goto(`${demo.server.url}/?${demo.times}`);
   const all = await demo.server.api<Errors>("metrics/errors", demo.range);

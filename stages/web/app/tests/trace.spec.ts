@@ -179,6 +179,9 @@ test("a span is compared with its peers", async ({ page, plain }) => {
   await plain.send(otlp(traceId(3), spans));
   await page.goto(`${plain.url}/trace/${traceId(3)}?span=${spanId(8)}`);
   await expect(page.locator(".peers")).toContainText("Slower than 70 % of the 10 like it in the last hour");
+
+  await reloadWithAnswer(page, "metrics/peers", 200, '{"peers":0,"message":"a block is damaged"}');
+  await expect(page.locator(".peers")).toContainText("Incomplete: a block is damaged");
 });
 
 test("of a deep and long trace, only the rows in view exist", async ({ page, plain }) => {

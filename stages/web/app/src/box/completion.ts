@@ -7,6 +7,8 @@ import {
   closeCompletion,
   startCompletion,
 } from "@codemirror/autocomplete";
+import type { Facets } from "../api/types";
+import { about } from "../estimate";
 import { brief } from "../format";
 import { escaped, quote, withCondition } from "../query/conditions";
 import { type Gap, gapAt } from "../query/cursor";
@@ -53,7 +55,7 @@ function result(options: Completion[], typed: string, from: number, to: number):
 }
 
 /** Ends the completions with a note if they come from a list that the server has cut. Choosing it inserts nothing. */
-function noting(isCut: boolean, completions: CompletionResult): CompletionResult {
+function noting(isCut: boolean | undefined, completions: CompletionResult): CompletionResult {
   if (!isCut || completions.options.length === 0) return completions;
 
   const note: Completion = {
@@ -66,36 +68,62 @@ function noting(isCut: boolean, completions: CompletionResult): CompletionResult
   return { ...completions, options: [...completions.options.slice(0, OPTIONS_MAX - 1), note], getMatch };
 }
 
-async function values(attribute: string, among: string, typed: string): Promise<Completion[]> {
-  if (isDuration(attribute)) return DURATIONS.map((label) => ({ label }));
-  let facet = await frequent(attribute, among);
-  if (facet?.more && typed && facet.values[0]?.literal.startsWith('"')) {
-    facet = await frequent(attribute, withCondition(among, `${attribute} =~ ${quote(`(?i).*${escaped(typed)}.*`)}`));
-  }
-  const counted = (facet?.values ?? []).map(({ literal, count }) => ({ label: literal, detail: brief(count) }));
-  const others = (constantsOf(attribute) ?? []).filter((name) => !counted.some(({ label }) => label === name));
-  return [...counted, ...others.map((label) => ({ label, detail: "0" }))];
+/** Completions, and whether the server has more. */
+interface Options {
+  options: Completion[];
+  isCut?: boolean;
 }
 
-async function optionsFor(gap: Gap, isLast: boolean): Promise<Completion[]> {
+/** A sample may lack rare values. */
+const lacksValues = ({ facets: [facet], estimate }: Facets): boolean => !!(facet?.more || estimate);
+
+async function values(attribute: string, among: string, typed: string): Promise<Options> {
+  if (isDuration(attribute)) return { options: DURATIONS.map((label) => ({ label })) };
+
+  let answer = await frequent(attribute, among);
+  if (lacksValues(answer) && typed && answer.facets[0]?.values[0]?.literal.startsWith('"')) {
+    answer = await frequent(attribute, withCondition(among, `${attribute} =~ ${quote(`(?i).*${escaped(typed)}.*`)}`));
+  }
+
+  const counted = (answer.facets[0]?.values ?? []).map(({ literal, count }) => ({
+    label: literal,
+    detail: about(brief(count), answer.estimate, count),
+  }));
+  const absent = (constantsOf(attribute) ?? [])
+    .filter((name) => !counted.some(({ label }) => label === name))
+    .map((label) => ({ label, detail: answer.estimate ? "none in the sample" : "0" }));
+  return { options: [...counted, ...absent], isCut: answer.facets[0]?.more };
+}
+
+async function optionsFor(gap: Gap, isLast: boolean): Promise<Options> {
   switch (gap.wants) {
     case "comparison":
-      return isLast ? described(COMPARISONS) : [];
+      return { options: isLast ? described(COMPARISONS) : [] };
     case "logic":
-      return isLast ? described(LOGIC) : [];
-    case "function":
-      return FUNCTIONS.filter((name) => name !== "with").map((name) => ({
+      return { options: isLast ? described(LOGIC) : [] };
+    case "function": {
+      const options = FUNCTIONS.filter((name) => name !== "with").map((name) => ({
         label: `${name}()`,
         apply: leading(`${name}()`, /^(count|coalesce|rate|count_over_time)$/.test(name) ? 0 : 1),
       }));
+      return { options };
+    }
     case "name": {
-      const inData = (await attributes()).items.toSorted((a, b) => keyOf(a).length - keyOf(b).length);
+      const { items, isCut } = await attributes();
+      const inData = items.toSorted((a, b) => keyOf(a).length - keyOf(b).length);
       const names = new Set([SERVICE, ...INTRINSICS.slice(0, 8), ...inData, ...INTRINSICS]);
-      return [...names].map((label) => ({ label, apply: gap.inFilter && isLast ? leading(`${label} `) : label }));
+      const options = [...names].map((label) => ({
+        label,
+        apply: gap.inFilter && isLast ? leading(`${label} `) : label,
+      }));
+      return { options, isCut };
     }
     case "value": {
-      const options = await values(gap.attribute ?? "", gap.among ?? "{ }", gap.typed);
-      return isLast ? options.map((option) => ({ ...option, apply: leading(`${option.label} `) })) : options;
+      const { options, isCut } = await values(gap.attribute ?? "", gap.among ?? "{ }", gap.typed);
+      return {
+        options: isLast ? options.map((option) => ({ ...option, apply: leading(`${option.label} `) })) : options,
+        isCut,
+      };
     }
   }
 }
@@ -105,7 +133,8 @@ async function forWords(before: string, explicit: boolean): Promise<CompletionRe
   const attribute = key && nameFor(key, (await attributes()).items);
   if (attribute) {
     const from = before.length - value.length;
-    return result(await values(attribute, "{ }", value), value, from - Number(before[from - 1] === '"'), before.length);
+    const { options, isCut } = await values(attribute, "{ }", value);
+    return noting(isCut, result(options, value, from - Number(before[from - 1] === '"'), before.length));
   }
   const typed = /\S*$/.exec(before)?.[0] ?? "";
   if (!typed && !explicit) return null;
@@ -134,8 +163,7 @@ async function offer({ state, pos, explicit }: CompletionContext): Promise<Compl
   const gap = gapAt(text, pos);
   if (!gap) return null;
 
-  const options = await optionsFor(gap, text.slice(gap.to).trim() === "");
-  const isCut = gap.wants === "name" && (await attributes()).isCut;
+  const { options, isCut } = await optionsFor(gap, text.slice(gap.to).trim() === "");
   return noting(isCut, result(options, gap.typed, gap.from, gap.to));
 }
 

@@ -3,7 +3,7 @@
 import { last, param, type Range, range } from "../address";
 import { during, isSignedIn, type Json, type Params, type Route, request } from "../api/http";
 import { facets } from "../api/summaries";
-import type { Facet } from "../api/types";
+import type { Facets } from "../api/types";
 import { attributeName, type Scope } from "../query/conditions";
 
 const KEPT_MILLIS = 20_000;
@@ -64,8 +64,7 @@ export function valuesOf(attribute: string): Promise<List> {
   );
 }
 
-/** The most frequent values of an attribute among the spans of a query. */
-export async function frequent(attribute: string, q: string): Promise<Facet | undefined> {
-  return (await keep([attribute, q], () => facets(present(), { attribute: [attribute], q, values: VALUES_MAX })))
-    .facets[0];
+/** The most frequent values of an attribute among the spans of a query. An estimate will do where a count is slow. */
+export function frequent(attribute: string, q: string): Promise<Facets> {
+  return keep([attribute, q], () => facets(present(), { attribute: [attribute], q, values: VALUES_MAX, sample: true }));
 }

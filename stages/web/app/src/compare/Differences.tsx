@@ -13,6 +13,8 @@ interface Table {
   comparison: Comparison;
   /** What the selected spans are called. */
   label: string;
+  /** Whether the comparison counts the spans of a sample, not those that they stand for. */
+  isSample?: boolean;
   /** The search for the spans that have a value. */
   spansHref: (condition: string, value: ValueCount) => string;
   /** The same comparison with one more condition. */
@@ -116,7 +118,7 @@ function Cells(props: { value: ValueCount; difference: Difference; table: Table 
   const share = (side: "selected" | "others"): number => props.value[side] / props.table.comparison[side];
   const estimate = () => props.table.comparison.estimate;
   const spans = (side: "selected" | "others"): string =>
-    `${aboutCount(props.value[side], estimate())} of ${aboutCounted(props.table.comparison[side], estimate(), "span")}`;
+    `${aboutCount(props.value[side], estimate())} of ${aboutCounted(props.table.comparison[side], estimate(), props.table.isSample ? "sampled span" : "span")}`;
   return (
     <>
       <td class="value cut">

@@ -5,6 +5,7 @@ import { Dynamic } from "solid-js/web";
 import { amend, hrefWith, param } from "../address";
 import type { Explanation } from "../api/types";
 import { Differences } from "../compare/Differences";
+import { about } from "../estimate";
 import { percent, shortName } from "../format";
 import { onKeys } from "../keys";
 import { withCondition } from "../query/conditions";
@@ -30,6 +31,7 @@ function Attributes(props: { answer: Explanation }): JSX.Element {
       <Differences
         comparison={attributes}
         label="These"
+        isSample
         spansHref={(condition, { selected }) =>
           selected
             ? searchHref(inTracesWith(findings[0]?.query ?? window.query, condition), window)
@@ -59,7 +61,8 @@ export function MeanRequest(props: { answer: Explanation; labels: Sides<string> 
               <For each={operations}>
                 {(it) => (
                   <option value={nameOf(it)} selected={it === root()}>
-                    {it.node.service} {shortName(it.node.name)} ({percent(it.node.window.calls)})
+                    {it.node.service} {shortName(it.node.name)} (
+                    {about(percent(it.node.window.calls), estimateOf(props.answer.window))})
                   </option>
                 )}
               </For>
@@ -67,7 +70,7 @@ export function MeanRequest(props: { answer: Explanation; labels: Sides<string> 
           </Show>
           <span class="soft wide">
             {isAttributes()
-              ? "What sets the spans of the first finding apart"
+              ? "What sets the spans of the first finding apart, in a sample of them"
               : `Time on the critical path; the parts add up${props.answer.baseline ? ". Changes that may be chance are left out" : ""}`}
           </span>
         </div>

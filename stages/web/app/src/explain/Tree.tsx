@@ -129,7 +129,7 @@ export function Tree(props: Props): JSX.Element {
       <thead>
         <tr>
           <th>Call</th>
-          <th class="number">Calls</th>
+          <th class="number">{props.estimate ? "≈ Calls" : "Calls"}</th>
           <For each={props.sides}>
             {(side) => (
               <th class="number" classList={{ wide: side !== props.sides.at(-1) }}>

@@ -114,10 +114,12 @@ export function RequestKinds(): JSX.Element {
                 </tbody>
               </table>
             </Show>
-            <Show when={kinds().more && limit() === FIRST}>
-              <button type="button" class="link show-all" onClick={() => setLimit(ROWS_MAX)}>
-                Show more requests
-              </button>
+            <Show when={kinds().more}>
+              <Show when={limit() === FIRST} fallback={<p class="soft show-all">Rarer requests are not listed.</p>}>
+                <button type="button" class="link show-all" onClick={() => setLimit(ROWS_MAX)}>
+                  Show more requests
+                </button>
+              </Show>
             </Show>
           </>
         )}

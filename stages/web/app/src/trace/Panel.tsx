@@ -74,6 +74,7 @@ function Peers(props: { trace: Trace; span: number }): JSX.Element {
           </Show>
         )}
       </Show>
+      <Show when={answer()?.message}>{(message) => ` Incomplete: ${message()}`}</Show>
     </p>
   );
 }
