@@ -453,10 +453,9 @@ mod tests {
         let answer =
             json!({"traces": [{"rootServiceName": "<root span not yet received>"}], "message": "damage"});
         let cut = traces(&message(answer), &options, "", &table);
-        assert!(
-            cut.ends_with("(no root span)\nthese are the slowest 1 that were found: --limit lists more\npartial: damage\n"),
-            "{cut}"
-        );
+        let end =
+            "(no root span)\nthese are the slowest 1 that were found: --limit lists more\npartial: damage\n";
+        assert!(cut.ends_with(end), "{cut}");
     }
 
     #[test]

@@ -324,7 +324,10 @@ mod tests {
 
     /// A line with traces by their starts and durations.
     fn slow_line(traces: &[(u64, u64)]) -> Value {
-        let trace = |(start, seconds): &(u64, u64)| json!({"traceID": start.to_string(), "startTimeUnixNano": start * SECOND, "durationNanos": seconds * SECOND});
+        let trace = |(start, seconds): &(u64, u64)| {
+            let duration = seconds * SECOND;
+            json!({"traceID": start.to_string(), "startTimeUnixNano": start * SECOND, "durationNanos": duration})
+        };
         json!({"traces": traces.iter().map(trace).collect::<Vec<_>>()})
     }
 
