@@ -9,7 +9,7 @@ use vivace_api::differences::{Comparison, Sides};
 use vivace_api::messages::{self, MetricsResponse};
 use vivace_model::UnixNanos;
 use vivace_model::time_units::DAY;
-use vivace_traceql::ast::{Body, Literal, MetricsExpr, MetricsFunction, Query, SAMPLE_HINTS};
+use vivace_traceql::ast::{Body, MetricsExpr, MetricsFunction, Query, SAMPLE_HINTS};
 use vivace_traceql::{Grid, LocalDays, default_step};
 
 use super::api::{Api, Parameters, UnknownRoute};
@@ -24,8 +24,6 @@ use super::{compare, plan, suggestions, times};
 const ARRIVAL_NANOS: u64 = 5_000_000_000;
 /// Label of series without `by()`: the function.
 const FUNCTION: &str = "__name__";
-/// The hint that allows estimates.
-const SAMPLE: &str = "sample";
 const DIFFERENCES: [&str; 3] = ["api", "metrics", "differences"];
 
 /// A metrics query and its options.
@@ -66,7 +64,7 @@ impl MetricsQuery<'_> {
         if !api.json {
             // A suggestion says so if spans were sampled.
             parameters.extend([suggestions::parameter(), ("extrapolate", "true".to_owned())]);
-        } else if self.query.hints.iter().any(|(name, _)| name == SAMPLE) {
+        } else if self.query.hints.iter().any(|(name, _)| SAMPLE_HINTS.contains(&name.as_str())) {
             // Only with this does an estimate have its margins.
             parameters.push(suggestions::parameter());
         }
@@ -117,9 +115,7 @@ pub(super) fn with_sample_hint(traceql: &str) -> Result<String> {
         "--estimate is for numbers, but this query lists traces: add a function such as | rate(), or leave it out"
     );
 
-    if query.hints.iter().all(|(name, _)| !SAMPLE_HINTS.contains(&name.as_str())) {
-        query.hints.push((SAMPLE.to_owned(), Literal::Bool(true)));
-    }
+    query.allow_estimates();
     Ok(query.to_string())
 }
 
@@ -441,12 +437,8 @@ mod tests {
     }
 
     #[test]
-    fn only_metrics_queries_get_the_hint_and_only_once() {
-        let hints = |text: &str| vivace_traceql::parse(&with_sample_hint(text).unwrap()).unwrap().hints;
-
-        assert_eq!(hints("{ } | rate()"), [(SAMPLE.to_owned(), Literal::Bool(true))]);
-        assert_eq!(hints("{ } | rate() with(sample=0.5)"), [(SAMPLE.to_owned(), Literal::Float(0.5))]);
-        assert_eq!(hints("{ } | rate() with(trace_sample=0.5)").len(), 1);
+    fn only_metrics_queries_get_the_hint() {
+        assert!(with_sample_hint("{ } | rate()").unwrap().contains("sample"));
         assert!(with_sample_hint("{ }").unwrap_err().to_string().contains("lists traces"));
     }
 

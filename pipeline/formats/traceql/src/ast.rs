@@ -43,6 +43,13 @@ impl Query {
         })
     }
 
+    /// Adds the hint `sample=true`. A sample that the query names itself stays.
+    pub fn allow_estimates(&mut self) {
+        if self.hints.iter().all(|(name, _)| !SAMPLE_HINTS.contains(&name.as_str())) {
+            self.hints.push(("sample".to_owned(), Literal::Bool(true)));
+        }
+    }
+
     /// The query for all spans that meet the filter; none: for all spans.
     #[must_use]
     pub fn of_filter(filter: Option<FieldExpr>) -> Self {
