@@ -30,7 +30,6 @@ mod tenant;
 mod tenant_limits;
 mod text;
 pub mod time_units;
-mod trace_weights;
 mod weight;
 
 pub use backoff::Backoff;
@@ -61,7 +60,6 @@ pub use tenant_limits::{
     SlowTraces, TenantLimits,
 };
 pub use text::{counted, go_duration};
-pub use trace_weights::TraceWeights;
 pub use vivace_compute::{
     CancelOnDrop, NoScratch, ScratchMemory, WorkBudget, WorkEnd, WorkMeter, causes, reserve_scratch,
 };

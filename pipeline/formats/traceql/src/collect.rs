@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
-use vivace_model::{TraceWeights, UnixNanos, WorkBudget};
+use vivace_model::{UnixNanos, WorkBudget};
 use vivace_proto::internal::search_job_part::Found;
 
 pub use self::batch::Batch;
@@ -27,6 +27,7 @@ pub use self::span_times::SpanTimes;
 use self::summaries_collector::SummariesCollector;
 use self::tags_collector::TagsCollector;
 use self::traces_collector::TracesCollector;
+use crate::trace_weights::TraceWeights;
 use crate::{EvalError, GroupLimit, PlanKind, ScanPlan, Selected, Spans};
 
 /// Collects the results of one job, batch by batch. Each kind of result has a collector, which adds a [`Batch`].

@@ -9,11 +9,13 @@ mod functions;
 mod margin;
 mod math;
 mod merged_pipeline;
+mod omissions;
 mod rare_spans;
 mod raw_series;
 mod sketches;
 mod stages;
 mod steps;
+mod unseen;
 
 #[cfg(test)]
 mod tests;
@@ -25,17 +27,21 @@ use vivace_proto::internal::{Exemplar, FoundSeries, PartialSeries, Weighting};
 
 use self::estimator::Estimator;
 use self::merged_pipeline::MergedPipeline;
-use crate::ast::{Attribute, Literal, MetricsExpr, MetricsFunction, Pipeline};
+use crate::ast::{Attribute, BinaryOp, Literal, MetricsExpr, MetricsFunction, Pipeline};
 use crate::collect::labels::LabelKey;
 use crate::collect::series::BUCKET;
 use crate::limits::SeriesMemory;
 use crate::{EvalError, Grid, GroupLimit, LocalDays};
 
 pub use self::margin::{Accuracy, Margin, Support};
+pub use self::omissions::{Extent, LargeTraces, Omissions, OrdinaryTraces, Sums, service_bit};
 pub use self::raw_series::{RawSeries, ValueCounts};
 
 /// Maximum number of series of `compare()`: it has a few dozen for each attribute, and needs all of them.
 const COMPARE_SERIES_MAX: usize = 20_000;
+
+/// Failed or slow spans may be missing without notice up to this share of them.
+const VANISHING_SHARE_MAX: f64 = 0.01;
 
 /// How series are finished.
 #[derive(Clone, Copy, Debug, Default)]
@@ -88,6 +94,21 @@ pub struct Finished {
     pub sampling: Sampling,
     /// None unless the series are [estimates](SeriesMerger::estimate).
     pub accuracy: Option<Accuracy>,
+    /// Whether the series are means, quantiles or quotients. Unlike counts, these do not even out over their points.
+    pub has_ratios: bool,
+}
+
+impl Finished {
+    /// Removes the estimates that rest on too few traces, and the series that have no others.
+    pub fn drop_doubtful(&mut self) {
+        for series in &mut self.series {
+            let points = series.samples.iter_mut().zip(&series.margins);
+            for (sample, _) in points.filter(|(_, margin)| margin.support != Support::Enough) {
+                *sample = f64::NAN;
+            }
+        }
+        self.series.retain(|series| series.samples.iter().any(|sample| !sample.is_nan()));
+    }
 }
 
 /// One series.
@@ -176,9 +197,9 @@ impl SeriesMerger {
             most if is_compare => most.max(COMPARE_SERIES_MAX),
             most => most,
         };
-        let pipelines = functions.into_iter().map(|(spans, function, by)| {
-            MergedPipeline::new(spans, function.clone(), by.is_empty(), grid, &options)
-        });
+        let pipelines = functions
+            .into_iter()
+            .map(|(_, function, by)| MergedPipeline::new(function.clone(), by.is_empty(), grid, &options));
         let (pipelines, groups) = (pipelines.collect(), options.groups);
         let sampling = options.extrapolate.then(Sampling::default);
         Self { body: body.clone(), series_max, groups, pipelines, truncated: false, sampling }
@@ -212,10 +233,33 @@ impl SeriesMerger {
     }
 
     /// Makes the series estimates, with margins: some jobs have read a sample in which most traces have this weight.
-    pub fn estimate(&mut self, one_in: u64) {
-        for merged in self.pipelines.iter_mut().filter(|_| one_in > 1) {
-            merged.estimate(one_in);
+    pub fn estimate(&mut self, one_in: u64, omissions: &Omissions) {
+        if one_in <= 1 {
+            return;
         }
+
+        let mut functions = Vec::new();
+        pipelines_of(&self.body, &mut functions);
+        for (merged, (spans, ..)) in self.pipelines.iter_mut().zip(functions) {
+            merged.estimate(one_in, spans.as_filter(), omissions);
+        }
+    }
+
+    /// Whether it counts failed or slow spans, and a good part of these may be in large traces that the sample lacks.
+    #[must_use]
+    pub fn lacks_rare_spans(&self, one_in: u64, omissions: &Omissions) -> bool {
+        let mut functions = Vec::new();
+        pipelines_of(&self.body, &mut functions);
+
+        self.pipelines.iter().zip(functions).any(|(merged, (spans, ..))| {
+            let Some(filter) = spans.as_filter().filter(|filter| rare_spans::requires_rare(filter)) else {
+                return false;
+            };
+
+            let items = merged.partials.iter().flat_map(|partial| merged.items(partial));
+            let counted: f64 = items.map(|item| item.spans).sum();
+            omissions.vanishing_spans(one_in, Some(filter)) > VANISHING_SHARE_MAX * counted
+        })
     }
 
     /// The accuracy of the counts of each series and interval; none if they are exact.
@@ -316,6 +360,7 @@ impl SeriesMerger {
             lines.iter().flat_map(|line| line.samples.iter().copied().zip(line.margins.iter().copied()));
         Ok(Finished {
             accuracy: self.accuracy_of(points),
+            has_ratios: has_ratios(&self.body),
             series: lines.into_iter().map(Line::finish).collect(),
             truncated,
             approximate: self.is_approximate(),
@@ -367,6 +412,20 @@ pub fn instant(finished: &Finished) -> impl Iterator<Item = (&[(Arc<str>, Litera
     let values =
         finished.series.iter().filter_map(|series| Some((&*series.labels, *series.samples.first()?)));
     values.filter(|(_, value)| !value.is_nan())
+}
+
+fn has_ratios(body: &MetricsExpr) -> bool {
+    match body {
+        MetricsExpr::Pipeline { function, .. } => {
+            matches!(function, MetricsFunction::AvgOverTime(_) | MetricsFunction::QuantileOverTime(..))
+        }
+        MetricsExpr::Stage { input, .. } => has_ratios(input),
+        MetricsExpr::Number(_) => false,
+        MetricsExpr::Binary { op, left, right } => {
+            let divides_by_series = *op == BinaryOp::Divide && !matches!(**right, MetricsExpr::Number(_));
+            divides_by_series || has_ratios(left) || has_ratios(right)
+        }
+    }
 }
 
 /// The metrics pipelines of a query, in the order in which they are written.

@@ -46,6 +46,7 @@ mod select;
 mod spans;
 #[cfg(test)]
 mod testing;
+mod trace_weights;
 mod validate;
 mod visible_spans;
 
@@ -57,8 +58,8 @@ pub use collect::{Batch, Collector, NeededRows, SpanTimes};
 pub use error::EvalError;
 pub use extensions::{mark_extended, mark_extrapolated, unmark_extended};
 pub use finish::{
-    Accuracy, FinishOptions, Finished, Margin, RawSeries, Sampling, Series, SeriesMerger, Support,
-    ValueCounts, finish, instant,
+    Accuracy, Extent, FinishOptions, Finished, LargeTraces, Margin, Omissions, OrdinaryTraces, RawSeries,
+    Sampling, Series, SeriesMerger, Sums, Support, ValueCounts, finish, instant, service_bit,
 };
 pub use grid::{check_points, default_step};
 pub use limits::GroupLimit;
@@ -71,4 +72,5 @@ pub use plan::{CompiledQuery, Grid, Hints, PlanKind, RollupNeeds, ScanPlan};
 pub use relevant::Relevant;
 pub use select::{Selected, Spanset};
 pub use spans::{ColumnVector, Lists, Spans, Value, Values};
+pub use trace_weights::{RareFragment, TraceWeights};
 pub use visible_spans::{LimitError, VisibleSpans};

@@ -28,9 +28,9 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use vivace_digest::samples::is_drawn;
+use vivace_model::UnixNanos;
 use vivace_model::scan::{TimeRange, TraceShare};
-use vivace_model::{TraceWeights, UnixNanos};
-use vivace_traceql::{Collector, PlanKind, TraceOrder};
+use vivace_traceql::{Collector, PlanKind, TraceOrder, TraceWeights};
 
 use self::candidates::{CandidateSources, Candidates};
 pub(crate) use self::rare_traces::RareTraces;

@@ -24,7 +24,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use arrow::array::{Array, RecordBatch};
-use vivace_model::TraceWeights;
 use vivace_model::schema::{SPAN_ID, TRACE_ID};
 use vivace_proto::internal::{FoundSeries, Label, PartialSeries};
 
@@ -37,6 +36,7 @@ use super::labels::LabelKey;
 use crate::ast::{Attribute, MetricsFunction};
 use crate::plan::SamplingUnit;
 use crate::select::Selector;
+use crate::trace_weights::TraceWeights;
 use crate::{EvalError, Grid, Spans};
 
 /// Label with the upper edge of a bucket.
@@ -153,6 +153,11 @@ impl SeriesCollector {
         let mut leader: Option<&Counter> = None;
         let mut noted = Vec::new();
         for (number, (pipeline, rows)) in self.pipelines.iter_mut().zip(selections).enumerate() {
+            let rows = match weights {
+                Some(weights) => weights.counted(rows),
+                None => rows,
+            };
+
             let repeats = |number: usize| self.selectors.get(number).is_some_and(|selector| selector.repeats);
             leader = leader.filter(|_| repeats(number));
             match (pipeline, self.selectors.get(number)) {

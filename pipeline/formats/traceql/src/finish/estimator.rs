@@ -5,6 +5,7 @@
 use vivace_proto::internal::Moments;
 
 use super::margin::{DEVIATIONS, Margin, Support};
+use super::unseen::{Allowance, Unseen};
 
 /// A point needs so many traces of equal size. Its margin is then about -60 % to +85 %.
 const TRACES_MIN: f64 = 10.0;
@@ -22,6 +23,9 @@ pub(super) struct Estimator {
     pub(super) is_unsigned: bool,
     /// Whether the query asks for failed or slow spans, whose traces may all have less than the usual weight.
     pub(super) counts_rare_spans: bool,
+    /// At most this many of its spans have the usual weight.
+    pub(super) ordinary_spans: f64,
+    pub(super) unseen: Unseen,
 }
 
 /// What all jobs have counted in an interval of a series, or for one value of its quantiles.
@@ -61,9 +65,22 @@ struct Missed {
     intervals: usize,
 }
 
+/// What a point of a sum or mean may lack.
+#[derive(Clone, Copy, Debug)]
+struct Lacking {
+    /// What one missed trace would add.
+    trace_spans: f64,
+    trace_sum: f64,
+    /// What all missed large traces may add.
+    unseen_spans: f64,
+    unseen_sum: f64,
+}
+
 /// The spans of an interval up to some value.
 #[derive(Clone, Copy, Debug, Default)]
 struct Rank {
+    /// That value.
+    value: f64,
     spans: f64,
     moments: Moments,
 }
@@ -73,6 +90,7 @@ impl Estimator {
     pub(super) fn counts(self, items: &[Item]) -> Vec<Margin> {
         let points = self.points(items);
         let missed = self.missed(points.iter().map(Item::count), 1.0);
+        let unseen = self.allowance(items);
 
         let margins = points.iter().map(|point| {
             let count = point.count();
@@ -82,29 +100,31 @@ impl Estimator {
             // Traces of one span each, such as requests, have no tail.
             let first_span = trace.min(self.one_in - 1.0);
             let large_trace = first_span + TAIL_FACTOR * (trace - first_span);
-            Margin::new(low, count.value + reach(count.variance, large_trace), missed.support(count))
+            let high = count.value + reach(count.variance, large_trace) + unseen.spans;
+            Margin::new(low, high, missed.support(count))
         });
         margins.collect()
     }
 
     /// The margin of the sum of each interval.
     pub(super) fn sums(self, items: &[Item]) -> Vec<Margin> {
-        self.of_sums(items, |point, _, trace_sum| {
+        self.of_sums(items, |point, lacking| {
             let sum = point.sum();
-            (sum.value, sum.deviation(), reach(sum.variance, trace_sum))
+            (sum.value, sum.deviation(), reach(sum.variance, lacking.trace_sum) + lacking.unseen_sum)
         })
     }
 
     /// The margin of the mean of each interval.
     pub(super) fn means(self, items: &[Item]) -> Vec<Margin> {
-        let mut margins = self.of_sums(items, |point, trace_spans, trace_sum| {
+        let mut margins = self.of_sums(items, |point, lacking| {
             let mean = point.value / point.spans;
             let variance = residual_variance(point.moments, mean);
 
             // Missed traces may have values near 0, or a large sum.
-            let inward = reach(variance, 0.0).hypot(reach(0.0, mean.abs() * trace_spans));
-            let outward = reach(variance, trace_sum);
-            (mean, inward / point.spans, outward / point.spans)
+            let inward = reach(variance, 0.0).hypot(reach(0.0, mean.abs() * lacking.trace_spans));
+            let dilution = mean.abs() * lacking.unseen_spans / (point.spans + lacking.unseen_spans);
+            let outward = reach(variance, lacking.trace_sum) + lacking.unseen_sum;
+            (mean, inward / point.spans + dilution, outward / point.spans)
         });
 
         self.drop_biased(items, &mut margins);
@@ -124,21 +144,26 @@ impl Estimator {
         }
     }
 
-    /// `reaches` gets a point, and the spans and the sum of a missed trace. It returns the point's value, and how far
-    /// the exact one may lie towards 0 and away from it.
-    fn of_sums(self, items: &[Item], reaches: impl Fn(&Item, f64, f64) -> (f64, f64, f64)) -> Vec<Margin> {
+    /// `reaches` gets a point and what it may lack. It returns the point's value, and how far the exact one may
+    /// lie towards 0 and away from it.
+    fn of_sums(self, items: &[Item], reaches: impl Fn(&Item, Lacking) -> (f64, f64, f64)) -> Vec<Margin> {
         let points = self.points(items);
         let missed_spans = self.missed(points.iter().map(Item::count), 1.0);
         let mean = points.iter().map(|point| point.value.abs()).sum::<f64>() / missed_spans.series.value;
         let missed_sum = self.missed(points.iter().map(Item::sum), mean);
+        let unseen = self.allowance(items);
 
         let margins = points.iter().map(|point| {
-            let trace_spans = missed_spans.trace(point.count());
-            let trace_sum = missed_sum.trace(point.sum());
+            let lacking = Lacking {
+                trace_spans: missed_spans.trace(point.count()),
+                trace_sum: TAIL_FACTOR * missed_sum.trace(point.sum()),
+                unseen_spans: unseen.spans,
+                unseen_sum: unseen.sum.unwrap_or(TAIL_FACTOR * mean * unseen.spans),
+            };
             let support =
                 missed_spans.support(point.count()).min(missed_sum.support(point.sum()).max(Support::Few));
 
-            let (value, inward, outward) = reaches(point, trace_spans, TAIL_FACTOR * trace_sum);
+            let (value, inward, outward) = reaches(point, lacking);
             if value < 0.0 {
                 return Margin::new(value - outward, value + inward, support);
             }
@@ -170,6 +195,7 @@ impl Estimator {
         let sides: Vec<(Total, Total)> = intervals().map(|items| sides_of(items, quantile)).collect();
         let missed_below = self.missed(sides.iter().map(|(below, _)| *below), 1.0);
         let missed_above = self.missed(sides.iter().map(|(_, above)| *above), 1.0);
+        let unseen = self.allowance(items);
 
         let rounding = match resolution {
             Resolution::Rounded(factor) => factor,
@@ -181,10 +207,16 @@ impl Estimator {
             // A missed trace moves the rank that is sought, too.
             let trace_below = (1.0 - quantile) * missed_below.trace(*below);
             let trace_above = quantile * missed_above.trace(*above);
-            let (low, high) = quantile_bounds(items, quantile, trace_below, trace_above, resolution);
+            let bounds =
+                |unseen| quantile_bounds(items, quantile, trace_below, trace_above, unseen, resolution);
+
+            // Large traces may be in any series. They widen each margin, but take no point its support.
+            let (sampled_low, sampled_high) = bounds(Allowance::default());
+            let (low, high) = if unseen.spans > 0.0 { bounds(unseen) } else { (sampled_low, sampled_high) };
 
             let margin = &mut margins[items[0].interval as usize];
-            let support = if low.is_some() && high.is_some() { margin.support } else { Support::Few };
+            let support =
+                if sampled_low.is_some() && sampled_high.is_some() { margin.support } else { Support::Few };
             *margin =
                 Margin::new(low.unwrap_or(0.0) / rounding, high.unwrap_or(f64::INFINITY) * rounding, support);
         }
@@ -205,6 +237,12 @@ impl Estimator {
         points
     }
 
+    /// What large traces that the sample lacks may add to each point.
+    fn allowance(self, items: &[Item]) -> Allowance {
+        let series_variance = items.iter().map(|item| item.moments.count_variance).sum();
+        self.unseen.allowance(series_variance, self.one_in, self.intervals)
+    }
+
     /// `per_span` is what a span adds to these totals.
     fn missed(self, totals: impl Iterator<Item = Total>, per_span: f64) -> Missed {
         let mut series = Total::default();
@@ -215,7 +253,7 @@ impl Estimator {
 
         Missed {
             series,
-            usual_trace: (self.one_in - 1.0) * per_span,
+            usual_trace: (self.one_in - 1.0).min(self.ordinary_spans) * per_span,
             is_rare: self.counts_rare_spans && series.value >= TRACES_MIN * per_span,
             intervals: self.intervals,
         }
@@ -278,6 +316,7 @@ impl Missed {
 
 impl Rank {
     fn with(mut self, item: &Item) -> Self {
+        self.value = item.value;
         self.spans += item.spans;
         self.moments += item.moments;
         self
@@ -329,16 +368,17 @@ fn quantile_bounds(
     quantile: f64,
     trace_below: f64,
     trace_above: f64,
+    unseen: Allowance,
     resolution: Resolution,
 ) -> (Option<f64>, Option<f64>) {
     let all = items.iter().fold(Rank::default(), Rank::with);
     let greatest_excess = |rank: Rank| {
         let excess = rank.excess(quantile, all);
-        excess.value + reach(excess.variance, trace_below)
+        excess.value + reach(excess.variance, trace_below) + (1.0 - quantile) * unseen.spans
     };
     let least_excess = |rank: Rank| {
         let excess = rank.excess(quantile, all);
-        excess.value - reach(excess.variance, trace_above)
+        excess.value - reach(excess.variance, trace_above) - quantile * unseen.spans_above(rank.value)
     };
 
     (zero_of(items, resolution, greatest_excess), zero_of(items, resolution, least_excess))

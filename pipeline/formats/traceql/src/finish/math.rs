@@ -54,7 +54,12 @@ impl Evaluation<'_> {
     /// result as truncated.
     pub(super) fn pipeline(&mut self, series_max: usize) -> Result<Outcome, EvalError> {
         let merged = self.pipelines.next().expect("made of the same expression");
-        Ok(Outcome::Lines(functions::lines(merged, series_max, self.memory)?))
+
+        let mut lines = functions::lines(merged, series_max, self.memory)?;
+        for line in &mut lines {
+            merged.confirm_exact_points(line);
+        }
+        Ok(Outcome::Lines(lines))
     }
 
     fn combine(&self, operator: Operator, left: Outcome, right: Outcome) -> Result<Outcome, EvalError> {

@@ -10,11 +10,13 @@ use vivace_model::Weight;
 use vivace_proto::internal::{Exemplar, Label, PartialSeries};
 
 use super::estimator::{Estimator, Item};
-use super::margin::Margin;
+use super::margin::{Margin, Support};
+use super::omissions::Omissions;
 use super::sketches::Sketches;
 use super::steps::Steps;
-use super::{Labels, rare_spans, split_bucket};
-use crate::ast::{MetricsFunction, Pipeline};
+use super::unseen::Unseen;
+use super::{Labels, Line, rare_spans, split_bucket};
+use crate::ast::{Attribute, FieldExpr, Intrinsic, MetricsFunction, Target};
 use crate::collect::labels::LabelKey;
 use crate::collect::series::exemplars::Exemplars;
 use crate::collect::series::interval_table::Fold;
@@ -41,9 +43,9 @@ pub(super) struct MergedPipeline {
     pub(super) unit: u64,
     /// None unless some counts come from a sample.
     pub(super) estimator: Option<Estimator>,
+    /// Whether each of the first intervals of an estimate is exact all the same.
+    exact_intervals: Vec<bool>,
     pub(super) partials: Vec<Partial>,
-    /// See [`Estimator::counts_rare_spans`].
-    counts_rare_spans: bool,
     exemplars: Exemplars,
     /// Indexes of the partial series, each with the hash of its labels, so that growing reads no labels.
     numbers: HashTable<(u64, u32)>,
@@ -62,13 +64,7 @@ pub(super) struct Partial {
 }
 
 impl MergedPipeline {
-    pub(super) fn new(
-        spans: &Pipeline,
-        function: MetricsFunction,
-        single: bool,
-        grid: Grid,
-        options: &FinishOptions,
-    ) -> Self {
+    pub(super) fn new(function: MetricsFunction, single: bool, grid: Grid, options: &FinishOptions) -> Self {
         let exemplars = Exemplars::new(grid.intervals, options.exemplars_max);
         let sketched = options.sketches && matches!(function, MetricsFunction::QuantileOverTime(..));
         let counts = matches!(function, MetricsFunction::Rate | MetricsFunction::CountOverTime);
@@ -82,8 +78,8 @@ impl MergedPipeline {
             approximate: false,
             unit: if options.extrapolate { Weight::ONE.millionths() } else { 1 },
             estimator: None,
+            exact_intervals: Vec::new(),
             partials,
-            counts_rare_spans: rare_spans::are_rare(spans),
             exemplars,
             numbers,
             hasher,
@@ -222,14 +218,49 @@ impl MergedPipeline {
         samples
     }
 
-    /// Makes its series estimates from a sample of one trace in so many.
-    pub(super) fn estimate(&mut self, one_in: u64) {
+    /// Makes its series estimates from a sample of one trace in so many. All its spans meet the filter.
+    pub(super) fn estimate(&mut self, one_in: u64, filter: Option<&FieldExpr>, omissions: &Omissions) {
+        let unseen = Unseen {
+            large: omissions.matching(&omissions.large, filter),
+            oversized: omissions.matching(&omissions.oversized, filter),
+            has_values: !omissions.is_masked && self.function.attribute().is_some_and(is_within_duration),
+        };
+
         self.estimator = Some(Estimator {
             one_in: one_in as f64,
             intervals: self.grid.intervals as usize,
             is_unsigned: Measure::of(&self.function).is_time(),
-            counts_rare_spans: self.counts_rare_spans,
+            counts_rare_spans: filter.is_some_and(rare_spans::requires_rare),
+            ordinary_spans: omissions.ordinary_spans(filter),
+            unseen,
         });
+
+        let first_sampled = omissions.counted_until.and_then(|time| self.interval(time.0));
+        self.exact_intervals = self.without_variance(first_sampled.unwrap_or(0));
+    }
+
+    /// Whether no series has a sampled span in each interval before `end`.
+    fn without_variance(&self, end: u32) -> Vec<bool> {
+        let mut intervals = vec![true; end as usize];
+        if intervals.is_empty() {
+            return intervals;
+        }
+
+        let items = self.partials.iter().flat_map(|partial| self.items(partial));
+        for item in items.filter(|item| item.interval < end && item.moments.count_variance > 0.0) {
+            intervals[item.interval as usize] = false;
+        }
+        intervals
+    }
+
+    /// Takes the doubt from the points of a series that owe nothing to the sample.
+    pub(super) fn confirm_exact_points(&self, line: &mut Line) {
+        let points = line.samples.iter().zip(&mut line.margins).zip(&self.exact_intervals);
+        for ((sample, margin), is_exact) in points {
+            if *is_exact && !sample.is_nan() {
+                *margin = Margin::new(*sample, *sample, Support::Enough);
+            }
+        }
     }
 
     /// The steps of a series, or the cells of its sketches, with their variances.
@@ -262,6 +293,15 @@ impl MergedPipeline {
     pub(super) fn counts(&self, partial: &Partial) -> Vec<f64> {
         self.samples(partial, 0.0, |count, _| count)
     }
+}
+
+/// Whether the value is at most the duration of its span.
+const fn is_within_duration(attribute: &Attribute) -> bool {
+    let is_own_time = matches!(
+        attribute.target,
+        Target::Intrinsic(Intrinsic::Duration | Intrinsic::SelfTime | Intrinsic::CriticalTime)
+    );
+    is_own_time && !attribute.parent
 }
 
 impl Partial {

@@ -1,31 +1,82 @@
-//! Recognizes queries for failed or slow spans. Stored samples often have all of these.
+//! Recognizes queries for failed or slow spans, and other conditions of which stored samples know something.
 
-use crate::ast::{BinaryOp, FieldExpr, Intrinsic, Literal, Pipeline, Status, Target};
+use crate::ast::{Attribute, BinaryOp, FieldExpr, Intrinsic, Kind, Literal, Status, Target};
 
 /// Spans are mostly faster than this, in nanoseconds.
-const SLOW_NANOS_MIN: i64 = 100_000_000;
+const SLOW_NANOS_MIN: u64 = 100_000_000;
 
-/// Whether these are only failed spans, or only slow ones.
-pub(super) fn are_rare(spans: &Pipeline) -> bool {
-    spans.as_filter().is_some_and(requires_rare)
+/// What a comparison tells of the spans that meet it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Clue<'a> {
+    Failed,
+    /// They last at least so many nanoseconds.
+    Lasts(u64),
+    /// They are servers or consumers.
+    Served,
+    Root,
+    Service(&'a str),
 }
 
-fn requires_rare(condition: &FieldExpr) -> bool {
-    let FieldExpr::Binary { op, left, right } = condition else { return false };
+impl<'a> Clue<'a> {
+    pub(super) fn of(condition: &'a FieldExpr) -> Option<Self> {
+        let (attribute, op, literal) = comparison(condition)?;
+        let Target::Intrinsic(intrinsic) = attribute.target else {
+            let Literal::Text(name) = literal else { return None };
+            let is_service = op == BinaryOp::Equal && attribute.target == Attribute::service().target;
+            return is_service.then_some(Self::Service(name));
+        };
 
-    match (op, &**left, &**right) {
-        (BinaryOp::And, ..) => requires_rare(left) || requires_rare(right),
-        (BinaryOp::Or, ..) => requires_rare(left) && requires_rare(right),
-        (BinaryOp::Equal, _, FieldExpr::Literal(Literal::Status(Status::Error))) => true,
-        (
-            BinaryOp::Greater | BinaryOp::GreaterOrEqual,
-            FieldExpr::Attribute(attribute),
-            FieldExpr::Literal(Literal::Duration(nanos)),
-        ) => {
-            let is_duration =
-                matches!(attribute.target, Target::Intrinsic(Intrinsic::Duration | Intrinsic::TraceDuration));
-            is_duration && *nanos >= SLOW_NANOS_MIN
+        match (intrinsic, op, literal) {
+            (Intrinsic::Status, BinaryOp::Equal, Literal::Status(Status::Error)) => Some(Self::Failed),
+            (Intrinsic::Kind, BinaryOp::Equal, Literal::Kind(Kind::Server | Kind::Consumer)) => {
+                Some(Self::Served)
+            }
+            (Intrinsic::NestedSetParent, BinaryOp::Less, Literal::Int(0)) => Some(Self::Root),
+            (Intrinsic::Duration, BinaryOp::Greater | BinaryOp::GreaterOrEqual, Literal::Duration(nanos)) => {
+                u64::try_from(*nanos).ok().map(Self::Lasts)
+            }
+            _ => None,
         }
-        _ => false,
+    }
+}
+
+/// Whether only failed spans meet the condition, or only slow ones. Stored samples often have all of these.
+pub(super) fn requires_rare(condition: &FieldExpr) -> bool {
+    match condition {
+        FieldExpr::Binary { op: BinaryOp::And, left, right } => requires_rare(left) || requires_rare(right),
+        FieldExpr::Binary { op: BinaryOp::Or, left, right } => requires_rare(left) && requires_rare(right),
+        _ => {
+            matches!(Clue::of(condition), Some(Clue::Failed | Clue::Lasts(SLOW_NANOS_MIN..)))
+                || requires_slow_trace(condition)
+        }
+    }
+}
+
+/// The conditions that must all hold.
+pub(super) fn conjuncts(condition: &FieldExpr) -> Vec<&FieldExpr> {
+    match condition {
+        FieldExpr::Binary { op: BinaryOp::And, left, right } => [conjuncts(left), conjuncts(right)].concat(),
+        _ => vec![condition],
+    }
+}
+
+fn requires_slow_trace(condition: &FieldExpr) -> bool {
+    let Some((attribute, BinaryOp::Greater | BinaryOp::GreaterOrEqual, Literal::Duration(nanos))) =
+        comparison(condition)
+    else {
+        return false;
+    };
+    attribute.target == Target::Intrinsic(Intrinsic::TraceDuration) && *nanos >= SLOW_NANOS_MIN.cast_signed()
+}
+
+/// None unless the condition compares a property of the span itself with a constant.
+fn comparison(condition: &FieldExpr) -> Option<(&Attribute, BinaryOp, &Literal)> {
+    let FieldExpr::Binary { op, left, right } = condition else { return None };
+
+    match (&**left, &**right) {
+        (FieldExpr::Attribute(attribute), FieldExpr::Literal(literal)) if !attribute.parent => {
+            Some((attribute, *op, literal))
+        }
+        _ => None,
     }
 }

@@ -8,7 +8,7 @@ use vivace_model::UnixNanos;
 use vivace_model::scan::Projection;
 use vivace_model::schema::START_TIME;
 
-use super::{CompiledQuery, PlanKind, ScanPlan, projection};
+use super::{CompiledQuery, PlanKind, SamplingUnit, ScanPlan, projection};
 use crate::ast::{Intrinsic, MetricsFunction, Target};
 use crate::collect::series::exemplars::COMMON_TRACES;
 
@@ -35,6 +35,8 @@ impl ScanPlan {
     #[must_use]
     pub fn needs_starts(&self, traces: usize) -> bool {
         match self.kind() {
+            // The fragments of a trace may have different weights.
+            _ if self.sampling_unit() == Some(SamplingUnit::Trace) => true,
             PlanKind::TagNames { .. }
             | PlanKind::TagValues { .. }
             | PlanKind::Series { exemplars_max: 0, .. } => false,

@@ -5,7 +5,9 @@
 use vivace_api::plan::AccessPath;
 use vivace_digest::samples::{Header, TIERS};
 use vivace_digest::{Cover, Covered, SectionKind};
+use vivace_model::UnixNanos;
 use vivace_proto::internal::{DigestSection, StoredSamples};
+use vivace_traceql::Omissions;
 
 use super::estimate::spans_in;
 use super::planner::{Planner, SearchQuery};
@@ -16,7 +18,7 @@ use crate::QueryError;
 use crate::view::PlannedPartition;
 
 /// The samples of a digest are not used if more than one in this many of its spans are in traces too large for them.
-const OVERSIZED_ONE_IN: u64 = 8;
+const OVERSIZED_ONE_IN: f64 = 8.0;
 
 /// What stored samples have of the spans of a query.
 #[derive(Clone, Debug, Default)]
@@ -25,10 +27,12 @@ pub(crate) struct Inventory {
     pub(crate) spans: f64,
     /// Those of them that no sample stands for.
     pub(crate) unsampled_spans: f64,
+    /// The earliest start of those.
+    pub(crate) unsampled_since: Option<UnixNanos>,
     /// What it reads with each of [`TIERS`].
     pub(crate) tiers: [TierSize; TIERS.len()],
-    /// About the spans of the traces that are too large for any tier.
-    pub(crate) oversized_spans: f64,
+    /// What each of them lacks.
+    pub(crate) omissions: [Omissions; TIERS.len()],
 }
 
 /// A tier of all digests of a query.
@@ -38,10 +42,6 @@ pub(crate) struct TierSize {
     pub(crate) one_in: u32,
     /// About its spans in the time range.
     pub(crate) spans: f64,
-    /// About the large traces in the time range that have only the usual chance.
-    pub(crate) large_traces: f64,
-    /// Their spans.
-    pub(crate) large_spans: f64,
 }
 
 /// A digest with usable samples.
@@ -63,13 +63,24 @@ impl Inventory {
         let unsampled_spans = spans_of(&unsampled, &query.blocks);
         self.spans += unsampled_spans;
         self.unsampled_spans += unsampled_spans;
+        self.unsampled_since =
+            unsampled.iter().map(|block| block.start_min).chain(self.unsampled_since).min();
 
         for digest in digests {
             self.spans += spans_of(&digest.blocks, &query.blocks);
-            self.oversized_spans += digest.share(&query.blocks) * digest.header.oversized_rows as f64;
+            let share = digest.share(&query.blocks);
 
-            for (sum, one_in) in self.tiers.iter_mut().zip(TIERS) {
-                sum.add(digest.tier_size(one_in, &query.blocks));
+            for (position, one_in) in TIERS.into_iter().enumerate() {
+                self.tiers[position].add(digest.tier_size(one_in, &query.blocks));
+
+                if let Some(tier) = digest.header.tier(one_in) {
+                    digest.header.add_omissions(
+                        tier,
+                        is_uniform(query),
+                        share,
+                        &mut self.omissions[position],
+                    );
+                }
             }
         }
     }
@@ -84,21 +95,13 @@ impl TierSize {
     fn add(&mut self, other: Self) {
         self.one_in = self.one_in.max(other.one_in);
         self.spans += other.spans;
-        self.large_traces += other.large_traces;
-        self.large_spans += other.large_spans;
     }
 }
 
 impl SampledDigest {
     fn tier_size(&self, one_in: u32, window: &Window) -> TierSize {
         let Some(tier) = self.header.tier(one_in) else { return TierSize::default() };
-        let share = self.share(window);
-        TierSize {
-            one_in: tier.one_in,
-            spans: share * tier.rows() as f64,
-            large_traces: share * tier.large_traces as f64,
-            large_spans: share * tier.large_rows as f64,
-        }
+        TierSize { one_in: tier.one_in, spans: self.share(window) * tier.rows() as f64 }
     }
 
     /// The share of its spans that are in the window.
@@ -111,7 +114,8 @@ impl SampledDigest {
 fn sampled_digests(partition: &PlannedPartition, blocks: Blocks) -> (Vec<SampledDigest>, Blocks) {
     let Cover { covered, mut rest } = partition.cover(SectionKind::Samples, blocks);
     let is_usable = |header: &Header| {
-        header.tier(TIERS[0]).is_some() && header.oversized_rows <= header.rows / OVERSIZED_ONE_IN
+        let oversized_spans = header.oversized.unwrap_or_default().all.spans.total;
+        header.tier(TIERS[0]).is_some() && oversized_spans <= header.rows as f64 / OVERSIZED_ONE_IN
     };
 
     let mut digests = Vec::new();
@@ -123,6 +127,12 @@ fn sampled_digests(partition: &PlannedPartition, blocks: Blocks) -> (Vec<Sampled
         }
     }
     (digests, rest)
+}
+
+/// Whether rare traces get no better chance. Their weights would tell a caller with a mask that a hidden span has
+/// failed. And a full trace that is rare in one tenant would lack its spans in the others.
+fn is_uniform(query: &SearchQuery) -> bool {
+    query.caller.is_masked() || (query.full_traces && query.caller.tenants().len() > 1)
 }
 
 fn spans_of(blocks: &Blocks, window: &Window) -> f64 {
@@ -185,10 +195,7 @@ impl Planner<'_> {
             blocks.extend(digest.blocks);
         }
 
-        // The weight of a rare trace would tell a caller with a mask that a hidden span has failed. And a trace that
-        // is rare in one tenant would lack its spans in the others.
-        let uniform = self.query.caller.is_masked() || self.tenants.len() > 1;
-        let samples = StoredSamples { sections, one_in: size.one_in, uniform };
+        let samples = StoredSamples { sections, one_in: size.one_in, uniform: is_uniform(self.query) };
         Work::Samples(SampleRead { samples, blocks, spans: size.spans })
     }
 }

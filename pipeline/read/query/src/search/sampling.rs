@@ -7,6 +7,7 @@
 use vivace_digest::samples::TIERS;
 use vivace_proto::internal::SampleRate;
 use vivace_proto::internal::search::Kind;
+use vivace_traceql::Omissions;
 use vivace_traceql::ast::{Body, Literal, MetricsExpr, MetricsFunction, Query, SAMPLE_HINTS};
 
 use crate::plan::scope::Portion;
@@ -36,8 +37,6 @@ const STEP_MATCHES_MIN: u64 = 100;
 /// When a comparison scans more, its rate aims at this many spans of the smaller side.
 const SIDE_SPANS_TARGET: u64 = 2 * MATCHES_MIN;
 
-/// Once a tier draws this many large traces, its margins show how much they vary.
-const LARGE_TRACES_MIN: f64 = 5.0;
 /// An answer does not mention traces that its sample may lack if they have at most this share of all spans.
 const NEGLIGIBLE_SHARE: f64 = 0.001;
 
@@ -187,21 +186,29 @@ impl<'a> Sampling<'a> {
         self.is_comparison
     }
 
-    /// Whether the samples of an attempt may lack large traces that matter, without a sign in the margins.
-    pub(crate) fn lacks_traces(&self, attempt: &Attempt) -> bool {
-        // The traces may be hidden ones.
-        if self.search.caller.is_masked() {
-            return false;
-        }
-        let Some(tier) = self.inventory.tiers.iter().find(|tier| Some(tier.one_in) == attempt.tier) else {
-            return false;
+    /// What the stored samples of an attempt lack.
+    pub(crate) fn omissions(&self, attempt: &Attempt) -> Omissions {
+        let position = self.inventory.tiers.iter().position(|tier| Some(tier.one_in) == attempt.tier);
+        let Some(position) = position else {
+            let is_beside_rollups = *attempt == self.beside_digests(None);
+            let counted_until = self.inventory.unsampled_since.filter(|_| is_beside_rollups);
+            return Omissions { counted_until, ..Omissions::default() };
         };
 
-        let mut lacking_spans = self.inventory.oversized_spans;
-        if tier.large_traces / f64::from(tier.one_in) < LARGE_TRACES_MIN {
-            lacking_spans += tier.large_spans;
+        // A sampled scan misses rare traces like any. And a rare full trace may not match without its other fragments.
+        let has_rare_traces = attempt.rate.is_none() && !self.search.full_traces;
+        let stored = self.inventory.omissions[position];
+        Omissions {
+            ordinary: stored.ordinary.filter(|_| has_rare_traces),
+            is_masked: self.search.caller.is_masked(),
+            ..stored
         }
-        lacking_spans > NEGLIGIBLE_SHARE * self.inventory.spans
+    }
+
+    /// Whether the samples of an attempt may lack so many spans of large traces that whole series are missing.
+    pub(crate) fn lacks_traces(&self, attempt: &Attempt) -> bool {
+        let Some(one_in) = attempt.tier else { return false };
+        self.omissions(attempt).vanishing_spans(one_in.into(), None) > NEGLIGIBLE_SHARE * self.inventory.spans
     }
 
     /// An exact scan, unless it is far beyond the budget. A sampled scan would lose the rare traces that tiers have.

@@ -172,10 +172,6 @@ impl<'a> SeriesSearch<'a> {
                 answer.value = answer.value.add(remote_series).await?;
             }
 
-            if let Some(one_in) = answer.warnings.sampled {
-                answer.value.merger.estimate(one_in);
-            }
-
             let finished_bytes = answer.value.merger.finished_bytes();
             answer.value.memory.grow(finished_bytes)?;
             Ok(answer)
@@ -238,8 +234,15 @@ impl<'a> SeriesSearch<'a> {
                 continue;
             }
 
-            answer.warnings.sampled = attempt.one_in();
-            answer.warnings.oversized_traces = sampling.lacks_traces(&attempt);
+            if let Some(one_in) = attempt.one_in() {
+                let omissions = sampling.omissions(&attempt);
+                let merger = &mut answer.value.merger;
+                merger.estimate(one_in, &omissions);
+
+                answer.warnings.sampled = Some(one_in);
+                answer.warnings.oversized_traces =
+                    sampling.lacks_traces(&attempt) || merger.lacks_rare_spans(one_in, &omissions);
+            }
             return Ok(answer);
         }
     }

@@ -1,16 +1,20 @@
 //! Gives each trace of a row group a class: that of its rarest span.
 //! A class is an operation of a service, whether it failed, and how much slower than usual it was.
 
+use std::ops::Range;
+
 use arrow::array::{Array, AsArray, RecordBatch};
-use arrow::datatypes::{Int32Type, Int64Type};
+use arrow::datatypes::{Int32Type, Int64Type, TimestampNanosecondType};
 use hashbrown::HashMap;
 use vivace_model::scan::{Projection, TraceRuns};
-use vivace_model::schema::{AttributeScope, DURATION_NANOS, NAME, STATUS_CODE};
+use vivace_model::schema::{AttributeScope, DURATION_NANOS, KIND, NAME, START_TIME, STATUS_CODE};
+use vivace_proto::otlp::trace::span::SpanKind;
 use vivace_proto::otlp::trace::status::StatusCode;
 use vivace_spans::{ColumnError, numbers};
+use vivace_traceql::service_bit;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use super::roster::{Member, Roster, SMALL_TRACE_ROWS_MAX, TRACE_ROWS_MAX};
+use super::roster::{Member, Roster, SMALL_TRACE_ROWS_MAX, SpanSummary, TRACE_ROWS_MAX};
 
 const SERVICE_KEY: &str = "service.name";
 /// A shorter span counts as this long: nobody looks for the slow ones among those.
@@ -23,8 +27,6 @@ const SLOWNESS_MIN: u32 = 2;
 const SLOWNESS_MAX: u32 = 6;
 /// The handicap of a span that is neither slow nor failed. It halves with each digit of slowness; a failure has none.
 const ORDINARY_HANDICAP: u32 = 2 << SLOWNESS_MAX;
-/// A large trace takes the room of many, so its handicap is multiplied by its spans over this.
-const USUAL_TRACE_ROWS: u32 = 16;
 /// Failed or not, times each slowness.
 const CLASSES_PER_OPERATION: usize = 2 * (SLOWNESS_MAX as usize + 1);
 
@@ -48,10 +50,19 @@ struct Class {
     slowness: u8,
 }
 
-/// The columns that classes are made of.
+/// The columns of a row group that the summaries of its traces need.
+struct SummaryColumns<'a> {
+    starts: &'a [i64],
+    durations: &'a [i64],
+    kinds: &'a [i32],
+    operations: &'a [Operation],
+    classes: &'a [Class],
+}
+
+/// The columns that classes and summaries are made of.
 pub(super) fn projection() -> Projection {
     Projection {
-        fixed: [NAME, STATUS_CODE, DURATION_NANOS].into(),
+        fixed: [NAME, STATUS_CODE, DURATION_NANOS, KIND, START_TIME].into(),
         attributes: [(AttributeScope::Resource, SERVICE_KEY.to_owned())].into(),
         ..Projection::default()
     }
@@ -60,6 +71,13 @@ pub(super) fn projection() -> Projection {
 /// All traces of a row group, each with the weight 1. CPU-bound.
 pub(super) fn roster(batch: &RecordBatch, runs: &TraceRuns) -> Result<Roster, ColumnError> {
     let (operations, classes) = classify_spans(batch)?;
+    let columns = SummaryColumns {
+        starts: numbers::<TimestampNanosecondType>(batch, START_TIME)?,
+        durations: numbers::<Int64Type>(batch, DURATION_NANOS)?,
+        kinds: numbers::<Int32Type>(batch, KIND)?,
+        operations: &operations,
+        classes: &classes,
+    };
 
     let mut class_spans = vec![0_u32; operations.len() * CLASSES_PER_OPERATION];
     for class in &classes {
@@ -77,12 +95,16 @@ pub(super) fn roster(batch: &RecordBatch, runs: &TraceRuns) -> Result<Roster, Co
         let is_large = rows > SMALL_TRACE_ROWS_MAX;
         let class =
             xxh3_64_with_seed(&[u8::from(rarest.failed), rarest.slowness, u8::from(is_large)], operation);
-        let member = |handicap| Member::new(*id, rows, class as u32, handicap);
+        let spans = columns.summary(runs.rows_of(trace));
+        let member = |handicap| Member::new(*id, rows, class as u32, handicap, spans);
 
         if rows > TRACE_ROWS_MAX {
-            roster.oversized.push(member(rarest.handicap()));
+            let oversized = member(rarest.handicap());
+            roster.ordinary.add(oversized.as_ordinary());
+            roster.oversized.push(oversized);
         } else if is_large {
-            roster.large.push(member(rarest.handicap() * (rows / USUAL_TRACE_ROWS)));
+            // The larger it is, the more others it displaces.
+            roster.large.push(member(rarest.handicap() * (rows / SMALL_TRACE_ROWS_MAX)));
         } else {
             roster.rare.push(member(rarest.handicap()));
         }
@@ -165,7 +187,41 @@ fn digits(duration: i64) -> u32 {
     duration.max(DURATION_NANOS_MIN).ilog2()
 }
 
+impl SummaryColumns<'_> {
+    /// That of the rows of a trace. There is at least one.
+    fn summary(&self, rows: Range<usize>) -> SpanSummary {
+        let mut summary = SpanSummary { start_min: i64::MAX, ..SpanSummary::default() };
+        let mut start_max = i64::MIN;
+
+        for row in rows {
+            summary.start_min = summary.start_min.min(self.starts[row]);
+            start_max = start_max.max(self.starts[row]);
+
+            let nanos = self.durations[row].max(0).cast_unsigned();
+            summary.longest_nanos = summary.longest_nanos.max(nanos);
+            summary.nanos = summary.nanos.saturating_add(nanos);
+
+            let kind = self.kinds[row];
+            summary.served += u32::from(kind == SpanKind::Server as i32 || kind == SpanKind::Consumer as i32);
+
+            let class = self.classes[row];
+            if class.failed {
+                summary.failed += 1;
+                summary.failed_services |= self.operations[class.operation as usize].service_bits();
+            }
+        }
+
+        summary.start_spread = start_max.abs_diff(summary.start_min);
+        summary
+    }
+}
+
 impl Operation {
+    /// A service that is no plain string may be any.
+    const fn service_bits(&self) -> u64 {
+        if self.service == 0 { u64::MAX } else { service_bit(self.service) }
+    }
+
     fn add(&mut self, duration: i64) {
         self.spans += 1;
         self.digits += u64::from(digits(duration));

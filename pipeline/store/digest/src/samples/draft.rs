@@ -19,13 +19,20 @@ use super::classes;
 use super::embedded::EmbeddedFile;
 use super::header::{Header, PART_BYTES, TIERS, Tier, TierFile};
 use super::read::TierBlock;
-use super::roster::{Member, Roster, is_drawn};
+use super::roster::{Member, Roster, is_drawn, sum_up};
 use crate::{DigestError, DigestFolder, DigestWriter, SectionKind, SectionReader};
 
 /// The rare traces of a tier have at most one span for this many of its usual traces.
 const USUAL_ROWS_PER_RARE_ROW: u64 = 4;
 /// They may always have this many, unless that is more than the usual spans of the densest tier.
 const RARE_ROWS_MIN: u64 = 2048;
+/// Large rare traces have at most one span for this many usual ones.
+const USUAL_ROWS_PER_LARGE_ROW: u64 = 8;
+/// In the densest tier they may always have this many, and in each further one half as many. A join cannot bring back
+/// a trace that a small digest has left out.
+const LARGE_ROWS_MIN: u64 = 16_384;
+/// But they never have more than one in this many of all spans.
+const LARGE_ONE_IN_MIN: u64 = 32;
 /// A sparser tier is made only if it gets this many usual spans. With fewer, it would be no quicker to read.
 const TIER_ROWS_MIN: u64 = 256;
 /// A file gets no further source once it would have about this size.
@@ -103,7 +110,7 @@ impl Draft {
         scan: &BlockScan,
         row_groups: Vec<usize>,
     ) -> Result<(), DigestError> {
-        let Roster { rare, oversized, large } = &self.roster;
+        let Roster { rare, oversized, large, .. } = &self.roster;
         let listed: HashSet<_> = rare.iter().chain(oversized).chain(large).map(Member::id).collect();
         let mut superseded = HashSet::new();
 
@@ -146,21 +153,27 @@ impl Draft {
 
     /// Writes and ends the section.
     pub(crate) async fn write(mut self, writer: &mut DigestWriter) -> Result<(), DigestError> {
-        let oversized_rows = self.roster.oversized.iter().map(|member| u64::from(member.rows)).sum();
-        let mut header = Header { rows: self.rows, oversized_rows, tiers: Vec::new() };
+        let mut header = Header {
+            rows: self.rows,
+            tiers: Vec::new(),
+            oversized: sum_up(&self.roster.oversized),
+            large: sum_up(&self.roster.large),
+        };
 
         // Neighbours in time share a file.
         self.sources.sort_by_key(Source::latest_start);
         let (_, scratch_reader) = DigestFolder::in_memory();
 
-        for one_in in TIERS {
+        for (position, one_in) in TIERS.into_iter().enumerate() {
             if one_in > TIERS[0] && self.rows / u64::from(one_in) < TIER_ROWS_MIN {
                 break;
             }
 
             let rare_rows_max = rare_rows_max(self.rows, one_in);
+            let large_rows_max = large_rows_max(self.rows, position);
             self = vivace_compute::run(move || {
                 self.roster.thin(rare_rows_max);
+                self.roster.thin_large(large_rows_max);
                 self
             })
             .await;
@@ -189,10 +202,8 @@ impl Draft {
             superseded: Arc::default(),
         };
 
-        for member in self.roster.large.iter().filter(|member| !selection.rare.contains(&member.id())) {
-            tier.large_traces += 1;
-            tier.large_rows += u64::from(member.rows);
-        }
+        tier.large = sum_up(self.roster.ordinary_large());
+        tier.ordinary = self.roster.ordinary;
 
         let mut kept = Vec::new();
         for sources in divide_among_files(&self.sources, one_in) {
@@ -255,10 +266,17 @@ async fn draw_rare(scan: &BlockScan, number: usize) -> Result<(Arc<TraceRuns>, R
     .await
 }
 
-/// The budget of the rare traces in a tier of a digest with so many spans.
+/// The budget of the small rare traces in a tier of a digest with so many spans.
 pub(super) fn rare_rows_max(rows: u64, one_in: u32) -> u64 {
     let share = rows / u64::from(one_in) / USUAL_ROWS_PER_RARE_ROW;
     let at_least = RARE_ROWS_MIN.min(rows / u64::from(TIERS[0]));
+    share.max(at_least)
+}
+
+/// The same for the large ones, in the tier that has this position.
+fn large_rows_max(rows: u64, position: usize) -> u64 {
+    let share = rows / u64::from(TIERS[position]) / USUAL_ROWS_PER_LARGE_ROW;
+    let at_least = (LARGE_ROWS_MIN >> position).min(rows / LARGE_ONE_IN_MIN);
     share.max(at_least)
 }
 

@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use prost::Message;
 use vivace_model::scan::TimeRange;
+use vivace_traceql::{LargeTraces, Omissions, OrdinaryTraces};
 
 use crate::CHECKSUM_BYTES;
 
@@ -21,12 +22,15 @@ pub struct Header {
     /// The spans of the digest's blocks.
     #[prost(uint64, tag = "1")]
     pub rows: u64,
-    /// Those of them that no tier stands for, because their traces are too large.
-    #[prost(uint64, tag = "2")]
-    pub oversized_rows: u64,
     /// Densest first. A small digest lacks the last ones.
     #[prost(message, repeated, tag = "3")]
     pub tiers: Vec<Tier>,
+    /// The traces that no tier stands for, because they are too large.
+    #[prost(message, optional, tag = "4")]
+    pub oversized: Option<LargeTraces>,
+    /// All others of over a thousand spans.
+    #[prost(message, optional, tag = "5")]
+    pub large: Option<LargeTraces>,
 }
 
 /// A sample of the traces of a digest. Its parts are neighbours: first the roster, then the files.
@@ -44,12 +48,12 @@ pub struct Tier {
     /// None if no trace was drawn.
     #[prost(message, repeated, tag = "4")]
     pub files: Vec<TierFile>,
-    /// The digest's traces of over a thousand spans that are not among the rare ones of this tier.
-    #[prost(uint64, tag = "5")]
-    pub large_traces: u64,
-    /// Their spans.
-    #[prost(uint64, tag = "6")]
-    pub large_rows: u64,
+    /// The digest's large traces that are not among the rare ones of this tier.
+    #[prost(message, optional, tag = "7")]
+    pub large: Option<LargeTraces>,
+    /// All traces that are not.
+    #[prost(message, required, tag = "8")]
+    pub ordinary: OrdinaryTraces,
 }
 
 /// A block of a tier.
@@ -77,6 +81,17 @@ impl Header {
     #[must_use]
     pub fn parse(bytes: &[u8]) -> Option<Self> {
         Self::decode(bytes).ok().filter(|header| !header.tiers.is_empty())
+    }
+
+    /// Adds what a share of one of its tiers lacks. With `uniform`, rare traces get no better chance.
+    pub fn add_omissions(&self, tier: &Tier, uniform: bool, share: f64, omissions: &mut Omissions) {
+        let large = if uniform { self.large } else { tier.large };
+        omissions.large.add(&large.unwrap_or_default(), share);
+        omissions.oversized.add(&self.oversized.unwrap_or_default(), share);
+
+        if !uniform {
+            omissions.ordinary.get_or_insert_default().add(tier.ordinary);
+        }
     }
 
     /// The sparsest tier that has at least one trace in `one_in`.

@@ -7,10 +7,11 @@ use object_store::path::Path;
 use prost::Message;
 use vivace_block::BlockReader;
 use vivace_model::scan::TimeRange;
+use vivace_traceql::RareFragment;
 
 use super::embedded::EmbeddedFile;
 use super::header::{Header, Tier, TierFile};
-use super::roster::Roster;
+use super::roster::{Roster, is_drawn};
 use crate::{DigestError, SectionReader};
 
 /// A smaller tier is read whole, with one request.
@@ -96,10 +97,18 @@ impl Tier {
 }
 
 impl OpenTier {
-    /// The traces that had a better chance than one in `one_in`, with their weights.
-    pub fn rare_traces(&self, one_in: u32) -> impl Iterator<Item = ([u8; 16], u32)> {
+    /// The spans that had a better chance than one in `one_in`.
+    pub fn rare_fragments(&self, one_in: u32) -> impl Iterator<Item = RareFragment> {
         let rare = self.roster.rare.iter().filter(move |member| member.weight < one_in);
-        rare.map(|member| (member.id(), member.weight))
+        rare.map(move |member| {
+            let first_start = member.spans.start_min;
+            RareFragment {
+                trace_id: member.id(),
+                starts: first_start..=first_start.saturating_add_unsigned(member.spans.start_spread),
+                weight: member.weight,
+                is_drawn_anyway: is_drawn(&member.id(), one_in),
+            }
+        })
     }
 }
 

@@ -7,8 +7,9 @@
 //! Guarantee: the weight of a drawn trace would be the same with any other random number that draws it. That keeps
 //! estimates unbiased, however often a roster is thinned.
 
-use hashbrown::HashMap;
+use hashbrown::{HashMap, HashSet};
 use prost::Message;
+use vivace_traceql::{Extent, LargeTraces, OrdinaryTraces};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// A trace with more spans in a block is in no tier: it would outweigh all others, or be missed without a sign.
@@ -43,6 +44,9 @@ pub(super) struct Roster {
     /// All others with more than [`SMALL_TRACE_ROWS_MAX`], drawn or not. Only the densest tier lists them.
     #[prost(message, repeated, tag = "3")]
     pub(super) large: Vec<Member>,
+    /// All traces that are not rare, or once were not.
+    #[prost(message, required, tag = "4")]
+    pub(super) ordinary: OrdinaryTraces,
 }
 
 /// The spans of a trace in one row group.
@@ -63,18 +67,75 @@ pub(super) struct Member {
     /// Its class counts as this many times more common than it is.
     #[prost(uint32, tag = "6")]
     handicap: u32,
+    #[prost(message, required, tag = "7")]
+    pub(super) spans: SpanSummary,
+}
+
+/// What weights and margins need to know of the spans of a member.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub(super) struct SpanSummary {
+    /// The earliest start, in Unix nanoseconds.
+    #[prost(sfixed64, tag = "1")]
+    pub(super) start_min: i64,
+    /// How much later the last one starts.
+    #[prost(uint64, tag = "2")]
+    pub(super) start_spread: u64,
+    #[prost(uint64, tag = "3")]
+    pub(super) longest_nanos: u64,
+    #[prost(uint32, tag = "4")]
+    pub(super) failed: u32,
+    /// The bits of the services of the failed ones.
+    #[prost(fixed64, tag = "5")]
+    pub(super) failed_services: u64,
+    /// Servers and consumers.
+    #[prost(uint32, tag = "6")]
+    pub(super) served: u32,
+    /// The sum of all durations.
+    #[prost(uint64, tag = "7")]
+    pub(super) nanos: u64,
 }
 
 impl Member {
     /// A trace that stands for itself alone.
-    pub(super) const fn new(id: [u8; 16], rows: u32, class: u32, handicap: u32) -> Self {
+    pub(super) const fn new(id: [u8; 16], rows: u32, class: u32, handicap: u32, spans: SpanSummary) -> Self {
         let id = u128::from_be_bytes(id);
-        Self { id_high: (id >> 64) as u64, id_low: id as u64, rows, weight: 1, class, handicap }
+        Self { id_high: (id >> 64) as u64, id_low: id as u64, rows, weight: 1, class, handicap, spans }
     }
 
     pub(super) const fn id(&self) -> [u8; 16] {
         ((self.id_high as u128) << 64 | self.id_low as u128).to_be_bytes()
     }
+
+    pub(super) const fn is_large(&self) -> bool {
+        self.rows > SMALL_TRACE_ROWS_MAX
+    }
+
+    pub(super) const fn as_ordinary(&self) -> OrdinaryTraces {
+        let SpanSummary { failed, failed_services, longest_nanos, .. } = self.spans;
+        OrdinaryTraces { failed_spans: failed as u64, failed_services, longest_nanos }
+    }
+
+    fn as_large(&self) -> LargeTraces {
+        let SpanSummary { failed, served, longest_nanos, nanos, .. } = self.spans;
+        let extent = |spans: u32| {
+            let nanos_max = nanos.min(longest_nanos.saturating_mul(spans.into()));
+            Extent::of_trace(spans.into(), nanos_max as f64)
+        };
+        LargeTraces {
+            all: extent(self.rows),
+            failed: extent(failed),
+            served: extent(served),
+            roots: extent(1),
+        }
+    }
+}
+
+/// The sums of these members; none if there are none.
+pub(super) fn sum_up<'a>(members: impl IntoIterator<Item = &'a Member>) -> Option<LargeTraces> {
+    members.into_iter().map(Member::as_large).reduce(|mut sums, member| {
+        sums.add(&member, 1.0);
+        sums
+    })
 }
 
 /// A member that competes for the budget.
@@ -91,29 +152,60 @@ impl Roster {
         self.rare.append(&mut other.rare);
         self.oversized.append(&mut other.oversized);
         self.large.append(&mut other.large);
+        self.ordinary.add(other.ordinary);
     }
 
-    /// Lowers the chances of rare traces until their spans are at most `rows_max`, most of all in common classes.
-    pub(super) fn thin(&mut self, rows_max: u64) {
-        // A trace that fills the budget would displace all others.
-        self.rare.retain(|member| u64::from(member.rows) <= rows_max / 2);
+    /// The large members that are not rare.
+    pub(super) fn ordinary_large(&self) -> impl Iterator<Item = &Member> {
+        let fragment = |member: &Member| (member.id(), member.spans.start_min);
+        let rare: HashSet<_> = self.rare.iter().filter(|member| member.is_large()).map(fragment).collect();
+        self.large.iter().filter(move |member| !rare.contains(&fragment(member)))
+    }
 
-        let candidates = candidates(&self.rare);
+    /// Lowers the chances of small rare traces until their spans are at most `rows_max`, most of all in common classes.
+    pub(super) fn thin(&mut self, rows_max: u64) {
+        let small = self.rare.extract_if(.., |member| !member.is_large()).collect();
+
+        // A trace that fills the budget would displace all others.
+        self.draw_again(small, rows_max, rows_max / 2);
+    }
+
+    /// The same for large ones. They have a budget of their own, so that they need not displace a hundred others.
+    pub(super) fn thin_large(&mut self, rows_max: u64) {
+        let large = self.rare.extract_if(.., |member| member.is_large()).collect();
+        self.draw_again(large, rows_max, rows_max);
+    }
+
+    /// Makes each of these members a rare trace or an ordinary one.
+    fn draw_again(&mut self, mut members: Vec<Member>, rows_max: u64, trace_rows_max: u64) {
+        for member in members.extract_if(.., |member| u64::from(member.rows) > trace_rows_max) {
+            self.ordinary.add(member.as_ordinary());
+        }
+
+        let candidates = candidates(&members);
         let mut rows = 0;
         let exceeds_budget = |candidate: &Candidate| {
             rows += u64::from(candidate.member.rows);
             rows > rows_max
         };
-        let Some(first_excluded) = candidates.iter().position(exceeds_budget) else { return };
+        let Some(first_excluded) = candidates.iter().position(exceeds_budget) else {
+            self.rare.append(&mut members);
+            return;
+        };
         let threshold = candidates[first_excluded].priority;
 
-        self.rare.clear();
         for Candidate { member, commonness, .. } in &candidates[..first_excluded] {
             let weight = member.weight.max((commonness / threshold).ceil() as u32);
             // Rounding up has lowered the chance further.
             if is_drawn(&member.id(), weight) {
                 self.rare.push(Member { weight, ..*member });
+            } else {
+                self.ordinary.add(member.as_ordinary());
             }
+        }
+
+        for excluded in &candidates[first_excluded..] {
+            self.ordinary.add(excluded.member.as_ordinary());
         }
         self.rare.shrink_to_fit();
     }

@@ -1,5 +1,6 @@
 //! What tiers have, however they are made, and that they stand for all traces.
 
+mod coverage;
 mod shop;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,7 +10,7 @@ use object_store::{ObjectStore, ObjectStoreExt};
 use self::shop::{Shop, Trace, trace_id};
 use super::draft::rare_rows_max;
 use super::embedded::EmbeddedFile;
-use super::roster::{Member, Roster};
+use super::roster::{Member, Roster, SpanSummary};
 use super::*;
 use crate::{DigestError, DigestWriter, SectionKind};
 
@@ -37,7 +38,13 @@ fn weights_add_up_to_the_traces_of_each_class_after_any_thinning() {
         let mut halves = [Roster::default(), Roster::default()];
         for (class, (_, rows, handicap)) in CLASSES.into_iter().enumerate() {
             for (number, id) in ids_of(class).enumerate() {
-                halves[number % 2].rare.push(Member::new(id, rows, class as u32, handicap));
+                halves[number % 2].rare.push(Member::new(
+                    id,
+                    rows,
+                    class as u32,
+                    handicap,
+                    SpanSummary::default(),
+                ));
             }
         }
         let mut roster = Roster::default();
@@ -193,20 +200,28 @@ async fn a_large_failed_trace_is_rare_where_it_fits_and_counted_where_not() {
 
     for digest in [shop.join(std::slice::from_ref(&built)).await, built] {
         let header = Header::of(&shop.section(&digest)).unwrap();
-        assert_eq!((header.tiers[0].large_traces, header.tiers[0].large_rows), (1, 1101));
+        let lacking = header.tiers[0].large.unwrap();
+        assert_eq!(
+            [lacking.all, lacking.failed, lacking.roots].map(|extent| extent.spans.total),
+            [1101.0, 1100.0, 1.0]
+        );
+        assert_eq!(header.tiers[0].ordinary.failed_spans, 1100);
     }
 
-    // As a part of a million spans, it fits the budget of the densest tier.
+    // The first digest of a block has about so many spans, and what it lacks is lost to all joins.
     let scan = shop.reader().open(&block.path(), block.bytes).await.unwrap();
-    let mut draft = Draft::new(1_000_000);
+    let mut draft = Draft::new(140_000);
     draft.add_row_groups(&block, &scan, (0..scan.row_groups()).collect()).await.unwrap();
     let write = async move |writer: &mut DigestWriter| Box::pin(draft.write(writer)).await;
     let section = crate::testing::section(SectionKind::Samples, write).await.unwrap();
 
     let header = Header::of(&section).unwrap();
-    let densest = header.tiers[0].open(&section).await.unwrap();
-    assert!(densest.rare_traces(64).any(|rare| rare == (trace_id(large), 1)));
-    assert_eq!((header.tiers[0].large_traces, header.tiers[1].large_traces), (0, 1));
+    assert_eq!(header.tiers.len(), 2);
+    for tier in &header.tiers {
+        let open = tier.open(&section).await.unwrap();
+        assert!(open.rare_fragments(64).any(|rare| rare.trace_id == trace_id(large) && rare.weight == 1));
+        assert_eq!((tier.large, tier.ordinary.failed_spans), (None, 0));
+    }
 }
 
 #[tokio::test]
@@ -226,7 +241,8 @@ async fn a_giant_trace_is_left_out_and_counted() {
 
     for digest in [shop.join(std::slice::from_ref(&built)).await, built] {
         let header = Header::of(&shop.section(&digest)).unwrap();
-        assert_eq!((header.oversized_rows, header.tiers[0].rows()), (u64::from(TRACE_ROWS_MAX) + 1, 0));
+        assert_eq!(header.oversized.unwrap().all.spans.total, f64::from(TRACE_ROWS_MAX + 1));
+        assert_eq!(header.tiers[0].rows(), 0);
     }
 }
 

@@ -6,8 +6,8 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use vivace_model::TraceWeights;
 use vivace_proto::internal::SampleRate;
+use vivace_traceql::TraceWeights;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::search::evaluation::UnitTask;

@@ -8,10 +8,10 @@ use tracing::debug;
 use vivace_digest::samples::{Header, OpenTier, TierBlock, is_drawn};
 use vivace_digest::{DigestError, SectionKind, SectionReader};
 use vivace_job::{FollowUp, Outcome};
-use vivace_model::TraceWeights;
 use vivace_model::scan::TraceShare;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{BlockRef, JobCosts, ScanBlock, SearchJobMetrics, StoredSamples};
+use vivace_traceql::TraceWeights;
 
 use crate::id_budget::IdLease;
 use crate::search::evaluation::{Evaluation, UnitTask, concurrently};
@@ -95,7 +95,7 @@ impl Search<'_> {
         samples: &StoredSamples,
     ) -> Result<(Found, SearchJobMetrics), JobError> {
         let with_rare_traces = if samples.uniform { &[] } else { tiers };
-        let rare = with_rare_traces.iter().flat_map(|tier| tier.open.rare_traces(samples.one_in));
+        let rare = with_rare_traces.iter().flat_map(|tier| tier.open.rare_fragments(samples.one_in));
         let weights = Arc::new(TraceWeights::new(samples.one_in, rare.collect()));
 
         let blocks = self.open_blocks(tiers).await?;

@@ -2,14 +2,16 @@
 //! in our sample.
 //! Does not own: the rule for senders ([`Weight::of_span`]).
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
+use vivace_model::Weight;
 use vivace_model::schema::TRACE_STATE;
-use vivace_model::{TraceWeights, Weight};
 use vivace_proto::internal::Weighting;
 
 use crate::ast::Attribute;
 use crate::plan::SamplingUnit;
+use crate::trace_weights::TraceWeights;
 use crate::{Batch, ColumnVector, EvalError, Lists, Spans, Value};
 
 /// Weighs the spans of a job.
@@ -44,6 +46,15 @@ pub(super) struct SampledTrace {
 }
 
 impl RowWeights {
+    /// These rows, without those that the sample has only along with a rare fragment of their trace.
+    pub(super) fn counted<'a>(&self, mut rows: Cow<'a, [u32]>) -> Cow<'a, [u32]> {
+        let is_counted = |row: &u32| self.traces[*row as usize].weight > 0;
+        if !self.traces.is_empty() && !rows.iter().all(is_counted) {
+            rows.to_mut().retain(is_counted);
+        }
+        rows
+    }
+
     /// What these rows add to a count.
     pub(super) fn counts_of(&self, rows: &[u32]) -> impl Iterator<Item = u64> {
         rows.iter().map(|row| self.counts[*row as usize])
@@ -95,16 +106,19 @@ fn traces_of_rows(batch: &Batch<'_>, weights: &TraceWeights) -> Result<Vec<Sampl
     let runs = batch.filter_runs().ok_or_else(|| EvalError::Batch("a sample lacks its trace ids".into()))?;
 
     let mut traces = Vec::with_capacity(batch.rows());
-    let mut trace = SampledTrace::default();
+    let mut number = 0;
+    let mut rare_fragments = &[][..];
     let mut trace_end = 0;
-    for row in 0..batch.rows() {
+
+    for (row, start) in batch.starts()?.iter().enumerate() {
         let filter_row = batch.filter_row(row) as usize;
         if filter_row >= trace_end {
-            let number = runs.trace_of(filter_row);
-            trace = SampledTrace { number: number as u32, weight: weights.of(&runs.ids()[number]) };
+            number = runs.trace_of(filter_row);
+            rare_fragments = weights.rare_fragments(&runs.ids()[number]);
             trace_end = runs.rows_of(number).end;
         }
-        traces.push(trace);
+
+        traces.push(SampledTrace { number: number as u32, weight: weights.of_span(rare_fragments, *start) });
     }
     Ok(traces)
 }

@@ -9,7 +9,7 @@ use arrow::array::{
 };
 use arrow::datatypes::Int32Type;
 use vivace_model::scan::TraceRuns;
-use vivace_model::{TraceWeights, schema};
+use vivace_model::schema;
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{Search, SeriesKind};
@@ -17,7 +17,10 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::SECOND;
 use crate::ast::Body;
-use crate::{Collector, FinishOptions, Finished, Grid, ScanPlan, SeriesMerger, Spans, Support, parse};
+use crate::{
+    Collector, FinishOptions, Finished, Grid, Omissions, RareFragment, ScanPlan, SeriesMerger, Spans,
+    Support, TraceWeights, parse,
+};
 
 const TRACES: u64 = 24_000;
 const SEEDS: u64 = 30;
@@ -147,8 +150,13 @@ impl Stored {
         let drawn: Vec<&Trace> = (0..).zip(traces).filter(is_drawn).map(|(_, trace)| trace).collect();
 
         let jobs = drawn.chunks(drawn.len().div_ceil(2)).map(|traces| {
-            let weights = traces.iter().map(|trace| (trace.id, trace.weight(favours_rare)));
-            let rare = weights.filter(|(_, weight)| *weight != USUAL_WEIGHT).collect();
+            let fragments = traces.iter().map(|trace| RareFragment {
+                trace_id: trace.id,
+                starts: 0..=i64::MAX,
+                weight: trace.weight(favours_rare),
+                is_drawn_anyway: false,
+            });
+            let rare = fragments.filter(|fragment| fragment.weight != USUAL_WEIGHT).collect();
             Self::new(traces, Some(TraceWeights::new(USUAL_WEIGHT, rare)))
         });
         jobs.collect()
@@ -176,7 +184,7 @@ fn answer(text: &str, jobs: &[Stored]) -> Finished {
         let mut collector = Collector::new(&plan);
         if let Some(weights) = weights {
             collector = collector.with_trace_weights(Arc::clone(weights));
-            merger.estimate(USUAL_WEIGHT.into());
+            merger.estimate(USUAL_WEIGHT.into(), &Omissions::default());
         }
         collector.search(&plan, &Spans::new(batch, runs)).unwrap();
 

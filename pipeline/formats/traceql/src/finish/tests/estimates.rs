@@ -1,10 +1,15 @@
 //! Estimates from partial series, with values calculated by hand.
 
+use vivace_model::UnixNanos;
 use vivace_proto::internal::{Moments, PartialSeries};
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::{GRID, counted, found, text};
 use crate::ast::Body;
-use crate::{FinishOptions, Finished, Series, SeriesMerger, Support, parse};
+use crate::{
+    Extent, FinishOptions, Finished, LargeTraces, Omissions, OrdinaryTraces, Series, SeriesMerger, Support,
+    parse, service_bit,
+};
 
 const ONE_IN: u64 = 64;
 
@@ -18,10 +23,18 @@ fn sampled(pipeline: u32, route: &str, traces: &[(u32, u64)]) -> PartialSeries {
 }
 
 fn estimated(query: &str, series: impl IntoIterator<Item = PartialSeries>) -> Finished {
+    estimated_without(&Omissions::default(), query, series)
+}
+
+fn estimated_without(
+    omissions: &Omissions,
+    query: &str,
+    series: impl IntoIterator<Item = PartialSeries>,
+) -> Finished {
     let Body::Metrics(body) = parse(query).unwrap().body else { panic!("{query} is no metrics query") };
     let mut merger = SeriesMerger::new(&body, GRID, FinishOptions::default());
     merger.add(found(series)).unwrap();
-    merger.estimate(ONE_IN);
+    merger.estimate(ONE_IN, omissions);
     merger.finish().unwrap()
 }
 
@@ -61,6 +74,21 @@ fn exact_parts_add_to_the_value_and_not_to_the_margin() {
 
     assert_eq!((mixed.low - alone.low).round(), 1e6);
     assert_eq!((mixed.high - alone.high).round(), 1e6);
+}
+
+#[test]
+fn points_that_rollups_have_counted_stay_exact_beside_sampled_ones() {
+    let counted_until = Some(UnixNanos(GRID.start + 3 * GRID.step + 1));
+    let omissions = Omissions { counted_until, ..Omissions::default() };
+
+    // A gap of the rollups was sampled, too.
+    let series = [counted(0, &[text("span.route", "a")], &[(0, 3)]), sampled(0, "a", &[(2, 1)])];
+    let finished = estimated_without(&omissions, "{ } | count_over_time() by (span.route)", series);
+
+    assert_eq!(
+        points(&finished.series[0]),
+        [Some((3.0, Support::Enough)), Some((0.0, Support::Enough)), Some((64.0, Support::Few)), None]
+    );
 }
 
 #[test]
@@ -154,7 +182,7 @@ fn rare_traces_alone_give_no_mean_and_no_quantile_unless_the_query_asks_for_them
         let mut merger =
             SeriesMerger::new(&body, GRID, FinishOptions { sketches: true, ..FinishOptions::default() });
         merger.add(found([rare.clone()])).unwrap();
-        merger.estimate(ONE_IN);
+        merger.estimate(ONE_IN, &Omissions::default());
         merger.finish().unwrap().series.len()
     };
 
@@ -172,4 +200,111 @@ fn a_point_of_few_traces_does_not_win_by_chance() {
 
     assert_eq!(top.series.len(), 1);
     assert_eq!(top.series[0].samples[0], 500.0);
+}
+
+/// The upper bound of a hundred spans that stand for themselves.
+fn high_of_hundred(omissions: &Omissions, filter: &str) -> f64 {
+    let query = format!("{{ {filter} }} | count_over_time() by (span.route)");
+    let series = counted(0, &[text("span.route", "a")], &[(0, 100)]);
+    estimated_without(omissions, &query, [series]).series[0].margins[0].high.round()
+}
+
+#[test]
+fn failed_and_slow_spans_that_a_sample_has_completely_have_no_margin() {
+    let ordinary = OrdinaryTraces {
+        failed_spans: 5000,
+        failed_services: service_bit(xxh3_64(b"mail")),
+        longest_nanos: 1_500_000_000,
+    };
+    let omissions = Omissions { ordinary: Some(ordinary), ..Omissions::default() };
+
+    for complete in ["duration > 2s", "status = error && span.a = 1 && resource.service.name = `shop`"] {
+        assert_eq!(high_of_hundred(&omissions, complete), 100.0, "{complete}");
+        assert_eq!(high_of_hundred(&Omissions::default(), complete), 342.0, "{complete}");
+    }
+
+    for incomplete in [
+        "duration > 1s",
+        "traceDuration > 2s",
+        "parent.duration > 2s",
+        "status = error && resource.service.name = `mail`",
+        "status = error || resource.service.name = `shop`",
+    ] {
+        assert_eq!(high_of_hundred(&omissions, incomplete), 342.0, "{incomplete}");
+    }
+}
+
+#[test]
+fn a_margin_allows_for_those_spans_of_a_large_trace_that_may_match_unless_that_reveals_hidden_ones() {
+    let extent = |spans| Extent::of_trace(spans, 4e9);
+    let oversized = LargeTraces {
+        all: extent(40_000.0),
+        failed: extent(400.0),
+        served: extent(40.0),
+        roots: extent(4.0),
+    };
+    let allowance = |filter: &str, is_masked: bool| {
+        let omissions = Omissions { oversized, is_masked, ..Omissions::default() };
+        high_of_hundred(&omissions, filter) - high_of_hundred(&Omissions::default(), filter)
+    };
+
+    // The trace is in one of four intervals.
+    let filters = ["", "status = error", "kind = server", "nestedSetParent < 0", "duration > 1s"];
+    assert_eq!(filters.map(|filter| allowance(filter, false)), [70_000.0, 700.0, 70.0, 7.0, 7.0]);
+    assert_eq!(filters.map(|filter| allowance(filter, true)), [70_000.0, 70_000.0, 70_000.0, 7.0, 70_000.0]);
+}
+
+#[test]
+fn means_quantiles_and_quotients_are_ratios_whose_doubtful_points_can_be_dropped() {
+    let has_ratios = |query: &str| estimated(query, []).has_ratios;
+    for ratio in ["{ } | avg_over_time(duration) | topk(1)", "({ } | rate()) / ({ } | rate()) * 100"] {
+        assert!(has_ratios(ratio), "{ratio}");
+    }
+    for total in ["({ } | rate()) / 60", "{ } | histogram_over_time(duration)", "{ } | compare({ })"] {
+        assert!(!has_ratios(total), "{total}");
+    }
+
+    let series = [sampled(0, "a", &[(0, 100), (1, 1)]), sampled(0, "b", &[(0, 1)])];
+    let mut finished = estimated("{ } | count_over_time() by (span.route)", series);
+    finished.drop_doubtful();
+
+    let [series] = &finished.series[..] else { panic!("{finished:?}") };
+    assert_eq!(points(series), [Some((6400.0, Support::Enough)), None, None, None]);
+}
+
+#[test]
+fn errors_in_large_traces_do_not_vanish_without_notice() {
+    let lacks_rare_spans = |filter: &str, failed_spans: f64| {
+        let large = LargeTraces {
+            all: Extent::of_trace(2000.0, 4e9),
+            failed: Extent::of_trace(failed_spans, 4e9),
+            ..LargeTraces::default()
+        };
+        let query = format!("{{ {filter} }} | count_over_time() by (span.route)");
+        let Body::Metrics(body) = parse(&query).unwrap().body else { panic!("{query} is no metrics query") };
+
+        let mut merger = SeriesMerger::new(&body, GRID, FinishOptions::default());
+        merger.add(found([counted(0, &[text("span.route", "a")], &[(0, 500)])])).unwrap();
+        merger.lacks_rare_spans(ONE_IN, &Omissions { large, ..Omissions::default() })
+    };
+
+    assert!(lacks_rare_spans("status = error", 12.0));
+    assert!(!lacks_rare_spans("status = error", 1.0));
+    assert!(!lacks_rare_spans("", 12.0));
+}
+
+#[test]
+fn the_hint_for_estimates_joins_others_and_yields_to_that_of_the_user() {
+    let with = |hints: &str| parse(&format!("{{ }} | rate() {hints}")).unwrap();
+
+    for (written, expected) in [
+        ("", "with(sample=true)"),
+        ("with(exemplars=1)", "with(exemplars=1, sample=true)"),
+        ("with(sample=false)", "with(sample=false)"),
+        ("with(trace_sample=0.1)", "with(trace_sample=0.1)"),
+    ] {
+        let mut query = with(written);
+        query.allow_estimates();
+        assert_eq!(query, with(expected));
+    }
 }

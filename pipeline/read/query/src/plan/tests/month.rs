@@ -161,7 +161,7 @@ fn samples_header(blocks: &[BlockMeta]) -> Vec<u8> {
         let file = TierFile { rows: rows / u64::from(one_in) * 5 / 4, ..TierFile::default() };
         Tier { one_in, files: vec![file], ..Tier::default() }
     };
-    Header { rows, oversized_rows: 0, tiers: TIERS.map(tier).into() }.encode_to_vec()
+    Header { rows, tiers: TIERS.map(tier).into(), ..Header::default() }.encode_to_vec()
 }
 
 /// All hours of a day are counted, but for the last one before now.

@@ -2,6 +2,7 @@
 
 use vivace_model::time_units::HOUR;
 use vivace_model::{TenantId, UnixNanos};
+use vivace_traceql::{Extent, LargeTraces, OrdinaryTraces};
 
 use super::*;
 use crate::request::SeriesQuery;
@@ -21,12 +22,8 @@ fn query(text: &str) -> SeriesQuery {
 }
 
 fn sampled(spans: f64, unsampled_spans: f64) -> Inventory {
-    let tiers = TIERS.map(|one_in| TierSize {
-        one_in,
-        spans: 1.25 * spans / f64::from(one_in),
-        ..TierSize::default()
-    });
-    Inventory { spans: spans + unsampled_spans, unsampled_spans, tiers, oversized_spans: 0.0 }
+    let tiers = TIERS.map(|one_in| TierSize { one_in, spans: 1.25 * spans / f64::from(one_in) });
+    Inventory { spans: spans + unsampled_spans, unsampled_spans, tiers, ..Inventory::default() }
 }
 
 fn unsampled(spans: f64) -> Inventory {
@@ -78,6 +75,13 @@ fn what_has_no_samples_is_read_exactly_only_if_that_is_cheap() {
 fn rollups_stay_in_use_if_only_the_newest_blocks_are_too_many() {
     let by_name = "{} | rate() by (name) with(sample=true)";
     assert_eq!(attempts(by_name, sampled(DAY_SPANS, 9e6))[..3], [(1, 1), (1, 16), (64, 16)]);
+
+    let query = query(by_name);
+    let unsampled_since = Some(UnixNanos(263 * HOUR));
+    let sampling = sampling(&query, Inventory { unsampled_since, ..sampled(DAY_SPANS, 9e6) });
+    let attempts = sampling.attempts();
+    let counted_until = [1, 2, 3].map(|number| sampling.omissions(&attempts[number]).counted_until);
+    assert_eq!(counted_until, [unsampled_since, None, None]);
 }
 
 #[test]
@@ -130,11 +134,12 @@ fn a_comparison_without_stored_samples_scans_more_if_a_side_is_small() {
 }
 
 #[test]
-fn an_estimate_warns_of_large_traces_that_matter_and_that_its_margins_cannot_show() {
+fn an_estimate_warns_of_large_traces_that_matter_and_of_which_it_may_have_none() {
     let warns = |query: &SeriesQuery, large_traces: f64, oversized_spans: f64| {
-        let mut inventory = Inventory { oversized_spans, ..sampled(DAY_SPANS, 0.0) };
-        inventory.tiers[0].large_traces = large_traces;
-        inventory.tiers[0].large_spans = 5000.0 * large_traces;
+        let trace = |spans| LargeTraces { all: Extent::of_trace(spans, 0.0), ..LargeTraces::default() };
+        let mut inventory = sampled(DAY_SPANS, 0.0);
+        inventory.omissions[0].large.add(&trace(5000.0), large_traces);
+        inventory.omissions[0].oversized = trace(oversized_spans);
 
         let sampling = sampling(query, inventory);
         assert!(!sampling.lacks_traces(&Attempt::default()));
@@ -147,5 +152,23 @@ fn an_estimate_warns_of_large_traces_that_matter_and_that_its_margins_cannot_sho
 
     let mask = vivace_traceql::VisibleSpans::parse("{ name = `root` }").unwrap();
     query.search.caller = Caller::new(vec![TenantId::default()], Some(mask.into()));
-    assert!(!warns(&query, 100.0, 4e6));
+    assert!(warns(&query, 100.0, 4e6));
+}
+
+#[test]
+fn only_single_spans_without_a_sampled_scan_know_which_rare_ones_are_missing() {
+    let knows = |text: &str, unsampled_spans: f64| {
+        let mut inventory = sampled(DAY_SPANS, unsampled_spans);
+        inventory
+            .omissions
+            .fill(Omissions { ordinary: Some(OrdinaryTraces::default()), ..Omissions::default() });
+
+        let query = query(text);
+        let sampling = sampling(&query, inventory);
+        sampling.omissions(&sampling.attempts()[1]).ordinary.is_some()
+    };
+
+    assert!(knows(BY_STATEMENT, 0.0));
+    assert!(!knows(BY_STATEMENT, 9e6));
+    assert!(!knows(SELF_TIME, 0.0));
 }

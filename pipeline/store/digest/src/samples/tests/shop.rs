@@ -13,10 +13,11 @@ use vivace_merge::{Merge, MergeInput, MergeLimits, merge};
 use vivace_model::block::{BlockLayout, Description};
 use vivace_model::schema::NESTED_SET_PARENT;
 use vivace_model::time_units::SECOND;
-use vivace_model::{BlockId, Offset, OffsetRange, Partition, Sharding, TenantId, TraceWeights, UnixNanos};
+use vivace_model::{BlockId, Offset, OffsetRange, Partition, Sharding, TenantId, UnixNanos};
 use vivace_proto::otlp::trace::{Span, Status, TracesData};
 use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock, numbers};
 use vivace_testkit::{numbered_span, of_service};
+use vivace_traceql::TraceWeights;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::build::open_section;
@@ -25,8 +26,8 @@ use crate::{
     DigestError, DigestFolder, DigestMeta, MergedInput, SectionKind, SectionReader, build, derive, join,
 };
 
-const MILLISECOND: u64 = SECOND / 1000;
-const BEGIN: u64 = 1_700_000_000 * SECOND;
+pub(super) const MILLISECOND: u64 = SECOND / 1000;
+pub(super) const BEGIN: u64 = 1_700_000_000 * SECOND;
 
 /// A root and its child.
 #[derive(Clone, Copy)]
@@ -174,7 +175,7 @@ impl Shop {
     ) -> Result<BTreeMap<[u8; 16], SampledTrace>, DigestError> {
         let section = self.section(digest);
         let tier = Header::of(&section)?.tier(one_in).unwrap().open(&section).await?;
-        let weights = TraceWeights::new(one_in, tier.rare_traces(one_in).collect());
+        let weights = TraceWeights::new(one_in, tier.rare_fragments(one_in).collect());
 
         let mut traces = BTreeMap::<_, SampledTrace>::new();
         for block in &tier.blocks {
