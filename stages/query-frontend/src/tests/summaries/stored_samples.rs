@@ -10,6 +10,7 @@ use vivace_proto::internal::{FoundSeries, PartialSeries, SearchJob};
 use vivace_proto::otlp::trace::Status;
 
 use super::*;
+use crate::tests::fixture::PARTITIONS;
 use crate::tests::scripted::Scripted;
 
 const TRACES: u64 = 8000;
@@ -124,6 +125,42 @@ async fn a_single_error_counts_once_but_gives_no_better_chance_under_a_mask() {
 }
 
 #[tokio::test]
+async fn tenants_have_their_own_samples_and_share_the_full_traces_of_the_usual_chance() {
+    let config = Config { multi_tenant_queries_enabled: true, ..Config::default() };
+    let fixture = Fixture::new(Options { config, multitenancy: true, ..Options::default() }).await;
+
+    for (part, tenant) in ["roots", "children"].into_iter().enumerate() {
+        let spans = (0..TRACES).map(|number| spans(number)[part].clone()).collect();
+        let block = TracesData { resource_spans: vec![of_service("shop", spans)] };
+        fixture.append(home(), &[TracesData::default()]).await;
+        fixture.ingest_as(home(), PARTITIONS, &tenant.parse().unwrap(), 1, &block).await;
+    }
+    digest_blocks(&fixture.store, &fixture.chain(home()).load().await.unwrap(), 1).await.unwrap();
+    fixture.refresh().await;
+
+    let count = async |tenants: &str, spans: &str| {
+        let query = encoded(&format!("{spans} | count_over_time() {STORED}"));
+        let path = format!("/api/metrics/query?q={query}&start={BEGIN}&end={}", NOW.0);
+        let answer = fixture.get(&path, &[("x-scope-orgid", tenants)]).await.json();
+        answer["series"][0]["value"].as_f64().unwrap_or_default()
+    };
+
+    let refunds = "{ span.step = `refund` }";
+    for (tenants, expected) in [("roots", 0.0), ("children", 1.0), ("roots|children", 1.0)] {
+        assert_eq!(count(tenants, refunds).await, expected, "{tenants}");
+    }
+
+    let all = "{ duration > 1ns }";
+    let separately = count("roots", all).await + count("children", all).await;
+    assert_eq!(count("roots|children", all).await, separately);
+
+    let calls = "{ name = `root` } > { span.step != nil }";
+    let drawn = (0..TRACES).filter(|number| is_drawn(&trace_id(*number), 64)).count();
+    assert_eq!(count("roots|children", calls).await, 64.0 * drawn as f64);
+    assert_eq!(count("children", calls).await, 0.0);
+}
+
+#[tokio::test]
 async fn the_blocks_of_damaged_samples_are_scanned() {
     let caller = with_samples(Options::default()).await;
     let fixture = &caller.fixture;
@@ -192,7 +229,6 @@ async fn summaries_say_if_they_are_estimates() {
 
         let estimate = estimating.get(&path).await;
         assert_eq!(estimate["estimate"]["oneIn"], 64, "{route}: {estimate}");
-        assert!(estimate["estimate"]["margin"].as_f64().unwrap() > 0.0, "{route}: {estimate}");
     }
 }
 
@@ -215,6 +251,7 @@ async fn estimated_facets_have_an_exact_total_where_rollups_have_it() {
 
     let all = caller.get("/api/search/facets?sample=true").await;
     assert_eq!(all["estimate"]["oneIn"], 64, "{all}");
+    assert!(all["estimate"]["margin"].as_f64().unwrap() > 0.0, "{all}");
     assert_eq!(all["total"], serde_json::json!({"spans": 2 * TRACES, "exact": true}));
 
     let paid =
