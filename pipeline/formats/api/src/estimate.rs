@@ -9,6 +9,8 @@ use serde::{Deserialize, Serialize};
 pub struct Estimate {
     /// The sample has one trace in so many. Rare traces may have had a better chance.
     pub one_in: u64,
-    /// The typical 95 % margin of a point, as a share of its value: 0.04 for 4 %. It is 1 if no point has both bounds.
-    pub margin: f64,
+    /// The typical 95 % margin of a point, as a share of its value: 0.04 for 4 %.
+    /// It is absent if no point has both bounds, as for minima and maxima.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub margin: Option<f64>,
 }

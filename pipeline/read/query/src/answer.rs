@@ -98,6 +98,8 @@ pub struct Warnings {
     pub sampled: Option<u64>,
     /// How good the estimates from that sample are.
     pub accuracy: Option<Accuracy>,
+    /// What the client gets of the estimates that rest on too few traces.
+    pub doubtful_points: DoubtfulPoints,
     /// The stored samples of the estimate do not stand for some traces, which are too large.
     pub oversized_traces: bool,
     /// Files whose spans are missing.
@@ -110,6 +112,18 @@ pub struct Warnings {
     pub unjoined_trace: bool,
     /// A search for the newest traces has only looked back to this time, which is a whole second.
     pub searched_since: Option<UnixNanos>,
+}
+
+/// How an answer presents points of too few traces.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum DoubtfulPoints {
+    /// Each says so itself.
+    #[default]
+    Marked,
+    /// They look like all others.
+    Unmarked,
+    /// They are gaps.
+    LeftOut,
 }
 
 impl Warnings {
@@ -149,7 +163,7 @@ impl Warnings {
     /// The sample and the margin of an estimate; none if the answer is from no sample.
     pub fn estimate(&self) -> Option<Estimate> {
         let margin = self.accuracy.and_then(|accuracy| accuracy.margin);
-        Some(Estimate { one_in: self.sampled?, margin: margin.unwrap_or(1.0) })
+        Some(Estimate { one_in: self.sampled?, margin })
     }
 
     /// Whether the answer is empty only as far as a sample can tell.
@@ -186,7 +200,7 @@ impl Warnings {
             reasons.push(UNWEIGHTED.to_owned());
         }
         if let Some(one_in) = self.sampled {
-            reasons.push(sample_message(one_in, self.accuracy));
+            reasons.push(sample_message(one_in, self.accuracy, self.doubtful_points));
         }
         if self.oversized_traces {
             reasons.push(OVERSIZED_TRACES.to_owned());
@@ -234,7 +248,7 @@ pub(crate) fn rfc_3339(time: UnixNanos) -> String {
 }
 
 /// Names a sample and its margin.
-fn sample_message(one_in: u64, accuracy: Option<Accuracy>) -> String {
+fn sample_message(one_in: u64, accuracy: Option<Accuracy>, doubtful_points: DoubtfulPoints) -> String {
     let sample = format!("the numbers are estimates from a sample of 1 in {one_in} traces");
     let Some(Accuracy { margin, too_few, has_matches }) = accuracy else { return sample };
 
@@ -251,6 +265,11 @@ fn sample_message(one_in: u64, accuracy: Option<Accuracy>) -> String {
     };
     if too_few > 0.0 {
         message += &format!("; {} of the points have too few traces", percent(too_few));
+        message += match doubtful_points {
+            DoubtfulPoints::Marked => "",
+            DoubtfulPoints::Unmarked => ", so single peaks and gaps may be chance",
+            DoubtfulPoints::LeftOut => ", and are left out",
+        };
     }
     message
 }
@@ -349,7 +368,8 @@ mod tests {
     #[test]
     fn an_estimate_names_its_margin_and_what_it_may_miss() {
         let message = |margin, too_few, has_matches| {
-            let message = sample_message(64, Some(Accuracy { margin, too_few, has_matches }));
+            let message =
+                sample_message(64, Some(Accuracy { margin, too_few, has_matches }), DoubtfulPoints::Marked);
             message.replace("the numbers are estimates from a sample of 1 in 64 traces", "")
         };
 
@@ -362,6 +382,13 @@ mod tests {
             message(None, 0.0, false),
             "; it has no match, which proves no absence: it may miss up to 190 matching traces"
         );
+    }
+
+    #[test]
+    fn an_estimate_without_both_bounds_has_no_margin() {
+        let warnings =
+            Warnings { sampled: Some(8), accuracy: Some(Accuracy::default()), ..Warnings::default() };
+        assert_eq!(warnings.estimate(), Some(Estimate { one_in: 8, margin: None }));
     }
 
     #[test]

@@ -47,7 +47,9 @@ mod trace;
 mod view;
 
 pub use aggregate::{Aggregate, Group, GroupingId, Groups, Measures, Stats, TOO_MANY_GROUPS};
-pub use answer::{Answer, DamagedFile, ESTIMATED, FAR_TRACES, Omission, Totals, UNJOINED_TRACE, Warnings};
+pub use answer::{
+    Answer, DamagedFile, DoubtfulPoints, ESTIMATED, FAR_TRACES, Omission, Totals, UNJOINED_TRACE, Warnings,
+};
 pub use caller::Caller;
 pub use compute::{compute, compute_over};
 pub use config::{Config, DamagedBlocks};

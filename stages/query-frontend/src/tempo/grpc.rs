@@ -99,7 +99,10 @@ impl StreamingApi {
             let query = api.parse(&caller, &query, Some(range.clone())).await?;
             let request =
                 SeriesRequest { step, exemplars, series_max, instant, ..SeriesRequest::new(query, range) };
-            api.engine.series(&caller, request, reports).await
+
+            let mut found = api.engine.series(&caller, request, reports).await?;
+            found.do_without_marks();
+            Ok(found)
         };
         Ok(self.stream(route, caller, work, messages))
     }

@@ -188,3 +188,28 @@ async fn an_estimate_has_margins_for_clients_that_read_them_and_no_zeros_for_any
     assert_eq!(none["series"], Value::Array(Vec::new()));
     assert!(none["message"].as_str().unwrap().contains("proves no absence"), "{none}");
 }
+
+#[tokio::test]
+async fn a_client_without_marks_gets_no_mean_of_too_few_traces_and_is_told_of_such_counts() {
+    let fixture = stored(2, 400).await;
+    let ask = async |function: &str, hints: bool| {
+        let query = format!("{{duration=1ms}}|{function}with(sample=0.25)");
+        let path =
+            format!("/api/metrics/query_range?q={query}&start={BEGIN}&end={END}&step=10&hints={hints}");
+        fixture.get(&path, &[]).await.json()
+    };
+    let points = |answer: &Value| answer["series"][0]["samples"].as_array().map_or(0, Vec::len);
+    let says = |answer: &Value, text: &str| answer["message"].as_str().unwrap().ends_with(text);
+
+    let marked = ask("avg_over_time(duration)", true).await;
+    assert!(points(&marked) > 50 && says(&marked, "have too few traces"), "{marked}");
+
+    let means = ask("avg_over_time(duration)", false).await;
+    assert!(points(&means) < 5 && says(&means, "and are left out"), "{means}");
+
+    let counts = ask("rate()", false).await;
+    assert!(points(&counts) > 50 && says(&counts, "may be chance"), "{counts}");
+
+    let maxima = ask("max_over_time(duration)", true).await;
+    assert_eq!(maxima["estimate"], serde_json::json!({"oneIn": 4}));
+}

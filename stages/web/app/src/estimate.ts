@@ -27,7 +27,8 @@ const ROUGH_SPANS = 100;
 export function about(text: string, estimate: Estimate | undefined, spans?: number): string {
   if (!estimate || !/\d/.test(text)) return text;
 
-  const isRough = spans === undefined ? estimate.margin >= ROUGH_MARGIN : spans < ROUGH_SPANS * estimate.oneIn;
+  const hasWideMargin = (estimate.margin ?? Number.POSITIVE_INFINITY) >= ROUGH_MARGIN;
+  const isRough = spans === undefined ? hasWideMargin : spans < ROUGH_SPANS * estimate.oneIn;
   const rounded = (number: string): string =>
     Number(number.replaceAll(",", "")).toLocaleString("en-US", { maximumSignificantDigits: isRough ? 1 : 2 });
   return `≈ ${text.replace(/\d[\d,]*(\.\d+)?/, rounded)}`;
@@ -46,6 +47,7 @@ export function aboutCount(value: number, estimate: Estimate | undefined): strin
 /** `Estimated from 1 in 512 traces, ±4 %`. */
 export function describeSample({ oneIn, margin }: Estimate): string {
   const sample = `Estimated from 1 in ${count(Math.round(oneIn))} traces`;
+  if (margin == null) return `${sample}, with an unknown margin`;
   if (margin >= 1) return `${sample}, too few for a margin`;
   return margin > 0 ? `${sample}, ±${Math.max(Math.round(margin * 100), 1)} %` : sample;
 }

@@ -94,7 +94,9 @@ test("an exact first answer, or a sample that the user has asked for, is the onl
   }
 
   await page.goto(`${demo.server.url}/search?${demo.times}&q={ } | rate() by (span.http.route) with(sample=0.25)`);
-  await expect(notes(page)).toHaveText(/^Estimated from 1 in 4 traces, (±\d+ %|too few for a margin)$/);
+  await expect(notes(page)).toHaveText(
+    /^Estimated from 1 in 4 traces, (±\d+ %|too few for a margin|with an unknown margin)$/,
+  );
   expect(exactRequests).toEqual([]);
 });
 

@@ -14,7 +14,7 @@ use vivace_traceql::{FinishOptions, Finished, Grid, LocalDays, Series, SeriesMer
 use super::NO_TRACE_LIMIT;
 use super::sampling::{SampleHint, Sampling};
 use super::series_results::{MergedSeries, PendingSeries, SeriesResults, mark_unknown_variances};
-use crate::answer::Reply;
+use crate::answer::{DoubtfulPoints, Reply};
 use crate::jobs::runner::{JobRunner, RunnerEvent};
 use crate::plan::{Inventory, SearchQuery};
 use crate::request::SeriesQuery;
@@ -45,6 +45,24 @@ impl TimeSeries {
             None => self.grid.timestamp(interval),
         };
         (0..self.grid.intervals).map(timestamp).collect()
+    }
+}
+
+impl Answer<TimeSeries> {
+    /// Adapts an estimate to a client that cannot mark points of too few traces, such as Grafana. A doubtful mean or
+    /// quantile would look like an incident, so it is left out. Counts stay: without them, traffic would seem to end.
+    pub fn do_without_marks(&mut self) {
+        let finished = &mut self.value.finished;
+        if finished.accuracy.is_none() {
+            return;
+        }
+
+        self.warnings.doubtful_points = if finished.has_ratios {
+            finished.drop_doubtful();
+            DoubtfulPoints::LeftOut
+        } else {
+            DoubtfulPoints::Unmarked
+        };
     }
 }
 

@@ -339,6 +339,8 @@ async fn series(request: &ApiRequest, instant: bool) -> Result<(Answer<TimeSerie
         remarks.only_sampled = found.warnings.is_only_sampled();
         remarks.estimate = found.warnings.estimate();
         remarks.margins = found.value.finished.series.iter_mut().map(take_margins).collect();
+    } else {
+        found.do_without_marks();
     }
     Ok((found, remarks))
 }
