@@ -53,6 +53,21 @@ impl Caller {
         Self { remote: false, ..self.clone() }
     }
 
+    /// The same caller, whose queries are only planned.
+    pub(crate) fn for_dry_run(&self, dry_run: Arc<DryRun>) -> Self {
+        // The conditions of a mask are private, and would show in the reasons of a plan. A mask without any forbids the
+        // same queries.
+        let without_conditions = || Arc::new(VisibleSpans::parse("{ }").expect("it is a single filter"));
+        let mask = self.is_masked().then(without_conditions);
+
+        Self { mask, dry_run: Some(dry_run), ..self.without_remote() }
+    }
+
+    /// Whether its queries are only planned, so that their answers are empty.
+    pub(crate) const fn is_dry_run(&self) -> bool {
+        self.dry_run.is_some()
+    }
+
     /// The tenants whose spans are read.
     pub fn tenants(&self) -> &[TenantId] {
         &self.tenants
@@ -72,11 +87,6 @@ impl Caller {
     pub(crate) fn restrict(&self, parsed: ParsedQuery) -> Result<Restricted, QueryError> {
         let parsed = parsed.validated()?;
         let (query, text) = match &self.mask {
-            // The conditions of a mask are private, and would show in the reasons of a plan. Its refusals hold.
-            Some(mask) if self.dry_run.is_some() => {
-                mask.limit(parsed.query.clone())?;
-                (parsed.query, parsed.text)
-            }
             Some(mask) => mask.limit(parsed.query)?,
             None => (parsed.query, parsed.text),
         };
@@ -86,11 +96,11 @@ impl Caller {
     /// Applies the mask to the filter of a tag lookup.
     pub(crate) fn restrict_filter(&self, mut filter: Option<FieldExpr>) -> Result<Restricted, QueryError> {
         if let Some(mask) = &self.mask {
-            let limited = mask.limit_filter(filter.clone())?;
-            if self.dry_run.is_none() {
-                filter = Some(limited);
-            }
+            filter = Some(mask.limit_filter(filter)?);
         }
+
+        // Without a filter, the names in digests can answer.
+        let filter = filter.filter(|filter| *filter != FieldExpr::all([]));
         let text = filter.as_ref().map_or_else(String::new, |filter| format!("{{ {filter} }}"));
         Ok(Restricted { query: Query::of_filter(filter), text })
     }

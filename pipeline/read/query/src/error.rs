@@ -19,6 +19,9 @@ pub enum QueryError {
     /// The time range exceeds the limit for this kind of query.
     #[error("{0}")]
     RangeTooLong(String),
+    /// An attempt would scan more than it may. The engine then answers in another way, so no client gets this.
+    #[error("an attempt at the query was given up")]
+    GivenUp,
     /// The text of the query is no valid TraceQL.
     #[error("{0}")]
     Unparsed(Box<InvalidQuery>),
@@ -176,6 +179,7 @@ impl QueryError {
         match self {
             Self::Invalid(_)
             | Self::RangeTooLong(_)
+            | Self::GivenUp
             | Self::Unparsed(_)
             | Self::NoTenant
             | Self::Tenant(_)

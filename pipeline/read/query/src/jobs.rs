@@ -1,19 +1,24 @@
-//! Runs the jobs of a search. This file answers one job, from the cache or by a querier.
+//! Runs the jobs of a search. This file reads what they are planned with, and answers one job, from the cache or by a
+//! querier.
 //! Does not own: planning jobs (`plan`), merging results (`search`), choosing a querier (`queriers`).
 
 mod refusals;
+mod review;
 pub(crate) mod runner;
 mod scan_meter;
 mod scheduler;
 
+use futures::future::join_all;
 use futures::{StreamExt, TryStreamExt, stream};
 use tokio::sync::Semaphore;
 use vivace_job::Job;
+use vivace_model::UnixNanos;
 
 use crate::cache::block_job::BlockJob;
-use crate::plan::Work;
+use crate::plan::{SearchQuery, Work};
 use crate::queriers::{JobFailure, SearchJobAnswer};
-use crate::{Engine, QueryError};
+use crate::view::PlannedPartition;
+use crate::{Engine, QueryError, Warnings};
 
 /// As many jobs as a querier runs at the same time by default. Most of them wait for the store.
 const JOBS_PER_QUERIER: usize = 64;
@@ -23,6 +28,35 @@ impl Engine {
     pub(crate) fn jobs_max(&self) -> usize {
         let queriers = self.dispatcher.queriers.reachable().max(1);
         self.config.query_jobs_max.min(JOBS_PER_QUERIER * queriers)
+    }
+
+    /// The partitions of a search, with their digests. `warnings` gets those whose ledger cannot be used.
+    pub(crate) async fn planned_partitions(
+        &self,
+        query: &SearchQuery,
+        warnings: &mut Warnings,
+    ) -> Result<Vec<PlannedPartition>, QueryError> {
+        let caller = &query.caller;
+        let view = self.views.current()?;
+
+        // The plan that a caller with a mask sees must follow from its request alone.
+        if caller.is_dry_run() && caller.is_masked() {
+            return Ok(Vec::new());
+        }
+
+        let mut states = Vec::new();
+        for state in view.partitions() {
+            match self.views.refused(state.partition()) {
+                None => states.push(state.clone()),
+                Some(error) => {
+                    warnings.damaged.insert(self.damage.exclude_partition(state.partition(), error)?);
+                }
+            }
+        }
+
+        let lookback = Some(self.now().since(UnixNanos(query.search.start)));
+        let reads = states.into_iter().map(|state| self.catalogs.planned(state, &caller.tenants, lookback));
+        Ok(join_all(reads).await)
     }
 
     /// The answer of a job. If its results can be cached, only blocks without a cached result are searched. `permits`

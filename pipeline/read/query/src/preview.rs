@@ -20,8 +20,8 @@ impl Engine {
     where
         F: Future<Output = Result<(), E>>,
     {
-        let dry_run = Arc::new(DryRun::new(caller.is_masked()));
-        query(Caller { dry_run: Some(Arc::clone(&dry_run)), ..caller.without_remote() }).await?;
+        let dry_run = Arc::new(DryRun::default());
+        query(caller.for_dry_run(Arc::clone(&dry_run))).await?;
 
         let findings = dry_run.take_findings();
         let start = findings.start.unwrap_or_default();

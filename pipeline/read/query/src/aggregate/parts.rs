@@ -72,7 +72,7 @@ impl Engine {
             let mut parts = answer.absorb(self.divide_into_parts(&caller, spans, &aggregate).await?);
 
             // A dry run has not counted the spans that take a scan.
-            if parts.is_empty() && caller.dry_run.is_some() {
+            if parts.is_empty() && caller.is_dry_run() {
                 parts.push(aggregate.time());
             }
 

@@ -9,7 +9,7 @@ use vivace_model::quantity::estimated_count;
 use vivace_model::{ByteSize, UnixNanos};
 use vivace_proto::internal::search::Kind;
 
-use crate::plan::scope::{Portion, Window};
+use crate::plan::scope::Window;
 use crate::plan::{SearchQuery, spans_during};
 use crate::{Engine, QueryError, Totals};
 
@@ -76,11 +76,6 @@ impl Engine {
         spans: f64,
         queriers: usize,
     ) -> Result<(), QueryError> {
-        if matches!(query.portion, Portion::AtMost(most) | Portion::Attempt { spans_max: most, .. } if spans > most)
-        {
-            return Err(QueryError::RangeTooLong("the range has too many spans to read them all".into()));
-        }
-
         // It stops when it has enough traces.
         if query.is_for_newest() {
             return Ok(());

@@ -1,11 +1,12 @@
 //! Runs the jobs of one search, in all its partitions.
 //! Owns: planning each partition, adding the jobs that follow from answers, and planning again when a View was too old.
-//! Does not own: the order of jobs (`scheduler`), merging results, and deciding when there are enough (`search`).
+//! Does not own: the order of jobs (`scheduler`), refusals (`review`), merging results, and deciding when there are
+//! enough (`search`).
 //! Guarantee: the results of a partition come from one state of its ledger, except those dropped by `ShardReset`.
 
 use std::sync::Arc;
 
-use futures::future::{BoxFuture, join_all};
+use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use prost::Message;
@@ -16,14 +17,14 @@ use tracing::Span;
 use vivace_job::FollowUp;
 use vivace_memory::{Part, Permit};
 use vivace_model::reach::{Reach, ReachRule};
-use vivace_model::{ByteSize, Partition, TenantId, UnixNanos};
+use vivace_model::{Partition, TenantId};
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{JobCosts, SearchJobMetrics};
 
-use super::scan_meter::ScanMeter;
+use super::review::PlanReview;
+use super::scan_meter::{ScanMeter, WaitingScan};
 use super::scheduler::{PlannedJob, Scheduler, Ticket};
-use crate::plan::scope::Portion;
-use crate::plan::{Findings, Plan, Planner, Priority, RunQuery, SearchQuery, Summaries, Usage, Work};
+use crate::plan::{Plan, Planner, Priority, RunQuery, SearchQuery, Summaries, Work};
 use crate::queriers::{JobFailure, SearchJobAnswer, UnreadableBlock};
 use crate::view::PlannedPartition;
 use crate::{Answer, Engine, MemoryPermit, QueryError, Totals, Warnings};
@@ -53,21 +54,14 @@ pub(crate) enum Purpose {
 pub(crate) struct JobRunner<'a> {
     engine: &'a Engine,
     query: &'a SearchQuery,
-    /// Limit of the size of all blocks.
-    bytes_max: ByteSize,
-    /// Only a dry run goes on after that.
-    exceeds_size_limit: bool,
     rule: ReachRule,
     shards: Vec<Shard<'a>>,
+    review: PlanReview<'a>,
     scheduler: Scheduler,
     meter: ScanMeter,
-    /// Measures only the probes.
-    probe_meter: ScanMeter,
     tasks: FuturesUnordered<BoxFuture<'a, TaskResult>>,
     /// Limits requests to queriers: a job of several blocks sends several.
     requests: Arc<Semaphore>,
-    /// The queriers at its start: losing one must not refuse a search that is running.
-    queriers: usize,
     /// False once older queriers have refused a subjob.
     may_split: bool,
     subjob_memory: Permit,
@@ -90,9 +84,6 @@ struct Shard<'a> {
     /// The traces that each of its jobs returns.
     limit: u32,
     totals: Totals,
-    /// The estimated spans that its jobs scan.
-    scan_spans: f64,
-    usage: Usage,
 }
 
 /// Why a shard is planned again.
@@ -130,22 +121,19 @@ impl<'a> JobRunner<'a> {
         let mut runner = Self {
             engine,
             query,
-            bytes_max: engine.search_bytes_max(&query.caller),
-            exceeds_size_limit: false,
             rule: ReachRule::new(config.trace_slack, config.trace_slack_without_root, engine.clock.now()),
             shards: Vec::new(),
+            review: PlanReview::new(engine, query, queriers),
             scheduler: Scheduler::new(jobs_max),
             meter: ScanMeter::new(queriers),
-            probe_meter: ScanMeter::new(queriers),
             tasks: FuturesUnordered::new(),
             requests: Arc::new(Semaphore::new(jobs_max)),
-            queriers,
             may_split: true,
             subjob_memory: engine.memory.empty(Part::Groups),
             warnings: Warnings::default(),
         };
 
-        let partitions = runner.partitions().await?;
+        let partitions = engine.planned_partitions(query, &mut runner.warnings).await?;
         let tenants_per_shard = if query.full_traces { usize::MAX } else { 1 };
         for run in query.runs().into_iter().map(Arc::new) {
             for tenants in query.caller.tenants.chunks(tenants_per_shard) {
@@ -155,9 +143,7 @@ impl<'a> JobRunner<'a> {
                 }
             }
         }
-
-        // A dry run may have no job to wait for, so `next` would not check it.
-        runner.check_scan()?;
+        runner.review.check_scan()?;
 
         if query.is_for_newest() {
             // It begins with the newest block of each partition.
@@ -220,14 +206,15 @@ impl<'a> JobRunner<'a> {
         is_needed: impl Fn(Priority) -> bool + Send,
     ) -> Result<Option<RunnerEvent>, QueryError> {
         loop {
-            // A shard that is planned again may have more to scan.
-            self.check_scan()?;
             self.check_speed()?;
             self.start_jobs(&is_needed);
 
             match self.tasks.next().await {
                 None => return Ok(None),
-                Some(TaskResult::Replanned(shard, partition)) => self.plan(shard, (*partition)?)?,
+                Some(TaskResult::Replanned(shard, partition)) => {
+                    self.plan(shard, (*partition)?)?;
+                    self.review.check_scan()?;
+                }
                 Some(TaskResult::Job(finished)) => {
                     if let Some(event) = self.job_finished(*finished)? {
                         return Ok(Some(event));
@@ -284,36 +271,11 @@ impl<'a> JobRunner<'a> {
         sum
     }
 
-    /// The partitions whose ledger can be used, with their digests.
-    async fn partitions(&mut self) -> Result<Vec<PlannedPartition>, QueryError> {
-        let engine = self.engine;
-        let caller = &self.query.caller;
-        let view = engine.views.current()?;
-        if caller.dry_run.as_ref().is_some_and(|dry_run| dry_run.ignores_data) {
-            return Ok(Vec::new());
-        }
-
-        let mut states = Vec::new();
-        for state in view.partitions() {
-            match engine.views.refused(state.partition()) {
-                None => states.push(state.clone()),
-                Some(error) => {
-                    self.warnings.damaged.insert(engine.damage.exclude_partition(state.partition(), error)?);
-                }
-            }
-        }
-
-        let lookback = Some(engine.now().since(UnixNanos(self.query.search.start)));
-        let reads = states.into_iter().map(|state| engine.catalogs.planned(state, &caller.tenants, lookback));
-        Ok(join_all(reads).await)
-    }
-
     fn plan(&mut self, number: usize, partition: PlannedPartition) -> Result<(), QueryError> {
         let shard = &mut self.shards[number];
         shard.planned = Some(partition);
         shard.totals = Totals { blocks: 0, block_bytes: 0, jobs: 0, jobs_completed: 0, ..shard.totals };
-        shard.scan_spans = 0.0;
-        shard.usage = Usage::default();
+        self.review.begin(number);
 
         let plan = self.planner(number).map(|planner| planner.plan()).unwrap_or_default();
         self.add_plan(number, plan, None)
@@ -321,100 +283,58 @@ impl<'a> JobRunner<'a> {
 
     /// Counts and schedules the jobs of a plan, unless they make the search too large. `parent` is the job that it
     /// follows.
-    fn add_plan(&mut self, number: usize, mut plan: Plan, parent: Option<&Work>) -> Result<(), QueryError> {
+    fn add_plan(&mut self, number: usize, plan: Plan, parent: Option<&Work>) -> Result<(), QueryError> {
         let shard = &mut self.shards[number];
-        shard.usage.add_plan(&shard.run.query, &plan, parent);
-        shard.totals.jobs += plan.jobs.len() as u64;
-
-        // A lookup was counted with all its blocks. How many it leaves would tell of hidden spans.
-        let has_new_blocks = !matches!(parent, Some(Work::Lookup(_)));
-        for work in &plan.jobs {
-            if has_new_blocks {
-                shard.totals.blocks += work.block_count();
-            }
-            shard.totals.block_bytes += work.scan_bytes();
-            shard.scan_spans += work.scan_spans(&shard.run.query.blocks);
-        }
+        shard.totals.count_plan(&plan, parent);
 
         // Subjobs only divide work that was accepted.
-        if plan.jobs.iter().any(|work| !matches!(work, Work::Subjob(_))) {
-            let checked = self.engine.check_size(self.query, &self.totals(), self.bytes_max);
-            self.exceeds_size_limit |= checked.is_err();
-            self.unless_dry_run(checked)?;
+        let has_new_work = plan.jobs.iter().any(|work| !matches!(work, Work::Subjob(_)));
+        let jobs = self.review.add(number, &shard.run.query, plan, parent);
+        if has_new_work {
+            self.review.check_size(&self.totals())?;
         }
 
-        // Only digests can tell how much is left to scan.
-        if self.query.caller.dry_run.is_some() {
-            plan.jobs.retain(|work| work.reads_digests() && !work.is_tentative());
-        }
-
-        self.scheduler.add(number, plan.jobs);
+        self.scheduler.add(number, jobs);
         Ok(())
     }
 
-    fn scan_spans(&self) -> f64 {
-        self.shards.iter().map(|shard| shard.scan_spans).sum()
-    }
-
-    fn check_scan(&self) -> Result<(), QueryError> {
-        self.unless_dry_run(self.engine.check_scan(self.query, self.scan_spans(), self.queriers))
-    }
-
-    /// Refuses a search that needs all its jobs, once their cost shows that it cannot finish.
+    /// Refuses a search, once the cost of its scans shows that it cannot finish.
     fn check_speed(&mut self) -> Result<(), QueryError> {
         let Some(speed) = self.meter.take_speed() else { return Ok(()) };
-        let speed = speed.max(self.probe_meter.spans_per_second().unwrap_or_default());
-        if self.query.is_for_newest() || self.engine.check_speed(self.query, self.scan_spans(), speed).is_ok()
-        {
+        if self.query.is_for_newest() || self.review.can_finish(speed) {
             return Ok(());
         }
 
-        // Cached results cost nothing. Looking for them takes time, so only a search that seems too long does.
-        let mut waiting_spans = 0.0;
-        let mut scans = Vec::new();
-        for (position, PlannedJob { shard, work, .. }) in self.scheduler.waiting().enumerate() {
-            let Some(planner) = self.planner(*shard) else { continue };
-            if !self.engine.cache.contains(work, &planner.job(work, self.shards[*shard].limit)) {
-                let spans = work.evaluated_spans(&planner.query.blocks);
-                waiting_spans += spans;
-                if spans > 0.0 && !work.is_tentative() {
-                    scans.push(position);
-                }
-            }
-        }
-
-        // A refusal saves nothing once all jobs have started.
-        if waiting_spans == 0.0 {
-            return Ok(());
-        }
+        // Looking for cached results takes time, so only a search that seems too long does.
+        let waiting = self.uncached_scans();
+        let Some(spans) = self.meter.spans_in_all(&waiting) else { return Ok(()) };
+        let Err(refusal) = self.engine.check_speed(self.query, spans, speed) else { return Ok(()) };
 
         // The filter may skip most older blocks, so the newest do not show what the others cost.
-        let checked = self.engine.check_speed(self.query, self.meter.started_spans() + waiting_spans, speed);
-        if checked.is_err() && self.query.may_skip {
-            self.scheduler.probe(&scans);
+        if self.query.may_skip {
+            self.scheduler.probe(&self.meter.take_probes(&waiting));
         }
-        if self.scheduler.is_probing() { Ok(()) } else { checked }
+        if self.scheduler.is_probing() { Ok(()) } else { self.review.refuse(refusal) }
     }
 
-    /// A dry run notes a refusal, and goes on. An attempt ends with any refusal, also in a dry run.
-    fn unless_dry_run(&self, checked: Result<(), QueryError>) -> Result<(), QueryError> {
-        match (checked, &self.query.caller.dry_run) {
-            (Err(refusal), _) if self.is_attempt() => Err(QueryError::RangeTooLong(refusal.to_string())),
-            (Err(refusal), Some(dry_run)) => {
-                dry_run.note_refusal(&refusal);
-                Ok(())
+    /// The waiting scans that will take processor time.
+    fn uncached_scans(&self) -> Vec<WaitingScan> {
+        let mut scans = Vec::new();
+
+        for (position, PlannedJob { shard, work, .. }) in self.scheduler.waiting().enumerate() {
+            let Some(planner) = self.planner(*shard) else { continue };
+            let spans = work.evaluated_spans(&planner.query.blocks);
+            if spans > 0.0 && !self.engine.cache.contains(work, &planner.job(work, self.shards[*shard].limit)) {
+                scans.push(WaitingScan { position, spans, is_tentative: work.is_tentative() });
             }
-            (checked, _) => checked,
         }
-    }
 
-    const fn is_attempt(&self) -> bool {
-        matches!(self.query.portion, Portion::Attempt { .. })
+        scans
     }
 
     fn start_jobs(&mut self, is_needed: impl Fn(Priority) -> bool) {
         let engine = self.engine;
-        let is_long = engine.is_long_scan(self.query, self.scan_spans(), self.queriers);
+        let is_long = self.review.is_long();
 
         while let Some(PlannedJob { shard, work, .. }) = self.scheduler.next(&is_needed) {
             let planner = self.planner(*shard).expect("a shard has no waiting job while it is planned again");
@@ -445,12 +365,7 @@ impl<'a> JobRunner<'a> {
         let FinishedJob { ticket, generation, job, spans, result } = finished;
         let answer = result.as_ref().and_then(|result| result.as_ref().ok());
         self.scheduler.finish(ticket, answer.map_or(0, SearchJobAnswer::traces));
-
-        let metrics = answer.map(|answer| &answer.metrics);
-        self.meter.finish(spans, metrics);
-        if job.is_probe {
-            self.probe_meter.measure(spans, metrics);
-        }
+        self.meter.finish(spans, answer.map(|answer| &answer.metrics), job.is_probe);
 
         match result {
             // The shard was reset meanwhile.
@@ -483,7 +398,7 @@ impl<'a> JobRunner<'a> {
             }
 
             self.add_plan(shard, plan, Some(&work))?;
-            self.check_scan()?;
+            self.review.check_scan()?;
         }
 
         let is_scanned = !work.reads_digests();
@@ -566,36 +481,6 @@ impl<'a> JobRunner<'a> {
     }
 }
 
-/// However a search ends, its plan counts: one that was refused or timed out says most about missing digests.
-impl Drop for JobRunner<'_> {
-    fn drop(&mut self) {
-        // Another plan takes the place of an attempt that was given up.
-        if self.is_attempt() && (self.exceeds_size_limit || self.check_scan().is_err()) {
-            return;
-        }
-
-        let mut usage = Usage::default();
-        for shard in &self.shards {
-            usage.merge(&shard.usage);
-        }
-
-        match &self.query.caller.dry_run {
-            Some(dry_run) => dry_run.note_search(Findings {
-                usage,
-                unsuitable: self.query.suits.rejections(),
-                must_scan: self.query.suits.is_none(),
-                stops_early: self.query.trace_order(),
-                may_skip: self.query.may_skip,
-                asks_for_sample: self.query.is_sampled(),
-                exceeds_size_limit: self.exceeds_size_limit,
-                start: Some(UnixNanos(self.query.search.start)),
-                refusal: None,
-            }),
-            None => usage.count_in(&self.engine.dispatcher.metrics),
-        }
-    }
-}
-
 impl<'a> Shard<'a> {
     fn new(run: &Arc<RunQuery>, tenants: &'a [TenantId], partition: Partition, limit: u32) -> Self {
         Self {
@@ -607,8 +492,6 @@ impl<'a> Shard<'a> {
             generation: 0,
             limit,
             totals: Totals::default(),
-            scan_spans: 0.0,
-            usage: Usage::default(),
         }
     }
 }
@@ -618,6 +501,19 @@ fn count_with_blocks(shards: &[Shard<'_>]) -> usize {
 }
 
 impl Totals {
+    fn count_plan(&mut self, plan: &Plan, parent: Option<&Work>) {
+        self.jobs += plan.jobs.len() as u64;
+
+        // A lookup was counted with all its blocks. How many it leaves would tell of hidden spans.
+        let has_new_blocks = !matches!(parent, Some(Work::Lookup(_)));
+        for work in &plan.jobs {
+            if has_new_blocks {
+                self.blocks += work.block_count();
+            }
+            self.block_bytes += work.scan_bytes();
+        }
+    }
+
     fn count(&mut self, metrics: &SearchJobMetrics, work: &Work) {
         if work.finds() {
             self.jobs_completed += 1;

@@ -1,5 +1,5 @@
 //! Measures what the scans of one search cost.
-//! Owns: how many spans a long search scans at once, and the highest speed that it can reach.
+//! Owns: how many spans a long search scans at once, the highest speed that it can reach, and which scans probe that.
 //!
 //! Jobs that run together share the processors, and so they all end late. With a few seconds of work at a time, answers
 //! come steadily: a search knows early whether it can finish, and loses little when it has to stop.
@@ -22,6 +22,8 @@ const SCANS_MIN: usize = 2;
 const MEASURED_TIME: Duration = Duration::from_secs(2);
 /// Queriers of earlier releases do not say how many processors they have. Too many refuse nothing.
 const PROCESSORS_ASSUMED: u32 = 64;
+/// So many scans stand for all that wait.
+pub(super) const PROBES: usize = 4;
 
 /// The running scans of a search, and the costs of those that have answered.
 #[derive(Debug, Default)]
@@ -31,10 +33,28 @@ pub(super) struct ScanMeter {
     processors: u32,
     running_scans: usize,
     running_spans: f64,
-    measured_spans: f64,
-    measured_time: Duration,
-    /// `measured_time` when the speed was last reported.
+    measured: Cost,
+    /// The part of that which probes have had.
+    of_probes: Cost,
+    has_probed: bool,
+    /// The measured time when the speed was last reported.
     reported_time: Duration,
+}
+
+/// A scan that has not started, and whose results are not cached.
+#[derive(Debug)]
+pub(super) struct WaitingScan {
+    /// Its position among the waiting jobs.
+    pub(super) position: usize,
+    pub(super) spans: f64,
+    pub(super) is_tentative: bool,
+}
+
+/// The spans of some scans, and the processor time that they have taken.
+#[derive(Clone, Copy, Debug, Default)]
+struct Cost {
+    spans: f64,
+    time: Duration,
 }
 
 impl ScanMeter {
@@ -48,8 +68,9 @@ impl ScanMeter {
             return true;
         }
 
-        let by_growth = FIRST_SPANS * self.queriers as f64 + GROWTH * self.measured_spans;
-        let by_cost = self.spans_per_second().map_or(f64::INFINITY, |speed| speed * SECONDS_AT_ONCE);
+        let by_growth = FIRST_SPANS * self.queriers as f64 + GROWTH * self.measured.spans;
+        let by_cost =
+            self.spans_per_second(self.measured).map_or(f64::INFINITY, |speed| speed * SECONDS_AT_ONCE);
         self.running_spans + spans <= by_growth.min(by_cost)
     }
 
@@ -59,47 +80,73 @@ impl ScanMeter {
     }
 
     /// Ends a job. It has no metrics if it has failed, and empty ones if its results were cached.
-    pub(super) fn finish(&mut self, spans: f64, metrics: Option<&SearchJobMetrics>) {
+    pub(super) fn finish(&mut self, spans: f64, metrics: Option<&SearchJobMetrics>, is_probe: bool) {
         if spans == 0.0 {
             return;
         }
         self.running_scans -= 1;
         self.running_spans -= spans;
-        self.measure(spans, metrics);
-    }
 
-    /// Counts the cost of a scan that has ended.
-    pub(super) fn measure(&mut self, spans: f64, metrics: Option<&SearchJobMetrics>) {
-        let is_cached = |metrics: &&SearchJobMetrics| metrics.costs.unwrap_or_default().cpu == 0;
-        let Some(metrics) = metrics.filter(|metrics| !is_cached(metrics)) else { return };
+        let Some(metrics) = metrics else { return };
+        let time = Duration::from_nanos(metrics.costs.unwrap_or_default().cpu);
+        if time.is_zero() {
+            return;
+        }
 
         let processors = if metrics.processors == 0 { PROCESSORS_ASSUMED } else { metrics.processors };
         self.processors = self.processors.max(processors);
-        self.measured_time += Duration::from_nanos(metrics.costs.unwrap_or_default().cpu);
+
         // A job for a short time reads whole row groups, which would make each of its spans look costly.
-        self.measured_spans += spans.max(metrics.spans_inspected as f64);
+        let cost = Cost { spans: spans.max(metrics.spans_inspected as f64), time };
+        self.measured.add(cost);
+        if is_probe {
+            self.of_probes.add(cost);
+        }
     }
 
-    /// The spans of the scans that run, or have taken processor time.
-    pub(super) fn started_spans(&self) -> f64 {
-        self.measured_spans + self.running_spans
-    }
-
-    /// The spans in a second that idle queriers would reach, if enough was measured since the last time.
+    /// The spans in a second that idle queriers would reach, if enough was measured since the last time. If probes are
+    /// faster than the other scans, so will be those that wait.
     pub(super) fn take_speed(&mut self) -> Option<f64> {
-        if self.measured_time < self.reported_time + MEASURED_TIME {
+        if self.measured.time < self.reported_time + MEASURED_TIME {
             return None;
         }
+        self.reported_time = self.measured.time;
 
-        self.reported_time = self.measured_time;
-        self.spans_per_second()
+        let of_probes = self.spans_per_second(self.of_probes).unwrap_or_default();
+        self.spans_per_second(self.measured).map(|speed| speed.max(of_probes))
     }
 
-    /// The spans in a second that idle queriers would reach; none if nothing was measured.
-    pub(super) fn spans_per_second(&self) -> Option<f64> {
+    /// The spans of the scans that have taken processor time, run, or wait. None once all have started: a refusal would
+    /// save nothing.
+    pub(super) fn spans_in_all(&self, waiting: &[WaitingScan]) -> Option<f64> {
+        let waiting_spans: f64 = waiting.iter().map(|scan| scan.spans).sum();
+        (!waiting.is_empty()).then_some(self.measured.spans + self.running_spans + waiting_spans)
+    }
+
+    /// The positions of a few evenly spread scans, whose cost stands for that of all. A search probes once.
+    pub(super) fn take_probes(&mut self, waiting: &[WaitingScan]) -> Vec<usize> {
+        let scans: Vec<_> = waiting.iter().filter(|scan| !scan.is_tentative).collect();
+        if self.has_probed || scans.is_empty() {
+            return Vec::new();
+        }
+        self.has_probed = true;
+
+        let middle_of = |part: usize| (2 * part + 1) * scans.len() / (2 * PROBES);
+        (0..PROBES).map(|part| scans[middle_of(part)].position).collect()
+    }
+
+    /// What idle queriers would reach with scans of this cost; none if nothing was measured.
+    fn spans_per_second(&self, cost: Cost) -> Option<f64> {
         let processors = f64::from(self.processors) * self.queriers as f64;
-        let seconds = self.measured_time.as_secs_f64();
-        (seconds > 0.0).then(|| self.measured_spans / seconds * processors)
+        let seconds = cost.time.as_secs_f64();
+        (seconds > 0.0).then(|| cost.spans / seconds * processors)
+    }
+}
+
+impl Cost {
+    fn add(&mut self, other: Self) {
+        self.spans += other.spans;
+        self.time += other.time;
     }
 }
 
@@ -129,7 +176,7 @@ mod tests {
             }
 
             for _ in 0..scans {
-                meter.finish(BLOCK, Some(metrics));
+                meter.finish(BLOCK, Some(metrics), false);
             }
             scans
         })
@@ -152,7 +199,7 @@ mod tests {
         let mut meter = ScanMeter::new(3);
         let mut speed_after = |metrics: SearchJobMetrics| {
             meter.start(BLOCK);
-            meter.finish(BLOCK, Some(&metrics));
+            meter.finish(BLOCK, Some(&metrics), false);
             meter.take_speed()
         };
 
@@ -160,5 +207,27 @@ mod tests {
         assert_eq!(speed_after(SearchJobMetrics::default()), None);
         assert_eq!(speed_after(metrics(1000, 2)), Some(6.0 * BLOCK));
         assert_eq!(speed_after(metrics(1000, 2)), None);
+    }
+
+    #[test]
+    fn probes_are_spread_over_the_waiting_scans_once() {
+        let scan = |position| WaitingScan { position, spans: BLOCK, is_tentative: position >= 16 };
+        let waiting: Vec<_> = (0..20).map(scan).collect();
+
+        let mut meter = ScanMeter::new(1);
+        assert!(meter.take_probes(&waiting[16..]).is_empty(), "a tentative scan may be needless");
+        assert_eq!(meter.take_probes(&waiting), [2, 6, 10, 14]);
+        assert!(meter.take_probes(&waiting).is_empty());
+    }
+
+    #[test]
+    fn fast_probes_set_the_speed() {
+        let mut meter = ScanMeter::new(1);
+        for (millis, is_probe) in [(4000, false), (500, true)] {
+            meter.start(BLOCK);
+            meter.finish(BLOCK, Some(&metrics(millis, 1)), is_probe);
+        }
+
+        assert_eq!(meter.take_speed(), Some(2.0 * BLOCK));
     }
 }

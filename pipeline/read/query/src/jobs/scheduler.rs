@@ -11,10 +11,8 @@
 use std::cmp::Reverse;
 use std::collections::{HashMap, VecDeque};
 
+use super::scan_meter::PROBES;
 use crate::plan::{Priority, Work};
-
-/// So many scans stand for all that wait.
-const PROBES: usize = 4;
 
 /// The waiting and the running jobs of a search.
 #[derive(Debug)]
@@ -28,7 +26,6 @@ pub(super) struct Scheduler {
     first_wave: Option<usize>,
     /// None if the search needs all its jobs.
     pace: Option<Pace>,
-    has_probed: bool,
 }
 
 /// Work for one shard.
@@ -88,7 +85,6 @@ impl Scheduler {
             started: 0,
             first_wave: None,
             pace: None,
-            has_probed: false,
         }
     }
 
@@ -111,16 +107,10 @@ impl Scheduler {
         self.sort();
     }
 
-    /// Lets a few evenly spread scans start first, once in a search. `scans` are positions among the waiting jobs.
-    pub(super) fn probe(&mut self, scans: &[usize]) {
-        if self.has_probed || scans.is_empty() {
-            return;
-        }
-        self.has_probed = true;
-
-        for part in 0..PROBES {
-            let middle = (2 * part + 1) * scans.len() / (2 * PROBES);
-            self.waiting[scans[middle]].is_probe = true;
+    /// Lets the waiting jobs at these positions start first.
+    pub(super) fn probe(&mut self, positions: &[usize]) {
+        for position in positions {
+            self.waiting[*position].is_probe = true;
         }
         self.sort();
     }

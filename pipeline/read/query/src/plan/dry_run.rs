@@ -11,10 +11,8 @@ use super::usage::Usage;
 use crate::QueryError;
 
 /// A caller with one gets empty answers: only jobs that read digests are run.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct DryRun {
-    /// Whether no partition is planned, so that the findings follow from the request alone.
-    pub(crate) ignores_data: bool,
     findings: Mutex<Findings>,
 }
 
@@ -39,10 +37,6 @@ pub(crate) struct Findings {
 }
 
 impl DryRun {
-    pub(crate) fn new(ignores_data: bool) -> Self {
-        Self { ignores_data, findings: Mutex::default() }
-    }
-
     /// Adds the findings of one search.
     pub(crate) fn note_search(&self, search: Findings) {
         let mut findings = self.findings.lock();
@@ -57,9 +51,7 @@ impl DryRun {
     }
 
     pub(crate) fn note_lookup(&self, usage: &Usage) {
-        if !self.ignores_data {
-            self.findings.lock().usage.merge(usage);
-        }
+        self.findings.lock().usage.merge(usage);
     }
 
     pub(crate) fn note_refusal(&self, refusal: &QueryError) {

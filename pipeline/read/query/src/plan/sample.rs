@@ -22,7 +22,7 @@ impl Planner<'_> {
     /// None unless the search reads only some row groups or traces.
     pub(super) fn sample_jobs(&self) -> Option<Vec<Work>> {
         match &self.query.portion {
-            Portion::All | Portion::AtMost(_) | Portion::Attempt { .. } => None,
+            Portion::All | Portion::Attempt { .. } => None,
             Portion::RowGroupPer(spans) => Some(self.draws(*spans)),
             Portion::Traces(by_partition) => {
                 let traces = by_partition.get(&self.partition.state.partition());

@@ -17,11 +17,9 @@ pub(crate) const ROW_GROUP_ROWS: u64 = 32_768;
 pub(crate) enum Portion {
     /// All that may match.
     All,
-    /// The same, but the search is refused if that is more than this many spans.
-    AtMost(f64),
-    /// One way to answer a metrics query, which has another if this is refused. That is no refusal of the query.
+    /// One way to answer a query that has another. Where other searches are refused, this one is given up.
     Attempt {
-        /// It is refused if it would scan more.
+        /// It is also given up if it would scan more.
         spans_max: f64,
         /// Stored samples with at least one trace in this many answer in place of their blocks; none: they do not.
         tier: Option<u32>,

@@ -168,7 +168,7 @@ impl Planner<'_> {
     pub(super) fn after_declined_samples(&self, read: &SampleRead) -> Result<Plan, QueryError> {
         // A second scan of full traces would count the recent data again, so the attempt is given up.
         if self.query.full_traces {
-            return Err(QueryError::RangeTooLong("a querier could not use the stored samples".into()));
+            return Err(QueryError::GivenUp);
         }
 
         let mut plan = Plan::of(self.span_scans(read.blocks.clone(), None));

@@ -83,9 +83,7 @@ impl TagsRequest {
             }
         };
 
-        let matches_all = FieldExpr::Literal(ast::Literal::Bool(true));
-        let filter = self.filter.filter(|filter| *filter != matches_all);
-        let restricted = caller.restrict_filter(filter)?;
+        let restricted = caller.restrict_filter(self.filter)?;
 
         let mut query = match SearchQuery::new(caller, &restricted, self.range.clone(), kind.clone()) {
             Ok(query) => query,

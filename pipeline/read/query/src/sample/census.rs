@@ -201,7 +201,7 @@ fn histogram_query(population: Population, spans_max: f64) -> Result<SeriesQuery
     search.search.start = range.start.0;
     search.search.end = range.end.0;
     search.blocks = Window::Of(range);
-    search.portion = Portion::AtMost(spans_max);
+    search.portion = Portion::Attempt { spans_max, tier: None };
 
     Ok(SeriesQuery { search, query: restricted.query, grid, exemplars_max: 0, series_max: 0 })
 }

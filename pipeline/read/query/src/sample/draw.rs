@@ -104,10 +104,10 @@ fn join_fragment(trace: &mut DrawnTrace, fragment: &DrawnTrace) {
     trace.matches = trace.matches.saturating_add(fragment.matches);
 }
 
-/// None if a search was refused for the number or the size of the spans that it would scan.
+/// None if an attempt was given up, or its results are too large.
 pub(super) fn unless_refused<T>(result: Result<T, QueryError>) -> Result<Option<T>, QueryError> {
     match result {
-        Err(QueryError::RangeTooLong(_) | QueryError::TooLarge(_)) => Ok(None),
+        Err(QueryError::GivenUp | QueryError::TooLarge(_)) => Ok(None),
         result => result.map(Some),
     }
 }
@@ -117,7 +117,8 @@ impl Engine {
     pub(super) fn draw<'a>(&'a self, population: &'a Population, spans_max: f64) -> Reply<'a, Drawn> {
         Box::pin(async move {
             // All row groups are tried first, even in a long range: an index may leave few of them.
-            let search = SearchQuery { portion: Portion::AtMost(spans_max), ..population.search().await? };
+            let portion = Portion::Attempt { spans_max, tier: None };
+            let search = SearchQuery { portion, ..population.search().await? };
             if let Some(results) = unless_refused(self.all_results(&search).await)? {
                 return compute(move || drawn_traces(results, 1.0)).await;
             }

@@ -4,9 +4,8 @@
 
 use std::collections::VecDeque;
 
-use futures::future::join_all;
 use vivace_memory::Part;
-use vivace_model::{ErrorKind, UnixNanos};
+use vivace_model::ErrorKind;
 use vivace_proto::internal::search::Kind;
 use vivace_traceql::ast::{Attribute, Body, MetricsExpr};
 use vivace_traceql::{FinishOptions, Finished, Grid, LocalDays, Series, SeriesMerger};
@@ -18,7 +17,7 @@ use crate::answer::{DoubtfulPoints, Reply};
 use crate::jobs::runner::{JobRunner, RunnerEvent};
 use crate::plan::{Inventory, SearchQuery};
 use crate::request::SeriesQuery;
-use crate::{Answer, Caller, Engine, QueryError, Reports, SeriesRequest, compute, compute_over};
+use crate::{Answer, Caller, Engine, QueryError, Reports, SeriesRequest, Warnings, compute, compute_over};
 
 const TOO_MANY_SERIES: &str = "there are more series than the limit; some of them are missing";
 
@@ -126,13 +125,11 @@ impl Engine {
 
     /// What stored samples have of the spans of a search.
     async fn inventory(&self, search: &SearchQuery) -> Result<Inventory, QueryError> {
-        let lookback = Some(self.now().since(UnixNanos(search.search.start)));
-        let states = self.views.current()?.partitions().to_vec();
-        let reads =
-            states.into_iter().map(|state| self.catalogs.planned(state, search.caller.tenants(), lookback));
+        // Each attempt has the same warnings itself.
+        let partitions = self.planned_partitions(search, &mut Warnings::default()).await?;
 
         let mut inventory = Inventory::default();
-        for partition in join_all(reads).await {
+        for partition in partitions {
             inventory.add(search, &partition);
         }
         Ok(inventory)
@@ -228,7 +225,7 @@ impl<'a> SeriesSearch<'a> {
         loop {
             let attempt = attempts.pop_front().expect("the last attempt is never given up");
             let mut answer = match self.count(&attempt.search(search)).await {
-                Err(QueryError::RangeTooLong(_)) if attempt.spans_max.is_some() => {
+                Err(QueryError::GivenUp) => {
                     given_up.push(attempt);
                     continue;
                 }
@@ -236,7 +233,7 @@ impl<'a> SeriesSearch<'a> {
             };
 
             // A dry run counts nothing that could call for another attempt.
-            if search.caller.dry_run.is_some() {
+            if search.caller.is_dry_run() {
                 return Ok(answer);
             }
 

@@ -111,10 +111,10 @@ fn a_search_for_the_newest_scans_no_block_while_cached_results_are_read() {
 }
 
 #[test]
-fn probes_are_spread_over_the_waiting_scans_and_start_first() {
+fn probes_start_first() {
     let mut scheduler = Scheduler::new(4);
     scheduler.add(0, (1..=16).map(scan).collect());
-    scheduler.probe(&Vec::from_iter(0..16));
+    scheduler.probe(&[2, 6, 10, 14]);
     scheduler.add(1, vec![scan(20)]);
     assert_eq!(scheduler.unfinished(), Some(at(20)));
 
@@ -125,7 +125,6 @@ fn probes_are_spread_over_the_waiting_scans_and_start_first() {
         scheduler.finish(ticket, 0);
     }
 
-    scheduler.probe(&Vec::from_iter(0..13));
-    assert!(!scheduler.is_probing(), "a search probes once");
+    assert!(!scheduler.is_probing());
     assert_eq!(start_all(&mut scheduler).1, [at(20), at(16), at(15), at(13)]);
 }
