@@ -3,14 +3,20 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use vivace_block::{BlockReader, ReaderConfig};
+use vivace_digest::calls::Update;
+use vivace_digest::testing::digest_blocks;
+use vivace_digest::{DigestFolder, DigestId};
 use vivace_ledger::{BlockMeta, EntryBody, Proposal};
 use vivace_model::{BlockId, Offset, OffsetRange, Partition, UnixNanos, nanos};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
-use vivace_proto::internal::{FoundSeries, FoundTraces, JobCosts, SearchJob, SearchJobMetrics};
+use vivace_proto::internal::{
+    BoundedTime, DurationBounds, FoundSeries, FoundTraces, JobCosts, SearchJob, SearchJobMetrics,
+};
 
-use super::fixture::Fixture;
-use super::scripted::{Scripted, block_at, paths};
+use super::fixture::{Fixture, NOW, span, traces};
+use super::scripted::{Scripted, block_at, nothing, paths};
 use crate::Config;
 
 const DAY: u64 = 86_400;
@@ -63,6 +69,12 @@ async fn day_of_blocks(cpu: Duration) -> (Arc<Scripted>, Fixture) {
 
     let fixture = querier.fixture(Config::default()).await;
     block_at(&fixture, 0, DAY).await;
+    add_blocks(&fixture, 2_000_000).await;
+    (querier, fixture)
+}
+
+/// Lists a hundred blocks after the first, one for every ten minutes.
+async fn add_blocks(fixture: &Fixture, rows: u64) {
     let chain = fixture.chain(Partition(0));
 
     for number in 1..=100 {
@@ -73,13 +85,12 @@ async fn day_of_blocks(cpu: Duration) -> (Arc<Scripted>, Fixture) {
         let end_max = start_min.after(Duration::from_mins(9));
 
         let id = BlockId::new(small.created, [100 + number as u8; 10]);
-        let block = BlockMeta { id, offsets, rows: 2_000_000, start_min, end_max, ..small };
+        let block = BlockMeta { id, offsets, rows, start_min, end_max, ..small };
         let body = EntryBody::Ingested { offsets, blocks: vec![block], rejected: vec![], last: None };
         chain.append(&state, &Proposal::new(body, Default::default())).await.unwrap();
     }
 
     fixture.refresh().await;
-    (querier, fixture)
 }
 
 fn rate_since(start: u64) -> String {
@@ -133,4 +144,58 @@ async fn cached_blocks_do_not_count_for_a_refusal() {
     querier.metrics.lock().costs =
         Some(JobCosts { cpu: nanos(Duration::from_secs(2)), ..JobCosts::default() });
     assert_eq!(fixture.get(&rate_since(DAY), &[]).await.status, 200);
+}
+
+/// Counts the calls of the first block, so that searches for the slowest ask for bounds of durations.
+async fn count_calls(fixture: &Fixture) {
+    let store = Arc::clone(&fixture.store) as _;
+    let state = fixture.chain(Partition(0)).load().await.unwrap();
+    digest_blocks(&store, &state, 1).await.unwrap();
+
+    let blocks = state.live().to_vec();
+    let folder = DigestFolder::new(&store, state.topic(), Partition(0), &blocks[0].tenant);
+    let reader = BlockReader::new(store, ReaderConfig::default(), Default::default());
+    let mut catalog = folder.catalog().await.unwrap();
+
+    let update = Update::next(&blocks, &catalog, 0, NOW).unwrap();
+    update.run(&folder, &reader, &mut catalog, &[], DigestId::new(NOW, [7; 10]), 32 << 20).await.unwrap();
+    folder.save(&catalog).await.unwrap();
+}
+
+/// Searches for the slowest traces, which may be anywhere in sixteen hours. Returns the status, and the scanned hours.
+async fn slowest_of_whole_hours(block_rows: u64, cpu_of_hour: Duration) -> (u16, usize) {
+    const HOUR: u64 = 3600;
+    let hour = |number: u64| BoundedTime {
+        start: UnixNanos::from_secs(DAY + number * HOUR).0,
+        end: UnixNanos::from_secs(DAY + (number + 1) * HOUR).0,
+        duration_max: Some(number + 1),
+    };
+    let querier = Scripted::new(move |job| match job.calls {
+        Some(_) => {
+            Ok(Found::DurationBounds(DurationBounds { times: (0..16).map(hour).collect(), rest_max: None }))
+        }
+        None => Ok(nothing()),
+    });
+    let costs = Some(JobCosts { cpu: nanos(cpu_of_hour), ..JobCosts::default() });
+    *querier.metrics.lock() = SearchJobMetrics { costs, processors: 2, ..SearchJobMetrics::default() };
+
+    let fixture = querier.fixture(Config::default()).await;
+    fixture.ingest(Partition(0), 1, &traces(vec![span("x", DAY), span("y", DAY + 2 * HOUR)])).await;
+    count_calls(&fixture).await;
+    add_blocks(&fixture, block_rows).await;
+
+    let answer = fixture.get(&format!("/api/search?order=slowest&start={DAY}&end={}", 2 * DAY), &[]).await;
+    let jobs = querier.finds();
+    assert!(jobs.iter().any(|job| job.calls.is_some()), "the bounds were asked for");
+
+    (answer.status.as_u16(), jobs.iter().filter(|job| paths(job).len() >= 6).count())
+}
+
+#[tokio::test]
+async fn whole_hours_for_the_slowest_are_refused_like_other_scans() {
+    assert_eq!(slowest_of_whole_hours(2_000_000, Duration::from_millis(500)).await, (200, 16));
+    assert_eq!(slowest_of_whole_hours(20_000_000, Duration::ZERO).await, (400, 0));
+
+    let (status, hours) = slowest_of_whole_hours(2_000_000, Duration::from_secs(10)).await;
+    assert!(status == 400 && hours <= 2, "{status} after {hours} hours");
 }

@@ -28,6 +28,8 @@ struct ShardPlan {
     usage: Usage,
     /// The estimated spans that its jobs scan.
     scan_spans: f64,
+    /// Those that tentative jobs may add.
+    tentative_spans: f64,
 }
 
 impl<'a> PlanReview<'a> {
@@ -50,11 +52,18 @@ impl<'a> PlanReview<'a> {
     }
 
     /// Adds a plan for the `query` of a shard, and returns the jobs to run. `parent` is the job that it follows.
-    pub(super) fn add(&mut self, shard: usize, query: &SearchQuery, plan: Plan, parent: Option<&Work>) -> Vec<Work> {
+    pub(super) fn add(
+        &mut self,
+        shard: usize,
+        query: &SearchQuery,
+        plan: Plan,
+        parent: Option<&Work>,
+    ) -> Vec<Work> {
         let sum = &mut self.shards[shard];
         sum.usage.add_plan(query, &plan, parent);
         for work in &plan.jobs {
             sum.scan_spans += work.scan_spans(&query.blocks);
+            sum.tentative_spans += work.tentative_spans(&query.blocks);
         }
 
         // A dry run reads digests nevertheless: only they can tell how much is left to scan.
@@ -74,7 +83,12 @@ impl<'a> PlanReview<'a> {
 
     /// Refuses a scan that no query could finish, and gives up an attempt that scans more than it may.
     pub(super) fn check_scan(&mut self) -> Result<(), QueryError> {
-        let spans = self.scan_spans();
+        self.check_scan_with(0.0)
+    }
+
+    /// The same, if tentative jobs with so many spans have turned out to be needed.
+    pub(super) fn check_scan_with(&mut self, tentative_spans: f64) -> Result<(), QueryError> {
+        let spans = self.scan_spans() + tentative_spans;
         if matches!(self.query.portion, Portion::Attempt { spans_max, .. } if spans > spans_max) {
             return self.give_up();
         }
@@ -84,12 +98,12 @@ impl<'a> PlanReview<'a> {
 
     /// Whether the search may reach its timeout.
     pub(super) fn is_long(&self) -> bool {
-        self.engine.is_long_scan(self.query, self.scan_spans(), self.queriers)
+        self.engine.is_long_scan(self.query, self.spans_max(), self.queriers)
     }
 
     /// Whether all that is planned can be scanned at a measured speed.
     pub(super) fn can_finish(&self, spans_per_second: f64) -> bool {
-        self.engine.check_speed(self.query, self.scan_spans(), spans_per_second).is_ok()
+        self.engine.check_speed(self.query, self.spans_max(), spans_per_second).is_ok()
     }
 
     /// Ends the search, unless it is a dry run: that notes the refusal, and goes on to complete its plan.
@@ -110,6 +124,10 @@ impl<'a> PlanReview<'a> {
 
     fn scan_spans(&self) -> f64 {
         self.shards.iter().map(|shard| shard.scan_spans).sum()
+    }
+
+    fn spans_max(&self) -> f64 {
+        self.shards.iter().map(|shard| shard.scan_spans + shard.tentative_spans).sum()
     }
 
     fn findings(&self, usage: Usage) -> Findings {

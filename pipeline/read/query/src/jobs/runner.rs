@@ -206,7 +206,8 @@ impl<'a> JobRunner<'a> {
         is_needed: impl Fn(Priority) -> bool + Send,
     ) -> Result<Option<RunnerEvent>, QueryError> {
         loop {
-            self.check_speed()?;
+            self.check_wave(&is_needed)?;
+            self.check_speed(&is_needed)?;
             self.start_jobs(&is_needed);
 
             match self.tasks.next().await {
@@ -298,15 +299,26 @@ impl<'a> JobRunner<'a> {
         Ok(())
     }
 
+    /// Refuses a search for the slowest traces before it begins to scan more hours than any query could.
+    fn check_wave(&mut self, is_needed: impl Fn(Priority) -> bool) -> Result<(), QueryError> {
+        if !self.query.is_for_slowest() || !self.scheduler.is_before_wave() {
+            return Ok(());
+        }
+
+        let due = self.scheduler.due(is_needed);
+        let spans = due.iter().map(|(_, job)| job.work.tentative_spans(&self.query.blocks)).sum();
+        self.review.check_scan_with(spans)
+    }
+
     /// Refuses a search, once the cost of its scans shows that it cannot finish.
-    fn check_speed(&mut self) -> Result<(), QueryError> {
+    fn check_speed(&mut self, is_needed: impl Fn(Priority) -> bool) -> Result<(), QueryError> {
         let Some(speed) = self.meter.take_speed() else { return Ok(()) };
         if self.query.is_for_newest() || self.review.can_finish(speed) {
             return Ok(());
         }
 
         // Looking for cached results takes time, so only a search that seems too long does.
-        let waiting = self.uncached_scans();
+        let waiting = self.uncached_scans(is_needed);
         let Some(spans) = self.meter.spans_in_all(&waiting) else { return Ok(()) };
         let Err(refusal) = self.engine.check_speed(self.query, spans, speed) else { return Ok(()) };
 
@@ -318,13 +330,14 @@ impl<'a> JobRunner<'a> {
     }
 
     /// The waiting scans that will take processor time.
-    fn uncached_scans(&self) -> Vec<WaitingScan> {
+    fn uncached_scans(&self, is_needed: impl Fn(Priority) -> bool) -> Vec<WaitingScan> {
         let mut scans = Vec::new();
 
-        for (position, PlannedJob { shard, work, .. }) in self.scheduler.waiting().enumerate() {
+        for (position, PlannedJob { shard, work, .. }) in self.scheduler.due(is_needed) {
             let Some(planner) = self.planner(*shard) else { continue };
             let spans = work.evaluated_spans(&planner.query.blocks);
-            if spans > 0.0 && !self.engine.cache.contains(work, &planner.job(work, self.shards[*shard].limit)) {
+            if spans > 0.0 && !self.engine.cache.contains(work, &planner.job(work, self.shards[*shard].limit))
+            {
                 scans.push(WaitingScan { position, spans, is_tentative: work.is_tentative() });
             }
         }

@@ -146,9 +146,29 @@ impl Scheduler {
         (has_slot && is_wanted && is_admitted).then_some(job)
     }
 
-    /// The jobs that have not started.
-    pub(super) fn waiting(&self) -> impl Iterator<Item = &PlannedJob> {
-        self.waiting.iter()
+    /// The waiting jobs that are likely to run, with their positions. Tentative jobs count only once they may start,
+    /// and at first only one wave of them: its answers most often make the others needless.
+    pub(super) fn due(&self, is_needed: impl Fn(Priority) -> bool) -> Vec<(usize, &PlannedJob)> {
+        let mut tentative_left = match self.first_wave {
+            _ if !self.is_tentative_next() || !self.admits_tentative() => 0,
+            Some(left @ 1..) => left,
+            Some(0) | None => usize::MAX,
+        };
+
+        let mut due = Vec::new();
+        for (position, job) in self.waiting.iter().enumerate() {
+            let is_tentative = job.work.is_tentative();
+            if is_needed(job.work.priority()) && (!is_tentative || tentative_left > 0) {
+                tentative_left -= usize::from(is_tentative);
+                due.push((position, job));
+            }
+        }
+        due
+    }
+
+    /// Whether all jobs so far have answered, and tentative ones are next.
+    pub(super) fn is_before_wave(&self) -> bool {
+        self.running.is_empty() && self.is_tentative_next()
     }
 
     /// Whether starting the next job depends on its results being cached.
@@ -208,6 +228,10 @@ impl Scheduler {
             .map(|job| job.work.priority());
         let running = self.running.values().filter(|job| job.load != Load::Summaries).map(|job| job.priority);
         running.chain(waiting).max()
+    }
+
+    fn is_tentative_next(&self) -> bool {
+        self.waiting.front().is_some_and(|job| job.work.is_tentative())
     }
 
     fn admits_tentative(&self) -> bool {

@@ -20,6 +20,8 @@ const USUAL_LENGTH_MAX: Duration = Duration::from_hours(25);
 const CORE_LENGTH: Duration = Duration::from_hours(1);
 /// A span that is older than its block by more than this has a wrong clock.
 const AGE_MAX: Duration = Duration::from_hours(366 * 24);
+/// For the slowest traces of a shorter time, most of the work is finding their fragments, however few spans it has.
+const SCANNED_TIME_MIN: Duration = Duration::from_mins(15);
 
 impl Work {
     /// The blocks that it scans, or that a lookup decides on. Those of tentative work and subjobs count elsewhere.
@@ -50,12 +52,23 @@ impl Work {
                     blocks.iter().filter(|block| (starts.first..=starts.last).contains(&block.end_max.0));
                 own_blocks.map(|block| spans_in(block, window)).sum()
             }
+            Self::FullTraces(TraceScan { blocks, part: TracePart::Slowest { time, .. }, .. })
+                if time.end.since(time.start) >= SCANNED_TIME_MIN =>
+            {
+                blocks.iter().map(|block| spans_during(block, time)).sum()
+            }
             Self::Subjob(planned) => {
                 let row_groups = planned.subjob.subset.as_ref().map_or(0, |subset| subset.row_groups.len());
                 planned.block.rows.min(row_groups as u64 * ROW_GROUP_ROWS) as f64
             }
             _ => 0.0,
         }
+    }
+
+    /// About the spans that it scans only if faster traces are needed. No [`Self::scan_spans`] has them.
+    pub(crate) fn tentative_spans(&self, window: &Window) -> f64 {
+        let is_for_a_time = matches!(self, Self::FullTraces(TraceScan { part: TracePart::Slowest { .. }, .. }));
+        if is_for_a_time && self.is_tentative() { self.evaluated_spans(window) } else { 0.0 }
     }
 
     /// About the spans that it answers for, unless it leaves some to a follow-up.

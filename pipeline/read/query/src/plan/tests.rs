@@ -432,6 +432,24 @@ fn all_traces_are_scanned_for_the_slowest_only_after_the_times_with_greater_boun
 }
 
 #[test]
+fn whole_hours_that_are_scanned_for_the_slowest_have_a_cost_and_seconds_have_none() {
+    let month = Month::new();
+    let query = search("{ }", MONTH, TraceOrder::Slowest);
+    let planner = month.planner(&query);
+
+    let mut bounds = duration_bounds();
+    bounds.times[2].end = bounds.times[2].start + HOUR;
+    let calls = planner.plan().jobs.remove(0);
+    let jobs = planner.follow(&calls, FollowUp::DurationBounds(bounds)).unwrap().jobs;
+
+    let hours = |spans: fn(&Work, &Window) -> f64| -> Vec<f64> {
+        jobs.iter().map(|work| (spans(work, &query.blocks) / 7.2e6).round()).collect()
+    };
+    assert_eq!(hours(Work::evaluated_spans), [0.0, 1.0, 0.0, 1.0, 0.0]);
+    assert_eq!(hours(Work::tentative_spans), [0.0, 0.0, 0.0, 1.0, 0.0]);
+}
+
+#[test]
 fn subjobs_go_by_their_starts_or_by_their_durations() {
     let month = Month::new();
 

@@ -79,6 +79,33 @@ fn a_search_for_the_slowest_waits_once_for_its_first_wave() {
 }
 
 #[test]
+fn tentative_jobs_are_due_wave_by_wave_as_far_as_they_are_needed() {
+    let due = |scheduler: &Scheduler, floor: u64| -> Vec<Priority> {
+        let jobs = scheduler.due(|priority| priority >= at(floor));
+        jobs.iter().map(|(_, job)| job.work.priority()).collect()
+    };
+    let mut scheduler = Scheduler::new(8);
+    scheduler.pace_for_slowest(2);
+    scheduler.add(0, (1..=6).map(tentative).chain([recent()]).collect());
+    assert_eq!(due(&scheduler, 0), [Priority::First]);
+
+    let (first, _) = start_all(&mut scheduler);
+    assert_eq!(due(&scheduler, 0), []);
+
+    scheduler.finish(first[0], 0);
+    assert!(scheduler.is_before_wave());
+    assert_eq!(due(&scheduler, 0), [at(6), at(5)]);
+
+    let (wave, _) = start_all(&mut scheduler);
+    scheduler.finish(wave[0], 0);
+    assert!(!scheduler.is_before_wave());
+    assert_eq!(due(&scheduler, 0), []);
+
+    scheduler.finish(wave[1], 0);
+    assert_eq!(due(&scheduler, 2), [at(4), at(3), at(2)]);
+}
+
+#[test]
 fn a_search_for_the_newest_scans_more_blocks_at_once_while_it_finds_little() {
     // Finding 19 of 20 traces, one more scan is likely to be enough.
     for (found, next_scans) in [(19, 2), (0, 19)] {
