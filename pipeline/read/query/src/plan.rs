@@ -55,6 +55,7 @@ pub(crate) use self::runs::RunQuery;
 use self::scope::{Portion, Window};
 pub(crate) use self::stored_samples::{Inventory, TierSize};
 pub(crate) use self::usage::{Amount, Usage};
+use self::work::SpanPart;
 pub(crate) use self::work::{Plan, Priority, Summaries, Work};
 use crate::caller::Restricted;
 use crate::{Caller, QueryError};
@@ -124,7 +125,7 @@ impl Planner<'_> {
         } else {
             plan.jobs.push(Work::Recent { during: None });
             let uncovered = self.add_rollup_jobs(&mut plan, self.blocks(&self.query.blocks));
-            plan.jobs.extend(self.span_scans(uncovered, None));
+            plan.jobs.extend(self.span_scans(uncovered, &SpanPart::All));
         }
 
         self.put_behind_lookup(&mut plan);

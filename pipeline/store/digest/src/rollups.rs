@@ -16,8 +16,8 @@ mod tables;
 mod tests;
 
 pub(crate) use self::builder::RollupsBuilder;
-pub use self::header::dropped_layers;
 pub(crate) use self::header::hours_with_spans;
+pub use self::header::{HourlySpans, dropped_layers};
 pub(crate) use self::join::join;
 pub use self::layers::shortest_period;
 pub use self::read::{PageRun, PlannedHour, ReadHour, plan_hours};

@@ -1,6 +1,7 @@
-//! Estimates how much work reads, as if the spans of a block were spread evenly over its time.
+//! Estimates how much work reads. Unless a digest knows better, the spans of a block are spread evenly over its time.
 //! Guarantee: a span with a wrong clock does not shrink the estimate of its block to nothing.
 
+use std::collections::HashSet;
 use std::time::Duration;
 
 use vivace_api::plan::AccessPath;
@@ -67,7 +68,8 @@ impl Work {
 
     /// About the spans that it scans only if faster traces are needed. No [`Self::scan_spans`] has them.
     pub(crate) fn tentative_spans(&self, window: &Window) -> f64 {
-        let is_for_a_time = matches!(self, Self::FullTraces(TraceScan { part: TracePart::Slowest { .. }, .. }));
+        let is_for_a_time =
+            matches!(self, Self::FullTraces(TraceScan { part: TracePart::Slowest { .. }, .. }));
         if is_for_a_time && self.is_tentative() { self.evaluated_spans(window) } else { 0.0 }
     }
 
@@ -96,6 +98,7 @@ impl Work {
         };
 
         match self {
+            Self::Spans(SpanScan { part: SpanPart::During { share: Some(share), .. }, .. }) => *share,
             Self::Spans(SpanScan { part: SpanPart::RowGroups(remaining), .. })
             | Self::FullTraces(TraceScan { part: TracePart::Rare(remaining), .. }) => {
                 in_range.min(remaining.share_of(block))
@@ -116,8 +119,10 @@ impl Usage {
     pub(crate) fn add_plan(&mut self, query: &SearchQuery, plan: &Plan, parent: Option<&Work>) {
         let spans_one_in = query.search.sample_rate().map_or(1, SampleRate::one_in) as f64;
 
+        // The scans of several gaps may open the same block.
+        let mut opened = HashSet::new();
         for work in &plan.jobs {
-            let blocks = if work.reads_digests() { 0 } else { work.block_count() };
+            let blocks = work.own_blocks().filter(|block| opened.insert(block.id)).count() as u64;
             let is_scan = !matches!(work, Work::Rollups(_) | Work::Samples(_));
             let spans = work.covered_spans(&query.blocks) / if is_scan { spans_one_in } else { 1.0 };
             self.add(path_of(work, query), Amount { jobs: 1, blocks, bytes: work.scan_bytes(), spans });

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use vivace_api::plan::AccessPath;
 use vivace_digest::attributes::TagLookup;
-use vivace_digest::rollups::{Table, shortest_period};
+use vivace_digest::rollups::{HourlySpans, Table, shortest_period};
 use vivace_digest::{Cover, Covered, SectionKind};
 use vivace_model::scan::TimeRange;
 use vivace_model::schema::AttributeScope;
@@ -22,7 +22,7 @@ use super::estimate::spans_in;
 use super::planner::{Planner, RollupFormat};
 use super::reason::Reason;
 use super::scope::ROW_GROUP_ROWS;
-use super::work::{Blocks, Plan, RollupRead, Work};
+use super::work::{Blocks, Plan, RollupRead, SpanPart, Work};
 
 /// Rollups have few exemplars for a shorter range, which is cheap to scan.
 const RANGE_MIN: u64 = HOUR;
@@ -197,14 +197,21 @@ impl Planner<'_> {
         plan.reject(AccessPath::Rollups, reason);
 
         let Some(gaps) = gaps.filter(|gaps| gaps.len() as u64 <= self.gaps_max(read)) else {
-            plan.jobs = self.span_scans(read.blocks.clone(), None);
+            plan.jobs = self.span_scans(read.blocks.clone(), &SpanPart::All);
             plan.supersedes_parent = true;
             return plan;
         };
 
+        // The spans of a block may be far from evenly spread over its time.
+        let hourly = if gaps.is_empty() { None } else { HourlySpans::of(&read.section) };
+
         for gap in gaps {
-            let blocks = read.blocks.iter().filter(|block| block.overlaps(&gap)).cloned().collect();
-            plan.jobs.extend(self.span_scans(blocks, Some(gap)));
+            let blocks: Blocks = read.blocks.iter().filter(|block| block.overlaps(&gap)).cloned().collect();
+            let rows: u64 = blocks.iter().map(|block| block.rows).sum();
+            let spans = hourly.as_ref().map(|hourly| hourly.during(&(gap.start.0..gap.end.0)));
+
+            let share = spans.map(|spans| (spans / rows.max(1) as f64).min(1.0));
+            plan.jobs.extend(self.span_scans(blocks, &SpanPart::During { time: gap, share }));
         }
         plan
     }

@@ -25,13 +25,12 @@ impl Planner<'_> {
         }
 
         let mut jobs = vec![Work::Recent { during: Some(time.clone()) }];
-        jobs.extend(self.span_scans(self.blocks(&window), Some(time)));
+        jobs.extend(self.span_scans(self.blocks(&window), &SpanPart::During { time, share: None }));
         jobs
     }
 
     /// Divides blocks among jobs for single spans.
-    pub(super) fn span_scans(&self, blocks: Blocks, during: Option<TimeRange>) -> Vec<Work> {
-        let part = during.map_or(SpanPart::All, SpanPart::During);
+    pub(super) fn span_scans(&self, blocks: Blocks, part: &SpanPart) -> Vec<Work> {
         let scan = |blocks| Work::Spans(SpanScan { blocks, part: part.clone() });
 
         // The newest traces are most often in the newest block, so that is a job of its own. With a cache, each block

@@ -13,7 +13,7 @@ use super::estimate::spans_in;
 use super::planner::{Planner, SearchQuery};
 use super::reason::Reason;
 use super::scope::Window;
-use super::work::{Blocks, Plan, SampleRead, TracePart, TraceScan, Work};
+use super::work::{Blocks, Plan, SampleRead, SpanPart, TracePart, TraceScan, Work};
 use crate::QueryError;
 use crate::view::PlannedPartition;
 
@@ -171,7 +171,7 @@ impl Planner<'_> {
             return Err(QueryError::GivenUp);
         }
 
-        let mut plan = Plan::of(self.span_scans(read.blocks.clone(), None));
+        let mut plan = Plan::of(self.span_scans(read.blocks.clone(), &SpanPart::All));
         plan.reject(AccessPath::StoredSamples, Reason::Declined);
         Ok(plan)
     }
@@ -181,7 +181,7 @@ impl Planner<'_> {
         if self.query.full_traces {
             vec![Work::FullTraces(TraceScan { blocks, out_of_range: Vec::new(), part: TracePart::All })]
         } else {
-            self.span_scans(blocks, None)
+            self.span_scans(blocks, &SpanPart::All)
         }
     }
 

@@ -71,7 +71,11 @@ pub(crate) struct SpanScan {
 pub(super) enum SpanPart {
     All,
     /// Those that started in this part of the range.
-    During(TimeRange),
+    During {
+        time: TimeRange,
+        /// Their share of the spans of the blocks, if rollups tell it.
+        share: Option<f64>,
+    },
     /// Those of the row groups that an index has left.
     RowGroups(Arc<RowGroups>),
 }
@@ -208,7 +212,7 @@ impl Work {
             })
             | Self::Calls(CallsRead { duration_max: Some(duration), .. }) => Priority::Duration(*duration),
             Self::Recent { during: Some(time) }
-            | Self::Spans(SpanScan { part: SpanPart::During(time), .. })
+            | Self::Spans(SpanScan { part: SpanPart::During { time, .. }, .. })
             | Self::FullTraces(TraceScan { part: TracePart::During(time), .. })
             | Self::Fetch { time, .. } => Priority::Start(time.end),
             Self::FullTraces(TraceScan { part: TracePart::Window(window), .. }) if self.is_tentative() => {
@@ -275,7 +279,7 @@ impl Work {
     pub(super) fn during(&self) -> Option<&TimeRange> {
         match self {
             Self::Recent { during } => during.as_ref(),
-            Self::Spans(SpanScan { part: SpanPart::During(time), .. })
+            Self::Spans(SpanScan { part: SpanPart::During { time, .. }, .. })
             | Self::FullTraces(TraceScan { part: TracePart::During(time), .. })
             | Self::Fetch { time, .. } => Some(time),
             Self::Subjob(subjob) => subjob.during.as_ref(),

@@ -7,6 +7,7 @@ use std::ops::Range;
 use prost::Message;
 use prost::encoding::decode_varint;
 use vivace_model::time_units::{HOUR, MINUTE};
+use vivace_proto::internal::DigestSection;
 
 use super::directory::{Directory, HourEntry, PageRef};
 use super::layers::{LAYERS, LAYERS_V1, Layer};
@@ -59,6 +60,36 @@ pub(crate) fn hours_with_spans(digest: &DigestMeta) -> Option<impl Iterator<Item
     let kind = SectionKind::ROLLUPS.into_iter().find(|kind| digest.has(*kind))?;
     let Directory { hours, strays } = decode(digest.header(kind)?, kind)?;
     strays.is_empty().then(|| hours.into_keys())
+}
+
+/// How many spans of a digest started in each hour.
+#[derive(Debug)]
+pub struct HourlySpans(Directory);
+
+impl HourlySpans {
+    /// None unless the header of the rollups counts all spans, which those of 0.4 do not.
+    #[must_use]
+    pub fn of(section: &DigestSection) -> Option<Self> {
+        if section.format != SectionKind::Rollups.format() {
+            return None;
+        }
+        decode(&section.header, SectionKind::Rollups)
+            .filter(|directory| directory.strays.is_empty())
+            .map(Self)
+    }
+
+    /// About the spans that started in a time, in Unix nanoseconds. It is exact for whole hours.
+    #[must_use]
+    pub fn during(&self, time: &Range<u64>) -> f64 {
+        let hours = self.0.hours.range(time.start / HOUR..).map(|(_, entry)| entry);
+
+        let mut spans = 0.0;
+        for hour in hours.take_while(|hour| hour.time.start < time.end) {
+            let overlap = time.end.min(hour.time.end).saturating_sub(time.start.max(hour.time.start));
+            spans += hour.spans as f64 * overlap as f64 / (hour.time.end - hour.time.start).max(1) as f64;
+        }
+        spans
+    }
 }
 
 /// For how many pairs of hour and layer the rollups of a digest have no answer. A range of strays counts as one hour.

@@ -108,6 +108,25 @@ async fn a_plan_has_the_gaps_that_only_the_rollups_know() {
 }
 
 #[tokio::test]
+async fn gaps_count_their_own_spans_and_each_block_once() {
+    // The first hour has half of all spans. It and the last one have a name that rollups lack.
+    let mut crowded = block(true);
+    let spans = &mut crowded.resource_spans[0].scope_spans[0].spans;
+    spans[SPANS as usize - 1].name = spans[0].name.clone();
+    for span in &mut spans[..SPANS as usize / 2] {
+        span.start_time_unix_nano = FIRST;
+        span.end_time_unix_nano = FIRST + 1000;
+    }
+
+    let caller = with_digests(Config::default(), crowded).await;
+    let plan = caller.plan(&series("{ } | rate() by (name)")).await;
+
+    let scan = plan.reads.iter().find(|read| read.path == AccessPath::Scan).unwrap();
+    assert_eq!((scan.jobs, scan.blocks), (2, Some(1)), "{plan:?}");
+    assert!((SPANS / 2..=SPANS / 2 + SPANS / 6).contains(&scan.spans.unwrap()), "{plan:?}");
+}
+
+#[tokio::test]
 async fn every_kind_of_query_has_a_plan_that_changes_no_later_answer() {
     let caller = with_digests(Config::default(), block(false)).await;
     let untouched = with_digests(Config::default(), block(false)).await;
