@@ -8,7 +8,7 @@ use axum::http::StatusCode;
 use tonic::Code;
 use vivace_log::LogError;
 use vivace_memory::MemoryExhausted;
-use vivace_model::{ErrorKind, TenantError};
+use vivace_model::{ErrorCode, ErrorKind, TenantError};
 use vivace_otlp::{SplitError, Usage};
 use vivace_runtime::Panicked;
 
@@ -176,6 +176,22 @@ impl RequestError {
                 ErrorKind::Invalid => StatusCode::BAD_REQUEST,
                 ErrorKind::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
                 ErrorKind::Fenced | ErrorKind::Corrupt => StatusCode::INTERNAL_SERVER_ERROR,
+            },
+        }
+    }
+
+    /// The code for programs. Unlike the status, it tells a request above the burst size from an invalid one.
+    pub(crate) const fn error_code(&self) -> ErrorCode {
+        match self {
+            Self::Tenant(TenantError::Missing) => ErrorCode::TenantMissing,
+            Self::Misdirected(_) => ErrorCode::NotFound,
+            Self::OverBurst { .. } => ErrorCode::TooLarge,
+            Self::RateLimited { .. } | Self::Busy(_) | Self::LogFull => ErrorCode::Busy,
+            _ if matches!(self.outcome(), Outcome::TooLarge) => ErrorCode::TooLarge,
+            _ => match self.kind() {
+                ErrorKind::Invalid => ErrorCode::InvalidRequest,
+                ErrorKind::Unavailable => ErrorCode::Unavailable,
+                ErrorKind::Fenced | ErrorKind::Corrupt => ErrorCode::Internal,
             },
         }
     }

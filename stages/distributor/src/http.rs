@@ -166,7 +166,8 @@ async fn handle(
 
 fn failure(intake: &Intake, error: &RequestError, format: Format) -> Response {
     let refusal = intake.refusal(error);
-    let mut response = (error.status(), format.refused(&refusal)).into_response();
+    let mut response =
+        (error.status(), error.error_code().header(), format.refused(&refusal)).into_response();
     if let Some(delay) = refusal.retry_delay {
         // In whole seconds; at least one, or senders would retry immediately.
         let seconds = delay.as_secs_f64().ceil().max(1.0) as u64;

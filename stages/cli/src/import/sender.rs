@@ -8,7 +8,7 @@ use bytes::Bytes;
 use reqwest::{StatusCode, Url};
 use serde_json::Value;
 use vivace_api::{Request, Response};
-use vivace_model::{UnixNanos, counted};
+use vivace_model::{ErrorCode, UnixNanos, counted};
 use vivace_otlp::ExpiredSpans;
 use vivace_proto::otlp::collector::trace::ExportTraceServiceResponse;
 use vivace_trace_file::Batch;
@@ -106,6 +106,20 @@ fn readable(mut response: Response) -> Response {
     response
 }
 
+/// Whether a smaller request may be accepted. One above the tenant's burst size gets 400, like one without any valid
+/// span, so the status does not tell.
+fn is_too_large(status: StatusCode, code: Option<&str>, message: &str) -> bool {
+    match code {
+        Some(code) => code == ErrorCode::TooLarge.name(),
+        None => status == StatusCode::PAYLOAD_TOO_LARGE || is_over_burst_of_earlier_release(status, message),
+    }
+}
+
+/// Releases up to 0.4 send no code. Their messages cannot change any more.
+fn is_over_burst_of_earlier_release(status: StatusCode, message: &str) -> bool {
+    status == StatusCode::BAD_REQUEST && message.contains("(burst_size_")
+}
+
 impl<'a> Sender<'a> {
     pub(super) const fn new(target: &'a Target, progress: &'a Progress) -> Self {
         Self {
@@ -131,9 +145,9 @@ impl<'a> Sender<'a> {
             }
             let response = self.retry.send(async || request.post_unchecked(body.clone()).await).await;
             let response = readable(response.map_err(|error| api.explain(error))?);
-            // A request above the tenant's burst size gets 400, like one without any valid span.
-            let is_too_large =
-                response.status == StatusCode::PAYLOAD_TOO_LARGE || response.text().contains("(burst_size_");
+
+            let code = response.header(ErrorCode::HEADER);
+            let is_too_large = is_too_large(response.status, code.as_deref(), &response.text());
             if is_too_large && spans > 1 {
                 self.too_large = body.len();
                 waiting.push((spans, body));
@@ -161,5 +175,23 @@ impl<'a> Sender<'a> {
                 reason.trim()
             ));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_code_says_whether_a_request_is_too_large_and_only_without_one_the_message() {
+        let of_earlier_release =
+            "request has 9 spans, more than the tenant may send at once: 3 (burst_size_spans)";
+
+        assert!(is_too_large(StatusCode::BAD_REQUEST, Some("too_large"), "any words"));
+        assert!(!is_too_large(StatusCode::BAD_REQUEST, Some("invalid_request"), of_earlier_release));
+
+        assert!(is_too_large(StatusCode::BAD_REQUEST, None, of_earlier_release));
+        assert!(is_too_large(StatusCode::PAYLOAD_TOO_LARGE, None, "from a proxy"));
+        assert!(!is_too_large(StatusCode::BAD_REQUEST, None, "span 0 has no id"));
     }
 }

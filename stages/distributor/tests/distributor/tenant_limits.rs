@@ -69,7 +69,10 @@ async fn what_never_fits_is_refused_for_good() {
         assert!(status.details().is_empty(), "no RetryInfo: a retry fails the same");
         let response = stage.post(sent.encode_to_vec()).header("x-scope-orgid", "a").send().await.unwrap();
         assert_eq!(response.status(), 400);
+        assert_eq!(response.headers()["x-vivace-error-code"], "too_large");
     }
+    let invalid = stage.post(vec![0xff]).header("x-scope-orgid", "a").send().await.unwrap();
+    assert_eq!(invalid.headers()["x-vivace-error-code"], "invalid_request");
     assert_eq!(stage.metric(r#"discarded_spans_total{tenant="a",reason="rate_limited"}"#), 8);
     client.export(of_tenant("a", many(3))).await.unwrap();
     let status = client.export(of_tenant("a", many(3))).await.unwrap_err();
