@@ -14,6 +14,7 @@ mod spans;
 
 use std::collections::HashMap;
 use std::ops::Range;
+use std::time::Duration;
 
 use vivace_model::quantity::estimated_count;
 use vivace_model::{TraceId, UnixNanos};
@@ -65,6 +66,8 @@ pub struct Sample {
     pub sent: HashMap<TraceId, HashMap<u64, u64>>,
     /// The links of the sample that each of those stands for.
     pub link_weight: f64,
+    /// The followed links whose producer was not found, so that the waits of their messages are unknown.
+    pub unfound_producers: usize,
 }
 
 /// A whole trace.
@@ -98,6 +101,9 @@ impl SampledTrace {
 }
 
 impl Sample {
+    /// A producer is looked for this long before its consumer, besides the slack of all samples.
+    pub const LINK_LOOKBACK: Duration = Duration::from_mins(20);
+
     /// About how many traces match.
     pub fn population(&self) -> f64 {
         self.traces.iter().fold(0.0, |sum, trace| sum + trace.weight)

@@ -117,6 +117,9 @@ pub(super) fn notes(samples: &[Sample], omitted: usize) -> Vec<String> {
         if !sample.complete {
             notes.push(format!("{side}: {}", sample.describe()));
         }
+        if sample.unfound_producers > 0 {
+            notes.push(format!("{side}: {}", unknown_waits(sample.unfound_producers)));
+        }
     }
 
     if samples.iter().any(|sample| sample.link_weight > 1.0) {
@@ -126,6 +129,16 @@ pub(super) fn notes(samples: &[Sample], omitted: usize) -> Vec<String> {
         notes.push(format!("The list leaves out {}.", counted(omitted, "smaller finding")));
     }
     notes
+}
+
+/// Nothing shows why a producer is missing, so this names all causes alike.
+fn unknown_waits(messages: usize) -> String {
+    format!(
+        "The wait in the queue is unknown for {}, whose producer was not found. It may be over {} minutes older, \
+         hidden, or not stored.",
+        counted(messages, "message"),
+        Sample::LINK_LOOKBACK.as_secs() / 60
+    )
 }
 
 /// The name of a row in the mean request. One without a call site stands for small rows that were joined.

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::Range;
-use std::time::Duration;
 
 use vivace_model::{TraceId, UnixNanos, nanos};
 use vivace_proto::internal::DrawnTrace;
@@ -19,8 +18,6 @@ use crate::{Answer, Caller, Engine, compute};
 
 /// Each link that is followed costs a whole trace.
 const LINKS_MAX: usize = 100;
-/// A producer is looked for this long before its consumer, besides the slack of all samples.
-const LOOKBACK: Duration = Duration::from_mins(20);
 
 const TOO_LARGE: &str = "linked traces are too large, so waits in queues are missing";
 
@@ -40,7 +37,7 @@ struct LinkEnd {
 }
 
 impl Engine {
-    /// Sets [`Sample::sent`], from producers that the caller may see.
+    /// Sets [`Sample::sent`] and [`Sample::unfound_producers`], from producers that the caller may see.
     pub fn follow_links<'a>(&'a self, caller: &'a Caller, sample: Sample) -> Reply<'a, Sample> {
         self.as_one_query(caller, "links", move |caller| async move {
             let (all_links, mut sample) = compute(move || {
@@ -100,7 +97,7 @@ fn first_link(trace_id: TraceId, consumer: &Span) -> Option<Link> {
 fn range_of_producers(links: &[Link]) -> Option<Range<UnixNanos>> {
     let first = links.iter().map(|link| link.consumer_start).min()?;
     let last = links.iter().map(|link| link.consumer_start).max()?;
-    Some(first.before(2 * LOOKBACK)..last.after(LOOKBACK))
+    Some(first.before(2 * Sample::LINK_LOOKBACK)..last.after(Sample::LINK_LOOKBACK))
 }
 
 /// The traces of the producers. Their times are unknown, so each is taken to fill the lookback before its consumer.
@@ -113,8 +110,8 @@ fn producers_of(links: &[Link]) -> Drawn {
         DrawnTrace {
             id_high: id_number(high),
             id_low: id_number(low),
-            start: consumer_start.before(LOOKBACK).0,
-            duration: nanos(LOOKBACK),
+            start: consumer_start.before(Sample::LINK_LOOKBACK).0,
+            duration: nanos(Sample::LINK_LOOKBACK),
             ..DrawnTrace::default()
         }
     });
@@ -136,6 +133,8 @@ fn add_send_times(sample: &mut Sample, links: &[Link], producers: &[SampledTrace
         let send_times = sample.sent.entry(link.consumer.trace_id).or_default();
         if let Some(end) = span_ends.get(&link.producer) {
             send_times.insert(link.consumer.span_id, *end);
+        } else {
+            sample.unfound_producers += 1;
         }
     }
 }

@@ -173,6 +173,7 @@ async fn a_backlog_is_found_and_explained_by_parents_and_by_links() {
         let route = format!("/api/explain?baseline=before&q={}", encoded("{ kind = consumer }"));
         let answer = caller.get(&route).await;
         assert_eq!(answer["summary"], "Messages wait 4.00 s in the queue");
+        assert!(!answer["notes"].to_string().contains("not found"), "{answer}");
         assert_eq!(answer["tree"][1]["window"]["ms"].as_f64().map(f64::round), Some(4000.0));
         if is_linked {
             caller.mask = Some("{ kind = consumer }");
@@ -181,6 +182,17 @@ async fn a_backlog_is_found_and_explained_by_parents_and_by_links() {
     }
     let batched = queued(false, |second| second % 10 * 1000).await;
     assert_eq!(batched.get("/api/changes?").await["changes"], json!([]), "long waits are usual here");
+}
+
+#[tokio::test]
+async fn an_explanation_says_that_producers_are_too_far_back() {
+    let mut caller = queued(true, |second| if second < 597 { 20 } else { 3 * 3_600_000 }).await;
+    caller.range.start = BEGIN + 540 * S;
+
+    let answer = caller.get(&format!("/api/explain?q={}", encoded("{ kind = consumer }"))).await;
+
+    let note = "Window: The wait in the queue is unknown for 3 messages, whose producer was not found.";
+    assert!(answer["notes"].to_string().contains(note), "{answer}");
 }
 
 #[tokio::test]
