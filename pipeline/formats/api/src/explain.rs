@@ -26,6 +26,12 @@ pub struct Explanation {
     pub summary_parts: Vec<SentencePart>,
     /// What kind of answer it is.
     pub verdict: Verdict,
+    /// TraceQL for the spans that were asked about, before a named baseline divides them. None for all roots.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub query: Option<String>,
+    /// The service whose versions can be compared, if the query selects one but no version.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub service: Option<String>,
     /// The requests that were asked about.
     pub window: Side,
     /// The requests that they are compared with.

@@ -22,6 +22,7 @@ mod queries;
 mod question;
 mod ranking;
 mod report;
+mod request_query;
 mod requests;
 mod row_changes;
 mod silence;
@@ -41,9 +42,10 @@ use vivace_model::time_units::MILLISECOND;
 use vivace_query::{Answer, Caller, Engine, QueryError, SampleRequest, compute};
 use vivace_traceql::ast::Query;
 
-pub use self::baseline::requests_of;
+pub use self::baseline::with_any_outcome;
+pub use self::question::Question;
 use self::question::Selection;
-pub use self::question::{Question, filter, filter_of, roots};
+pub use self::request_query::RequestQuery;
 use crate::Scope;
 
 /// The size of each sample. It bounds the cost of an explanation.
@@ -57,6 +59,9 @@ pub async fn explain(
     baselines: &[Baseline],
 ) -> Result<Answer<Explanation>, QueryError> {
     let work = |caller: Caller| async move {
+        let query = (!question.requests.is_all()).then(|| question.requests.text());
+        let service = baseline::service_with_versions(&question.requests);
+
         let scope = Scope::new(engine, &caller, question.range.clone());
         let asked = &mut question;
         let apply = |scope: Scope| async move { baseline::apply(&scope, asked, baselines).await };
@@ -66,8 +71,8 @@ pub async fn explain(
         question.validate()?;
 
         let mut samples = Vec::new();
-        for Selection { filter, range } in question.selections() {
-            let request = SampleRequest::new(Query::of_filter(Some(filter)).into(), range);
+        for Selection { query, range } in question.selections() {
+            let request = SampleRequest::new(Query::from(query.spans()).into(), range);
             let sample = engine.sample(&caller, SampleRequest { spans_max: SPANS_MAX, ..request }).await?;
             let sample = engine.follow_links(&caller, answer.absorb(sample)).await?;
             samples.push(answer.absorb(sample));
@@ -79,7 +84,14 @@ pub async fn explain(
 
             let min_duration = question.durations.map(|durations| durations.start).filter(|nanos| *nanos > 0);
             let min_duration_ms = min_duration.map(|nanos| nanos as f64 / MILLISECOND as f64);
-            Ok(answer.map(|()| Explanation { baseline_name, min_duration_ms, message, ..explanation }))
+            Ok(answer.map(|()| Explanation {
+                query,
+                service,
+                baseline_name,
+                min_duration_ms,
+                message,
+                ..explanation
+            }))
         })
         .await
     };

@@ -1,11 +1,12 @@
 //! The parameters of `/api/explain`.
 
+use std::ops::Range;
+
 use vivace_analysis::environments;
-use vivace_analysis::explain::{self, Question, requests_of};
+use vivace_analysis::explain::{self, Question, RequestQuery, with_any_outcome};
 use vivace_api::explain::{Baseline, Explanation};
 use vivace_model::nanos;
 use vivace_query::QueryError;
-use vivace_traceql::ast::FieldExpr;
 
 use super::ENVIRONMENT;
 use crate::error::ApiError;
@@ -22,7 +23,11 @@ pub(super) const EXPLAIN: Operation = Operation {
     parameters: &[
         Parameter::text(
             "q",
-            "A span filter. The topmost spans that match it are the requests. Default: all roots.",
+            "TraceQL. The topmost spans that it returns or counts are the requests. Default: all roots.",
+        ),
+        Parameter::flag(
+            "anyOutcome",
+            "Leaves `status = error` and `duration > …` out of the last filter of `q`.",
         ),
         START,
         END,
@@ -48,6 +53,11 @@ pub(super) const EXPLAIN: Operation = Operation {
             "The shortest request of a box in a heatmap. The baseline lies outside it.",
         ),
         Parameter::text("maxDuration", "The longest request of that box."),
+        Parameter::text(
+            "minTraceDuration",
+            "The shortest trace of a box in a scatter plot. The baseline is the requests of other traces.",
+        ),
+        Parameter::text("maxTraceDuration", "The traces of that box are shorter than this."),
     ],
     ..Operation::GET
 };
@@ -76,22 +86,24 @@ pub(super) async fn explain(request: ApiRequest) -> Result<Reply<Explanation>, A
         }
     };
 
-    let (min, max) = (params.duration("minDuration")?, params.duration("maxDuration")?);
     let mut question = Question {
-        requests: requests(&request, "q", &baselines).await?,
+        requests: requests(&request, "q").await?.unwrap_or_default(),
         range,
-        baseline_requests: match params.get("baselineQuery") {
-            Some(_) => Some(requests(&request, "baselineQuery", &[]).await?.unwrap_or_else(explain::roots)),
-            None => None,
-        },
+        baseline_requests: requests(&request, "baselineQuery").await?,
         baseline_range,
-        durations: min.or(max).map(|_| min.map_or(0, nanos)..max.map_or(u64::MAX, nanos)),
+        durations: durations(&request, "minDuration", "maxDuration")?,
     };
 
+    if params.flag("anyOutcome")? {
+        question.requests = with_any_outcome(&question.requests);
+    }
+    if let Some(durations) = durations(&request, "minTraceDuration", "maxTraceDuration")? {
+        question.divide_by_trace_duration(&durations)?;
+    }
     if let Some(name) = params.get("environment") {
-        let within = |filter: FieldExpr| FieldExpr::all([filter, environments::condition(name)]);
-        question.requests = Some(within(question.requests.unwrap_or_else(explain::roots)));
+        let within = |query: RequestQuery| query.or_roots().and(environments::condition(name));
         question.baseline_requests = question.baseline_requests.map(within);
+        question.requests = within(question.requests);
     }
 
     let answer = explain::explain(&api.engine, caller, question, &baselines).await?;
@@ -100,11 +112,21 @@ pub(super) async fn explain(request: ApiRequest) -> Result<Reply<Explanation>, A
     Ok(Reply::new(answer.value, api).await?.with_headers(headers))
 }
 
+/// None without the parameter.
 async fn requests(
     ApiRequest { api, caller, params, .. }: &ApiRequest,
     name: &str,
-    baselines: &[Baseline],
-) -> Result<Option<FieldExpr>, ApiError> {
-    let Some(text) = params.get(name).filter(|text| !text.trim().is_empty()) else { return Ok(None) };
-    Ok(requests_of(api.parse(caller, text, None).await?.ast(), baselines)?)
+) -> Result<Option<RequestQuery>, ApiError> {
+    Ok(match params.get(name) {
+        Some(text) if text.trim().is_empty() => Some(RequestQuery::default()),
+        Some(text) => Some(RequestQuery::of(api.parse(caller, text, None).await?.ast())),
+        None => None,
+    })
+}
+
+/// The durations of a box, in nanoseconds; none without either of its bounds.
+fn durations(request: &ApiRequest, min: &str, max: &str) -> Result<Option<Range<u64>>, QueryError> {
+    let min = request.params.duration(min)?;
+    let max = request.params.duration(max)?;
+    Ok(min.or(max).map(|_| min.map_or(0, nanos)..max.map_or(u64::MAX, nanos)))
 }

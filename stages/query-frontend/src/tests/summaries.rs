@@ -204,7 +204,7 @@ async fn wrong_requests_are_told_why() {
         ("/api/metrics/peers?service=a&name=a", "duration is missing"),
         ("/api/metrics/peers?service=a&name=a&duration=-1", "duration must be"),
         ("/api/metrics/peers?service=a&name=a&duration=1&kind=x", "kind must be one of"),
-        ("/api/explain?q=%7B%7D%7Crate()", "selected by a span filter"),
+        ("/api/explain?minTraceDuration=2s&maxTraceDuration=1s", "must be below maxTraceDuration"),
         ("/api/explain?baseline=x", "baseline must be auto, before"),
         ("/api/explain?baselineStart=1", "both baselineStart and baselineEnd"),
         ("/api/explain?baselineStart=2&baselineEnd=1", "must start before it ends"),

@@ -122,6 +122,17 @@ test("a drag over a chart and a box in the heatmap lead to the cause", async ({ 
   await expect(firstFinding(page)).toContainText(STATEMENT);
 });
 
+test("a drag asks about the spans of the whole query", async ({ page }) => {
+  const query = '({ name = "SELECT" } < { }) || { name = "absent" }';
+  await page.goto(`${server.url}/search?${WHOLE}&q=${encodeURIComponent(query)}`);
+  await drag(page, page.locator(".histogram .u-over"), [0.55, 0.5], [0.95, 0.5]);
+  await page.keyboard.press("Enter");
+
+  // Before the deploy, no request had a statement.
+  await expect(page.locator(".sides a").last()).toHaveAttribute("title", /SELECT.*absent/);
+  await expect(page.locator(".sides a").first()).toHaveText("0");
+});
+
 test("the environment holds in all views, and can be changed after any link", async ({ page }) => {
   await page.goto(`${server.url}/explain?${AFTER}&environment=production`);
   await page.locator(".sides a").last().click();

@@ -6,12 +6,10 @@ use std::time::Duration;
 use vivace_api::explain::Baseline;
 use vivace_model::schema::AttributeScope;
 use vivace_query::QueryError;
-use vivace_traceql::ast::{
-    Attribute, BinaryOp, Body, Field, FieldExpr, Intrinsic, Literal, MetricsExpr, Pipeline, Query,
-    SpansetExpr, SpansetOp, Stage, Status, Target,
-};
+use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Literal, Status, Target};
 
-use super::question::{Question, filter_of, roots};
+use super::question::Question;
+use super::request_query::RequestQuery;
 use crate::latency::{latency_of, rounded_down};
 use crate::scope::ENVIRONMENT_KEYS;
 use crate::services::is_request;
@@ -34,7 +32,7 @@ pub(super) async fn apply(
     for baseline in baselines {
         let baseline = match baseline {
             Baseline::Auto if question.compares_groups() || question.baseline_range.is_some() => continue,
-            Baseline::Auto => suited_to(question.requests.as_ref()),
+            Baseline::Auto => suited_to(&question.requests.conditions),
             named => named.clone(),
         };
         check_conflicts(question, &baseline)?;
@@ -61,22 +59,8 @@ pub(super) async fn apply(
     })
 }
 
-/// As [`filter_of`], but groups are also made of a query with several filters: of the one that its results meet.
-pub fn requests_of(query: &Query, baselines: &[Baseline]) -> Result<Option<FieldExpr>, QueryError> {
-    filter_of(query).or_else(|error| {
-        let filter = filter_of_results(query);
-        let is_group = |baseline: &Baseline| match baseline {
-            Baseline::Auto => suited_to(filter).is_group(),
-            named => named.is_group(),
-        };
-        if baselines.iter().any(is_group) { Ok(filter.cloned()) } else { Err(error) }
-    })
-}
-
 /// Somebody who looks at failed or slow requests wants to know what sets them apart from the others.
-fn suited_to(requests: Option<&FieldExpr>) -> Baseline {
-    let conditions = conditions(requests);
-
+fn suited_to(conditions: &[FieldExpr]) -> Baseline {
     if conditions.iter().any(is_failure) {
         Baseline::Succeeded
     } else if conditions.iter().any(|condition| threshold(condition).is_some()) {
@@ -104,23 +88,30 @@ fn go_back(question: &mut Question, offset: Duration) {
     question.baseline_range = Some(question.range.start.before(offset)..question.range.end.before(offset));
 }
 
-fn divide_by_version(question: &mut Question, version: &str) {
-    let attribute = Attribute::resource(VERSION_KEY);
-    let is_version = |other: &Attribute| {
-        other.target == attribute.target || other.target == Target::Unscoped(VERSION_KEY.into())
-    };
+/// The service that the requests are of, unless they are of one version already.
+pub(super) fn service_with_versions(requests: &RequestQuery) -> Option<String> {
+    if requests.conditions.iter().any(|condition| is_only_about(condition, &is_version)) {
+        return None;
+    }
 
-    let mut these = with_any_outcome(question);
-    if these.iter().all(|condition| is_only_about(condition, &is_environment)) {
-        these.insert(0, roots());
+    requests.conditions.iter().find_map(|condition| {
+        let FieldExpr::Binary { op: BinaryOp::Equal, left, right } = condition else { return None };
+        let FieldExpr::Literal(Literal::Text(name)) = &**right else { return None };
+        (**left == Attribute::service().expr()).then(|| name.to_string())
+    })
+}
+
+fn divide_by_version(question: &mut Question, version: &str) {
+    let mut these = with_any_outcome(&question.requests);
+    if has_only(&these, &is_environment) {
+        these.conditions.insert(0, FieldExpr::is_root());
     }
     let mut others = these.clone();
-    others.retain(|condition| !is_only_about(condition, &is_version));
+    others.conditions.retain(|condition| !is_only_about(condition, &is_version));
 
-    these.push(attribute.op(BinaryOp::NotEqual, version));
-    others.push(attribute.equals(version));
-    question.requests = Some(FieldExpr::all(these));
-    question.baseline_requests = Some(FieldExpr::all(others));
+    let attribute = Attribute::resource(VERSION_KEY);
+    question.requests = these.and(attribute.op(BinaryOp::NotEqual, version));
+    question.baseline_requests = Some(others.and(attribute.equals(version)));
 
     // After a deploy, the earlier version may have no requests in the window.
     let window = &question.range;
@@ -129,18 +120,18 @@ fn divide_by_version(question: &mut Question, version: &str) {
 }
 
 async fn divide_by_duration(scope: &Scope, question: &mut Question) -> Result<(), QueryError> {
-    let written = conditions(question.requests.as_ref()).iter().find_map(threshold);
-    let requests = FieldExpr::all(as_requests(with_any_outcome(question)));
+    let written = question.requests.conditions.iter().find_map(threshold);
+    let requests = as_requests(with_any_outcome(&question.requests));
 
     if question.durations.is_none() {
         let slow_from = match written {
             Some(nanos) => nanos,
-            None => slow_from(&latency_of(scope, Pipeline::filter([requests.clone()])).await?),
+            None => slow_from(&latency_of(scope, requests.spans()).await?),
         };
         question.durations = Some(slow_from..u64::MAX);
     }
 
-    question.requests = Some(requests);
+    question.requests = requests;
     Ok(())
 }
 
@@ -154,44 +145,39 @@ fn slow_from(latency: &Latency) -> u64 {
 
 fn divide_by_status(question: &mut Question) {
     let is_status = |attribute: &Attribute| attribute.target == Target::Intrinsic(Intrinsic::Status);
-    let mut conditions = with_any_outcome(question);
-    conditions.retain(|condition| !is_only_about(condition, &is_status));
+    let mut requests = with_any_outcome(&question.requests);
+    requests.conditions.retain(|condition| !is_only_about(condition, &is_status));
 
-    let requests = FieldExpr::all(as_requests(conditions));
-    let side = |op| Some(FieldExpr::all([requests.clone(), Intrinsic::Status.op(op, Status::Error)]));
+    let requests = as_requests(requests);
+    let side = |op| requests.clone().and(Intrinsic::Status.op(op, Status::Error));
     question.requests = side(BinaryOp::Equal);
-    question.baseline_requests = side(BinaryOp::NotEqual);
+    question.baseline_requests = Some(side(BinaryOp::NotEqual));
 }
 
-/// Why requests fail or are slow cannot be told from those requests alone.
-fn with_any_outcome(question: &Question) -> Vec<FieldExpr> {
-    let mut conditions = conditions(question.requests.as_ref());
-    conditions.retain(|condition| !is_failure(condition) && threshold(condition).is_none());
-    conditions
+/// The same requests, whether they have failed or were slow or not. Why they do cannot be told from those alone.
+#[must_use]
+pub fn with_any_outcome(requests: &RequestQuery) -> RequestQuery {
+    let mut requests = requests.clone();
+    requests.conditions.retain(|condition| !is_failure(condition) && threshold(condition).is_none());
+    requests
 }
 
 /// Conditions on a service also match the calls within a request, which would count as requests of the other side.
-fn as_requests(mut conditions: Vec<FieldExpr>) -> Vec<FieldExpr> {
+fn as_requests(mut query: RequestQuery) -> RequestQuery {
     let is_of_resource =
         |attribute: &Attribute| matches!(attribute.target, Target::Scoped(AttributeScope::Resource, _));
 
-    if conditions.iter().all(|condition| is_only_about(condition, &is_environment)) {
-        conditions.insert(0, roots());
-    } else if conditions.iter().all(|condition| is_only_about(condition, &is_of_resource)) {
-        conditions.push(is_request());
+    if has_only(&query, &is_environment) {
+        query.conditions.insert(0, FieldExpr::is_root());
+    } else if has_only(&query, &is_of_resource) {
+        query.conditions.push(is_request());
     }
-    conditions
+    query
 }
 
-/// The parts between `&&`.
-fn conditions(filter: Option<&FieldExpr>) -> Vec<FieldExpr> {
-    match filter {
-        None | Some(FieldExpr::Literal(Literal::Bool(true))) => Vec::new(),
-        Some(FieldExpr::Binary { op: BinaryOp::And, left, right }) => {
-            [conditions(Some(left)), conditions(Some(right))].concat()
-        }
-        Some(condition) => vec![condition.clone()],
-    }
+/// Whether a query is a filter by such attributes alone.
+fn has_only(query: &RequestQuery, is_such: &dyn Fn(&Attribute) -> bool) -> bool {
+    query.is_filter() && query.conditions.iter().all(|condition| is_only_about(condition, is_such))
 }
 
 fn is_failure(condition: &FieldExpr) -> bool {
@@ -235,38 +221,13 @@ fn is_only_about(condition: &FieldExpr, is_such: &dyn Fn(&Attribute) -> bool) ->
     }
 }
 
+fn is_version(attribute: &Attribute) -> bool {
+    matches!(
+        &attribute.target,
+        Target::Scoped(AttributeScope::Resource, key) | Target::Unscoped(key) if &**key == VERSION_KEY
+    )
+}
+
 fn is_environment(attribute: &Attribute) -> bool {
     matches!(&attribute.target, Target::Scoped(AttributeScope::Resource, key) if ENVIRONMENT_KEYS.contains(&&**key))
-}
-
-/// The filter that all spans of a result meet. After `count() > 2` or `{ } && { }` there is none.
-fn filter_of_results(query: &Query) -> Option<&FieldExpr> {
-    let spans = match &query.body {
-        Body::Spans(spans) => spans,
-        Body::Metrics(series) => spans_of(series)?,
-    };
-
-    let passes_all = |stage: &&Stage| matches!(stage, Stage::Select(_) | Stage::By(_) | Stage::Coalesce);
-    match spans.stages.iter().rfind(|stage| !passes_all(stage))? {
-        Stage::Spansets(spansets) => rightmost_filter(spansets),
-        _ => None,
-    }
-}
-
-fn spans_of(series: &MetricsExpr) -> Option<&Pipeline> {
-    match series {
-        MetricsExpr::Pipeline { spans, .. } => Some(spans),
-        MetricsExpr::Stage { input, .. } => spans_of(input),
-        MetricsExpr::Number(_) | MetricsExpr::Binary { .. } => None,
-    }
-}
-
-fn rightmost_filter(spansets: &SpansetExpr) -> Option<&FieldExpr> {
-    match spansets {
-        SpansetExpr::Filter(filter) => Some(filter),
-        SpansetExpr::Binary { op: SpansetOp::Structural { union: false, .. }, right, .. } => {
-            rightmost_filter(right)
-        }
-        SpansetExpr::Binary { .. } | SpansetExpr::Pipeline(_) => None,
-    }
 }

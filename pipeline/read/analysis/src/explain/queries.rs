@@ -10,6 +10,7 @@ use vivace_traceql::ast::{
 };
 
 use super::candidate::Candidate;
+use super::request_query::RequestQuery;
 use super::requests::Requests;
 use crate::pattern::escaped;
 use crate::plain::{status_of, text};
@@ -22,7 +23,7 @@ const EXCEPTION_MESSAGE: &str = "exception.message";
 pub(super) fn spans(
     requests: &Requests<'_>,
     candidate: &Candidate<'_>,
-    scope: Option<FieldExpr>,
+    scope: Option<&RequestQuery>,
 ) -> Option<Pipeline> {
     let calls = &candidate.calls;
     if calls.is_empty() {
@@ -33,20 +34,21 @@ pub(super) fn spans(
     conditions.extend(candidate.conditions.iter().cloned());
 
     // A span is not its own descendant, so requests must meet the scope themselves.
-    let mut ancestor = None;
-    if let Some(scope) = scope {
-        if !are_mostly_requests(requests, calls) {
-            ancestor = Some(Pipeline::filter([scope]));
-        } else if !conditions.contains(&scope) {
-            conditions.push(scope);
+    match scope {
+        Some(scope) if are_mostly_requests(requests, calls) => {
+            for condition in &scope.conditions {
+                if !conditions.contains(condition) {
+                    conditions.push(condition.clone());
+                }
+            }
+            Some(with_or_without_servers(requests, calls, scope.with(conditions).spans()))
         }
+        Some(scope) => {
+            let spans = with_or_without_servers(requests, calls, Pipeline::filter(conditions));
+            Some(spans.that_are(Relation::Descendant, &scope.spans()))
+        }
+        None => Some(with_or_without_servers(requests, calls, Pipeline::filter(conditions))),
     }
-
-    let spans = with_or_without_servers(requests, calls, Pipeline::filter(conditions));
-    Some(match ancestor {
-        Some(ancestor) => spans.that_are(Relation::Descendant, &ancestor),
-        None => spans,
-    })
 }
 
 /// Conditions for the service, the kind, the name and the label that these calls share. There is at least one call.

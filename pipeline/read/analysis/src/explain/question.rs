@@ -4,17 +4,19 @@ use std::ops::Range;
 
 use vivace_model::UnixNanos;
 use vivace_query::QueryError;
-use vivace_traceql::ast::{BinaryOp, Body, Field, FieldExpr, Intrinsic, Literal, Query, SpansetExpr, Stage};
+use vivace_traceql::ast::{BinaryOp, Field, FieldExpr, Intrinsic, Literal};
+
+use super::request_query::RequestQuery;
 
 /// What is to be explained. With none of the last three fields, there is no baseline.
 #[derive(Clone, Debug)]
 pub struct Question {
-    /// The topmost spans that match are the requests. Default: all roots.
-    pub requests: Option<FieldExpr>,
+    /// The topmost spans that match are the requests.
+    pub requests: RequestQuery,
     /// The window in which they start.
     pub range: Range<UnixNanos>,
     /// The requests of the baseline. Default: as in the window.
-    pub baseline_requests: Option<FieldExpr>,
+    pub baseline_requests: Option<RequestQuery>,
     /// The time of the baseline. Default: the window.
     pub baseline_range: Option<Range<UnixNanos>>,
     /// The durations of the requests, in nanoseconds. With the window, they are a box in a heatmap.
@@ -23,11 +25,31 @@ pub struct Question {
 
 /// The spans that a side is sampled from.
 pub(super) struct Selection {
-    pub(super) filter: FieldExpr,
+    pub(super) query: RequestQuery,
     pub(super) range: Range<UnixNanos>,
 }
 
 impl Question {
+    /// Compares the requests in traces of these durations, in nanoseconds, with those in all other traces.
+    pub fn divide_by_trace_duration(&mut self, durations: &Range<u64>) -> Result<(), QueryError> {
+        let bound = |op, nanos| duration_bound(Intrinsic::TraceDuration, op, nanos);
+        let inside = [bound(BinaryOp::GreaterOrEqual, durations.start), bound(BinaryOp::Less, durations.end)];
+        let outside =
+            [bound(BinaryOp::Less, durations.start), bound(BinaryOp::GreaterOrEqual, durations.end)];
+
+        if durations.is_empty() {
+            return Err(QueryError::Invalid("minTraceDuration must be below maxTraceDuration".into()));
+        }
+        if self.baseline_requests.is_some() {
+            return Err(QueryError::Invalid("give either baselineQuery, or durations of traces".into()));
+        }
+
+        let requests = self.requests.clone().or_roots();
+        self.baseline_requests = Some(requests.clone().and(FieldExpr::any(outside.into_iter().flatten())));
+        self.requests = inside.into_iter().flatten().fold(requests, RequestQuery::and);
+        Ok(())
+    }
+
     pub(super) fn validate(&self) -> Result<(), QueryError> {
         if self.durations.as_ref().is_some_and(Range::is_empty) {
             return Err(QueryError::Invalid("minDuration must be below maxDuration".into()));
@@ -40,19 +62,22 @@ impl Question {
 
     /// The window, then the baseline if there is one.
     pub(super) fn selections(&self) -> Vec<Selection> {
-        let requests = self.requests.clone().unwrap_or_else(roots);
+        let requests = self.requests.clone().or_roots();
 
-        let mut conditions = vec![requests.clone()];
+        let mut query = requests.clone();
         if let Some(durations) = &self.durations {
-            conditions.extend(duration_bound(BinaryOp::GreaterOrEqual, durations.start));
-            conditions.extend(duration_bound(BinaryOp::Less, durations.end));
+            query.conditions.extend(duration_bound(
+                Intrinsic::Duration,
+                BinaryOp::GreaterOrEqual,
+                durations.start,
+            ));
+            query.conditions.extend(duration_bound(Intrinsic::Duration, BinaryOp::Less, durations.end));
         }
-        let mut selections =
-            vec![Selection { filter: FieldExpr::all(conditions), range: self.range.clone() }];
+        let mut selections = vec![Selection { query, range: self.range.clone() }];
 
         if self.compares_groups() || self.baseline_range.is_some() {
             selections.push(Selection {
-                filter: self.baseline_requests.clone().unwrap_or(requests),
+                query: self.baseline_requests.clone().map_or(requests, RequestQuery::or_roots),
                 range: self.baseline_range.as_ref().unwrap_or(&self.range).clone(),
             });
         }
@@ -88,45 +113,12 @@ impl Question {
 
     /// Whether it is about some requests only, so that the queries of its findings must select them, too.
     pub(super) const fn narrows_requests(&self) -> bool {
-        self.requests.is_some() || self.durations.is_some()
+        !self.requests.is_all() || self.durations.is_some()
     }
 }
 
 /// None for an open end of a box, which is 0 or too large for TraceQL.
-fn duration_bound(op: BinaryOp, nanos: u64) -> Option<FieldExpr> {
+fn duration_bound(duration: Intrinsic, op: BinaryOp, nanos: u64) -> Option<FieldExpr> {
     let nanos = i64::try_from(nanos).ok().filter(|nanos| *nanos > 0)?;
-    Some(Intrinsic::Duration.op(op, Literal::Duration(nanos)))
-}
-
-/// The requests of a question that names none.
-pub fn roots() -> FieldExpr {
-    Intrinsic::NestedSetParent.op(BinaryOp::Less, 0)
-}
-
-/// Parses a query that selects requests; none if it is blank.
-pub fn filter(text: &str) -> Result<Option<FieldExpr>, QueryError> {
-    if text.trim().is_empty() {
-        return Ok(None);
-    }
-
-    let query = vivace_traceql::parse(text).map_err(|error| QueryError::Invalid(error.to_string()))?;
-    filter_of(&query)
-}
-
-/// The condition of a query that selects requests; none for `{ }`.
-pub fn filter_of(query: &Query) -> Result<Option<FieldExpr>, QueryError> {
-    let advice = r#"requests are selected by a span filter, such as { resource.service.name = "orders" }"#;
-    let invalid = || Err(QueryError::Invalid(advice.into()));
-    let Body::Spans(pipeline) = &query.body else { return invalid() };
-
-    let mut conditions = Vec::new();
-    for stage in &pipeline.stages {
-        match stage {
-            Stage::Select(_)
-            | Stage::Spansets(SpansetExpr::Filter(FieldExpr::Literal(Literal::Bool(true)))) => {}
-            Stage::Spansets(SpansetExpr::Filter(condition)) => conditions.push(condition.clone()),
-            _ => return invalid(),
-        }
-    }
-    Ok((!conditions.is_empty()).then(|| FieldExpr::all(conditions)))
+    Some(duration.op(op, Literal::Duration(nanos)))
 }

@@ -113,7 +113,7 @@ fn describe_side(requests: &Requests<'_>, side: usize, selection: &Selection) ->
     );
 
     Side {
-        query: query_of(selection),
+        query: selection.query.text(),
         start_ms: selection.range.start.as_millis(),
         end_ms: selection.range.end.as_millis(),
         requests: requests.population[side].round() as u64,
@@ -124,10 +124,6 @@ fn describe_side(requests: &Requests<'_>, side: usize, selection: &Selection) ->
     }
 }
 
-fn query_of(selection: &Selection) -> String {
-    Query::of_filter(Some(selection.filter.clone())).to_string()
-}
-
 impl Report<'_> {
     /// The value that accounts for each candidate, and the ranking of attributes for the first one.
     fn attributions(&self, candidates: &[Candidate<'_>]) -> (Vec<Option<Attribution>>, Comparison) {
@@ -135,7 +131,7 @@ impl Report<'_> {
         let mut attributes_of_first = Comparison::default();
         for candidate in candidates {
             let (who, attributes) =
-                who::who(self.requests, &candidate.cohorts, &self.selections[WINDOW].filter);
+                who::who(self.requests, &candidate.cohorts, &self.selections[WINDOW].query.filter());
             if attributions.is_empty() {
                 attributes_of_first = attributes;
             }
@@ -173,11 +169,11 @@ impl Report<'_> {
     fn query(&self, candidate: &Candidate<'_>) -> String {
         // Calls of the window come first, so this is the baseline only for calls that are gone.
         let side = candidate.calls.first().map_or(WINDOW, |call| self.requests.request_of(*call).side);
-        let scope = self.question.narrows_requests().then(|| self.selections[side].filter.clone());
+        let scope = self.question.narrows_requests().then(|| &self.selections[side].query);
 
         match queries::spans(self.requests, candidate, scope) {
             Some(spans) => Query::from(spans).to_string(),
-            None => query_of(&self.selections[WINDOW]),
+            None => self.selections[WINDOW].query.text(),
         }
     }
 

@@ -13,6 +13,7 @@ use vivace_trace::span_tree::{CLIENT, CONSUMER, PRODUCER, SERVER};
 
 use super::question::Question;
 use super::report::report;
+use super::request_query::RequestQuery;
 
 const MS: u64 = 1_000_000;
 /// The length of the window, and of the baseline right before it.
@@ -135,8 +136,13 @@ fn healthy_baseline() -> Sample {
 fn explain(samples: &[Sample]) -> Explanation {
     let range = UnixNanos(WINDOW_START)..UnixNanos(WINDOW_START + SECONDS * SECOND);
     let baseline_range = (samples.len() > 1).then_some(UnixNanos(BASELINE_START)..range.start);
-    let question =
-        Question { requests: None, range, baseline_requests: None, baseline_range, durations: None };
+    let question = Question {
+        requests: RequestQuery::default(),
+        range,
+        baseline_requests: None,
+        baseline_range,
+        durations: None,
+    };
     let answer = report(&question, samples, false);
 
     let rows = || answer.tree.iter().filter(|node| !node.background);

@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use vivace_analysis::changes::changes;
 use vivace_analysis::environments;
-use vivace_analysis::explain::{Question, explain, filter, filter_of, roots};
+use vivace_analysis::explain::{Question, RequestQuery, explain};
 use vivace_analysis::suggestions::Outcome;
 use vivace_api::changes::{Change, ExplainParameters};
 use vivace_api::explain::{Baseline, Explanation, Finding, Side};
 use vivace_model::quantity::percent;
 use vivace_model::{UnixNanos, counted};
 use vivace_query::QueryError;
-use vivace_traceql::ast::{Attribute, Field, FieldExpr, Query};
+use vivace_traceql::ast::{Attribute, Field};
 
 use crate::mcp::answer::{ToolOutput, refusal};
 use crate::mcp::arguments::Parameter;
@@ -90,9 +90,7 @@ async fn what_changed(call: Call) -> Result<ToolOutput, QueryError> {
     }
     let requests = requests(&call, QUERY).await?;
     if found.value.services.is_empty() {
-        answer.suggestions(
-            &call.suggestions(&Query::of_filter(requests).to_string(), Outcome::Count(0)).await?,
-        );
+        answer.suggestions(&call.suggestions(&requests.text(), Outcome::Count(0)).await?);
     } else if all.is_empty() && service.is_some() {
         // It may always have been slow.
         let found =
@@ -118,7 +116,7 @@ async fn comparison(call: Call) -> Result<ToolOutput, QueryError> {
         None => vec![Baseline::by_default(call.resolutions.iter().any(|(_, resolution)| resolution.slowest))],
     };
     let baseline_requests = match call.arguments.text(BASELINE_QUERY) {
-        Some(_) => Some(requests(&call, BASELINE_QUERY).await?.unwrap_or_else(roots)),
+        Some(_) => Some(requests(&call, BASELINE_QUERY).await?),
         None => None,
     };
     let question =
@@ -135,18 +133,19 @@ async fn comparison(call: Call) -> Result<ToolOutput, QueryError> {
     Ok(answer)
 }
 
-/// The filter of a parameter, within the service and the environment.
-async fn requests(call: &Call, parameter: Parameter) -> Result<Option<FieldExpr>, QueryError> {
+/// The query of a parameter, within the service and the environment.
+async fn requests(call: &Call, parameter: Parameter) -> Result<RequestQuery, QueryError> {
     let conditions = [
         call.arguments.text(SERVICE).map(|name| Attribute::service().equals(name)),
         call.arguments.text(ENVIRONMENT).map(environments::condition),
-        filter_of(&call.query(parameter).await?)?,
     ];
-    Ok(conditions.into_iter().flatten().reduce(|a, b| FieldExpr::all([a, b])))
+
+    let query = RequestQuery::of(&call.query(parameter).await?);
+    Ok(conditions.into_iter().flatten().fold(query, RequestQuery::and))
 }
 
 fn against(
-    requests: Option<FieldExpr>,
+    requests: RequestQuery,
     range: Range<UnixNanos>,
     baseline_range: Option<Range<UnixNanos>>,
 ) -> Question {
@@ -157,7 +156,11 @@ fn against(
 fn question(parameters: &ExplainParameters, now: UnixNanos) -> Result<Question, QueryError> {
     let text = |name: &str| parameters.get(name).map_or("", String::as_str);
     let at = |name: &str| params::time(name, text(name), now).map(|it| it.min(now));
-    Ok(against(filter(text("q"))?, at("start")?..at("end")?, Some(at("baselineStart")?..at("baselineEnd")?)))
+    Ok(against(
+        RequestQuery::parse(text("q"))?,
+        at("start")?..at("end")?,
+        Some(at("baselineStart")?..at("baselineEnd")?),
+    ))
 }
 
 fn change_line(number: usize, change: &Change) -> String {

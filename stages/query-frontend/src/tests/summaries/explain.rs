@@ -113,8 +113,48 @@ async fn names_of_baselines_choose_both_sides() {
         "baseline=tomorrow",
         "baseline=before&baselineStart=1&baselineEnd=2",
         "baseline=succeeded&baselineQuery=%7B%7D",
-        "baseline=auto&q=%7B%7D%3E%7B%7D",
+        "minTraceDuration=1s&baselineQuery=%7B%7D",
     ] {
         assert_eq!(caller.send(&format!("/api/explain?{wrong}")).await.0, 400, "{wrong}");
+    }
+}
+
+#[tokio::test]
+async fn the_parameters_of_charts_narrow_any_query() {
+    const OLD: &str = r#"{ resource.service.version = "1" && kind = server }"#;
+    const NEW: &str = r#"{ resource.service.version = "2" && kind = server }"#;
+    let caller = Caller::of_block((0..120).map(versioned_request).collect()).await;
+
+    // The query and the parameters; the requests of the window and of the baseline.
+    let cases = [
+        (format!("{OLD} || {{ status = error }}"), "", 72, 0),
+        (format!("{OLD} || {{ status = error }}"), "minDuration=100ms", 12, 60),
+        (format!("{NEW} > {{ duration > 1ms }} | rate()"), "anyOutcome=true", 60, 0),
+        (format!("{NEW} | {{ status = error }}"), "anyOutcome=true", 60, 0),
+        (format!("{NEW} > {{ }}"), "minTraceDuration=100ms&maxTraceDuration=1s", 12, 48),
+        ("{ status = error } | count() > 0".to_owned(), "baseline=none", 12, 0),
+    ];
+    for (query, parameters, window, baseline) in cases {
+        let answer = caller.get(&format!("/api/explain?q={}&{parameters}", encoded(&query))).await;
+        let requests = |side: &str| answer[side]["requests"].as_u64().unwrap_or(0);
+
+        assert_eq!((requests("window"), requests("baseline")), (window, baseline), "{query} {parameters}");
+        assert_eq!(caller.count(answer["window"]["query"].as_str().unwrap()).await, window, "{answer}");
+    }
+}
+
+#[tokio::test]
+async fn an_answer_names_the_service_whose_versions_can_be_compared() {
+    const WEB: &str = r#"resource.service.name = "web""#;
+    let caller = Caller::of_block((0..120).map(versioned_request).collect()).await;
+
+    for (query, service) in [
+        (format!("{{ }} > {{ {WEB} }} | rate()"), Some("web")),
+        (format!("{{ {WEB} }} > {{ }}"), None),
+        (format!("{{ {WEB} || kind = client }}"), None),
+        (format!("{{ {WEB} && .service.version = `2` }}"), None),
+    ] {
+        let answer = caller.get(&format!("/api/explain?q={}", encoded(&query))).await;
+        assert_eq!(answer["service"].as_str(), service, "{query}");
     }
 }

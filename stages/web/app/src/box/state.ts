@@ -58,7 +58,8 @@ function traceHref({ kind, traces: [trace, other] }: Resolution): string | undef
 
 function searchHref(changes: Changes): string {
   if (path() === "compare") return hrefWith(changes);
-  if (path() === "explain" && !isMetrics(String(changes.q))) return hrefWith({ ...changes, baselineQuery: undefined });
+  if (path() === "explain" && !isMetrics(String(changes.q)))
+    return hrefWith({ ...changes, anyOutcome: undefined, baselineQuery: undefined });
   return href("search", { ...(hasQuery() ? { view: param("view"), order: param("order") } : {}), ...changes });
 }
 

@@ -10,7 +10,7 @@ import { withoutEnvironment } from "../environment";
 import { about, aboutCounted, gapsOf } from "../estimate";
 import { brief, duration, period } from "../format";
 import { createRefinedLoad } from "../load";
-import { conditionsOf, filterOf, queryOf, withCondition } from "../query/conditions";
+import { conditionsOf, withCondition } from "../query/conditions";
 import { durationLiteral } from "../query/slow";
 import { paint } from "../theme";
 import { EstimateNote } from "../ui/EstimateNote";
@@ -73,7 +73,7 @@ function offersOf(cells: Cells, area: Area): Offers {
   const times = { start: `${from}`, end: `${to}`, baselineStart: `${whole.from}`, baselineEnd: `${whole.to}` };
   return {
     [`Explain these ${about(brief(spans), cells.estimate, spans)}`]: explainHref({
-      q: queryOf(filterOf(cells.query)),
+      q: cells.query,
       ...times,
       minDuration,
       maxDuration,

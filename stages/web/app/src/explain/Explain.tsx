@@ -7,10 +7,10 @@ import { explain } from "../api/explain";
 import type { Explanation, Side } from "../api/types";
 import { isExplained, unresolved } from "../box/check";
 import { Durations } from "../charts/Heatmap";
+import { withoutEnvironment } from "../environment";
 import { about, aboutCount, describeSample } from "../estimate";
 import { millis, percent, period } from "../format";
 import { createLoad } from "../load";
-import { filterOf } from "../query/conditions";
 import { nanosOf } from "../query/slow";
 import { sentence } from "../sentence";
 import { Choices, Copy, useTitle } from "../ui/parts";
@@ -38,7 +38,6 @@ interface Asked {
 
 type Answered = Explanation & Asked;
 
-const VERSION = "resource.service.version";
 const LABELS: Record<string, Sides<string>> = {
   before: { baseline: "Before", window: "After" },
   yesterday: { baseline: "Yesterday", window: "These" },
@@ -54,7 +53,7 @@ const ADVICE: Record<string, string> = {
 };
 
 const linked = (): Question => ({
-  ...Object.fromEntries(["q", ...BASELINE_PARAMETERS].map((name) => [name, param(name)])),
+  ...Object.fromEntries(["q", "anyOutcome", ...BASELINE_PARAMETERS].map((name) => [name, param(name)])),
   // `slow` among words is in the URL as an order.
   slowest: param("words") && param("order") === "slowest" ? "true" : undefined,
 });
@@ -66,17 +65,12 @@ async function answer(asked: Asked, signal: AbortSignal): Promise<Answered> {
   return { ...asked, ...(await explain(asked.range, asked.question, signal)) };
 }
 
-/** `used` is the baseline of the last answer. */
-function Baselines(props: { used: string | undefined }): JSX.Element {
+/** `used` and `service` are those of the last answer. */
+function Baselines(props: { used: string | undefined; service: string | undefined }): JSX.Element {
   // The view reports a server that fails. Without the versions there is only one choice less.
   const previous = createLoad(
-    () => {
-      const q = param("q") ?? "";
-      const [service] = filterOf(q).flatMap((it) => /^resource\.service\.name\s*=\s*"([^"\\]+)"$/.exec(it)?.[1] ?? []);
-      return service && !q.includes(VERSION)
-        ? { service, from: startBefore(linked(), range()), to: range().to }
-        : undefined;
-    },
+    () =>
+      props.service ? { service: props.service, from: startBefore(linked(), range()), to: range().to } : undefined,
     async ({ service, ...range }, signal) =>
       (await changes(range, { service }, signal)).services.find(({ name }) => name === service)?.versions.at(-2)?.name,
   );
@@ -170,7 +164,7 @@ function Answer(props: { answer: Answered }): JSX.Element {
         </div>
         <div>
           <Durations
-            query={param("q")}
+            query={withoutEnvironment(answer.query)}
             range={contextOf(answer)}
             height={124}
             shaded={answer.baseline && { ...answer.range, low, high }}
@@ -205,7 +199,7 @@ export default function Explain(): JSX.Element {
         {headline() || "What changed, and why?"}
       </h1>
       <div class="heading">
-        <Baselines used={load.value()?.baselineName} />
+        <Baselines used={load.value()?.baselineName} service={load.value()?.service} />
         <Show when={load.value()}>
           {(answer) => <Copy label="Copy as text" text={() => asText(answer())} button />}
         </Show>

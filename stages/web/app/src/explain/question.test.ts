@@ -12,6 +12,7 @@ test.each<[Question, string | undefined, Question]>([
   [{ baseline: "succeeded" }, "succeeded", { baseline: "succeeded" }],
   [EARLIER, "before", EARLIER],
   [{ minDuration: "1s" }, "box", { minDuration: "1s" }],
+  [{ minTraceDuration: "1s" }, "box", { minTraceDuration: "1s" }],
 ])("the link %o has the baseline %s", (linked, baseline, question) => {
   expect(linkedBaseline(linked, RANGE)).toBe(baseline);
   expect(questionOf(linked, RANGE, baseline)).toEqual(question);
@@ -32,8 +33,13 @@ test("a chosen baseline replaces that of the link", () => {
 
 test("a drag over a chart of errors asks about all requests, against the chart before it", () => {
   const query = '{ name = "a" && status=error && span:duration >= 1s200ms } | rate()';
-  expect(questionOfPart(query, RANGE, { ...RANGE, from: 1.8e12 })).toMatchObject({ q: '{ name = "a" }', ...EARLIER });
+  expect(questionOfPart(query, RANGE, { ...RANGE, from: 1.8e12 })).toMatchObject({
+    q: query,
+    anyOutcome: "true",
+    ...EARLIER,
+  });
   expect(questionOfPart(query, RANGE, RANGE).baseline).toBe("before");
+  expect(questionOf({ q: query, anyOutcome: "true" }, RANGE, "yesterday").anyOutcome).toBe("true");
 });
 
 test("the wish for the slowest counts only where the server chooses the baseline", () => {

@@ -2,7 +2,6 @@
 // The URL has the API's parameters as a link gave them. `against` overrides their baseline, so one can return to it.
 
 import type { Range } from "../address";
-import { withAnyOutcome } from "../query/conditions";
 import { readTime } from "../time";
 
 /** Parameters of `/api/explain`. */
@@ -15,6 +14,8 @@ export const BASELINE_PARAMETERS = [
   "baselineQuery",
   "minDuration",
   "maxDuration",
+  "minTraceDuration",
+  "maxTraceDuration",
 ];
 
 const timeOf = (text = ""): number => Number(readTime(text, Date.now()));
@@ -31,12 +32,12 @@ export function startBefore(linked: Question, { from, to }: Range): number {
 export function questionOfPart(query: string | undefined, part: Range, chart: Range): Question {
   const isLonger = part.from - chart.from > part.to - part.from;
   const baseline = isLonger ? { baselineStart: `${chart.from}`, baselineEnd: `${part.from}` } : { baseline: "before" };
-  return { q: withAnyOutcome(query ?? ""), start: `${part.from}`, end: `${part.to}`, ...baseline };
+  return { q: query, anyOutcome: "true", start: `${part.from}`, end: `${part.to}`, ...baseline };
 }
 
 /** The choice that returns to the baseline of the link; none if the link leaves the baseline to the server. */
 export function linkedBaseline(linked: Question, range: Range): string | undefined {
-  if (linked.minDuration || linked.maxDuration) return "box";
+  if (linked.minDuration || linked.maxDuration || linked.minTraceDuration || linked.maxTraceDuration) return "box";
   if (linked.baselineQuery) return "others";
   if (linked.baseline) return linked.baseline === "auto" ? undefined : linked.baseline;
   if (linked.baselineStart) return timeOf(linked.baselineEnd) <= range.from ? "before" : "time";
@@ -64,11 +65,12 @@ export const versionOf = (baseline = ""): string | undefined => /^version:(.+)/s
 
 /** The question for a baseline that the user or the link has chosen. */
 export function questionOf(linked: Question, range: Range, baseline: string | undefined): Question {
-  if (!baseline) return { q: linked.q, baseline: "auto", slowest: linked.slowest };
+  const requests = { q: linked.q, anyOutcome: linked.anyOutcome };
+  if (!baseline) return { ...requests, baseline: "auto", slowest: linked.slowest };
   if (baseline === linkedBaseline(linked, range)) return linked;
 
   // The earlier version may have run only in the time that the link compares with.
   const reachesBack = versionOf(baseline) && linked.baselineStart;
   const times = reachesBack ? { baselineStart: `${startBefore(linked, range)}`, baselineEnd: `${range.to}` } : {};
-  return { q: linked.q, baseline, ...times };
+  return { ...requests, baseline, ...times };
 }

@@ -4,6 +4,7 @@ import { expect, test } from "vitest";
 import {
   attributeName,
   conditionsOf,
+  countedBy,
   hasCondition,
   hasSamplingHint,
   isMetrics,
@@ -68,6 +69,11 @@ test("stages come before hints and comments", () => {
   expect(withStage("{ .with } with(a=1) // b", "rate()")).toBe("{ .with } | rate() with(a=1) // b");
   expect(["({} | rate()) * 2", '{ .a = "| rate()" } | count() > 1'].map(isMetrics)).toEqual([true, false]);
 });
+
+test.each([
+  ["{ .a } || { .b } | histogram_over_time(duration) with(a=1)", "{ .a } || { .b }"],
+  ["2 * (({ .a }) >> { .b } | count() > 1 | rate())", "({ .a }) >> { .b } | count() > 1"],
+])("%s counts the spans of its whole search", (query, search) => expect(countedBy(query)).toBe(search));
 
 test("each filter can be changed, and braces in strings are none", () => {
   expect(withEachFilter('{ name = "{}" } >> {} | rate()', (filter) => withCondition(filter, ".a = 1"))).toBe(

@@ -47,7 +47,7 @@ export function conditionsOf(query: string): string[] | undefined {
 }
 
 /** The conditions of the filter that all returned spans of a query meet. */
-export function filterOf(query: string): string[] {
+function filterOf(query: string): string[] {
   return conjuncts(query, returning(query).filter.slice(1, -1));
 }
 
@@ -93,16 +93,20 @@ export function hasCondition(query: string, condition: string): boolean {
   return partsOf(condition).every((part) => present.some((old) => same(old, part)));
 }
 
-/** The filter of a query, but for the conditions that its spans have failed or are slow. */
-export function withAnyOutcome(query: string): string {
-  const isOutcome = (condition: string): boolean =>
-    same(condition, "status = error") || /^duration >=? \S+$/.test(spelled(condition).join(" "));
-  return queryOf(filterOf(query).filter((condition) => !isOutcome(condition)));
-}
-
 /** Whether a query returns series, not spans. */
 export function isMetrics(query: string): boolean {
   return tokensOf(query).some((token, at, all) => METRICS.test(token.text) && all[at + 1]?.text === "(");
+}
+
+/** The search for the spans that the first function of a metrics query counts. */
+export function countedBy(query: string): string {
+  const tokens = tokensOf(query);
+  const end = tokens.findIndex((token, at) => token.text === "|" && METRICS.test(tokens[at + 1]?.text ?? ""));
+  const pipe = tokens[end];
+  if (!pipe) return query;
+
+  const start = tokens.slice(0, end).findLastIndex((token) => token.depth < pipe.depth) + 1;
+  return spanned(query, tokens.slice(start, end));
 }
 
 /** The query with one more stage, before its hints. */

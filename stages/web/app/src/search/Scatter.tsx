@@ -10,7 +10,7 @@ import { type Offers, offersOfPart } from "../charts/Offer";
 import type { Area } from "../charts/Overlay";
 import { Plot } from "../charts/Plot";
 import { counted, duration, shortName, time } from "../format";
-import { filterOf, queryOf, withCondition } from "../query/conditions";
+import { withCondition } from "../query/conditions";
 import { durationLiteral } from "../query/slow";
 import { paint } from "../theme";
 import { traceHref } from "../ui/Request";
@@ -47,10 +47,9 @@ function offersOf(query: string, { from, to, low, high }: Area): Offers {
   if (!low || !high) return offersOfPart(query, { from, to }, range());
   const [least, most] = [low, high].map(durationLiteral);
   const q = withCondition(query, `trace:duration >= ${least} && trace:duration <= ${most}`);
-  const baselineQuery = queryOf([...filterOf(query), `trace:duration < ${least} || trace:duration > ${most}`]);
   const times = { start: `${from}`, end: `${to}`, baselineStart: `${range().from}`, baselineEnd: `${range().to}` };
   return {
-    Explain: explainHref({ q: queryOf(filterOf(q)), baselineQuery, ...times }),
+    Explain: explainHref({ q: query, minTraceDuration: least, maxTraceDuration: most, ...times }),
     Zoom: hrefWith({ q, words: undefined, from, to }),
   };
 }

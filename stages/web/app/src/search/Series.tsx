@@ -11,7 +11,7 @@ import { type StepParams, stepParams, stepsOfQuery } from "../charts/steps";
 import { gapsOf } from "../estimate";
 import { counted } from "../format";
 import { createRefinedLoad, type RefinedLoad } from "../load";
-import { filterOf, hasSamplingHint, queryOf } from "../query/conditions";
+import { countedBy, hasSamplingHint } from "../query/conditions";
 import { suggestionsOf } from "../sentence";
 import { EstimateNote } from "../ui/EstimateNote";
 import { Suggestions } from "../ui/Suggestions";
@@ -78,7 +78,7 @@ function cellsOf(answer: Answered): Cells | undefined {
     for (const { power, samples } of buckets) column[power - least] = Math.round(Number(samples[step]?.value ?? 0));
     return column;
   });
-  return { timeline, complete, estimate, bounds, counts, query: queryOf(filterOf(q)) };
+  return { timeline, complete, estimate, bounds, counts, query: countedBy(q) };
 }
 
 function Nothing(props: { answer: Answered }): JSX.Element {
