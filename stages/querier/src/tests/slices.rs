@@ -2,13 +2,16 @@
 
 use std::ops::Range;
 
+use vivace_digest::hash_index::{IndexBuilder, Location};
+use vivace_digest::{DigestFolder, DigestId, SectionKind, trace_ids};
 use vivace_memory::{Governor, Part, Shares};
 use vivace_model::block::BlockLayout;
+use vivace_model::{Partition, TenantId, UnixNanos};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{
     BlockRef, FoundTrace, OutOfRangeBlock, OutOfRangeBlocks, ScanBlock, Search, SearchJob, SearchJobMetrics,
-    TracesKind,
+    TraceIdIndex, TracesKind,
 };
 use vivace_spans::BlockConfig;
 
@@ -241,22 +244,47 @@ async fn a_job_says_if_it_has_not_followed_all_traces_without_a_root() {
     let fixture = Fixture::new(Config::default(), &[]).await;
     let out_of_range = sliced(&fixture, "far", &[test_span(1, 1, 0, 100, "a")], 100).await.block.unwrap();
 
-    for (count, rows, is_partial) in [(256_u16, 3_000_000, false), (257, 1, false), (257, 3_000_000, true)] {
+    let index = index_of(&fixture, &[1; 16]).await;
+
+    for (count, rows, has_index, is_partial) in [
+        (256_u16, 3_000_000, false, false),
+        (257, 1, false, false),
+        (257, 3_000_000, false, true),
+        (16_384, 3_000_000, true, false),
+        (16_385, 3_000_000, true, true),
+    ] {
         let child = |number: u16| TestSpan {
             series: (number >> 8) as u8,
             ..test_span(number as u8, 2, 1, 9000, "b")
         };
         let children: Vec<_> = (1..=count).map(child).collect();
-        let near = sliced(&fixture, &format!("near {count}"), &children, 100).await;
+        let near = sliced(&fixture, &format!("near {count}"), &children, usize::from(count).max(100)).await;
 
         let mut job = ranged(series("{ } > { name = `b` } | count_over_time()"), &(8000..10_000), &[near]);
         let block = Some(BlockRef { rows, ..out_of_range.clone() });
-        job.out_of_range.as_mut().unwrap().blocks.push(OutOfRangeBlock {
-            block,
-            start_min: START,
-            end_max: START + 200 * SECOND,
-        });
+        let far = job.out_of_range.as_mut().unwrap();
+        far.blocks.push(OutOfRangeBlock { block, start_min: START, end_max: START + 200 * SECOND });
+        far.indexes.extend(has_index.then(|| index.clone()));
+
         assert_eq!(run(&fixture, job).await.1.far_traces_skipped, is_partial, "{count} traces, {rows} rows");
+    }
+}
+
+/// Stores an index which says that the first out-of-range block has this trace.
+async fn index_of(fixture: &Fixture, id: &[u8; 16]) -> TraceIdIndex {
+    let mut index = IndexBuilder::default();
+    index.add(Location::default(), [trace_ids::hash(id)]);
+
+    let folder = DigestFolder::new(&fixture.store, "spans", Partition(0), &TenantId::default());
+    let mut writer = folder.writer(DigestId::new(UnixNanos(START), [0; 10]), Vec::new());
+    let header = index.finish(&mut writer);
+    writer.end_section(SectionKind::TraceIds, header);
+    let digest = writer.finish().await.unwrap();
+
+    TraceIdIndex {
+        section: folder.section(&digest, SectionKind::TraceIds),
+        blocks: vec![0],
+        positions: vec![0],
     }
 }
 

@@ -15,6 +15,8 @@ use crate::search::scan_units::{OutOfRangeBlocks, ScanUnit, TraceIds, may_contai
 /// their root are looked for, unless the blocks around them have at most [`SLACK_ROWS_MAX`] spans.
 const WITHOUT_ROOT_MAX: usize = 256;
 const SLACK_ROWS_MAX: u64 = 2_000_000;
+/// An index of trace ids has next to no false positives. So for this many traces, only blocks without one count.
+const INDEXED_WITHOUT_ROOT_MAX: usize = 16_384;
 
 /// Where traces are looked for beyond the slack.
 pub(super) struct OutOfRangeUnits<'a> {
@@ -102,8 +104,7 @@ impl OutOfRangeUnits<'_> {
         };
         let slack = self.blocks.rule.range_without_root(extent);
 
-        let rows: u64 = self.blocks.within(Some(slack.clone())).map(|block| block.rows).sum();
-        if rows > SLACK_ROWS_MAX && without_root.len() > WITHOUT_ROOT_MAX {
+        if !self.can_follow(without_root.len(), &slack) {
             self.blocks.skip_traces();
             // Candidates come first.
             without_root.sort_by_key(|trace| !trace.is_candidate);
@@ -116,6 +117,15 @@ impl OutOfRangeUnits<'_> {
             long.extend(indexed.members(&ids).map(|member| ids[member.position]));
         }
         Ok(long)
+    }
+
+    /// Whether looking for so many traces in the blocks of a time reads few row groups in vain.
+    fn can_follow(&self, traces: usize, time: &TimeRange) -> bool {
+        let uses_indexes = traces <= INDEXED_WITHOUT_ROOT_MAX;
+        let blocks = self.blocks.within(Some(time.clone()));
+        let filtered = blocks.filter(|block| !(uses_indexes && self.blocks.has_index(block)));
+
+        traces <= WITHOUT_ROOT_MAX || filtered.map(|block| block.rows).sum::<u64>() <= SLACK_ROWS_MAX
     }
 
     /// The units that may have more spans of the traces, of blocks with spans in the range; none: of all.

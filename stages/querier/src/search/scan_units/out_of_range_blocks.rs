@@ -105,6 +105,11 @@ impl OutOfRangeBlocks {
         self.blocks.iter().filter(in_range).map(|out_of_range| out_of_range.block.clone().unwrap_or_default())
     }
 
+    /// Whether an index of trace ids answers for the block.
+    pub(crate) fn has_index(&self, block: &BlockRef) -> bool {
+        self.indexes.covers(block)
+    }
+
     /// Notes that some traces were not looked for, so that the answer is marked as partial.
     pub(crate) fn skip_traces(&self) {
         self.skipped_traces.store(true, Ordering::Relaxed);

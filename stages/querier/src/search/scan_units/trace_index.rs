@@ -89,6 +89,11 @@ impl TraceIndexes {
         Self { row_groups_max, ..self }
     }
 
+    /// Whether one of the indexes has the block.
+    pub(super) fn covers(&self, block: &BlockRef) -> bool {
+        self.entries.contains_key(&block.path)
+    }
+
     /// Whether it has left out a trace.
     pub(super) fn has_left_out(&self) -> bool {
         !self.left_out.lock().is_empty()
