@@ -4,7 +4,7 @@
 //! Does not own: reading columns, which rows are needed (`needed_rows`).
 
 use std::borrow::Cow;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use arrow::array::{ArrayRef, AsArray, RecordBatch, RecordBatchOptions};
 use arrow::buffer::BooleanBuffer;
@@ -34,13 +34,18 @@ pub struct Batch<'a> {
     selector: Option<&'a Selector>,
     /// See [`Self::with_approximate_start`].
     approximate_start: Option<UnixNanos>,
+    /// All labels of parents share it.
+    parent_rows: Arc<OnceLock<ParentRows>>,
 }
+
+/// For each row of a batch, the row of its parent in the filter batch.
+pub(super) type ParentRows = Arc<[Option<u32>]>;
 
 /// A property of the parents of a batch's spans.
 pub(super) struct Parents<'a> {
     pub(super) values: Values<'a>,
-    /// For each row of the batch, the row of its parent in `values`.
-    pub(super) rows: Vec<Option<u32>>,
+    /// They are rows of `values`.
+    pub(super) rows: ParentRows,
 }
 
 impl<'a> Batch<'a> {
@@ -92,6 +97,7 @@ impl<'a> Batch<'a> {
             meter: None,
             selector: None,
             approximate_start: None,
+            parent_rows: Arc::default(),
         })
     }
 
@@ -114,7 +120,8 @@ impl<'a> Batch<'a> {
 
     /// See [`Spans::with_limited_joins`].
     pub(super) fn with_limited_joins(self, limits_joins: bool) -> Self {
-        Self { filter_batch: self.filter_batch.with_limited_joins(limits_joins), ..self }
+        let filter_batch = self.filter_batch.with_limited_joins(limits_joins);
+        Self { filter_batch, parent_rows: Arc::default(), ..self }
     }
 
     /// The same batch for reading these attributes. Where a span has several events, links or values, it keeps one that
@@ -131,6 +138,7 @@ impl<'a> Batch<'a> {
             columns: matching.unwrap_or_else(|| self.columns.clone()),
             filter_batch: self.filter_batch.matching(selector),
             selector: Some(selector),
+            parent_rows: Arc::clone(&self.parent_rows),
             ..*self
         })
     }
@@ -191,11 +199,17 @@ impl<'a> Batch<'a> {
         if values.vectors.iter().any(ColumnVector::is_sparse) {
             return Ok(None);
         }
-        let mut rows = self.filter_batch.parent_rows()?;
-        if self.rows() < rows.len() {
-            rows = self.rows.numbers().iter().map(|row| rows[*row as usize]).collect();
+        Ok(Some(Parents { values, rows: self.parent_rows()? }))
+    }
+
+    fn parent_rows(&self) -> Result<ParentRows, EvalError> {
+        if let Some(known) = self.parent_rows.get() {
+            return Ok(Arc::clone(known));
         }
-        Ok(Some(Parents { values, rows }))
+
+        let of_all_rows = self.filter_batch.parent_rows()?;
+        let of_needed_rows = || self.rows.numbers().iter().map(|row| of_all_rows[*row as usize]).collect();
+        Ok(Arc::clone(self.parent_rows.get_or_init(of_needed_rows)))
     }
 
     /// The rows for which an expression is true; `filter` is its compiled form.

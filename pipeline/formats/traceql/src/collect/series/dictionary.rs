@@ -11,6 +11,7 @@ use hashbrown::HashMap;
 use vivace_otlp::value::Nested;
 
 use crate::ast::{Attribute, Kind, Status};
+use crate::collect::batch::ParentRows;
 use crate::collect::labels::LabelKey;
 use crate::{Batch, ColumnVector, EvalError, Lists, Value, Values};
 
@@ -119,7 +120,7 @@ pub(crate) struct DictionaryEncoder<'a> {
     vectors: Vec<(ColumnVector<'a>, Vec<u32>)>,
     default_value: Option<Value<'a>>,
     /// If set, each row has the value of this other row.
-    parents: Option<Vec<Option<u32>>>,
+    parents: Option<ParentRows>,
 }
 
 impl<'a> DictionaryEncoder<'a> {
