@@ -10,6 +10,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use vivace_analysis::breakdown::{self, By};
 use vivace_analysis::llm::{self, SessionsRequest, UsageRequest};
+use vivace_analysis::service_map::Unjoined;
 use vivace_analysis::services::{POINTS_MAX, Parts};
 use vivace_analysis::suggestions::Outcome;
 use vivace_analysis::{
@@ -266,15 +267,29 @@ pub(crate) async fn services(request: ApiRequest) -> Summary<services::Services>
 pub(crate) const SERVICE_MAP: Operation = Operation {
     path: "/api/metrics/service-map",
     summary: "The calls between services, databases, queues and external hosts",
-    parameters: &[START, END, SINCE_OR_HOUR, ENVIRONMENT, EXTRAPOLATE, SAMPLE],
+    parameters: &[
+        START,
+        END,
+        SINCE_OR_HOUR,
+        ENVIRONMENT,
+        EXTRAPOLATE,
+        SAMPLE,
+        Parameter::flag(
+            "quiet",
+            "Does not warn of `unjoined` requests, for a client that shows them itself.",
+        ),
+    ],
     ..Operation::GET
 };
 
 pub(crate) async fn service_map(request: ApiRequest) -> Summary<service_map::ServiceMap> {
     let extrapolate = request.params.flag("extrapolate")?;
     let sample = request.params.flag("sample")?;
+    let unjoined = if request.params.flag("quiet")? { Unjoined::Counted } else { Unjoined::WarnedOf };
 
-    let run = |scope: Scope| service_map::service_map(scope.extrapolating(extrapolate).estimating(sample));
+    let run = |scope: Scope| {
+        service_map::service_map(scope.extrapolating(extrapolate).estimating(sample), unjoined)
+    };
     respond(&request, "service map", run).await
 }
 

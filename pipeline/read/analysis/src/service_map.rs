@@ -72,6 +72,15 @@ pub struct Edge {
     query: String,
 }
 
+/// What a map does about requests whose parent was not found.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Unjoined {
+    /// It only has their numbers.
+    Counted,
+    /// It also warns, if they are so many that an edge may be missing.
+    WarnedOf,
+}
+
 /// Adds nodes and edges to a map, and gives each node a name of its own.
 struct MapBuilder<'a> {
     scope: &'a Scope,
@@ -84,7 +93,7 @@ struct MapBuilder<'a> {
 }
 
 /// The map of services, and of what they call.
-pub async fn service_map(scope: Scope) -> Result<ServiceMap, QueryError> {
+pub async fn service_map(scope: Scope, unjoined: Unjoined) -> Result<ServiceMap, QueryError> {
     // All groupings share one pass over the full traces.
     let mut aggregate = scope.aggregate();
     let children_groupings = ChildrenGroupings::new(&mut aggregate);
@@ -101,6 +110,12 @@ pub async fn service_map(scope: Scope) -> Result<ServiceMap, QueryError> {
         let children = children_groupings.read(groups);
         let mut targets = targets::targets(groups, calls, &children.answered);
         targets.extend(url_hosts);
+
+        if unjoined == Unjoined::WarnedOf
+            && let Some(cause) = children.why_callers_are_unknown()
+        {
+            map_scope.note_unsent(format!("the map may lack some calls: {cause}"));
+        }
 
         let mut map = MapBuilder::new(&map_scope, &service_groupings);
         map.add_services(groups);
@@ -216,10 +231,6 @@ impl<'a> MapBuilder<'a> {
     }
 
     fn finish(mut self, children: &Children) -> ServiceMap {
-        if let Some(cause) = children.why_callers_are_unknown() {
-            self.scope.note_unsent(format!("the map may lack some calls: {cause}"));
-        }
-
         self.edges.sort_by_key(|edge| Reverse(edge.latency.requests));
         let unjoined = children.arrivals.values().map(|arrivals| arrivals.unjoined).sum();
         ServiceMap { seconds: self.scope.seconds(), nodes: self.nodes, edges: self.edges, unjoined }

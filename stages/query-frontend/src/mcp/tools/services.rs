@@ -1,7 +1,7 @@
 //! The tools `services` and `service_map`.
 
 use vivace_analysis::changes::changes;
-use vivace_analysis::service_map::{self, Edge, ServiceMap};
+use vivace_analysis::service_map::{self, Edge, ServiceMap, Unjoined};
 use vivace_analysis::suggestions::Outcome;
 use vivace_analysis::{Latency, Scope, services};
 use vivace_model::{UnixNanos, counted};
@@ -88,7 +88,7 @@ async fn operations(call: Call, service: String) -> Result<ToolOutput, QueryErro
 
 async fn service_map(call: Call) -> Result<ToolOutput, QueryError> {
     let scope = call.scope()?.extrapolating(true);
-    let found = scope.run("service map", service_map::service_map).await?;
+    let found = scope.run("service map", |scope| service_map::service_map(scope, Unjoined::WarnedOf)).await?;
     let ServiceMap { nodes, edges, .. } = &found.value;
     let around = |edge: &&Edge| call.arguments.text(AROUND).is_none_or(|it| edge.from == it || edge.to == it);
     let edges: Vec<_> = edges.iter().filter(around).collect();

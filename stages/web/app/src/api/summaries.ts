@@ -37,7 +37,7 @@ function evaluate<R extends RouteWith<"maxSeries">>(route: R): Ask<R> {
 
 export const facets = ask("/api/search/facets");
 export const services = ask("/api/metrics/services", { extrapolate: true });
-export const serviceMap = ask("/api/metrics/service-map", { extrapolate: true });
+export const serviceMap = ask("/api/metrics/service-map", { extrapolate: true, quiet: true });
 export const differences = ask("/api/metrics/differences");
 export const peers = ask("/api/metrics/peers");
 export const overTime = evaluate("/api/metrics/query_range");

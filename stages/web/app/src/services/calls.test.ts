@@ -1,7 +1,7 @@
 // What the map says about requests whose caller is unknown.
 
 import { expect, test } from "vitest";
-import { type Node, unknownCallers, withoutUnknownCallers } from "./calls";
+import { type Node, unknownCallers } from "./calls";
 
 const MAP = { seconds: 60, nodes: [], edges: [] };
 
@@ -17,11 +17,4 @@ test("the services with most unknown callers are named, and an estimate is marke
   );
   expect(unknownCallers(nodes, { ...MAP, extrapolated: true })).toContain("≈ 1,200 requests of b");
   expect(unknownCallers([node("c")], MAP)).toBeUndefined();
-});
-
-test("other warnings stay", () => {
-  const unknown = "the map may lack some calls: for 2 requests of a, no parent span was found within 24 hours";
-
-  const messages = [unknown, `cut; ${unknown}`, `${unknown}; damage`, `cut; ${unknown}; damage`];
-  expect(messages.map(withoutUnknownCallers)).toEqual([undefined, "cut", "damage", "cut; damage"]);
 });

@@ -40,8 +40,6 @@ export const EDGES_MAX = 300;
 export const REPEATED = 1.5;
 /** A sentence names this many services. */
 const NAMED_MAX = 3;
-/** The server's warning about unjoined requests. It joins its warnings by semicolons. */
-const UNKNOWN_CALLERS = /the map may lack some calls: .*, no parent span was found [^;]*/;
 
 export function callsPerRequest({ rise, perRequest, requests }: Edge, estimate?: Estimate): string {
   if (rise) return `${rise.before.toFixed(1)} → ${rise.now.toFixed(1)}`;
@@ -92,11 +90,6 @@ export function unknownCallers(nodes: Node[], map: Graph): string | undefined {
   const others =
     affected.length > NAMED_MAX ? `, and some of ${counted(affected.length - NAMED_MAX, "other service")}` : "";
   return `No caller was found for ${counts.join(", ")}${others}. Browsers and load balancers often send no spans.`;
-}
-
-/** The warnings of a map, but for the one that `unknownCallers` puts more quietly: nobody may be able to mend it. */
-export function withoutUnknownCallers(message: string | undefined): string | undefined {
-  return message?.replace(UNKNOWN_CALLERS, "").replace(/^; |; $|(; ); /, "$1") || undefined;
 }
 
 /** The map with what changed. A service that fell silent stays on it. */

@@ -8,7 +8,7 @@ import { attribute } from "../api/values";
 import { gapsOf } from "../estimate";
 import { createLoad, type RefinedLoad } from "../load";
 import { SERVICE } from "../query/known";
-import { annotated, type Edge, type Graph, REPEATED, withoutUnknownCallers } from "./calls";
+import { annotated, type Edge, type Graph, REPEATED } from "./calls";
 
 /** The length of each time that is read, so that the cost does not grow with the range. */
 const SLICE = 5 * MINUTE;
@@ -90,8 +90,7 @@ export function withDetails(
         edges.set(key, { from, to, query, queued, requests: 0, errors: 0, p50: null, p95: null, isFormer: true });
     }
     const error = sides.error() ?? former.error() ?? queues.error();
-    const message =
-      withoutUnknownCallers(gapsOf(map)) ?? (error && `Some details of the calls are missing: ${error.message}`);
+    const message = gapsOf(map) ?? (error && `Some details of the calls are missing: ${error.message}`);
     return { ...map, edges: [...edges.values()], message };
   });
   return { ...calls, value };

@@ -165,6 +165,10 @@ async fn a_consumer_beyond_the_reach_of_its_producer_makes_no_edge_but_a_warning
 
     let warning = map["message"].as_str().unwrap();
     assert!(warning.contains("1 request of worker, no parent span was found within 24 hours"), "{warning}");
+
+    let (quiet, _) = pair.same_answer(&format!("{MAP}quiet=true&")).await;
+    assert_eq!(quiet["unjoined"], 2);
+    assert_eq!(quiet.get("message"), None);
 }
 
 #[tokio::test]
