@@ -69,11 +69,6 @@ const ROLLED_UP: &[(&str, &str, Step)] = &[
         "{nestedSetParent<0 && true && resource.k8s.namespace.name != nil} | rate() by(resource.k8s.namespace.name)",
         Step::Drilldown,
     ),
-    (
-        "Drilldown by rootName",
-        "{nestedSetParent<0 && true && rootName != nil} | rate() by(rootName)",
-        Step::Drilldown,
-    ),
 ];
 
 /// Metrics queries that scan. Each is also asked for an estimate.
@@ -87,6 +82,11 @@ const SCANNED: &[(&str, &str, Step)] = &[
     ("one customer's p95", r#"{ span.customer.id = "c7" } | quantile_over_time(duration, .95)"#, Step::Hour),
     ("exception types", "{ status = error } | rate() by (event.exception.type)", Step::Hour),
     ("Drilldown's comparison", "{nestedSetParent<0 && true} | compare({status = error}, 10)", Step::Whole),
+    (
+        "Drilldown by rootName",
+        "{nestedSetParent<0 && true && rootName != nil} | rate() by(rootName)",
+        Step::Drilldown,
+    ),
     ("self time by service", "{ } | sum_over_time(span:selfTime) by (resource.service.name)", Step::Hour),
     (
         "rate of a structure",
@@ -230,7 +230,7 @@ fn pages() -> Vec<Question> {
     let service_page = Question {
         beside: vec![
             get("/api/metrics/errors?service=inventory&limit=100&sample=true"),
-            get("/api/metrics/service-map?extrapolate=true&sample=true"),
+            get("/api/metrics/service-map?extrapolate=true&quiet=true&sample=true"),
             environments,
         ],
         after: vec![
