@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use vivace_model::time_units::HOUR;
+use vivace_model::time_units::{HOUR, MINUTE};
 use vivace_traceql::rollup::Rollup;
 
 use super::layers::Layer;
@@ -20,6 +20,8 @@ pub(super) const HOURS_MAX: usize = 1024;
 const NEAR_HOURS: u64 = 48;
 /// A page of this size is read about as fast as a smaller one, so the layers that it covers are not stored.
 const SMALL_PAGE_BYTES: u64 = 8 << 10;
+/// The durations of a few hundred operations by the minute take up to this much in an hour.
+const FEW_OPERATIONS_BYTES_MAX: u64 = 1 << 20;
 /// An hour with fewer spans has so few cells that a summary of them would be mostly tuples and exemplars.
 const SUMMARY_SPANS_MIN: u64 = 50_000;
 /// Pages of about this size in all are read at once.
@@ -130,10 +132,17 @@ impl HourEntry {
 
     /// Whether a page of the layer would save little over one that the hour has already.
     pub(super) fn can_do_without(&self, layer: Layer) -> bool {
+        let of_operations =
+            self.covering(layer, Shards::ALL).find(|pages| pages.layer.table == Table::Operations);
+
         // Usually the other dimensions of operations follow from the name, so these pages would repeat theirs.
-        if layer.table == Table::Names
-            && self.covering(layer, Shards::ALL).any(|pages| pages.layer.table == Table::Operations)
-        {
+        if layer.table == Table::Names && of_operations.is_some() {
+            return true;
+        }
+
+        // Few queries read many hours by the minute, and with few operations this page would be half as large as theirs.
+        let has_few_operations = of_operations.is_some_and(|pages| pages.size() <= FEW_OPERATIONS_BYTES_MAX);
+        if layer == Layer::durations(Table::Services, MINUTE) && has_few_operations {
             return true;
         }
 

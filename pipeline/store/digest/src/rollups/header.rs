@@ -98,10 +98,11 @@ pub fn dropped_layers(digest: &DigestMeta) -> u64 {
     let header = digest.header(SectionKind::Rollups);
     let Some(directory) = header.and_then(|header| decode(header, SectionKind::Rollups)) else { return 0 };
 
-    let mut dropped = directory.strays.len() * LAYERS.len();
+    let expected = || LAYERS.into_iter().filter(|layer| !layer.is_optional());
+
+    let mut dropped = directory.strays.len() * expected().count();
     for entry in directory.hours.values() {
-        dropped +=
-            LAYERS.into_iter().filter(|layer| entry.covering(*layer, Shards::ALL).next().is_none()).count();
+        dropped += expected().filter(|layer| entry.covering(*layer, Shards::ALL).next().is_none()).count();
     }
     dropped as u64
 }

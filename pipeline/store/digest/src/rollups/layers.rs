@@ -24,17 +24,15 @@ const CELL_BYTES: usize = 2;
 const DURATIONS_BYTES: usize = 12;
 
 /// The layers of `rollups/2` in the order of the file. Each comes before those that can be made from it.
-pub(super) const LAYERS: [Layer; 21] = [
+pub(super) const LAYERS: [Layer; 19] = [
     Layer::durations(Table::Operations, MINUTE),
     Layer::counts(Table::Operations, MINUTE),
     Layer::durations(Table::Operations, FIVE_MINUTES),
-    Layer::counts(Table::Operations, FIVE_MINUTES),
     Layer::durations(Table::Operations, HOUR),
     Layer::counts(Table::Operations, HOUR),
     Layer::durations(Table::Instances, MINUTE),
     Layer::counts(Table::Instances, MINUTE),
     Layer::durations(Table::Instances, FIVE_MINUTES),
-    Layer::counts(Table::Instances, FIVE_MINUTES),
     Layer::durations(Table::Instances, HOUR),
     Layer::counts(Table::Instances, HOUR),
     Layer::counts(Table::Services, QUARTER_MINUTE),
@@ -105,10 +103,17 @@ impl Layer {
         let bytes = rollup.cells.len() * CELL_BYTES
             + rollup.durations.len() * DURATIONS_BYTES
             + rollup.sketches.len();
-        let budget = shards.share_of(HOUR_BYTES_ALLOWED) + rollup.spans() * BYTES_PER_SPAN_MAX;
+        let bytes_per_span = if self.is_optional() { 0 } else { BYTES_PER_SPAN_MAX };
+        let budget = shards.share_of(HOUR_BYTES_ALLOWED) + rollup.spans() * bytes_per_span;
 
         let saves_enough = self.period == HOUR || bytes as u64 <= budget;
         saves_enough && rollup.bytes() <= ROLLUP_BYTES_MAX
+    }
+
+    /// Whether only quiet hours have it. The durations of instances by the minute would be a quarter of all rollups,
+    /// and steps below five minutes are for short ranges, which are quick to scan.
+    pub(super) fn is_optional(self) -> bool {
+        self == Self::durations(Table::Instances, MINUTE)
     }
 }
 

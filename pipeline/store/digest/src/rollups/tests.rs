@@ -204,6 +204,16 @@ async fn a_layer_is_dropped_only_in_the_hours_in_which_it_saves_too_little() {
 }
 
 #[tokio::test]
+async fn a_busy_hour_has_durations_by_the_minute_only_for_operations() {
+    let section = built(&traffic(0..60_000, HOUR / 60_000, 8, 2)).await;
+
+    let pages = &directory(&section).hours[&(BEGIN / HOUR)].pages;
+    let by_minute = pages.iter().filter(|page| page.layer == Layer::durations(page.layer.table, MINUTE));
+    assert_eq!(Vec::from_iter(by_minute.map(|page| page.layer.table)), [Table::Operations]);
+    assert_eq!(dropped(&section), [Layer::durations(Table::Instances, MINUTE)]);
+}
+
+#[tokio::test]
 async fn wrong_clocks_leave_the_busiest_hours_their_pages() {
     let mut spans = traffic(0..100, SECOND, 1, 1);
     let first = spans[0].clone();
