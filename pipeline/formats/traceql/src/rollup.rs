@@ -19,6 +19,7 @@ mod limit;
 mod merge;
 mod pipeline;
 mod tuples;
+mod value;
 
 use std::ops::Range;
 
@@ -26,6 +27,7 @@ pub use self::collector::{RollupCollector, Selection};
 pub use self::cuts::Cuts;
 pub use self::grouping::EncodedSpans;
 pub use self::tuples::{Column, Tuples};
+pub use self::value::TupleValue;
 
 /// The spans that started in one hour.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -43,16 +43,17 @@ pub struct Spans<'a> {
     selector: Option<&'a dyn ValueSelector>,
     lists: Lists,
     /// Takes the place of the batch.
-    given: Option<&'a GivenValues<'a>>,
+    given: Option<&'a dyn GivenValues>,
     /// Whether spans are joined by the rule of [`crate::joins`].
     limits_joins: bool,
 }
 
-/// Rows that are not stored as spans, such as the tuples of a rollup: each attribute with its values by row.
-#[derive(Debug)]
-pub(crate) struct GivenValues<'a> {
-    pub(crate) rows: usize,
-    pub(crate) columns: Vec<(Attribute, Vec<(u32, Value<'a>)>)>,
+/// Rows that are not stored as spans, such as the tuples of a rollup.
+pub(crate) trait GivenValues: std::fmt::Debug + Sync {
+    fn rows(&self) -> usize;
+
+    /// None if it lacks the attribute.
+    fn values(&self, attribute: &Attribute, lists: Lists) -> Result<Option<Values<'_>>, EvalError>;
 }
 
 /// Chooses among several values of a row. The conditions that decide this are evaluated above this module.
@@ -117,16 +118,13 @@ impl<'a> Spans<'a> {
     }
 
     /// Rows with these values, in place of those of the batch.
-    pub(crate) const fn with_given(self, given: &'a GivenValues<'a>) -> Self {
+    pub(crate) const fn with_given(self, given: &'a dyn GivenValues) -> Self {
         Self { given: Some(given), ..self }
     }
 
     /// The values of an attribute, if they are given.
-    pub(crate) fn given(&self, attribute: &Attribute) -> Option<Values<'a>> {
-        let mut columns = self.given?.columns.iter();
-        let (_, values) =
-            columns.find(|(it, _)| it.parent == attribute.parent && it.target == attribute.target)?;
-        Some(Values::sparse(values.clone()))
+    pub(crate) fn given(&self, attribute: &Attribute) -> Result<Option<Values<'a>>, EvalError> {
+        self.given.map_or(Ok(None), |given| given.values(attribute, self.lists))
     }
 
     /// The same batch, with lists read in this way. By default they are their elements.
@@ -197,7 +195,7 @@ impl<'a> Spans<'a> {
     /// Number of spans.
     #[must_use]
     pub fn rows(&self) -> usize {
-        let spans = self.given.map_or(self.batch.num_rows(), |given| given.rows);
+        let spans = self.given.map_or(self.batch.num_rows(), GivenValues::rows);
         self.records.map_or(spans, |records| records.rows().len())
     }
 
@@ -214,7 +212,7 @@ impl<'a> Spans<'a> {
         if let Some(records) = self.records {
             return records.values(attribute, self.lists);
         }
-        if let Some(values) = self.given(attribute) {
+        if let Some(values) = self.given(attribute)? {
             return Ok(values);
         }
         let mut values = if attribute.parent {

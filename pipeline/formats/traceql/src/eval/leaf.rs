@@ -67,7 +67,7 @@ impl Leaf {
             let outer = self.matches(records.outer(), None)?;
             return Ok(Mask::of(records.rows(), |row| outer.get(row as usize)));
         }
-        if let Some(values) = spans.given(&self.attribute) {
+        if let Some(values) = spans.with_lists(self.test.lists()).given(&self.attribute)? {
             return self.one(&values, within, spans);
         }
         if self.attribute.parent {

@@ -11,6 +11,8 @@ use crate::ast::{Attribute, Intrinsic, MetricsFunction, Pipeline};
 pub struct RollupNeeds {
     /// The attributes of its filters and labels, each once.
     pub attributes: Vec<Attribute>,
+    /// For each pipeline: the indexes in `attributes` of those that it names.
+    pub by_pipeline: Vec<Vec<usize>>,
     /// Whether it measures durations, or only counts.
     pub durations: bool,
 }
@@ -45,11 +47,15 @@ impl RollupNeeds {
     }
 
     fn add(&mut self, spans: &Pipeline, labels: &[Attribute]) {
+        let mut indexes = Vec::new();
         for attribute in References::of(spans).in_conditions.iter().chain(labels) {
-            if attribute.position_in(&self.attributes).is_none() {
+            let index = attribute.position_in(&self.attributes).unwrap_or_else(|| {
                 self.attributes.push(attribute.clone());
-            }
+                self.attributes.len() - 1
+            });
+            indexes.push(index);
         }
+        self.by_pipeline.push(indexes);
     }
 }
 

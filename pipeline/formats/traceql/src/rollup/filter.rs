@@ -1,18 +1,21 @@
 //! Filters the tuples of a rollup as if each were a span.
-//! Owns: when an unknown value matters: the query names its dimension, and the known values do not rule the tuple out.
+//! Owns: when an unknown value matters: a pipeline names its dimension, and the known values do not rule the tuple out
+//! for that pipeline.
 //! Tuples that agree in the dimensions of the query form a group, which is tested once.
 
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::Schema;
+use vivace_model::WorkMeter;
 
+use super::TupleValue;
 use super::tuples::{Column, Groups, Tuples};
 use crate::ast::Attribute;
 use crate::eval::Node;
 use crate::select::{RangeFilter, Selector, SelectorStage, Spansets};
 use crate::spans::GivenValues;
-use crate::{EvalError, LabelKey, PlanKind, ScanPlan, Spans};
+use crate::{EvalError, LabelKey, Lists, PlanKind, ScanPlan, Spans, Values};
 
 /// The filters of a search, for rollups with certain dimensions.
 #[derive(Debug)]
@@ -20,6 +23,8 @@ pub(super) struct TupleFilter {
     plan: Arc<ScanPlan>,
     /// The attributes that the query names, with their positions in a tuple.
     named: Vec<(Attribute, usize)>,
+    /// For each pipeline: the indexes in `named` of its own attributes.
+    named_by_pipeline: Vec<Vec<usize>>,
     needs_weights: bool,
 }
 
@@ -45,11 +50,18 @@ pub(super) struct Matches {
 impl TupleFilter {
     /// None if the search names an attribute that is no dimension.
     pub(super) fn new(plan: &Arc<ScanPlan>, dimensions: &[Attribute], needs_weights: bool) -> Option<Self> {
+        let needs = plan.rollup_needs()?;
+
         let mut named = Vec::new();
-        for attribute in &plan.rollup_needs()?.attributes {
+        for attribute in &needs.attributes {
             named.push((attribute.clone(), attribute.position_in(dimensions)?));
         }
-        Some(Self { plan: Arc::clone(plan), named, needs_weights })
+        Some(Self {
+            plan: Arc::clone(plan),
+            named,
+            named_by_pipeline: needs.by_pipeline.clone(),
+            needs_weights,
+        })
     }
 
     /// The positions of the dimensions that the query names.
@@ -67,15 +79,10 @@ impl TupleFilter {
         let meter = self.plan.budget().meter();
         let mut known_groups = Vec::new();
         for (group, &tuple) in (0_u32..).zip(&groups.first_tuples) {
-            if self.is_known(&columns, tuple) {
-                known_groups.push(group);
-                continue;
-            }
-
-            meter.check()?;
-            let tuple = PartlyKnown { named: &self.named, columns: &columns, tuple };
-            if self.plan.selectors().iter().any(|selector| tuple.may_pass(selector)) {
+            if self.depends_on_unknown(&columns, tuple, &meter)? {
                 verdicts[group as usize] = Verdict::Unknown;
+            } else {
+                known_groups.push(group);
             }
         }
 
@@ -105,28 +112,47 @@ impl TupleFilter {
         Ok(columns)
     }
 
-    fn is_known(&self, columns: &[&Column], tuple: u32) -> bool {
+    /// Whether a pipeline may select the tuple, and does not know a value that it needs. If not, each pipeline can
+    /// take an unknown value as absent.
+    fn depends_on_unknown(
+        &self,
+        columns: &[&Column],
+        tuple: u32,
+        meter: &WorkMeter,
+    ) -> Result<bool, EvalError> {
+        let weights = &columns[self.named.len()..];
+        let has_weight = weights.iter().all(|column| column.value(tuple).is_some());
+
+        for (selector, own) in self.plan.selectors().iter().zip(&self.named_by_pipeline) {
+            if has_weight && own.iter().all(|index| self.is_known(*index, columns[*index].value(tuple))) {
+                continue;
+            }
+
+            meter.check()?;
+            if (PartlyKnown { named: &self.named, columns, tuple }).may_pass(selector) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Whether this value of the attribute at an index of `named` tells what a scan would find.
+    fn is_known(&self, index: usize, value: Option<&TupleValue>) -> bool {
         // A lookup returns a string that was sent empty, but not one that is missing. Rollups have both as empty.
         if let PlanKind::TagValues { attribute, .. } = self.plan.kind()
             && attribute.target.always_text()
-            && let Some(tag) = self.named.iter().position(|(named, _)| named.target == attribute.target)
-            && matches!(columns[tag].value(tuple), Some(LabelKey::Text(text)) if text.is_empty())
+            && self.named[index].0.target == attribute.target
+            && matches!(value, Some(TupleValue::Plain(LabelKey::Text(text))) if text.is_empty())
         {
             return false;
         }
 
-        columns.iter().all(|column| column.value(tuple).is_some())
+        value.is_some()
     }
 
     /// For each pipeline: the positions in `tuples` of those that it selects.
     fn select(&self, columns: &[&Column], tuples: &[u32]) -> Result<Vec<Vec<u32>>, EvalError> {
-        let mut given = GivenValues { rows: tuples.len(), columns: Vec::new() };
-        for ((attribute, _), column) in self.named.iter().zip(columns) {
-            let values =
-                (0..).zip(tuples).filter_map(|(row, tuple)| Some((row, column.value(*tuple)?.value()?)));
-            given.columns.push((attribute.clone(), values.collect()));
-        }
-
+        let given = TuplesAsRows { named: &self.named, columns, tuples };
         let no_batch = RecordBatch::new_empty(Arc::new(Schema::empty()));
         let meter = self.plan.budget().meter();
         let spans = Spans::without_traces(&no_batch).with_given(&given).metered(&meter);
@@ -148,6 +174,37 @@ impl Matches {
     pub(super) fn verdict(&self, tuple: u32) -> Verdict {
         self.verdicts[self.groups.of_tuple[tuple as usize] as usize]
     }
+}
+
+/// Some tuples, in place of the spans of a batch.
+#[derive(Debug)]
+struct TuplesAsRows<'a> {
+    named: &'a [(Attribute, usize)],
+    /// One for each of `named`.
+    columns: &'a [&'a Column],
+    tuples: &'a [u32],
+}
+
+impl GivenValues for TuplesAsRows<'_> {
+    fn rows(&self) -> usize {
+        self.tuples.len()
+    }
+
+    fn values(&self, attribute: &Attribute, lists: Lists) -> Result<Option<Values<'_>>, EvalError> {
+        let Some(index) = index_of(attribute, self.named) else { return Ok(None) };
+
+        let mut items = Vec::with_capacity(self.tuples.len());
+        for (row, tuple) in (0..).zip(self.tuples) {
+            if let Some(known) = self.columns[index].value(*tuple) {
+                known.each(lists, &mut |value| items.push((row, value)))?;
+            }
+        }
+        Ok(Some(Values::sparse(items)))
+    }
+}
+
+fn index_of(attribute: &Attribute, named: &[(Attribute, usize)]) -> Option<usize> {
+    named.iter().position(|(other, _)| other.is_same_as(attribute))
 }
 
 /// A tuple with an unknown value. Its methods return false only if no value in that place could pass.
@@ -188,8 +245,8 @@ impl PartlyKnown<'_> {
         }
     }
 
+    /// None for a list, too.
     fn value(&self, attribute: &Attribute) -> Option<&LabelKey> {
-        let position = self.named.iter().position(|(named, _)| named.is_same_as(attribute))?;
-        self.columns[position].value(self.tuple)
+        self.columns[index_of(attribute, self.named)?].value(self.tuple)?.plain()
     }
 }

@@ -1,6 +1,7 @@
 //! Makes rollups of a batch of spans.
 //! Owns: which values of a span are unknown. It works on dictionary codes, and makes values only for distinct tuples.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use arrow::array::FixedSizeBinaryArray;
@@ -8,10 +9,11 @@ use vivace_model::Weight;
 use vivace_model::scan::TraceRuns;
 use vivace_model::schema::{DURATION_NANOS, LARGE_VALUE_BYTES, SPAN_ID, TRACE_STATE};
 use vivace_model::time_units::HOUR;
+use vivace_otlp::value::AnyValue;
 
 use super::bins::Bins;
 use super::tuples::{Column, Tuples};
-use super::{Cell, Durations, Rollup, Shape, TupleExemplar};
+use super::{Cell, Durations, Rollup, Shape, TupleExemplar, TupleValue};
 use crate::ast::{Attribute, Intrinsic, Target};
 use crate::collect::series::dictionary::{DictionaryEncoder, NIL, ValueDictionary};
 use crate::collect::series::exemplars::rank_of;
@@ -32,6 +34,8 @@ pub struct EncodedSpans<'a> {
     /// The dimensions that were needed so far. Columns have a code for each of `rows`.
     columns: Vec<(Attribute, Arc<Column>)>,
     weights: Arc<Column>,
+    /// For each row of the batch, that of its parent; none until a dimension needs them.
+    parent_rows: Option<Vec<Option<u32>>>,
 }
 
 /// A span, and the cell in which it counts.
@@ -40,6 +44,13 @@ struct PlacedSpan {
     /// The hour since 1970, the tuple, and the period within the hour. One number sorts faster than three.
     cell: u64,
     row: u32,
+}
+
+/// A row whose value is not its label. A filter tests each of several values, so no single one stands for them.
+struct OddRow<'a> {
+    row: u32,
+    /// None if the value is unknown.
+    list: Option<&'a [u8]>,
 }
 
 impl<'a> EncodedSpans<'a> {
@@ -60,6 +71,7 @@ impl<'a> EncodedSpans<'a> {
             ids: spans.known_runs().zip(spans.ids(SPAN_ID)?),
             columns: Vec::new(),
             weights: Arc::new(weights(spans, rows)?),
+            parent_rows: None,
         })
     }
 
@@ -167,10 +179,32 @@ impl<'a> EncodedSpans<'a> {
 
         let column = match self.column_of_only_scope(attribute)? {
             Some(column) => column,
+            None if attribute.parent => Arc::new(self.column_of_parents(attribute)?),
             None => Arc::new(encode(&self.spans, self.rows, attribute)?),
         };
         self.columns.push((attribute.clone(), Arc::clone(&column)));
         Ok(column)
+    }
+
+    /// The parent's own row has a dictionary code, which saves hashing a string for each span.
+    fn column_of_parents(&mut self, attribute: &Attribute) -> Result<Column, EvalError> {
+        let all_rows: Vec<u32> = (0..self.spans.rows() as u32).collect();
+        let of_all_rows = encode(&self.spans, &all_rows, &Attribute { parent: false, ..attribute.clone() })?;
+        if of_all_rows.values() == [Some(TupleValue::NIL)] {
+            return Ok(of_all_rows);
+        }
+
+        let mut values = of_all_rows.values().to_vec();
+        let without_parent = values.len() as u32;
+        values.push(Some(TupleValue::NIL));
+
+        let parents = match &mut self.parent_rows {
+            Some(known) => known,
+            unknown => unknown.insert(self.spans.parent_rows()?),
+        };
+        let code =
+            |row: &u32| parents[*row as usize].map_or(without_parent, |parent| of_all_rows.code(parent));
+        Ok(Column::of_codes(values, self.rows.iter().map(code).collect()))
     }
 
     /// An unscoped attribute is nearly always in one scope only. If that was just encoded, its column serves again.
@@ -183,7 +217,7 @@ impl<'a> EncodedSpans<'a> {
 
         // Only the scoped spelling of the service is an empty string where it is missing.
         let is_plain = !attribute.parent && !scoped.parent && !scoped.target.always_text();
-        let is_in_that_scope = column.values() != [Some(LabelKey::Nil)];
+        let is_in_that_scope = column.values() != [Some(TupleValue::NIL)];
         if !(has_same_key && is_plain && is_in_that_scope) {
             return Ok(None);
         }
@@ -216,12 +250,8 @@ impl PlacedSpan {
     }
 }
 
-/// The column of an attribute.
+/// The column of an attribute of the span itself.
 fn encode(spans: &Spans<'_>, rows: &[u32], attribute: &Attribute) -> Result<Column, EvalError> {
-    if attribute.parent {
-        return encode_of_parents(spans, rows, attribute);
-    }
-
     let values = spans.values(attribute)?;
     match attribute.target {
         Target::Intrinsic(Intrinsic::NestedSetParent) => return Ok(encode_threshold(&values, rows, 0)),
@@ -229,36 +259,24 @@ fn encode(spans: &Spans<'_>, rows: &[u32], attribute: &Attribute) -> Result<Colu
         _ => {}
     }
 
-    let ambiguous_rows = rows_with_several_values(&values);
-    let (mut keys, mut codes) = match values.vectors.as_slice() {
-        [] => return Ok(Column::constant(Some(values.default_value.map_or(LabelKey::Nil, LabelKey::of)))),
-        _ => dictionary_encode(values, rows)?,
-    };
+    // A service decides the shard of its tuples, so it cannot be a list.
+    let keeps_lists = !attribute.target.always_text();
+    let odd_rows = odd_rows(&values, keeps_lists);
+    if values.vectors.is_empty() {
+        let key = values.default_value.map_or(LabelKey::Nil, LabelKey::of);
+        return Ok(Column::constant(Some(TupleValue::Plain(key))));
+    }
 
-    // A filter tests each of several values, so no single value stands for them.
-    let unknown = keys.len() as u32;
-    keys.push(None);
-    for position in ambiguous_rows.iter().filter_map(|row| rows.binary_search(row).ok()) {
-        codes[position] = unknown;
+    let (mut keys, mut codes) = dictionary_encode(values, rows)?;
+    let mut odd_codes = HashMap::new();
+    for OddRow { row, list } in odd_rows {
+        let Ok(position) = rows.binary_search(&row) else { continue };
+        codes[position] = *odd_codes.entry(list).or_insert_with(|| {
+            keys.push(list.and_then(TupleValue::list));
+            keys.len() as u32 - 1
+        });
     }
     Ok(Column::of_codes(keys, codes))
-}
-
-/// The parent's own row has a dictionary code, which saves hashing a string for each span.
-fn encode_of_parents(spans: &Spans<'_>, rows: &[u32], attribute: &Attribute) -> Result<Column, EvalError> {
-    let all_rows: Vec<u32> = (0..spans.rows() as u32).collect();
-    let of_all_rows = encode(spans, &all_rows, &Attribute { parent: false, ..attribute.clone() })?;
-    if of_all_rows.values() == [Some(LabelKey::Nil)] {
-        return Ok(Column::constant(Some(LabelKey::Nil)));
-    }
-
-    let mut values = of_all_rows.values().to_vec();
-    let without_parent = values.len() as u32;
-    values.push(Some(LabelKey::Nil));
-
-    let parents = spans.parent_rows()?;
-    let code = |row: &u32| parents[*row as usize].map_or(without_parent, |parent| of_all_rows.code(parent));
-    Ok(Column::of_codes(values, rows.iter().map(code).collect()))
 }
 
 /// Keeps of integers only whether they reach a threshold: they become the threshold, or the integer before it.
@@ -269,7 +287,10 @@ fn encode_threshold(numbers: &Values<'_>, rows: &[u32], threshold: i64) -> Colum
         Some(Value::Int(_)) => 1,
         _ => 0,
     };
-    Column::of_codes(values.map(Some).into(), rows.iter().map(code).collect())
+    Column::of_codes(
+        values.map(|value| Some(TupleValue::Plain(value))).into(),
+        rows.iter().map(code).collect(),
+    )
 }
 
 /// The weight of each span, in millionths.
@@ -288,7 +309,8 @@ fn weights(spans: &Spans<'_>, rows: &[u32]) -> Result<Column, EvalError> {
         weight_of_state.push(weights.key_code(LabelKey::Int(millionths.cast_signed())));
     }
 
-    let values = (0..=highest(&weight_of_state)).map(|code| Some(weights.key(code).clone())).collect();
+    let value = |code| Some(TupleValue::Plain(weights.key(code).clone()));
+    let values = (0..=highest(&weight_of_state)).map(value).collect();
     Ok(Column::of_codes(values, codes.iter().map(|code| weight_of_state[*code as usize]).collect()))
 }
 
@@ -296,14 +318,14 @@ fn weights(spans: &Spans<'_>, rows: &[u32]) -> Result<Column, EvalError> {
 fn dictionary_encode(
     values: Values<'_>,
     rows: &[u32],
-) -> Result<(Vec<Option<LabelKey>>, Vec<u32>), EvalError> {
+) -> Result<(Vec<Option<TupleValue>>, Vec<u32>), EvalError> {
     let mut dictionary = ValueDictionary::new(usize::MAX, usize::MAX);
     let mut codes = Vec::new();
     DictionaryEncoder::new(values)?.fill(&mut dictionary, rows, &mut codes);
 
     let key = |code| match dictionary.key(code) {
         LabelKey::Text(text) if text.len() >= LARGE_VALUE_BYTES => None,
-        key => Some(key.clone()),
+        key => Some(TupleValue::Plain(key.clone())),
     };
     Ok(((0..=highest(&codes)).map(key).collect(), codes))
 }
@@ -312,8 +334,8 @@ fn highest(codes: &[u32]) -> u32 {
     codes.iter().copied().fold(NIL, u32::max)
 }
 
-/// The rows that have a list or a map, or the attribute more than once.
-fn rows_with_several_values(values: &Values<'_>) -> Vec<u32> {
+/// The rows that have a list, a map or bytes, or the attribute more than once. Of two entries for a row, the later holds.
+fn odd_rows<'a>(values: &Values<'a>, keeps_lists: bool) -> Vec<OddRow<'a>> {
     let mut rows = Vec::new();
     for (position, vector) in values.vectors.iter().enumerate() {
         let ColumnVector::Sparse(items) = vector else { continue };
@@ -322,8 +344,15 @@ fn rows_with_several_values(values: &Values<'_>) -> Vec<u32> {
         for items_of_row in items.chunk_by(|one, next| one.0 == next.0) {
             let (row, value) = items_of_row[0];
             let has_earlier = earlier_vectors.iter().any(|earlier| earlier.first(row as usize).is_some());
-            if items_of_row.len() > 1 || has_earlier || matches!(value, Value::Nested(_)) {
-                rows.push(row);
+
+            if items_of_row.len() > 1 || has_earlier {
+                rows.push(OddRow { row, list: None });
+            } else if let Value::Nested(nested) = value {
+                let list = match nested.value() {
+                    AnyValue::Array(list) if keeps_lists && list.len() < LARGE_VALUE_BYTES => Some(list),
+                    _ => None,
+                };
+                rows.push(OddRow { row, list });
             }
         }
     }

@@ -8,9 +8,8 @@ use std::sync::Arc;
 use ahash::RandomState;
 use hashbrown::HashMap;
 
-use super::Rollup;
 use super::tuples::{Column, Groups, Tuples};
-use crate::LabelKey;
+use super::{Rollup, TupleValue};
 
 /// The budget of a service, in tuples.
 const SERVICE_TUPLES_MAX: usize = 4096;
@@ -81,7 +80,7 @@ fn oversized_services(tuples: &Tuples) -> Vec<Service> {
 
 /// What each tuple takes of the budget of its service.
 fn sizes_of(tuples: &Tuples) -> Vec<usize> {
-    let extra_size = |value: Option<&LabelKey>| value.map_or(0, LabelKey::bytes) / TUPLE_BYTES;
+    let extra_size = |value: Option<&TupleValue>| value.map_or(0, TupleValue::bytes) / TUPLE_BYTES;
 
     let mut sizes = vec![1; tuples.len()];
     for (_, column) in tuples.distinct_columns() {

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use super::bins::Bins;
 use super::tuples::Tuples;
-use super::{Cell, Durations, Rollup, Shape, TupleExemplar, limit};
+use super::{Cell, Durations, Rollup, Shape, TupleExemplar, TupleValue, limit};
 use crate::LabelKey;
 use crate::collect::series::exemplars::rank_of;
 
@@ -46,7 +46,8 @@ impl Rollup {
     pub fn of_services(&self, is_kept: impl Fn(Option<&LabelKey>) -> bool) -> Self {
         let mut part = Self { periods: self.periods.clone(), ..Self::default() };
         let Some(services) = self.tuples.columns().first() else { return part };
-        let is_kept: Vec<bool> = services.values().iter().map(|service| is_kept(service.as_ref())).collect();
+        let is_kept = |service: &Option<TupleValue>| is_kept(service.as_ref().and_then(TupleValue::plain));
+        let is_kept: Vec<bool> = services.values().iter().map(is_kept).collect();
 
         let mut kept_tuples = Vec::new();
         for (index, cell) in self.cells.iter().enumerate() {

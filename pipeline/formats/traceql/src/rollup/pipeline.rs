@@ -9,13 +9,13 @@ use vivace_proto::internal::{Exemplar, PartialSeries};
 
 use super::bins::{self, Bins};
 use super::tuples::{Groups, Tuples};
-use super::{Rollup, TupleExemplar};
+use super::{Rollup, TupleExemplar, TupleValue};
 use crate::ast::{Attribute, MetricsFunction};
 use crate::collect::series::exemplars::Exemplars;
 use crate::collect::series::interval_table::Fold;
 use crate::collect::series::measure::Measure;
 use crate::collect::series::{BUCKET, buckets, label, series_limit};
-use crate::{EvalError, LabelKey, PlanKind};
+use crate::{EvalError, LabelKey, Lists, PlanKind};
 
 /// A byte of an encoded sketch takes about this many in a partial series.
 const SKETCH_GROWTH: usize = 12;
@@ -25,6 +25,8 @@ const SKETCH_GROWTH: usize = 12;
 pub(super) struct PipelineSums {
     /// The labels, with their positions in a tuple.
     by: Vec<(Attribute, usize)>,
+    /// A series has a list as one label. A lookup of values finds each of its elements.
+    lists: Lists,
     output: Output,
     /// Whether a span counts for its weight, in millionths.
     extrapolates: bool,
@@ -89,7 +91,8 @@ impl PipelineSums {
                 pipelines.iter().map(of_pipeline).collect()
             }
             PlanKind::TagValues { attribute, .. } => {
-                Some(vec![Self::counting_by(std::slice::from_ref(attribute), dimensions)?])
+                let by_value = Self::counting_by(std::slice::from_ref(attribute), dimensions)?;
+                Some(vec![Self { lists: Lists::Elements, ..by_value }])
             }
             _ => None,
         }
@@ -100,6 +103,7 @@ impl PipelineSums {
         let with_position = |label: &Attribute| Some((label.clone(), label.position_in(dimensions)?));
         Some(Self {
             by: labels.iter().map(with_position).collect::<Option<_>>()?,
+            lists: Lists::Whole,
             output: Output::Folded(Fold::Count),
             extrapolates: false,
             has_sampled_spans: false,
@@ -174,7 +178,8 @@ impl PipelineSums {
     ) -> Result<u32, EvalError> {
         values.clear();
         for (_, position) in &self.by {
-            values.push(tuples.columns()[*position].value(tuple).cloned().unwrap_or(LabelKey::Nil));
+            let value = tuples.columns()[*position].value(tuple).unwrap_or(&TupleValue::NIL);
+            value.add_labels(self.lists, values)?;
         }
         if let Some(number) = self.numbers.get(values.as_slice()) {
             return Ok(*number);
@@ -357,7 +362,7 @@ impl SeriesSums {
 }
 
 fn weight_of(tuples: &Tuples, tuple: u32) -> Option<Weight> {
-    let LabelKey::Int(millionths) = tuples.columns().last()?.value(tuple)? else { return None };
+    let LabelKey::Int(millionths) = tuples.columns().last()?.value(tuple)?.plain()? else { return None };
     Some(Weight::from_millionths(millionths.cast_unsigned()))
 }
 

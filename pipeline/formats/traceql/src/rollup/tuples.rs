@@ -7,7 +7,7 @@ use std::sync::Arc;
 use ahash::RandomState;
 use hashbrown::HashMap;
 
-use crate::LabelKey;
+use super::TupleValue;
 
 /// Each tuple has a value of each dimension, the service first, and then the weight of a span in millionths.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -16,10 +16,10 @@ pub struct Tuples {
     columns: Vec<Arc<Column>>,
 }
 
-/// The values of one dimension. None is an unknown value: a list, a large string, or one of too many.
+/// The values of one dimension. None is an unknown value: a map, a large or repeated one, or one of too many.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Column {
-    values: Vec<Option<LabelKey>>,
+    values: Vec<Option<TupleValue>>,
     /// For each tuple: an index in `values`. Empty if there is only one value.
     codes: Vec<u32>,
 }
@@ -140,13 +140,13 @@ impl Tuples {
 impl Column {
     /// A column in which all tuples have the same value.
     #[must_use]
-    pub fn constant(value: Option<LabelKey>) -> Self {
+    pub fn constant(value: Option<TupleValue>) -> Self {
         Self { values: vec![value], codes: Vec::new() }
     }
 
     /// The inverse of [`Self::values`] and [`Self::codes`]. None if they do not fit together.
     #[must_use]
-    pub fn new(values: Vec<Option<LabelKey>>, codes: Vec<u32>) -> Option<Self> {
+    pub fn new(values: Vec<Option<TupleValue>>, codes: Vec<u32>) -> Option<Self> {
         let is_valid = match values.len() {
             0 => false,
             1 => codes.is_empty(),
@@ -156,9 +156,9 @@ impl Column {
     }
 
     /// A column with a valid code for each tuple.
-    pub(super) fn of_codes(mut values: Vec<Option<LabelKey>>, codes: Vec<u32>) -> Self {
+    pub(super) fn of_codes(mut values: Vec<Option<TupleValue>>, codes: Vec<u32>) -> Self {
         match codes.first() {
-            None => Self::constant(Some(LabelKey::Nil)),
+            None => Self::constant(Some(TupleValue::NIL)),
             Some(first) if codes.iter().all(|code| code == first) => {
                 Self::constant(values.swap_remove(*first as usize))
             }
@@ -168,7 +168,7 @@ impl Column {
 
     /// The values that its codes stand for.
     #[must_use]
-    pub fn values(&self) -> &[Option<LabelKey>] {
+    pub fn values(&self) -> &[Option<TupleValue>] {
         &self.values
     }
 
@@ -187,12 +187,12 @@ impl Column {
     }
 
     /// The value of a tuple; none if it is unknown.
-    pub(super) fn value(&self, tuple: u32) -> Option<&LabelKey> {
+    pub(super) fn value(&self, tuple: u32) -> Option<&TupleValue> {
         self.values[self.code(tuple) as usize].as_ref()
     }
 
     fn bytes(&self) -> usize {
-        let text_bytes: usize = self.values.iter().flatten().map(LabelKey::bytes).sum();
+        let text_bytes: usize = self.values.iter().flatten().map(TupleValue::bytes).sum();
         size_of::<Self>()
             + size_of_val(self.values.as_slice())
             + size_of_val(self.codes.as_slice())
@@ -220,7 +220,7 @@ impl Column {
     fn concat(parts: &[(&Self, usize)]) -> Self {
         let mut values = Vec::new();
         let mut codes = Vec::new();
-        let mut code_by_value: HashMap<&Option<LabelKey>, u32, RandomState> = HashMap::default();
+        let mut code_by_value: HashMap<&Option<TupleValue>, u32, RandomState> = HashMap::default();
 
         for &(part, len) in parts {
             let mut new_codes = Vec::with_capacity(part.values.len());
@@ -297,9 +297,11 @@ impl Groups {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::LabelKey;
 
     fn column(numbers: impl Iterator<Item = i64>) -> Arc<Column> {
-        let columns: Vec<_> = numbers.map(|number| Column::constant(Some(LabelKey::Int(number)))).collect();
+        let columns: Vec<_> =
+            numbers.map(|number| Column::constant(Some(TupleValue::Plain(LabelKey::Int(number))))).collect();
         let parts: Vec<_> = columns.iter().map(|column| (column, 1)).collect();
         Arc::new(Column::concat(&parts))
     }

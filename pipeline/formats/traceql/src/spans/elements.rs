@@ -118,7 +118,7 @@ impl<'a> Values<'a> {
         Self { vectors: vec![vector], default_value: None }
     }
 
-    pub(super) fn sparse(values: Vec<(u32, Value<'a>)>) -> Self {
+    pub(crate) fn sparse(values: Vec<(u32, Value<'a>)>) -> Self {
         if values.is_empty() { Self::none() } else { Self::one(ColumnVector::Sparse(values)) }
     }
 }

@@ -16,8 +16,8 @@ const FIRST: u64 = (NOW.0 / HOUR - 12) * HOUR;
 const SPANS: u64 = 1800;
 
 /// A span every 12 seconds, so some start on a border. The service `large` has names that are too large for rollups,
-/// `scattered` such a name every three minutes, and `lists` a list as its version. Some spans have a dimension's key in
-/// another scope.
+/// `scattered` such a name every three minutes, `bytes` has bytes as its version, and `lists` various lists. Some spans
+/// have a dimension's key in another scope.
 fn resource_spans(number: u64, service: &str) -> ResourceSpans {
     let pick =
         |salt: u64, count: u64| (((number + 1) * salt).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 33) % count;
@@ -54,7 +54,14 @@ fn resource_spans(number: u64, service: &str) -> ResourceSpans {
     };
 
     let version = match service {
-        "lists" => array_value([1]),
+        "bytes" => Value::BytesValue(vec![1]),
+        "lists" => match pick(41, 5) {
+            0 => array_value([1]),
+            1 => array_value(["1", "2"]),
+            2 => array_value([array_value([3]), Value::StringValue("1".into())]),
+            3 => array_value([0; 0]),
+            _ => Value::StringValue("[1]".into()),
+        },
         "cart" => Value::IntValue(1),
         _ => Value::StringValue("1".into()),
     };
@@ -161,13 +168,31 @@ async fn minutes_that_a_border_cuts_are_read_from_spans() {
 
 #[tokio::test]
 async fn unknown_values_cost_only_the_queries_that_depend_on_them() {
-    for (service, attribute) in [("large", "name"), ("lists", "resource.service.version")] {
+    for (service, attribute) in [("large", "name"), ("bytes", "resource.service.version")] {
         let pair = Pair::new(Some(service)).await;
         assert!(pair.compare(&series(&format!("{{ }} | rate() by ({attribute})"), "1h")).await > 0);
         pair.compare(&series("{ resource.service.version = 1 || name = \"GET /7\" } | rate()", "1m")).await;
         let of_other = format!("{{ resource.service.name =~ \"ca.*\" }} | rate() by ({attribute})");
         assert_eq!(pair.compare(&series(&of_other, "1h")).await, 0);
         assert_eq!(pair.compare(&series("{ } | rate() by (resource.service.name)", "1m")).await, 0);
+    }
+}
+
+#[tokio::test]
+async fn lists_are_filtered_grouped_and_looked_up_as_in_a_scan() {
+    let pair = Pair::new(Some("lists")).await;
+
+    for test in
+        ["= 1", "!= \"1\"", "> 2", "=~ \"[23]\"", "!~ \"2\"", "= \"[1]\"", "!= \"[1]\"", "!= nil", "< name"]
+    {
+        for version in ["resource.service.version", ".service.version"] {
+            let filter = format!("{{ {version} {test} }}");
+            let by_version = format!("{filter} | rate() by (resource.service.name, {version})");
+            assert_eq!(pair.compare(&series(&by_version, "1h")).await, 0, "{by_version}");
+
+            let versions = format!("/api/v2/search/tag/{version}/values?q={}", encoded(&filter));
+            assert_eq!(pair.compare(&versions).await, 0, "{filter}");
+        }
     }
 }
 

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use prost::Message;
 use vivace_proto::internal::LabelValue;
 use vivace_traceql::LabelKey;
-use vivace_traceql::rollup::{Column, Tuples};
+use vivace_traceql::rollup::{Column, TupleValue, Tuples};
 
 #[derive(Message)]
 pub(super) struct StoredTuples {
@@ -27,6 +27,12 @@ struct StoredColumn {
     /// For each tuple: the index of its value. Empty if there is only one value.
     #[prost(uint32, repeated, tag = "3")]
     codes: Vec<u32>,
+    /// The indexes of the values that are lists.
+    #[prost(uint32, repeated, tag = "4")]
+    list_indexes: Vec<u32>,
+    /// For each of these: its `ArrayValue` of OTLP.
+    #[prost(bytes = "vec", repeated, tag = "5")]
+    lists: Vec<Vec<u8>>,
 }
 
 /// The tuples of a page of `rollups/1`.
@@ -87,9 +93,16 @@ impl StoredColumn {
     fn of(column: &Column) -> Self {
         let mut stored = Self { codes: column.codes().to_vec(), ..Self::default() };
         for (index, value) in (0..).zip(column.values()) {
-            stored.values.push(value.as_ref().and_then(LabelKey::message).unwrap_or_default());
-            if value.is_none() {
-                stored.unknown.push(index);
+            let plain = value.as_ref().and_then(TupleValue::plain);
+            stored.values.push(plain.and_then(LabelKey::message).unwrap_or_default());
+
+            match value {
+                None => stored.unknown.push(index),
+                Some(TupleValue::Plain(_)) => {}
+                Some(TupleValue::List(list)) => {
+                    stored.list_indexes.push(index);
+                    stored.lists.push(list.to_vec());
+                }
             }
         }
         stored
@@ -99,6 +112,9 @@ impl StoredColumn {
         let mut values: Vec<_> = self.values.into_iter().map(known).collect();
         for index in self.unknown {
             *values.get_mut(index as usize)? = None;
+        }
+        for (index, list) in self.list_indexes.into_iter().zip(self.lists) {
+            *values.get_mut(index as usize)? = Some(TupleValue::list(&list)?);
         }
         Column::new(values, self.codes)
     }
@@ -129,7 +145,7 @@ impl StoredTuplesV1 {
 }
 
 /// The column of the values that have these indexes.
-fn column_of(indexes: Vec<u32>, all_values: &[Option<LabelKey>]) -> Option<Column> {
+fn column_of(indexes: Vec<u32>, all_values: &[Option<TupleValue>]) -> Option<Column> {
     let mut distinct = indexes.clone();
     distinct.sort_unstable();
     distinct.dedup();
@@ -141,6 +157,6 @@ fn column_of(indexes: Vec<u32>, all_values: &[Option<LabelKey>]) -> Option<Colum
     Column::new(values, codes)
 }
 
-fn known(value: LabelValue) -> Option<LabelKey> {
-    Some(LabelKey::of_message(Some(value)))
+fn known(value: LabelValue) -> Option<TupleValue> {
+    Some(TupleValue::Plain(LabelKey::of_message(Some(value))))
 }

@@ -218,6 +218,10 @@ async fn ids_cost_a_service_only_its_rare_values() {
     assert_eq!(scanned("{ kind = server } | rate() by (name)").await, 0);
     assert_eq!(scanned("{ resource.service.name =~ \".*1\" } | rate() by (name)").await, 0);
     assert_eq!(scanned("{ } | rate() by (span.http.route)").await, 0);
+
+    // One pipeline selects the clients, and only the other needs names.
+    assert_eq!(scanned("({ } | rate()) + ({ kind = server } | rate() by (name))").await, 0);
+    assert_eq!(scanned("({ kind = server } | rate()) + ({ } | rate() by (name))").await, 10_000);
 }
 
 /// An hour of one service. Each of its operations ends with each of the status codes.
