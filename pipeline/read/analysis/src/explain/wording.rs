@@ -4,6 +4,8 @@
 mod findings;
 mod phrases;
 
+use std::collections::HashMap;
+
 use vivace_api::explain::Who;
 use vivace_model::counted;
 use vivace_model::quantity::percent;
@@ -118,7 +120,7 @@ pub(super) fn notes(samples: &[Sample], omitted: usize) -> Vec<String> {
             notes.push(format!("{side}: {}", sample.describe()));
         }
         if sample.unfound_producers > 0 {
-            notes.push(format!("{side}: {}", unknown_waits(sample.unfound_producers)));
+            notes.push(format!("{side}: {}", unknown_waits(sample)));
         }
     }
 
@@ -132,11 +134,16 @@ pub(super) fn notes(samples: &[Sample], omitted: usize) -> Vec<String> {
 }
 
 /// Nothing shows why a producer is missing, so this names all causes alike.
-fn unknown_waits(messages: usize) -> String {
+fn unknown_waits(sample: &Sample) -> String {
+    // Only some links are followed, so the share says more than the count.
+    let unfound = sample.unfound_producers;
+    let followed = unfound + sample.sent.values().map(HashMap::len).sum::<usize>();
+
     format!(
-        "The wait in the queue is unknown for {}, whose producer was not found. It may be over {} minutes older, \
-         hidden, or not stored.",
-        counted(messages, "message"),
+        "The wait in the queue is unknown for {} of the linked messages ({unfound} of {}), whose producer was not \
+         found. It may be over {} minutes older, hidden, or not stored.",
+        percent(unfound as f64 / followed as f64),
+        counted(followed, "followed link"),
         Sample::LINK_LOOKBACK.as_secs() / 60
     )
 }

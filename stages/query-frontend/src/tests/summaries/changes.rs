@@ -191,7 +191,18 @@ async fn an_explanation_says_that_producers_are_too_far_back() {
 
     let answer = caller.get(&format!("/api/explain?q={}", encoded("{ kind = consumer }"))).await;
 
-    let note = "Window: The wait in the queue is unknown for 3 messages, whose producer was not found.";
+    let note = "of the linked messages (3 of 60 followed links), whose producer was not found.";
+    assert!(answer["notes"].to_string().contains(note), "{answer}");
+}
+
+#[tokio::test]
+async fn unknown_waits_are_a_share_of_all_messages_though_few_links_are_followed() {
+    let caller = queued(true, |_| 3 * 3_600_000).await;
+
+    let answer = caller.get(&format!("/api/explain?q={}", encoded("{ kind = consumer }"))).await;
+
+    let note = "unknown for 100 % of the linked messages (100 of 100 followed links)";
+    assert_eq!(answer["window"]["requests"], 600);
     assert!(answer["notes"].to_string().contains(note), "{answer}");
 }
 
