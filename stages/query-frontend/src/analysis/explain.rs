@@ -27,7 +27,7 @@ pub(super) const EXPLAIN: Operation = Operation {
         ),
         Parameter::flag(
             "anyOutcome",
-            "Leaves `status = error` and `duration > …` out of the last filter of `q`.",
+            "Leaves `status = error` and `duration > …` out of the filters of `q` that only select its spans.",
         ),
         START,
         END,

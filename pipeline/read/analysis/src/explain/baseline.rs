@@ -32,7 +32,7 @@ pub(super) async fn apply(
     for baseline in baselines {
         let baseline = match baseline {
             Baseline::Auto if question.compares_groups() || question.baseline_range.is_some() => continue,
-            Baseline::Auto => suited_to(&question.requests.conditions),
+            Baseline::Auto => suited_to(&question.requests.droppable_conditions()),
             named => named.clone(),
         };
         check_conflicts(question, &baseline)?;
@@ -42,9 +42,9 @@ pub(super) async fn apply(
             Baseline::Before => go_back(question, question.range.end.since(question.range.start)),
             Baseline::Yesterday => go_back(question, Duration::from_hours(24)),
             Baseline::LastWeek => go_back(question, Duration::from_hours(7 * 24)),
-            Baseline::Version(version) => divide_by_version(question, version),
+            Baseline::Version(version) => divide_by_version(question, version)?,
             Baseline::Usual => divide_by_duration(scope, question).await?,
-            Baseline::Succeeded => divide_by_status(question),
+            Baseline::Succeeded => divide_by_status(question)?,
         }
         applied = Some(baseline);
     }
@@ -101,13 +101,12 @@ pub(super) fn service_with_versions(requests: &RequestQuery) -> Option<String> {
     })
 }
 
-fn divide_by_version(question: &mut Question, version: &str) {
+fn divide_by_version(question: &mut Question, version: &str) -> Result<(), QueryError> {
     let mut these = with_any_outcome(&question.requests);
     if has_only(&these, &is_environment) {
         these.conditions.insert(0, FieldExpr::is_root());
     }
-    let mut others = these.clone();
-    others.conditions.retain(|condition| !is_only_about(condition, &is_version));
+    let others = of_both_groups(&these, &|condition| is_only_about(condition, &is_version))?;
 
     let attribute = Attribute::resource(VERSION_KEY);
     question.requests = these.and(attribute.op(BinaryOp::NotEqual, version));
@@ -117,11 +116,13 @@ fn divide_by_version(question: &mut Question, version: &str) {
     let window = &question.range;
     let start = window.start.before(window.end.since(window.start));
     question.baseline_range.get_or_insert(start..window.end);
+    Ok(())
 }
 
 async fn divide_by_duration(scope: &Scope, question: &mut Question) -> Result<(), QueryError> {
-    let written = question.requests.conditions.iter().find_map(threshold);
-    let requests = as_requests(with_any_outcome(&question.requests));
+    let written = question.requests.droppable_conditions().iter().find_map(threshold);
+    let requests = with_any_outcome(&question.requests);
+    let requests = as_requests(of_both_groups(&requests, &|condition| threshold(condition).is_some())?);
 
     if question.durations.is_none() {
         let slow_from = match written {
@@ -143,23 +144,38 @@ fn slow_from(latency: &Latency) -> u64 {
     rounded_down(below_p95.max(above_median), THRESHOLD_DIGITS)
 }
 
-fn divide_by_status(question: &mut Question) {
+fn divide_by_status(question: &mut Question) -> Result<(), QueryError> {
     let is_status = |attribute: &Attribute| attribute.target == Target::Intrinsic(Intrinsic::Status);
-    let mut requests = with_any_outcome(&question.requests);
-    requests.conditions.retain(|condition| !is_only_about(condition, &is_status));
+    let requests = with_any_outcome(&question.requests);
+    let requests = of_both_groups(&requests, &|condition| is_only_about(condition, &is_status))?;
 
-    let requests = as_requests(requests);
+    // Otherwise the calls that succeed within a failed request would be the topmost spans of the baseline.
+    let requests = if requests.is_filter() { as_requests(requests) } else { requests.topmost() };
+
     let side = |op| requests.clone().and(Intrinsic::Status.op(op, Status::Error));
     question.requests = side(BinaryOp::Equal);
     question.baseline_requests = Some(side(BinaryOp::NotEqual));
+    Ok(())
+}
+
+/// The requests without the conditions that would leave one of two groups empty.
+fn of_both_groups(
+    requests: &RequestQuery,
+    chooses_group: &dyn Fn(&FieldExpr) -> bool,
+) -> Result<RequestQuery, QueryError> {
+    if let Some(condition) = requests.fixed_conditions().into_iter().find(chooses_group) {
+        return Err(QueryError::Invalid(format!(
+            "this baseline would drop `{condition}`, on which the rest of the query depends: leave that \
+             condition out, or compare with another time"
+        )));
+    }
+    Ok(requests.without(chooses_group))
 }
 
 /// The same requests, whether they have failed or were slow or not. Why they do cannot be told from those alone.
 #[must_use]
 pub fn with_any_outcome(requests: &RequestQuery) -> RequestQuery {
-    let mut requests = requests.clone();
-    requests.conditions.retain(|condition| !is_failure(condition) && threshold(condition).is_none());
-    requests
+    requests.without(&|condition| is_failure(condition) || threshold(condition).is_some())
 }
 
 /// Conditions on a service also match the calls within a request, which would count as requests of the other side.

@@ -6,7 +6,7 @@ use std::mem::replace;
 
 use vivace_query::QueryError;
 use vivace_traceql::ast::{
-    BinaryOp, Body, FieldExpr, Literal, MetricsExpr, Pipeline, Query, SpansetExpr, SpansetOp, Stage,
+    BinaryOp, Body, FieldExpr, Literal, MetricsExpr, Pipeline, Query, Relation, SpansetExpr, SpansetOp, Stage,
 };
 
 /// Selects spans. The topmost of them are requests, so the default stands for the roots of all traces.
@@ -16,6 +16,13 @@ pub struct RequestQuery {
     rest: Option<Pipeline>,
     /// The parts between `&&` of the filter that all returned spans meet.
     pub(super) conditions: Vec<FieldExpr>,
+}
+
+/// A filter whose spans a query returns.
+struct ReturnedFilter<'a> {
+    filter: &'a mut FieldExpr,
+    /// Whether its spans also decide which others are returned, as before `count() > 2` or beside `&&`.
+    decides_others: bool,
 }
 
 impl RequestQuery {
@@ -71,6 +78,50 @@ impl RequestQuery {
     #[must_use]
     pub fn or_roots(self) -> Self {
         if self.is_all() { self.and(FieldExpr::is_root()) } else { self }
+    }
+
+    /// Its spans that are not below another of them, so that a further condition divides the requests themselves.
+    pub(super) fn topmost(&self) -> Self {
+        let spans = self.spans();
+        Self::of_spans(spans.that_are_not(Relation::Descendant, &spans))
+    }
+
+    /// The same query without such conditions on the returned spans, unless they decide about other spans, too.
+    pub(super) fn without(&self, is_such: &dyn Fn(&FieldExpr) -> bool) -> Self {
+        let mut spans = self.spans();
+        for ReturnedFilter { filter, decides_others } in returned_filters(&mut spans, false) {
+            if !decides_others {
+                let mut conditions = conditions_of(filter);
+                conditions.retain(|condition| !is_such(condition));
+                *filter = FieldExpr::all(conditions);
+            }
+        }
+
+        // The sides of a ratio often differ only in such a condition.
+        if let Some(Stage::Spansets(spansets)) = spans.stages.first_mut()
+            && let SpansetExpr::Binary { op: SpansetOp::Or, left, right } = spansets
+            && left == right
+        {
+            *spansets = SpansetExpr::clone(left);
+        }
+        Self::of_spans(spans)
+    }
+
+    /// The conditions that [`Self::without`] can drop.
+    pub(super) fn droppable_conditions(&self) -> Vec<FieldExpr> {
+        self.returned_conditions(false)
+    }
+
+    /// The conditions on returned spans that [`Self::without`] must keep.
+    pub(super) fn fixed_conditions(&self) -> Vec<FieldExpr> {
+        self.returned_conditions(true)
+    }
+
+    fn returned_conditions(&self, decides_others: bool) -> Vec<FieldExpr> {
+        let mut spans = self.spans();
+        let mut filters = returned_filters(&mut spans, false);
+        filters.retain(|returned| returned.decides_others == decides_others);
+        filters.iter().flat_map(|returned| conditions_of(returned.filter)).collect()
     }
 
     /// Whether it has no condition of any kind.
@@ -142,6 +193,39 @@ fn rightmost_filter(spansets: &mut SpansetExpr) -> Option<&mut FieldExpr> {
     }
 }
 
+/// `decides_others` says whether the spans of the whole pipeline do.
+fn returned_filters(spans: &mut Pipeline, mut decides_others: bool) -> Vec<ReturnedFilter<'_>> {
+    let mut filters = Vec::new();
+    for stage in spans.stages.iter_mut().rev() {
+        match stage {
+            Stage::Spansets(spansets) => {
+                let relates_spans = !matches!(spansets, SpansetExpr::Filter(_));
+                filters.extend(returned_operands(spansets, decides_others));
+                decides_others |= relates_spans;
+            }
+            Stage::ScalarFilter { .. } => decides_others = true,
+            Stage::Select(_) | Stage::By(_) | Stage::Coalesce => {}
+        }
+    }
+    filters
+}
+
+fn returned_operands(spansets: &mut SpansetExpr, decides_others: bool) -> Vec<ReturnedFilter<'_>> {
+    match spansets {
+        SpansetExpr::Filter(filter) => vec![ReturnedFilter { filter, decides_others }],
+        SpansetExpr::Pipeline(spans) => returned_filters(spans, decides_others),
+        SpansetExpr::Binary { op: SpansetOp::Structural { union: false, .. }, right, .. } => {
+            returned_operands(right, decides_others)
+        }
+        SpansetExpr::Binary { op, left, right } => {
+            let decides_others = decides_others || *op != SpansetOp::Or;
+            let mut filters = returned_operands(left, decides_others);
+            filters.extend(returned_operands(right, decides_others));
+            filters
+        }
+    }
+}
+
 /// The parts between `&&`.
 fn conditions_of(filter: &FieldExpr) -> Vec<FieldExpr> {
     match filter {
@@ -158,6 +242,40 @@ mod tests {
     use vivace_traceql::ast::{Attribute, Field};
 
     use super::*;
+
+    #[test]
+    fn a_condition_is_dropped_where_it_only_selects_returned_spans() {
+        let is_dropped = |condition: &FieldExpr| *condition == Attribute::span("x").equals(1);
+
+        // The query with `X` for the condition; what is left of it, and how often the condition is fixed.
+        let cases = [
+            ("{ .a && X } || { X && .b }", "{ .a } || { .b }", 0),
+            ("{ X } >> ({ .a && X } || ({ X } | { .b }))", "{ X } >> ({ .a } || ({ } | { .b }))", 0),
+            ("({ .a && X } | rate()) / ({ .a } | rate())", "{ .a }", 0),
+            ("{ X } | count() > 1 | { X }", "{ X } | count() > 1", 1),
+            ("{ X } && { .a && X }", "{ X } && { .a && X }", 2),
+            ("{ X } | { .a } > { .b }", "{ X } | { .a } > { .b }", 1),
+        ];
+
+        for (text, expected, fixed) in cases {
+            let parse = |text: &str| RequestQuery::parse(&text.replace('X', "span.x = 1")).unwrap();
+            let query = parse(text).without(&is_dropped);
+
+            assert_eq!(query, parse(expected), "{text}");
+            assert_eq!(query.fixed_conditions().into_iter().filter(is_dropped).count(), fixed, "{text}");
+        }
+    }
+
+    #[test]
+    fn the_text_of_the_topmost_spans_means_them() {
+        for text in ["{ .a } >> { .b }", "{ .a } || { .b }", "{ .a } | count() > 1 | { .b }"] {
+            let topmost = RequestQuery::parse(text).unwrap().topmost();
+            let expected = RequestQuery::parse(&format!("({text}) !>> ({text})")).unwrap();
+
+            assert_eq!(topmost, expected, "{text}");
+            assert_eq!(RequestQuery::parse(&topmost.text()).unwrap(), expected, "{text}");
+        }
+    }
 
     #[test]
     fn other_conditions_keep_the_rest_of_a_query() {

@@ -25,14 +25,14 @@ use crate::mcp::tool::Tool;
 use crate::request::params;
 
 const SERVICE: Parameter = Parameter::text("service", "Only requests to this service");
-const QUERY: Parameter = Parameter::query("query", "Compare the requests of these words or this span filter");
+const QUERY: Parameter = Parameter::query("query", "Compare the requests of these words or this TraceQL");
 const BASELINE: Parameter = Parameter::text(
     "baseline",
     "What to compare with: before, yesterday, lastWeek, version:NAME, usual (against slow), succeeded (against \
      failed); none shows where requests spend their time. Default: what suits query",
 );
 const BASELINE_QUERY: Parameter =
-    Parameter::query("baseline_query", "Compare with the requests of these words or this filter");
+    Parameter::query("baseline_query", "Compare with the requests of these words or TraceQL");
 const START: Parameter = Parameter::text(
     "start",
     "now-15m, 2d or 2026-01-31T12:00:00Z. Default: an hour before end, or 15m to compare",

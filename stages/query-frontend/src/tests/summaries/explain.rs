@@ -120,6 +120,55 @@ async fn names_of_baselines_choose_both_sides() {
 }
 
 #[tokio::test]
+async fn groups_divide_the_requests_of_any_query() {
+    let caller = Caller::of_block((0..120).map(versioned_request).collect()).await;
+    let route = |query: &str, parameters: &str| {
+        let query = query
+            .replace("OLD", r#"resource.service.version = "1""#)
+            .replace("NEW", r#"resource.service.version = "2""#);
+        format!("/api/explain?q={}&{parameters}", encoded(&query))
+    };
+
+    // The query and the parameters; the name in the answer, and the requests of the window and of the baseline.
+    let cases = [
+        // The call within each failed request succeeds.
+        ("{ OLD } || { NEW }", "baseline=succeeded", "succeeded", 12, 108),
+        ("{ NEW } | count() > 1", "baseline=succeeded", "succeeded", 12, 48),
+        ("{ NEW } && { kind = client }", "baseline=succeeded", "succeeded", 12, 48),
+        ("{ OLD } !>> { NEW }", "baseline=succeeded", "succeeded", 12, 48),
+        ("({ status = error } | rate()) / ({ } | rate())", "baseline=succeeded", "succeeded", 12, 108),
+        // Both sides of `||` lose their conditions on the outcome.
+        ("{ OLD && status = error } || { NEW && status = error }", "baseline=auto", "succeeded", 12, 108),
+        ("{ OLD && duration > 100ms } || { NEW && duration > 100ms }", "baseline=auto", "usual", 12, 108),
+        ("{ OLD && status = error } || { NEW && status = error }", "anyOutcome=true", "none", 120, 0),
+        ("{ status = error } | count() > 0", "baseline=auto", "before", 12, 0),
+    ];
+    for (query, parameters, name, window, baseline) in cases {
+        let answer = caller.get(&route(query, parameters)).await;
+        let requests = |side: &str| answer[side]["requests"].as_u64().unwrap_or(0);
+
+        let found = (answer["baselineName"].as_str().unwrap(), requests("window"), requests("baseline"));
+        assert_eq!(found, (name, window, baseline), "{query} {parameters}");
+        if name == "succeeded" {
+            assert_eq!(
+                caller.count(answer["baseline"]["query"].as_str().unwrap()).await,
+                baseline,
+                "{answer}"
+            );
+        }
+    }
+
+    for (query, parameters) in [
+        ("{ status = error } | count() > 0", "baseline=succeeded"),
+        ("{ duration > 100ms } && { kind = client }", "baseline=usual"),
+        ("{ NEW } | count() > 1", "baseline=version:1"),
+    ] {
+        let (status, body) = caller.send(&route(query, parameters)).await;
+        assert!(status == 400 && body.contains("this baseline would drop"), "{query}: {body}");
+    }
+}
+
+#[tokio::test]
 async fn the_parameters_of_charts_narrow_any_query() {
     const OLD: &str = r#"{ resource.service.version = "1" && kind = server }"#;
     const NEW: &str = r#"{ resource.service.version = "2" && kind = server }"#;
