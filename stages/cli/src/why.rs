@@ -1,6 +1,7 @@
 //! `vivace why`: finds what changed and explains it, or explains one comparison.
 //! Does not own: changes, findings and their order, which are the server's.
 
+mod earlier_release;
 mod explanation;
 mod question;
 
@@ -46,7 +47,7 @@ pub(super) async fn run(
     let mut question = options.comparison(api, now).await?;
     let answer = match explain(api, &question).await {
         Err(error) if REFUSALS_OF_0_4.iter().any(|refusal| error.to_string().starts_with(refusal)) => {
-            question = options.for_earlier_release(question)?;
+            question = earlier_release::translate(question)?;
             explain(api, &question).await?
         }
         answer => answer?,

@@ -37,6 +37,8 @@ const BYTES_MAX: usize = 4 << 10;
 pub struct Words {
     /// The conditions that one span has to meet.
     pub conditions: Vec<FieldExpr>,
+    /// Whether some word names nothing, so that it is searched as text.
+    pub has_unknown_words: bool,
     /// Whether the slowest come first.
     pub slowest: bool,
     /// The length of the time range, if they name it.

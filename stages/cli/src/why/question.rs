@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, ensure};
 use clap::Args;
 use vivace_api::changes::Overview;
 use vivace_api::explain::{Baseline, Explanation};
 use vivace_input::{KnownNames, SimpleSearch, Words};
 use vivace_model::{UnixNanos, go_duration};
-use vivace_traceql::ast::{BinaryOp, Field, FieldExpr, Intrinsic, Pipeline, Status};
+use vivace_traceql::ast::{Body, FieldExpr, MetricsExpr, Pipeline, Query};
 
 use crate::api::{Api, Parameters};
 use crate::changes::{self, Subject};
@@ -22,7 +22,7 @@ const WINDOW: Duration = Duration::from_mins(15);
 /// Arguments of `vivace why`.
 #[derive(Args, Clone, Debug)]
 pub struct WhyOptions {
-    /// A service, several words such as `checkout errors`, or a span filter such as `{ name = "GET /orders" }`.
+    /// A service, words such as `checkout errors`, or TraceQL such as `{ name = "GET /orders" }`.
     #[arg(value_name = "SERVICE|FILTER")]
     requests: Vec<String>,
     /// Whether the only argument has turned out to be words, not a service.
@@ -68,11 +68,10 @@ pub struct WhyOptions {
 }
 
 impl WhyOptions {
-    /// Takes one argument such as `"checkout errors"` or `slow` for words, unless a service has that name.
+    /// Takes one argument such as `"checkout errors"`, `5xx` or `slow` for words, unless a service has that name.
     pub(super) async fn disambiguated(&self, api: &Api, now: UnixNanos) -> Result<Self> {
         let [text] = &self.requests[..] else { return Ok(self.clone()) };
-        let asks_for_slowest = Words::read(text, &KnownNames::default()).is_ok_and(|words| words.slowest);
-        if is_filter(text) || !(asks_for_slowest || text.contains(' ')) {
+        if is_filter(text) || !may_be_words(text) {
             return Ok(self.clone());
         }
 
@@ -132,10 +131,7 @@ impl WhyOptions {
         let options = SimpleSearch { service, operation: self.operation.clone(), ..SimpleSearch::default() };
         let mut common = options.conditions();
         common.extend(filter::environment(api, environment, &range).await?);
-        let query = |meaning: &Meaning| -> Result<String> {
-            let own = Some(meaning.condition()?).filter(|own| *own != FieldExpr::all([]));
-            Ok(Pipeline::filter(common.iter().cloned().chain(own)).to_string())
-        };
+        let query = |meaning: &Meaning| narrowed(&meaning.query, &common);
 
         let mut question = parameters(Some(&range));
         question.push(("q", query(&meaning)?));
@@ -157,35 +153,38 @@ impl WhyOptions {
         question.extend((!names.is_empty()).then(|| ("baseline", names.join(","))));
         Ok(question)
     }
+}
 
-    /// The comparison for Vivace 0.4, which knows only the names of times.
-    pub(super) fn for_earlier_release(&self, mut question: Parameters) -> Result<Parameters> {
-        let mut divides_by_status = self.errors;
-        question.retain(|(name, _)| *name != "baseline");
-        match &self.baseline {
-            None if self.has_baseline() => {}
-            None | Some(Baseline::Auto) => question.push(("baseline", Baseline::Before.to_string())),
-            Some(Baseline::Succeeded) => divides_by_status = true,
-            Some(group) if group.is_group() => {
-                bail!("--baseline {group} needs a server of version 0.5 or later")
-            }
-            Some(time) => question.push(("baseline", time.to_string())),
-        }
-
-        let query = question.iter_mut().find(|(name, _)| *name == "q");
-        let Some((_, query)) = query.filter(|_| divides_by_status) else { return Ok(question) };
-        let mut requests = Pipeline::filter([filter::single(query)?]);
-        if let (service, None) = self.requests()?
-            && self.operation.is_none()
-        {
-            requests = requests.and(if service.is_some() { filter::is_request() } else { filter::is_root() });
-        }
-
-        let side = |op| requests.clone().and(Intrinsic::Status.op(op, Status::Error)).to_string();
-        *query = side(BinaryOp::Equal);
-        question.push(("baselineQuery", side(BinaryOp::NotEqual)));
-        Ok(question)
+/// Any TraceQL for those of its spans that also meet the conditions. Its hints mean nothing to an explanation.
+fn narrowed(query: &str, conditions: &[FieldExpr]) -> Result<String> {
+    let mut body = vivace_traceql::parse(query)?.body;
+    match &mut body {
+        Body::Spans(spans) => narrow_spans(spans, conditions),
+        Body::Metrics(series) => narrow_series(series, conditions),
     }
+    Ok(Query { body, hints: Vec::new() }.to_string())
+}
+
+fn narrow_series(series: &mut MetricsExpr, conditions: &[FieldExpr]) {
+    match series {
+        MetricsExpr::Pipeline { spans, .. } => narrow_spans(spans, conditions),
+        MetricsExpr::Stage { input, .. } => narrow_series(input, conditions),
+        MetricsExpr::Number(_) => {}
+        MetricsExpr::Binary { left, right, .. } => {
+            narrow_series(left, conditions);
+            narrow_series(right, conditions);
+        }
+    }
+}
+
+fn narrow_spans(spans: &mut Pipeline, conditions: &[FieldExpr]) {
+    *spans = conditions.iter().cloned().fold(spans.clone(), Pipeline::and);
+}
+
+/// Whether an argument has several words, or one that means something without the names in the data.
+fn may_be_words(argument: &str) -> bool {
+    let is_known = |words: Words| words.slowest || !(words.conditions.is_empty() || words.has_unknown_words);
+    argument.contains(' ') || Words::read(argument, &KnownNames::default()).is_ok_and(is_known)
 }
 
 fn is_filter(argument: &str) -> bool {
@@ -201,33 +200,31 @@ pub(super) fn for_page(mut question: Parameters, Explanation { window, .. }: &Ex
 
 #[cfg(test)]
 mod tests {
-    use clap::Parser;
+    use vivace_traceql::ast::{Field, Intrinsic};
+    use vivace_traceql::parse;
 
     use super::*;
 
-    #[derive(Parser)]
-    struct Command {
-        #[command(flatten)]
-        why: WhyOptions,
-    }
-
-    fn for_earlier_release(arguments: &str) -> Result<String> {
-        let options = Command::try_parse_from(arguments.split(' '))?.why;
-        let question =
-            options.for_earlier_release(vec![("q", "{ true }".into()), ("baseline", "new".into())])?;
-        Ok(question.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(", "))
+    #[test]
+    fn one_word_is_a_service_unless_it_is_a_condition() {
+        for argument in ["errors", "5xx", "slow", ">1s", "checkout errors"] {
+            assert!(may_be_words(argument), "{argument}");
+        }
+        for argument in ["checkout", "order-service", "requests"] {
+            assert!(!may_be_words(argument), "{argument}");
+        }
     }
 
     #[test]
-    fn an_earlier_release_gets_the_parameters_that_it_knows() {
-        assert_eq!(for_earlier_release("why --operation a").unwrap(), "q={ true }, baseline=before");
-        assert_eq!(
-            for_earlier_release("why --errors --baseline last-week").unwrap(),
-            "q={ nestedSetParent < 0 && status = error }, baseline=lastWeek, \
-             baselineQuery={ nestedSetParent < 0 && status != error }"
-        );
-
-        let refusal = for_earlier_release("why --baseline usual").unwrap_err();
-        assert_eq!(refusal.to_string(), "--baseline usual needs a server of version 0.5 or later");
+    fn options_narrow_the_spans_that_any_query_returns() {
+        for (query, expected) in [
+            ("{ }", "{ X }"),
+            ("{ .a || .b }", "{ (.a || .b) && X }"),
+            ("{ .a } >> { .b }", "{ .a } >> { .b } | { X }"),
+            ("({ .a } | rate()) / ({ } | rate())", "({ .a && X } | rate()) / ({ X } | rate())"),
+        ] {
+            let narrowed = narrowed(query, &[Intrinsic::Name.equals("x")]).unwrap();
+            assert_eq!(parse(&narrowed).unwrap(), parse(&expected.replace('X', "name = `x`")).unwrap());
+        }
     }
 }

@@ -98,11 +98,19 @@ async fn by_agent(server: &str, text: &str) -> Spans {
 }
 
 fn baseline_of_why(server: &str, arguments: &[&str]) -> Value {
+    why(server, arguments)["baselineName"].take()
+}
+
+fn requests_of_why(server: &str, arguments: &[&str]) -> Value {
+    why(server, arguments)["window"]["requests"].take()
+}
+
+fn why(server: &str, arguments: &[&str]) -> Value {
     let mut command = vivace(Path::new("unused"));
     let output = command.args(["why", "--json", "--endpoint", server]).args(arguments).output().unwrap();
 
     assert!(output.status.success(), "{output:?}");
-    serde_json::from_slice::<Value>(&output.stdout).unwrap()["baselineName"].take()
+    serde_json::from_slice(&output.stdout).unwrap()
 }
 
 #[tokio::test]
@@ -136,4 +144,9 @@ async fn words_and_ids_mean_the_same_everywhere() {
     assert_eq!(baseline_of_why(&server, &["--service", "checkout", "slow"]), "usual");
     assert_eq!(baseline_of_why(&server, &["checkout", "slow", "--baseline", "before"]), "before");
     assert_eq!(baseline_of_why(&server, &["checkout errors"]), "succeeded");
+    assert_eq!(baseline_of_why(&server, &["errors"]), "succeeded");
+
+    assert_eq!(requests_of_why(&server, &["5xx"]), 1);
+    assert_eq!(requests_of_why(&server, &["{ duration > 1s } >> { }", "--service", "payment"]), 1);
+    assert_eq!(requests_of_why(&server, &["{ duration > 1s } >> { }", "--service", "checkout"]), 0);
 }

@@ -84,6 +84,12 @@ impl<'a> Reading<'a> {
             }
         }
 
-        Words { conditions, slowest: self.slowest, last: self.last, missing: self.names.into_missing() }
+        Words {
+            conditions,
+            has_unknown_words: !self.unknown_words.is_empty(),
+            slowest: self.slowest,
+            last: self.last,
+            missing: self.names.into_missing(),
+        }
     }
 }
