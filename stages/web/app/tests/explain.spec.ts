@@ -133,6 +133,30 @@ test("a drag asks about the spans of the whole query", async ({ page }) => {
   await expect(page.locator(".sides a").first()).toHaveText("0");
 });
 
+test("after a drag over a chart of errors, the search box has the query that is answered", async ({ page }) => {
+  const chart = encodeURIComponent('{ resource.service.name = "orders" && status = error } | rate()');
+  await page.goto(
+    `${server.url}/explain?from=${DEPLOY}&to=${DEPLOY + HALF}&q=${chart}&anyOutcome=true&baseline=before`,
+  );
+
+  await expect(page.locator(".sides a")).toHaveText(["200", "200"]);
+  await expect.poll(() => new URL(page.url()).searchParams.get("q")).toBe('{ resource.service.name = "orders" }');
+
+  await follow(page, "None");
+  await expect(page.locator(".sides a")).toHaveText(["200"]);
+});
+
+test("an answer of the previous release is not taken for that of a box around traces", async ({ page }) => {
+  await page.route("**/api/explain?*", async (route) => {
+    const answer: Explanation = await (await route.fetch()).json();
+    await route.fulfill({ json: { ...answer, baselineName: undefined } });
+  });
+  await page.goto(`${server.url}/explain?${WHOLE}&minTraceDuration=100ms`);
+
+  await expect(page.getByRole("alert")).toContainText("needs a server of version 0.5");
+  await expect(page.locator(".sides a")).toHaveCount(0);
+});
+
 test("the environment holds in all views, and can be changed after any link", async ({ page }) => {
   await page.goto(`${server.url}/explain?${AFTER}&environment=production`);
   await page.locator(".sides a").last().click();

@@ -1,7 +1,7 @@
 // The view "why?": the answer in a sentence, its findings, and their evidence. Owns: its requests and its states.
 
-import { For, type JSX, Show } from "solid-js";
-import { href, hrefWith, param, type Range, range } from "../address";
+import { createEffect, For, type JSX, on, Show } from "solid-js";
+import { amend, href, hrefWith, param, type Range, range } from "../address";
 import { changes } from "../api/changes";
 import { explain } from "../api/explain";
 import type { Explanation, Side } from "../api/types";
@@ -10,7 +10,7 @@ import { Durations } from "../charts/Heatmap";
 import { withoutEnvironment } from "../environment";
 import { about, aboutCount, describeSample } from "../estimate";
 import { millis, percent, period } from "../format";
-import { createLoad } from "../load";
+import { createLoad, type Load } from "../load";
 import { nanosOf } from "../query/slow";
 import { sentence } from "../sentence";
 import { Choices, Copy, useTitle } from "../ui/parts";
@@ -62,7 +62,43 @@ const labelsOf = ({ against, baselineName }: Answered): Sides<string> =>
   LABELS[against ?? baselineName] ?? { baseline: "Baseline", window: "These" };
 
 async function answer(asked: Asked, signal: AbortSignal): Promise<Answered> {
-  return { ...asked, ...(await explain(asked.range, asked.question, signal)) };
+  const explanation = await explain(asked.range, asked.question, signal);
+
+  // The previous release, which names no baseline, ignores this box and would explain all requests.
+  const { minTraceDuration, maxTraceDuration } = asked.question;
+  if (!explanation.baselineName && (minTraceDuration || maxTraceDuration))
+    throw new Error("a box around traces needs a server of version 0.5 or later");
+
+  return { ...asked, ...explanation };
+}
+
+/** The answer to the URL. After a drag, the URL and the search box get the query that the server has answered. */
+function createAnswer(): Load<Answered> {
+  // The new URL asks the same in other words, so it needs no second request.
+  let restated: Answered | undefined;
+
+  const load = createLoad(
+    (): Asked | undefined =>
+      unresolved()
+        ? undefined
+        : { question: questionOf(linked(), range(), against()), range: range(), against: against() },
+    async (asked, signal) => {
+      const known = restated;
+      restated = undefined;
+      return known ?? answer(asked, signal);
+    },
+  );
+
+  createEffect(
+    on(load.value, (answered) => {
+      // The previous release answers the query as it is.
+      if (!param("anyOutcome") || !answered?.baselineName) return;
+
+      restated = answered;
+      amend({ q: withoutEnvironment(answered.query), anyOutcome: undefined });
+    }),
+  );
+  return load;
 }
 
 /** `used` and `service` are those of the last answer. */
@@ -184,13 +220,7 @@ function Answer(props: { answer: Answered }): JSX.Element {
 }
 
 export default function Explain(): JSX.Element {
-  const load = createLoad(
-    () =>
-      unresolved()
-        ? undefined
-        : { question: questionOf(linked(), range(), against()), range: range(), against: against() },
-    answer,
-  );
+  const load = createAnswer();
   const headline = (): string => sentence(load.value()?.summary ?? "", load.value()?.summaryParts);
   useTitle(() => headline() || "Explain");
   return (
