@@ -52,7 +52,7 @@ pub(crate) fn check(seeds: Range<u64>) {
     eprintln!("{:?}", findings.reads);
     assert!(findings.differences.is_empty(), "{}", findings.differences.join("\n"));
     for (kind, reads) in findings.reads {
-        // A job for one second of the slowest traces reads whole row groups, of which these buckets have only a few.
+        // A job for one of the slowest traces reads whole row groups, of which these buckets have only a few.
         let saves_reads = reads.blocks_with < reads.blocks_without || kind == QueryKind::Slowest;
         let is_used = reads.digests > 0 && saves_reads;
         assert!(is_used, "{kind:?} did not use digests: {reads:?}");

@@ -44,7 +44,7 @@ use vivace_traceql::{Collector, GroupLimit, PlanKind, ScanPlan, TraceOrder};
 
 pub(crate) use self::digests::RecentSpans;
 use self::evaluation::{Evaluation, UnitTask};
-pub(crate) use self::full_traces::{RareTraces, Subset, TraceChoice};
+pub(crate) use self::full_traces::{NamedTrace, RareTraces, Subset, TraceChoice};
 use self::samples::rate;
 use self::scan_units::sort_newest_first;
 pub(crate) use self::scan_units::{
@@ -98,12 +98,13 @@ impl Search<'_> {
     /// The time whose recent traces a search for full traces reads; none: any time.
     pub(crate) fn recent_time(&self) -> Option<TimeRange> {
         let near = self.near.clone()?;
+        if let TraceChoice::Named(named) = &self.traces {
+            return Some(named.time_within(&near));
+        }
 
         // Recent data cannot be asked for single traces later. A scan that stands in for a stale hour has to see the
-        // spans that made it stale, however far away they start. A single second belongs to a valid hour.
-        let is_for_gap =
-            matches!(&self.traces, TraceChoice::During(time) if time.end.since(time.start).as_secs() > 1);
-        let reaches_far = is_for_gap || self.plan.limits_joins();
+        // spans that made it stale, however far away they start.
+        let reaches_far = matches!(self.traces, TraceChoice::During(_)) || self.plan.limits_joins();
         Some(if reaches_far { near.start.before(PARENT_REACH)..near.end.after(PARENT_REACH) } else { near })
     }
 
@@ -198,8 +199,10 @@ impl Search<'_> {
         if let Some(out_of_range) = &self.out_of_range {
             out_of_range.count(metrics);
         }
-        if let TraceChoice::Rare(rare) = &self.traces {
-            rare.count(metrics);
+        match &self.traces {
+            TraceChoice::Rare(rare) => rare.count(metrics),
+            TraceChoice::Named(named) => named.count(metrics),
+            _ => {}
         }
     }
 

@@ -2,8 +2,8 @@
 
 use vivace_model::scan::TimeRange;
 use vivace_proto::internal::{
-    Calls, DigestLookup, DigestSection, OutOfRangeBlocks, RareTraces, RecentSource, RowGroupPicks, ScanBlock,
-    Search, StartWindow, StoredSamples, TraceSubset,
+    Calls, DigestLookup, DigestSection, NamedTrace, OutOfRangeBlocks, RareTraces, RecentSource,
+    RowGroupPicks, ScanBlock, Search, StartWindow, StoredSamples, TraceSubset,
 };
 
 /// A part of a search, which one querier runs.
@@ -76,6 +76,10 @@ pub enum TraceSeeds {
     /// Those that have a span of this time, and of them only the traces that ran then. The time may lie outside the
     /// range of the search. Jobs of several times may return the same trace.
     During(TimeRange),
+    /// Those that have a span which ran all through this time, and of them only the traces with such a span.
+    Ongoing(TimeRange),
+    /// Those of one trace, by an index. The job has no blocks of its own.
+    Named(Box<NamedTrace>),
 }
 
 /// Some full traces of a partition. It reads no recent data, so its result never changes.

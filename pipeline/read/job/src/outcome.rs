@@ -20,7 +20,7 @@ pub enum FollowUp {
     Gaps(Vec<TimeRange>),
     /// Indexes leave these row groups. The blocks of digests that are not named have to be scanned whole.
     RowGroups(Vec<RemainingRowGroups>),
-    /// The slowest traces ran during these times.
+    /// The slowest traces are among these, or ran during these times.
     DurationBounds(DurationBounds),
     /// Other jobs have to search these traces.
     Split(Vec<Subjob>),

@@ -7,7 +7,7 @@
 //! | --- | --- | --- |
 //! | a window, a time of seeds, rare traces, or leave to split | does more work than it has to | nothing is done |
 //! | a digest | finds nothing, and names no follow-up | the outcome is [`FollowUp::Declined`] |
-//! | several tenants, a subset, or new TraceQL | would give a wrong answer | it gets a search that it refuses |
+//! | several tenants, given traces, or new TraceQL | would give a wrong answer | it gets a search that it refuses |
 
 use vivace_model::UnixNanos;
 use vivace_model::scan::TimeRange;
@@ -40,26 +40,7 @@ impl Job {
 
         match task {
             Task::Spans(sources) => scan_message(search, sources),
-            Task::FullTraces(scan) => {
-                let (read_start, read_end) = bounds(scan.near);
-                let mut message = SearchJob {
-                    read_start,
-                    read_end,
-                    out_of_range: scan.out_of_range,
-                    may_split: scan.may_split,
-                    ..scan_message(search, scan.sources)
-                };
-
-                match scan.seeds {
-                    TraceSeeds::All => {}
-                    TraceSeeds::Window(window) => message.window = Some(window),
-                    TraceSeeds::Rare(rare) => message.rare = Some(rare),
-                    TraceSeeds::During(time) => {
-                        message.seed_time = Some(Gap { start: time.start.0, end: time.end.0 })
-                    }
-                }
-                message
-            }
+            Task::FullTraces(scan) => full_traces_message(search, scan),
             Task::Subjob(Subjob { blocks, mut subset, may_split }) => {
                 let refused = without_kind(&search);
                 subset.search = Some(search);
@@ -86,12 +67,13 @@ impl Job {
     /// If it has no search, or one of a kind that this version does not know.
     pub fn of_message(mut message: SearchJob) -> Result<Self, InvalidJob> {
         let of_subset = message.subset.as_mut().and_then(|subset| subset.search.take());
+        let of_named = message.named.as_mut().and_then(|named| named.search.take());
         let (search, joint_tenants) = match message.joint.take() {
             Some(joint) => (joint.search, joint.tenants),
             None => (of_subset.or(message.search.take()), Vec::new()),
         };
 
-        let mut search = search.ok_or(InvalidJob::NoSearch)?;
+        let mut search = of_named.or(search).ok_or(InvalidJob::NoSearch)?;
         unmark_extended(&mut search);
         let kind = search.kind.as_ref().ok_or(InvalidJob::UnknownKind)?;
 
@@ -118,6 +100,38 @@ fn scan_message(search: Search, sources: Sources) -> SearchJob {
     let refused = without_kind(&search);
     let joint = JointSearch { search: Some(search), tenants: joint_tenants };
     SearchJob { blocks, recent, joint: Some(joint), ..message(refused) }
+}
+
+fn full_traces_message(search: Search, scan: FullTraceScan) -> SearchJob {
+    let FullTraceScan { sources, near, out_of_range, seeds, may_split } = scan;
+
+    let message = match seeds {
+        TraceSeeds::All => scan_message(search, sources),
+        TraceSeeds::Window(window) => SearchJob { window: Some(window), ..scan_message(search, sources) },
+        TraceSeeds::Rare(rare) => SearchJob { rare: Some(rare), ..scan_message(search, sources) },
+        TraceSeeds::During(time) => {
+            SearchJob { seed_time: Some(gap_of(&time)), ..scan_message(search, sources) }
+        }
+        TraceSeeds::Ongoing(time) => {
+            SearchJob { ongoing_time: Some(gap_of(&time)), ..scan_message(search, sources) }
+        }
+        TraceSeeds::Named(mut named) => {
+            let refused = without_kind(&search);
+            named.search = Some(search);
+            SearchJob { named: Some(*named), ..scan_message(refused, sources) }
+        }
+    };
+
+    let (read_start, read_end) = bounds(near);
+    SearchJob { read_start, read_end, out_of_range, may_split, ..message }
+}
+
+const fn gap_of(time: &TimeRange) -> Gap {
+    Gap { start: time.start.0, end: time.end.0 }
+}
+
+const fn time_of(gap: &Gap) -> TimeRange {
+    UnixNanos(gap.start)..UnixNanos(gap.end)
 }
 
 /// Both are 0 for any time.
@@ -155,11 +169,18 @@ fn task_of(message: SearchJob, kind: &Kind, joint_tenants: Vec<String>) -> Task 
         return Task::Fetch(TraceFetch { sources, near, out_of_range });
     }
 
-    let seeds = match (message.rare, message.window, message.seed_time) {
-        (Some(rare), ..) => TraceSeeds::Rare(rare),
-        (None, Some(window), _) => TraceSeeds::Window(window),
-        (None, None, Some(time)) => TraceSeeds::During(UnixNanos(time.start)..UnixNanos(time.end)),
-        (None, None, None) => TraceSeeds::All,
+    let seeds = if let Some(named) = message.named {
+        TraceSeeds::Named(Box::new(named))
+    } else if let Some(rare) = message.rare {
+        TraceSeeds::Rare(rare)
+    } else if let Some(window) = message.window {
+        TraceSeeds::Window(window)
+    } else if let Some(time) = message.seed_time {
+        TraceSeeds::During(time_of(&time))
+    } else if let Some(time) = message.ongoing_time {
+        TraceSeeds::Ongoing(time_of(&time))
+    } else {
+        TraceSeeds::All
     };
     if near.is_none() && out_of_range.is_none() && seeds == TraceSeeds::All && !may_split {
         return Task::Spans(sources);
@@ -176,7 +197,7 @@ impl Outcome {
 
         match follow_up {
             Some(FollowUp::Gaps(gaps)) => {
-                let times = gaps.iter().map(|gap| Gap { start: gap.start.0, end: gap.end.0 }).collect();
+                let times = gaps.iter().map(gap_of).collect();
                 parts.push(Found::Gaps(Gaps { times }));
             }
             Some(FollowUp::RowGroups(digests)) => {
@@ -209,8 +230,7 @@ impl Outcome {
     fn add_part(&mut self, part: Found) {
         match part {
             Found::Gaps(Gaps { times }) => {
-                let gaps = times.iter().map(|gap| UnixNanos(gap.start)..UnixNanos(gap.end));
-                self.follow_up = Some(FollowUp::Gaps(gaps.collect()));
+                self.follow_up = Some(FollowUp::Gaps(times.iter().map(time_of).collect()));
             }
             Found::LookedUp(LookedUp { digests, tags }) => {
                 self.results.extend(tags.map(Found::Tags));

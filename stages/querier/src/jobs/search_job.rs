@@ -20,7 +20,7 @@ use crate::job_memory::JobMemory;
 use crate::read_budget::ReadBudget;
 use crate::recent::RecentSources;
 use crate::recent_rows::{self, RowsRequest};
-use crate::search::{OutOfRangeBlocks, RareTraces, Search, Subset, TraceChoice};
+use crate::search::{NamedTrace, OutOfRangeBlocks, RareTraces, Search, Subset, TraceChoice};
 use crate::throttle::Throttle;
 use crate::{Config, JobError};
 
@@ -125,7 +125,7 @@ impl SearchJobRunner {
             Task::FullTraces(FullTraceScan { mut sources, near, out_of_range, seeds, may_split }) => {
                 search.near = near;
                 search.out_of_range = self.out_of_range_blocks(out_of_range, &config);
-                search.traces = self.trace_choice(seeds, &mut sources.blocks, &config);
+                search.traces = self.trace_choice(seeds, &mut sources.blocks, &config)?;
                 search.may_split = may_split && !matches!(search.traces, TraceChoice::Rare(_));
                 Box::pin(self.scan(search, recent, request, sources)).await
             }
@@ -200,17 +200,26 @@ impl SearchJobRunner {
     }
 
     /// For rare traces, it replaces the `blocks` of the job by the row groups that may meet the condition.
-    fn trace_choice(&self, seeds: TraceSeeds, blocks: &mut Vec<ScanBlock>, config: &Config) -> TraceChoice {
-        match seeds {
+    fn trace_choice(
+        &self,
+        seeds: TraceSeeds,
+        blocks: &mut Vec<ScanBlock>,
+        config: &Config,
+    ) -> Result<TraceChoice, JobError> {
+        Ok(match seeds {
             TraceSeeds::All => TraceChoice::All,
             TraceSeeds::During(time) => TraceChoice::During(time),
+            TraceSeeds::Ongoing(time) => TraceChoice::Ongoing(time),
+            TraceSeeds::Named(named) => {
+                TraceChoice::Named(Box::new(NamedTrace::new(*named, &self.blocks, &self.memory, config)?))
+            }
             TraceSeeds::Window(window) => {
                 TraceChoice::Window(UnixNanos(window.first)..=UnixNanos(window.last))
             }
             TraceSeeds::Rare(rare) => {
                 TraceChoice::Rare(Box::new(RareTraces::new(rare, blocks, &self.blocks, &self.memory, config)))
             }
-        }
+        })
     }
 }
 

@@ -3,7 +3,7 @@
 //!
 //! | step | modules |
 //! | --- | --- |
-//! | narrow the traces, if the job names some | `rare_traces`, `subjob` |
+//! | narrow the traces, if the job names some | `named_trace`, `rare_traces`, `subjob` |
 //! | divide most traces into parts, for other jobs or for this one | `split` |
 //! | find the traces that may match | `candidates`, with `matching_fragments` and `fragment_classes` |
 //! | find their fragments | `near_units`, `far_traces`, with `indexed_unit` |
@@ -16,6 +16,7 @@ mod far_traces;
 mod fragment_classes;
 mod indexed_unit;
 mod matching_fragments;
+mod named_trace;
 mod near_units;
 mod newest_traces;
 mod rare_traces;
@@ -33,6 +34,7 @@ use vivace_model::scan::{TimeRange, TraceShare};
 use vivace_traceql::{Collector, PlanKind, TraceOrder, TraceWeights};
 
 use self::candidates::{CandidateSources, Candidates};
+pub(crate) use self::named_trace::NamedTrace;
 pub(crate) use self::rare_traces::RareTraces;
 use self::split::Split;
 pub(crate) use self::subjob::Subset;
@@ -50,6 +52,10 @@ pub(crate) enum TraceChoice {
     Window(RangeInclusive<UnixNanos>),
     /// For the slowest traces: those that ran during this time.
     During(TimeRange),
+    /// For the slowest traces: those with a span that ran all through this time.
+    Ongoing(TimeRange),
+    /// For the slowest traces: one that the hourly count has named.
+    Named(Box<NamedTrace>),
     /// The traces of the few rows that meet the condition.
     Rare(Box<RareTraces>),
     /// The traces of a subjob.
@@ -96,7 +102,12 @@ impl Search<'_> {
         };
 
         match &self.traces {
-            TraceChoice::All | TraceChoice::Subset(_) | TraceChoice::Drawn(_) | TraceChoice::During(_) => {}
+            TraceChoice::All
+            | TraceChoice::Subset(_)
+            | TraceChoice::Drawn(_)
+            | TraceChoice::During(_)
+            | TraceChoice::Ongoing(_)
+            | TraceChoice::Named(_) => {}
             TraceChoice::Window(window) => sources.window = Some(window.clone()),
             TraceChoice::Rare(rare) => {
                 let (units, only) = Box::pin(rare.units(evaluation, sources.units)).await?;
@@ -146,18 +157,26 @@ impl Search<'_> {
         evaluation: &Arc<Evaluation>,
         sources: CandidateSources<'_>,
     ) -> Result<Split, JobError> {
-        if let TraceChoice::Subset(subset) = &self.traces {
-            let kept = subset.candidates(evaluation, sources.units).await?;
-            return Ok(Split { kept, parts: Vec::new() });
-        }
+        let kept = match &self.traces {
+            TraceChoice::Subset(subset) => subset.candidates(evaluation, sources.units).await?,
+            TraceChoice::Named(named) => Box::pin(named.candidates(evaluation, sources)).await?,
+            TraceChoice::Ongoing(time) => {
+                Box::pin(candidates::find_ongoing(evaluation, sources, time)).await?
+            }
+            TraceChoice::During(time) if !self.is_in_parts() => {
+                Box::pin(candidates::find_during(evaluation, sources, time)).await?
+            }
+            _ => return Box::pin(self.find_or_split(evaluation, sources)).await,
+        };
+        Ok(Split { kept, parts: Vec::new() })
+    }
 
-        if let TraceChoice::During(time) = &self.traces
-            && !self.is_in_parts()
-        {
-            let kept = Box::pin(candidates::find_during(evaluation, sources, time)).await?;
-            return Ok(Split { kept, parts: Vec::new() });
-        }
-
+    /// The same among all traces of the sources.
+    async fn find_or_split(
+        &self,
+        evaluation: &Arc<Evaluation>,
+        sources: CandidateSources<'_>,
+    ) -> Result<Split, JobError> {
         // Subjobs know neither shares nor windows.
         let may_leave_subjobs = self.may_split && sources.share == TraceShare::ALL && !self.is_for_newest();
         if (may_leave_subjobs || self.is_in_parts())
@@ -181,8 +200,12 @@ impl Search<'_> {
         candidates: Candidates,
         blocks: &[Arc<Block>],
     ) -> Result<Collector, JobError> {
-        // A subjob that lists its traces is one round of a ranking, so all of them are evaluated.
-        let is_ranked = matches!(&self.traces, TraceChoice::Subset(subset) if subset.is_list());
+        // Traces that a job names were ranked before, so all of them are evaluated.
+        let is_ranked = match &self.traces {
+            TraceChoice::Subset(subset) => subset.is_list(),
+            TraceChoice::Named(_) => true,
+            _ => false,
+        };
 
         match (self.plan.kind(), &self.traces) {
             (PlanKind::Traces { limit, .. }, TraceChoice::Subset(subset)) if self.may_split => {

@@ -171,9 +171,10 @@ async fn slowest_of_whole_hours(block_rows: u64, cpu_of_hour: Duration) -> (u16,
         duration_max: Some(number + 1),
     };
     let querier = Scripted::new(move |job| match job.calls {
-        Some(_) => {
-            Ok(Found::DurationBounds(DurationBounds { times: (0..16).map(hour).collect(), rest_max: None }))
-        }
+        Some(_) => Ok(Found::DurationBounds(DurationBounds {
+            times: (0..16).map(hour).collect(),
+            ..DurationBounds::default()
+        })),
         None => Ok(nothing()),
     });
     let costs = Some(JobCosts { cpu: nanos(cpu_of_hour), ..JobCosts::default() });

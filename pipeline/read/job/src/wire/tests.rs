@@ -1,9 +1,9 @@
 //! Jobs and outcomes survive the wire, and older versions cannot misread them.
 
 use vivace_proto::internal::{
-    self, BlockRef, Calls, DigestLookup, DigestSection, FoundTags, FoundTraces, OutOfRangeBlocks, RareTraces,
-    RecentSource, RemainingRowGroups, RowGroupPicks, ScanBlock, StartWindow, StoredSamples, SummariesKind,
-    TraceSubset, TracesKind,
+    self, BlockRef, Calls, DigestLookup, DigestSection, FoundTags, FoundTraces, NamedTrace, OutOfRangeBlocks,
+    RareTraces, RecentSource, RemainingRowGroups, RowGroupPicks, ScanBlock, StartWindow, StoredSamples,
+    SummariesKind, TraceSubset, TracesKind,
 };
 
 use super::*;
@@ -31,6 +31,11 @@ fn full_traces(sources: Sources, seeds: TraceSeeds) -> Task {
     Task::FullTraces(FullTraceScan { sources, near: None, out_of_range, seeds, may_split: false })
 }
 
+fn named_trace(joint_tenants: &[&str]) -> Task {
+    let named = NamedTrace { trace_id: vec![7; 16], ..NamedTrace::default() };
+    full_traces(sources(joint_tenants), TraceSeeds::Named(Box::new(named)))
+}
+
 fn subjob() -> Task {
     let subset = TraceSubset { row_groups: vec![2], ..TraceSubset::default() };
     Task::Subjob(Subjob { blocks: blocks(), subset, may_split: true })
@@ -56,6 +61,9 @@ fn every_kind_of_job_arrives_as_it_was_sent() {
         full_traces(sources(&["shop", "mail"]), TraceSeeds::Window(StartWindow { first: 1, last: 2 })),
         full_traces(sources(&[]), TraceSeeds::During(UnixNanos(1)..UnixNanos(2))),
         full_traces(sources(&[]), TraceSeeds::Rare(RareTraces::default())),
+        full_traces(sources(&[]), TraceSeeds::Ongoing(UnixNanos(1)..UnixNanos(2))),
+        named_trace(&[]),
+        named_trace(&["shop", "mail"]),
         subjob(),
         Task::Draw(Draw { blocks: blocks(), picks: RowGroupPicks { first: 0.5, step: 2.0 } }),
     ];
@@ -84,6 +92,11 @@ fn an_older_querier_refuses_what_it_would_misread() {
         let understood = SearchJob { joint: None, subset: None, ..sent };
 
         assert_eq!(Job::of_message(understood), Err(InvalidJob::UnknownKind));
+    }
+
+    for task in [named_trace(&[]), named_trace(&["shop", "mail"])] {
+        let sent = Job { search: search("{ }"), task }.into_message();
+        assert_eq!(Job::of_message(SearchJob { named: None, ..sent }), Err(InvalidJob::UnknownKind));
     }
 
     let sent =

@@ -62,7 +62,7 @@ pub(crate) struct JobRunner<'a> {
     tasks: FuturesUnordered<BoxFuture<'a, TaskResult>>,
     /// Limits requests to queriers: a job of several blocks sends several.
     requests: Arc<Semaphore>,
-    /// False once older queriers have refused a subjob.
+    /// False once older queriers have refused a subjob or a named trace.
     may_split: bool,
     subjob_memory: Permit,
     /// All warnings but damaged blocks, which the shards have.
@@ -428,7 +428,6 @@ impl<'a> JobRunner<'a> {
         failure: JobFailure,
     ) -> Result<Option<RunnerEvent>, QueryError> {
         let shard = job.shard;
-        let is_subjob = matches!(job.work, Work::Subjob(_));
 
         match failure {
             // Queriers reject invalid queries; that is an error of the client, not of the querier.
@@ -436,7 +435,7 @@ impl<'a> JobRunner<'a> {
                 Err(QueryError::Invalid(status.message().to_owned()))
             }
             JobFailure::Query(QueryError::Job(status))
-                if is_subjob && status.code() == Code::Unimplemented =>
+                if job.work.may_be_refused() && status.code() == Code::Unimplemented =>
             {
                 self.may_split = false;
                 self.restart(shard, self.shards[shard].limit)?;

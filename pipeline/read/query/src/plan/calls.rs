@@ -1,5 +1,5 @@
 //! The access path of the hourly count, which answers in place of full traces: with calls between services, with
-//! origins of errors, or with the times of the slowest traces.
+//! origins of errors, or with the ids of the slowest traces.
 //! Owns: which queries use it, and what a querier must check before it counts an hour.
 //! Does not own: when an hour is valid (vivace-digest). The querier reports all other times as gaps, which are scanned.
 
@@ -20,8 +20,8 @@ use vivace_model::time_units::{HOUR, MINUTE};
 use vivace_model::{TenantId, UnixNanos};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{
-    Calls, CallsDay, CallsPage, DigestSection, DurationBounds, OriginFilter, OutOfRangeBlocks, Search,
-    SeriesKind, TracesKind, UncountedBlock,
+    BoundedTrace, Calls, CallsDay, CallsPage, DigestSection, DurationBounds, OriginFilter, OutOfRangeBlocks,
+    Search, SeriesKind, TracesKind, UncountedBlock,
 };
 use vivace_traceql::CompiledQuery;
 use vivace_traceql::ast::Query;
@@ -38,9 +38,11 @@ use super::work::{CallsRead, Plan, TracePart, TraceScan, Work};
 const RANGE_MIN: u64 = HOUR;
 /// With more times to check, the job would be too large a message.
 const CHECKED_TIMES_MAX: usize = 50_000;
-/// If bounds of durations do not know a filter, many times may be scanned in vain. That is risked only in place of a
+/// If bounds of durations do not know a filter, many traces may be read in vain. That is risked only in place of a
 /// scan with the spans of this many jobs.
 const UNKNOWN_FILTER_JOBS_MIN: f64 = 4.0;
+/// A count may have seen only a part of a trace that lasts longer, so that is looked for in all blocks.
+const SEEN_WHOLE_MAX: Duration = Duration::from_secs(FAR_SLACK.as_secs() / 2);
 
 impl SearchQuery {
     /// Decides what the hourly count has for a user's query: one for the slowest traces, or one that names the calling
@@ -155,6 +157,9 @@ impl Planner<'_> {
         }
         if days.is_empty() {
             return Err(self.without_digest());
+        }
+        if self.query.is_for_slowest() && !self.may_split {
+            return Err(Reason::Declined);
         }
 
         let mut calls = self.calls_without_hours();
@@ -279,9 +284,9 @@ impl Planner<'_> {
         plan
     }
 
-    /// Scans the times of the slowest traces, each only if its bound shows that it is needed.
+    /// Reads the named traces, and scans the times of others, each only if its bound shows that it is needed.
     pub(super) fn after_duration_bounds(&self, read: &CallsRead, bounds: DurationBounds) -> Plan {
-        // The bounds of the times that were named have not been enough.
+        // The traces and times that were named have not been enough.
         if read.duration_max.is_some() {
             let mut plan = Plan::of(self.trace_scans(&self.query.blocks, None));
             plan.reject(AccessPath::Calls, Reason::FewSlowMatches);
@@ -290,13 +295,17 @@ impl Planner<'_> {
 
         // Bounds go by the starts of spans, but a search also finds the spans that began long before its range.
         let start = self.range().start;
-        let mut plan =
-            Plan::of(vec![self.scan_for_slowest(start..start.after(Duration::from_nanos(1)), None)]);
+        let instant = start..start.after(Duration::from_nanos(1));
+        let mut plan = Plan::of(vec![self.scan_around(&instant, TracePart::Ongoing(instant.clone()))]);
 
-        for time in bounds.times {
-            let duration_max = time.duration_max.map(Duration::from_nanos);
-            plan.jobs.push(self.scan_for_slowest(UnixNanos(time.start)..UnixNanos(time.end), duration_max));
+        for bounded in bounds.times {
+            let time = UnixNanos(bounded.start)..UnixNanos(bounded.end);
+            let duration_max = bounded.duration_max.map(Duration::from_nanos);
+            plan.jobs.push(self.scan_around(&time, TracePart::Slowest { time: time.clone(), duration_max }));
         }
+
+        // With a job for each trace, the partitions together read hardly more traces than the search returns.
+        plan.jobs.extend(bounds.traces.into_iter().map(|trace| self.read_named(trace)));
 
         // The scan of all the rest follows a job without hours. So it counts, and may be refused, only if it is needed.
         if let Some(rest_max) = bounds.rest_max {
@@ -312,14 +321,29 @@ impl Planner<'_> {
         plan
     }
 
-    fn scan_for_slowest(&self, time: TimeRange, duration_max: Option<Duration>) -> Work {
-        let blocks = self.blocks(&Window::Of(widened(&time, self.config.trace_slack)));
+    fn scan_around(&self, time: &TimeRange, part: TracePart) -> Work {
+        let blocks = self.blocks(&Window::Of(widened(time, self.config.trace_slack)));
         // Most of these scans never start, so their other blocks are listed only in the job.
-        Work::FullTraces(TraceScan {
-            blocks,
-            out_of_range: Vec::new(),
-            part: TracePart::Slowest { time, duration_max },
-        })
+        Work::FullTraces(TraceScan { blocks, out_of_range: Vec::new(), part })
+    }
+
+    /// Looks for a trace only where the count has seen it. If it has gone on since, either its hour is stale, or the
+    /// time of its new spans leads to all of it.
+    fn read_named(&self, trace: BoundedTrace) -> Work {
+        let duration_max = Duration::from_nanos(trace.duration_max);
+        let time = if duration_max > SEEN_WHOLE_MAX {
+            UnixNanos(0)..UnixNanos(u64::MAX)
+        } else {
+            widened(&(UnixNanos(trace.start)..UnixNanos(trace.end)), SLACK)
+        };
+
+        // Beyond the slack of the range, it is followed by the same rule as in a scan.
+        let near = widened(&self.range(), SLACK);
+        let all_blocks = self.blocks(&Window::Of(time.clone()));
+        let (blocks, out_of_range) = all_blocks.into_iter().partition(|block| block.overlaps(&near));
+
+        let part = TracePart::Named { id: trace.trace_id, time, duration_max };
+        Work::FullTraces(TraceScan { blocks, out_of_range, part })
     }
 
     /// The time around the range in which all spans of full traces are read. The settings do not shorten it for the
@@ -338,6 +362,7 @@ impl Planner<'_> {
                 let to_farther_end = time.end.since(range.start).max(range.end.since(time.start));
                 to_farther_end.min(duration_max.unwrap_or(FAR_SLACK)).min(FAR_SLACK)
             }
+            TracePart::Ongoing(_) => FAR_SLACK,
             _ if self.query.limits_joins() => FAR_SLACK,
             _ => return out_of_range_blocks(self.partition, blocks, self.rule),
         };

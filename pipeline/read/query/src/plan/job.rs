@@ -1,12 +1,13 @@
 //! Turns planned work into the job that a querier gets. That happens when it starts, as most work of a search for the
 //! newest traces never does.
 
+use vivace_digest::calls::SLACK;
 use vivace_job::{Draw, FullTraceScan, Job, SampleScan, Sources, Subjob, Task, TraceFetch, TraceSeeds};
 use vivace_model::UnixNanos;
 use vivace_model::reach::ReachRule;
 use vivace_model::scan::TimeRange;
 use vivace_proto::internal::search::Kind;
-use vivace_proto::internal::{RareTraces, ScanBlock, Search, SummariesKind};
+use vivace_proto::internal::{NamedTrace, RareTraces, ScanBlock, Search, SummariesKind};
 
 use super::planner::Planner;
 use super::references::{out_of_range_blocks, recent_source, whole_blocks};
@@ -54,20 +55,7 @@ impl Planner<'_> {
         match work {
             Work::Recent { .. } => Task::Spans(self.with_recent(Vec::new())),
             Work::Spans(scan) => Task::Spans(Sources { blocks: scanned_blocks(scan), ..Sources::default() }),
-            Work::FullTraces(scan) => {
-                let is_for_a_time = matches!(scan.part, TracePart::Slowest { .. });
-                let other_blocks = is_for_a_time.then(|| self.other_blocks(&Window::Any, &scan.blocks));
-                let other_blocks = other_blocks.as_ref().unwrap_or(&scan.out_of_range);
-
-                Task::FullTraces(FullTraceScan {
-                    sources: self.with_recent(whole_blocks(&scan.blocks)),
-                    near: self.near(work),
-                    out_of_range: Some(self.far_blocks(scan, other_blocks)),
-                    seeds: self.seeds(scan),
-                    // Subjobs would have all traces of the blocks.
-                    may_split: self.may_split && !is_for_a_time,
-                })
-            }
+            Work::FullTraces(scan) => Task::FullTraces(self.full_trace_scan(scan, self.near(work))),
             Work::Subjob(planned) => Task::Subjob(Subjob {
                 blocks: planned.subjob.blocks.clone(),
                 subset: planned.subjob.subset.clone().unwrap_or_default(),
@@ -101,6 +89,25 @@ impl Planner<'_> {
         }
     }
 
+    fn full_trace_scan(&self, scan: &TraceScan, near: Option<TimeRange>) -> FullTraceScan {
+        let is_for_a_time = matches!(scan.part, TracePart::Slowest { .. } | TracePart::Ongoing(_));
+        let other_blocks = is_for_a_time.then(|| self.other_blocks(&Window::Any, &scan.blocks));
+        let other_blocks = other_blocks.as_ref().unwrap_or(&scan.out_of_range);
+
+        // The seeds have the blocks of a named trace, so that only those with its spans are opened.
+        let is_named = matches!(scan.part, TracePart::Named { .. });
+        let blocks = if is_named { Vec::new() } else { whole_blocks(&scan.blocks) };
+
+        FullTraceScan {
+            sources: self.with_recent(blocks),
+            near,
+            out_of_range: Some(self.far_blocks(scan, other_blocks)),
+            seeds: self.seeds(scan),
+            // Subjobs would have all traces of the blocks.
+            may_split: self.may_split && !is_for_a_time && !is_named,
+        }
+    }
+
     fn with_recent(&self, blocks: Vec<ScanBlock>) -> Sources {
         Sources { blocks, recent: Some(recent_source(self.partition)), joint_tenants: self.joint_tenants() }
     }
@@ -126,6 +133,14 @@ impl Planner<'_> {
         match &scan.part {
             TracePart::All | TracePart::During(_) => TraceSeeds::All,
             TracePart::Slowest { time, .. } => TraceSeeds::During(time.clone()),
+            TracePart::Ongoing(instant) => TraceSeeds::Ongoing(instant.start.before(SLACK)..instant.start),
+            TracePart::Named { id, time, .. } => TraceSeeds::Named(Box::new(NamedTrace {
+                search: None,
+                trace_id: id.clone(),
+                start: time.start.0,
+                end: time.end.0,
+                blocks: Some(out_of_range_blocks(self.partition, &scan.blocks, self.rule)),
+            })),
             TracePart::Window(window) => TraceSeeds::Window(*window),
             TracePart::Rare(remaining) => {
                 let all_blocks = scan.blocks.iter().chain(&scan.out_of_range);

@@ -79,7 +79,7 @@ pub(crate) struct Planner<'a> {
     pub(crate) partition: &'a PlannedPartition,
     pub(crate) config: &'a Config,
     pub(crate) rule: &'a ReachRule,
-    /// False once older queriers have refused a subjob.
+    /// False once older queriers have refused a subjob or a named trace.
     pub(crate) may_split: bool,
 }
 

@@ -11,7 +11,7 @@ use vivace_job::Task;
 use vivace_model::reach::{Extent, Reach};
 use vivace_model::time_units::{HOUR, MINUTE, SECOND};
 use vivace_proto::internal::{
-    BoundedTime, DurationBounds, RemainingRowGroups, SampleRate, ScanBlock, Subjob,
+    BoundedTime, BoundedTrace, DurationBounds, RemainingRowGroups, SampleRate, ScanBlock, Subjob,
 };
 use vivace_traceql::ast::Attribute;
 use vivace_traceql::{TraceOrder, parse_lenient_filter};
@@ -91,12 +91,15 @@ fn looked_up(lookup: &work::IndexLookup, matches: Matches) -> FollowUp {
     FollowUp::RowGroups(digests)
 }
 
-/// The last hour is not counted, and two seconds before it have the slowest traces.
+/// The last hour is not counted. One trace is named, and an earlier hour may have the next slowest.
 fn duration_bounds() -> DurationBounds {
-    let second = |start, duration| BoundedTime { start, end: start + SECOND, duration_max: Some(duration) };
-    let last_hour = BoundedTime { start: NOW.0 - HOUR, end: NOW.0, duration_max: None };
-    let times = vec![last_hour, second(NOW.0 - 2 * HOUR, 9 * SECOND), second(NOW.0 - 9 * HOUR, 8 * SECOND)];
-    DurationBounds { times, rest_max: Some(SECOND) }
+    let hour = |start, duration_max| BoundedTime { start, end: start + HOUR, duration_max };
+    let times = vec![hour(NOW.0 - HOUR, None), hour(NOW.0 - 9 * HOUR, Some(8 * SECOND))];
+
+    let start = NOW.0 - 2 * HOUR;
+    let trace =
+        BoundedTrace { trace_id: vec![7; 16], start, end: start + 10 * SECOND, duration_max: 9 * SECOND };
+    DurationBounds { times, traces: vec![trace], rest_max: Some(SECOND) }
 }
 
 /// What a querier answers to a job of digests that are in order.
@@ -422,7 +425,7 @@ fn all_traces_are_scanned_for_the_slowest_only_after_the_times_with_greater_boun
     let mut jobs = planner.follow(&calls, FollowUp::DurationBounds(duration_bounds())).unwrap().jobs;
     assert_eq!(count_kinds(&jobs), "2 full traces, 2 tentative full traces, 1 tentative calls");
 
-    // A job for one second still returns the matching spans of all the range.
+    // A job for one hour still returns the matching spans of all the range.
     assert_eq!(planner.job(&jobs[2], 20).search, planner.job(&calls, 20).search);
 
     let rest = jobs.pop().unwrap();
@@ -432,21 +435,19 @@ fn all_traces_are_scanned_for_the_slowest_only_after_the_times_with_greater_boun
 }
 
 #[test]
-fn whole_hours_that_are_scanned_for_the_slowest_have_a_cost_and_seconds_have_none() {
+fn whole_hours_that_are_scanned_for_the_slowest_have_a_cost_and_named_traces_have_none() {
     let month = Month::new();
     let query = search("{ }", MONTH, TraceOrder::Slowest);
     let planner = month.planner(&query);
 
-    let mut bounds = duration_bounds();
-    bounds.times[2].end = bounds.times[2].start + HOUR;
     let calls = planner.plan().jobs.remove(0);
-    let jobs = planner.follow(&calls, FollowUp::DurationBounds(bounds)).unwrap().jobs;
+    let jobs = planner.follow(&calls, FollowUp::DurationBounds(duration_bounds())).unwrap().jobs;
 
     let hours = |spans: fn(&Work, &Window) -> f64| -> Vec<f64> {
         jobs.iter().map(|work| (spans(work, &query.blocks) / 7.2e6).round()).collect()
     };
-    assert_eq!(hours(Work::evaluated_spans), [0.0, 1.0, 0.0, 1.0, 0.0]);
-    assert_eq!(hours(Work::tentative_spans), [0.0, 0.0, 0.0, 1.0, 0.0]);
+    assert_eq!(hours(Work::evaluated_spans), [0.0, 1.0, 1.0, 0.0, 0.0]);
+    assert_eq!(hours(Work::tentative_spans), [0.0, 0.0, 1.0, 0.0, 0.0]);
 }
 
 #[test]

@@ -105,6 +105,15 @@ pub(super) enum TracePart {
         /// It is needed only for traces of up to this duration; none: of any.
         duration_max: Option<Duration>,
     },
+    /// For the slowest traces: those with a span that runs in this instant, and began more than the slack before it.
+    Ongoing(TimeRange),
+    /// For the slowest traces: one that the hourly count has named.
+    Named {
+        id: Vec<u8>,
+        /// Its spans are looked for in this time.
+        time: TimeRange,
+        duration_max: Duration,
+    },
 }
 
 /// Scans the full traces that another job has left.
@@ -207,7 +216,9 @@ impl Work {
     pub(crate) fn priority(&self) -> Priority {
         match self {
             Self::FullTraces(TraceScan {
-                part: TracePart::Slowest { duration_max: Some(duration), .. },
+                part:
+                    TracePart::Slowest { duration_max: Some(duration), .. }
+                    | TracePart::Named { duration_max: duration, .. },
                 ..
             })
             | Self::Calls(CallsRead { duration_max: Some(duration), .. }) => Priority::Duration(*duration),
@@ -234,11 +245,17 @@ impl Work {
     pub(crate) fn is_tentative(&self) -> bool {
         match self {
             Self::FullTraces(TraceScan { part: TracePart::Window(window), .. }) => window.last < u64::MAX,
+            Self::FullTraces(TraceScan { part: TracePart::Named { .. }, .. }) => true,
             Self::Subjob(planned) => planned.subjob.duration_max.is_some(),
             Self::FullTraces(TraceScan { part: TracePart::Slowest { duration_max, .. }, .. })
             | Self::Calls(CallsRead { duration_max, .. }) => duration_max.is_some(),
             _ => false,
         }
+    }
+
+    /// Whether older queriers refuse it, while a plain scan could take its place.
+    pub(crate) const fn may_be_refused(&self) -> bool {
+        matches!(self, Self::Subjob(_) | Self::FullTraces(TraceScan { part: TracePart::Named { .. }, .. }))
     }
 
     /// Whether it finds results, rather than completing those of other jobs.
@@ -290,7 +307,10 @@ impl Work {
     /// The time in which it finds its spans or traces, if that is not the whole range.
     pub(super) fn scanned_time(&self) -> Option<&TimeRange> {
         match self {
-            Self::FullTraces(TraceScan { part: TracePart::Slowest { time, .. }, .. }) => Some(time),
+            Self::FullTraces(TraceScan {
+                part: TracePart::Slowest { time, .. } | TracePart::Ongoing(time),
+                ..
+            }) => Some(time),
             _ => self.during(),
         }
     }

@@ -1,50 +1,47 @@
-//! Bounds of the durations of an hour's traces, so that a search for the slowest knows where to look.
+//! The slowest traces of an hour, so that a search for the slowest knows where to look.
 //!
-//! For each tuple of service, environment, name, kind, status and root, the page has the few times in which its spans
-//! of the slowest traces started, each with the duration of that trace, and one bound for the rest of the hour.
+//! For each tuple of service, environment, name, kind, status and root, the page names the few slowest traces with
+//! such a span, and has one bound for the durations of the rest.
 //!
-//! Guarantee: if a span of a trace started in the hour, then each tuple of the trace has a bound of at least the
-//! trace's duration, for a time in which the trace ran. Tuples of spans in other hours count, too, because those hours
-//! may have been counted before the trace went on.
+//! Guarantee: if a span of a trace started in the hour, then each tuple of the trace names it, or has a bound of at
+//! least its duration. Tuples of spans in other hours count, too, because those hours may have been counted before the
+//! trace went on.
 
 mod collector;
 mod page;
 
+use std::collections::BTreeMap;
 use std::io;
-use std::ops::Range;
 use std::sync::Arc;
 
 use ahash::RandomState;
 use arrow::array::RecordBatch;
 use arrow::datatypes::{Int32Type, TimestampNanosecondType};
 use hashbrown::HashMap;
-use vivace_model::nanos;
 use vivace_model::scan::TraceRuns;
 use vivace_model::schema::{KIND, NESTED_SET_PARENT, START_TIME, STATUS_CODE};
-use vivace_model::time_units::{HOUR, SECOND};
+use vivace_model::time_units::SECOND;
 use vivace_spans::numbers;
 use vivace_traceql::ast::{Attribute, Intrinsic};
 use vivace_traceql::{ColumnVector, Lists, SpanTimes, Spans, Value, Values};
 
 pub use self::collector::{DurationCollector, tests_only_dimensions};
 use self::page::{
-    MICROSECOND, NAME_POSITION, NO_TEXT, NamedTime, RESOURCE_KEYS, StoredPage, StoredTuple, TEXTS,
+    MICROSECOND, NAME_POSITION, NO_TEXT, RESOURCE_KEYS, SlowTrace, StoredPage, StoredTuple, TEXTS,
     UNKNOWN_TEXT,
 };
 use super::error::CountError;
-use super::hour::SLACK;
 use super::message_page;
 
-/// A tuple names this many times.
-const TIMES_MAX: usize = 6;
-/// A named time goes on after a pause of up to this many seconds.
-const PAUSE_MAX: u32 = 60;
+/// A tuple names this many traces.
+const TRACES_MAX: usize = 8;
 /// An hour with more tuples forgets the names of spans.
 const TUPLES_MAX: usize = 2000;
 /// A longer string is unknown.
 const TEXT_BYTES_MAX: usize = 256;
-/// About the memory of a tuple, and of a string without its bytes.
-const ENTRY_BYTES: usize = 192;
+/// About the memory of a tuple with its traces, and of a string without its bytes.
+const TUPLE_BYTES: usize = 384;
+const TEXT_BYTES: usize = 192;
 
 /// The durations of one hour.
 #[derive(Debug, Default)]
@@ -61,8 +58,6 @@ pub(super) struct BatchDurations<'a> {
     pub(super) batch: &'a RecordBatch,
     pub(super) runs: &'a TraceRuns,
     pub(super) traces: &'a [usize],
-    /// The part of the hour that is being counted, in Unix nanoseconds.
-    pub(super) time: Range<u64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -77,14 +72,14 @@ struct Tuple {
 /// The slowest traces of a tuple. Durations are microseconds, rounded up.
 #[derive(Debug, Default)]
 struct Slowest {
-    times: Vec<NamedTime>,
-    /// The bound for all other seconds; none if they have no span.
+    traces: Vec<SlowTrace>,
+    /// The bound for all other traces; none if there are no others.
     rest: Option<u64>,
 }
 
 impl Durations {
     pub(super) fn add(&mut self, traces: &BatchDurations<'_>) -> Result<(), CountError> {
-        let BatchDurations { batch, runs, traces, time } = traces;
+        let BatchDurations { batch, runs, traces } = traces;
         let times = SpanTimes::new(batch)?;
         let starts = numbers::<TimestampNanosecondType>(batch, START_TIME)?;
         let kinds = numbers::<Int32Type>(batch, KIND)?;
@@ -95,13 +90,15 @@ impl Durations {
         for &trace in *traces {
             let rows = runs.rows_of(trace);
             let (start, end) = times.of(rows.clone());
-            let duration = end.saturating_sub(start).div_ceil(MICROSECOND);
 
-            let own_start =
-                |row: usize| Some(starts[row].cast_unsigned()).filter(|start| time.contains(start));
-            let Some(first_start) = rows.clone().filter_map(own_start).min() else { continue };
-            let last_start = rows.clone().filter_map(own_start).fold(first_start, u64::max);
-            let outlasts_slack = end.saturating_sub(start) > nanos(SLACK);
+            // A span that does not say when it ran adds no duration, but its block has to be found, too.
+            let span_starts = starts[rows.clone()].iter().map(|start| start.cast_unsigned());
+            let slow_trace = SlowTrace {
+                id: runs.ids()[trace],
+                duration: end.saturating_sub(start).div_ceil(MICROSECOND),
+                first_second: second_of(span_starts.clone().fold(start, u64::min)),
+                last_second: second_of(span_starts.fold(end, u64::max)),
+            };
 
             for row in rows {
                 let tuple = Tuple {
@@ -110,14 +107,7 @@ impl Durations {
                     status: statuses[row],
                     is_root: parents[row] < 0,
                 };
-                let slowest = self.tuples.entry(tuple).or_default();
-                slowest.add(duration, second_of(own_start(row).unwrap_or(first_start)));
-
-                // The scan of a second does not follow a fragment that looks finished. One at an end lacks the root.
-                if outlasts_slack {
-                    slowest.add(duration, second_of(first_start));
-                    slowest.add(duration, second_of(last_start));
-                }
+                self.tuples.entry(tuple).or_default().add(&slow_trace);
             }
         }
 
@@ -178,15 +168,15 @@ impl Durations {
             tuple.texts[NAME_POSITION] = UNKNOWN_TEXT;
             let merged = self.tuples.entry(tuple).or_default();
             merged.rest = merged.rest.max(slowest.rest);
-            for time in slowest.times {
-                merged.add_time(time);
+            for trace in &slowest.traces {
+                merged.add(trace);
             }
         }
     }
 
     /// Estimated bytes of memory.
     pub(super) fn bytes(&self) -> usize {
-        (self.tuples.len() + self.texts.len()) * ENTRY_BYTES
+        self.tuples.len() * TUPLE_BYTES + self.texts.len() * TEXT_BYTES
     }
 
     pub(super) fn encode(self) -> io::Result<Vec<u8>> {
@@ -203,22 +193,30 @@ impl Durations {
             texts[*number as usize] = text.to_string();
         }
 
-        let stored = |(tuple, slowest): (Tuple, Slowest)| {
-            let Slowest { times, rest } = slowest;
-            let Tuple { texts, kind, status, is_root } = tuple;
-            StoredTuple {
+        let mut traces = BTreeMap::new();
+        for trace in tuples.iter().flat_map(|(_, slowest)| &slowest.traces) {
+            traces.entry(trace.id).or_insert(*trace).merge(trace);
+        }
+
+        let mut page = StoredPage { texts, forgets_names: self.forgets_names, ..StoredPage::default() };
+        for trace in traces.values() {
+            page.push_trace(trace);
+        }
+
+        let ids = Vec::from_iter(traces.into_keys());
+        let position_of = |trace: &SlowTrace| ids.partition_point(|id| *id < trace.id) as u32;
+        for (Tuple { texts, kind, status, is_root }, slowest) in tuples {
+            let traces = slowest.traces.iter().map(position_of).collect();
+            page.tuples.push(StoredTuple {
                 texts: texts.into(),
                 kind,
                 status,
                 is_root,
-                durations: times.iter().map(|time| time.duration).collect(),
-                seconds: times.iter().map(|time| time.first).collect(),
-                rest,
-                following: times.iter().map(|time| time.last - time.first).collect(),
-            }
-        };
-        let tuples = tuples.into_iter().map(stored).collect();
-        message_page::encode(&StoredPage { texts, tuples, forgets_names: self.forgets_names })
+                traces,
+                rest: slowest.rest,
+            });
+        }
+        message_page::encode(&page)
     }
 
     /// None if the page is invalid or missing.
@@ -233,101 +231,40 @@ impl Durations {
             }
 
             let tuple = Tuple { texts, kind: stored.kind, status: stored.status, is_root: stored.is_root };
-            durations.tuples.insert(tuple, Slowest { times: stored.times().collect(), rest: stored.rest });
+            let traces = stored.traces.iter().map(|position| page.trace(*position)).collect::<Option<_>>()?;
+            durations.tuples.insert(tuple, Slowest { traces, rest: stored.rest });
         }
         Some(durations)
     }
 }
 
 impl Slowest {
-    fn add(&mut self, duration: u64, second: u32) {
-        if self.rest.is_some_and(|rest| duration <= rest) {
+    fn add(&mut self, trace: &SlowTrace) {
+        if self.rest.is_some_and(|rest| trace.duration <= rest) {
             return;
         }
-        if self.times.iter().any(|time| time.duration >= duration && time.includes(second, 0)) {
+        if let Some(known) = self.traces.iter_mut().find(|known| known.id == trace.id) {
+            known.merge(trace);
+            return;
+        }
+        if self.traces.len() < TRACES_MAX {
+            self.traces.push(*trace);
             return;
         }
 
-        // The spans of one trace share a time. Otherwise a loop of calls would push its own trace into the rest.
-        let of_same_trace =
-            |time: &&mut NamedTime| time.duration == duration && time.includes(second, PAUSE_MAX);
-        if let Some(time) = self.times.iter_mut().find(of_same_trace) {
-            time.first = time.first.min(second);
-            time.last = time.last.max(second);
-        } else {
-            self.add_time(NamedTime { duration, first: second, last: second });
-        }
-    }
-
-    fn add_time(&mut self, new: NamedTime) {
-        let is_superseded = |time: &NamedTime| {
-            time.duration <= new.duration && new.first <= time.first && time.last <= new.last
+        let fastest = self.traces.iter_mut().min_by_key(|known| known.duration);
+        let left_out = match fastest {
+            Some(fastest) if fastest.duration < trace.duration => std::mem::replace(fastest, *trace),
+            _ => *trace,
         };
-        self.times.retain(|time| !is_superseded(time));
-        self.times.push(new);
-
-        if self.times.len() > TIMES_MAX {
-            self.times.sort_unstable_by(|left, right| right.cmp(left));
-            self.rest = self.rest.max(self.times.pop().map(|shortest| shortest.duration));
-        }
+        self.rest = self.rest.max(Some(left_out.duration));
     }
 }
 
-impl NamedTime {
-    /// Whether a second lies in it, give or take so many.
-    const fn includes(&self, second: u32, slack: u32) -> bool {
-        self.first.saturating_sub(slack) <= second && second <= self.last.saturating_add(slack)
-    }
-}
-
-/// The second of its hour that a time is in.
-const fn second_of(time: u64) -> u32 {
-    (time % HOUR / SECOND) as u32
+/// The second since 1970 that a time is in.
+fn second_of(time: u64) -> u32 {
+    u32::try_from(time / SECOND).unwrap_or(u32::MAX)
 }
 
 #[cfg(test)]
-mod tests {
-    use vivace_model::scan::Condition;
-
-    use super::*;
-
-    #[test]
-    fn each_duration_is_bounded_by_its_second_or_by_the_rest() {
-        let spans: Vec<(u64, u32)> =
-            (0..200).map(|number| (number * 37 % 101, (number % 23) as u32)).collect();
-        let mut slowest = Slowest::default();
-        for (duration, second) in &spans {
-            slowest.add(*duration, *second);
-        }
-
-        assert!(slowest.times.len() <= TIMES_MAX);
-        for (duration, second) in spans {
-            let of_second =
-                slowest.times.iter().filter(|time| time.includes(second, 0)).map(|time| time.duration).max();
-            assert!(Some(duration) <= of_second.max(slowest.rest));
-        }
-        assert!(slowest.rest < Some(100), "the slowest seconds are named");
-    }
-
-    #[test]
-    fn a_loop_of_calls_makes_only_its_own_seconds_a_scan() {
-        let mut slowest = Slowest::default();
-        for second in (0..3600).step_by(100) {
-            slowest.add(u64::from(second), second);
-        }
-        for second in (1005..1015).rev() {
-            slowest.add(11_000_000, second);
-        }
-
-        let tuple = Tuple { texts: [NO_TEXT; TEXTS], kind: 0, status: 0, is_root: false };
-        let mut durations = Durations::default();
-        durations.tuples.insert(tuple, slowest);
-        let resumed = Durations::decode(&durations.encode().unwrap()).unwrap();
-
-        let mut collector = DurationCollector::new(Condition::Always, 0..HOUR, 1);
-        assert!(collector.add(&(0..HOUR), &resumed.encode().unwrap()));
-        let times = collector.finish().times;
-        assert_eq!((times[0].start, times[0].end), (1005 * SECOND, 1015 * SECOND));
-        assert!(times[1].duration_max < Some(SECOND));
-    }
-}
+mod tests;

@@ -115,7 +115,7 @@ impl Tally {
             }
 
             if let Some(durations) = hour.durations.as_mut().filter(|_| !of_hour.is_empty()) {
-                durations.add(&BatchDurations { batch, runs, traces: &of_hour, time })?;
+                durations.add(&BatchDurations { batch, runs, traces: &of_hour })?;
             }
         }
 

@@ -1,4 +1,4 @@
-//! Answers a search from the hourly count of full traces: with series of calls or errors, or with the times of the
+//! Answers a search from the hourly count of full traces: with series of calls or errors, or with the ids of the
 //! slowest traces.
 //! Guarantee: each time of the range is counted or a gap. An hour is a gap if a span that it lacks started in or near
 //! it, or belongs to one of its open traces.

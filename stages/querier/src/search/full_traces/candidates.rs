@@ -6,6 +6,7 @@
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::try_join;
@@ -123,6 +124,37 @@ pub(super) async fn find_during(
                 // A fragment without the root may have come late. Then no other time knows how long its trace is.
                 let lacks_root = indexed.extent(trace).is_some_and(|extent| !extent.has_root());
                 if (matching[trace] || lacks_root) && indexed.ran(trace, &time) && share.has(id) {
+                    potential.matching.push(indexed.id(trace));
+                }
+            }
+        }
+        Ok(potential)
+    };
+    let potential = compute(evaluation.plan().budget(), gather).await?;
+    evaluation.ids.reserve_candidates(potential.matching.len())?;
+
+    let near = Box::pin(finder.choose(potential, |_| true)).await?;
+    Box::pin(finder.with_far(near)).await
+}
+
+/// The traces of the share that may have a span which ran all through a time. Few units have so long a span.
+pub(super) async fn find_ongoing(
+    evaluation: &Arc<Evaluation>,
+    sources: CandidateSources<'_>,
+    time: &TimeRange,
+) -> Result<Candidates, JobError> {
+    let ends = [time.start, time.end].map(|end| end..end.after(Duration::from_nanos(1)));
+
+    let mut finder = CandidateFinder::around(evaluation, sources, time, TimesNeeded::Extents);
+    let numbers = finder.numbers_of(|unit| ends.iter().all(|end| unit.may_run_during(end)));
+    let units = finder.near.with_times(numbers).await?;
+
+    let share = finder.share;
+    let gather = move || {
+        let mut potential = PotentialCandidates::default();
+        for indexed in &units {
+            for (trace, id) in indexed.runs.ids().iter().enumerate() {
+                if ends.iter().all(|end| indexed.ran(trace, end)) && share.has(id) {
                     potential.matching.push(indexed.id(trace));
                 }
             }

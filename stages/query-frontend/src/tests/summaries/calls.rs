@@ -263,7 +263,7 @@ async fn counted_errors_are_found_by_an_item_of_a_service_name_that_is_a_list() 
 }
 
 #[tokio::test]
-async fn a_search_for_the_slowest_reads_only_their_times() {
+async fn a_search_for_the_slowest_reads_only_the_named_traces() {
     let pair = Pair::new().await;
     let search = slowest("{ }", 1);
 
@@ -277,6 +277,41 @@ async fn a_search_for_the_slowest_reads_only_their_times() {
     let without_digests = jobs(&pair.0[0]).await;
     let with_digests = jobs(&pair.0[1]).await;
     assert!(with_digests < without_digests, "{with_digests} jobs with digests, {without_digests} without");
+}
+
+/// A trace of one span of the service `job`.
+fn lasting(minutes: u64, first_minute: u64, trace: u64) -> ResourceSpans {
+    let mut spans = at(first_minute, trace, "job", span(1, 0, SERVER, vec![]));
+    let span = &mut spans.scope_spans[0].spans[0];
+    span.end_time_unix_nano = span.start_time_unix_nano + minutes * MINUTE;
+    spans
+}
+
+#[tokio::test]
+async fn an_hour_is_scanned_for_the_slow_traces_that_it_does_not_name() {
+    // Three traces share each duration, so ids decide among named traces and others.
+    let pair = Pair::with((0..21).map(|number| lasting(1 + number / 3, 10, 200 + number)).collect()).await;
+
+    for limit in [2, 7, 8, 20] {
+        let (answer, _) = pair.same_answer(&slowest("{ resource.service.name = \"job\" }", limit)).await;
+        assert_eq!(list(&answer, "traces").len(), limit as usize);
+    }
+}
+
+#[tokio::test]
+async fn the_slowest_traces_may_have_begun_before_the_range() {
+    let mut pair =
+        Pair::with(vec![lasting(300, 10, 200), lasting(30, 220, 201), lasting(200, 20, 202)]).await;
+    pair.set_range(240..480);
+
+    let (answer, _) = pair.same_answer(&slowest("{ resource.service.name = \"job\" }", 5)).await;
+    let minutes = list(&answer, "traces").iter().map(|trace| trace["durationMs"].as_u64().unwrap() / 60_000);
+    assert_eq!(Vec::from_iter(minutes), [300, 30]);
+
+    // The producer of the late consumer lies beyond the slack.
+    pair.set_range(360..480);
+    let (answer, _) = pair.same_answer(&slowest("{ kind = consumer }", 1)).await;
+    assert!(answer["traces"][0]["durationMs"].as_u64() >= Some(3 * 3_600_000), "{answer}");
 }
 
 #[tokio::test]

@@ -1,6 +1,7 @@
 //! When the hourly count of full traces answers, and how far the scans beside it look.
 
 use jiff::tz::TimeZone;
+use vivace_job::TraceSeeds;
 
 use super::*;
 
@@ -46,4 +47,35 @@ fn only_the_scans_beside_calls_give_up_endless_traces() {
 
     assert!(row_groups_max(BY_CALLER).is_some());
     assert_eq!(row_groups_max("{ } | rate() by (rootName)"), None);
+}
+
+#[test]
+fn a_named_trace_is_looked_for_in_one_index_unless_it_may_outlast_a_day() {
+    let month = Month::new();
+    let query = search("{ }", MONTH, TraceOrder::Slowest);
+    let planner = month.planner(&query);
+    let calls = planner.plan().jobs.remove(0);
+
+    let indexes = |duration_max: u64| {
+        let mut bounds = duration_bounds();
+        bounds.traces[0].duration_max = duration_max;
+        let jobs = planner.follow(&calls, FollowUp::DurationBounds(bounds)).unwrap().jobs;
+
+        let Task::FullTraces(scan) = planner.job(&jobs[3], 20).task else { panic!("{jobs:?}") };
+        let TraceSeeds::Named(named) = scan.seeds else { panic!("{jobs:?}") };
+        assert_eq!(scan.sources.blocks, []);
+        named.blocks.unwrap().indexes.len() + scan.out_of_range.unwrap().indexes.len()
+    };
+
+    assert_eq!(indexes(9 * SECOND), 1);
+    assert_eq!(indexes(DAY), 30);
+}
+
+#[test]
+fn the_slowest_are_scanned_for_once_older_queriers_have_refused_a_job() {
+    let month = Month::new();
+    let query = search("{ }", DAY, TraceOrder::Slowest);
+
+    let plan = Planner { may_split: false, ..month.planner(&query) }.plan();
+    assert_eq!(count_kinds(&plan.jobs), "1 full traces");
 }

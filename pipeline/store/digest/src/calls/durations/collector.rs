@@ -1,36 +1,44 @@
-//! Finds the times in which the slowest traces of a search ran, from pages of durations.
-//! Owns: which tuples may meet a condition, and how many times are named.
+//! Finds the slowest traces that may match a search, and bounds of the others, in pages of durations.
+//! Owns: which tuples may meet a condition, and how many traces and hours are named.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use vivace_model::nanos;
 use vivace_model::scan::{Condition, ScanColumn, Test};
 use vivace_model::schema::{AttributeScope, KIND, NAME, NESTED_SET_PARENT, STATUS_CODE};
-use vivace_model::time_units::{HOUR, SECOND};
-use vivace_proto::internal::{BoundedTime, DurationBounds};
+use vivace_model::time_units::HOUR;
+use vivace_proto::internal::{BoundedTime, BoundedTrace, DurationBounds};
 
 use super::page::{
-    MICROSECOND, NAME_POSITION, NO_TEXT, RESOURCE_KEYS, StoredPage, StoredTuple, UNKNOWN_TEXT,
+    MICROSECOND, NAME_POSITION, NO_TEXT, RESOURCE_KEYS, SlowTrace, StoredPage, StoredTuple, UNKNOWN_TEXT,
 };
+use crate::calls::hour::SLACK;
 use crate::calls::message_page;
 
-/// It names at least this many times. Most searches need fewer than their limit, but equal durations need one each.
-const TIMES_MIN: usize = 128;
-const TIMES_PER_TRACE: usize = 4;
+/// It keeps this many bounds, or more for a high limit. A search needs more than its limit if some traces do not match.
+const BOUNDS_MIN: usize = 128;
+const BOUNDS_PER_TRACE: usize = 4;
+/// A longer gap than so many hours is divided into this many parts.
+const GAP_PARTS_MAX: u64 = 128;
 
 /// Collects the bounds of one job.
 #[derive(Debug)]
 pub struct DurationCollector {
     /// Each matching span meets it.
     condition: Condition,
-    /// Only this time matters. All times are Unix nanoseconds.
+    /// The range of the search. All times and durations are nanoseconds.
     range: Range<u64>,
-    times_max: usize,
-    bounded: Vec<BoundedTime>,
-    /// The greatest bound that was dropped from `bounded`.
+    /// The range with its slack: a span near the range may make a trace of the range longer.
+    near: Range<u64>,
+    bounds_max: usize,
+    traces: BTreeMap<[u8; 16], SlowTrace>,
+    /// The bounds of the traces that hours do not name.
+    hours: Vec<BoundedTime>,
+    /// The greatest bound that was dropped from `traces` or `hours`.
     rest_max: Option<u64>,
-    /// The times without counts, each at most an hour long.
+    /// The times without counts.
     gaps: Vec<BoundedTime>,
     /// The end of the last hour that was added.
     end: u64,
@@ -49,12 +57,15 @@ impl DurationCollector {
     /// For the `limit` slowest traces that ran during `range`, and have a span that meets the condition.
     #[must_use]
     pub fn new(condition: Condition, range: Range<u64>, limit: usize) -> Self {
+        let near = range.start.saturating_sub(nanos(SLACK))..range.end.saturating_add(nanos(SLACK));
         Self {
             condition,
-            end: range.start,
             range,
-            times_max: limit.saturating_mul(TIMES_PER_TRACE).max(TIMES_MIN),
-            bounded: Vec::new(),
+            end: near.start,
+            near,
+            bounds_max: limit.saturating_mul(BOUNDS_PER_TRACE).max(BOUNDS_MIN),
+            traces: BTreeMap::new(),
+            hours: Vec::new(),
             rest_max: None,
             gaps: Vec::new(),
         }
@@ -63,56 +74,57 @@ impl DurationCollector {
     /// Adds the page of a counted time, which begins with an hour. Times must ascend. False if the page is invalid.
     pub fn add(&mut self, time: &Range<u64>, page: &[u8]) -> bool {
         let Some(page) = message_page::decode::<StoredPage>(page) else { return false };
-        self.add_gap_until(time.start);
-        self.end = self.end.max(time.end);
 
-        let mut by_seconds = BTreeMap::<(u32, u32), u64>::new();
         let mut rest = None;
+        let mut positions: Vec<u32> = Vec::new();
         for tuple in page.tuples.iter().filter(|tuple| may_meet(&page, tuple, &self.condition)) {
             rest = rest.max(tuple.rest);
-            for named in tuple.times() {
-                let longest = by_seconds.entry((named.first, named.last)).or_default();
-                *longest = named.duration.max(*longest);
-            }
+            positions.extend(&tuple.traces);
         }
+        let traces: Option<Vec<_>> = positions.into_iter().map(|position| page.trace(position)).collect();
+        let Some(traces) = traces else { return false };
 
+        self.add_gap_until(time.start);
+        self.end = self.end.max(time.end);
         if let Some(rest) = rest {
-            self.add_bound(time.clone(), rest);
-        }
-        // The scan of the whole hour comes before that of a second with a lower bound, and includes it.
-        for ((first, last), duration) in by_seconds.into_iter().filter(|(_, duration)| Some(*duration) > rest)
-        {
-            let start = time.start.saturating_add(u64::from(first) * SECOND);
-            let end = time.start.saturating_add((u64::from(last) + 1) * SECOND);
-            self.add_bound(start..end, duration);
+            self.add_hour(time, rest);
         }
 
-        if self.bounded.len() > 2 * self.times_max {
+        // The scan of the hour comes before a trace with a lower bound, and finds it.
+        for trace in traces.iter().filter(|trace| Some(trace.duration) > rest) {
+            self.add_trace(trace);
+        }
+
+        if self.traces.len() + self.hours.len() > 2 * self.bounds_max {
             self.keep_greatest();
         }
         true
     }
 
-    fn add_bound(&mut self, time: Range<u64>, microseconds: u64) {
-        let start = time.start.max(self.range.start);
-        let end = time.end.min(self.range.end);
+    fn add_hour(&mut self, time: &Range<u64>, microseconds: u64) {
+        let start = time.start.max(self.near.start);
+        let end = time.end.min(self.near.end);
         if start < end {
-            self.bounded.push(BoundedTime {
-                start,
-                end,
-                duration_max: Some(microseconds.saturating_mul(MICROSECOND)),
-            });
+            let duration_max = Some(microseconds.saturating_mul(MICROSECOND));
+            self.hours.push(BoundedTime { start, end, duration_max });
+        }
+    }
+
+    fn add_trace(&mut self, trace: &SlowTrace) {
+        let time = trace.time();
+        if time.start < self.range.end && self.range.start < time.end {
+            self.traces.entry(trace.id).or_insert(*trace).merge(trace);
         }
     }
 
     /// A job scans each gap, so a long one is divided.
     fn add_gap_until(&mut self, end: u64) {
-        let end = end.min(self.range.end);
+        let end = end.min(self.near.end);
         if end <= self.end {
             return;
         }
 
-        let length = (end - self.end).div_ceil(TIMES_MIN as u64).max(HOUR);
+        let length = (end - self.end).div_ceil(GAP_PARTS_MAX).max(HOUR);
         for start in (self.end..end).step_by(length as usize) {
             self.gaps.push(BoundedTime {
                 start,
@@ -123,20 +135,30 @@ impl DurationCollector {
     }
 
     fn keep_greatest(&mut self) {
-        self.bounded.sort_by_key(|time| Reverse(time.duration_max));
-        let first_dropped = self.bounded.get(self.times_max).and_then(|time| time.duration_max);
-        self.rest_max = self.rest_max.max(first_dropped);
-        self.bounded.truncate(self.times_max);
+        let mut bounds: Vec<u64> = self.traces.values().map(SlowTrace::duration_max).collect();
+        bounds.extend(self.hours.iter().filter_map(|hour| hour.duration_max));
+        bounds.sort_unstable_by_key(|bound| Reverse(*bound));
+        let Some(&first_dropped) = bounds.get(self.bounds_max) else { return };
+
+        self.rest_max = self.rest_max.max(Some(first_dropped));
+        self.traces.retain(|_, trace| trace.duration_max() > first_dropped);
+        self.hours.retain(|hour| hour.duration_max > Some(first_dropped));
     }
 
-    /// The times without counts, and those with the greatest bounds.
+    /// The times without counts, and the traces and hours with the greatest bounds.
     #[must_use]
     pub fn finish(mut self) -> DurationBounds {
-        self.add_gap_until(self.range.end);
+        self.add_gap_until(self.near.end);
         self.keep_greatest();
 
-        self.gaps.append(&mut self.bounded);
-        DurationBounds { times: self.gaps, rest_max: self.rest_max }
+        let bounded = |trace: &SlowTrace| {
+            let Range { start, end } = trace.time();
+            BoundedTrace { trace_id: trace.id.to_vec(), start, end, duration_max: trace.duration_max() }
+        };
+        let traces = self.traces.values().map(bounded).collect();
+
+        self.gaps.append(&mut self.hours);
+        DurationBounds { times: self.gaps, traces, rest_max: self.rest_max }
     }
 }
 

@@ -1,8 +1,9 @@
 //! The page of durations, as it is stored.
 
-use std::iter::repeat;
+use std::ops::Range;
 
 use prost::Message;
+use vivace_model::time_units::SECOND;
 
 /// The unit of durations, in nanoseconds.
 pub(super) const MICROSECOND: u64 = 1000;
@@ -28,6 +29,17 @@ pub(super) struct StoredPage {
     /// Whether all names are unknown.
     #[prost(bool, tag = "3")]
     pub(super) forgets_names: bool,
+    /// The traces that tuples name, 16 bytes each. A slow trace has many tuples, so they share it.
+    #[prost(bytes = "vec", tag = "4")]
+    pub(super) trace_ids: Vec<u8>,
+    /// This list and the next two have an item for each trace.
+    #[prost(uint64, repeated, tag = "5")]
+    pub(super) durations: Vec<u64>,
+    #[prost(uint32, repeated, tag = "6")]
+    pub(super) first_seconds: Vec<u32>,
+    /// How many seconds after the first one the last one is.
+    #[prost(uint32, repeated, tag = "7")]
+    pub(super) further_seconds: Vec<u32>,
 }
 
 #[derive(Message)]
@@ -41,33 +53,63 @@ pub(super) struct StoredTuple {
     pub(super) status: i32,
     #[prost(bool, tag = "4")]
     pub(super) is_root: bool,
-    /// The bound for each of `seconds`.
-    #[prost(uint64, repeated, tag = "5")]
-    pub(super) durations: Vec<u64>,
-    /// The seconds of the hour in which its named times begin.
-    #[prost(uint32, repeated, tag = "6")]
-    pub(super) seconds: Vec<u32>,
-    /// The bound for all other seconds; none if they have no span.
-    #[prost(uint64, optional, tag = "7")]
+    /// The positions of its slowest traces among those of the page.
+    #[prost(uint32, repeated, tag = "5")]
+    pub(super) traces: Vec<u32>,
+    /// The bound for all its other traces; none if it has no others.
+    #[prost(uint64, optional, tag = "6")]
     pub(super) rest: Option<u64>,
-    /// For each of `seconds`: how many of the following ones its time includes.
-    #[prost(uint32, repeated, tag = "8")]
-    pub(super) following: Vec<u32>,
 }
 
-/// Some seconds of the hour, and the longest of the traces with a span that started in them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct NamedTime {
+/// A trace, as far as the count of an hour has seen it.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct SlowTrace {
+    pub(super) id: [u8; 16],
+    /// Microseconds, rounded up.
     pub(super) duration: u64,
-    pub(super) first: u32,
-    pub(super) last: u32,
+    /// Its spans ran in these seconds since 1970.
+    pub(super) first_second: u32,
+    pub(super) last_second: u32,
 }
 
-impl StoredTuple {
-    pub(super) fn times(&self) -> impl Iterator<Item = NamedTime> {
-        let following = self.following.iter().copied().chain(repeat(0));
-        self.durations.iter().zip(&self.seconds).zip(following).map(|((&duration, &first), following)| {
-            NamedTime { duration, first, last: first.saturating_add(following) }
+impl StoredPage {
+    pub(super) fn push_trace(&mut self, trace: &SlowTrace) {
+        self.trace_ids.extend(trace.id);
+        self.durations.push(trace.duration);
+        self.first_seconds.push(trace.first_second);
+        self.further_seconds.push(trace.last_second - trace.first_second);
+    }
+
+    /// None if the page has no such trace.
+    pub(super) fn trace(&self, position: u32) -> Option<SlowTrace> {
+        let position = position as usize;
+        let (ids, _) = self.trace_ids.as_chunks();
+        let first_second = *self.first_seconds.get(position)?;
+
+        Some(SlowTrace {
+            id: *ids.get(position)?,
+            duration: *self.durations.get(position)?,
+            first_second,
+            last_second: first_second.saturating_add(*self.further_seconds.get(position)?),
         })
+    }
+}
+
+impl SlowTrace {
+    /// Adds what another count has seen of the same trace.
+    pub(super) fn merge(&mut self, other: &Self) {
+        self.duration = self.duration.max(other.duration);
+        self.first_second = self.first_second.min(other.first_second);
+        self.last_second = self.last_second.max(other.last_second);
+    }
+
+    /// In Unix nanoseconds.
+    pub(super) fn time(&self) -> Range<u64> {
+        u64::from(self.first_second) * SECOND..(u64::from(self.last_second) + 1) * SECOND
+    }
+
+    /// In nanoseconds.
+    pub(super) const fn duration_max(&self) -> u64 {
+        self.duration.saturating_mul(MICROSECOND)
     }
 }

@@ -4,7 +4,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use vivace_digest::calls::{DIMENSIONS, DurationCollector, ErrorCollector, SLACK, decode};
+use vivace_digest::calls::{DIMENSIONS, DurationCollector, ErrorCollector, decode};
 use vivace_job::{FollowUp, Outcome};
 use vivace_model::scan::Condition;
 use vivace_model::time_units::HOUR;
@@ -37,8 +37,7 @@ impl Sum {
     ) -> Result<Option<Self>, EvalError> {
         Ok(match (plan.kind(), origins) {
             (PlanKind::Traces { limit, .. }, _) => {
-                // A span near the range may make a trace of the range longer.
-                let range = plan.range().start.before(SLACK).0..plan.range().end.after(SLACK).0;
+                let range = plan.range().start.0..plan.range().end.0;
                 Some(Self::Durations(DurationCollector::new(span_condition(plan, request)?, range, *limit)))
             }
             (_, Some(filter)) => ErrorCollector::new(plan, filter).map(|errors| Self::Errors(errors, limit)),
@@ -75,7 +74,7 @@ impl Sum {
         match self {
             Self::Calls { collector, .. } => collector.bytes(),
             Self::Errors(collector, _) => collector.bytes(),
-            // It keeps a few times for each trace that was asked for.
+            // It keeps a few bounds for each trace that was asked for.
             Self::Durations(_) => 0,
         }
     }
