@@ -178,6 +178,12 @@ impl Warnings {
 
     /// All warnings in one line, if there are any.
     pub fn message(&self) -> Option<String> {
+        let reasons = self.reasons();
+        if reasons.is_empty() { None } else { Some(reasons.join("; ")) }
+    }
+
+    /// Each warning by itself.
+    pub fn reasons(&self) -> Vec<String> {
         let mut reasons = Vec::new();
 
         if let Some(reason) = &self.truncated {
@@ -218,7 +224,7 @@ impl Warnings {
             reasons.push(UNJOINED_TRACE.to_owned());
         }
 
-        if reasons.is_empty() { None } else { Some(reasons.join("; ")) }
+        reasons
     }
 
     /// Turns warnings into an error. A trace that a partial answer lacks is not known to be missing.

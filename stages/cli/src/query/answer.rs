@@ -12,10 +12,7 @@ use vivace_api::{Number, Suggestion};
 use vivace_model::UnixNanos;
 use vivace_traceql::TraceOrder;
 
-/// The server joins its warnings by this.
-const SEPARATOR: &str = "; ";
-
-/// One line of a streamed search, or the sum of several. The fields are those of [`SearchResponse`].
+/// One line of a streamed search, or the sum of several. Most fields are those of [`SearchResponse`].
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct Answer {
@@ -24,7 +21,7 @@ pub(super) struct Answer {
     hints: Vec<String>,
     suggestions: Vec<Suggestion>,
     pub(super) message: String,
-    done: bool,
+    warnings: Vec<String>,
     searched_since: Option<Number<u64>>,
     pub(super) error: Option<StreamError>,
 }
@@ -61,9 +58,11 @@ impl Answer {
     pub(super) fn add(&mut self, mut other: Self, order: TraceOrder, limit: usize) {
         let since = other.searched_since();
 
-        // The first warning of a search that has run out of time says just that.
-        let is_out_of_time = other.done && since.is_some();
-        for warning in other.message.split(SEPARATOR).skip(usize::from(is_out_of_time)) {
+        // Earlier releases have only a message, and never say how far they have looked.
+        if other.warnings.is_empty() && since.is_none() {
+            self.warn(&other.message);
+        }
+        for warning in &other.warnings {
             self.warn(warning);
         }
 
@@ -110,14 +109,12 @@ impl Answer {
     }
 
     pub(super) fn warn(&mut self, warning: &str) {
-        if self.message.contains(warning) {
+        if warning.is_empty() || self.warnings.iter().any(|known| known == warning) {
             return;
         }
 
-        if !self.message.is_empty() {
-            self.message.push_str(SEPARATOR);
-        }
-        self.message.push_str(warning);
+        self.warnings.push(warning.to_owned());
+        self.message = self.warnings.join("; ");
     }
 
     /// Its JSON. With `searched_since`, the time before that is still to be searched.
@@ -191,6 +188,18 @@ mod tests {
             "searchedSince": "600",
         });
         assert_eq!(sum_of([first, second], Some(UnixNanos(600))), expected);
+    }
+
+    #[test]
+    fn each_warning_stays_whole_and_comes_once() {
+        let first = json!({
+            "searchedSince": "600",
+            "message": "too many; ask for less; the search ran out of time",
+            "warnings": ["too many; ask for less"],
+        });
+        let second = json!({"warnings": ["too many", "too many; ask for less"]});
+
+        assert_eq!(sum_of([first, second], None)["message"], "too many; ask for less; too many");
     }
 
     #[test]

@@ -281,7 +281,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_search_goes_on_where_its_time_ran_out() {
-        let first = line(&[800, 599], Some(600), &format!("{OUT_OF_TIME}; damage"));
+        let mut first = line(&[800, 599], Some(600), &format!("{OUT_OF_TIME}; damage"));
+        first["warnings"] = json!(["damage"]);
         let second = line(&[599, 500], Some(400), OUT_OF_TIME);
         let last = line(&[200], None, "");
 

@@ -86,6 +86,7 @@ impl WriteJson for SearchLine {
             object.field("done")?.write_all(b"true")?;
         }
         object.u64("searchedSince", self.searched_since)?;
+        object.list("warnings", &self.warnings, |out, warning| string(out, warning))?;
         object.string("message", &self.message)
     }
 }

@@ -36,6 +36,8 @@ pub(crate) struct SearchProgress {
     searched_since: Option<String>,
     /// Why the answer is partial.
     message: Option<String>,
+    /// The same reasons one by one, except that the time ran out.
+    warnings: Option<Vec<String>>,
 }
 
 /// A trace that a search has found.

@@ -33,6 +33,9 @@ pub(crate) struct SearchLine {
     /// How far back the search has looked, in Unix nanoseconds; 0 if it cannot tell, or has searched all.
     #[prost(uint64, tag = 5)]
     pub(crate) searched_since: u64,
+    /// The parts of `message`, except the one that `searched_since` stands for.
+    #[prost(string, repeated, tag = 6)]
+    pub(crate) warnings: Vec<String>,
 }
 
 /// The answer of a search so far, or the final one.
@@ -43,14 +46,13 @@ pub(crate) fn search_line(mut found: Answer<Vec<FoundTrace>>, done: bool) -> Sea
     };
     let summaries = found.value.iter().map(summary).collect();
 
-    let searched_since = found.warnings.searched_since.map_or(0, |since| since.0);
     // While the search runs, that time is its progress, and no warning.
-    if !done {
-        found.warnings.searched_since = None;
-    }
+    let final_message = found.warnings.message();
+    let searched_since = found.warnings.searched_since.take().map_or(0, |since| since.0);
+    let message = if done { final_message } else { found.warnings.message() }.unwrap_or_default();
 
-    let message = found.warnings.message().unwrap_or_default();
-    SearchLine { answer: search_response(found), summaries, done, message, searched_since }
+    let warnings = found.warnings.reasons();
+    SearchLine { answer: search_response(found), summaries, done, message, searched_since, warnings }
 }
 
 fn trace(found: FoundTrace) -> TraceSearchMetadata {
@@ -92,5 +94,24 @@ fn span(found: FoundSpan) -> Span {
         start_time_unix_nano: found.start,
         duration_nanos: found.duration,
         attributes: found.attributes.into_iter().map(key_value).collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use vivace_model::UnixNanos;
+
+    use super::*;
+
+    #[test]
+    fn a_line_lists_each_warning_but_that_of_its_time() {
+        let mut found = Answer::new(Vec::new());
+        found.warnings.truncated = Some("too many; ask for less".to_owned());
+        found.warnings.searched_since = Some(UnixNanos::from_secs(600));
+
+        let line = search_line(found, true);
+
+        assert_eq!(line.warnings, ["too many; ask for less"]);
+        assert!(line.message.contains("the search ran out of time"), "{}", line.message);
     }
 }

@@ -22,7 +22,7 @@ const ids = ({ traces }: SearchProgress): string[] => traces.map(({ traceID }) =
 
 const first = joined(
   undefined,
-  answer([800, 595], { done: true, searchedSince: "600", message: `${OUT_OF_TIME}; damage` }),
+  answer([800, 595], { done: true, searchedSince: "600", message: `${OUT_OF_TIME}; damage`, warnings: ["damage"] }),
   newest(20),
 );
 
@@ -34,6 +34,12 @@ test("the rest adds its traces once, and keeps other warnings", () => {
   expect(all).toMatchObject({ searchedSince: undefined, message: "damage" });
 });
 
+test("each warning stays whole and comes once, also from an earlier release", () => {
+  const next = answer([], { done: true, searchedSince: "400", warnings: ["too many; ask for less", "damage"] });
+  expect(joined(first, next, newest(20)).message).toBe("damage; too many; ask for less");
+  expect(joined(first, answer([], { done: true, message: "a; b" }), newest(20)).warnings).toEqual(["damage", "a; b"]);
+});
+
 test("a search is complete when its newest traces are certain", () => {
   const next = answer([500, 450], { done: true, searchedSince: "400", message: OUT_OF_TIME });
   expect(joined(first, next, newest(3)).searchedSince).toBeUndefined();
@@ -41,7 +47,7 @@ test("a search is complete when its newest traces are certain", () => {
 });
 
 test("a stopped search leaves older traces to the rest", () => {
-  const running = joined(undefined, answer([800, 595, 300], { searchedSince: "600", message: "damage" }), newest(20));
+  const running = joined(undefined, answer([800, 595, 300], { searchedSince: "600" }), newest(20));
   expect(ids(stopped(running))).toEqual(["800", "595"]);
   expect(stopped(running, "busy")).toMatchObject({ done: true, searchedSince: "600", failure: "busy" });
 });

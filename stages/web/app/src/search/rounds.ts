@@ -5,8 +5,6 @@
 import type { Range } from "../address";
 import type { FoundTrace, SearchProgress } from "../api/types";
 
-/** The server joins its warnings by this. */
-const SEPARATOR = "; ";
 /** Each timeout multiplies the number of parts by this. */
 const PARTS_FACTOR = 4;
 /** If so small a part times out, its size is not the cause. */
@@ -39,9 +37,9 @@ const endOf = (trace: FoundTrace): bigint => startOf(trace) + durationOf(trace);
 
 export const isUnfinished = (found: Found | undefined): boolean => !!(found?.searchedSince || found?.parts);
 
-/** The first warning of a search that has run out of time says just that, which the page shows in its own way. */
-function warningsOf({ message, searchedSince, done }: SearchProgress): string[] {
-  return message?.split(SEPARATOR).slice(done && searchedSince ? 1 : 0) ?? [];
+/** Earlier releases have only a message, and never say how far they have looked. */
+function warningsOf({ warnings, message, searchedSince }: SearchProgress): string[] {
+  return warnings ?? (message && !searchedSince ? [message] : []);
 }
 
 /** The first of some traces, each once. */
@@ -67,9 +65,9 @@ export function joined(earlier: Found | undefined, next: SearchProgress, selecti
   const finalTraces = since === undefined ? [] : traces.filter((trace) => startOf(trace) >= BigInt(since));
   const hasAll = next.done && finalTraces.length >= selection.limit;
 
-  const warnings = new Set([...(earlier?.message?.split(SEPARATOR) ?? []), ...warningsOf(next)]);
-  const message = [...warnings].join(SEPARATOR) || undefined;
-  return { ...next, traces, message, searchedSince: hasAll ? undefined : since, parts: earlier?.parts };
+  const warnings = [...new Set([...(earlier?.warnings ?? []), ...warningsOf(next)])];
+  const message = warnings.join("; ") || undefined;
+  return { ...next, traces, warnings, message, searchedSince: hasAll ? undefined : since, parts: earlier?.parts };
 }
 
 /** The time of the next request; none before the first. */
