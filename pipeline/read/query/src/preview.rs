@@ -52,6 +52,11 @@ pub(crate) fn plan_of(findings: Findings) -> Plan {
 }
 
 fn plan_without_data(findings: &Findings) -> Plan {
+    let has_search = findings.start.is_some();
+    if !has_search {
+        return Plan { summary: wording::LOOKUP_WITHOUT_DATA.to_owned(), ..Plan::default() };
+    }
+
     let mask = Rejection { path: AccessPath::Scan, reason: Reason::Mask };
 
     // Whether an index leaves much to scan depends on the data, so only rollups and calls are certain to be missed.

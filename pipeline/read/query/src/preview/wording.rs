@@ -48,7 +48,10 @@ pub(super) fn summary(findings: &Findings, main_rejection: Option<&Rejection>) -
     sentence(&format!("{}{cause}", clauses.join(", and ")))
 }
 
-/// The summary for a caller who may not learn what is stored.
+/// The summary of a lookup by id for a caller with a mask.
+pub(super) const LOOKUP_WITHOUT_DATA: &str = "Needs no scan. Sizes are not shown to a caller with a mask.";
+
+/// The summary of a search for a caller who may not learn what is stored.
 pub(super) fn summary_without_data(main_rejection: Option<&Rejection>) -> String {
     match main_rejection {
         Some(rejection) => format!("Has to scan, because {}.", reason(rejection)),
@@ -101,9 +104,11 @@ fn reason(Rejection { path, reason }: &Rejection) -> String {
             "the weights of sampled spans come from attributes that rollups lack".into()
         }
         Reason::Step if *path == AccessPath::Calls => {
-            "the step cuts the periods in which calls are counted".into()
+            "the intervals of the series cut the periods in which calls are counted".into()
         }
-        Reason::Step => "rollups are by the minute, and the step cuts too many minutes".into(),
+        Reason::Step => {
+            "rollups are by the minute, and the intervals of the series cut too many minutes".into()
+        }
         Reason::ShortRange => format!("{source} would save little in so short a time range"),
         Reason::Filter => "lists of names cannot be filtered".into(),
         Reason::NoCondition => "the query has no condition that an index can test".into(),

@@ -39,7 +39,9 @@ pub(super) fn endpoint() -> Endpoint {
     let operations = PLANS.map(|(path, planned)| Operation {
         path,
         summary: "What the same request without `/plan` would read",
-        description: "A query that would be refused gets 200 and a `refusal`.",
+        description: "A query that its plan rules out gets 200 and a `refusal`. It may also be \
+                      refused for the speed of its first scans. A caller with a mask gets no refusal that \
+                      depends on the data.",
         parameters: planned.parameters,
         response: Some(Content::json::<Plan>()),
         headers: &[],

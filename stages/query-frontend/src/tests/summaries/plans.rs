@@ -189,6 +189,9 @@ async fn the_plan_for_a_caller_with_a_mask_depends_neither_on_the_data_nor_on_th
     let plan = full.plan(&series(BY_PATH)).await;
     assert_eq!(plan.summary, "Has to scan, because `span.url.path` is in no rollup.");
     assert_eq!(plan.reads, []);
+
+    let lookup = full.plan(&format!("v2/traces/{TRACE_HEX}?")).await;
+    assert!(lookup.summary.starts_with("Needs no scan.") && lookup.obstacles.is_empty(), "{lookup:?}");
 }
 
 #[tokio::test]
