@@ -11,7 +11,7 @@ use serde::Serialize;
 use vivace_analysis::breakdown::{self, By};
 use vivace_analysis::llm::{self, SessionsRequest, UsageRequest};
 use vivace_analysis::service_map::Unjoined;
-use vivace_analysis::services::{POINTS_MAX, Parts};
+use vivace_analysis::services::{POINTS_MAX, Parts, Subject};
 use vivace_analysis::suggestions::Outcome;
 use vivace_analysis::{
     Scope, changes, differences, environments, errors, facets, heatmap, peers, service_map, services,
@@ -361,7 +361,7 @@ const BREAKDOWN: Operation = Operation {
 
 async fn breakdown(request: ApiRequest) -> Summary<Breakdown> {
     let params = &request.params;
-    let spans = requests(&request).await?;
+    let subject = subject(&request).await?;
     let limit = params.count("limit", ROWS_DEFAULT, BREAKDOWN_ROWS_MAX)? as usize;
     let extrapolate = params.flag("extrapolate")?;
     let sample = params.flag("sample")?;
@@ -374,7 +374,7 @@ async fn breakdown(request: ApiRequest) -> Summary<Breakdown> {
     }
 
     let run = |scope: Scope| {
-        breakdown::breakdown(scope.extrapolating(extrapolate).estimating(sample), spans, by, limit)
+        breakdown::breakdown(scope.extrapolating(extrapolate).estimating(sample), subject, by, limit)
     };
     respond(&request, "breakdown", run).await
 }
@@ -389,7 +389,7 @@ const HEATMAP: Operation = Operation {
 async fn heatmap(request: ApiRequest) -> Summary<Heatmap> {
     let extrapolate = request.params.flag("extrapolate")?;
     let sample = request.params.flag("sample")?;
-    let spans = requests(&request).await?;
+    let spans = subject(&request).await?.into_pipeline();
 
     let run = |scope: Scope| heatmap::heatmap(scope.extrapolating(extrapolate).estimating(sample), spans);
     respond(&request, "heatmap", run).await
@@ -505,11 +505,11 @@ async fn search(ApiRequest { api, caller, params, .. }: &ApiRequest) -> Result<O
 }
 
 /// The requests of `service`, or the spans of `q`; without either, all spans.
-async fn requests(request: &ApiRequest) -> Result<Pipeline, ApiError> {
+async fn subject(request: &ApiRequest) -> Result<Subject, ApiError> {
     match (request.params.get("service"), search(request).await?) {
         (Some(_), Some(_)) => Err(invalid("give either service or q".into())),
-        (Some(name), None) => Ok(services::requests_of(name)),
-        (None, spans) => Ok(spans.unwrap_or_else(|| Pipeline::filter([]))),
+        (Some(name), None) => Ok(Subject::Requests(name.to_owned())),
+        (None, spans) => Ok(Subject::Spans(spans.unwrap_or_else(|| Pipeline::filter([])))),
     }
 }
 

@@ -14,7 +14,7 @@ use crate::changes::presence::arrival;
 use crate::changes::series::{self, Frame, NOT_COMPARED, Series};
 use crate::changes::shifts::{Shift, shifts};
 use crate::name::Name;
-use crate::services::is_requests_of_service;
+use crate::services::Subject;
 use crate::suggestions::SentQuery;
 use crate::timeline::{Axis, millis};
 
@@ -123,11 +123,11 @@ fn without_attributes(spans: Pipeline, attributes: &[Attribute]) -> Pipeline {
 /// Up to `limit` rows of these spans.
 pub async fn breakdown(
     scope: Scope,
-    spans: Pipeline,
+    subject: Subject,
     by: Vec<By>,
     limit: usize,
 ) -> Result<Breakdown, QueryError> {
-    let table = Table::new(&scope, spans, by);
+    let table = Table::new(&scope, subject, by);
 
     let count_earlier = async {
         let earlier = series::earlier(&scope, table.axis)?;
@@ -159,14 +159,15 @@ pub async fn breakdown(
 }
 
 impl Table {
-    fn new(scope: &Scope, spans: Pipeline, columns: Vec<By>) -> Self {
-        let is_digested = is_requests_of_service(&spans) && columns.iter().all(|column| column.is_digested);
+    fn new(scope: &Scope, subject: Subject, columns: Vec<By>) -> Self {
+        let is_digested =
+            matches!(subject, Subject::Requests(_)) && columns.iter().all(|column| column.is_digested);
         let accepts_calls = is_digested && columns.iter().any(By::is_caller);
         let has_rollups = is_digested && !accepts_calls;
 
         let step_min = if accepts_calls && scope.nanos() >= HOURLY_RANGE_MIN { HOUR } else { 0 };
         let axis = series::axis(scope, step_min, has_rollups);
-        Self { spans, columns, axis, accepts_calls }
+        Self { spans: subject.into_pipeline(), columns, axis, accepts_calls }
     }
 
     /// The series of each row, in the range of the scope.

@@ -189,12 +189,24 @@ pub fn requests_of(service: &str) -> Pipeline {
     Pipeline::filter([Attribute::service().equals(service), is_request()])
 }
 
-/// Whether the spans are the [`requests_of`] some service.
-pub(crate) fn is_requests_of_service(spans: &Pipeline) -> bool {
-    let Some(FieldExpr::Binary { left: first_condition, .. }) = spans.as_filter() else { return false };
-    let FieldExpr::Binary { right: value, .. } = &**first_condition else { return false };
-    let FieldExpr::Literal(Literal::Text(service)) = &**value else { return false };
-    *spans == requests_of(service)
+/// The spans that a summary is about.
+#[derive(Clone, Debug)]
+pub enum Subject {
+    /// The requests of this service, which digests count.
+    Requests(String),
+    /// Those that a query finds.
+    Spans(Pipeline),
+}
+
+impl Subject {
+    /// The query that finds them.
+    #[must_use]
+    pub fn into_pipeline(self) -> Pipeline {
+        match self {
+            Self::Requests(service) => requests_of(&service),
+            Self::Spans(spans) => spans,
+        }
+    }
 }
 
 impl ServiceGroupings {

@@ -146,24 +146,36 @@ impl Scheduler {
         (has_slot && is_wanted && is_admitted).then_some(job)
     }
 
-    /// The waiting jobs that are likely to run, with their positions. Tentative jobs count only once they may start,
-    /// and at first only one wave of them: its answers most often make the others needless.
+    /// The waiting jobs that are likely to run, with their positions.
     pub(super) fn due(&self, is_needed: impl Fn(Priority) -> bool) -> Vec<(usize, &PlannedJob)> {
-        let mut tentative_left = match self.first_wave {
-            _ if !self.is_tentative_next() || !self.admits_tentative() => 0,
-            Some(left @ 1..) => left,
-            Some(0) | None => usize::MAX,
-        };
+        let mut tentative_left = self.tentative_due_max();
 
         let mut due = Vec::new();
         for (position, job) in self.waiting.iter().enumerate() {
-            let is_tentative = job.work.is_tentative();
-            if is_needed(job.work.priority()) && (!is_tentative || tentative_left > 0) {
-                tentative_left -= usize::from(is_tentative);
+            if !is_needed(job.work.priority()) {
+                continue;
+            }
+
+            if !job.work.is_tentative() {
+                due.push((position, job));
+            } else if tentative_left > 0 {
+                tentative_left -= 1;
                 due.push((position, job));
             }
         }
         due
+    }
+
+    /// Tentative jobs are due only once they may start, and at first only one wave of them: its answers most often make
+    /// the others needless.
+    fn tentative_due_max(&self) -> usize {
+        let may_start = self.is_tentative_next() && self.admits_tentative();
+        if !may_start {
+            return 0;
+        }
+
+        let rest_of_first_wave = self.first_wave.filter(|left| *left > 0);
+        rest_of_first_wave.unwrap_or(self.waiting.len())
     }
 
     /// Whether all jobs so far have answered, and tentative ones are next.

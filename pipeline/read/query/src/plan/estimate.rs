@@ -49,8 +49,7 @@ impl Work {
         match self {
             Self::Spans(_) => self.scan_spans(window),
             Self::FullTraces(TraceScan { blocks, part: TracePart::Window(starts), .. }) => {
-                let own_blocks =
-                    blocks.iter().filter(|block| (starts.first..=starts.last).contains(&block.end_max.0));
+                let own_blocks = blocks.iter().filter(|block| starts.contains(block.end_max));
                 own_blocks.map(|block| spans_in(block, window)).sum()
             }
             Self::FullTraces(TraceScan { blocks, part: TracePart::Slowest { time, .. }, .. })

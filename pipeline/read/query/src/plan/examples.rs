@@ -5,9 +5,8 @@ use std::sync::Arc;
 use vivace_ledger::BlockMeta;
 use vivace_model::reach::Reach;
 use vivace_model::{BlockId, Offset, OffsetRange, Partition, Sharding, TenantId, UnixNanos};
-use vivace_proto::internal::StartWindow;
 
-use super::work::{SpanPart, SpanScan, Summaries, TracePart, TraceScan, Work};
+use super::work::{RowGroupWindow, SpanPart, SpanScan, Summaries, TracePart, TraceScan, Work};
 
 /// A block of one span that ended at this time.
 pub(super) fn block(end: u64) -> BlockMeta {
@@ -41,7 +40,7 @@ pub(crate) fn scan(end: u64) -> Work {
 
 /// Scans the full traces of an older window that ends at this time.
 pub(crate) fn tentative(end: u64) -> Work {
-    let part = TracePart::Window(StartWindow { first: 0, last: end });
+    let part = TracePart::Window(RowGroupWindow { first: UnixNanos(0), last: Some(UnixNanos(end)) });
     Work::FullTraces(TraceScan { blocks: vec![Arc::new(block(end))], out_of_range: Vec::new(), part })
 }
 

@@ -7,7 +7,7 @@ use vivace_model::UnixNanos;
 use vivace_model::reach::ReachRule;
 use vivace_model::scan::TimeRange;
 use vivace_proto::internal::search::Kind;
-use vivace_proto::internal::{NamedTrace, RareTraces, ScanBlock, Search, SummariesKind};
+use vivace_proto::internal::{NamedTrace, RareTraces, ScanBlock, Search, StartWindow, SummariesKind};
 
 use super::planner::Planner;
 use super::references::{out_of_range_blocks, recent_source, whole_blocks};
@@ -141,7 +141,11 @@ impl Planner<'_> {
                 end: time.end.0,
                 blocks: Some(out_of_range_blocks(self.partition, &scan.blocks, self.rule)),
             })),
-            TracePart::Window(window) => TraceSeeds::Window(*window),
+            TracePart::Window(window) => TraceSeeds::Window(StartWindow {
+                first: window.first.0,
+                // On the wire, recent data has the greatest time.
+                last: window.last.map_or(u64::MAX, |last| last.0),
+            }),
             TracePart::Rare(remaining) => {
                 let all_blocks = scan.blocks.iter().chain(&scan.out_of_range);
                 TraceSeeds::Rare(RareTraces {

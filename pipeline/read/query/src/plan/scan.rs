@@ -2,12 +2,12 @@
 
 use std::mem::take;
 
+use vivace_model::UnixNanos;
 use vivace_model::scan::TimeRange;
-use vivace_proto::internal::StartWindow;
 
 use super::planner::Planner;
 use super::scope::Window;
-use super::work::{Blocks, SpanPart, SpanScan, TracePart, TraceScan, Work};
+use super::work::{Blocks, RowGroupWindow, SpanPart, SpanScan, TracePart, TraceScan, Work};
 
 /// A search for the newest full traces has this many windows in a partition, if their size allows it.
 const WINDOWS_AIM: u64 = 8;
@@ -80,7 +80,7 @@ impl Planner<'_> {
     }
 
     /// Divides all time into windows with about equally many spans of the range, newest first.
-    fn windows(&self) -> Vec<StartWindow> {
+    fn windows(&self) -> Vec<RowGroupWindow> {
         let blocks = self.blocks(&self.query.blocks);
         let all_rows: u64 = blocks.iter().map(|block| block.rows).sum();
         let rows_of = |jobs: u64| self.config.job_rows_max.saturating_mul(jobs);
@@ -88,18 +88,18 @@ impl Planner<'_> {
             all_rows.div_ceil(WINDOWS_AIM).clamp(rows_of(WINDOW_JOBS_MIN), rows_of(WINDOW_JOBS_MAX));
 
         let mut windows = Vec::new();
-        let mut last = u64::MAX;
+        let mut last: Option<UnixNanos> = None;
         let mut rows = 0;
         for block in blocks {
-            if rows >= rows_min && block.end_max.0 < last {
-                windows.push(StartWindow { first: block.end_max.0 + 1, last });
-                last = block.end_max.0;
+            if rows >= rows_min && last.is_none_or(|last| block.end_max < last) {
+                windows.push(RowGroupWindow { first: UnixNanos(block.end_max.0.saturating_add(1)), last });
+                last = Some(block.end_max);
                 rows = 0;
             }
             rows += block.rows;
         }
 
-        windows.push(StartWindow { first: 0, last });
+        windows.push(RowGroupWindow { first: UnixNanos(0), last });
         windows
     }
 }

@@ -148,7 +148,9 @@ impl Planner<'_> {
             let window = self.query.blocks.widened(self.config.trace_slack);
             let (digests, unsampled) = sampled_digests(self.partition, self.blocks(&window));
             // A trace may be in any digest, so one job has them all.
-            plan.jobs.extend((!digests.is_empty()).then(|| self.sample_read(digests, one_in)));
+            if !digests.is_empty() {
+                plan.jobs.push(self.sample_read(digests, one_in));
+            }
             unsampled
         } else {
             let (digests, unsampled) = sampled_digests(self.partition, self.blocks(&self.query.blocks));

@@ -10,9 +10,7 @@ use vivace_model::reach::Reach;
 use vivace_model::scan::TimeRange;
 use vivace_model::time_units::MINUTE;
 use vivace_model::{UnixNanos, nanos};
-use vivace_proto::internal::{
-    Calls, DigestLookup, DigestSection, RowGroupPicks, StartWindow, StoredSamples, Subjob,
-};
+use vivace_proto::internal::{Calls, DigestLookup, DigestSection, RowGroupPicks, StoredSamples, Subjob};
 use vivace_traceql::TraceOrder;
 
 use super::reason::{Reason, Rejection};
@@ -96,7 +94,7 @@ pub(super) enum TracePart {
     /// Those with a matching span that started in this part of the range.
     During(TimeRange),
     /// Those that the row groups of this window lead to.
-    Window(StartWindow),
+    Window(RowGroupWindow),
     /// Those with a span in the few row groups that an index has left.
     Rare(Arc<RowGroups>),
     /// For the slowest traces: those that ran during this time, with their matching spans in all of the range.
@@ -114,6 +112,14 @@ pub(super) enum TracePart {
         time: TimeRange,
         duration_max: Duration,
     },
+}
+
+/// The row groups whose latest start lies between two times, which are both included.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct RowGroupWindow {
+    pub(super) first: UnixNanos,
+    /// None for the newest window, which also has the recent data.
+    pub(super) last: Option<UnixNanos>,
 }
 
 /// Scans the full traces that another job has left.
@@ -201,6 +207,12 @@ impl Plan {
     }
 }
 
+impl RowGroupWindow {
+    pub(super) fn contains(self, time: UnixNanos) -> bool {
+        self.first <= time && self.last.is_none_or(|last| time <= last)
+    }
+}
+
 impl Priority {
     /// The greatest rank of any trace that the job can find.
     pub(crate) fn rank_max(self, order: TraceOrder) -> u64 {
@@ -226,8 +238,8 @@ impl Work {
             | Self::Spans(SpanScan { part: SpanPart::During { time, .. }, .. })
             | Self::FullTraces(TraceScan { part: TracePart::During(time), .. })
             | Self::Fetch { time, .. } => Priority::Start(time.end),
-            Self::FullTraces(TraceScan { part: TracePart::Window(window), .. }) if self.is_tentative() => {
-                Priority::Start(UnixNanos(window.last))
+            Self::FullTraces(TraceScan { part: TracePart::Window(window), .. }) => {
+                window.last.map_or(Priority::First, Priority::Start)
             }
             Self::Spans(SpanScan { blocks, .. }) | Self::Draw { blocks, .. } => {
                 Priority::Start(blocks.iter().map(|block| block.end_max).max().unwrap_or_default())
@@ -244,8 +256,8 @@ impl Work {
     /// Whether other jobs most often make it needless: an older window, or traces whose durations are known.
     pub(crate) fn is_tentative(&self) -> bool {
         match self {
-            Self::FullTraces(TraceScan { part: TracePart::Window(window), .. }) => window.last < u64::MAX,
             Self::FullTraces(TraceScan { part: TracePart::Named { .. }, .. }) => true,
+            Self::FullTraces(TraceScan { part: TracePart::Window(window), .. }) => window.last.is_some(),
             Self::Subjob(planned) => planned.subjob.duration_max.is_some(),
             Self::FullTraces(TraceScan { part: TracePart::Slowest { duration_max, .. }, .. })
             | Self::Calls(CallsRead { duration_max, .. }) => duration_max.is_some(),
