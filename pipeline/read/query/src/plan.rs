@@ -48,7 +48,7 @@ use vivace_proto::internal::search::Kind;
 use vivace_traceql::CompiledQuery;
 
 pub(crate) use self::dry_run::{DryRun, Findings};
-pub(crate) use self::estimate::spans_during;
+pub(crate) use self::estimate::Estimator;
 pub(crate) use self::planner::{Planner, SearchQuery, Suitability};
 pub(crate) use self::reason::{Reason, Rejection};
 pub(crate) use self::runs::RunQuery;

@@ -10,8 +10,8 @@ use vivace_model::{ByteSize, UnixNanos};
 use vivace_proto::internal::search::Kind;
 
 use crate::plan::scope::Window;
-use crate::plan::{SearchQuery, spans_during};
-use crate::{Engine, QueryError, Totals};
+use crate::plan::{Estimator, SearchQuery};
+use crate::{Engine, QueryError, Totals, Warnings};
 
 /// Spans that a querier scans in a second: twice what the cheapest query reaches on two processors.
 const SPANS_PER_SECOND: f64 = 50e6;
@@ -28,14 +28,18 @@ const MEASURED_SUGGESTED_SHARE: f64 = 0.7;
 
 impl Engine {
     /// About the spans that blocks have of a search's tenants and time.
-    pub(crate) fn spans_in_blocks(&self, query: &SearchQuery) -> Result<f64, QueryError> {
+    pub(crate) async fn spans_in_blocks(&self, query: &SearchQuery) -> Result<f64, QueryError> {
         let time = UnixNanos(query.search.start)..UnixNanos(query.search.end);
 
+        // The search itself has the same warnings.
+        let partitions = self.planned_partitions(query, &mut Warnings::default()).await?;
+
         let mut spans = 0.0;
-        for state in self.views.current()?.partitions() {
-            let blocks =
-                query.caller.tenants().iter().flat_map(|tenant| state.blocks(tenant, Some(time.clone())));
-            spans += blocks.map(|block| spans_during(&block, &time)).sum::<f64>();
+        for partition in &partitions {
+            let estimator = Estimator { query, partition };
+            let tenants = query.caller.tenants().iter();
+            let blocks = tenants.flat_map(|tenant| partition.state.blocks(tenant, Some(time.clone())));
+            spans += blocks.map(|block| estimator.spans_of(&block)).sum::<f64>();
         }
         Ok(spans)
     }

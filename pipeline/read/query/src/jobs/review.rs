@@ -5,7 +5,7 @@
 use vivace_model::{ByteSize, UnixNanos};
 
 use crate::plan::scope::Portion;
-use crate::plan::{Findings, Plan, SearchQuery, Usage, Work};
+use crate::plan::{Estimator, Findings, Plan, SearchQuery, Usage, Work};
 use crate::{Engine, QueryError, Totals};
 
 /// What a search has planned so far.
@@ -51,19 +51,19 @@ impl<'a> PlanReview<'a> {
         self.shards[shard] = ShardPlan::default();
     }
 
-    /// Adds a plan for the `query` of a shard, and returns the jobs to run. `parent` is the job that it follows.
+    /// Adds a plan of a shard, and returns the jobs to run. `parent` is the job that it follows.
     pub(super) fn add(
         &mut self,
         shard: usize,
-        query: &SearchQuery,
+        estimator: Estimator<'_>,
         plan: Plan,
         parent: Option<&Work>,
     ) -> Vec<Work> {
         let sum = &mut self.shards[shard];
-        sum.usage.add_plan(query, &plan, parent);
+        sum.usage.add_plan(estimator, &plan, parent);
         for work in &plan.jobs {
-            sum.scan_spans += work.scan_spans(&query.blocks);
-            sum.tentative_spans += work.tentative_spans(&query.blocks);
+            sum.scan_spans += work.scan_spans(estimator);
+            sum.tentative_spans += work.tentative_spans(estimator);
         }
 
         // A dry run reads digests nevertheless: only they can tell how much is left to scan.

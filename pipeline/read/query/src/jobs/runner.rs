@@ -24,7 +24,7 @@ use vivace_proto::internal::{JobCosts, SearchJobMetrics};
 use super::review::PlanReview;
 use super::scan_meter::{ScanMeter, WaitingScan};
 use super::scheduler::{PlannedJob, Scheduler, Ticket};
-use crate::plan::{Plan, Planner, Priority, RunQuery, SearchQuery, Summaries, Work};
+use crate::plan::{Estimator, Plan, Planner, Priority, RunQuery, SearchQuery, Summaries, Work};
 use crate::queriers::{JobFailure, SearchJobAnswer, UnreadableBlock};
 use crate::view::PlannedPartition;
 use crate::{Answer, Engine, MemoryPermit, QueryError, Totals, Warnings};
@@ -285,12 +285,15 @@ impl<'a> JobRunner<'a> {
     /// Counts and schedules the jobs of a plan, unless they make the search too large. `parent` is the job that it
     /// follows.
     fn add_plan(&mut self, number: usize, plan: Plan, parent: Option<&Work>) -> Result<(), QueryError> {
-        let shard = &mut self.shards[number];
-        shard.totals.count_plan(&plan, parent);
+        let Shard { run, planned: Some(partition), totals, .. } = &mut self.shards[number] else {
+            return Ok(());
+        };
+        let estimator = Estimator { query: &run.query, partition };
+        totals.count_plan(estimator, &plan, parent);
 
         // Subjobs only divide work that was accepted.
         let has_new_work = plan.jobs.iter().any(|work| !matches!(work, Work::Subjob(_)));
-        let jobs = self.review.add(number, &shard.run.query, plan, parent);
+        let jobs = self.review.add(number, estimator, plan, parent);
         if has_new_work {
             self.review.check_size(&self.totals())?;
         }
@@ -305,8 +308,11 @@ impl<'a> JobRunner<'a> {
             return Ok(());
         }
 
-        let due = self.scheduler.due(is_needed);
-        let spans = due.iter().map(|(_, job)| job.work.tentative_spans(&self.query.blocks)).sum();
+        let mut spans = 0.0;
+        for (_, PlannedJob { shard, work, .. }) in self.scheduler.due(is_needed) {
+            let Some(planner) = self.planner(*shard) else { continue };
+            spans += work.tentative_spans(planner.estimator());
+        }
         self.review.check_scan_with(spans)
     }
 
@@ -335,7 +341,7 @@ impl<'a> JobRunner<'a> {
 
         for (position, PlannedJob { shard, work, .. }) in self.scheduler.due(is_needed) {
             let Some(planner) = self.planner(*shard) else { continue };
-            let spans = work.evaluated_spans(&planner.query.blocks);
+            let spans = work.evaluated_spans(planner.estimator());
             if spans > 0.0 && !self.engine.cache.contains(work, &planner.job(work, self.shards[*shard].limit))
             {
                 scans.push(WaitingScan { position, spans, is_tentative: work.is_tentative() });
@@ -351,7 +357,7 @@ impl<'a> JobRunner<'a> {
 
         while let Some(PlannedJob { shard, work, .. }) = self.scheduler.next(&is_needed) {
             let planner = self.planner(*shard).expect("a shard has no waiting job while it is planned again");
-            let spans = work.evaluated_spans(&planner.query.blocks);
+            let spans = work.evaluated_spans(planner.estimator());
             if is_long && !self.meter.admits(spans) {
                 return;
             }
@@ -513,7 +519,7 @@ fn count_with_blocks(shards: &[Shard<'_>]) -> usize {
 }
 
 impl Totals {
-    fn count_plan(&mut self, plan: &Plan, parent: Option<&Work>) {
+    fn count_plan(&mut self, estimator: Estimator<'_>, plan: &Plan, parent: Option<&Work>) {
         self.jobs += plan.jobs.len() as u64;
 
         // A lookup was counted with all its blocks. How many it leaves would tell of hidden spans.
@@ -522,7 +528,7 @@ impl Totals {
             if has_new_blocks {
                 self.blocks += work.block_count();
             }
-            self.block_bytes += work.scan_bytes();
+            self.block_bytes += work.scan_bytes(estimator);
         }
     }
 

@@ -26,7 +26,6 @@ use vivace_proto::internal::{
 use vivace_traceql::CompiledQuery;
 use vivace_traceql::ast::Query;
 
-use super::estimate::spans_during;
 use super::planner::{Counted, Planner, SearchQuery};
 use super::reason::Reason;
 use super::references::{block_ref, out_of_range_blocks, recent_source};
@@ -132,8 +131,7 @@ impl Planner<'_> {
         let counted = self.query.suits.calls.as_ref().map_err(Reason::clone)?;
         let tenant = self.tenant_with_calls()?;
 
-        let range = self.range();
-        let spans = self.blocks(&self.query.blocks).iter().map(|block| spans_during(block, &range)).sum();
+        let spans = self.estimator().spans_of_all(&self.blocks(&self.query.blocks));
         let is_small = spans < UNKNOWN_FILTER_JOBS_MIN * self.config.job_rows_max as f64;
         if is_small && matches!(counted, Counted::Durations { knows_filter: false }) {
             return Err(Reason::ShortRange);

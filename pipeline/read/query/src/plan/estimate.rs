@@ -1,18 +1,21 @@
-//! Estimates how much work reads. Unless a digest knows better, the spans of a block are spread evenly over its time.
+//! Estimates how much work reads. Unless rollups know its hours, the spans of a block are spread evenly over its time.
 //! Guarantee: a span with a wrong clock does not shrink the estimate of its block to nothing.
 
 use std::collections::HashSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use vivace_api::plan::AccessPath;
 use vivace_ledger::BlockMeta;
 use vivace_model::scan::TimeRange;
+use vivace_model::time_units::MINUTE;
 use vivace_proto::internal::SampleRate;
 
-use super::planner::SearchQuery;
+use super::planner::{Planner, SearchQuery};
 use super::scope::{ROW_GROUP_ROWS, Window};
 use super::usage::{Amount, Usage};
 use super::work::{Plan, SpanPart, SpanScan, TracePart, TraceScan, Work};
+use crate::view::PlannedPartition;
 
 /// A block has what arrived on one date. If its time is longer than this, a few spans may have stretched it.
 const USUAL_LENGTH_MAX: Duration = Duration::from_hours(25);
@@ -23,6 +26,65 @@ const CORE_LENGTH: Duration = Duration::from_hours(1);
 const AGE_MAX: Duration = Duration::from_hours(366 * 24);
 /// For the slowest traces of a shorter time, most of the work is finding their fragments, however few spans it has.
 const SCANNED_TIME_MIN: Duration = Duration::from_mins(15);
+/// Rollups count by the hour, so they tell nothing new of a block whose time is no longer.
+const EVEN_LENGTH_MAX: Duration = Duration::from_hours(1);
+
+/// Estimates the spans that a search reads of the blocks of one partition.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Estimator<'a> {
+    pub(crate) query: &'a SearchQuery,
+    pub(crate) partition: &'a PlannedPartition,
+}
+
+impl Estimator<'_> {
+    /// About the spans of a block in the window of the search.
+    pub(crate) fn spans_of(self, block: &BlockMeta) -> f64 {
+        block.rows as f64 * self.share_in(block, &self.query.blocks)
+    }
+
+    pub(super) fn spans_of_all(self, blocks: &[Arc<BlockMeta>]) -> f64 {
+        blocks.iter().map(|block| self.spans_of(block)).sum()
+    }
+
+    /// About the spans of a block that started in a time.
+    pub(super) fn spans_during(self, block: &BlockMeta, time: &TimeRange) -> f64 {
+        block.rows as f64 * self.share_during(block, time)
+    }
+
+    fn share_in(self, block: &BlockMeta, window: &Window) -> f64 {
+        match window {
+            Window::Of(time) => self.share_during(block, time),
+            Window::Any | Window::Since(_) => 1.0,
+        }
+    }
+
+    fn share_during(self, block: &BlockMeta, time: &TimeRange) -> f64 {
+        let is_within = time.start <= block.start_min && block.end_max < time.end;
+        let is_short = block.end_max.since(block.start_min) <= EVEN_LENGTH_MAX;
+        if is_within || is_short {
+            return guessed_share(block, time);
+        }
+
+        self.counted_share(block, time).unwrap_or_else(|| guessed_share(block, time))
+    }
+
+    /// The share by the hours of its rollups. Their digest may have other blocks, so only the block's minutes count.
+    fn counted_share(self, block: &BlockMeta, time: &TimeRange) -> Option<f64> {
+        let hourly = self.partition.hourly_spans(block)?;
+        let start = block.start_min.0 / MINUTE * MINUTE;
+        let end = (block.end_max.0 / MINUTE + 1).saturating_mul(MINUTE);
+
+        let all_spans = hourly.during(&(start..end));
+        let spans = hourly.during(&(start.max(time.start.0)..end.min(time.end.0)));
+        (all_spans > 0.0).then(|| spans / all_spans)
+    }
+}
+
+impl<'a> Planner<'a> {
+    pub(crate) const fn estimator(&self) -> Estimator<'a> {
+        Estimator { query: self.query, partition: self.partition }
+    }
+}
 
 impl Work {
     /// The blocks that it scans, or that a lookup decides on. Those of tentative work and subjobs count elsewhere.
@@ -34,28 +96,30 @@ impl Work {
     }
 
     /// About the size of what it scans of its blocks.
-    pub(crate) fn scan_bytes(&self) -> u64 {
-        self.own_blocks().map(|block| (block.bytes as f64 * self.share(block, &Window::Any)) as u64).sum()
+    pub(crate) fn scan_bytes(&self, estimator: Estimator<'_>) -> u64 {
+        let bytes_of = |block: &BlockMeta| block.bytes as f64 * self.share(block, &Window::Any, estimator);
+        self.own_blocks().map(|block| bytes_of(block) as u64).sum()
     }
 
     /// About the spans that it scans in the window of its search.
-    pub(crate) fn scan_spans(&self, window: &Window) -> f64 {
-        self.own_blocks().map(|block| block.rows as f64 * self.share(block, window)).sum()
+    pub(crate) fn scan_spans(&self, estimator: Estimator<'_>) -> f64 {
+        let window = &estimator.query.blocks;
+        self.own_blocks().map(|block| block.rows as f64 * self.share(block, window, estimator)).sum()
     }
 
     /// About the spans to which its processor time is proportional; 0 if there are none such. Unlike
     /// [`Self::scan_spans`], this counts for the jobs that do the work, not for the one that stands for them.
-    pub(crate) fn evaluated_spans(&self, window: &Window) -> f64 {
+    pub(crate) fn evaluated_spans(&self, estimator: Estimator<'_>) -> f64 {
         match self {
-            Self::Spans(_) => self.scan_spans(window),
+            Self::Spans(_) => self.scan_spans(estimator),
             Self::FullTraces(TraceScan { blocks, part: TracePart::Window(starts), .. }) => {
                 let own_blocks = blocks.iter().filter(|block| starts.contains(block.end_max));
-                own_blocks.map(|block| spans_in(block, window)).sum()
+                own_blocks.map(|block| estimator.spans_of(block)).sum()
             }
             Self::FullTraces(TraceScan { blocks, part: TracePart::Slowest { time, .. }, .. })
                 if time.end.since(time.start) >= SCANNED_TIME_MIN =>
             {
-                blocks.iter().map(|block| spans_during(block, time)).sum()
+                blocks.iter().map(|block| estimator.spans_during(block, time)).sum()
             }
             Self::Subjob(planned) => {
                 let row_groups = planned.subjob.subset.as_ref().map_or(0, |subset| subset.row_groups.len());
@@ -66,20 +130,20 @@ impl Work {
     }
 
     /// About the spans that it scans only if faster traces are needed. No [`Self::scan_spans`] has them.
-    pub(crate) fn tentative_spans(&self, window: &Window) -> f64 {
+    pub(crate) fn tentative_spans(&self, estimator: Estimator<'_>) -> f64 {
         let is_for_a_time =
             matches!(self, Self::FullTraces(TraceScan { part: TracePart::Slowest { .. }, .. }));
-        if is_for_a_time && self.is_tentative() { self.evaluated_spans(window) } else { 0.0 }
+        if is_for_a_time && self.is_tentative() { self.evaluated_spans(estimator) } else { 0.0 }
     }
 
     /// About the spans that it answers for, unless it leaves some to a follow-up.
-    fn covered_spans(&self, window: &Window) -> f64 {
+    fn covered_spans(&self, estimator: Estimator<'_>) -> f64 {
         match self {
-            Self::Rollups(read) => read.blocks.iter().map(|block| spans_in(block, window)).sum(),
+            Self::Rollups(read) => estimator.spans_of_all(&read.blocks),
             Self::Calls(read) => read.spans,
             Self::Samples(read) => read.spans,
-            Self::Lookup(lookup) => lookup.scans.iter().map(|scan| scan.scan_spans(window)).sum(),
-            _ => self.scan_spans(window),
+            Self::Lookup(lookup) => lookup.scans.iter().map(|scan| scan.scan_spans(estimator)).sum(),
+            _ => self.scan_spans(estimator),
         }
     }
 
@@ -90,14 +154,13 @@ impl Work {
     }
 
     /// The share of a block that it scans.
-    fn share(&self, block: &BlockMeta, window: &Window) -> f64 {
+    fn share(&self, block: &BlockMeta, window: &Window, estimator: Estimator<'_>) -> f64 {
         let in_range = match self.scanned_time() {
-            Some(time) => share_during(block, time),
-            None => share_in(block, window),
+            Some(time) => estimator.share_during(block, time),
+            None => estimator.share_in(block, window),
         };
 
         match self {
-            Self::Spans(SpanScan { part: SpanPart::During { share: Some(share), .. }, .. }) => *share,
             Self::Spans(SpanScan { part: SpanPart::RowGroups(remaining), .. })
             | Self::FullTraces(TraceScan { part: TracePart::Rare(remaining), .. }) => {
                 in_range.min(remaining.share_of(block))
@@ -115,7 +178,8 @@ impl Work {
 
 impl Usage {
     /// Adds a plan. If it follows a job, the path of that job does not answer for what the plan scans.
-    pub(crate) fn add_plan(&mut self, query: &SearchQuery, plan: &Plan, parent: Option<&Work>) {
+    pub(crate) fn add_plan(&mut self, estimator: Estimator<'_>, plan: &Plan, parent: Option<&Work>) {
+        let query = estimator.query;
         let spans_one_in = query.search.sample_rate().map_or(1, SampleRate::one_in) as f64;
 
         // The scans of several gaps may open the same block.
@@ -123,11 +187,14 @@ impl Usage {
         for work in &plan.jobs {
             let blocks = work.own_blocks().filter(|block| opened.insert(block.id)).count() as u64;
             let is_scan = !matches!(work, Work::Rollups(_) | Work::Samples(_));
-            let spans = work.covered_spans(&query.blocks) / if is_scan { spans_one_in } else { 1.0 };
-            self.add(path_of(work, query), Amount { jobs: 1, blocks, bytes: work.scan_bytes(), spans });
+            let spans = work.covered_spans(estimator) / if is_scan { spans_one_in } else { 1.0 };
+            self.add(
+                path_of(work, query),
+                Amount { jobs: 1, blocks, bytes: work.scan_bytes(estimator), spans },
+            );
         }
 
-        let scanned: f64 = plan.jobs.iter().map(|work| work.scan_spans(&query.blocks)).sum();
+        let scanned: f64 = plan.jobs.iter().map(|work| work.scan_spans(estimator)).sum();
         if scanned > 0.0 {
             for rejection in &plan.rejections {
                 *self.rejected_spans.entry(rejection.clone()).or_default() += scanned;
@@ -136,7 +203,7 @@ impl Usage {
 
         // An index may also leave its spans to the bounds of durations.
         let calls = plan.jobs.iter().filter(|work| matches!(work, Work::Calls(_)));
-        let passed_on = scanned + calls.map(|work| work.covered_spans(&query.blocks)).sum::<f64>();
+        let passed_on = scanned + calls.map(|work| work.covered_spans(estimator)).sum::<f64>();
         if let Some(parent) = parent.filter(|_| passed_on > 0.0) {
             let answered = &mut self.reads.entry(path_of(parent, query)).or_default().spans;
             *answered = (*answered - passed_on / spans_one_in).max(0.0);
@@ -157,23 +224,8 @@ fn path_of(work: &Work, query: &SearchQuery) -> AccessPath {
     }
 }
 
-/// About the spans of a block that started in a time.
-pub(crate) fn spans_during(block: &BlockMeta, time: &TimeRange) -> f64 {
-    block.rows as f64 * share_during(block, time)
-}
-
-pub(super) fn spans_in(block: &BlockMeta, window: &Window) -> f64 {
-    block.rows as f64 * share_in(block, window)
-}
-
-fn share_in(block: &BlockMeta, window: &Window) -> f64 {
-    match window {
-        Window::Of(time) => share_during(block, time),
-        Window::Any | Window::Since(_) => 1.0,
-    }
-}
-
-fn share_during(block: &BlockMeta, time: &TimeRange) -> f64 {
+/// The share of a block that started in a time, as far as the ledger tells.
+fn guessed_share(block: &BlockMeta, time: &TimeRange) -> f64 {
     let block_time = block.start_min..block.end_max.after(Duration::from_nanos(1));
     let even_share = share_of(&block_time, time);
     if block_time.end.since(block_time.start) <= USUAL_LENGTH_MAX {
@@ -224,7 +276,7 @@ mod tests {
             created: UnixNanos(NOW),
             ..block(end_max)
         };
-        spans_during(&block, &(UnixNanos(NOW - DAY)..UnixNanos(NOW))).round()
+        (block.rows as f64 * guessed_share(&block, &(UnixNanos(NOW - DAY)..UnixNanos(NOW)))).round()
     }
 
     #[test]

@@ -159,7 +159,7 @@ impl Planner<'_> {
 
 fn scanned_blocks(scan: &SpanScan) -> Vec<ScanBlock> {
     match &scan.part {
-        SpanPart::All | SpanPart::During { .. } => whole_blocks(&scan.blocks),
+        SpanPart::All | SpanPart::During(_) => whole_blocks(&scan.blocks),
         SpanPart::RowGroups(remaining) => {
             scan.blocks.iter().filter_map(|block| remaining.scan_block(block)).collect()
         }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use vivace_api::plan::AccessPath;
 use vivace_digest::attributes::TagLookup;
-use vivace_digest::rollups::{HourlySpans, Table, shortest_period};
+use vivace_digest::rollups::{Table, shortest_period};
 use vivace_digest::{Cover, Covered, SectionKind};
 use vivace_model::scan::TimeRange;
 use vivace_model::schema::AttributeScope;
@@ -18,7 +18,6 @@ use vivace_traceql::ast::{Attribute, Body, Intrinsic, MetricsExpr, MetricsFuncti
 use vivace_traceql::rollup::Cuts;
 use vivace_traceql::{CompiledQuery, EXEMPLAR_PER_SERIES, RollupNeeds};
 
-use super::estimate::spans_in;
 use super::planner::{Planner, RollupFormat};
 use super::reason::Reason;
 use super::scope::ROW_GROUP_ROWS;
@@ -185,7 +184,7 @@ impl Planner<'_> {
         let time = read.time();
         let hours = time.end.min(search.end).saturating_sub(time.start.max(search.start)).div_ceil(HOUR);
 
-        let spans: f64 = read.blocks.iter().map(|block| spans_in(block, &self.query.blocks)).sum();
+        let spans = self.estimator().spans_of_all(&read.blocks);
         (hours + 2).max(spans as u64 / SPANS_PER_GAP)
     }
 
@@ -202,16 +201,9 @@ impl Planner<'_> {
             return plan;
         };
 
-        // The spans of a block may be far from evenly spread over its time.
-        let hourly = if gaps.is_empty() { None } else { HourlySpans::of(&read.section) };
-
         for gap in gaps {
             let blocks: Blocks = read.blocks.iter().filter(|block| block.overlaps(&gap)).cloned().collect();
-            let rows: u64 = blocks.iter().map(|block| block.rows).sum();
-            let spans = hourly.as_ref().map(|hourly| hourly.during(&(gap.start.0..gap.end.0)));
-
-            let share = spans.map(|spans| (spans / rows.max(1) as f64).min(1.0));
-            plan.jobs.extend(self.span_scans(blocks, &SpanPart::During { time: gap, share }));
+            plan.jobs.extend(self.span_scans(blocks, &SpanPart::During(gap)));
         }
         plan
     }

@@ -6,7 +6,6 @@ use vivace_model::scan::widened;
 use vivace_model::{UnixNanos, nanos};
 use vivace_proto::internal::{DrawnTrace, RowGroupPicks};
 
-use super::estimate::spans_in;
 use super::planner::Planner;
 use super::scope::{Portion, Window};
 use super::work::Work;
@@ -37,7 +36,7 @@ impl Planner<'_> {
         let mut spans_to_next = stride * ((self.shard + 1) as f64 * GOLDEN_RATIO).fract();
 
         for block in self.blocks(&self.query.blocks) {
-            let spans = spans_in(&block, &self.query.blocks);
+            let spans = self.estimator().spans_of(&block);
             if spans_to_next < spans {
                 // Blocks come newest first, and a querier counts from the oldest row group.
                 let first = (spans - spans_to_next) % stride / spans;

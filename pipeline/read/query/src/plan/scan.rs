@@ -25,7 +25,7 @@ impl Planner<'_> {
         }
 
         let mut jobs = vec![Work::Recent { during: Some(time.clone()) }];
-        jobs.extend(self.span_scans(self.blocks(&window), &SpanPart::During { time, share: None }));
+        jobs.extend(self.span_scans(self.blocks(&window), &SpanPart::During(time)));
         jobs
     }
 

@@ -9,7 +9,7 @@ use vivace_model::UnixNanos;
 use vivace_proto::internal::{DigestSection, StoredSamples};
 use vivace_traceql::Omissions;
 
-use super::estimate::spans_in;
+use super::estimate::Estimator;
 use super::planner::{Planner, SearchQuery};
 use super::reason::Reason;
 use super::scope::Window;
@@ -60,18 +60,19 @@ impl Inventory {
         let blocks = tenants.flat_map(|tenant| partition.state.blocks(tenant, Some(time.clone())));
         let (digests, unsampled) = sampled_digests(partition, blocks.collect());
 
-        let unsampled_spans = spans_of(&unsampled, &query.blocks);
+        let estimator = Estimator { query, partition };
+        let unsampled_spans = estimator.spans_of_all(&unsampled);
         self.spans += unsampled_spans;
         self.unsampled_spans += unsampled_spans;
         self.unsampled_since =
             unsampled.iter().map(|block| block.start_min).chain(self.unsampled_since).min();
 
         for digest in digests {
-            self.spans += spans_of(&digest.blocks, &query.blocks);
-            let share = digest.share(&query.blocks);
+            self.spans += estimator.spans_of_all(&digest.blocks);
+            let share = digest.share(estimator);
 
             for (position, one_in) in TIERS.into_iter().enumerate() {
-                self.tiers[position].add(digest.tier_size(one_in, &query.blocks));
+                self.tiers[position].add(digest.tier_size(one_in, estimator));
 
                 if let Some(tier) = digest.header.tier(one_in) {
                     digest.header.add_omissions(
@@ -99,14 +100,14 @@ impl TierSize {
 }
 
 impl SampledDigest {
-    fn tier_size(&self, one_in: u32, window: &Window) -> TierSize {
+    fn tier_size(&self, one_in: u32, estimator: Estimator<'_>) -> TierSize {
         let Some(tier) = self.header.tier(one_in) else { return TierSize::default() };
-        TierSize { one_in: tier.one_in, spans: self.share(window) * tier.rows() as f64 }
+        TierSize { one_in: tier.one_in, spans: self.share(estimator) * tier.rows() as f64 }
     }
 
-    /// The share of its spans that are in the window.
-    fn share(&self, window: &Window) -> f64 {
-        spans_of(&self.blocks, window) / self.header.rows.max(1) as f64
+    /// The share of its spans that are in the window of the search.
+    fn share(&self, estimator: Estimator<'_>) -> f64 {
+        estimator.spans_of_all(&self.blocks) / self.header.rows.max(1) as f64
     }
 }
 
@@ -133,10 +134,6 @@ fn sampled_digests(partition: &PlannedPartition, blocks: Blocks) -> (Vec<Sampled
 /// failed. And a full trace that is rare in one tenant would lack its spans in the others.
 fn is_uniform(query: &SearchQuery) -> bool {
     query.caller.is_masked() || (query.full_traces && query.caller.tenants().len() > 1)
-}
-
-fn spans_of(blocks: &Blocks, window: &Window) -> f64 {
-    blocks.iter().map(|block| spans_in(block, window)).sum()
 }
 
 impl Planner<'_> {
@@ -192,7 +189,7 @@ impl Planner<'_> {
         let mut sections = Vec::new();
         let mut blocks = Vec::new();
         for digest in digests {
-            size.add(digest.tier_size(one_in, &self.query.blocks));
+            size.add(digest.tier_size(one_in, self.estimator()));
             sections.push(digest.section);
             blocks.extend(digest.blocks);
         }

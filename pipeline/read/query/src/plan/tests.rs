@@ -145,13 +145,13 @@ fn snapshot(month: &Month, query: &SearchQuery, matches: Matches) -> String {
     let plan = planner.plan();
     let mut findings =
         Findings { stops_early: query.trace_order(), may_skip: query.may_skip, ..Findings::default() };
-    findings.usage.add_plan(query, &plan, None);
+    findings.usage.add_plan(planner.estimator(), &plan, None);
 
     let mut later_jobs = Vec::new();
     for work in &plan.jobs {
         let Some(follow_up) = follow_up(query, work, matches) else { continue };
         let later = planner.follow(work, follow_up).unwrap();
-        findings.usage.add_plan(query, &later, Some(work));
+        findings.usage.add_plan(planner.estimator(), &later, Some(work));
         later_jobs.extend(later.jobs);
     }
 
@@ -443,8 +443,8 @@ fn whole_hours_that_are_scanned_for_the_slowest_have_a_cost_and_named_traces_hav
     let calls = planner.plan().jobs.remove(0);
     let jobs = planner.follow(&calls, FollowUp::DurationBounds(duration_bounds())).unwrap().jobs;
 
-    let hours = |spans: fn(&Work, &Window) -> f64| -> Vec<f64> {
-        jobs.iter().map(|work| (spans(work, &query.blocks) / 7.2e6).round()).collect()
+    let hours = |spans: fn(&Work, Estimator<'_>) -> f64| -> Vec<f64> {
+        jobs.iter().map(|work| (spans(work, planner.estimator()) / 7.2e6).round()).collect()
     };
     assert_eq!(hours(Work::evaluated_spans), [0.0, 1.0, 1.0, 0.0, 0.0]);
     assert_eq!(hours(Work::tentative_spans), [0.0, 0.0, 1.0, 0.0, 0.0]);

@@ -69,11 +69,7 @@ pub(crate) struct SpanScan {
 pub(super) enum SpanPart {
     All,
     /// Those that started in this part of the range.
-    During {
-        time: TimeRange,
-        /// Their share of the spans of the blocks, if rollups tell it.
-        share: Option<f64>,
-    },
+    During(TimeRange),
     /// Those of the row groups that an index has left.
     RowGroups(Arc<RowGroups>),
 }
@@ -235,7 +231,7 @@ impl Work {
             })
             | Self::Calls(CallsRead { duration_max: Some(duration), .. }) => Priority::Duration(*duration),
             Self::Recent { during: Some(time) }
-            | Self::Spans(SpanScan { part: SpanPart::During { time, .. }, .. })
+            | Self::Spans(SpanScan { part: SpanPart::During(time), .. })
             | Self::FullTraces(TraceScan { part: TracePart::During(time), .. })
             | Self::Fetch { time, .. } => Priority::Start(time.end),
             Self::FullTraces(TraceScan { part: TracePart::Window(window), .. }) => {
@@ -308,7 +304,7 @@ impl Work {
     pub(super) fn during(&self) -> Option<&TimeRange> {
         match self {
             Self::Recent { during } => during.as_ref(),
-            Self::Spans(SpanScan { part: SpanPart::During { time, .. }, .. })
+            Self::Spans(SpanScan { part: SpanPart::During(time), .. })
             | Self::FullTraces(TraceScan { part: TracePart::During(time), .. })
             | Self::Fetch { time, .. } => Some(time),
             Self::Subjob(subjob) => subjob.during.as_ref(),

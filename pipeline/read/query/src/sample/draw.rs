@@ -123,7 +123,7 @@ impl Engine {
                 return compute(move || drawn_traces(results, 1.0)).await;
             }
 
-            let spans_in_range = self.spans_in_blocks(&search)?.max(1.0);
+            let spans_in_range = self.spans_in_blocks(&search).await?.max(1.0);
             let row_groups = (spans_max / ROW_GROUP_ROWS as f64).max(ROW_GROUPS_MIN);
             let search = search.for_sample(Portion::RowGroupPer(spans_in_range / row_groups));
             let results = self.all_results(&search).await?;

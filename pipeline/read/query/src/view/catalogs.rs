@@ -107,7 +107,7 @@ impl Catalogs {
             entry.next.get_or_init(refresh).await
         };
 
-        TenantDigests { tenant: tenant.clone(), folder, catalog: Arc::clone(catalog) }
+        TenantDigests::new(tenant.clone(), folder, Arc::clone(catalog))
     }
 
     /// After a failure, the previous catalog stays in use.

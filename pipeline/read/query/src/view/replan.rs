@@ -2,10 +2,11 @@
 //! Owns: the number of attempts and the pauses between them, when to bypass the owner, which blocks to leave out.
 //! Does not own: planning jobs, dropping the results of the old plan.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use tracing::debug;
+use vivace_digest::rollups::HourlySpans;
 use vivace_digest::{Catalog, Cover, DigestFolder, DigestMeta, SectionKind};
 use vivace_ledger::{BlockMeta, PartitionState};
 use vivace_model::{BlockId, TenantId};
@@ -40,12 +41,19 @@ pub(crate) struct PlannedPartition {
 /// The digests of a tenant in a partition.
 #[derive(Clone, Debug)]
 pub(super) struct TenantDigests {
-    pub(super) tenant: TenantId,
-    pub(super) folder: DigestFolder,
-    pub(super) catalog: Arc<Catalog>,
+    tenant: TenantId,
+    folder: DigestFolder,
+    catalog: Arc<Catalog>,
+    /// For each digest of the catalog. A query needs few of them, so they are decoded at their first use.
+    hourly_spans: Arc<[OnceLock<Option<HourlySpans>>]>,
 }
 
 impl TenantDigests {
+    pub(super) fn new(tenant: TenantId, folder: DigestFolder, catalog: Arc<Catalog>) -> Self {
+        let hourly_spans = catalog.digests.iter().map(|_| OnceLock::new()).collect();
+        Self { tenant, folder, catalog, hourly_spans }
+    }
+
     fn sections(&self, kind: SectionKind) -> impl Iterator<Item = (&Arc<DigestMeta>, DigestSection)> {
         self.catalog.digests.iter().filter_map(move |digest| {
             let section = self.folder.section(digest, kind)?;
@@ -66,7 +74,7 @@ impl PlannedPartition {
     /// A partition with the digests of one tenant.
     #[cfg(test)]
     pub(crate) fn with_catalog(self, tenant: TenantId, folder: DigestFolder, catalog: Catalog) -> Self {
-        self.with_digests(vec![TenantDigests { tenant, folder, catalog: Arc::new(catalog) }])
+        self.with_digests(vec![TenantDigests::new(tenant, folder, Arc::new(catalog))])
     }
 
     /// Divides blocks of this state among the digests that have a usable section of this kind.
@@ -104,6 +112,19 @@ impl PlannedPartition {
     ) -> impl Iterator<Item = (&Arc<DigestMeta>, DigestSection)> {
         let of_tenant = self.digests.iter().filter(move |digests| digests.tenant == *tenant);
         of_tenant.flat_map(move |digests| digests.sections(kind))
+    }
+
+    /// The spans in each hour of the digest that has the rollups of a block. They include those of its other blocks.
+    pub(crate) fn hourly_spans(&self, block: &BlockMeta) -> Option<&HourlySpans> {
+        let TenantDigests { folder, catalog, hourly_spans, .. } =
+            self.digests.iter().find(|digests| digests.tenant == block.tenant)?;
+
+        let counts_block =
+            |digest: &Arc<DigestMeta>| digest.blocks.contains(&block.id) && digest.has(SectionKind::Rollups);
+        let position = catalog.digests.iter().position(counts_block)?;
+
+        let decode = || HourlySpans::of(&folder.section(&catalog.digests[position], SectionKind::Rollups)?);
+        hourly_spans[position].get_or_init(decode).as_ref()
     }
 
     /// Whether the block is live, and jobs may include it.

@@ -127,6 +127,27 @@ async fn gaps_count_their_own_spans_and_each_block_once() {
 }
 
 #[tokio::test]
+async fn a_plan_knows_the_busy_and_the_quiet_hours_of_a_block() {
+    // The spans of the first three hours all start at once.
+    let mut crowded = block(false);
+    for span in &mut crowded.resource_spans[0].scope_spans[0].spans[..SPANS as usize / 2] {
+        span.start_time_unix_nano = FIRST;
+        span.end_time_unix_nano = FIRST + 1000;
+    }
+    let mut caller = with_digests(Config::default(), crowded).await;
+
+    for (hours, query, path, expected) in [
+        (0..2, BY_PATH, AccessPath::Scan, SPANS / 2),
+        (0..2, BY_SERVICE, AccessPath::Rollups, SPANS / 2),
+        (1..4, BY_PATH, AccessPath::Scan, SPANS / 6),
+    ] {
+        caller.range = FIRST + hours.start * HOUR..FIRST + hours.end * HOUR;
+        let plan = caller.plan(&format!("metrics/query?q={}", encoded(query))).await;
+        assert_eq!(spans_of(&plan, path), expected, "{hours:?}: {plan:?}");
+    }
+}
+
+#[tokio::test]
 async fn every_kind_of_query_has_a_plan_that_changes_no_later_answer() {
     let caller = with_digests(Config::default(), block(false)).await;
     let untouched = with_digests(Config::default(), block(false)).await;
