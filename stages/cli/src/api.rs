@@ -98,7 +98,7 @@ pub(super) struct Api {
 #[error("{0}")]
 pub(super) struct UnknownRoute(String);
 
-/// The error of a request whose time ran out at the server, or at a proxy.
+/// The error of a request whose time ran out at the server or at a proxy, or would have.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub(super) struct TimedOut(pub(super) String);

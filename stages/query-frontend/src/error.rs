@@ -47,7 +47,7 @@ impl ErrorStatus for QueryError {
     fn code(&self) -> ErrorCode {
         match self {
             Self::Unparsed(_) => ErrorCode::InvalidQuery,
-            Self::RangeTooLong(_) => ErrorCode::RangeTooLong,
+            Self::RangeTooLong(_) | Self::TooManySpans(_) => ErrorCode::RangeTooLong,
             Self::NoTenant => ErrorCode::TenantMissing,
             Self::Forbidden(_) => ErrorCode::Forbidden,
             Self::TooLarge(_) | Self::OutOfTime(_) => ErrorCode::TooLarge,

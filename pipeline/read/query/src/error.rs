@@ -19,6 +19,9 @@ pub enum QueryError {
     /// The time range exceeds the limit for this kind of query.
     #[error("{0}")]
     RangeTooLong(String),
+    /// The time range has more spans than the queriers can scan in time.
+    #[error("{0}")]
+    TooManySpans(String),
     /// An attempt would scan more than it may. The engine then answers in another way, so no client gets this.
     #[error("an attempt at the query was given up")]
     GivenUp,
@@ -179,6 +182,7 @@ impl QueryError {
         match self {
             Self::Invalid(_)
             | Self::RangeTooLong(_)
+            | Self::TooManySpans(_)
             | Self::GivenUp
             | Self::Unparsed(_)
             | Self::NoTenant

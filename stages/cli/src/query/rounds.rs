@@ -2,14 +2,15 @@
 //! Guarantee: a search that is interrupted, or fails after it has got anywhere, keeps what it has found.
 //!
 //! The slowest traces may be anywhere, so the server cannot tell how far it got with them. If their time runs out,
-//! the range is searched in parts, the newest first.
+//! or the server foresees that, the range is searched in parts, the newest first.
 
 use std::collections::HashSet;
 use std::ops::Range;
 
 use anyhow::{Result, bail};
 use reqwest::StatusCode;
-use vivace_model::{UnixNanos, counted};
+use vivace_api::messages::StreamError;
+use vivace_model::{ErrorCode, UnixNanos, counted};
 use vivace_traceql::TraceOrder;
 
 use super::answer::Answer;
@@ -143,11 +144,17 @@ async fn last_line(api: &Api, request: &Parameters, mut watch: impl FnMut(Answer
     let answer: Answer = memory::decode_json(&api.search(request, watch_line).await?)?;
     match &answer.error {
         None => Ok(answer),
-        Some(error) if error.status == StatusCode::GATEWAY_TIMEOUT => {
+        Some(error) if lacks_time(error) => {
             bail!(TimedOut(printable(&error.message).into_owned()))
         }
         Some(error) => bail!("{}", printable(&error.message)),
     }
+}
+
+/// In a line, `range_too_long` means too many spans. The limit of the range is refused before the first line.
+fn lacks_time(error: &StreamError) -> bool {
+    error.status == StatusCode::GATEWAY_TIMEOUT
+        || error.code.as_deref() == Some(ErrorCode::RangeTooLong.name())
 }
 
 impl Found {
@@ -352,6 +359,17 @@ mod tests {
         assert_eq!(requests[1..], parts);
         assert_eq!(ids(&found), ["690", "200"]);
         assert_eq!((found.answer.message.as_str(), found.rest), ("", None));
+    }
+
+    #[tokio::test]
+    async fn too_many_spans_divide_the_range_like_a_timeout() {
+        let refusal = [json!({"error": {"status": 400, "code": "range_too_long", "message": "too many"}})];
+        let responses: [&[Value]; 5] = [&refusal, &[slow_line(&[(800, 3)])], &refusal, &refusal, &refusal];
+
+        let (found, requests) = search_with(&responses, Slowest, 1, pending::<()>()).await;
+
+        assert_eq!(requests[1..4], ["start=700&end=900", "start=500&end=700", "start=650&end=700"]);
+        assert_eq!((ids(&found), found.answer.message.as_str()), (vec!["800"], "too many"));
     }
 
     #[tokio::test]

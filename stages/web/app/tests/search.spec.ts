@@ -201,3 +201,14 @@ test("a search for the slowest keeps its traces at the timeout, and goes on in p
   expect(await ids(page)).toEqual(paddedIds(slowest));
   await expect(page.locator("[data-state=partial]")).toHaveCount(0);
 });
+
+test("a search for the slowest goes on in parts if its range has too many spans", async ({ page, demo }) => {
+  const refusal = { error: { status: 400, code: "range_too_long", message: "the query would scan too much" } };
+  await answerSearch(page, demo.range, [refusal]);
+
+  await page.goto(`${demo.server.url}/search?${demo.times}&order=slowest`);
+  await expect(page.locator("[data-state=partial]")).toContainText("The query would scan too much.");
+
+  await page.getByRole("button", { name: "Search in parts" }).click();
+  await expect(page.getByRole("heading", { name: "The 50 slowest traces" })).toBeVisible();
+});

@@ -137,7 +137,7 @@ fn too_many_spans(query: &SearchQuery, spans: f64, suggested_spans: f64, timeout
     let may_be_estimated = matches!(&query.search.kind, Some(Kind::Series(kind)) if kind.sample.is_none());
     let hint = if may_be_estimated { ". For an estimate, add with(sample=true)" } else { "" };
 
-    QueryError::RangeTooLong(format!(
+    QueryError::TooManySpans(format!(
         "the query would scan {estimate} than the queriers can within {} (VIVACE_QUERY_FRONTEND_QUERY_TIMEOUT). \
          Use {range}, filter by an id, or ask for metrics only by what rollups have, such as service, span name, \
          route, status code or pod{hint}",

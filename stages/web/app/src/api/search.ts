@@ -3,7 +3,7 @@
 import type { Range } from "../address";
 import { inEnvironment } from "../environment";
 import type { Report } from "../load";
-import { ApiError, during, getJson, type Params, request } from "./http";
+import { ApiError, during, getJson, hasCode, type Params, request } from "./http";
 import type { FoundTrace, Plan, SearchLine, SearchProgress } from "./types";
 
 export interface Search {
@@ -13,6 +13,13 @@ export interface Search {
   limit: number;
   hints?: true;
 }
+
+/** The error in the last line of a search. */
+class LineError extends ApiError {}
+
+/** The limit of the range has the same code, but is refused before the first line. */
+export const hasTooManySpans = (error: Error): boolean =>
+  error instanceof LineError && hasCode(error, "range_too_long");
 
 async function* lines(response: Response): AsyncGenerator<string> {
   const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
@@ -49,7 +56,7 @@ export async function searchSoFar(
   let answer: SearchProgress | undefined;
   for await (const line of lines(response)) {
     const found: SearchLine = JSON.parse(line);
-    if ("error" in found) throw new ApiError(found.error.status, found.error.message, found.error.code);
+    if ("error" in found) throw new LineError(found.error.status, found.error.message, found.error.code);
 
     if (found.done) answer = found;
     else if (found.traces.length || found.searchedSince) report?.(found, progressOf(found));

@@ -2,7 +2,7 @@
 
 import { createSignal, type JSX, Show } from "solid-js";
 import { isTimeout } from "../api/http";
-import { type Search, searchPlan, searchSoFar } from "../api/search";
+import { hasTooManySpans, type Search, searchPlan, searchSoFar } from "../api/search";
 import type { SearchProgress } from "../api/types";
 import { capitalized } from "../format";
 import type { Report } from "../load";
@@ -47,6 +47,7 @@ async function searchOn(
     return latest;
   } catch (error) {
     if (asked.order === "slowest" && isTimeout(error as Error)) return divided(latest);
+    if (asked.order === "slowest" && hasTooManySpans(error as Error)) return divided(latest, (error as Error).message);
     if (!latest || !isUnfinished(latest)) throw error;
     return stopped(latest, signal.aborted ? undefined : (error as Error).message);
   }
@@ -89,6 +90,8 @@ export function createSearch(question: () => Search): SearchLoad {
 export function Reach(props: { load: SearchLoad }): JSX.Element {
   const isRunning = (): boolean => props.load.loading();
   const goingOn = (found: Found): string => (found.searchedSince ? "Search further back" : "Search in parts");
+  const gapOf = (found: Found): string =>
+    found.failure ? "There may be slower traces." : "The time ran out, so there may be slower traces.";
 
   return (
     <Show when={props.load.unfinished()}>
@@ -96,7 +99,7 @@ export function Reach(props: { load: SearchLoad }): JSX.Element {
         <p class="notice" data-state={isRunning() ? "loading" : "partial"}>
           <b>{isRunning() ? "Searching." : "Incomplete."}</b>{" "}
           <Show when={found().failure}>{(failure) => `${capitalized(failure())}. `}</Show>
-          <Show when={found().searchedSince} fallback="The time ran out, so there may be slower traces.">
+          <Show when={found().searchedSince} fallback={gapOf(found())}>
             Looked back to <Time millis={Number(found().searchedSince) / 1e6} />.
           </Show>{" "}
           <button type="button" class="link" onClick={() => (isRunning() ? props.load.stop() : props.load.goOn())}>

@@ -96,8 +96,8 @@ export function stopped(latest: Found, failure?: string): Found {
   return { ...latest, traces: latest.traces.filter((trace) => endOf(trace) >= since), failure, done: true };
 }
 
-/** The answer of a search for the slowest whose time has run out. It goes on in smaller parts. */
-export function divided(latest: Found | undefined): Found {
+/** The answer of a search for the slowest whose time has run out, or would have. It goes on in smaller parts. */
+export function divided(latest: Found | undefined, refusal?: string): Found {
   const found = latest ?? { traces: [], metrics: {} };
-  return { ...stopped(found), parts: Math.min((found.parts ?? 1) * PARTS_FACTOR, PARTS_MAX) };
+  return { ...stopped(found, refusal), parts: Math.min((found.parts ?? 1) * PARTS_FACTOR, PARTS_MAX) };
 }

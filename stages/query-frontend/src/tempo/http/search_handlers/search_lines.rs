@@ -79,7 +79,13 @@ where
     let results = reports.chain(stream::once(answer));
     let encode = move |(found, remarks)| tenant.clone().run(line(Arc::clone(&api), found, remarks));
     let mut lines = results.and_then(encode).boxed();
-    let first = lines.try_next().await?.ok_or(QueryError::Stopped)?;
+
+    let first = match lines.try_next().await {
+        // Clients then search in parts, which they must not at the limit of the range. That has the same code.
+        Err(refusal @ QueryError::TooManySpans(_)) => return Ok(response(error_line(&refusal))),
+        first => first?.ok_or(QueryError::Stopped)?,
+    };
+
     let rest = stream::unfold(Some(lines), |lines| async move {
         let mut lines = lines?;
         Some(match lines.next().await? {
@@ -89,8 +95,11 @@ where
     });
     let chunks = stream::once(ready(first)).chain(rest).flat_map(Body::into_data_stream);
     // Compression asks a body again after its end, for trailers.
-    let body = Body::from_stream(chunks.fuse());
-    Ok(([(header::CONTENT_TYPE, JSON_LINES), (PROXY_BUFFERING, "no")], body).into_response())
+    Ok(response(Body::from_stream(chunks.fuse())))
+}
+
+fn response(lines: Body) -> Response {
+    ([(header::CONTENT_TYPE, JSON_LINES), (PROXY_BUFFERING, "no")], lines).into_response()
 }
 
 /// Each line has the limits of an answer, in size and in memory. Only the last one has `Some` remarks.
