@@ -191,11 +191,20 @@ async fn slowest_of_whole_hours(block_rows: u64, cpu_of_hour: Duration) -> (u16,
     count_calls(&fixture).await;
     add_blocks(&fixture, block_rows).await;
 
-    let answer = fixture.get(&format!("/api/search?order=slowest&start={DAY}&end={}", 2 * DAY), &[]).await;
+    let route = format!("search?order=slowest&start={DAY}&end={}", 2 * DAY);
+    let answer = fixture.get(&format!("/api/{route}"), &[]).await;
     let jobs = querier.finds();
     assert!(jobs.iter().any(|job| job.calls.is_some()), "the bounds were asked for");
 
-    (answer.status.as_u16(), jobs.iter().filter(|job| paths(job).len() >= 6).count())
+    let scanned_hours = jobs.iter().filter(|job| paths(job).len() >= 6).count();
+
+    // A plan foresees each refusal but that for the speed of the first scans.
+    let plan = fixture.get(&format!("/api/plan/{route}"), &[]).await.json();
+    let summary = plan["summary"].as_str().unwrap();
+    assert!(summary.contains("it also scans up to"), "{summary}");
+    assert_eq!(summary.contains("may be refused"), scanned_hours == 0, "{summary}");
+
+    (answer.status.as_u16(), scanned_hours)
 }
 
 #[tokio::test]

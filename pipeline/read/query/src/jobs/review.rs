@@ -5,7 +5,7 @@
 use vivace_model::{ByteSize, UnixNanos};
 
 use crate::plan::scope::Portion;
-use crate::plan::{Estimator, Findings, Plan, SearchQuery, Usage, Work};
+use crate::plan::{Amount, Estimator, Findings, Plan, SearchQuery, Usage, Work};
 use crate::{Engine, QueryError, Totals};
 
 /// What a search has planned so far.
@@ -18,6 +18,8 @@ pub(super) struct PlanReview<'a> {
     queriers: usize,
     shards: Vec<ShardPlan>,
     exceeds_size_limit: bool,
+    /// In a dry run: whether it would exceed a limit if all tentative jobs were needed.
+    may_be_refused: bool,
     /// Another search takes its place, so its plan is not recorded.
     is_given_up: bool,
 }
@@ -30,6 +32,8 @@ struct ShardPlan {
     scan_spans: f64,
     /// Those that tentative jobs may add.
     tentative_spans: f64,
+    /// In a dry run: what these and their follow-ups scan at most.
+    worst_case: Amount,
 }
 
 impl<'a> PlanReview<'a> {
@@ -41,6 +45,7 @@ impl<'a> PlanReview<'a> {
             queriers,
             shards: Vec::new(),
             exceeds_size_limit: false,
+            may_be_refused: false,
             is_given_up: false,
         }
     }
@@ -96,6 +101,19 @@ impl<'a> PlanReview<'a> {
         self.engine.check_scan(self.query, spans, self.queriers).or_else(|refusal| self.refuse(refusal))
     }
 
+    /// Notes what the tentative jobs of a shard may scan. A dry run does not run them, so no other check sees that.
+    pub(super) fn note_worst_case(&mut self, shard: usize, amount: Amount, totals: Totals) {
+        let sum = &mut self.shards[shard].worst_case;
+        sum.spans += amount.spans;
+        sum.bytes += amount.bytes;
+
+        let bytes: u64 = self.shards.iter().map(|shard| shard.worst_case.bytes).sum();
+        let totals = Totals { block_bytes: totals.block_bytes + bytes, ..totals };
+        let spans = self.scan_spans() + self.worst_case_spans();
+        self.may_be_refused = self.engine.check_size(self.query, &totals, self.bytes_max).is_err()
+            || self.engine.check_scan(self.query, spans, self.queriers).is_err();
+    }
+
     /// Whether the search may reach its timeout.
     pub(super) fn is_long(&self) -> bool {
         self.engine.is_long_scan(self.query, self.spans_max(), self.queriers)
@@ -126,6 +144,10 @@ impl<'a> PlanReview<'a> {
         self.shards.iter().map(|shard| shard.scan_spans).sum()
     }
 
+    fn worst_case_spans(&self) -> f64 {
+        self.shards.iter().map(|shard| shard.worst_case.spans).sum()
+    }
+
     fn spans_max(&self) -> f64 {
         self.shards.iter().map(|shard| shard.scan_spans + shard.tentative_spans).sum()
     }
@@ -142,6 +164,8 @@ impl<'a> PlanReview<'a> {
             exceeds_size_limit: self.exceeds_size_limit,
             start: Some(UnixNanos(query.search.start)),
             refusal: None,
+            tentative_spans: self.worst_case_spans(),
+            may_be_refused: self.may_be_refused,
         }
     }
 }

@@ -416,8 +416,14 @@ impl<'a> JobRunner<'a> {
                 outcome.results.clear();
             }
 
+            let planner = self.planner(shard).filter(|_| self.query.caller.is_dry_run());
+            let worst_case = planner.map(|planner| planner.tentative_amount(&plan));
+
             self.add_plan(shard, plan, Some(&work))?;
             self.review.check_scan()?;
+            if let Some(amount) = worst_case {
+                self.review.note_worst_case(shard, amount, self.totals());
+            }
         }
 
         let is_scanned = !work.reads_digests();

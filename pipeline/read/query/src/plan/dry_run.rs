@@ -34,6 +34,10 @@ pub(crate) struct Findings {
     /// The earliest start of its time ranges; none if it is a lookup by id.
     pub(crate) start: Option<UnixNanos>,
     pub(crate) refusal: Option<String>,
+    /// The spans that a search for the slowest scans beyond `usage`, if few of the slowest traces match.
+    pub(crate) tentative_spans: f64,
+    /// Whether it is refused then.
+    pub(crate) may_be_refused: bool,
 }
 
 impl DryRun {
@@ -47,6 +51,8 @@ impl DryRun {
         findings.may_skip |= search.may_skip;
         findings.asks_for_sample |= search.asks_for_sample;
         findings.exceeds_size_limit |= search.exceeds_size_limit;
+        findings.tentative_spans += search.tentative_spans;
+        findings.may_be_refused |= search.may_be_refused;
         findings.start = findings.start.into_iter().chain(search.start).min();
     }
 

@@ -84,6 +84,25 @@ impl<'a> Planner<'a> {
     pub(crate) const fn estimator(&self) -> Estimator<'a> {
         Estimator { query: self.query, partition: self.partition }
     }
+
+    /// What a search for the slowest traces scans at most, if the tentative jobs of a plan are all needed.
+    pub(crate) fn tentative_amount(&self, plan: &Plan) -> Amount {
+        let estimator = self.estimator();
+        let mut amount = Amount::default();
+
+        for work in plan.jobs.iter().filter(|work| work.is_tentative()) {
+            amount.spans += work.tentative_spans(estimator);
+
+            // This job leads to a scan of the whole range.
+            if matches!(work, Work::Calls(_)) {
+                for scan in self.trace_scans(&self.query.blocks, None) {
+                    amount.spans += scan.scan_spans(estimator);
+                    amount.bytes += scan.scan_bytes(estimator);
+                }
+            }
+        }
+        amount
+    }
 }
 
 impl Work {

@@ -152,6 +152,7 @@ fn snapshot(month: &Month, query: &SearchQuery, matches: Matches) -> String {
         let Some(follow_up) = follow_up(query, work, matches) else { continue };
         let later = planner.follow(work, follow_up).unwrap();
         findings.usage.add_plan(planner.estimator(), &later, Some(work));
+        findings.tentative_spans += planner.tentative_amount(&later).spans;
         later_jobs.extend(later.jobs);
     }
 

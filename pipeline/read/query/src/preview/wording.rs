@@ -29,6 +29,9 @@ pub(super) fn summary(findings: &Findings, main_rejection: Option<&Rejection>) -
             AccessPath::Sample => Some(format!("scans a sample of about {spans}")),
             AccessPath::Scan => Some(match findings.stops_early {
                 Some(TraceOrder::Newest) => format!("scans up to {spans}, newest first"),
+                Some(TraceOrder::Slowest) if findings.tentative_spans >= 1.0 => {
+                    format!("scans about {spans}")
+                }
                 Some(TraceOrder::Slowest) => format!("scans up to {spans}, slowest first"),
                 None if findings.may_skip => format!("scans up to {spans}"),
                 None => format!("scans about {spans}"),
@@ -45,7 +48,18 @@ pub(super) fn summary(findings: &Findings, main_rejection: Option<&Rejection>) -
 
     let cause =
         main_rejection.map(|rejection| format!(", because {}", reason(rejection))).unwrap_or_default();
-    sentence(&format!("{}{cause}", clauses.join(", and ")))
+    sentence(&format!("{}{cause}{}", clauses.join(", and "), worst_case(findings)))
+}
+
+/// What a search for the slowest may scan in addition, as the end of a summary.
+fn worst_case(findings: &Findings) -> String {
+    if findings.tentative_spans < 1.0 {
+        return String::new();
+    }
+
+    let spans = counted(estimated_count(findings.tentative_spans), "span");
+    let refusal = if findings.may_be_refused { ", and may be refused" } else { "" };
+    format!("; if few of the slowest traces match, it also scans up to {spans}{refusal}")
 }
 
 /// The summary of a lookup by id for a caller with a mask.
