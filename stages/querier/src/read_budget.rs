@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use vivace_compute::{FairPermit, FairSemaphore};
+use vivace_compute::{FairPermit, FairSemaphore, PROCESSORS};
 use vivace_memory::{Governor, Part};
 use vivace_model::ByteSize;
 
@@ -22,6 +22,8 @@ const READS_PER_ROW_GROUP: usize = 32;
 const DECODE_ONE_IN: usize = 2;
 /// A job reads this many times more row groups at once of a bucket than of a folder.
 const JOB_WIDENING: usize = 8;
+/// So many jobs for each processor may add up pages of rollups.
+const SUMS_PER_PROCESSOR: usize = 2;
 
 /// Clones share the budget.
 #[derive(Clone, Debug)]
@@ -36,6 +38,8 @@ pub(crate) struct ReadBudget {
     throttle: Throttle,
     /// The number of [`Scanning`] jobs.
     scanning: Arc<AtomicUsize>,
+    /// The turns to add up pages.
+    sums: FairSemaphore,
 }
 
 /// A job that scans row groups, for as long as this lives.
@@ -59,6 +63,7 @@ impl ReadBudget {
             is_remote,
             throttle: Throttle::default(),
             scanning: Arc::default(),
+            sums: FairSemaphore::new(SUMS_PER_PROCESSOR * *PROCESSORS, usize::MAX),
         }
     }
 
@@ -85,6 +90,12 @@ impl ReadBudget {
         // While the bucket throttles, each read takes more permits, so fewer run at once.
         let permits = permits.max(self.throttle.narrowing()).min(self.permits);
         self.semaphore.acquire_many(permits, bytes as u64).await.map_err(|_| JobError::Busy)
+    }
+
+    /// Waits for the turn to add up so many bytes of pages. A month has hundreds of jobs: if they took their steps in
+    /// turn, all would hold their series at once. Its holder must not wait for a read, whose permits the others have.
+    pub(crate) async fn turn_to_add_up(&self, bytes: usize) -> Result<FairPermit, JobError> {
+        self.sums.acquire(bytes as u64).await.map_err(|_| JobError::Busy)
     }
 
     pub(crate) fn scanning(&self) -> Scanning {
@@ -117,6 +128,18 @@ mod tests {
 
     fn budget(is_remote: bool) -> ReadBudget {
         ReadBudget::new(&Config::default(), &Governor::unlimited(), is_remote)
+    }
+
+    #[test]
+    fn only_a_few_jobs_add_up_pages_at_once() {
+        let budget = budget(true);
+        let turn = || tokio::task::unconstrained(budget.turn_to_add_up(1)).now_or_never();
+
+        let mut turns: Vec<_> = std::iter::from_fn(turn).take(10_000).collect();
+        assert_eq!(turns.len(), SUMS_PER_PROCESSOR * *PROCESSORS);
+
+        turns.pop();
+        assert!(turn().is_some());
     }
 
     /// All reads of this size that begin without waiting.

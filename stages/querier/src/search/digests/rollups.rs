@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use tracing::debug;
+use vivace_compute::FairPermit;
 use vivace_digest::rollups::{PageRun, PlannedHour, Table, plan_hours};
 use vivace_digest::{SectionKind, SectionReader};
 use vivace_job::Outcome;
@@ -22,6 +23,8 @@ struct Progress {
     collector: RollupCollector,
     /// The hours that have yet to be read.
     unread: Vec<PlannedHour>,
+    /// The turn in which the last pages were added. The job ends in it, unless it has to read further ones.
+    turn: Option<FairPermit>,
 }
 
 impl Search<'_> {
@@ -71,9 +74,10 @@ impl Search<'_> {
             }
         }
 
-        let collector = progress.collector;
+        let Progress { collector, turn, .. } = progress;
         let plan = Arc::clone(&self.plan);
         compute_over(self.plan.budget(), collector.bytes(), move || {
+            let _turn = turn;
             Ok(Some(outcome_of(collector, plan.kind())))
         })
         .await
@@ -84,7 +88,7 @@ impl Search<'_> {
         let mut collector = RollupCollector::new(&self.plan, table.dimensions(), self.group_limit())?;
 
         let unread = reported(section, plan_hours(section, kind, table, &self.plan, &mut collector))?;
-        Some(Progress { collector, unread })
+        Some(Progress { collector, unread, turn: None })
     }
 
     /// Reads neighbouring pages, and adds their hours. None if one cannot be read.
@@ -94,8 +98,12 @@ impl Search<'_> {
         section: &SectionReader,
         run: PageRun,
     ) -> Result<Option<Progress>, JobError> {
-        let permit = self.memory.scan_permit(self.reads, run.memory_bytes()).await?;
+        progress.turn = None;
+
+        let bytes = run.memory_bytes();
+        let permit = self.memory.scan_permit(self.reads, bytes).await?;
         let Some(hours) = reported(section, run.read(section.clone()).await) else { return Ok(None) };
+        progress.turn = Some(self.reads.turn_to_add_up(bytes).await?);
 
         let section = section.clone();
         let memory = Arc::clone(&self.memory);
