@@ -109,13 +109,13 @@ async fn a_plan_has_the_gaps_that_only_the_rollups_know() {
 
 #[tokio::test]
 async fn gaps_count_their_own_spans_and_each_block_once() {
-    // The first hour has half of all spans. It and the last one have a name that rollups lack.
+    // The first minute has half of all spans. It and the last one have a name that rollups lack.
     let mut crowded = block(true);
     let spans = &mut crowded.resource_spans[0].scope_spans[0].spans;
     spans[SPANS as usize - 1].name = spans[0].name.clone();
-    for span in &mut spans[..SPANS as usize / 2] {
-        span.start_time_unix_nano = FIRST;
-        span.end_time_unix_nano = FIRST + 1000;
+    for (number, span) in (0..SPANS / 2).zip(spans) {
+        span.start_time_unix_nano = FIRST + 60 * S * number / (SPANS / 2);
+        span.end_time_unix_nano = span.start_time_unix_nano + 1000;
     }
 
     let caller = with_digests(Config::default(), crowded).await;
@@ -123,7 +123,7 @@ async fn gaps_count_their_own_spans_and_each_block_once() {
 
     let scan = plan.reads.iter().find(|read| read.path == AccessPath::Scan).unwrap();
     assert_eq!((scan.jobs, scan.blocks), (2, Some(1)), "{plan:?}");
-    assert!((SPANS / 2..=SPANS / 2 + SPANS / 6).contains(&scan.spans.unwrap()), "{plan:?}");
+    assert!(scan.spans.unwrap().abs_diff(SPANS / 2) <= 10, "{plan:?}");
 }
 
 #[tokio::test]
