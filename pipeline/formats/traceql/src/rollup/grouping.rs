@@ -334,7 +334,7 @@ fn highest(codes: &[u32]) -> u32 {
     codes.iter().copied().fold(NIL, u32::max)
 }
 
-/// The rows that have a list, a map or bytes, or the attribute more than once. Of two entries for a row, the later holds.
+/// The rows that have a list, a map or bytes, or the attribute more than once. A row's last entry holds.
 fn odd_rows<'a>(values: &Values<'a>, keeps_lists: bool) -> Vec<OddRow<'a>> {
     let mut rows = Vec::new();
     for (position, vector) in values.vectors.iter().enumerate() {

@@ -140,7 +140,7 @@ impl HourEntry {
             return true;
         }
 
-        // Few queries read many hours by the minute, and with few operations this page would be half as large as theirs.
+        // Few queries read many hours by the minute, and this page would be half the size of that of few operations.
         let has_few_operations = of_operations.is_some_and(|pages| pages.size() <= FEW_OPERATIONS_BYTES_MAX);
         if layer == Layer::durations(Table::Services, MINUTE) && has_few_operations {
             return true;
