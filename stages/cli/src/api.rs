@@ -203,7 +203,8 @@ impl Api {
         parameters: &Parameters,
         mut watch: impl FnMut(&[u8]) + Send,
     ) -> Result<Response> {
-        let request = self.request(&["api", "search"], parameters, "application/x-ndjson, application/json");
+        let accept = "application/x-ndjson;refusals=inline, application/json";
+        let request = self.request(&["api", "search"], parameters, accept);
         Ok(self.checked(request.send_watching(&mut watch).await)?.last_line())
     }
 

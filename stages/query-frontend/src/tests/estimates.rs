@@ -55,11 +55,15 @@ async fn the_spans_of_a_range_decide_and_not_its_length() {
         assert_eq!(plan["refusal"], get(path, 30).await.text().trim(), "{path}");
     }
 
-    // In a stream, only the limit of the range is refused by the status.
+    // A stream has the refusal as a line only if the client asks for that.
     let slowest = format!("/api/search?q=%7B%7D&order=slowest&start={DAY}&end={}", 31 * DAY);
     let streamed = fixture.get(&slowest, &[("accept", "application/x-ndjson")]).await;
-    assert_eq!(streamed.status, 200);
-    assert_eq!(streamed.json()["error"]["code"], "range_too_long");
+    assert_eq!(streamed.status, 400);
+
+    let inline = fixture.get(&slowest, &[("accept", "application/x-ndjson;refusals=inline")]).await;
+    let line: serde_json::Value = serde_json::from_str(&inline.text()).unwrap();
+    assert_eq!(inline.status, 200);
+    assert_eq!(line["error"]["code"], "range_too_long");
     assert!(querier.finds().is_empty(), "nothing was read");
 
     for (path, days) in [(spans, 10), (traces, 1), ("search?q=%7B%7D", 30)] {

@@ -20,6 +20,11 @@ pub(super) fn accepts_lines(headers: &HeaderMap) -> bool {
     joined(headers, &header::ACCEPT).contains(JSON_LINES)
 }
 
+/// Whether the client wants a refusal for too many spans as a line, to tell it from one for the limit of the range.
+pub(super) fn accepts_refusal_line(headers: &HeaderMap) -> bool {
+    joined(headers, &header::ACCEPT).contains("refusals=inline")
+}
+
 /// Whether the client names the simplified JSON for language models. As in Tempo, the other formats come first.
 pub(super) fn accepts_simplified(headers: &HeaderMap) -> bool {
     let accept = joined(headers, &header::ACCEPT);

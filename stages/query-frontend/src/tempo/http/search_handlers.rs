@@ -16,7 +16,8 @@ use vivace_traceql::ast::{Attribute, SpansetOp};
 use self::search_lines::SearchLine;
 use self::suggestions::Suggestions;
 use super::accept::{
-    AS_PROTOBUF, AS_SIMPLIFIED, Format, JSON_LINES, accepts_lines, accepts_simplified, as_simplified,
+    AS_PROTOBUF, AS_SIMPLIFIED, Format, JSON_LINES, accepts_lines, accepts_refusal_line, accepts_simplified,
+    as_simplified,
 };
 use super::encoded_response::encode_answer;
 use super::logfmt;
@@ -205,7 +206,8 @@ async fn search(request: ApiRequest, stream: Option<Uncounted>) -> Result<Respon
     };
 
     if let Some(uncounted) = stream {
-        return Ok(search_lines::respond(api, search, uncounted.take()).await?);
+        let refuses_by_line = accepts_refusal_line(&headers);
+        return Ok(search_lines::respond(api, search, refuses_by_line, uncounted.take()).await?);
     }
     let (found, remarks) = search(Arc::clone(&api), Reports::none()).await?;
     Ok(encode_answer(Format::of(&headers), found, search_response, remarks, &api).await?)

@@ -51,7 +51,7 @@ export async function searchSoFar(
   // Suggestions for a part of the range would be taken for those of all of it.
   const all = paramsOf(question);
   const params = part ? { ...all, start: part.start ?? all.start, end: part.end, hints: undefined } : all;
-  const response = await request("/api/search", params, signal, "application/x-ndjson");
+  const response = await request("/api/search", params, signal, "application/x-ndjson;refusals=inline");
 
   let answer: SearchProgress | undefined;
   for await (const line of lines(response)) {

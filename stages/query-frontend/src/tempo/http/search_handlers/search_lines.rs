@@ -64,6 +64,7 @@ struct SearchError {
 pub(super) async fn respond<F>(
     api: Arc<Api>,
     search: impl FnOnce(Arc<Api>, Reports<Vec<FoundTrace>>) -> F,
+    refuses_by_line: bool,
     ended: impl FnOnce(StatusCode) + Send + 'static,
 ) -> Result<Response, QueryError>
 where
@@ -82,7 +83,9 @@ where
 
     let first = match lines.try_next().await {
         // Clients then search in parts, which they must not at the limit of the range. That has the same code.
-        Err(refusal @ QueryError::TooManySpans(_)) => return Ok(response(error_line(&refusal))),
+        Err(refusal @ QueryError::TooManySpans(_)) if refuses_by_line => {
+            return Ok(response(error_line(&refusal)));
+        }
         first => first?.ok_or(QueryError::Stopped)?,
     };
 
