@@ -150,7 +150,8 @@ fn divide_by_status(question: &mut Question) -> Result<(), QueryError> {
     let requests = of_both_groups(&requests, &|condition| is_only_about(condition, &is_status))?;
 
     // Otherwise the calls that succeed within a failed request would be the topmost spans of the baseline.
-    let requests = if requests.is_filter() { as_requests(requests) } else { requests.topmost() };
+    let requests = as_requests(requests);
+    let requests = if names_its_requests(&requests) { requests } else { requests.topmost() };
 
     let side = |op| requests.clone().and(Intrinsic::Status.op(op, Status::Error));
     question.requests = side(BinaryOp::Equal);
@@ -189,6 +190,20 @@ fn as_requests(mut query: RequestQuery) -> RequestQuery {
         query.conditions.push(is_request());
     }
     query
+}
+
+/// Whether a query is a filter for requests, or for spans of one kind, name or route. These are seldom below each other.
+fn names_its_requests(query: &RequestQuery) -> bool {
+    let naming = [Intrinsic::Kind.into(), Intrinsic::Name.into(), Attribute::span("http.route")];
+    let is_naming =
+        |side: &FieldExpr| matches!(side, FieldExpr::Attribute(own) if own.position_in(&naming).is_some());
+
+    let names_them = |condition: &FieldExpr| {
+        *condition == is_request()
+            || *condition == FieldExpr::is_root()
+            || matches!(condition, FieldExpr::Binary { op: BinaryOp::Equal, left, .. } if is_naming(left))
+    };
+    query.is_filter() && query.conditions.iter().any(names_them)
 }
 
 /// Whether a query is a filter by such attributes alone.

@@ -82,7 +82,12 @@ impl RequestQuery {
 
     /// Its spans that are not below another of them, so that a further condition divides the requests themselves.
     pub(super) fn topmost(&self) -> Self {
-        let spans = self.spans();
+        let mut spans = self.spans();
+
+        // A structure takes one spanset of each trace.
+        if spans.stages.iter().any(|stage| matches!(stage, Stage::By(_))) {
+            spans.stages.push(Stage::Coalesce);
+        }
         Self::of_spans(spans.that_are_not(Relation::Descendant, &spans))
     }
 

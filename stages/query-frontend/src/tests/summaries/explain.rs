@@ -134,6 +134,10 @@ async fn groups_divide_the_requests_of_any_query() {
         // The call within each failed request succeeds.
         ("{ OLD } || { NEW }", "baseline=succeeded", "succeeded", 12, 108),
         ("{ NEW } | count() > 1", "baseline=succeeded", "succeeded", 12, 48),
+        ("{ NEW } | by(name) | count() > 0", "baseline=succeeded", "succeeded", 12, 48),
+        ("{ .service.version = `2` }", "baseline=succeeded", "succeeded", 12, 48),
+        ("{ NEW && name != `x` && status = error }", "baseline=auto", "succeeded", 12, 48),
+        ("{ rootServiceName = `web` }", "baseline=succeeded", "succeeded", 12, 108),
         ("{ NEW } && { kind = client }", "baseline=succeeded", "succeeded", 12, 48),
         ("{ OLD } !>> { NEW }", "baseline=succeeded", "succeeded", 12, 48),
         ("({ status = error } | rate()) / ({ } | rate())", "baseline=succeeded", "succeeded", 12, 108),
