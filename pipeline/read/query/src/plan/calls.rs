@@ -296,6 +296,9 @@ impl Planner<'_> {
         let instant = start..start.after(Duration::from_nanos(1));
         let mut plan = Plan::of(vec![self.scan_around(&instant, TracePart::Ongoing(instant.clone()))]);
 
+        if bounds.times.iter().any(|time| time.duration_max.is_none()) {
+            plan.reject(AccessPath::Calls, Reason::Gaps);
+        }
         for bounded in bounds.times {
             let time = UnixNanos(bounded.start)..UnixNanos(bounded.end);
             let duration_max = bounded.duration_max.map(Duration::from_nanos);
@@ -315,7 +318,6 @@ impl Planner<'_> {
             }));
         }
 
-        plan.reject(AccessPath::Calls, Reason::Gaps);
         plan
     }
 

@@ -11,7 +11,8 @@ use vivace_job::Task;
 use vivace_model::reach::{Extent, Reach};
 use vivace_model::time_units::{HOUR, MINUTE, SECOND};
 use vivace_proto::internal::{
-    BoundedTime, BoundedTrace, DurationBounds, RemainingRowGroups, SampleRate, ScanBlock, Subjob,
+    BoundedTime, BoundedTrace, DurationBounds, OriginFilter, RemainingRowGroups, SampleRate, ScanBlock,
+    Subjob,
 };
 use vivace_traceql::ast::Attribute;
 use vivace_traceql::{TraceOrder, parse_lenient_filter};
@@ -190,7 +191,18 @@ fn digest_questions() -> Vec<(&'static str, SearchQuery)> {
         "{ kind = server } | quantile_over_time(duration, .95) by (resource.service.version)";
     let hourly = |text| series(text, WEEK, HOUR);
 
+    let services = "{ kind = server || kind = consumer || nestedSetParent < 0 } \
+                    | quantile_over_time(duration, .5) by (resource.service.name, status)";
+    let map = "{ } | quantile_over_time(duration, .5) by (parent.resource.service.name, resource.service.name, kind)";
+    let mut error_groups = hourly(
+        "{ status = error } !<< { status = error } | count_over_time() by (resource.service.name, name)",
+    );
+    error_groups.accept_errors(OriginFilter::default());
+
     vec![
+        ("services", series(services, MONTH, DAY)),
+        ("the map", series(map, MONTH, DAY)),
+        ("error groups", error_groups),
         ("attribute names", tags(Tags::Names(None), "", MONTH)),
         ("pod names", values("resource.k8s.pod.name", "", MONTH)),
         ("a service's span names", values("name", "{ resource.service.name = \"cart\" }", WEEK)),

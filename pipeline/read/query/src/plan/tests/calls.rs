@@ -24,6 +24,20 @@ fn calls_answer_for_days_that_begin_between_whole_hours() {
 }
 
 #[test]
+fn a_search_for_the_slowest_names_no_gaps_if_all_hours_are_counted() {
+    let month = Month::new();
+    let query = search("{ }", WEEK, TraceOrder::Slowest);
+    let planner = month.planner(&query);
+    let Work::Calls(read) = planner.plan().jobs.remove(0) else { panic!("it scans") };
+
+    let mut bounds = duration_bounds();
+    assert_eq!(planner.after_duration_bounds(&read, bounds.clone()).rejections.len(), 1);
+
+    bounds.times.retain(|time| time.duration_max.is_some());
+    assert!(planner.after_duration_bounds(&read, bounds).rejections.is_empty());
+}
+
+#[test]
 fn calls_answer_for_several_tenants_if_only_one_has_blocks() {
     let month = Month::new();
     let mut query = series(BY_CALLER, WEEK, HOUR);
