@@ -225,6 +225,10 @@ impl SectionBuilder for RollupsBuilder {
         self.add_up_pending();
 
         for layer in LAYERS {
+            if self.directory.leaves_out(layer) {
+                continue;
+            }
+
             for EncodedPage { hour, shards, bytes } in self.encode_layer(layer)? {
                 if let Some(entry) = self.directory.hours.get_mut(&hour) {
                     entry.pages.push(PageRef { layer, shards, range: writer.append(&bytes) });

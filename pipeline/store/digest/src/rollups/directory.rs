@@ -24,6 +24,8 @@ const SMALL_PAGE_BYTES: u64 = 8 << 10;
 const FEW_OPERATIONS_BYTES_MAX: u64 = 1 << 20;
 /// An hour with fewer spans has so few cells that a summary of them would be mostly tuples and exemplars.
 const SUMMARY_SPANS_MIN: u64 = 50_000;
+/// A section with more busy hours has no optional layers.
+const SHORT_HOURS_MAX: usize = 8;
 /// Pages of about this size in all are read at once.
 const RUN_BYTES_MAX: usize = 4 << 20;
 
@@ -73,6 +75,12 @@ impl Directory {
         entry.time.end = entry.time.end.max(time.end);
         entry.spans += spans;
         entry
+    }
+
+    /// Whether none of its hours should have the layer.
+    pub(super) fn leaves_out(&self, layer: Layer) -> bool {
+        let busy_hours = self.hours.values().filter(|entry| entry.spans >= SUMMARY_SPANS_MIN);
+        layer.is_optional() && busy_hours.count() > SHORT_HOURS_MAX
     }
 
     /// Keeps the busiest hours, and makes strays of the others. It must be called before pages are added.

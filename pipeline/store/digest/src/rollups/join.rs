@@ -58,6 +58,10 @@ pub(crate) async fn join(sections: &[JoinInput], writer: &mut DigestWriter) -> R
     let mut joined = join_hours(&inputs);
 
     for layer in LAYERS {
+        if joined.leaves_out(layer) {
+            continue;
+        }
+
         let planned = targets(&inputs, &joined, layer).into_iter().filter_map(|target| target.plan(&inputs));
 
         for run in divide_into_runs(planned.collect(), PlannedPage::size) {

@@ -23,7 +23,8 @@ const HOUR_BYTES_ALLOWED: u64 = 32 << 10;
 const CELL_BYTES: usize = 2;
 const DURATIONS_BYTES: usize = 12;
 
-/// The layers of `rollups/2` in the order of the file. Each comes before those that can be made from it.
+/// The layers of `rollups/2` in the order of the file. Each comes before those that can be made from it. Headers name
+/// them by position, so changing the list changes the format.
 pub(super) const LAYERS: [Layer; 19] = [
     Layer::durations(Table::Operations, MINUTE),
     Layer::counts(Table::Operations, MINUTE),
@@ -103,15 +104,14 @@ impl Layer {
         let bytes = rollup.cells.len() * CELL_BYTES
             + rollup.durations.len() * DURATIONS_BYTES
             + rollup.sketches.len();
-        let bytes_per_span = if self.is_optional() { 0 } else { BYTES_PER_SPAN_MAX };
-        let budget = shards.share_of(HOUR_BYTES_ALLOWED) + rollup.spans() * bytes_per_span;
+        let budget = shards.share_of(HOUR_BYTES_ALLOWED) + rollup.spans() * BYTES_PER_SPAN_MAX;
 
         let saves_enough = self.period == HOUR || bytes as u64 <= budget;
         saves_enough && rollup.bytes() <= ROLLUP_BYTES_MAX
     }
 
-    /// Whether only quiet hours have it. The durations of instances by the minute would be a quarter of all rollups,
-    /// and steps below five minutes are for short ranges, which are quick to scan.
+    /// Whether long sections do without it. The durations of instances by the minute would be a quarter of all rollups,
+    /// and such steps are mostly for the last hours, whose digests are not joined yet.
     pub(super) fn is_optional(self) -> bool {
         self == Self::durations(Table::Instances, MINUTE)
     }

@@ -204,13 +204,20 @@ async fn a_layer_is_dropped_only_in_the_hours_in_which_it_saves_too_little() {
 }
 
 #[tokio::test]
-async fn a_busy_hour_has_durations_by_the_minute_only_for_operations() {
-    let section = built(&traffic(0..60_000, HOUR / 60_000, 8, 2)).await;
+async fn a_long_section_has_durations_by_the_minute_only_for_operations() {
+    let spans = traffic(0..9 * 50_000, HOUR / 50_000, 8, 2);
+    let (eight_hours, ninth_hour) = spans.split_at(8 * 50_000);
+    let tables_by_minute = |section: &SectionReader| -> Vec<Table> {
+        let pages = &directory(section).hours[&(BEGIN / HOUR)].pages;
+        let by_minute = pages.iter().filter(|page| page.layer == Layer::durations(page.layer.table, MINUTE));
+        by_minute.map(|page| page.layer.table).collect()
+    };
 
-    let pages = &directory(&section).hours[&(BEGIN / HOUR)].pages;
-    let by_minute = pages.iter().filter(|page| page.layer == Layer::durations(page.layer.table, MINUTE));
-    assert_eq!(Vec::from_iter(by_minute.map(|page| page.layer.table)), [Table::Operations]);
-    assert_eq!(dropped(&section), [Layer::durations(Table::Instances, MINUTE)]);
+    assert_eq!(tables_by_minute(&built(eight_hours).await), [Table::Operations, Table::Instances]);
+
+    let long = joined(&[eight_hours, ninth_hour]).await;
+    assert_eq!(tables_by_minute(&long), [Table::Operations]);
+    assert_eq!(dropped(&long), [Layer::durations(Table::Instances, MINUTE)]);
 }
 
 #[tokio::test]
