@@ -153,7 +153,7 @@ pub(super) const SEARCH: Operation = Operation {
 };
 
 /// What the bounds of durations cannot know. Nothing shows whether there is such a trace.
-const RANKED_BY_COUNTS: &str = "A trace that pauses for over a day, or goes on under a second root, may be ranked by only one of its parts.";
+const RANKED_BY_COUNTS: &str = "A trace that resumes after the range or a day, or under a second root, may be ranked by only one of its parts.";
 
 async fn traces(
     Extension(uncounted): Extension<Uncounted>,
