@@ -21,6 +21,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         // The sources include `../config.h`.
         .include(build_folder.join("generated/dummy"))
         .include(cmake_path(&cache, "ZSTD_INCLUDE_DIR")?)
+        .include(cmake_path(&cache, "ZLIB_INCLUDE_DIR")?)
         .include(cmake_path(&cache, "OPENSSL_INCLUDE_DIR")?)
         .warnings(false)
         // The linker then has these functions before it meets librdkafka, and leaves its object file out.
