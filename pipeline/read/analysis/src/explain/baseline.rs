@@ -192,7 +192,7 @@ fn as_requests(mut query: RequestQuery) -> RequestQuery {
     query
 }
 
-/// Whether a query is a filter for requests, or for spans of one kind, name or route. These are seldom below each other.
+/// Whether a query is a filter for requests, or for spans of one kind, name or route. These seldom nest.
 fn names_its_requests(query: &RequestQuery) -> bool {
     let naming = [Intrinsic::Kind.into(), Intrinsic::Name.into(), Attribute::span("http.route")];
     let is_naming =
