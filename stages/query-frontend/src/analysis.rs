@@ -509,7 +509,7 @@ async fn subject(request: &ApiRequest) -> Result<Subject, ApiError> {
     match (request.params.get("service"), search(request).await?) {
         (Some(_), Some(_)) => Err(invalid("give either service or q".into())),
         (Some(name), None) => Ok(Subject::Requests(name.to_owned())),
-        (None, spans) => Ok(Subject::Spans(spans.unwrap_or_else(|| Pipeline::filter([])))),
+        (None, spans) => Ok(Subject::of(spans.unwrap_or_else(|| Pipeline::filter([])))),
     }
 }
 

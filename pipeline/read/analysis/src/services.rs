@@ -199,6 +199,20 @@ pub enum Subject {
 }
 
 impl Subject {
+    /// The subject of a query that a client sent. Answers link to the requests of a service with a query, and
+    /// digests must count them when that query comes back.
+    #[must_use]
+    pub fn of(spans: Pipeline) -> Self {
+        if let Some(FieldExpr::Binary { left: first_condition, .. }) = spans.as_filter()
+            && let FieldExpr::Binary { right: value, .. } = &**first_condition
+            && let FieldExpr::Literal(Literal::Text(service)) = &**value
+            && spans == requests_of(service)
+        {
+            return Self::Requests(service.to_string());
+        }
+        Self::Spans(spans)
+    }
+
     /// The query that finds them.
     #[must_use]
     pub fn into_pipeline(self) -> Pipeline {
@@ -258,5 +272,20 @@ impl ServiceGroupings {
             query: Pipeline::filter(conditions).to_string(),
             value,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_query_for_the_requests_of_a_service_stands_for_them() {
+        assert!(matches!(Subject::of(requests_of("cart")), Subject::Requests(service) if service == "cart"));
+
+        let in_one_zone = requests_of("cart").and(Attribute::resource("zone").equals("a"));
+        assert!(matches!(Subject::of(in_one_zone), Subject::Spans(_)));
+        let all_spans = Pipeline::filter([Attribute::service().equals("cart")]);
+        assert!(matches!(Subject::of(all_spans), Subject::Spans(_)));
     }
 }
