@@ -4,6 +4,7 @@
 
 mod build;
 mod function;
+mod inspect;
 mod intrinsic;
 
 use std::sync::Arc;

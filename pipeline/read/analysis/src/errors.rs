@@ -11,7 +11,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use vivace_api::changes::Timeline;
 use vivace_digest::origins::{
-    HOSTS, LABELS, MESSAGES, REASONS, Template, Variables, failed, generalize, healed_origins, origins,
+    HOSTS, LABELS, REASONS, Template, Variables, failed, generalize, healed_origins, origins, template_of,
 };
 use vivace_memory::{Part, Permit};
 use vivace_model::conventions::{Description, SpanFields};
@@ -54,7 +54,7 @@ pub struct Errors {
 struct ErrorGroup {
     /// The service in which they began.
     service: String,
-    /// The name of their spans.
+    /// The name of their spans. Ids that differ among them are `*`.
     operation: String,
     /// Their reason. Ids and numbers that differ among them are `*`.
     message: String,
@@ -99,16 +99,21 @@ struct Collector {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Key {
     service: Name,
-    operation: Name,
+    operation: Template,
     /// One for each of [`REASONS`].
     templates: Vec<Template>,
+}
+
+/// What some errors have in the variables of their [`Key`].
+struct KeyVariables {
+    operation: Variables,
+    reasons: Vec<Variables>,
 }
 
 /// The errors of one group.
 struct Occurrences {
     stats: Stats,
-    /// The variables of each template.
-    variables: Vec<Variables>,
+    variables: KeyVariables,
     /// It stops growing when it has too many to list.
     hosts: BTreeSet<String>,
     /// The number of those that did not make their request fail.
@@ -162,16 +167,13 @@ pub async fn errors(scope: Scope, service: Option<&str>, limit: usize) -> Result
 }
 
 impl Key {
-    /// The key of one of the engine's groups, and the variables of each of its templates.
-    fn of(group: Group<'_>) -> (Self, Vec<Variables>) {
-        let (templates, variables) = REASONS
-            .iter()
-            .enumerate()
-            .map(|(index, reason)| Template::of(group.label(reason), index < MESSAGES))
-            .unzip();
+    /// The key of one of the engine's groups.
+    fn of(group: Group<'_>) -> (Self, KeyVariables) {
+        let template = |label: &Attribute| template_of(label, group.label(label));
+        let (templates, reasons) = REASONS.iter().map(template).unzip();
+        let (operation, ids) = template(&Intrinsic::Name.into());
 
-        let operation = Name::of(group.label(&Intrinsic::Name.into()));
-        (Self { service: service_of(group), operation, templates }, variables)
+        (Self { service: service_of(group), operation, templates }, KeyVariables { operation: ids, reasons })
     }
 }
 
@@ -261,7 +263,7 @@ impl Collector {
 
         ErrorGroup {
             service: key.service.text.clone(),
-            operation: key.operation.text.clone(),
+            operation: key.operation.text(&variables.operation),
             message: reasons.message(),
             details: self.details_of(key, &reasons),
             hosts: if hosts.len() <= HOSTS_MAX { hosts.clone() } else { BTreeSet::new() },
@@ -308,12 +310,14 @@ impl Collector {
     fn conditions_of(
         &self,
         key: &Key,
-        variables: &[Variables],
+        variables: &KeyVariables,
         first_reason: Option<usize>,
     ) -> Vec<FieldExpr> {
         let Key { service, operation, templates } = key;
-        let mut conditions =
-            vec![service.is_in(&Attribute::service()), operation.is_in(&Intrinsic::Name.into())];
+        let mut conditions = vec![
+            service.is_in(&Attribute::service()),
+            operation.condition(&Intrinsic::Name.into(), &variables.operation),
+        ];
 
         // These are the groups that the conditions so far select.
         let mut selected: Vec<_> = self.groups_of_operation(key).map(|(other, _)| other).collect();
@@ -324,7 +328,7 @@ impl Collector {
 
             let rules_out_others = selected.len() < selected_before;
             if rules_out_others || first_reason == Some(index) {
-                conditions.push(template.condition(&REASONS[index], &variables[index]));
+                conditions.push(template.condition(&REASONS[index], &variables.reasons[index]));
             }
         }
         conditions
@@ -333,22 +337,23 @@ impl Collector {
 
 impl Occurrences {
     /// Adds errors with the same templates, and forgets the variables in which they differ.
-    fn merge(&mut self, stats: &Stats, variables: &[Variables]) {
+    fn merge(&mut self, stats: &Stats, variables: &KeyVariables) {
         self.stats.add(stats);
 
-        for (known, other) in self.variables.iter_mut().zip(variables) {
+        generalize(&mut self.variables.operation, &variables.operation);
+        for (known, other) in self.variables.reasons.iter_mut().zip(&variables.reasons) {
             generalize(known, other);
         }
     }
 }
 
 /// The estimated memory of the strings of a new group.
-fn string_bytes(key: &Key, variables: &[Variables], group: Group<'_>) -> usize {
-    let strings = REASONS.len() + variables.iter().map(Vec::len).sum::<usize>();
+fn string_bytes(key: &Key, variables: &KeyVariables, group: Group<'_>) -> usize {
+    let variable_count = variables.operation.len() + variables.reasons.iter().map(Vec::len).sum::<usize>();
     let reason_bytes: usize = REASONS.iter().map(|reason| group.label(reason).bytes()).sum();
-    // A name has both its value and its text.
-    let name_bytes = 2 * (key.service.text.len() + key.operation.text.len());
-    STRING_BYTES * strings + reason_bytes + name_bytes
+    // A service has both its value and its text.
+    let name_bytes = 2 * key.service.text.len() + group.label(&Intrinsic::Name.into()).bytes();
+    STRING_BYTES * (REASONS.len() + variable_count) + reason_bytes + name_bytes
 }
 
 /// What these spans have called, if they are clients.
@@ -363,8 +368,8 @@ fn called_host(group: Group<'_>) -> Option<&LabelKey> {
 struct ReasonTexts(Vec<String>);
 
 impl ReasonTexts {
-    fn of(key: &Key, variables: &[Variables]) -> Self {
-        let texts = key.templates.iter().zip(variables).map(|(template, variables)| template.text(variables));
+    fn of(key: &Key, variables: &KeyVariables) -> Self {
+        let texts = key.templates.iter().zip(&variables.reasons).map(|(template, own)| template.text(own));
         Self(texts.collect())
     }
 

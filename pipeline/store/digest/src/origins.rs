@@ -1,7 +1,8 @@
 //! The origins of errors, and what they are grouped by. Scans and the hourly count both use this definition.
 //! Owns: which spans are origins, and which attributes say why they failed. An origin is a failed span without a failed
 //! span below it, so callers that pass an error on do not count.
-//! Does not own: which messages are the same (`template`), which spans are below which ([`vivace_traceql::joins`]).
+//! Does not own: which messages and names are the same (`template`), which spans are below which
+//! ([`vivace_traceql::joins`]).
 //!
 //! Digests store the result, so a change here or in `template` needs a new version of the section of calls.
 
@@ -9,13 +10,14 @@ mod template;
 
 use std::sync::LazyLock;
 
+use vivace_traceql::LabelKey;
 use vivace_traceql::ast::{
     Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Kind, Pipeline, Relation, Status, Target,
 };
 
 pub use self::template::{Template, Variables, generalize};
 
-/// The attributes that say why a span failed. The first [`MESSAGES`] are free text, the others types and codes.
+/// The attributes that say why a span failed. The first are free text, the others types and codes.
 pub static REASONS: LazyLock<Vec<Attribute>> = LazyLock::new(|| {
     let event = |key: &str| Attribute::new(Target::Event(key.into()));
     vec![
@@ -35,7 +37,7 @@ pub static REASONS: LazyLock<Vec<Attribute>> = LazyLock::new(|| {
     ]
 });
 /// How many of the [`REASONS`] are messages.
-pub const MESSAGES: usize = 5;
+const MESSAGES: usize = 5;
 
 /// The attributes that name what a client has called.
 pub static HOSTS: LazyLock<[Attribute; 2]> =
@@ -48,6 +50,18 @@ pub static LABELS: LazyLock<Vec<Attribute>> = LazyLock::new(|| {
     labels.extend_from_slice(&*HOSTS);
     labels
 });
+
+/// What the value of one of the [`LABELS`] has in common with its group, and what it has in its variables.
+#[must_use]
+pub fn template_of(label: &Attribute, value: &LabelKey) -> (Template, Variables) {
+    if label.target == Target::Intrinsic(Intrinsic::Name) {
+        Template::of_name(value)
+    } else if label.position_in(&REASONS[..MESSAGES]).is_some() {
+        Template::of_message(value)
+    } else {
+        Template::exact(value)
+    }
+}
 
 /// The failed spans that meet these conditions.
 #[must_use]

@@ -21,7 +21,8 @@ const ENVIRONMENT_PREFIX: &str = "deployment.environment";
 pub(super) fn translate(mut question: Parameters) -> Result<Parameters> {
     let baselines = Baseline::read_list(&take(&mut question, "baseline")?)?;
     let filter = filter::single(&take(&mut question, "q")?);
-    let mut conditions = conditions_of(filter.with_context(|| format!("this query {NEEDS_LATER_SERVER}"))?);
+    let filter = filter.with_context(|| format!("this query {NEEDS_LATER_SERVER}"))?;
+    let mut conditions: Vec<_> = filter.conjuncts().cloned().collect();
 
     let has_baseline = question.iter().any(|(name, _)| BASELINE_PARAMETERS.contains(name));
     for baseline in baselines {
@@ -82,39 +83,21 @@ fn has_failed() -> FieldExpr {
 
 /// The duration of `duration > 1s`.
 fn threshold(condition: &FieldExpr) -> Option<Duration> {
-    let FieldExpr::Binary { op: BinaryOp::Greater | BinaryOp::GreaterOrEqual, left, right } = condition
+    let (attribute, BinaryOp::Greater | BinaryOp::GreaterOrEqual, Literal::Duration(nanos)) =
+        condition.as_comparison()?
     else {
         return None;
     };
-    let FieldExpr::Literal(Literal::Duration(nanos)) = **right else { return None };
 
-    let least = Duration::from_nanos(u64::try_from(nanos).ok()?);
-    (**left == Intrinsic::Duration.expr()).then_some(least)
+    let least = Duration::from_nanos(u64::try_from(*nanos).ok()?);
+    (attribute.target == Target::Intrinsic(Intrinsic::Duration)).then_some(least)
 }
 
 /// Whether all attributes of a condition are of the resource, and have keys that begin so.
 fn is_about_resource(condition: &FieldExpr, key_prefix: &str) -> bool {
-    match condition {
-        FieldExpr::Literal(_) => true,
-        FieldExpr::Attribute(attribute) => {
-            matches!(&attribute.target, Target::Scoped(AttributeScope::Resource, key) if key.starts_with(key_prefix))
-        }
-        FieldExpr::Not(operand) | FieldExpr::Negate(operand) => is_about_resource(operand, key_prefix),
-        FieldExpr::Binary { left, right, .. } => {
-            is_about_resource(left, key_prefix) && is_about_resource(right, key_prefix)
-        }
-    }
-}
-
-/// The parts between `&&`.
-fn conditions_of(filter: FieldExpr) -> Vec<FieldExpr> {
-    match filter {
-        FieldExpr::Literal(Literal::Bool(true)) => Vec::new(),
-        FieldExpr::Binary { op: BinaryOp::And, left, right } => {
-            [conditions_of(*left), conditions_of(*right)].concat()
-        }
-        condition => vec![condition],
-    }
+    condition.is_only_about(&|attribute| {
+        matches!(&attribute.target, Target::Scoped(AttributeScope::Resource, key) if key.starts_with(key_prefix))
+    })
 }
 
 #[cfg(test)]

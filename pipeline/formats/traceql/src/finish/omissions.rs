@@ -5,7 +5,7 @@ use prost::Message;
 use vivace_model::UnixNanos;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::rare_spans::{Clue, conjuncts};
+use super::rare_spans::Clue;
 use crate::ast::{BinaryOp, FieldExpr};
 
 /// Once a sample draws this many large traces, their absence is no longer a matter of chance.
@@ -99,7 +99,7 @@ impl Omissions {
     /// At most this many spans that meet the filter are in traces of the usual chance; infinite if that is unknown.
     pub(super) fn ordinary_spans(&self, filter: Option<&FieldExpr>) -> f64 {
         let Some((ordinary, filter)) = self.ordinary.zip(filter) else { return f64::INFINITY };
-        let clues: Vec<_> = conjuncts(filter).into_iter().filter_map(Clue::of).collect();
+        let clues: Vec<_> = filter.conjuncts().filter_map(Clue::of).collect();
 
         let is_longer =
             |clue: &Clue<'_>| matches!(clue, Clue::Lasts(nanos) if *nanos > ordinary.longest_nanos);

@@ -19,7 +19,7 @@ pub(super) enum Clue<'a> {
 
 impl<'a> Clue<'a> {
     pub(super) fn of(condition: &'a FieldExpr) -> Option<Self> {
-        let (attribute, op, literal) = comparison(condition)?;
+        let (attribute, op, literal) = condition.as_comparison()?;
         let Target::Intrinsic(intrinsic) = attribute.target else {
             let Literal::Text(name) = literal else { return None };
             let is_service = op == BinaryOp::Equal && attribute.target == Attribute::service().target;
@@ -52,31 +52,11 @@ pub(super) fn requires_rare(condition: &FieldExpr) -> bool {
     }
 }
 
-/// The conditions that must all hold.
-pub(super) fn conjuncts(condition: &FieldExpr) -> Vec<&FieldExpr> {
-    match condition {
-        FieldExpr::Binary { op: BinaryOp::And, left, right } => [conjuncts(left), conjuncts(right)].concat(),
-        _ => vec![condition],
-    }
-}
-
 fn requires_slow_trace(condition: &FieldExpr) -> bool {
     let Some((attribute, BinaryOp::Greater | BinaryOp::GreaterOrEqual, Literal::Duration(nanos))) =
-        comparison(condition)
+        condition.as_comparison()
     else {
         return false;
     };
     attribute.target == Target::Intrinsic(Intrinsic::TraceDuration) && *nanos >= SLOW_NANOS_MIN.cast_signed()
-}
-
-/// None unless the condition compares a property of the span itself with a constant.
-fn comparison(condition: &FieldExpr) -> Option<(&Attribute, BinaryOp, &Literal)> {
-    let FieldExpr::Binary { op, left, right } = condition else { return None };
-
-    match (&**left, &**right) {
-        (FieldExpr::Attribute(attribute), FieldExpr::Literal(literal)) if !attribute.parent => {
-            Some((attribute, *op, literal))
-        }
-        _ => None,
-    }
 }

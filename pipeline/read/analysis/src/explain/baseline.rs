@@ -90,7 +90,7 @@ fn go_back(question: &mut Question, offset: Duration) {
 
 /// The service that the requests are of, unless they are of one version already.
 pub(super) fn service_with_versions(requests: &RequestQuery) -> Option<String> {
-    if requests.conditions.iter().any(|condition| is_only_about(condition, &is_version)) {
+    if requests.conditions.iter().any(|condition| condition.is_only_about(&is_version)) {
         return None;
     }
 
@@ -106,7 +106,7 @@ fn divide_by_version(question: &mut Question, version: &str) -> Result<(), Query
     if has_only(&these, &is_environment) {
         these.conditions.insert(0, FieldExpr::is_root());
     }
-    let others = of_both_groups(&these, &|condition| is_only_about(condition, &is_version))?;
+    let others = of_both_groups(&these, &|condition| condition.is_only_about(&is_version))?;
 
     let attribute = Attribute::resource(VERSION_KEY);
     question.requests = these.and(attribute.op(BinaryOp::NotEqual, version));
@@ -147,7 +147,7 @@ fn slow_from(latency: &Latency) -> u64 {
 fn divide_by_status(question: &mut Question) -> Result<(), QueryError> {
     let is_status = |attribute: &Attribute| attribute.target == Target::Intrinsic(Intrinsic::Status);
     let requests = with_any_outcome(&question.requests);
-    let requests = of_both_groups(&requests, &|condition| is_only_about(condition, &is_status))?;
+    let requests = of_both_groups(&requests, &|condition| condition.is_only_about(&is_status))?;
 
     // Otherwise the calls that succeed within a failed request would be the topmost spans of the baseline.
     let requests = as_requests(requests);
@@ -208,7 +208,7 @@ fn names_its_requests(query: &RequestQuery) -> bool {
 
 /// Whether a query is a filter by such attributes alone.
 fn has_only(query: &RequestQuery, is_such: &dyn Fn(&Attribute) -> bool) -> bool {
-    query.is_filter() && query.conditions.iter().all(|condition| is_only_about(condition, is_such))
+    query.is_filter() && query.conditions.iter().all(|condition| condition.is_only_about(is_such))
 }
 
 fn is_failure(condition: &FieldExpr) -> bool {
@@ -230,26 +230,9 @@ fn threshold(condition: &FieldExpr) -> Option<u64> {
 
 /// An intrinsic of the span itself, compared with a constant.
 fn comparison(condition: &FieldExpr) -> Option<(Intrinsic, BinaryOp, &Literal)> {
-    let FieldExpr::Binary { op, left, right } = condition else { return None };
-    match (&**left, &**right) {
-        (
-            FieldExpr::Attribute(Attribute { parent: false, target: Target::Intrinsic(intrinsic), .. }),
-            FieldExpr::Literal(value),
-        ) => Some((*intrinsic, *op, value)),
-        _ => None,
-    }
-}
-
-/// Whether all attributes of a condition are such ones, and of the span itself.
-fn is_only_about(condition: &FieldExpr, is_such: &dyn Fn(&Attribute) -> bool) -> bool {
-    match condition {
-        FieldExpr::Literal(_) => true,
-        FieldExpr::Attribute(attribute) => !attribute.parent && is_such(attribute),
-        FieldExpr::Not(operand) | FieldExpr::Negate(operand) => is_only_about(operand, is_such),
-        FieldExpr::Binary { left, right, .. } => {
-            is_only_about(left, is_such) && is_only_about(right, is_such)
-        }
-    }
+    let (attribute, op, value) = condition.as_comparison()?;
+    let Target::Intrinsic(intrinsic) = attribute.target else { return None };
+    Some((intrinsic, op, value))
 }
 
 fn is_version(attribute: &Attribute) -> bool {

@@ -6,7 +6,7 @@ use std::mem::replace;
 
 use vivace_query::QueryError;
 use vivace_traceql::ast::{
-    BinaryOp, Body, FieldExpr, Literal, MetricsExpr, Pipeline, Query, Relation, SpansetExpr, SpansetOp, Stage,
+    Body, FieldExpr, MetricsExpr, Pipeline, Query, Relation, SpansetExpr, SpansetOp, Stage,
 };
 
 /// Selects spans. The topmost of them are requests, so the default stands for the roots of all traces.
@@ -64,7 +64,7 @@ impl RequestQuery {
             filters.push(replace(filter, FieldExpr::all([])));
         }
 
-        Self { rest, conditions: filters.iter().rev().flat_map(conditions_of).collect() }
+        Self { rest, conditions: filters.iter().rev().flat_map(FieldExpr::conjuncts).cloned().collect() }
     }
 
     /// Those of its spans that also meet a condition.
@@ -96,9 +96,7 @@ impl RequestQuery {
         let mut spans = self.spans();
         for ReturnedFilter { filter, decides_others } in returned_filters(&mut spans, false) {
             if !decides_others {
-                let mut conditions = conditions_of(filter);
-                conditions.retain(|condition| !is_such(condition));
-                *filter = FieldExpr::all(conditions);
+                *filter = FieldExpr::all(filter.conjuncts().filter(|condition| !is_such(condition)).cloned());
             }
         }
 
@@ -126,7 +124,7 @@ impl RequestQuery {
         let mut spans = self.spans();
         let mut filters = returned_filters(&mut spans, false);
         filters.retain(|returned| returned.decides_others == decides_others);
-        filters.iter().flat_map(|returned| conditions_of(returned.filter)).collect()
+        filters.iter().flat_map(|returned| returned.filter.conjuncts()).cloned().collect()
     }
 
     /// Whether it has no condition of any kind.
@@ -228,17 +226,6 @@ fn returned_operands(spansets: &mut SpansetExpr, decides_others: bool) -> Vec<Re
             filters.extend(returned_operands(right, decides_others));
             filters
         }
-    }
-}
-
-/// The parts between `&&`.
-fn conditions_of(filter: &FieldExpr) -> Vec<FieldExpr> {
-    match filter {
-        FieldExpr::Literal(Literal::Bool(true)) => Vec::new(),
-        FieldExpr::Binary { op: BinaryOp::And, left, right } => {
-            [conditions_of(left), conditions_of(right)].concat()
-        }
-        condition => vec![condition.clone()],
     }
 }
 

@@ -35,17 +35,7 @@ impl Condition {
 pub(super) fn joined(op: BinaryOp, parts: impl IntoIterator<Item = FieldExpr>) -> Option<FieldExpr> {
     // One chain needs no brackets.
     let parts: Vec<_> = parts.into_iter().collect();
-    parts.iter().flat_map(|part| operands(op, part)).cloned().reduce(|left, right| left.op(op, right))
-}
-
-/// The reverse of [`joined`].
-pub(super) fn operands(op: BinaryOp, expr: &FieldExpr) -> Vec<&FieldExpr> {
-    match expr {
-        FieldExpr::Binary { op: found, left, right } if *found == op => {
-            [operands(op, left), operands(op, right)].concat()
-        }
-        _ => vec![expr],
-    }
+    parts.iter().flat_map(|part| part.operands(op)).cloned().reduce(|left, right| left.op(op, right))
 }
 
 /// Reads what may stand between braces.

@@ -9,7 +9,7 @@ use vivace_traceql::ast::{
     SpansetExpr, SpansetOp, Stage,
 };
 
-use super::conditions::{ALWAYS, Condition, filters, functions, measured, operands, pipelines};
+use super::conditions::{ALWAYS, Condition, filters, functions, measured, pipelines};
 use super::findings::{Finding, Findings};
 use super::lookups::Lookups;
 use super::misspellings::{check_name, check_value, correct_names, names_if_unknown};
@@ -95,12 +95,12 @@ async fn why_no_spans(lookups: &mut Lookups<'_>) -> Reason {
 async fn check_conditions(lookups: &mut Lookups<'_>, findings: &mut Findings) -> Option<()> {
     let mut original = findings.original();
     for filter in filters(&mut original) {
-        for required in operands(BinaryOp::And, filter) {
+        for required in filter.operands(BinaryOp::And) {
             if *required == ALWAYS || lookups.matches(required).await? {
                 continue;
             }
 
-            for condition in operands(BinaryOp::Or, required) {
+            for condition in required.operands(BinaryOp::Or) {
                 let finding = match why_unmatched(lookups, condition).await {
                     Some(finding) => finding,
                     None => Finding { reason: Reason::Unmatched(condition.clone()), better: None },
@@ -177,7 +177,7 @@ async fn if_matching(lookups: &mut Lookups<'_>, better: FieldExpr, reason: Reaso
 async fn check_filters(lookups: &mut Lookups<'_>, findings: &mut Findings) -> Option<()> {
     let mut original = findings.original();
     for filter in filters(&mut original) {
-        let required = operands(BinaryOp::And, filter);
+        let required = filter.operands(BinaryOp::And);
         let conditions = required.len();
         if conditions < 2 || lookups.matches(filter).await? {
             continue;

@@ -20,8 +20,8 @@ use vivace_model::time_units::{HOUR, MINUTE};
 use vivace_model::{TenantId, UnixNanos};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{
-    BoundedTrace, Calls, CallsDay, CallsPage, DigestSection, DurationBounds, OriginFilter, OutOfRangeBlocks,
-    Search, SeriesKind, TracesKind, UncountedBlock,
+    BoundedTime, BoundedTrace, Calls, CallsDay, CallsPage, DigestSection, DurationBounds, OriginFilter,
+    OutOfRangeBlocks, Search, SeriesKind, TracesKind, UncountedBlock,
 };
 use vivace_traceql::CompiledQuery;
 use vivace_traceql::ast::Query;
@@ -40,6 +40,8 @@ const CHECKED_TIMES_MAX: usize = 50_000;
 /// If bounds of durations do not know a filter, many traces may be read in vain. That is risked only in place of a
 /// scan with the spans of this many jobs.
 const UNKNOWN_FILTER_JOBS_MIN: f64 = 4.0;
+/// Times without counts are scanned together up to this share of the spans of a job.
+const JOINED_GAPS_JOB_SHARE: f64 = 0.25;
 /// A count may have seen only a part of a trace that lasts longer, so that is looked for in all blocks.
 const SEEN_WHOLE_MAX: Duration = Duration::from_secs(FAR_SLACK.as_secs() / 2);
 
@@ -299,7 +301,7 @@ impl Planner<'_> {
         if bounds.times.iter().any(|time| time.duration_max.is_none()) {
             plan.reject(AccessPath::Calls, Reason::Gaps);
         }
-        for bounded in bounds.times {
+        for bounded in self.with_joined_gaps(bounds.times) {
             let time = UnixNanos(bounded.start)..UnixNanos(bounded.end);
             let duration_max = bounded.duration_max.map(Duration::from_nanos);
             plan.jobs.push(self.scan_around(&time, TracePart::Slowest { time: time.clone(), duration_max }));
@@ -319,6 +321,31 @@ impl Planner<'_> {
         }
 
         plan
+    }
+
+    /// Joins neighbouring times without counts while they have few spans. Otherwise each hour before the oldest block
+    /// would take a job.
+    fn with_joined_gaps(&self, times: Vec<BoundedTime>) -> Vec<BoundedTime> {
+        let spans_during = |time: TimeRange| -> f64 {
+            let blocks = self.blocks(&Window::Of(time.clone()));
+            blocks.iter().map(|block| self.estimator().spans_during(block, &time)).sum()
+        };
+        let spans_max = self.config.job_rows_max as f64 * JOINED_GAPS_JOB_SHARE;
+
+        let mut joined: Vec<BoundedTime> = Vec::new();
+        for time in times {
+            match joined.last_mut() {
+                Some(last)
+                    if last.duration_max.or(time.duration_max).is_none()
+                        && last.end == time.start
+                        && spans_during(UnixNanos(last.start)..UnixNanos(time.end)) <= spans_max =>
+                {
+                    last.end = time.end;
+                }
+                _ => joined.push(time),
+            }
+        }
+        joined
     }
 
     fn scan_around(&self, time: &TimeRange, part: TracePart) -> Work {

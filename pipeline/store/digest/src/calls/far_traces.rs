@@ -32,6 +32,11 @@ const SAMPLED_TRACES: usize = 64;
 /// The memory of a trace that is looked for: its id in two lists, and its hash.
 const FAR_TRACE_BYTES: usize = 48;
 
+/// Whether a trace with this first start and last end, in Unix nanoseconds, may reach beyond [`SLACK`].
+pub(super) fn is_long_trace((start, end): (u64, u64)) -> bool {
+    end.saturating_sub(start) > nanos(LONG_TRACE)
+}
+
 /// The traces that may reach beyond the slack, judging by their near fragments.
 #[derive(Debug, Default)]
 pub(super) struct FarTraces {
@@ -61,7 +66,7 @@ impl FarTraces {
 
             let is_long = |trace: usize| {
                 let time = extents.get(trace).map(|extent| extent.range());
-                time.is_some_and(|time| time.end.since(time.start) > LONG_TRACE)
+                time.is_some_and(|time| is_long_trace((time.start.0, time.end.0)))
             };
             far.add(&batch, runs, is_long, is_whole)?;
         }
@@ -70,10 +75,7 @@ impl FarTraces {
         for ids in chunks {
             let (batch, runs) = fragments.assemble(&ids, projection.clone()).await?;
             let times = SpanTimes::new(&batch)?;
-            let is_long = |trace: usize| {
-                let (start, end) = times.of(runs.rows_of(trace));
-                end.saturating_sub(start) > nanos(LONG_TRACE)
-            };
+            let is_long = |trace: usize| is_long_trace(times.of(runs.rows_of(trace)));
             far.add(&batch, &runs, is_long, |_| true)?;
         }
         Ok(far)

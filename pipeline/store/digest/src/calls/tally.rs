@@ -20,7 +20,7 @@ use super::day::HourWithPages;
 use super::durations::{BatchDurations, Durations};
 use super::error::CountError;
 use super::errors::{self, Errors};
-use super::far_traces::{LONG_TRACE, MISSING_PARENT};
+use super::far_traces::{MISSING_PARENT, is_long_trace};
 use super::hour::{Hour, PAGES_PER_HOUR, Page};
 use super::open::OpenTracesBuilder;
 use super::table::{self, Table};
@@ -255,7 +255,7 @@ impl<'a> TraceColumns<'a> {
     fn is_long(&self, rows: Range<usize>) -> bool {
         let start = rows.clone().map(|row| self.start(row)).min().unwrap_or_default();
         let end = rows.map(|row| self.end(row)).max().unwrap_or_default();
-        end - start > nanos(LONG_TRACE)
+        is_long_trace((start, end))
     }
 
     fn has_failed(&self, rows: Range<usize>) -> bool {

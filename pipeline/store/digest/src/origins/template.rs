@@ -1,5 +1,6 @@
-//! What the messages of one error have in common.
-//! Owns: which messages are the same. They are if they differ only in words that contain a digit.
+//! What the messages and the span names of one error have in common.
+//! Owns: which messages are the same. They are if they differ only in words that contain a digit. Names are if they
+//! differ only in ids: `/v1/orders` and `/v2/orders` are two operations.
 
 use std::sync::LazyLock;
 
@@ -17,13 +18,15 @@ static VARIABLES: LazyLock<Regex> =
 /// In a message, a status code follows one of these words.
 const STATUS_CODE_PREFIXES: [&str; 5] = ["HTTP", "status", "Status", "code", "Code"];
 const STATUS_CODE_DIGITS_MAX: usize = 3;
+/// In a name, a word with this many digits is an id.
+const ID_DIGITS_MIN: usize = 4;
 
 /// What the values of an attribute have in common within a group.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Template {
     /// All have this value.
     Exact(LabelKey),
-    /// All are messages that differ only in their variables.
+    /// All are strings that differ only in their variables.
     Message {
         /// The strings before, between and after the variables.
         fixed: Vec<String>,
@@ -57,16 +60,32 @@ pub fn generalize(known: &mut [Option<String>], other: &[Option<String>]) {
 }
 
 impl Template {
-    /// The template of a value, and what the value has in its variables. Only messages have variables.
-    #[must_use]
-    pub fn of(value: &LabelKey, is_message: bool) -> (Self, Variables) {
-        match value {
-            LabelKey::Text(text) if is_message && !is_bare_status_code(text) => Self::of_message(text),
-            _ => (Self::Exact(value.clone()), Vec::new()),
-        }
+    pub(super) fn exact(value: &LabelKey) -> (Self, Variables) {
+        (Self::Exact(value.clone()), Vec::new())
     }
 
-    fn of_message(message: &str) -> (Self, Variables) {
+    pub(super) fn of_name(value: &LabelKey) -> (Self, Variables) {
+        let LabelKey::Text(name) = value else { return Self::exact(value) };
+
+        let mut fixed = Vec::new();
+        let mut variables = Vec::new();
+        let mut end = 0;
+        for id in VARIABLES.find_iter(name).filter(|word| is_id(word.as_str(), &name[..word.start()])) {
+            fixed.push(name[end..id.start()].to_owned());
+            variables.push(known_value(id));
+            end = id.end();
+        }
+        fixed.push(name[end..].to_owned());
+
+        (Self::Message { fixed, is_cut: false }, variables)
+    }
+
+    pub(super) fn of_message(value: &LabelKey) -> (Self, Variables) {
+        let message = match value {
+            LabelKey::Text(text) if !is_bare_status_code(text) => text,
+            _ => return Self::exact(value),
+        };
+
         let later_lines = message.trim_start().split_once('\n').map_or("", |(_, later)| later);
         let mut rest = &message[..message.len() - later_lines.len()];
 
@@ -75,7 +94,7 @@ impl Template {
         let mut bytes_left = MESSAGE_BYTES_MAX;
         while let Some(variable) = next_variable(rest).filter(|variable| variable.start() < bytes_left) {
             fixed.push(rest[..variable.start()].to_owned());
-            variables.push((variable.len() <= MESSAGE_BYTES_MAX).then(|| variable.as_str().to_owned()));
+            variables.push(known_value(variable));
 
             bytes_left -= variable.start();
             rest = &rest[variable.end()..];
@@ -100,7 +119,7 @@ impl Template {
         }
     }
 
-    /// The inverse of [`Self::of`]: one value that stands for all messages of a group. So a digest answers with
+    /// The inverse of [`super::template_of`]: one value that stands for all of a group. So a digest answers with
     /// labels, as a scan does.
     pub(crate) fn stand_in(&self, variables: &[Option<String>]) -> LabelKey {
         if let Self::Exact(value) = self {
@@ -151,6 +170,17 @@ impl Template {
     }
 }
 
+/// None if the variable is too long to keep.
+fn known_value(variable: regex::Match<'_>) -> Option<String> {
+    (variable.len() <= MESSAGE_BYTES_MAX).then(|| variable.as_str().to_owned())
+}
+
+/// Whether a word of a name is an id: it has many digits, or is a number in a path.
+fn is_id(word: &str, before: &str) -> bool {
+    let digits = word.bytes().filter(u8::is_ascii_digit).count();
+    digits >= ID_DIGITS_MIN || (digits == word.len() && before.ends_with('/'))
+}
+
 /// A number below 1000 that is the whole message is a status code.
 fn is_bare_status_code(message: &str) -> bool {
     matches!(message.parse(), Ok(0..1000_u16))
@@ -175,14 +205,41 @@ mod tests {
         let wide = format!("a{} 7", "😀".repeat(60));
         let long = format!("order 7 {} 8\nat 9", "x".repeat(300));
 
-        for message in ["", "503", "1234", "v1.a2 got HTTP 404 after 1.5s", "\npanic 7\nat 8", &wide, &long] {
-            let (template, known) = Template::of(&LabelKey::Text(message.into()), true);
-            let unknown = vec![None; template.variable_count()];
+        let texts = [
+            "",
+            "503",
+            "1234",
+            "v1.a2222 got HTTP 404 after 1.5s",
+            "\npanic 7\nat 8",
+            "/1/2.x",
+            &wide,
+            &long,
+        ];
 
-            for variables in [known, unknown] {
-                let stand_in = template.stand_in(&variables);
-                assert_eq!(Template::of(&stand_in, true), (template.clone(), variables), "{message}");
+        for template_of in [Template::of_message, Template::of_name] {
+            for text in texts {
+                let (template, known) = template_of(&LabelKey::Text(text.into()));
+                let unknown = vec![None; template.variable_count()];
+
+                for variables in [known, unknown] {
+                    let stand_in = template.stand_in(&variables);
+                    assert_eq!(template_of(&stand_in), (template.clone(), variables), "{text}");
+                }
             }
+        }
+    }
+
+    #[test]
+    fn only_the_ids_of_a_name_are_variables() {
+        let generalized = |name: &str| {
+            let (template, variables) = Template::of_name(&LabelKey::Text(name.into()));
+            template.text(&vec![None; variables.len()])
+        };
+
+        assert_eq!(generalized("GET /v2/users/7/orders/ord-58213"), "GET /v2/users/*/orders/*");
+        assert_eq!(generalized("job 0b6f3c1e-9d2a-4c55-8f10-7a3e5d9c2b41 done"), "job * done");
+        for name in ["S3.GetObject", "step 2", "sha256", "HTTP 503", "POST /oauth2/token", "task-07"] {
+            assert_eq!(generalized(name), name);
         }
     }
 }

@@ -118,23 +118,19 @@ pub(super) async fn find_during(
     let time = time.clone();
     let share = finder.share;
     let gather = move || {
-        let mut potential = PotentialCandidates::default();
+        let mut ids = Vec::new();
         for (indexed, matching) in units.iter().zip(matching) {
             for (trace, id) in indexed.runs.ids().iter().enumerate() {
                 // A fragment without the root may have come late. Then no other time knows how long its trace is.
                 let lacks_root = indexed.extent(trace).is_some_and(|extent| !extent.has_root());
                 if (matching[trace] || lacks_root) && indexed.ran(trace, &time) && share.has(id) {
-                    potential.matching.push(indexed.id(trace));
+                    ids.push(indexed.id(trace));
                 }
             }
         }
-        Ok(potential)
+        ids
     };
-    let potential = compute(evaluation.plan().budget(), gather).await?;
-    evaluation.ids.reserve_candidates(potential.matching.len())?;
-
-    let near = Box::pin(finder.choose(potential, |_| true)).await?;
-    Box::pin(finder.with_far(near)).await
+    Box::pin(finder.complete(gather)).await
 }
 
 /// The traces of the share that may have a span which ran all through a time. Few units have so long a span.
@@ -151,21 +147,17 @@ pub(super) async fn find_ongoing(
 
     let share = finder.share;
     let gather = move || {
-        let mut potential = PotentialCandidates::default();
+        let mut ids = Vec::new();
         for indexed in &units {
             for (trace, id) in indexed.runs.ids().iter().enumerate() {
                 if ends.iter().all(|end| indexed.ran(trace, end)) && share.has(id) {
-                    potential.matching.push(indexed.id(trace));
+                    ids.push(indexed.id(trace));
                 }
             }
         }
-        Ok(potential)
+        ids
     };
-    let potential = compute(evaluation.plan().budget(), gather).await?;
-    evaluation.ids.reserve_candidates(potential.matching.len())?;
-
-    let near = Box::pin(finder.choose(potential, |_| true)).await?;
-    Box::pin(finder.with_far(near)).await
+    Box::pin(finder.complete(gather)).await
 }
 
 /// The traces of the units in the time range. CPU-bound.
@@ -410,6 +402,19 @@ impl<'a> CandidateFinder<'a> {
             }
         }
         Ok(())
+    }
+
+    /// The traces that `gather` lists off the async threads, with the units of all their fragments.
+    async fn complete(
+        mut self,
+        gather: impl FnOnce() -> Vec<u128> + Send + 'static,
+    ) -> Result<Candidates, JobError> {
+        let matching = compute(self.evaluation.plan().budget(), move || Ok(gather())).await?;
+        self.evaluation.ids.reserve_candidates(matching.len())?;
+
+        let potential = PotentialCandidates { matching, ..PotentialCandidates::default() };
+        let near = Box::pin(self.choose(potential, |_| true)).await?;
+        Box::pin(self.with_far(near)).await
     }
 
     /// Chosen traces with their units.

@@ -93,3 +93,25 @@ fn the_slowest_are_scanned_for_once_older_queriers_have_refused_a_job() {
     let plan = Planner { may_split: false, ..month.planner(&query) }.plan();
     assert_eq!(count_kinds(&plan.jobs), "1 full traces");
 }
+
+#[test]
+fn the_hours_before_the_oldest_block_take_one_job_of_a_search_for_the_slowest() {
+    let month = Month::new();
+    let query = search("{ }", 2 * MONTH, TraceOrder::Slowest);
+    let planner = month.planner(&query);
+    let Work::Calls(read) = planner.plan().jobs.remove(0) else { panic!("it scans") };
+
+    let jobs_for_gaps = |start: u64| {
+        let gap = |hour: u64| BoundedTime {
+            start: start + hour * HOUR,
+            end: start + (hour + 1) * HOUR,
+            duration_max: None,
+        };
+        let bounds = DurationBounds { times: (0..100).map(gap).collect(), ..DurationBounds::default() };
+        planner.after_duration_bounds(&read, bounds).jobs.len()
+    };
+
+    // One more job looks for the spans that began before the range.
+    assert_eq!(jobs_for_gaps(NOW.0 - 2 * MONTH), 2);
+    assert_eq!(jobs_for_gaps(NOW.0 - WEEK), 101, "busy hours stay apart");
+}

@@ -1,5 +1,5 @@
 //! Answers the metrics query of error groups from pages of errors, with the series that a scan would return. Only the
-//! messages differ: one stands in for all that have the same template.
+//! messages and names differ: one stands in for all that have the same template.
 //! Owns: the gaps: times without counts, and minutes with errors that a border of the query cuts.
 
 use std::collections::BTreeMap;

@@ -7,7 +7,7 @@ use vivace_model::time_units::MINUTE;
 use vivace_proto::internal::{Exemplar, LabelValue};
 use vivace_traceql::LabelKey;
 
-use crate::origins::{LABELS, MESSAGES, Template, Variables, generalize};
+use crate::origins::{LABELS, Template, Variables, generalize, template_of};
 
 /// About the memory of a string without its bytes, and of a group without its strings.
 const STRING_BYTES: usize = 2 * size_of::<String>();
@@ -53,7 +53,7 @@ pub(super) struct StoredPage {
 /// The lists of numbers have an item for each minute with origins.
 #[derive(Message)]
 pub(super) struct StoredGroup {
-    /// The values of [`LABELS`]. Each message stands in for all of the hour.
+    /// The values of [`LABELS`]. Each message and name stands in for all of the hour.
     #[prost(message, repeated, tag = "1")]
     labels: Vec<LabelValue>,
     #[prost(string, repeated, tag = "2")]
@@ -80,12 +80,12 @@ pub(super) struct StoredGroup {
 }
 
 /// The template of each of the [`LABELS`], and the variables of all.
-pub(super) fn templates_of(labels: impl Iterator<Item = LabelKey>) -> (Vec<Template>, Variables) {
+pub(super) fn templates_of(values: impl Iterator<Item = LabelKey>) -> (Vec<Template>, Variables) {
     let mut templates = Vec::with_capacity(LABELS.len());
     let mut all_variables = Vec::new();
 
-    for (position, label) in labels.enumerate() {
-        let (template, variables) = Template::of(&label, position < MESSAGES);
+    for (label, value) in LABELS.iter().zip(values) {
+        let (template, variables) = template_of(label, &value);
         templates.push(template);
         all_variables.extend(variables);
     }
