@@ -31,8 +31,7 @@ async function searchOn(
   try {
     do {
       const part = nextPart(latest, asked.range);
-      // The traces of a request that timed out are from all over the range. Their parts will find them again.
-      const before = latest && !latest.searchedSince ? { ...latest, traces: [] } : latest;
+      const before = latest;
 
       const watch = (line: SearchProgress, done: number): void => {
         // A line that cannot say how far it has looked does not replace one that can.

@@ -46,10 +46,20 @@ test("a search is complete when its newest traces are certain", () => {
   expect(joined(first, next, newest(5)).searchedSince).toBe("400");
 });
 
-test("a stopped search leaves older traces to the rest", () => {
+test("a stopped search keeps the traces that it has shown", () => {
   const running = joined(undefined, answer([800, 595, 300], { searchedSince: "600" }), newest(20));
-  expect(ids(stopped(running))).toEqual(["800", "595"]);
+  expect(ids(stopped(running))).toEqual(["800", "595", "300"]);
+  expect(ids(divided(running))).toEqual(["800", "595", "300"]);
   expect(stopped(running, "busy")).toMatchObject({ done: true, searchedSince: "600", failure: "busy" });
+});
+
+test("the traces that a stopped search has found early come once, and do not end it", () => {
+  const early = stopped(joined(undefined, answer([300, 200], { searchedSince: "600" }), newest(2)));
+  const next = joined(early, answer([500], { done: true, searchedSince: "400" }), newest(2));
+  expect([ids(next), next.searchedSince]).toEqual([["500", "300"], "400"]);
+
+  const all = joined(next, answer([350, 300], { done: true }), newest(20));
+  expect(ids(all)).toEqual(["500", "350", "300"]);
 });
 
 test("a failure is over once the search has gone on", () => {

@@ -33,7 +33,6 @@ export interface Part {
 /** Nanoseconds are too large for numbers. */
 const startOf = (trace: FoundTrace): bigint => BigInt(trace.startTimeUnixNano ?? 0);
 const durationOf = (trace: FoundTrace): bigint => BigInt(trace.durationNanos ?? 0);
-const endOf = (trace: FoundTrace): bigint => startOf(trace) + durationOf(trace);
 
 export const isUnfinished = (found: Found | undefined): boolean => !!(found?.searchedSince || found?.parts);
 
@@ -90,10 +89,9 @@ export function withAnswer(
   return part?.start ? { ...found, searchedSince: part.start } : { ...found, parts: undefined };
 }
 
-/** The answer of a search that ends early. Older traces are left out, as the search for the rest finds them again. */
+/** The answer of a search that ends early. It keeps traces before `searchedSince`; `joined` removes their repeats. */
 export function stopped(latest: Found, failure?: string): Found {
-  const since = BigInt(latest.searchedSince ?? 0);
-  return { ...latest, traces: latest.traces.filter((trace) => endOf(trace) >= since), failure, done: true };
+  return { ...latest, failure, done: true };
 }
 
 /** The answer of a search for the slowest whose time has run out, or would have. It goes on in smaller parts. */
