@@ -7,10 +7,9 @@ import { offersOfPart } from "../charts/Offer";
 import { lineSeries, Plot } from "../charts/Plot";
 import { isWhole, timeOfStep } from "../charts/steps";
 import { colorIndex } from "../colors";
-import { about } from "../estimate";
 import { period } from "../format";
 import { paint } from "../theme";
-import { type Answered, type Line, linesOf } from "./lines";
+import { type Answered, type Line, linesOf, type Sample, writtenSample, writtenValue } from "./lines";
 import { formatOf } from "./units";
 
 /** More lines cannot be told apart. */
@@ -20,6 +19,9 @@ export const ROWS_MAX = 200;
 const DOT_RADIUS = 2;
 
 type ColoredLine = Line & { color: string };
+
+/** A minimum or a maximum has only one bound, and so no band. */
+const hasInterval = (sample: Sample | undefined): boolean => sample?.low !== undefined && sample.high !== undefined;
 
 /** Paints the intervals of an estimate, and its points with too few traces as faint dots. */
 function drawMargins(plot: uPlot, lines: ColoredLine[]): void {
@@ -39,9 +41,9 @@ function drawMargins(plot: uPlot, lines: ColoredLine[]): void {
       if (sample?.tooFew) {
         dots.moveTo(x(step), y(sample.value));
         dots.arc(x(step), y(sample.value), DOT_RADIUS * devicePixelRatio, 0, 2 * Math.PI);
-      } else if (sample && values[step] !== null) {
+      } else if (sample && hasInterval(sample) && values[step] !== null) {
         // Each point has the band up to the next one. The last of a line has a narrow one of its own.
-        const next = values[step + 1] == null ? undefined : samples[step + 1];
+        const next = values[step + 1] !== null && hasInterval(samples[step + 1]) ? samples[step + 1] : undefined;
         const right = next ? x(step + 1) : x(step) + DOT_RADIUS * devicePixelRatio;
         band.moveTo(x(step), y(sample.high));
         band.lineTo(right, y((next ?? sample).high));
@@ -72,14 +74,11 @@ function describe(plot: uPlot, lines: Line[], answer: Answered): string | undefi
   if (!line || !sample) return `${time}: ${answer.estimate ? "no span in the sample" : "no data"}`;
   if (sample.tooFew) return `${time}: ${line.name} has too few traces in the sample`;
 
-  const format = (value: unknown): string => formatOf(answer.q)(Number(value));
-  const interval = sample.high === undefined ? "" : `, likely ${format(sample.low)} to ${format(sample.high)}`;
-  return `${time}: ${line.name} ${about(format(sample.value), answer.estimate)}${interval}`;
+  return `${time}: ${line.name} ${writtenSample(sample, answer)}`;
 }
 
 export function LineChart(props: { answer: Answered; range: Range }): JSX.Element {
   const format = createMemo(() => formatOf(props.answer.q));
-  const written = (value: number): string => about(format()(value), props.answer.estimate);
   const lines = createMemo(() =>
     linesOf(props.answer)
       .slice(0, ROWS_MAX)
@@ -130,8 +129,8 @@ export function LineChart(props: { answer: Answered; range: Range }): JSX.Elemen
                   {line().name}
                 </td>
                 <Show when={line().highest !== undefined} fallback={<NoValue isEstimate={!!props.answer.estimate} />}>
-                  <td class="number">{written(line().mean)}</td>
-                  <td class="number">{written(line().highest ?? 0)}</td>
+                  <td class="number">{writtenValue(line().mean, line().bound, props.answer)}</td>
+                  <td class="number">{writtenValue(line().highest ?? 0, line().bound, props.answer)}</td>
                 </Show>
               </tr>
             )}

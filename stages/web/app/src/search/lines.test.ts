@@ -1,7 +1,7 @@
 // Which points of a metrics query are drawn.
 
 import { expect, test } from "vitest";
-import { type Answered, type Line, linesOf, type Sample } from "./lines";
+import { type Answered, type Line, linesOf, type Sample, writtenSample, writtenValue } from "./lines";
 
 /** Four steps of a second, of which the last is still arriving. Samples are at 0 s, 1 s, and so on. */
 function line(q: string, samples: (Partial<Sample> | undefined)[], more: Partial<Answered> = {}): Line | undefined {
@@ -35,4 +35,22 @@ test("a line of too few sampled traces does not come first, however high it is",
   }));
   const more = { series, estimate: { oneIn: 50, margin: 0.5 } } as Partial<Answered>;
   expect(line("{ } | avg_over_time(duration)", [], more)?.mean).toBe(10);
+});
+
+const ESTIMATED = { q: "{ } | max_over_time(duration)", estimate: { oneIn: 100, margin: 0.1 } } as Answered;
+
+test.each([
+  [{ high: 2.96 }, "at most 2.96 s"],
+  [{ low: 2.96 }, "at least 2.96 s"],
+  [{ low: 2, high: 4 }, "≈ 3 s, likely 2.00 s to 4.00 s"],
+  [{ high: 4 }, "≈ 3 s, likely at most 4.00 s"],
+  [{ low: 2 }, "≈ 3 s, likely at least 2.00 s"],
+  [{}, "≈ 3 s"],
+])("a point with the bounds %o reads %s", (bounds, expected) => {
+  expect(writtenSample({ timestampMs: "0", value: 2.96, ...bounds }, ESTIMATED)).toBe(expected);
+});
+
+test("the mean of estimated maxima is only a bound, too", () => {
+  const maxima = line(ESTIMATED.q, [undefined, { value: 1, low: 1 }, { value: 2, low: 2 }], ESTIMATED);
+  expect(writtenValue(Number(maxima?.mean), maxima?.bound, ESTIMATED)).toBe("at least 1.50 s");
 });

@@ -1,8 +1,10 @@
-// The series of a metrics query as lines. Owns: which points are drawn, and the mean and the highest of each line.
+// The series of a metrics query as lines. Owns: which points are drawn, the mean and the highest of each line,
+// and how their values read.
 
 import type { RangeResponse } from "../api/types";
 import { type Counted, isWhole, stepOfSample, withoutPartialCounts, withoutPartialValues } from "../charts/steps";
-import { functionOf, nameOf } from "./units";
+import { about } from "../estimate";
+import { formatOf, functionOf, nameOf } from "./units";
 
 type Series = RangeResponse["series"][number];
 export type Sample = Series["samples"][number];
@@ -10,6 +12,9 @@ export type Sample = Series["samples"][number];
 export interface Answered extends RangeResponse, Counted {
   q: string;
 }
+
+/** A sample may lack the smallest or the largest span, so its minimum or maximum only limits the exact one. */
+type Bound = "at most" | "at least";
 
 export interface Line {
   name: string;
@@ -20,6 +25,8 @@ export interface Line {
   values: (number | null)[];
   mean: number;
   highest: number | undefined;
+  /** Set if its values are only bounds. Then its mean and its highest are, too. */
+  bound: Bound | undefined;
 }
 
 /** Functions whose values grow with the number of spans in a step. */
@@ -33,6 +40,11 @@ export function samplesByStep({ samples }: Series, { timeline }: Counted): (Samp
     if (step in byStep && Number.isFinite(Number(sample.value))) byStep[step] = sample;
   }
   return byStep;
+}
+
+function boundOf({ value, low, high }: Sample): Bound | undefined {
+  if (low === undefined && high === value) return "at most";
+  return high === undefined && low === value ? "at least" : undefined;
 }
 
 function lineOf(series: Series, answer: Answered): Line {
@@ -56,6 +68,7 @@ function lineOf(series: Series, answer: Answered): Line {
     values,
     mean: sum / (known.length + missedSteps.length || 1),
     highest: drawn.length ? Math.max(...drawn) : undefined,
+    bound: samples.map((sample) => sample && boundOf(sample)).find(Boolean),
   };
 }
 
@@ -64,4 +77,23 @@ export function linesOf(answer: Answered): Line[] {
   const doubt = (line: Line): number => Number(!!answer.estimate && line.highest === undefined);
   const lines = answer.series.map((series) => lineOf(series, answer));
   return lines.sort((a, b) => doubt(a) - doubt(b) || b.mean - a.mean);
+}
+
+/** `≈ 3 s`, or `at least 2.96 s`. A bound keeps its digits: rounding could move it past the exact value. */
+export function writtenValue(value: number, bound: Bound | undefined, answer: Answered): string {
+  const text = formatOf(answer.q)(value);
+  return bound ? `${bound} ${text}` : about(text, answer.estimate);
+}
+
+/** The value of a point, with the ends of its interval that are known. */
+export function writtenSample(sample: Sample, answer: Answered): string {
+  const { low, high } = sample;
+  const format = formatOf(answer.q);
+  const bound = boundOf(sample);
+  const value = writtenValue(Number(sample.value), bound, answer);
+
+  if (bound) return value;
+  if (low === undefined) return high === undefined ? value : `${value}, likely at most ${format(high)}`;
+  if (high === undefined) return `${value}, likely at least ${format(low)}`;
+  return `${value}, likely ${format(low)} to ${format(high)}`;
 }
