@@ -9,6 +9,7 @@ import { about, type Estimate } from "../estimate";
 import { duration, ESTIMATED, percent, rate } from "../format";
 import { withCondition } from "../query/conditions";
 import { QUANTILE_ERROR, slowerThan } from "../query/slow";
+import { hasTooFew, supportedCurve, TOO_FEW, TOO_FEW_TITLE } from "./evidence";
 import { Minute } from "./parts";
 import { Sparkline } from "./Sparkline";
 import { errorShare, FAILING, toneOf, tones } from "./trouble";
@@ -40,7 +41,7 @@ export function Figure(props: {
     const isSilent = props.numbers.trends.some(({ kind }) => kind === "silent");
     if (props.of === "rate")
       return { text: isSilent ? "silent" : rate(props.numbers.rate), which: "requests", q: requests && query };
-    if (!requests || props.numbers.tooFew) return { text: "–" };
+    if (!requests) return { text: "–" };
     return props.of === "errors"
       ? {
           text: percent(errorShare(props.numbers)),
@@ -49,18 +50,36 @@ export function Figure(props: {
         }
       : { text: duration(p95), which: "slowest", q: slowerThan(query, p95 * (1 - QUANTILE_ERROR)), order: "slowest" };
   };
-  const text = (): string => about(figure().text, props.estimate, props.numbers.requests);
+  const isTooFew = (): boolean =>
+    props.of !== "rate" &&
+    props.numbers.requests > 0 &&
+    hasTooFew(props.of === "errors" ? "errorShare" : "p95", props.numbers, props.estimate);
+  const text = (): string => (isTooFew() ? TOO_FEW : about(figure().text, props.estimate, props.numbers.requests));
+  const tone = (): string => (isTooFew() ? "soft" : (tones(props.numbers, props.estimate)[props.of] ?? ""));
+
   return (
-    <Show when={figure().q} fallback={<span class="amount soft">{text()}</span>}>
+    <Show
+      when={figure().q}
+      fallback={
+        <span class="amount soft" title={isTooFew() ? TOO_FEW_TITLE : undefined}>
+          {text()}
+        </span>
+      }
+    >
       <a
-        class={`amount ${tones(props.numbers)[props.of] ?? ""}`}
+        class={`amount ${tone()}`}
         href={href("search", { q: figure().q, order: figure().order })}
-        title={`Show the ${figure().which}`}
+        title={`${isTooFew() ? `${TOO_FEW_TITLE}. ` : ""}Show the ${figure().which}`}
       >
         {text()}
       </a>
     </Show>
   );
+}
+
+function medianOf(numbers: Numbers, estimate: Estimate | undefined): string {
+  if (!numbers.requests) return "–";
+  return hasTooFew("p50", numbers, estimate) ? TOO_FEW : about(duration(numbers.p50), estimate, numbers.requests);
 }
 
 const MEASURES = [
@@ -102,9 +121,9 @@ export function HealthTable<T extends Numbers>(props: Props<T>): JSX.Element {
                     <div>
                       <Figure numbers={row()} of={measure().of} estimate={props.estimate} />
                       <Sparkline
-                        values={row().curves[measure().curve]}
+                        values={supportedCurve(row().curves[measure().curve], measure().curve, row(), props.estimate)}
                         floor={measure().floor}
-                        tone={tones(row())[measure().of]}
+                        tone={tones(row(), props.estimate)[measure().of]}
                         timeline={props.timeline}
                         marks={props.marks(row())}
                       />
@@ -112,9 +131,7 @@ export function HealthTable<T extends Numbers>(props: Props<T>): JSX.Element {
                   </td>
                 )}
               </Index>
-              <td class="median number soft">
-                {row().requests && !row().tooFew ? about(duration(row().p50), props.estimate, row().requests) : "–"}
-              </td>
+              <td class="median number soft">{medianOf(row(), props.estimate)}</td>
               <td class="trends">
                 <Index each={row().trends}>
                   {(trend) => (

@@ -2,6 +2,8 @@
 
 import type { Numbers } from "../api/changes";
 import type { ServiceHealth, Trend } from "../api/types";
+import type { Estimate } from "../estimate";
+import { type Counts, hasTooFew } from "./evidence";
 
 /** A CSS class. */
 export type Tone = "failing" | "changed" | undefined;
@@ -9,17 +11,16 @@ export type Tone = "failing" | "changed" | undefined;
 /** From this share, errors stand out even if they are not new. Curves of errors are drawn up to it at least. */
 export const FAILING = 0.1;
 
-type Counts = Pick<Numbers, "errors" | "requests">;
-
 export const errorShare = ({ errors, requests }: Counts): number => (requests ? errors / requests : 0);
-export const isFailing = (counts: Counts): boolean => errorShare(counts) >= FAILING;
+export const isFailing = (counts: Counts, estimate: Estimate | undefined): boolean =>
+  errorShare(counts) >= FAILING && !hasTooFew("errorShare", counts, estimate);
 export const toneOf = ({ kind }: Trend): Tone => (kind === "errors" ? "failing" : "changed");
 
-export function tones(numbers: Numbers): Record<"rate" | "errors" | "latency", Tone> {
+export function tones(numbers: Numbers, estimate: Estimate | undefined): Record<"rate" | "errors" | "latency", Tone> {
   const has = (...kinds: Trend["kind"][]): boolean => numbers.trends.some(({ kind }) => kinds.includes(kind));
   return {
     rate: has("silent", "lessTraffic", "moreTraffic") ? "changed" : undefined,
-    errors: has("errors") || (isFailing(numbers) && !numbers.tooFew) ? "failing" : undefined,
+    errors: has("errors") || isFailing(numbers, estimate) ? "failing" : undefined,
     latency: has("slower") ? "changed" : undefined,
   };
 }

@@ -6,6 +6,7 @@ import { serviceMap } from "../api/summaries";
 import type { Overview } from "../api/types";
 import { about } from "../estimate";
 import { brief, ESTIMATED } from "../format";
+import { hasTooFew, type Statistic } from "../health/evidence";
 import { createPacedRefinedLoad } from "../health/paced";
 import { isFailing } from "../health/trouble";
 import {
@@ -25,6 +26,7 @@ import { Loaded, Partial } from "../ui/states";
 function Neighbour(props: { name: string; type: string | undefined; edge: Edge; map: Graph }): JSX.Element {
   const isService = (): boolean => props.type === "service" && props.name !== "";
   const calls = (): string => href("search", { q: props.edge.query });
+  const isTooFew = (statistic: Statistic): boolean => hasTooFew(statistic, props.edge, props.map.estimate);
   return (
     <tr>
       <td class="cut">
@@ -42,10 +44,18 @@ function Neighbour(props: { name: string; type: string | undefined; edge: Edge; 
         </a>
       </td>
       <td class="number wide">{callsPerRequest(props.edge, props.map.estimate)}</td>
-      <td class="number" classList={{ failing: isFailing(props.edge), soft: !props.edge.errors }}>
+      <td
+        class="number"
+        classList={{
+          failing: isFailing(props.edge, props.map.estimate),
+          soft: !props.edge.errors || isTooFew("errorShare"),
+        }}
+      >
         {figuresOf(props.edge, props.map).errors}
       </td>
-      <td class="number">{figuresOf(props.edge, props.map).p95}</td>
+      <td class="number" classList={{ soft: isTooFew("p95") }}>
+        {figuresOf(props.edge, props.map).p95}
+      </td>
     </tr>
   );
 }

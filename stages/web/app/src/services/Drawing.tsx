@@ -5,6 +5,7 @@ import { href } from "../address";
 import { serviceColor } from "../colors";
 import { about } from "../estimate";
 import { count } from "../format";
+import { hasTooFew } from "../health/evidence";
 import { serviceHref } from "../health/parts";
 import { isFailing } from "../health/trouble";
 import { createLoad } from "../load";
@@ -15,11 +16,13 @@ import {
   described,
   drawnPart,
   type Edge,
+  failures,
   figuresOf,
   type Graph,
   type Node,
   REPEATED,
   type Requests,
+  rateAndLatency,
 } from "./calls";
 import type { Layout, Point, Shape } from "./layout";
 import { NODE_HEIGHT, SCALE_MIN } from "./sizes";
@@ -180,7 +183,8 @@ function Arrow(props: { edge: Edge; place: Layout["edges"][number]; map: Graph }
     if (rise) return `${callsPerRequest(props.edge)} per request`;
     if (perRequest >= REPEATED) return `${about(perRequest.toFixed(1), props.map.estimate)} per request`;
     if (queued) return fitted(queue || "queue", LABEL_WIDTH);
-    return tone === "changed" ? figuresOf(props.edge, props.map).p95 : undefined;
+    const hasLatency = tone === "changed" && !hasTooFew("p95", props.edge, props.map.estimate);
+    return hasLatency ? figuresOf(props.edge, props.map).p95 : undefined;
   };
   const dashes = (): string | undefined => (props.edge.isFormer ? "1 4" : props.edge.queued ? "4 4" : undefined);
   return (
@@ -193,11 +197,16 @@ function Arrow(props: { edge: Edge; place: Layout["edges"][number]; map: Graph }
           {above()}
         </text>
         <text class="on-hover" y="-7" text-anchor="middle">
-          {figuresOf(props.edge, props.map).rate} · {figuresOf(props.edge, props.map).p95}
+          {rateAndLatency(props.edge, props.map)}
         </text>
         <Show when={props.edge.errors > 0}>
           <g classList={{ "on-hover": props.edge.tone !== "failing" }}>
-            <Errors calls={props.edge} map={props.map} x={isFailing(props.edge) ? -36 : -28} y={15} />
+            <Errors
+              calls={props.edge}
+              map={props.map}
+              x={isFailing(props.edge, props.map.estimate) ? -36 : -28}
+              y={15}
+            />
           </g>
         </Show>
       </g>
@@ -232,7 +241,7 @@ function Box(props: { node: Node; place: Point; drawn: Drawn }): JSX.Element {
         {fitted(nameOf(props.node.name), right() - indentOf(props.node))}
       </text>
       <text x={PADDING} y="38">
-        {figuresOf(props.node, props.drawn.map).rate} · {figuresOf(props.node, props.drawn.map).p95}
+        {rateAndLatency(props.node, props.drawn.map)}
       </text>
       <Show when={props.node.change} fallback={<Errors calls={props.node} map={props.drawn.map} x={PADDING} y={58} />}>
         {(change) => (
@@ -246,16 +255,15 @@ function Box(props: { node: Node; place: Point; drawn: Drawn }): JSX.Element {
 }
 
 function Errors(props: { calls: Requests; map: Graph; x: number; y: number }): JSX.Element {
-  const failing = (): string => `${figuresOf(props.calls, props.map).errors} fail`;
   return (
     <g transform={`translate(${props.x} ${props.y})`}>
       <Show
-        when={isFailing(props.calls)}
-        fallback={<text>{props.calls.errors || props.map.estimate ? failing() : "no errors"}</text>}
+        when={isFailing(props.calls, props.map.estimate)}
+        fallback={<text>{failures(props.calls, props.map)}</text>}
       >
         <path class="cross" d="M1 -8l6 6m0 -6l-6 6" />
         <text class="errors" x="14">
-          {failing()}
+          {failures(props.calls, props.map)}
         </text>
       </Show>
     </g>

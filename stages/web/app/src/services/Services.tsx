@@ -6,12 +6,22 @@ import { changes } from "../api/changes";
 import { serviceMap } from "../api/summaries";
 import { aboutCount } from "../estimate";
 import { count, ESTIMATED } from "../format";
+import { hasTooFew } from "../health/evidence";
 import { isFailing } from "../health/trouble";
 import { createLoad, createRefinedLoad } from "../load";
 import { EstimateNote } from "../ui/EstimateNote";
 import { Failed, Service, useTitle } from "../ui/parts";
 import { Empty, Extrapolated, Loaded, Partial } from "../ui/states";
-import { around, callsPerRequest, estimateOfCounts, figuresOf, type Graph, remark, unknownCallers } from "./calls";
+import {
+  around,
+  callsPerRequest,
+  type Edge,
+  estimateOfCounts,
+  figuresOf,
+  type Graph,
+  remark,
+  unknownCallers,
+} from "./calls";
 import { Drawing } from "./Drawing";
 import { withDetails } from "./details";
 import "./services.css";
@@ -110,6 +120,7 @@ function Calls(props: { map: Graph }): JSX.Element {
   const [all, setAll] = createSignal(false);
   const types = createMemo(() => new Map(props.map.nodes.map((node) => [node.name, node.type])));
   const calls = (requests: number): string => aboutCount(requests, estimateOfCounts(props.map));
+  const fails = (edge: Edge): boolean => isFailing(edge, props.map.estimate);
   return (
     <div class="calls">
       <table aria-label="Calls, the most frequent first">
@@ -151,14 +162,18 @@ function Calls(props: { map: Graph }): JSX.Element {
                 <td class="number wide">{calls(edge.requests)}</td>
                 <td class="number wide">{figuresOf(edge, props.map).rate}</td>
                 <td class="number wide">{callsPerRequest(edge, props.map.estimate)}</td>
-                <td class="number" classList={{ error: isFailing(edge), soft: !isFailing(edge) }}>
-                  <Show when={isFailing(edge)}>
+                <td class="number" classList={{ error: fails(edge), soft: !fails(edge) }}>
+                  <Show when={fails(edge)}>
                     <Failed />
                   </Show>
                   {figuresOf(edge, props.map).errors}
                 </td>
-                <td class="number wide">{figuresOf(edge, props.map).p50}</td>
-                <td class="number">{figuresOf(edge, props.map).p95}</td>
+                <td class="number wide" classList={{ soft: hasTooFew("p50", edge, props.map.estimate) }}>
+                  {figuresOf(edge, props.map).p50}
+                </td>
+                <td class="number" classList={{ soft: hasTooFew("p95", edge, props.map.estimate) }}>
+                  {figuresOf(edge, props.map).p95}
+                </td>
               </tr>
             )}
           </For>

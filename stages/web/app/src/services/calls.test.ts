@@ -1,7 +1,7 @@
-// What the map says about requests whose caller is unknown.
+// What the map says about requests whose caller is unknown, or of which a sample has few.
 
 import { expect, test } from "vitest";
-import { type Node, unknownCallers } from "./calls";
+import { annotated, failures, figuresOf, type Node, rateAndLatency, unknownCallers } from "./calls";
 
 const MAP = { seconds: 60, nodes: [], edges: [] };
 
@@ -17,4 +17,17 @@ test("the services with most unknown callers are named, and an estimate is marke
   );
   expect(unknownCallers(nodes, { ...MAP, extrapolated: true })).toContain("≈ 1,200 requests of b");
   expect(unknownCallers([node("c")], MAP)).toBeUndefined();
+});
+
+test("a few sampled calls have no error share, no p95 and no colour", () => {
+  const edge = { from: "a", to: "b", query: "{ }", requests: 18 * 64, errors: 2 * 64, p50: 7e6, p95: 1e7 };
+  const map = { ...MAP, edges: [edge], unjoined: 0 };
+  const exact = annotated(map);
+  const estimated = annotated({ ...map, estimate: { oneIn: 64 } });
+
+  expect(figuresOf(edge, estimated)).toEqual({ rate: "≈ 20 /s", errors: "too few", p50: "≈ 7 ms", p95: "too few" });
+  expect(rateAndLatency(edge, estimated)).toBe("≈ 20 /s");
+  expect(failures(edge, estimated)).toBe("some fail");
+  expect(failures({ ...edge, errors: 0 }, estimated)).toBe("few sampled");
+  expect([exact, estimated].map(({ edges }) => edges[0]?.tone)).toEqual(["failing", undefined]);
 });

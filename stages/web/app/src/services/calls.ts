@@ -3,6 +3,7 @@
 import type { MapEdge, MapNode, Overview, ServiceMap } from "../api/types";
 import { about, aboutCounted, type Estimate, OF_UNKNOWN_SAMPLE } from "../estimate";
 import { counted, digits, duration, percent, rate } from "../format";
+import { hasTooFew, type Statistic, TOO_FEW } from "../health/evidence";
 import { errorShare, isFailing, type Tone, toneOf } from "../health/trouble";
 
 /** The page adds nodes and edges that have fallen silent. They have no durations. */
@@ -57,18 +58,36 @@ const timeOf = (nanos: number | null): string => (nanos === null ? "–" : durat
 /** The numbers of a node or an edge, as they are shown. */
 export function figuresOf(calls: Requests, map: Graph): Record<"rate" | "errors" | "p50" | "p95", string> {
   const written = (text: string): string => about(text, map.estimate, calls.requests);
+  const ifSupported = (statistic: Statistic, text: string): string =>
+    calls.requests > 0 && hasTooFew(statistic, calls, map.estimate) ? TOO_FEW : written(text);
+
   return {
     rate: written(rate(calls.requests / map.seconds)),
-    errors: written(percent(errorShare(calls))),
-    p50: written(timeOf(calls.p50)),
-    p95: written(timeOf(calls.p95)),
+    errors: ifSupported("errorShare", percent(errorShare(calls))),
+    p50: ifSupported("p50", timeOf(calls.p50)),
+    p95: ifSupported("p95", timeOf(calls.p95)),
   };
+}
+
+/** The label of a node or an edge. It has no heading that would explain "too few", so such a p95 is left out. */
+export function rateAndLatency(calls: Requests, map: Graph): string {
+  const { rate, p95 } = figuresOf(calls, map);
+  return p95 === TOO_FEW ? rate : `${rate} · ${p95}`;
+}
+
+/** The label for the errors of a node or an edge. One sampled failure shows that there are some, but not how many. */
+export function failures(calls: Requests, map: Graph): string {
+  const { errors } = figuresOf(calls, map);
+  if (errors === TOO_FEW) return calls.errors ? "some fail" : "few sampled";
+  return calls.errors || map.estimate ? `${errors} fail` : "no errors";
 }
 
 /** Requests, errors and latency as a sentence. */
 export function described(calls: Requests, map: Graph): string {
   const { rate, errors, p95 } = figuresOf(calls, map);
-  return `${rate}, ${errors} errors, p95 ${p95}`;
+  const ofErrors = errors === TOO_FEW ? "too few sampled for an error share" : `${errors} errors`;
+  const ofLatency = p95 === TOO_FEW ? "too few sampled for a p95" : `p95 ${p95}`;
+  return `${rate}, ${ofErrors}, ${ofLatency}`;
 }
 
 /** What the counts of a map are estimated from, if anything: spans may have been sampled before they were stored. */
@@ -108,7 +127,7 @@ export function annotated(map: ServiceMap, overview?: Overview): Graph {
     const spread = troubles.find(
       ({ service, affected }) => affected.includes(edge.from) && [service, ...affected].includes(edge.to),
     );
-    const tone = isFailing(edge) ? "failing" : spread && toneOf(spread);
+    const tone = isFailing(edge, map.estimate) ? "failing" : spread && toneOf(spread);
     return { ...edge, perRequest: served ? edge.requests / served : undefined, tone };
   });
   return { ...map, seconds: secondsWithData(map, overview), nodes: [...nodes.values()], edges };
@@ -131,7 +150,7 @@ export function around(map: Graph, name: string | undefined): Graph {
 
 /** The part that is drawn: trouble first, then the busiest. It is ordered by name, so that it keeps its layout. */
 export function drawnPart(map: Graph): Graph {
-  const trouble = (it: Node | Edge): number => Number(isFailing(it) || it.tone !== undefined);
+  const trouble = (it: Node | Edge): number => Number(isFailing(it, map.estimate) || it.tone !== undefined);
   const urgent = (a: Node | Edge, b: Node | Edge): number => trouble(b) - trouble(a) || b.requests - a.requests;
   const [names, edges] = [new Set<string>(), [] as Edge[]];
   for (const edge of map.edges.toSorted(urgent)) {
