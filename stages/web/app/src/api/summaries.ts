@@ -1,7 +1,7 @@
 // Summaries of many spans: docs/reference/api/summaries.md. Durations are nanoseconds.
 
 import { param, type Range } from "../address";
-import { arrivedPart } from "../charts/steps";
+import { arrivedPart, findFirstWholeStep, type Steps } from "../charts/steps";
 import { inEnvironment } from "../environment";
 import { during, getJson, type Json, type Params, type Route } from "./http";
 import type { Services } from "./types";
@@ -43,3 +43,12 @@ export const peers = ask("/api/metrics/peers");
 export const overTime = evaluate("/api/metrics/query_range");
 export const overTimePlan = evaluate("/api/plan/metrics/query_range");
 export const instant = evaluate("/api/metrics/query");
+
+/** The `firstWholeStep` of a chart's counts. It is an extra, so an error or an estimate leaves it unknown. */
+export function firstWholeStepOf(counts: number[], timeline: Steps, signal?: AbortSignal): Promise<number | undefined> {
+  const hasSpans = async (time: Range): Promise<boolean> => {
+    const { series, estimate } = await instant(time, { q: "{ } | count_over_time()", sample: true }, signal);
+    return estimate !== undefined || series.some(({ value }) => Number(value) > 0);
+  };
+  return findFirstWholeStep(counts, timeline, hasSpans).catch(() => undefined);
+}

@@ -18,7 +18,7 @@ import { Loaded, Partial } from "../ui/states";
 import { type Offers, offersOfPart } from "./Offer";
 import type { Area, Mark } from "./Overlay";
 import { Plot } from "./Plot";
-import { type Counted, factorsOfPartial } from "./steps";
+import { type Counted, factorsOfPartial, remarkOnPartial } from "./steps";
 
 export type Cells = Answer & Counted;
 
@@ -111,8 +111,8 @@ function describe(plot: uPlot, cells: Cells): string {
 
   const spans = spansIn(cells, cell);
   const found = cells.estimate && !spans ? "none in the sample" : aboutCounted(spans, cells.estimate, "span");
-  const soFar = cell.to > cells.complete.to ? " so far" : "";
-  return `${period(cell)}, ${low ? duration(low) : "up"} to ${duration(high)}: ${found}${soFar}`;
+  const step = Math.floor((cell.from - cells.timeline.startMs) / cells.timeline.stepMs);
+  return `${period(cell)}, ${low ? duration(low) : "up"} to ${duration(high)}: ${found}${remarkOnPartial(cells, step)}`;
 }
 
 interface Look {

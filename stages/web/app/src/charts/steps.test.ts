@@ -3,7 +3,9 @@
 import { afterEach, expect, test, vi } from "vitest";
 import {
   factorsOfPartial,
+  findFirstWholeStep,
   isWhole,
+  remarkOnPartial,
   stepOfSample,
   stepsOfQuery,
   timeOfStep,
@@ -32,6 +34,25 @@ test("a change within a partial step stays visible", () => {
 
 test("steps before the first data are unknown, not zero", () => {
   expect(withoutPartialCounts([0, 0, 0, 9], { ...CUT, complete: { from: 200, to: 400 } })).toEqual([null, null, 0, 9]);
+});
+
+test("the step in which the data begins is partial", async () => {
+  const counts = [0, 30, 100, 50];
+  const hasSpans = vi.fn(async () => false);
+  const counted = { ...CUT, firstWholeStep: await findFirstWholeStep(counts, CUT.timeline, hasSpans) };
+
+  expect(hasSpans).toHaveBeenCalledWith({ from: -100, to: 100 });
+  expect(withoutPartialCounts(counts, counted)).toEqual([null, null, 100, null]);
+  expect(factorsOfPartial(counts, counted)).toEqual([1, 100 / 30, 1, 2]);
+  expect(counts.map((_, step) => remarkOnPartial(counted, step))).toEqual(["", " since the data began", "", " so far"]);
+});
+
+test("the start of an outage is not that of the data, and steady counts need no request", async () => {
+  const hasSpans = vi.fn(async () => true);
+
+  expect(await findFirstWholeStep([99, 100, 100, 50], CUT.timeline, hasSpans)).toBeUndefined();
+  expect(hasSpans).not.toHaveBeenCalled();
+  expect(await findFirstWholeStep([0, 30, 100, 50], CUT.timeline, hasSpans)).toBeUndefined();
 });
 
 test("a quantile of a partial step is shown only if there is no other", () => {

@@ -1,5 +1,5 @@
-// The steps of charts. Owns: which steps are partial, because the range cuts them or their spans are still arriving,
-// and how they are drawn so that they do not look like a change.
+// The steps of charts. Owns: which steps are partial, because the range cuts them, the data begins in them or their
+// spans are still arriving, and how they are drawn so that they do not look like a change.
 
 import type { Range } from "../address";
 import type { Timeline } from "../api/types";
@@ -22,6 +22,8 @@ export interface Counted {
   timeline: Steps;
   /** The time of which they have all spans. */
   complete: Range;
+  /** If no span precedes the timeline: the first step that is known to have data from its start. */
+  firstWholeStep?: number;
 }
 
 /** The part of a range whose spans have arrived by now. */
@@ -73,12 +75,40 @@ export function timeOfStep({ startMs, stepMs, isLocal }: Steps, step: number): R
 }
 
 /** The share of a step whose spans are all counted, from 0 to 1. */
-function coverage({ timeline, complete }: Counted, step: number): number {
+function coverage({ timeline, complete, firstWholeStep = 0 }: Counted, step: number): number {
+  if (step < firstWholeStep) return 0;
+
   const { from, to } = timeOfStep(timeline, step);
   return Math.max(Math.min(to, complete.to) - Math.max(from, complete.from), 0) / (to - from);
 }
 
 export const isWhole = (counted: Counted, step: number): boolean => coverage(counted, step) >= WHOLE;
+
+/** What follows a count of this step to say why it is low; nothing for a whole step. */
+export function remarkOnPartial(counted: Counted, step: number): string {
+  if (step < (counted.firstWholeStep ?? 0)) return step + 1 === counted.firstWholeStep ? " since the data began" : "";
+  return isWhole(counted, step) || timeOfStep(counted.timeline, step).to <= counted.complete.to ? "" : " so far";
+}
+
+/**
+ * The `firstWholeStep` of these counts, if the data begins with them. Counts alone cannot tell that from the start of
+ * an outage, so `hasSpans` is asked whether any span, matching or not, came before them.
+ */
+export async function findFirstWholeStep(
+  counts: number[],
+  timeline: Steps,
+  hasSpans: (time: Range) => Promise<boolean>,
+): Promise<number | undefined> {
+  const first = counts.findIndex((count) => count > 0);
+  if (first < 0) return undefined;
+
+  const isLow = (counts[first] ?? 0) < WHOLE * (counts[first + 1] ?? 0);
+  if (first === 0 && !isLow) return undefined;
+
+  const before = { from: timeOfStep(timeline, -1).from, to: timeOfStep(timeline, first).from };
+  if (await hasSpans(before)) return undefined;
+  return isLow ? first + 1 : first;
+}
 
 /** The whole step that is nearest to a partial one; -1 if there is none. */
 function nearestWhole(counted: Counted, step: number): number {

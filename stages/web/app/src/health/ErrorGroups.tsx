@@ -11,7 +11,7 @@ import { brief, shortName } from "../format";
 import { EstimateNote } from "../ui/EstimateNote";
 import { Service } from "../ui/parts";
 import { Loaded, Partial } from "../ui/states";
-import { reachesEdge } from "./onset";
+import { dataBegunBy, reachesEdge } from "./onset";
 import { createPacedRefinedLoad } from "./paced";
 import { Minute } from "./parts";
 import { Sparkline } from "./Sparkline";
@@ -20,8 +20,8 @@ const GROUPS_MAX = 100;
 /** Rows of each table that are shown at first. */
 const FIRST = 5;
 
-/** It has `dataSince` if the data begins within the range. */
-type Found = WithComplete<Errors> & { dataSince?: number };
+/** With `hasDataStart`, the complete time begins with the data, not with the range. */
+type Found = WithComplete<Errors> & { hasDataStart?: boolean };
 
 const unhealed = (group: ErrorGroup): number => Math.max(group.count - group.healed, 0);
 const isHealed = (group: ErrorGroup): boolean => unhealed(group) === 0;
@@ -30,10 +30,7 @@ const shownCount = (group: ErrorGroup): number => unhealed(group) || group.heale
 
 function Times(props: { group: ErrorGroup; found: Found }): JSX.Element {
   const mark = (): string => (props.found.estimate ? "≈ " : "");
-  const read = (): Range => ({
-    from: props.found.dataSince ?? props.found.complete.from,
-    to: props.found.timeline.endMs,
-  });
+  const read = (): Range => ({ from: props.found.complete.from, to: props.found.timeline.endMs });
   return (
     <>
       <Switch>
@@ -41,7 +38,7 @@ function Times(props: { group: ErrorGroup; found: Found }): JSX.Element {
           {mark()}
           <Minute millis={Date.parse(props.group.first)} />
         </Match>
-        <Match when={props.found.dataSince}>
+        <Match when={props.found.hasDataStart}>
           <span title="They occur from the first stored spans on">all along</span>
         </Match>
         <Match when={true}>
@@ -140,12 +137,12 @@ function Groups(props: { found: Found; healed: boolean }): JSX.Element {
   );
 }
 
-/** Takes the time before the first data out of the complete one. The data begins somewhere within a step. */
+/** Takes the time before the first data out of the complete one. */
 function withDataStart(answer: WithComplete<Errors>, overview: Overview | undefined): Found {
-  const since = overview?.comparedSinceMs;
-  if (!overview || !since || since <= answer.complete.from) return answer;
+  const from = overview && dataBegunBy(overview);
+  if (!from || from <= answer.complete.from) return answer;
 
-  return { ...answer, dataSince: since, complete: { ...answer.complete, from: since + overview.timeline.stepMs } };
+  return { ...answer, hasDataStart: true, complete: { ...answer.complete, from } };
 }
 
 /** The overview tells when the data begins. */

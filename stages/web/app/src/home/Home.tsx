@@ -8,6 +8,7 @@ import { count } from "../format";
 import { Changes } from "../health/Changes";
 import { ErrorGroups } from "../health/ErrorGroups";
 import { HealthTable } from "../health/HealthTable";
+import { dataBegunBy } from "../health/onset";
 import { createPacedLoad } from "../health/paced";
 import { Minute, serviceHref, Version } from "../health/parts";
 import { deploysOf } from "../health/trouble";
@@ -22,7 +23,7 @@ import "./home.css";
 /** Services that are shown at first. */
 const FIRST = 15;
 
-function Quiet(props: { since: number | null }): JSX.Element {
+function Quiet(props: { since: number | undefined }): JSX.Element {
   return (
     <p class="quiet">
       <Show when={props.since} fallback={<span class="soft">There are too few spans yet to tell a change.</span>}>
@@ -120,7 +121,7 @@ export default function Home(): JSX.Element {
                   <div class="heading">
                     <h2>What changed</h2>
                   </div>
-                  <Show when={answer().changes.length} fallback={<Quiet since={answer().comparedSinceMs} />}>
+                  <Show when={answer().changes.length} fallback={<Quiet since={dataBegunBy(answer())} />}>
                     <Changes changes={answer().changes} timeline={answer().timeline} />
                   </Show>
                 </section>

@@ -3,12 +3,20 @@
 import { type JSX, Show } from "solid-js";
 import uPlot from "uplot";
 import { href, param, type Range, range } from "../address";
-import { overTime } from "../api/summaries";
+import { firstWholeStepOf, overTime } from "../api/summaries";
 import type { Facets } from "../api/types";
 import { attribute } from "../api/values";
 import { offersOfPart } from "../charts/Offer";
 import { Plot, stepFor } from "../charts/Plot";
-import { type Counted, isWhole, type StepParams, stepParams, stepsOfQuery, timeOfStep } from "../charts/steps";
+import {
+  type Counted,
+  isWhole,
+  remarkOnPartial,
+  type StepParams,
+  stepParams,
+  stepsOfQuery,
+  timeOfStep,
+} from "../charts/steps";
 import { aboutCount, aboutCounted, type Estimate, type Estimated, gapsOf, OF_UNKNOWN_SAMPLE } from "../estimate";
 import { brief, period } from "../format";
 import { createRefinedLoad } from "../load";
@@ -74,7 +82,10 @@ async function fetchBars(
       bar.hasFewFailed ||= isFailed && !!point.tooFew;
     }
   }
-  return { ...steps, range, bars, estimate, message, onlySampled };
+
+  const counts = bars.map(({ all }) => all);
+  const firstWholeStep = await firstWholeStepOf(counts, steps.timeline, signal);
+  return { ...steps, firstWholeStep, range, bars, estimate, message, onlySampled };
 }
 
 function failedOf(bar: Bar, estimate: Estimate | undefined): string {
@@ -89,8 +100,8 @@ function describe(answer: Bars, step: number): string {
   if (!bar?.isSupported) return `${time}: too few traces in the sample`;
 
   const interval = estimate ? ` (${brief(Math.round(bar.low))} to ${brief(Math.round(bar.high))})` : "";
-  const soFar = isWhole(answer, step) ? "" : " so far";
-  return `${time}: ${aboutCounted(bar.all, estimate, "span")}${interval}${soFar}, ${failedOf(bar, estimate)} failed`;
+  const remark = remarkOnPartial(answer, step);
+  return `${time}: ${aboutCounted(bar.all, estimate, "span")}${interval}${remark}, ${failedOf(bar, estimate)} failed`;
 }
 
 function barSeries(color: string, alpha: number): uPlot.Series {

@@ -5,7 +5,7 @@ import type uPlot from "uplot";
 import type { Range } from "../address";
 import { offersOfPart } from "../charts/Offer";
 import { lineSeries, Plot } from "../charts/Plot";
-import { isWhole, timeOfStep } from "../charts/steps";
+import { remarkOnPartial, timeOfStep } from "../charts/steps";
 import { colorIndex } from "../colors";
 import { period } from "../format";
 import { paint } from "../theme";
@@ -66,7 +66,8 @@ function describe(plot: uPlot, lines: Line[], answer: Answered): string | undefi
   const step = plot.cursor.idx;
   if (step == null) return undefined;
 
-  const time = `${period(timeOfStep(answer.timeline, step))}${isWhole(answer, step) ? "" : ", so far"}`;
+  const remark = remarkOnPartial(answer, step);
+  const time = `${period(timeOfStep(answer.timeline, step))}${remark && `,${remark}`}`;
   const pointed = plot.posToVal(plot.cursor.top ?? 0, "y");
   const distance = (line: Line): number => Math.abs(Number(line.samples[step]?.value) - pointed);
   const [line] = lines.filter(({ samples }) => samples[step]).sort((a, b) => distance(a) - distance(b));

@@ -3,7 +3,7 @@
 import { type JSX, Show } from "solid-js";
 import { type Range, range } from "../address";
 import type { Params } from "../api/http";
-import { overTime, overTimePlan } from "../api/summaries";
+import { firstWholeStepOf, overTime, overTimePlan } from "../api/summaries";
 import { attribute } from "../api/values";
 import { type Cells, Heatmap } from "../charts/Heatmap";
 import { stepFor } from "../charts/Plot";
@@ -17,7 +17,7 @@ import { EstimateNote } from "../ui/EstimateNote";
 import { Suggestions } from "../ui/Suggestions";
 import { Empty, Loaded, Partial } from "../ui/states";
 import { LINES_MAX, LineChart, ROWS_MAX } from "./LineChart";
-import { type Answered, samplesByStep } from "./lines";
+import { type Answered, samplesByStep, totalsByStep } from "./lines";
 import { createPlanner, type PlannedLoad } from "./PlanNote";
 import { functionOf } from "./units";
 
@@ -50,7 +50,9 @@ export function createSeries(query: () => string): SeriesLoad {
       const pass = { ...question, sample };
       const steps = stepsOfQuery(question.range, question.stepMs);
       const answer = await watch(pass, overTime(question.range, paramsOf(pass), signal), signal);
-      return { ...question, ...steps, ...answer };
+
+      const answered = { ...question, ...steps, ...answer };
+      return { ...answered, firstWholeStep: await firstWholeStepOf(totalsByStep(answered), steps.timeline, signal) };
     },
     ({ q }) => (hasSamplingHint(q) ? "never" : "atOnce"),
   );
@@ -59,7 +61,7 @@ export function createSeries(query: () => string): SeriesLoad {
 
 /** The heatmap of `histogram_over_time(duration)`, whose buckets end at powers of two nanoseconds. */
 function cellsOf(answer: Answered): Cells | undefined {
-  const { q, series, timeline, complete, estimate } = answer;
+  const { q, series, timeline, complete, firstWholeStep, estimate } = answer;
   const { name, argument = "" } = functionOf(q);
   const isGrouped = series.some(({ labels }) => labels.length > 1);
   if (name !== "histogram_over_time" || !/^(span:)?duration$/.test(argument) || isGrouped || !series.length)
@@ -78,7 +80,7 @@ function cellsOf(answer: Answered): Cells | undefined {
     for (const { power, samples } of buckets) column[power - least] = Math.round(Number(samples[step]?.value ?? 0));
     return column;
   });
-  return { timeline, complete, estimate, bounds, counts, query: countedBy(q) };
+  return { timeline, complete, firstWholeStep, estimate, bounds, counts, query: countedBy(q) };
 }
 
 function Nothing(props: { answer: Answered }): JSX.Element {

@@ -32,6 +32,8 @@ export interface Line {
 /** Functions whose values grow with the number of spans in a step. */
 const ADDITIVE = /^(rate|(count|sum|histogram)_over_time)$/;
 
+const isAdditiveQuery = (query: string): boolean => ADDITIVE.test(functionOf(query).name ?? "");
+
 /** The samples of a series by their steps, without those outside the range or without a value. */
 export function samplesByStep({ samples }: Series, { timeline }: Counted): (Sample | undefined)[] {
   const byStep = Array.from<Sample | undefined>({ length: timeline.points });
@@ -42,13 +44,22 @@ export function samplesByStep({ samples }: Series, { timeline }: Counted): (Samp
   return byStep;
 }
 
+/** For each step, the sum of all series; none if the values do not grow with the number of spans. */
+export function totalsByStep(answer: Answered): number[] {
+  if (!isAdditiveQuery(answer.q)) return [];
+
+  const lines = answer.series.map((series) => samplesByStep(series, answer));
+  const totalOf = (step: number): number => lines.reduce((sum, samples) => sum + Number(samples[step]?.value ?? 0), 0);
+  return Array.from({ length: answer.timeline.points }, (_, step) => totalOf(step));
+}
+
 function boundOf({ value, low, high }: Sample): Bound | undefined {
   if (low === undefined && high === value) return "at most";
   return high === undefined && low === value ? "at least" : undefined;
 }
 
 function lineOf(series: Series, answer: Answered): Line {
-  const isAdditive = ADDITIVE.test(functionOf(answer.q).name ?? "");
+  const isAdditive = isAdditiveQuery(answer.q);
   const samples = samplesByStep(series, answer);
   const sent = samples.map((sample) => (sample ? Number(sample.value) : null));
   const shown = (isAdditive ? withoutPartialCounts : withoutPartialValues)(sent, answer);
