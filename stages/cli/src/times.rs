@@ -63,13 +63,21 @@ pub fn shown(at: UnixNanos) -> String {
 
 /// Local time to the minute, with its date unless that is today.
 pub(crate) fn clock(at: UnixNanos) -> String {
-    let format = if local(at).date() == local(*NOW).date() { "%H:%M" } else { "%Y-%m-%d %H:%M" };
-    local(at).strftime(format).to_string()
+    minute(at, !is_today(at))
 }
 
-/// `from 14:05 to 14:20`
+/// `from 14:05 to 14:20`. If either end needs its date, both have one.
 pub(crate) fn during(range: &Range<UnixNanos>) -> String {
-    format!("from {} to {}", clock(range.start), clock(range.end))
+    let with_date = !is_today(range.start) || !is_today(range.end);
+    format!("from {} to {}", minute(range.start, with_date), minute(range.end, with_date))
+}
+
+fn is_today(at: UnixNanos) -> bool {
+    local(at).date() == local(*NOW).date()
+}
+
+fn minute(at: UnixNanos, with_date: bool) -> String {
+    local(at).strftime(if with_date { "%Y-%m-%d %H:%M" } else { "%H:%M" }).to_string()
 }
 
 #[cfg(test)]
@@ -82,6 +90,13 @@ mod tests {
         assert_eq!((shown(at).as_str(), time(&shown(at)).unwrap()), ("2026-05-28T20:26:40Z", at));
         assert_eq!(time("now").unwrap().since(time("now-1h").unwrap()), Duration::from_secs(3600));
         assert!(time("soon").unwrap_err().to_string().contains("such as now-1h"));
+    }
+
+    #[test]
+    fn a_range_of_a_day_has_both_dates() {
+        let range = NOW.before(Duration::from_hours(25))..*NOW;
+        assert_eq!(during(&range).matches('-').count(), 4, "{}", during(&range));
+        assert!(!during(&(*NOW..*NOW)).contains('-'));
     }
 
     #[test]

@@ -75,7 +75,8 @@ impl Answer {
         self.suggestions.extend(other.suggestions);
     }
 
-    fn add_traces(&mut self, more: Vec<JsonTrace>, order: TraceOrder, limit: usize) {
+    /// Adds traces, and keeps the first `limit`.
+    pub(super) fn add_traces(&mut self, more: Vec<JsonTrace>, order: TraceOrder, limit: usize) {
         if self.traces.is_empty() {
             self.traces = more;
             return;

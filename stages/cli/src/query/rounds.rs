@@ -121,7 +121,10 @@ pub(super) async fn search(api: &Api, question: &Question, interrupted: impl Fut
             }
             Some(Err(error)) if has_progress => error.to_string(),
             Some(Err(error)) => return Err(error),
-            None => "the search was interrupted".to_owned(),
+            None => {
+                found.keep_traces_of(&mut latest, question);
+                "the search was interrupted".to_owned()
+            }
         };
 
         found.add_unfinished(latest, question);
@@ -167,6 +170,11 @@ impl Found {
 
         let since = answer.searched_since().or(part.map(|part| part.start));
         self.add(answer, since, question);
+    }
+
+    /// Takes all traces of a line that the status line has counted, although a search of the rest finds some again.
+    fn keep_traces_of(&mut self, line: &mut Answer, question: &Question) {
+        self.answer.add_traces(std::mem::take(&mut line.traces), question.order, question.limit);
     }
 
     /// Adds the latest line of a request that has no answer.
@@ -328,6 +336,20 @@ mod tests {
     async fn an_interrupted_search_is_partial() {
         let (found, _) = search_with(&[], Newest, 20, ready(())).await;
         assert_eq!((found.answer.message.as_str(), found.rest), ("the search was interrupted", None));
+    }
+
+    #[test]
+    fn an_interrupted_search_keeps_the_traces_that_are_older_than_its_progress() {
+        let range = Some(UnixNanos::from_secs(100)..UnixNanos::from_secs(900));
+        let question = Question { parameters: Vec::new(), range, order: Newest, limit: 20 };
+        let mut latest = serde_json::from_str(&line(&[800, 300], Some(850), "").to_string()).unwrap();
+
+        let mut found = Found::default();
+        found.keep_traces_of(&mut latest, &question);
+        found.add_unfinished(latest, &question);
+
+        assert_eq!(ids(&found), ["800", "300"]);
+        assert_eq!(found.rest, Some(UnixNanos::from_secs(100)..UnixNanos::from_secs(850)));
     }
 
     /// A line with traces by their starts and durations.
