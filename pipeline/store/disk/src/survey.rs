@@ -17,7 +17,9 @@ use crate::usage::{Measurement, Usage};
 /// Retired files stay for this time even when room is short. A query that misses one plans again.
 const GRACE_MIN: Duration = Duration::from_secs(5);
 /// Digests are deleted later than their blocks. If their ratio could jump meanwhile, more and more blocks would go.
-const DIGEST_RATIO_STEP_MAX: f64 = 0.001;
+/// So a round adds the first of these, or the second share of the difference, which mends a large error soon.
+const DIGEST_RATIO_STEP: f64 = 0.001;
+const DIGEST_RATIO_SHARE: f64 = 1.0 / 16.0;
 
 /// What one round has found.
 #[derive(Debug)]
@@ -63,7 +65,7 @@ impl Survey {
         usage.retired = retired.iter().map(|(_, bytes, _)| bytes).sum();
 
         let measured = if usage.live == 0 { 0.0 } else { usage.digests as f64 / usage.live as f64 };
-        let digest_ratio = measured.min(self.previous_digest_ratio + DIGEST_RATIO_STEP_MAX);
+        let digest_ratio = next_digest_ratio(self.previous_digest_ratio, measured);
         let budget = Budget::new(limit, &usage, digest_ratio);
 
         let blocks = live.iter().map(|stored| &*stored.block);
@@ -124,5 +126,24 @@ impl Survey {
 
     fn file_bytes(&self, block: &BlockMeta) -> Option<u64> {
         self.measurement.blocks.get(&block.id).copied()
+    }
+}
+
+fn next_digest_ratio(previous: f64, measured: f64) -> f64 {
+    let step = ((measured - previous) * DIGEST_RATIO_SHARE).max(DIGEST_RATIO_STEP);
+    measured.min(previous + step)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_ratio_of_digests_falls_at_once_and_rises_within_a_minute_of_rounds() {
+        assert_eq!(next_digest_ratio(f64::INFINITY, 0.05), 0.05);
+        assert_eq!(next_digest_ratio(0.05, 0.06), 0.05 + DIGEST_RATIO_STEP);
+
+        let after_60_rounds = (0..60).fold(0.05, |ratio, _| next_digest_ratio(ratio, 0.8));
+        assert!(after_60_rounds > 0.78, "{after_60_rounds}");
     }
 }
