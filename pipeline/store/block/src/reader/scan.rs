@@ -10,6 +10,7 @@ mod condition;
 mod elements;
 mod encoded;
 mod group;
+mod large_values;
 mod list_memory;
 mod loaded_row_group;
 mod page_bounds;

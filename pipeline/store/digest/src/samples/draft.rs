@@ -253,9 +253,11 @@ async fn draw_rare(scan: &BlockScan, number: usize) -> Result<(Arc<TraceRuns>, R
     let with_trace_ids = true;
     pinned.prefetch(&[&projection], with_trace_ids, None).await?;
     let (runs, batch) = try_join(scan.runs(number), scan.columns(number, &projection, None)).await?;
+    let value_shares = scan.large_value_shares(number).await?;
 
     vivace_compute::run(move || {
-        let mut roster = classes::roster(&batch, &runs).map_err(DigestError::build)?;
+        let mut roster =
+            classes::roster(&batch, &runs, value_shares.as_deref()).map_err(DigestError::build)?;
         // This bounds the memory. It leaves more than a tier takes, so that the choice is made among all row groups.
         roster.thin(RARE_ROWS_MIN);
 

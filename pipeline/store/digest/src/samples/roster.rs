@@ -18,6 +18,11 @@ pub const TRACE_ROWS_MAX: u32 = 32_768;
 /// A trace with more spans is large: a sample may miss a few of them, and with them a good part of all spans.
 pub(super) const SMALL_TRACE_ROWS_MAX: u32 = 1024;
 
+/// Large values raise a trace's handicap by one for each time that they take as many bytes as this many usual spans.
+const ROWS_PER_HANDICAP: u32 = 16;
+/// A trace takes at most one part in this many of a budget for its large values, so that a single error always fits.
+const BUDGET_PARTS: u64 = 4;
+
 /// Any seed that neither partitions nor senders sample by.
 const SEED: u64 = 0x7361_6d70_6c65_7331;
 
@@ -69,6 +74,9 @@ pub(super) struct Member {
     handicap: u32,
     #[prost(message, required, tag = "7")]
     pub(super) spans: SpanSummary,
+    /// Its large values take as many bytes as so many usual spans.
+    #[prost(uint32, tag = "8")]
+    value_rows: u32,
 }
 
 /// What weights and margins need to know of the spans of a member.
@@ -99,7 +107,19 @@ impl Member {
     /// A trace that stands for itself alone.
     pub(super) const fn new(id: [u8; 16], rows: u32, class: u32, handicap: u32, spans: SpanSummary) -> Self {
         let id = u128::from_be_bytes(id);
-        Self { id_high: (id >> 64) as u64, id_low: id as u64, rows, weight: 1, class, handicap, spans }
+        let (id_high, id_low) = ((id >> 64) as u64, id as u64);
+        Self { id_high, id_low, rows, weight: 1, class, handicap, spans, value_rows: 0 }
+    }
+
+    /// The same with large values that take as many bytes as so many usual spans. It displaces more others then.
+    pub(super) const fn with_values(self, value_rows: u32) -> Self {
+        let factor = 1 + value_rows.saturating_sub(self.rows) / ROWS_PER_HANDICAP;
+        Self { value_rows, handicap: self.handicap.saturating_mul(factor), ..self }
+    }
+
+    /// What it takes of a budget of so many spans.
+    fn cost(&self, rows_max: u64) -> u64 {
+        u64::from(self.value_rows).min(rows_max / BUDGET_PARTS).max(self.rows.into())
     }
 
     pub(super) const fn id(&self) -> [u8; 16] {
@@ -185,7 +205,7 @@ impl Roster {
         let candidates = candidates(&members);
         let mut rows = 0;
         let exceeds_budget = |candidate: &Candidate| {
-            rows += u64::from(candidate.member.rows);
+            rows += candidate.member.cost(rows_max);
             rows > rows_max
         };
         let Some(first_excluded) = candidates.iter().position(exceeds_budget) else {

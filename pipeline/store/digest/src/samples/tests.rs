@@ -6,6 +6,9 @@ mod shop;
 use std::collections::{BTreeMap, BTreeSet};
 
 use object_store::{ObjectStore, ObjectStoreExt};
+use vivace_proto::otlp::trace::span::Event;
+use vivace_testkit::attribute;
+use xxhash_rust::xxh3::xxh3_64;
 
 use self::shop::{Shop, Trace, trace_id};
 use super::draft::rare_rows_max;
@@ -180,6 +183,39 @@ async fn ids_in_span_names_do_not_displace_rare_errors() {
     let traces = shop.traces(&digest, 64).await.unwrap();
     for failed in (0..4000).filter(has_failed) {
         assert_eq!(traces.get(&trace_id(failed)).map(|trace| trace.weight), Some(1), "trace {failed}");
+    }
+}
+
+#[tokio::test]
+async fn rare_spans_with_large_values_neither_fill_a_tier_nor_displace_a_single_error() {
+    const REFUND: u64 = 777;
+
+    for is_in_event in [false, true] {
+        let spans = |number: u64| {
+            let has_body = number % 250 == 1;
+            let child = if number == REFUND { "refund" } else { "query" };
+            let failed = has_body || number == REFUND;
+            let [root, mut child] = Trace { failed, child, ..Trace::new(number) }.spans();
+
+            if has_body {
+                let word = |part: u64| xxh3_64(&(number << 16 | part).to_le_bytes()).to_string();
+                let attributes = vec![attribute("body", (0..2000).map(word).collect::<String>())];
+                if is_in_event {
+                    child.events = vec![Event { attributes, ..Event::default() }];
+                } else {
+                    child.attributes = attributes;
+                }
+            }
+            [root, child]
+        };
+
+        let mut shop = Shop::new();
+        let block = shop.block((0..30_000).flat_map(spans)).await;
+        let digest = shop.build(std::slice::from_ref(&block)).await;
+
+        let bytes = Header::of(&shop.section(&digest)).unwrap().tiers[0].bytes();
+        assert!(bytes < block.bytes / 10, "{bytes} of {} bytes, in an event: {is_in_event}", block.bytes);
+        assert_eq!(shop.traces(&digest, 64).await.unwrap()[&trace_id(REFUND)].weight, 1);
     }
 }
 

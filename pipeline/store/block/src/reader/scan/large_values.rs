@@ -1,0 +1,79 @@
+//! Finds the rows that take much more of the file than others, as spans with prompts or request bodies do.
+
+use vivace_compute::ANY_SIZE;
+use vivace_parquet::Decoded;
+use vivace_spans::decoded_bytes;
+
+use super::BlockScan;
+use super::group::Group;
+use crate::BlockError;
+use crate::reader::file_source::blocking;
+
+/// The values of a leaf are large if they take this many bytes on average, after compression.
+const LARGE_VALUE_BYTES: u64 = 128;
+/// A leaf with a smaller share of the row group's bytes is not worth reading.
+const LEAF_SHARE_MIN: f64 = 0.01;
+
+/// The columns of a row group that have a leaf with large values.
+struct LargeColumns {
+    columns: Vec<usize>,
+    /// The share of those leaves in the bytes of the row group.
+    share: f64,
+}
+
+impl BlockScan {
+    /// About the share of the row group's bytes that the large values of each row take. None if it has no large
+    /// values, which takes no read.
+    ///
+    /// # Errors
+    /// See [`Self::may_contain`].
+    pub async fn large_value_shares(&self, group: usize) -> Result<Option<Vec<f64>>, BlockError> {
+        let group = Group::load(&self.block, group).await?;
+        let LargeColumns { columns, share } = group.checked(|| LargeColumns::of(&group))?;
+        if columns.is_empty() {
+            return Ok(None);
+        }
+
+        let batch = self.read(&group, &columns, &group.all_rows(), Vec::new(), None).await?;
+        let measure = move || {
+            let sizes = decoded_bytes(&batch)?;
+            let least = sizes.iter().copied().min().unwrap_or_default();
+            let total: usize = sizes.iter().map(|size| size - least).sum();
+
+            let share_of = |size: &usize| share * (size - least) as f64 / total.max(1) as f64;
+            Ok(Some(sizes.iter().map(share_of).collect()))
+        };
+        blocking(&self.block.source(), ANY_SIZE, measure).await
+    }
+}
+
+impl LargeColumns {
+    fn of(group: &Group) -> Decoded<Self> {
+        let mut large_leaves = Vec::new();
+        let mut all_bytes = 0;
+
+        for column in 0..group.block.fields().len() {
+            for leaf in group.block.leaves(column) {
+                let chunk = group.index.chunk(leaf)?;
+                let bytes = chunk.range.end - chunk.range.start;
+                let values = chunk.values.saturating_sub(chunk.nulls.unwrap_or(0));
+
+                all_bytes += bytes;
+                if values > 0 && bytes / values >= LARGE_VALUE_BYTES {
+                    large_leaves.push((column, bytes));
+                }
+            }
+        }
+
+        let mut large = Self { columns: Vec::new(), share: 0.0 };
+        for (column, bytes) in large_leaves {
+            let share = bytes as f64 / all_bytes as f64;
+            if share >= LEAF_SHARE_MIN {
+                large.columns.push(column);
+                large.share += share;
+            }
+        }
+        large.columns.dedup();
+        Ok(large)
+    }
+}
