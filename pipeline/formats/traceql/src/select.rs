@@ -62,11 +62,13 @@ impl Selected {
 
     /// Keeps only the spansets of these traces, whose numbers ascend.
     pub fn keep_traces(&mut self, traces: &[u32]) {
-        let (mut rows, mut start) = (Vec::new(), 0);
+        let (mut rows, mut start) = (Vec::with_capacity(self.rows.len()), 0);
+        let mut traces = traces.iter().peekable();
         self.spansets.retain_mut(|spanset| {
             let own = start as usize..spanset.end as usize;
             start = spanset.end;
-            let keep = traces.binary_search(&spanset.trace).is_ok();
+            while traces.next_if(|trace| **trace < spanset.trace).is_some() {}
+            let keep = traces.peek() == Some(&&spanset.trace);
             if keep {
                 rows.extend_from_slice(&self.rows[own]);
                 spanset.end = rows.len() as u32;

@@ -6,6 +6,7 @@
 
 mod collect;
 mod concurrency;
+mod drawn_traces;
 mod exemplars;
 mod filter_batch;
 mod prefetch;
@@ -27,6 +28,7 @@ use vivace_proto::internal::search_job_part::Found;
 use vivace_traceql::{Collector, PlanKind, ScanPlan};
 
 pub(crate) use self::concurrency::{at_once, concurrently};
+pub(crate) use self::drawn_traces::{drawn_traces, equal_part};
 use self::exemplars::ExemplarBatch;
 use super::scan_units::ScanUnit;
 use crate::compute::{bytes_of, compute_over};
@@ -80,6 +82,8 @@ pub(crate) struct UnitTask {
     pub(crate) prune: bool,
     /// Only these rows of a row group, in a search for single spans; none: all.
     pub(crate) rows: Option<Range<usize>>,
+    /// Only one trace in so many. They are drawn once the unit is known to be needed, as that reads its ids.
+    pub(crate) traces_one_in: Option<u32>,
 }
 
 /// A unit that was searched, and which of its traces were returned.
@@ -250,7 +254,7 @@ impl State {
 
 impl UnitTask {
     pub(crate) const fn all_of(unit: ScanUnit) -> Self {
-        Self { unit, traces: None, sparse: false, prune: false, rows: None }
+        Self { unit, traces: None, sparse: false, prune: false, rows: None, traces_one_in: None }
     }
 }
 

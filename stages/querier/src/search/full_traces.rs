@@ -74,7 +74,15 @@ impl Search<'_> {
     ) -> BoxFuture<'a, Result<SearchState, JobError>> {
         Box::pin(async move {
             let SearchState { evaluation, collector, recent } = state;
-            let sources = self.candidate_sources(&evaluation, self.units(blocks, recent), share).await?;
+            let units = self.units(blocks, recent);
+
+            // Series count only the spans that start in the range, so without any, no trace has to be put together.
+            let range = self.plan.range();
+            if self.plan.kind().goes_by_start() && !units.iter().any(|unit| unit.may_start_in(range)) {
+                return Ok(SearchState { evaluation, collector, recent: Vec::new() });
+            }
+
+            let sources = self.candidate_sources(&evaluation, units, share).await?;
 
             let collector = match *self.plan.kind() {
                 PlanKind::Traces { order: TraceOrder::Newest, limit, .. } if !self.is_in_parts() => {
@@ -233,7 +241,7 @@ impl Search<'_> {
         }
 
         match self.sample {
-            Some(sample) if !all.ids.is_empty() => all.only(rate::sampled_traces(sample, &all.ids).to_vec()),
+            Some(sample) if !all.ids.is_empty() => all.only(rate::sampled_traces(sample, &all.ids)),
             _ => all,
         }
     }

@@ -7,6 +7,7 @@ use vivace_block::merge_ranges;
 use vivace_model::scan::Projection;
 use vivace_traceql::{PlanKind, Selected};
 
+use super::drawn_traces::drawn_traces;
 use super::filter_batch::{FilterBatch, runs_of_traces};
 use super::{Evaluation, SearchedUnit, UnitTask};
 use crate::JobError;
@@ -35,11 +36,20 @@ impl Evaluation {
     /// no such spans.
     pub(super) async fn select(
         &self,
-        task: UnitTask,
+        mut task: UnitTask,
         pages: Option<Vec<Range<usize>>>,
         pinned: PinnedUnit,
         permit: Arc<ScanPermit>,
     ) -> Result<Option<Selection>, JobError> {
+        if let Some(one_in) = task.traces_one_in {
+            let drawn = drawn_traces(task.unit.runs().await?.ids(), one_in);
+            if drawn.is_empty() {
+                self.record_skipped(task.unit);
+                return Ok(None);
+            }
+            task = UnitTask { traces: Some(drawn), sparse: true, ..task };
+        }
+
         if pages.is_some() && !self.goes_by_trace(&task) {
             match self.select_in(task.clone(), pages, pinned.clone(), Arc::clone(&permit)).await? {
                 Some(cut) if cut.has_cut_off_trace() => self.count(|metrics| cut.filter.uncount(metrics)),

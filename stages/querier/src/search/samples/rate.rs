@@ -1,7 +1,6 @@
 //! The part of the spans that a metrics query with the hint `sample` reads.
-//! Guarantee: each span has the same chance to be read, whatever trace ids look like.
-//!
-//! Rows are sorted by trace id, so a range of ids lies in few pages. A hash chooses one of several equal ranges.
+//! Guarantee: each span has the same chance to be read, and its margin holds, whatever trace ids look like.
+//! Does not own: which traces of a unit are drawn (`evaluation::drawn_traces`).
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -10,24 +9,19 @@ use vivace_proto::internal::SampleRate;
 use vivace_traceql::TraceWeights;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use crate::search::evaluation::UnitTask;
+use crate::search::evaluation::{UnitTask, drawn_traces, equal_part};
 use crate::search::scan_units::ScanUnit;
 
 /// The task for the sampled part of a unit; none if that is empty.
 pub(crate) fn sampled_task(rate: Option<SampleRate>, task: UnitTask) -> Option<UnitTask> {
     let Some(rate) = rate else { return Some(task) };
 
-    match &task.unit {
-        ScanUnit::Recent(_, runs) => {
-            let traces = part(runs.len(), rate.one_in(), xxh3_64(runs.ids().first()?));
-            let traces: Vec<_> = traces.map(|trace| trace as u32).collect();
-            (!traces.is_empty()).then_some(UnitTask { traces: Some(traces), sparse: true, ..task })
-        }
-        ScanUnit::RowGroup(..) => {
-            let rows = sampled_rows(rate, &task.unit)?;
-            Some(UnitTask { rows: Some(rows), ..task })
-        }
+    // Where row groups are skipped, each counts as one trace for the margin. Then any of its ranges will do.
+    if rate.row_groups_one_in > 1 && !task.unit.is_recent() {
+        let rows = sampled_rows(rate, &task.unit)?;
+        return Some(UnitTask { rows: Some(rows), ..task });
     }
+    Some(UnitTask { traces_one_in: Some(weight_of(rate)), ..task })
 }
 
 /// None if nothing is read of the row group.
@@ -38,26 +32,22 @@ fn sampled_rows(rate: SampleRate, unit: &ScanUnit) -> Option<Range<usize>> {
 
     // Row groups are slices of time, so every M-th covers the time evenly.
     let is_read = xxh3_64(path).wrapping_add(group).is_multiple_of(rate.row_groups_one_in.max(1).into());
-    let rows = part(unit.rows(), rate.traces_one_in.into(), xxh3_64_with_seed(path, group + 1));
+    let rows = equal_part(unit.rows(), rate.traces_one_in, xxh3_64_with_seed(path, group + 1));
     (is_read && !rows.is_empty()).then_some(rows)
 }
 
 /// The sampled part of the ids of full traces.
-pub(crate) fn sampled_traces(rate: SampleRate, ids: &[u128]) -> &[u128] {
-    let Some(first) = ids.first() else { return ids };
-    &ids[part(ids.len(), rate.one_in(), xxh3_64(&first.to_be_bytes()))]
+pub(crate) fn sampled_traces(rate: SampleRate, ids: &[u128]) -> Vec<u128> {
+    let as_bytes: Vec<_> = ids.iter().map(|id| id.to_be_bytes()).collect();
+    let positions = drawn_traces(&as_bytes, weight_of(rate));
+    positions.into_iter().map(|position| ids[position as usize]).collect()
 }
 
 /// Every trace that is read stands for as many as the rate leaves out, and for itself.
 pub(crate) fn weights(rate: SampleRate) -> Arc<TraceWeights> {
-    let weight = u32::try_from(rate.one_in()).unwrap_or(u32::MAX);
-    Arc::new(TraceWeights::new(weight, Vec::new()))
+    Arc::new(TraceWeights::new(weight_of(rate), Vec::new()))
 }
 
-/// One of the equal parts of `0..length`.
-fn part(length: usize, parts: u64, hash: u64) -> Range<usize> {
-    let parts = u128::from(parts.max(1));
-    let border = |number: u128| (length as u128 * number / parts) as usize;
-    let number = u128::from(hash) % parts;
-    border(number)..border(number + 1)
+fn weight_of(rate: SampleRate) -> u32 {
+    u32::try_from(rate.one_in()).unwrap_or(u32::MAX)
 }

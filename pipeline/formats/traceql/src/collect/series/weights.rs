@@ -5,6 +5,8 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use arrow::array::{Array, AsArray, DictionaryArray};
+use arrow::datatypes::Int32Type;
 use vivace_model::Weight;
 use vivace_model::schema::TRACE_STATE;
 use vivace_proto::internal::Weighting;
@@ -123,11 +125,29 @@ fn traces_of_rows(batch: &Batch<'_>, weights: &TraceWeights) -> Result<Vec<Sampl
     Ok(traces)
 }
 
+/// The weight of each row by its trace state alone. Each entry of the dictionary is parsed once.
+fn millionths_by_state(states: Option<&DictionaryArray<Int32Type>>, rows: usize) -> Vec<u64> {
+    let one = Weight::ONE.millionths();
+    let Some(states) = states else { return vec![one; rows] };
+
+    let weight_of = |state: &str| Weight::of_span(state, || None).millionths();
+    let texts = states.values().as_string::<i32>();
+    let mut by_key = vec![None; texts.len()];
+
+    let mut weight_of_key = |key: usize| *by_key[key].get_or_insert_with(|| weight_of(texts.value(key)));
+    states.keys_iter().map(|key| key.map_or(one, &mut weight_of_key)).collect()
+}
+
 /// The weight of each row by its sender's sampling. `ratios` are the attributes that may have the sampling ratio.
 fn millionths_by_sender(batch: &Batch<'_>, ratios: &[Attribute]) -> Result<Vec<u64>, EvalError> {
-    let states = Spans::without_traces(batch.columns()).texts(TRACE_STATE)?.map(ColumnVector::Text);
+    let states = Spans::without_traces(batch.columns()).texts(TRACE_STATE)?;
     let ratios = ratios.iter().map(|ratio| batch.values(ratio, Lists::Whole));
     let ratios = ratios.collect::<Result<Vec<_>, _>>()?;
+
+    if ratios.iter().all(|values| values.vectors.is_empty() && values.default_value.is_none()) {
+        return Ok(millionths_by_state(states, batch.rows()));
+    }
+    let states = states.map(ColumnVector::Text);
 
     // The spans of a trace follow each other, and mostly have the same state: it is parsed once for them.
     let mut last_source = ("", None);
