@@ -51,6 +51,15 @@ pub static LABELS: LazyLock<Vec<Attribute>> = LazyLock::new(|| {
     labels
 });
 
+/// The status message of the one group that stands for all which a job has left out. It is no character of Unicode.
+pub(crate) const REST: &str = "\u{10ffff}";
+
+/// Whether the origins with this status message are those of the groups that a job has left out.
+#[must_use]
+pub fn is_rest(status_message: &LabelKey) -> bool {
+    matches!(status_message, LabelKey::Text(text) if &**text == REST)
+}
+
 /// What the value of one of the [`LABELS`] has in common with its group, and what it has in its variables.
 #[must_use]
 pub fn template_of(label: &Attribute, value: &LabelKey) -> (Template, Variables) {

@@ -170,6 +170,11 @@ fn span(id: u64, parent: u64, kind: i32, attributes: Vec<KeyValue>) -> Span {
     }
 }
 
+/// A different word for each number. It has no digit, so it is taken for no id.
+fn word(number: u64) -> String {
+    number.to_string().bytes().map(|digit| char::from(digit - b'0' + b'k')).collect()
+}
+
 #[tokio::test]
 async fn answers_say_that_a_block_is_damaged() {
     let caller = Caller::of_block(vec![of_service("a", vec![span(1, 0, 2, vec![])])]).await;

@@ -23,6 +23,7 @@ pub struct RollupCollector {
     /// A lookup of values has one, which counts spans by the attribute.
     pipelines: Vec<PipelineSums>,
     extrapolates: bool,
+    needs_durations: bool,
     groups: GroupLimit,
     gaps: Gaps,
 }
@@ -60,6 +61,7 @@ impl RollupCollector {
             cuts: Cuts::new(grid, range),
             pipelines: PipelineSums::of_search(plan.kind(), dimensions)?,
             extrapolates,
+            needs_durations: plan.rollup_needs()?.durations,
             groups,
             gaps: Gaps::default(),
         })
@@ -77,6 +79,12 @@ impl RollupCollector {
         self.filter.positions().collect()
     }
 
+    /// Whether it looks at durations, and not only at counts.
+    #[must_use]
+    pub const fn needs_durations(&self) -> bool {
+        self.needs_durations
+    }
+
     /// Notes a time whose spans have to be read.
     pub fn add_gap(&mut self, time: &Range<u64>) {
         if let Some(gap) = self.cuts.clip(time) {
@@ -89,7 +97,25 @@ impl RollupCollector {
     /// # Errors
     /// As [`Self::select`] and [`Self::count`].
     pub fn add(&mut self, rollup: &Rollup) -> Result<(), EvalError> {
-        let selection = self.select(std::slice::from_ref(rollup))?;
+        self.add_except(rollup, &[])
+    }
+
+    /// As [`Self::add`], but these times become gaps, and so do the periods of the rollup that overlap them.
+    ///
+    /// # Errors
+    /// As [`Self::add`].
+    pub fn add_except(&mut self, rollup: &Rollup, stale: &[Range<u64>]) -> Result<(), EvalError> {
+        let mut selection = self.select(std::slice::from_ref(rollup))?;
+
+        for time in stale {
+            self.add_gap(time);
+
+            let overlaps =
+                |period: &&mut SelectedPeriod| period.time.start < time.end && time.start < period.time.end;
+            for period in selection.periods.iter_mut().filter(overlaps) {
+                period.verdict = Verdict::Unknown;
+            }
+        }
         self.count(&selection)
     }
 

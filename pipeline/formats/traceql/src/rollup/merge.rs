@@ -1,4 +1,4 @@
-//! Adds up rollups of one hour, into longer periods and fewer dimensions if asked, and divides them by service.
+//! Adds up rollups of one hour, into longer periods and fewer dimensions if asked, and divides them by tuple.
 //! Owns: which exemplars a rollup keeps.
 
 use std::collections::BTreeMap;
@@ -6,8 +6,7 @@ use std::ops::Range;
 
 use super::bins::Bins;
 use super::tuples::Tuples;
-use super::{Cell, Durations, Rollup, Shape, TupleExemplar, TupleValue, limit};
-use crate::LabelKey;
+use super::{Cell, Durations, Rollup, Shape, TupleExemplar, limit};
 use crate::collect::series::exemplars::rank_of;
 
 /// Ids do not compress, so an exemplar takes more bytes than the rest of a small cell. This many tuples keep one.
@@ -41,17 +40,14 @@ impl Rollup {
         sum
     }
 
-    /// The spans of the services for which `is_kept` holds. It keeps all periods, even those that are left empty.
+    /// The spans of the tuples for which `is_kept` holds. It keeps all periods, even those that are left empty.
     #[must_use]
-    pub fn of_services(&self, is_kept: impl Fn(Option<&LabelKey>) -> bool) -> Self {
+    pub fn of_tuples(&self, is_kept: impl Fn(u32) -> bool) -> Self {
         let mut part = Self { periods: self.periods.clone(), ..Self::default() };
-        let Some(services) = self.tuples.columns().first() else { return part };
-        let is_kept = |service: &Option<TupleValue>| is_kept(service.as_ref().and_then(TupleValue::plain));
-        let is_kept: Vec<bool> = services.values().iter().map(is_kept).collect();
 
         let mut kept_tuples = Vec::new();
         for (index, cell) in self.cells.iter().enumerate() {
-            if !is_kept[services.code(cell.tuple) as usize] {
+            if !is_kept(cell.tuple) {
                 continue;
             }
             if kept_tuples.last() != Some(&cell.tuple) {

@@ -182,7 +182,9 @@ impl Column {
         self.codes.is_empty()
     }
 
-    pub(super) fn code(&self, tuple: u32) -> u32 {
+    /// The index of a tuple's value in [`Self::values`].
+    #[must_use]
+    pub fn code(&self, tuple: u32) -> u32 {
         if self.is_constant() { 0 } else { self.codes[tuple as usize] }
     }
 

@@ -148,15 +148,17 @@ impl Planner<'_> {
         };
 
         let mut days = BTreeMap::new();
+        let mut lacks_pages = false;
         for (digest, section) in self.partition.sections(tenant, SectionKind::Calls) {
             let Some(mut day) = Day::of(digest) else { continue };
+            lacks_pages |= day.hours.iter().any(|hour| self.lacks_page(hour, counted));
             day.hours.retain(is_usable);
             if let Some(first) = day.hours.first() {
                 days.insert(first.number, (day, section));
             }
         }
         if days.is_empty() {
-            return Err(self.without_digest());
+            return Err(if lacks_pages { Reason::Gaps } else { self.without_digest() });
         }
         if self.query.is_for_slowest() && !self.may_split {
             return Err(Reason::Declined);
@@ -235,6 +237,11 @@ impl Planner<'_> {
         if checked_times > CHECKED_TIMES_MAX { Err(Reason::LateSpans) } else { Ok(uncounted) }
     }
 
+    /// Whether an hour of the range is counted, but not in the detail that the search needs.
+    fn lacks_page(&self, hour: &Hour, counted: &Counted) -> bool {
+        self.page_of(hour, counted).is_none() && self.page_of(hour, &Counted::Calls(Page::Services)).is_some()
+    }
+
     /// The page of an hour that the search reads; none if the hour lacks it, or lies outside the range.
     fn page_of(&self, hour: &Hour, counted: &Counted) -> Option<CallsPage> {
         let time = hour.time();
@@ -251,12 +258,15 @@ impl Planner<'_> {
 
         let bytes = hour.page(page)?;
         let open_bytes = hour.page(Page::Open).unwrap_or_default();
+        let by_period = page.by_period().and_then(|page| hour.page(page)).unwrap_or_default();
         Some(CallsPage {
             hour: hour.number,
             start: bytes.start,
             end: bytes.end,
             open_start: open_bytes.start,
             open_end: open_bytes.end,
+            by_period_start: by_period.start,
+            by_period_end: by_period.end,
             dimensions: dimensions_of(page) as u32,
             counted_end: time.end.0,
             may_lack_parents: hour.may_lack_parents(),

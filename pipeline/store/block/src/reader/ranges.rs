@@ -9,7 +9,7 @@ pub(super) type Rows = Option<Vec<Range<usize>>>;
 pub(super) const NO_ROWS: Rows = Some(Vec::new());
 
 /// Joins ranges that touch or overlap, and drops empty ones. Their starts must ascend.
-pub fn merge_ranges(ranges: impl IntoIterator<Item = Range<usize>>) -> Vec<Range<usize>> {
+pub fn merge_ranges<T: Ord + Copy>(ranges: impl IntoIterator<Item = Range<T>>) -> Vec<Range<T>> {
     merge_ranges_if(ranges, |last, next| next.start <= last.end)
 }
 

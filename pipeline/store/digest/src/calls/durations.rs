@@ -10,7 +10,8 @@
 mod collector;
 mod page;
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
@@ -27,15 +28,15 @@ use vivace_traceql::{ColumnVector, Lists, SpanTimes, Spans, Value, Values};
 
 pub use self::collector::{DurationCollector, tests_only_dimensions};
 use self::page::{
-    MICROSECOND, NAME_POSITION, NO_TEXT, RESOURCE_KEYS, SlowTrace, StoredPage, StoredTuple, TEXTS,
-    UNKNOWN_TEXT,
+    MICROSECOND, NAME_POSITION, NO_TEXT, RESOURCE_KEYS, SERVICE_POSITION, SlowTrace, StoredPage, StoredTuple,
+    TEXTS, UNKNOWN_TEXT,
 };
 use super::error::CountError;
 use super::message_page;
 
 /// A tuple names this many traces.
 const TRACES_MAX: usize = 8;
-/// An hour with more tuples forgets the names of spans.
+/// An hour with more tuples forgets the names of spans in the services that have most.
 const TUPLES_MAX: usize = 2000;
 /// A longer string is unknown.
 const TEXT_BYTES_MAX: usize = 256;
@@ -49,8 +50,8 @@ pub(super) struct Durations {
     /// The number of each string, counted from the first after [`UNKNOWN_TEXT`].
     texts: HashMap<Arc<str>, u32, RandomState>,
     tuples: HashMap<Tuple, Slowest, RandomState>,
-    /// Whether it has had more than [`TUPLES_MAX`].
-    forgets_names: bool,
+    /// The numbers of the services whose names of spans are unknown.
+    nameless_services: BTreeSet<u32>,
 }
 
 /// Full traces that have a span in one hour.
@@ -111,7 +112,7 @@ impl Durations {
             }
         }
 
-        if self.tuples.len() > TUPLES_MAX && !self.forgets_names {
+        if self.tuples.len() > TUPLES_MAX {
             self.forget_names();
         }
         Ok(())
@@ -123,19 +124,25 @@ impl Durations {
         let mut columns: [Vec<u32>; TEXTS] = Default::default();
 
         for (column, key) in columns.iter_mut().zip(RESOURCE_KEYS) {
-            *column = self.numbers_of(&spans.values(&Attribute::resource(key))?, batch.num_rows());
+            *column = self.numbers_of(&spans.values(&Attribute::resource(key))?, 0..batch.num_rows());
         }
-        columns[NAME_POSITION] = if self.forgets_names {
-            vec![UNKNOWN_TEXT; batch.num_rows()]
-        } else {
-            self.numbers_of(&spans.values(&Intrinsic::Name.into())?, batch.num_rows())
-        };
+
+        // A name that is forgotten must not take a number.
+        let services = &columns[SERVICE_POSITION];
+        let named_rows: Vec<usize> =
+            (0..services.len()).filter(|row| !self.nameless_services.contains(&services[*row])).collect();
+        let names = self.numbers_of(&spans.values(&Intrinsic::Name.into())?, named_rows.iter().copied());
+
+        columns[NAME_POSITION] = vec![UNKNOWN_TEXT; batch.num_rows()];
+        for (row, name) in named_rows.into_iter().zip(names) {
+            columns[NAME_POSITION][row] = name;
+        }
         Ok(columns)
     }
 
-    fn numbers_of(&mut self, values: &Values<'_>, rows: usize) -> Vec<u32> {
+    fn numbers_of(&mut self, values: &Values<'_>, rows: impl Iterator<Item = usize>) -> Vec<u32> {
         let [ColumnVector::Text(column)] = values.vectors.as_slice() else {
-            return (0..rows).map(|row| self.number_of(values.first(row))).collect();
+            return rows.map(|row| self.number_of(values.first(row))).collect();
         };
 
         // Each entry of the dictionary is looked up once.
@@ -144,7 +151,7 @@ impl Durations {
             Some(key) => *by_key[key].get_or_insert_with(|| self.number_of(values.first(row))),
             None => self.number_of(values.default_value),
         };
-        (0..rows).map(number_of_row).collect()
+        rows.map(number_of_row).collect()
     }
 
     fn number_of(&mut self, value: Option<Value<'_>>) -> u32 {
@@ -161,11 +168,33 @@ impl Durations {
         }
     }
 
+    /// Forgets the names in the services with most tuples, until half of [`TUPLES_MAX`] have a name. So the ids in the
+    /// names of one service cost the others nothing.
     fn forget_names(&mut self) {
-        self.forgets_names = true;
+        let mut tuples_by_service = BTreeMap::<u32, usize>::new();
+        for service in self.tuples.keys().map(|tuple| tuple.texts[SERVICE_POSITION]) {
+            if !self.nameless_services.contains(&service) {
+                *tuples_by_service.entry(service).or_default() += 1;
+            }
+        }
+        let mut named_tuples: usize = tuples_by_service.values().sum();
+        if named_tuples <= TUPLES_MAX {
+            return;
+        }
+
+        let mut services = Vec::from_iter(tuples_by_service);
+        services.sort_by_key(|(_, tuples)| Reverse(*tuples));
+        for (service, tuples) in services {
+            if named_tuples > TUPLES_MAX / 2 {
+                self.nameless_services.insert(service);
+                named_tuples -= tuples;
+            }
+        }
 
         for (mut tuple, slowest) in std::mem::take(&mut self.tuples) {
-            tuple.texts[NAME_POSITION] = UNKNOWN_TEXT;
+            if self.nameless_services.contains(&tuple.texts[SERVICE_POSITION]) {
+                tuple.texts[NAME_POSITION] = UNKNOWN_TEXT;
+            }
             let merged = self.tuples.entry(tuple).or_default();
             merged.rest = merged.rest.max(slowest.rest);
             for trace in &slowest.traces {
@@ -198,7 +227,11 @@ impl Durations {
             traces.entry(trace.id).or_insert(*trace).merge(trace);
         }
 
-        let mut page = StoredPage { texts, forgets_names: self.forgets_names, ..StoredPage::default() };
+        let mut page = StoredPage {
+            texts,
+            nameless_services: Vec::from_iter(self.nameless_services),
+            ..StoredPage::default()
+        };
         for trace in traces.values() {
             page.push_trace(trace);
         }
@@ -222,12 +255,16 @@ impl Durations {
     /// None if the page is invalid or missing.
     pub(super) fn decode(page: &[u8]) -> Option<Self> {
         let page: StoredPage = message_page::decode(page)?;
-        let mut durations = Self { forgets_names: page.forgets_names, ..Self::default() };
+        let mut durations = Self::default();
 
         for stored in &page.tuples {
             let mut texts: [u32; TEXTS] = stored.texts.as_slice().try_into().ok()?;
             for number in texts.iter_mut().filter(|number| **number > UNKNOWN_TEXT) {
                 *number = durations.number_of(Some(Value::Text(page.texts.get(*number as usize)?)));
+            }
+
+            if page.nameless_services.contains(&stored.texts[SERVICE_POSITION]) {
+                durations.nameless_services.insert(texts[SERVICE_POSITION]);
             }
 
             let tuple = Tuple { texts, kind: stored.kind, status: stored.status, is_root: stored.is_root };

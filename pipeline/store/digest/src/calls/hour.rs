@@ -21,18 +21,16 @@ use vivace_traceql::joins::{CLOSE_SLACK, PARENT_REACH};
 pub const SLACK: Duration = Duration::from_mins(30);
 /// The other spans of traces that lack a parent, or that are long, are looked for this far.
 pub const FAR_SLACK: Duration = PARENT_REACH;
-/// A new span that starts this near may be closely joined with a span of the hour. Half of it is for the join, and
-/// half for spans that outlast the hour. The trace of a span that lasts longer still is open.
+/// A new span that starts this near may be closely joined with a span of a period. Half of it is for the join, and
+/// half for spans that outlast the period. The trace of a span that lasts longer still is open.
 pub(super) const MARGIN: Duration = CLOSE_SLACK.saturating_mul(2);
-/// An hour is counted in multiples of this many nanoseconds, and [`Page::Periods`] has periods of this length.
-pub const PERIOD: u64 = 5 * MINUTE;
 
 /// The pages of an hour, in the order of the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Page {
     /// A rollup of spans by their service, that of their parent, and what they call.
     Services,
-    /// The same by [`PERIOD`], for ranges and steps that cut the hour.
+    /// The same by [`Period`](super::Period), for an hour that the query cuts, or that is stale in part.
     Periods,
     /// As [`Self::Services`], and by the name of the span.
     Operations,
@@ -42,6 +40,18 @@ pub enum Page {
     Durations,
     /// The [open traces](super::OpenTraces).
     Open,
+}
+
+impl Page {
+    /// The page that answers in its place if some periods have to be left out.
+    #[must_use]
+    pub const fn by_period(self) -> Option<Self> {
+        match self {
+            Self::Services | Self::Periods => Some(Self::Periods),
+            Self::Errors | Self::Durations => Some(self),
+            Self::Operations | Self::Open => None,
+        }
+    }
 }
 
 pub(super) const PAGES_PER_HOUR: usize = Page::Open as usize + 1;

@@ -1,46 +1,50 @@
-//! The open traces of hours: those in which a span that starts far from the hour can change what the hour has counted.
+//! The open traces of hours: those in which a span that starts far from a period can change what it has counted.
 //! Later spans are compared with them by trace id. Does not own: which traces are open (`tally`).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use vivace_block::{BlockError, BlockScan};
 
+use super::period::{PERIODS_PER_HOUR, Period};
+use crate::trace_ids;
+
 /// An hour keeps this many open traces. It has more if, for example, the roots of traces are never sent.
 const KEPT_MAX: usize = 4096;
 /// The trace ids of this many row groups are read at once.
 const CONCURRENT_READS_MAX: usize = 4;
+/// An entry of a page has a bit for each period in which its trace is open, and the key above these.
+const PERIOD_BITS: u64 = (1 << PERIODS_PER_HOUR) - 1;
 
-/// A trace id, folded to half its size. A collision only makes an hour stale.
+/// The leading bits of the hash of a trace id. A collision only makes a period stale.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TraceKey(u64);
 
 impl TraceKey {
     /// The key of a trace id.
     #[must_use]
-    pub const fn of(id: &[u8; 16]) -> Self {
-        let id = u128::from_be_bytes(*id);
-        let high = (id >> u64::BITS) as u64;
-        let low = id as u64;
-        Self(high ^ low)
+    pub fn of(id: &[u8; 16]) -> Self {
+        Self(trace_ids::hash(id) & !PERIOD_BITS)
     }
 }
 
 /// The open traces of several hours.
 #[derive(Debug)]
 pub struct OpenTraces {
-    /// Each trace with an hour since 1970 in which it is open, ascending.
-    entries: Vec<(TraceKey, u64)>,
+    /// Each trace with a period in which it is open, ascending.
+    entries: Vec<(TraceKey, Period)>,
 }
 
 impl OpenTraces {
-    /// Decodes pages, each given with its hour.
+    /// Decodes pages, each given with its hour since 1970.
     pub fn new(pages: impl IntoIterator<Item = (u64, Bytes)>) -> Self {
         let mut entries = Vec::new();
         for (hour, page) in pages {
-            let (keys, _) = page.as_chunks();
-            entries.extend(keys.iter().map(|key| (TraceKey(u64::from_be_bytes(*key)), hour)));
+            for (key, bits) in entries_of(&page) {
+                let periods = Period::all_of(hour).filter(|period| bits & bit_of(*period) != 0);
+                entries.extend(periods.map(|period| (key, period)));
+            }
         }
 
         entries.sort();
@@ -53,28 +57,28 @@ impl OpenTraces {
         page_bytes >= (KEPT_MAX * size_of::<TraceKey>()) as u64
     }
 
-    /// The hours in which a trace is open.
-    pub fn hours_of(&self, trace: TraceKey) -> impl Iterator<Item = u64> {
+    /// The periods in which a trace is open.
+    pub fn periods_of(&self, trace: TraceKey) -> impl Iterator<Item = Period> {
         let first = self.entries.partition_point(|(key, _)| *key < trace);
         let of_trace = self.entries[first..].iter().take_while(move |(key, _)| *key == trace);
-        of_trace.map(|(_, hour)| *hour)
+        of_trace.map(|(_, period)| *period)
     }
 
-    /// The hours in which any trace of a block is open.
+    /// The periods in which any trace of a block is open.
     ///
     /// # Errors
     /// If the block cannot be read.
-    pub async fn hours_in(&self, scan: &BlockScan) -> Result<BTreeSet<u64>, BlockError> {
+    pub async fn periods_in(&self, scan: &BlockScan) -> Result<BTreeSet<Period>, BlockError> {
         let reads: Vec<_> = (0..scan.row_groups()).map(|group| scan.runs(group)).collect();
         let mut reads = stream::iter(reads).buffer_unordered(CONCURRENT_READS_MAX).boxed();
 
-        let mut hours = BTreeSet::new();
+        let mut periods = BTreeSet::new();
         while let Some(runs) = reads.try_next().await? {
             for id in runs.ids() {
-                hours.extend(self.hours_of(TraceKey::of(id)));
+                periods.extend(self.periods_of(TraceKey::of(id)));
             }
         }
-        Ok(hours)
+        Ok(periods)
     }
 }
 
@@ -82,25 +86,36 @@ impl OpenTraces {
 /// which still shows that a consumer catches up.
 #[derive(Debug, Default)]
 pub(super) struct OpenTracesBuilder {
-    keys: BTreeSet<TraceKey>,
+    /// The bits of each trace's periods.
+    traces: BTreeMap<TraceKey, u64>,
 }
 
 impl OpenTracesBuilder {
     /// Goes on with the traces of a page.
     pub(super) fn resume(page: &[u8]) -> Self {
-        let (keys, _) = page.as_chunks();
-        Self { keys: keys.iter().map(|key| TraceKey(u64::from_be_bytes(*key))).collect() }
+        Self { traces: entries_of(page).collect() }
     }
 
-    pub(super) fn add(&mut self, id: &[u8; 16]) {
-        self.keys.insert(TraceKey::of(id));
-        if self.keys.len() > KEPT_MAX {
-            self.keys.pop_last();
+    pub(super) fn add(&mut self, id: &[u8; 16], period: Period) {
+        *self.traces.entry(TraceKey::of(id)).or_default() |= bit_of(period);
+        if self.traces.len() > KEPT_MAX {
+            self.traces.pop_last();
         }
     }
 
     /// The page that [`OpenTraces::new`] decodes.
     pub(super) fn encode(&self) -> Bytes {
-        self.keys.iter().flat_map(|key| key.0.to_be_bytes()).collect()
+        self.traces.iter().flat_map(|(key, bits)| (key.0 | bits).to_be_bytes()).collect()
     }
+}
+
+/// The traces of a page, with the bits of their periods.
+fn entries_of(page: &[u8]) -> impl Iterator<Item = (TraceKey, u64)> {
+    let (entries, _) = page.as_chunks();
+    let entries = entries.iter().copied().map(u64::from_be_bytes);
+    entries.map(|entry| (TraceKey(entry & !PERIOD_BITS), entry & PERIOD_BITS))
+}
+
+const fn bit_of(period: Period) -> u64 {
+    1 << period.position_in_hour()
 }

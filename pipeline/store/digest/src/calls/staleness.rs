@@ -12,7 +12,8 @@ use vivace_proto::internal::InvalidationRange;
 
 use super::day::Day;
 use super::open::OpenTraces;
-use super::start_times::touched_ranges;
+use super::period::Period;
+use super::start_times::StartTimes;
 
 /// A merge whose one output has all spans of its inputs.
 #[derive(Clone, Debug)]
@@ -120,14 +121,15 @@ impl<'a> Check<'a> {
         ranges: Vec<InvalidationRange>,
     ) -> Result<Vec<InvalidationRange>, BlockError> {
         let scan = self.reader.open(&block.path(), block.bytes).await?;
-        let mut violated = touched_ranges(&scan, ranges).await?;
+        let mut violated = StartTimes::of_block_during(&scan, &ranges).await?.touched(ranges);
         self.findings
             .within_reach
             .extend(violated.iter().filter(|range| range.open_only).map(|range| range.hour));
 
         // A range that is `open_only` is violated only if the block also has one of the hour's open traces.
         if violated.iter().any(|range| range.open_only) {
-            let continued_hours = self.open_traces.hours_in(&scan).await?;
+            let continued = self.open_traces.periods_in(&scan).await?;
+            let continued_hours: BTreeSet<u64> = continued.into_iter().map(Period::hour).collect();
             violated.retain(|range| !range.open_only || continued_hours.contains(&range.hour));
         }
         Ok(violated)

@@ -9,13 +9,14 @@ use arrow::array::RecordBatch;
 use arrow::datatypes::TimestampNanosecondType;
 use vivace_block::{BlockError, BlockScan};
 use vivace_model::UnixNanos;
-use vivace_model::scan::{Projection, TimeRange};
+use vivace_model::scan::{Projection, TimeRange, widened};
 use vivace_model::schema::START_TIME;
 use vivace_model::time_units::MINUTE;
 use vivace_proto::internal::InvalidationRange;
 use vivace_spans::{ColumnError, numbers};
 
-use super::hour::time_of_range;
+use super::hour::{MARGIN, time_of_range};
+use super::period::Period;
 
 /// Every invalidation range is longer. So if it overlaps the starts of a row group that are no further apart, it
 /// contains the first or the last of them.
@@ -49,6 +50,16 @@ impl StartTimes {
         Ok(starts)
     }
 
+    /// When the spans of a block started, as far as it matters to these invalidation ranges.
+    ///
+    /// # Errors
+    /// If the block cannot be read.
+    pub async fn of_block_during(scan: &BlockScan, ranges: &[InvalidationRange]) -> Result<Self, BlockError> {
+        let start = ranges.iter().map(|range| range.start).min().unwrap_or(0);
+        let end = ranges.iter().map(|range| range.end).max().unwrap_or(0);
+        Self::of_block(scan, &(UnixNanos(start)..UnixNanos(end))).await
+    }
+
     /// Adds the starts of spans.
     ///
     /// # Errors
@@ -74,26 +85,19 @@ impl StartTimes {
         ranges
     }
 
+    /// The periods of an hour in or near which a span started.
+    pub fn periods_near(&self, hour: u64) -> impl Iterator<Item = Period> {
+        Period::all_of(hour).filter(|period| {
+            let time = period.time();
+            self.overlaps(&widened(&(UnixNanos(time.start)..UnixNanos(time.end)), MARGIN))
+        })
+    }
+
     /// Whether a span started during a time.
     pub(super) fn overlaps(&self, time: &TimeRange) -> bool {
         let next = self.minutes.range(time.start.0 / MINUTE..).next();
         next.is_some_and(|minute| minute * MINUTE < time.end.0)
     }
-}
-
-/// Keeps those invalidation ranges during which a span of a block started.
-///
-/// # Errors
-/// If the block cannot be read.
-pub async fn touched_ranges(
-    scan: &BlockScan,
-    ranges: Vec<InvalidationRange>,
-) -> Result<Vec<InvalidationRange>, BlockError> {
-    let start = ranges.iter().map(|range| range.start).min().unwrap_or(0);
-    let end = ranges.iter().map(|range| range.end).max().unwrap_or(0);
-
-    let starts = StartTimes::of_block(scan, &(UnixNanos(start)..UnixNanos(end))).await?;
-    Ok(starts.touched(ranges))
 }
 
 /// False only if the statistics of a row group show that none of its spans started during a time.

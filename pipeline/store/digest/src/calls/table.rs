@@ -17,12 +17,13 @@ use vivace_model::schema::{
 use vivace_model::time_units::HOUR;
 use vivace_spans::numbers;
 use vivace_traceql::ast::{Attribute, Intrinsic, Kind, Target};
-use vivace_traceql::rollup::{EncodedSpans, Rollup, Shape};
+use vivace_traceql::rollup::{EncodedSpans, Rollup, RollupCollector, Shape};
 use vivace_traceql::{Lists, RollupNeeds, Spans, Value};
 
 use super::error::CountError;
-use super::hour::{PERIOD, Page};
-use crate::rollups::page;
+use super::hour::Page;
+use super::period::PERIOD;
+use crate::rollups::page::{self, Reading};
 
 /// The attributes of the resource that are dimensions, beside the service.
 const RESOURCE_KEYS: [&str; 3] = ["service.version", "deployment.environment.name", "deployment.environment"];
@@ -110,8 +111,18 @@ pub fn dimensions_of(page: Page) -> usize {
 /// Decodes a page of calls; none if it is invalid, or does not have this many dimensions.
 #[must_use]
 pub fn decode(bytes: &[u8], dimensions: usize) -> Option<Rollup> {
-    let is_known = LAYERS.iter().any(|(_, shape)| shape.dimensions == dimensions);
-    if is_known && !bytes.is_empty() { page::decode(bytes, dimensions) } else { None }
+    if may_be_page(bytes, dimensions) { page::decode(bytes, dimensions) } else { None }
+}
+
+/// As [`decode`], for only as much of the page as a collector looks at.
+#[must_use]
+pub fn decode_for(collector: &RollupCollector, bytes: &[u8], dimensions: usize) -> Option<Rollup> {
+    let reading = Reading::of(collector);
+    if may_be_page(bytes, dimensions) { page::decode_part(bytes, dimensions, &reading) } else { None }
+}
+
+fn may_be_page(bytes: &[u8], dimensions: usize) -> bool {
+    !bytes.is_empty() && LAYERS.iter().any(|(_, shape)| shape.dimensions == dimensions)
 }
 
 /// The columns that counting reads.
@@ -300,12 +311,12 @@ impl<'a> OriginDictionary<'a> {
 
     /// The key of a URL's origin; none if the URL has no origin.
     fn key_of(&mut self, url: Value<'a>) -> Option<i32> {
-        let Value::Text(url) = url else { return Some(Self::UNKNOWN) };
-        // The service map matches URLs with a pattern whose `.` stops at a line break. Such a URL may not match
-        // although its origin does.
-        if url.contains('\n') {
-            return Some(Self::UNKNOWN);
-        }
+        let url = match url {
+            Value::Text(url) => url,
+            // A pattern may match any element of a list.
+            Value::Nested(_) => return Some(Self::UNKNOWN),
+            _ => return None,
+        };
 
         let (scheme, host) = origin_of(url)?;
         let key = self.keys.entry((scheme, host)).or_insert_with(|| {

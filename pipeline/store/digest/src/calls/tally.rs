@@ -23,6 +23,7 @@ use super::errors::{self, Errors};
 use super::far_traces::{MISSING_PARENT, is_long_trace};
 use super::hour::{Hour, PAGES_PER_HOUR, Page};
 use super::open::OpenTracesBuilder;
+use super::period::Period;
 use super::table::{self, Table};
 
 /// The counts of a time, by hour.
@@ -109,8 +110,10 @@ impl Tally {
                 }
 
                 of_hour.push(trace);
-                if columns.is_open(runs.rows_of(trace), &time) {
-                    hour.open_traces.add(&runs.ids()[trace]);
+                for period in columns.periods_of(&rows[counted_rows..]) {
+                    if columns.is_open(runs.rows_of(trace), &period.time()) {
+                        hour.open_traces.add(&runs.ids()[trace], period);
+                    }
                 }
             }
 
@@ -250,6 +253,12 @@ impl<'a> TraceColumns<'a> {
 
     fn end(&self, row: usize) -> u64 {
         self.start(row).saturating_add(self.durations[row].max(0).cast_unsigned())
+    }
+
+    /// The periods in which these spans of a trace started. Their starts ascend, so each period comes once.
+    fn periods_of(&self, rows: &[u32]) -> impl Iterator<Item = Period> {
+        let period_of = |row: &u32| Period::at(self.start(*row as usize));
+        rows.chunk_by(move |row, next| period_of(row) == period_of(next)).map(move |rows| period_of(&rows[0]))
     }
 
     fn is_long(&self, rows: Range<usize>) -> bool {

@@ -18,20 +18,32 @@ static VARIABLES: LazyLock<Regex> =
 /// In a message, a status code follows one of these words.
 const STATUS_CODE_PREFIXES: [&str; 5] = ["HTTP", "status", "Status", "code", "Code"];
 const STATUS_CODE_DIGITS_MAX: usize = 3;
-/// In a name, a word with this many digits is an id.
-const ID_DIGITS_MIN: usize = 4;
+
+/// The ids in a name: a UUID, a long hexadecimal number, or a word with four digits. In a path, any number is one, too.
+const UUID: &str = "[[:xdigit:]]{8}(?:-[[:xdigit:]]{4}){4}[[:xdigit:]]{8}";
+const ID: &str = r"[[:xdigit:]]{8,}|(?:[a-zA-Z]*\d){4}[[:alnum:]]*";
+static WORDS: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(&format!("(?:{UUID}|[[:alnum:]])[[:alnum:]]*")).expect("tests use the pattern")
+});
+static WHOLE_ID: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(&format!("(?-u)^(?:{UUID}|{ID})$")).expect("tests use the pattern"));
 
 /// What the values of an attribute have in common within a group.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Template {
     /// All have this value.
     Exact(LabelKey),
-    /// All are strings that differ only in their variables.
+    /// All are messages that differ only in their variables.
     Message {
         /// The strings before, between and after the variables.
         fixed: Vec<String>,
         /// Whether the messages go on after the last of these strings.
         is_cut: bool,
+    },
+    /// All are names of spans that differ only in their ids.
+    Name {
+        /// The strings before, between and after the ids.
+        fixed: Vec<String>,
     },
 }
 
@@ -39,16 +51,23 @@ pub enum Template {
 pub type Variables = Vec<Option<String>>;
 
 /// How a template is written.
-struct Notation<'a> {
+struct Notation {
     escape: fn(&str) -> String,
-    /// It stands for a variable in which the messages differ.
-    wildcard: &'a str,
+    /// What stands for a variable in which the values differ, given the template and the string before the variable.
+    wildcard: fn(&Template, &str) -> String,
     /// It stands for the rest of a message that is cut.
     ellipsis: &'static str,
 }
 
-const PLAIN_TEXT: Notation<'_> = Notation { escape: str::to_owned, wildcard: "*", ellipsis: "…" };
-const PATTERN: Notation<'_> = Notation { escape: regex::escape, wildcard: VARIABLE, ellipsis: ".+" };
+const PLAIN_TEXT: Notation =
+    Notation { escape: str::to_owned, wildcard: |_, _| "*".to_owned(), ellipsis: "…" };
+const PATTERN: Notation = Notation { escape: regex::escape, wildcard: pattern_of_variable, ellipsis: ".+" };
+/// A variable of this length is read as an unknown one. The last character fits into no message that was cut.
+const STAND_IN: Notation = Notation {
+    escape: str::to_owned,
+    wildcard: |_, _| format!("x{}", "0".repeat(MESSAGE_BYTES_MAX)),
+    ellipsis: "\u{10ffff}",
+};
 
 /// Forgets those of the `known` variables in which another message with the same template differs.
 pub fn generalize(known: &mut [Option<String>], other: &[Option<String>]) {
@@ -70,14 +89,14 @@ impl Template {
         let mut fixed = Vec::new();
         let mut variables = Vec::new();
         let mut end = 0;
-        for id in VARIABLES.find_iter(name).filter(|word| is_id(word.as_str(), &name[..word.start()])) {
+        for id in ids_of(name) {
             fixed.push(name[end..id.start()].to_owned());
             variables.push(known_value(id));
             end = id.end();
         }
         fixed.push(name[end..].to_owned());
 
-        (Self::Message { fixed, is_cut: false }, variables)
+        (Self::Name { fixed }, variables)
     }
 
     pub(super) fn of_message(value: &LabelKey) -> (Self, Variables) {
@@ -115,7 +134,7 @@ impl Template {
     pub(crate) const fn variable_count(&self) -> usize {
         match self {
             Self::Exact(_) => 0,
-            Self::Message { fixed, .. } => fixed.len() - 1,
+            Self::Message { fixed, .. } | Self::Name { fixed } => fixed.len() - 1,
         }
     }
 
@@ -125,11 +144,7 @@ impl Template {
         if let Self::Exact(value) = self {
             return value.clone();
         }
-
-        // A variable of this length is read as an unknown one. The last character fits into no message that was cut.
-        let wildcard = format!("x{}", "0".repeat(MESSAGE_BYTES_MAX));
-        let notation = Notation { escape: str::to_owned, wildcard: &wildcard, ellipsis: "\u{10ffff}" };
-        LabelKey::Text(self.write(variables, &notation).into())
+        LabelKey::Text(self.write(variables, &STAND_IN).into())
     }
 
     /// The condition that an attribute has one of the values.
@@ -137,31 +152,33 @@ impl Template {
     pub fn condition(&self, attribute: &Attribute, variables: &Variables) -> FieldExpr {
         match self {
             Self::Exact(value) => attribute.equals(value.literal()),
-            Self::Message { is_cut: false, .. } if !variables.contains(&None) => {
+            Self::Message { is_cut: false, .. } | Self::Name { .. } if !variables.contains(&None) => {
                 attribute.equals(&*self.text(variables))
             }
-            Self::Message { .. } => attribute.op(BinaryOp::Matches, &*self.write(variables, &PATTERN)),
+            Self::Message { .. } | Self::Name { .. } => {
+                attribute.op(BinaryOp::Matches, &*self.write(variables, &PATTERN))
+            }
         }
     }
 
-    fn write(&self, variables: &[Option<String>], notation: &Notation<'_>) -> String {
+    fn write(&self, variables: &[Option<String>], notation: &Notation) -> String {
         let Notation { escape, wildcard, ellipsis } = notation;
         match self {
             Self::Exact(LabelKey::Nil) => String::new(),
             Self::Exact(value) => escape(&value.literal().plain()),
-            Self::Message { fixed, is_cut } => {
+            Self::Message { fixed, .. } | Self::Name { fixed } => {
                 let mut text = String::new();
                 for (index, part) in fixed.iter().enumerate() {
                     text.push_str(&escape(part));
                     match variables.get(index) {
                         Some(Some(variable)) => text.push_str(&escape(variable)),
-                        Some(None) => text.push_str(wildcard),
+                        Some(None) => text.push_str(&wildcard(self, part)),
                         // No variable follows the last part.
                         None => {}
                     }
                 }
 
-                if *is_cut {
+                if matches!(self, Self::Message { is_cut: true, .. }) {
                     text.push_str(ellipsis);
                 }
                 text
@@ -175,10 +192,25 @@ fn known_value(variable: regex::Match<'_>) -> Option<String> {
     (variable.len() <= MESSAGE_BYTES_MAX).then(|| variable.as_str().to_owned())
 }
 
-/// Whether a word of a name is an id: it has many digits, or is a number in a path.
-fn is_id(word: &str, before: &str) -> bool {
-    let digits = word.bytes().filter(u8::is_ascii_digit).count();
-    digits >= ID_DIGITS_MIN || (digits == word.len() && before.ends_with('/'))
+/// The words of a name that are ids.
+fn ids_of(name: &str) -> impl Iterator<Item = regex::Match<'_>> {
+    WORDS.find_iter(name).filter(|word| {
+        let is_number = word.as_str().bytes().all(|byte| byte.is_ascii_digit());
+        WHOLE_ID.is_match(word.as_str()) || (is_number && is_in_path(&name[..word.start()]))
+    })
+}
+
+fn is_in_path(before: &str) -> bool {
+    before.ends_with('/')
+}
+
+/// Matches the words that would be a variable in this place, so that a group's query finds no other group.
+fn pattern_of_variable(template: &Template, before: &str) -> String {
+    match template {
+        Template::Name { .. } if is_in_path(before) => format!(r"(?:\d+|{UUID}|{ID})"),
+        Template::Name { .. } => format!("(?:{UUID}|{ID})"),
+        Template::Message { .. } | Template::Exact(_) => VARIABLE.to_owned(),
+    }
 }
 
 /// A number below 1000 that is the whole message is a status code.
@@ -236,7 +268,9 @@ mod tests {
             template.text(&vec![None; variables.len()])
         };
 
-        assert_eq!(generalized("GET /v2/users/7/orders/ord-58213"), "GET /v2/users/*/orders/*");
+        assert_eq!(generalized("GET /v2/users/7/orders/ord-58213"), "GET /v2/users/*/orders/ord-*");
+        assert_eq!(generalized("GET /c/7fb1babe"), "GET /c/*");
+        assert_eq!(generalized("chat gpt-4o-2024-08-06"), "chat gpt-4o-*-08-06");
         assert_eq!(generalized("job 0b6f3c1e-9d2a-4c55-8f10-7a3e5d9c2b41 done"), "job * done");
         for name in ["S3.GetObject", "step 2", "sha256", "HTTP 503", "POST /oauth2/token", "task-07"] {
             assert_eq!(generalized(name), name);

@@ -122,7 +122,7 @@ impl RollupsBuilder {
 
             for shards in Shards::of_pages(rollup.tuples.len() > PAGE_TUPLES_MAX) {
                 let part = shards.select(&rollup);
-                if layer.is_worth_storing(&part, shards) {
+                if layer.is_worth_storing(&part, shards, entry.spans) {
                     let bytes = page::encode(&part).map_err(DigestError::build)?;
                     pages.push(EncodedPage { hour, shards, bytes });
                 }

@@ -31,6 +31,7 @@ struct Input {
 struct Target {
     /// Hours since 1970.
     hour: u64,
+    spans_of_hour: u64,
     layer: Layer,
     shards: Shards,
 }
@@ -113,7 +114,12 @@ fn targets(inputs: &[Input], joined: &Directory, layer: Layer) -> Vec<Target> {
         let is_large = bytes > UNDIVIDED_BYTES_MAX;
 
         let of_pages = Shards::of_pages(was_divided || is_large);
-        targets.extend(of_pages.into_iter().map(|shards| Target { hour, layer, shards }));
+        targets.extend(of_pages.into_iter().map(|shards| Target {
+            hour,
+            spans_of_hour: entry.spans,
+            layer,
+            shards,
+        }));
     }
 
     targets.sort_by_key(|target| (target.shards.first(), target.hour));
@@ -209,7 +215,7 @@ impl Target {
         }
 
         let sum = merge(&parts);
-        if !self.layer.is_worth_storing(&sum, self.shards) {
+        if !self.layer.is_worth_storing(&sum, self.shards, self.spans_of_hour) {
             return Ok(None);
         }
         Ok(Some(page::encode(&sum).map_err(DigestError::build)?.into()))

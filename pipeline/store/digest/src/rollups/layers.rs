@@ -19,6 +19,9 @@ const BYTES_PER_SPAN_MAX: u64 = 2;
 /// They may take this much more in each hour. A joined hour has a layer only if all its parts have it, so a few
 /// thousand late spans must not lose it.
 const HOUR_BYTES_ALLOWED: u64 = 32 << 10;
+/// Shards may take this much more for each span of their hour, in equal parts. So the ids in the names of one service
+/// do not cost all queries the layer.
+const SHARED_BYTES_PER_SPAN: u64 = 1;
 /// About what a page takes for a cell, and for its durations without their sketch.
 const CELL_BYTES: usize = 2;
 const DURATIONS_BYTES: usize = 12;
@@ -100,11 +103,12 @@ impl Layer {
     /// Whether a rollup of this layer should be stored. One by the hour always is, unless it is too large to read.
     ///
     /// Tuples and exemplars do not count: they grow little as the parts of an hour are joined.
-    pub(super) fn is_worth_storing(self, rollup: &Rollup, shards: Shards) -> bool {
+    pub(super) fn is_worth_storing(self, rollup: &Rollup, shards: Shards, spans_of_hour: u64) -> bool {
         let bytes = rollup.cells.len() * CELL_BYTES
             + rollup.durations.len() * DURATIONS_BYTES
             + rollup.sketches.len();
-        let budget = shards.share_of(HOUR_BYTES_ALLOWED) + rollup.spans() * BYTES_PER_SPAN_MAX;
+        let shared_bytes = if shards == Shards::ALL { 0 } else { spans_of_hour * SHARED_BYTES_PER_SPAN };
+        let budget = shards.share_of(HOUR_BYTES_ALLOWED + shared_bytes) + rollup.spans() * BYTES_PER_SPAN_MAX;
 
         let saves_enough = self.period == HOUR || bytes as u64 <= budget;
         saves_enough && rollup.bytes() <= ROLLUP_BYTES_MAX

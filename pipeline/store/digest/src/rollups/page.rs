@@ -9,7 +9,7 @@ use std::io;
 
 use bytes::Bytes;
 use prost::Message;
-use vivace_traceql::rollup::Rollup;
+use vivace_traceql::rollup::{Rollup, RollupCollector};
 use zstd::bulk::{Compressor, Decompressor};
 
 use self::cells::{StoredCells, StoredDurations};
@@ -37,10 +37,17 @@ struct Frames {
 
 /// What is decoded of a page.
 #[derive(Clone, Debug)]
-pub(super) struct Reading {
+pub(crate) struct Reading {
     /// The positions of these dimensions. The others may be left unknown.
     pub(super) dimensions: Vec<usize>,
     pub(super) durations: bool,
+}
+
+impl Reading {
+    /// What a collector looks at.
+    pub(crate) fn of(collector: &RollupCollector) -> Self {
+        Self { dimensions: collector.dimensions(), durations: collector.needs_durations() }
+    }
 }
 
 pub(crate) fn encode(rollup: &Rollup) -> io::Result<Vec<u8>> {
@@ -64,7 +71,7 @@ pub(crate) fn decode(bytes: &[u8], dimensions: usize) -> Option<Rollup> {
 }
 
 /// As [`decode`], for a part of the page.
-pub(super) fn decode_part(bytes: &[u8], dimensions: usize, reading: &Reading) -> Option<Rollup> {
+pub(crate) fn decode_part(bytes: &[u8], dimensions: usize, reading: &Reading) -> Option<Rollup> {
     let frames = Frames::decode(bytes).ok()?;
     let is_v1 = frames.tuples.is_empty();
 

@@ -69,7 +69,7 @@ pub fn plan_hours(
         collector.add_gap(&(start..start.saturating_add(1)));
     }
 
-    let needed = Layer { table, period: HOUR, has_durations: needs_durations(plan) };
+    let needed = Layer { table, period: HOUR, has_durations: collector.needs_durations() };
     let shards = Shards::meeting(plan.condition());
 
     let mut hours = Vec::new();
@@ -90,10 +90,6 @@ pub fn plan_hours(
 
 fn time_of_hours(hours: &Range<u64>) -> Range<u64> {
     hours.start.saturating_mul(HOUR)..hours.end.saturating_mul(HOUR)
-}
-
-fn needs_durations(plan: &ScanPlan) -> bool {
-    plan.rollup_needs().is_some_and(|needs| needs.durations)
 }
 
 impl PlannedHour {
@@ -123,8 +119,8 @@ impl PlannedHour {
 impl PageRun {
     /// Divides hours into runs. They decode only what the collector looks at.
     #[must_use]
-    pub fn divide(hours: Vec<PlannedHour>, plan: &ScanPlan, collector: &RollupCollector) -> Vec<Self> {
-        let reading = Reading { dimensions: collector.dimensions(), durations: needs_durations(plan) };
+    pub fn divide(hours: Vec<PlannedHour>, collector: &RollupCollector) -> Vec<Self> {
+        let reading = Reading::of(collector);
 
         let runs = divide_into_runs(hours, |hour| hour.chosen.size());
         runs.into_iter().map(|hours| Self { hours, reading: reading.clone() }).collect()

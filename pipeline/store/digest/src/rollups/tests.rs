@@ -11,7 +11,7 @@ use arrow::array::{
 };
 use arrow::datatypes::Int32Type;
 use vivace_model::scan::TraceRuns;
-use vivace_model::schema::{AttributeScope, DURATION_NANOS, KIND, NAME, START_TIME};
+use vivace_model::schema::{AttributeScope, DURATION_NANOS, KIND, NAME, NESTED_SET_PARENT, START_TIME};
 use vivace_model::time_units::{HOUR, MINUTE, SECOND};
 use vivace_traceql::rollup::Rollup;
 
@@ -75,7 +75,10 @@ fn batch(spans: &[TestSpan]) -> RecordBatch {
         TimestampNanosecondArray::from_iter_values(spans.iter().map(|span| span.start.cast_signed()));
     let status_codes: Int64Array = spans.iter().map(|span| span.status_code).collect();
 
-    let columns: [(String, ArrayRef); 9] = [
+    let parents = spans.iter().map(|span| if span.kind == SERVER { -1 } else { 1 });
+
+    let columns: [(String, ArrayRef); 10] = [
+        (NESTED_SET_PARENT.into(), Arc::new(Int32Array::from_iter_values(parents))),
         (START_TIME.into(), Arc::new(starts)),
         (
             DURATION_NANOS.into(),

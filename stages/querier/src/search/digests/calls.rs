@@ -1,11 +1,12 @@
 //! Answers a search from the hourly count of full traces: with series of calls or errors, or with the ids of the
 //! slowest traces.
-//! Guarantee: each time of the range is counted or a gap. An hour is a gap if a span that it lacks started in or near
+//! Guarantee: each time of the range is counted or a gap. A period is a gap if a span that it lacks started in or near
 //! it, or belongs to one of its open traces.
 
 mod sum;
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -13,7 +14,7 @@ use futures::future::join_all;
 use futures::{StreamExt, TryStreamExt, stream};
 use tracing::debug;
 use vivace_block::BlockScan;
-use vivace_digest::calls::{OpenTraces, StartTimes, TraceKey, touched_ranges};
+use vivace_digest::calls::{OpenTraces, Period, StartTimes, TraceKey};
 use vivace_digest::{SectionKind, SectionReader};
 use vivace_job::Outcome;
 use vivace_proto::internal::{
@@ -45,8 +46,13 @@ pub(crate) struct RecentSpans {
 struct TouchingBlock {
     path: String,
     scan: BlockScan,
+    starts: StartTimes,
     ranges: Vec<InvalidationRange>,
 }
+
+/// The periods whose counts may be wrong, because of spans that came after they were counted.
+#[derive(Default)]
+struct StalePeriods(BTreeSet<Period>);
 
 /// The pages that were read of one day's section.
 struct DayPages {
@@ -55,7 +61,7 @@ struct DayPages {
 }
 
 impl Search<'_> {
-    /// The sum of the hours that are still valid. The job is declined if their pages do not answer the search.
+    /// The sum of the periods that are still valid. The job is declined if their pages do not answer the search.
     pub(crate) async fn calls(
         &self,
         request: internal::Search,
@@ -64,12 +70,12 @@ impl Search<'_> {
     ) -> Result<(Outcome, SearchJobMetrics), JobError> {
         let mut metrics = SearchJobMetrics::default();
 
-        let stale = self.stale_hours(&mut calls, recent, &mut metrics).await?;
+        let stale = self.stale_periods(&mut calls, recent, &mut metrics).await?;
         for day in &mut calls.days {
-            day.pages.retain(|page| !stale.contains(&page.hour));
+            day.pages = day.pages.iter().filter_map(|page| stale.page_to_read(page)).collect();
         }
 
-        let outcome = match self.add_up(request, calls, &mut metrics).await {
+        let outcome = match self.add_up(request, calls, Arc::new(stale), &mut metrics).await {
             // The days have more spans than a job of blocks, so only a scan shows whether the query is too large.
             Err(JobError::Search(error)) => {
                 debug!(%error, "calls do not answer a query; its blocks are read instead");
@@ -80,26 +86,28 @@ impl Search<'_> {
         Ok((outcome, metrics))
     }
 
-    /// The hours whose calls may be wrong, because of spans that came after they were counted. It takes the blocks
-    /// and times to check out of `calls`.
-    async fn stale_hours(
+    /// It takes the blocks and times to check out of `calls`.
+    async fn stale_periods(
         &self,
         calls: &mut Calls,
         recent: &RecentSpans,
         metrics: &mut SearchJobMetrics,
-    ) -> Result<BTreeSet<u64>, JobError> {
+    ) -> Result<StalePeriods, JobError> {
         let checks = stream::iter(std::mem::take(&mut calls.uncounted)).map(|block| self.check_block(block));
         let blocks: Vec<_> = checks.buffered(self.config.blocks_concurrent_max).boxed().try_collect().await?;
         let in_recent = recent.starts.touched(std::mem::take(&mut calls.recent_ranges));
 
-        // A span near an hour makes it stale. One that is further away does so only if it is of an open trace.
-        let mut stale = BTreeSet::new();
+        // A span near a period makes it stale. One that is further away does so only if it is of an open trace.
+        let mut stale = StalePeriods::default();
         let mut maybe_continued = BTreeSet::new();
-        for range in blocks.iter().flat_map(|block| &block.ranges).chain(&in_recent) {
-            if range.open_only {
-                maybe_continued.insert(range.hour);
-            } else {
-                stale.insert(range.hour);
+        let in_blocks = blocks.iter().map(|block| (&block.starts, &block.ranges));
+        for (starts, ranges) in in_blocks.chain([(&recent.starts, &in_recent)]) {
+            for range in ranges {
+                if range.open_only {
+                    maybe_continued.insert(range.hour);
+                } else {
+                    stale.0.extend(starts.periods_near(range.hour));
+                }
             }
         }
 
@@ -109,10 +117,9 @@ impl Search<'_> {
                 page.may_lack_parents |= OpenTraces::is_sample(page.open_end.saturating_sub(page.open_start));
             }
 
-            let open =
-                open_trace_pages(day, |hour| maybe_continued.contains(&hour) && !stale.contains(&hour));
+            let open = open_trace_pages(day, &maybe_continued);
             if !open.pages.is_empty() {
-                stale.extend(self.continued_hours(&open, &blocks, recent, metrics).await?);
+                stale.0.extend(self.continued_periods(&open, &blocks, recent, metrics).await?);
             }
         }
 
@@ -130,33 +137,36 @@ impl Search<'_> {
 
         let failed = |error| JobError::of_block(&block.path, error);
         let scan = self.blocks.open(&path, block.bytes).await.map_err(failed)?;
-        let ranges = touched_ranges(&scan, uncounted.times).await.map_err(failed)?;
-        Ok(TouchingBlock { path: block.path, scan, ranges })
+        let starts = StartTimes::of_block_during(&scan, &uncounted.times).await.map_err(failed)?;
+        let ranges = starts.touched(uncounted.times);
+        Ok(TouchingBlock { path: block.path, scan, starts, ranges })
     }
 
-    /// The hours whose open traces go on in the blocks or in recent data; all if the pages of these cannot be read.
-    async fn continued_hours(
+    /// The periods whose open traces go on in the blocks or in recent data; all if the pages of these cannot be read.
+    async fn continued_periods(
         &self,
         open: &CallsDay,
         blocks: &[TouchingBlock],
         recent: &RecentSpans,
         metrics: &mut SearchJobMetrics,
-    ) -> Result<BTreeSet<u64>, JobError> {
+    ) -> Result<BTreeSet<Period>, JobError> {
         let _permit = self.memory.scan_permit(self.reads, OPEN_BYTES).await?;
         let hours: BTreeSet<_> = open.pages.iter().map(|page| page.hour).collect();
-        let Some(DayPages { section, pages }) = self.read_day(open).await else { return Ok(hours) };
+        let Some(DayPages { section, pages }) = self.read_day(open).await else {
+            return Ok(hours.into_iter().flat_map(Period::all_of).collect());
+        };
         JobCosts::add(&mut metrics.costs, costs::of_block(section.stats()));
 
         let pages = pages.into_iter().map(|(page, bytes)| (page.hour, bytes));
         let open = compute(self.plan.budget(), move || Ok(OpenTraces::new(pages))).await?;
         let mut continued: BTreeSet<_> =
-            recent.traces.iter().flat_map(|trace| open.hours_of(*trace)).collect();
+            recent.traces.iter().flat_map(|trace| open.periods_of(*trace)).collect();
 
-        for TouchingBlock { path, scan, ranges } in blocks {
+        for TouchingBlock { path, scan, ranges, .. } in blocks {
             let touched_hours: BTreeSet<_> = ranges.iter().map(|range| range.hour).collect();
             if !touched_hours.is_disjoint(&hours) {
-                let found = open.hours_in(scan).await.map_err(|error| JobError::of_block(path, error))?;
-                continued.extend(found.intersection(&touched_hours));
+                let found = open.periods_in(scan).await.map_err(|error| JobError::of_block(path, error))?;
+                continued.extend(found.into_iter().filter(|period| touched_hours.contains(&period.hour())));
             }
         }
         Ok(continued)
@@ -166,6 +176,7 @@ impl Search<'_> {
         &self,
         request: internal::Search,
         calls: Calls,
+        stale: Arc<StalePeriods>,
         metrics: &mut SearchJobMetrics,
     ) -> Result<Outcome, JobError> {
         let Calls { days, origins, .. } = calls;
@@ -188,9 +199,10 @@ impl Search<'_> {
                 JobCosts::add(&mut metrics.costs, costs::of_block(day.section.stats()));
 
                 let memory = Arc::clone(&self.memory);
+                let stale = Arc::clone(&stale);
                 let add = move || {
                     for (page, bytes) in &day.pages {
-                        if !sum.add(page, bytes)? {
+                        if !sum.add(page, &stale.times_in(page), bytes)? {
                             day.section.report_fallback(&day.section.damaged("a page of calls is invalid"));
                         }
                     }
@@ -219,9 +231,32 @@ impl Search<'_> {
     }
 }
 
+impl StalePeriods {
+    /// Those in the time that a page has counted, ascending.
+    fn times_in(&self, page: &CallsPage) -> Vec<Range<u64>> {
+        counted_periods(page).filter(|period| self.0.contains(period)).map(Period::time).collect()
+    }
+
+    /// The page that has the valid periods of this one's hour; none if the whole hour has to be scanned.
+    fn page_to_read(&self, page: &CallsPage) -> Option<CallsPage> {
+        let stale_periods = self.times_in(page).len();
+        if stale_periods == 0 {
+            return Some(*page);
+        }
+
+        let by_period = CallsPage { start: page.by_period_start, end: page.by_period_end, ..*page };
+        let is_useful = by_period.start < by_period.end && stale_periods < counted_periods(page).count();
+        is_useful.then_some(by_period)
+    }
+}
+
+fn counted_periods(page: &CallsPage) -> impl Iterator<Item = Period> {
+    Period::all_of(page.hour).filter(|period| period.time().start < page.counted_end)
+}
+
 /// The pages that list the open traces of some hours of a day.
-fn open_trace_pages(day: &CallsDay, is_needed: impl Fn(u64) -> bool) -> CallsDay {
-    let needed = day.pages.iter().filter(|page| is_needed(page.hour));
+fn open_trace_pages(day: &CallsDay, hours: &BTreeSet<u64>) -> CallsDay {
+    let needed = day.pages.iter().filter(|page| hours.contains(&page.hour));
     let pages =
         needed.map(|page| CallsPage { start: page.open_start, end: page.open_end, ..*page }).collect();
     CallsDay { section: day.section.clone(), pages }

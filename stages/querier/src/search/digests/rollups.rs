@@ -66,7 +66,7 @@ impl Search<'_> {
         // A second round reads the finer pages of hours in which unknown values matter.
         while !progress.unread.is_empty() {
             let hours = std::mem::take(&mut progress.unread);
-            for run in PageRun::divide(hours, &self.plan, &progress.collector) {
+            for run in PageRun::divide(hours, &progress.collector) {
                 match self.add_page_run(progress, section, run).await? {
                     Some(added) => progress = added,
                     None => return Ok(None),

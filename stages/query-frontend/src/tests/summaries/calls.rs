@@ -263,6 +263,34 @@ async fn counted_errors_are_found_by_an_item_of_a_service_name_that_is_a_list() 
 }
 
 #[tokio::test]
+async fn of_very_many_counted_groups_the_frequent_ones_are_listed() {
+    let error =
+        |minute, trace, message: &str| at(minute, trace, "job", failed(message, span(1, 0, SERVER, vec![])));
+    let rare =
+        (0..6000).map(|number| error(number / 10, 1000 + number, &format!("no user {}", word(number))));
+    let frequent = (0..40).map(|number| error(610, 200 + number, "disk full"));
+    let pair = Pair::with(rare.chain(frequent).collect()).await;
+
+    let answer = pair.0[1].get(&format!("{ERRORS}service=job")).await;
+    assert_eq!(
+        json!([answer["groups"][0]["message"], answer["groups"][0]["count"]]),
+        json!(["disk full", 40])
+    );
+    assert_eq!(json!([answer["total"], answer["message"]]), json!([6040, vivace_query::TOO_MANY_GROUPS]));
+}
+
+#[tokio::test]
+async fn ids_in_the_names_of_one_service_do_not_hide_the_slowest_of_another_operation() {
+    let with_id = |id: u64| Span { name: format!("GET /{id}"), ..span(1, 0, SERVER, vec![]) };
+    let pair = Pair::with((0..2500).map(|id| at(10, 1000 + id, "proxy", with_id(id))).collect()).await;
+    let search = slowest("{ resource.service.name = \"web\" && name = \"work\" && kind = server }", 1);
+
+    let (_, inspected) = pair.same_answer(&search).await;
+    assert!(inspected < 100, "{inspected}");
+    pair.same_answer(&slowest("{ name = \"GET /7\" }", 1)).await;
+}
+
+#[tokio::test]
 async fn a_search_for_the_slowest_reads_only_the_named_traces() {
     let pair = Pair::new().await;
     let search = slowest("{ }", 1);

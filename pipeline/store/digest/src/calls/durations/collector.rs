@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use vivace_block::merge_ranges;
 use vivace_model::nanos;
 use vivace_model::scan::{Condition, ScanColumn, Test};
 use vivace_model::schema::{AttributeScope, KIND, NAME, NESTED_SET_PARENT, STATUS_CODE};
@@ -38,8 +39,8 @@ pub struct DurationCollector {
     hours: Vec<BoundedTime>,
     /// The greatest bound that was dropped from `traces` or `hours`.
     rest_max: Option<u64>,
-    /// The times without counts.
-    gaps: Vec<BoundedTime>,
+    /// The times without valid counts, ascending.
+    gaps: Vec<Range<u64>>,
     /// The end of the last hour that was added.
     end: u64,
 }
@@ -71,8 +72,9 @@ impl DurationCollector {
         }
     }
 
-    /// Adds the page of a counted time, which begins with an hour. Times must ascend. False if the page is invalid.
-    pub fn add(&mut self, time: &Range<u64>, page: &[u8]) -> bool {
+    /// Adds the page of a counted time, which begins with an hour. Its bounds do not hold for the traces of its `stale`
+    /// periods. Times must ascend. False if the page is invalid.
+    pub fn add(&mut self, time: &Range<u64>, stale: &[Range<u64>], page: &[u8]) -> bool {
         let Some(page) = message_page::decode::<StoredPage>(page) else { return false };
 
         let mut rest = None;
@@ -84,7 +86,10 @@ impl DurationCollector {
         let traces: Option<Vec<_>> = positions.into_iter().map(|position| page.trace(position)).collect();
         let Some(traces) = traces else { return false };
 
-        self.add_gap_until(time.start);
+        self.add_gap(&(self.end..time.start));
+        for period in stale {
+            self.add_gap(period);
+        }
         self.end = self.end.max(time.end);
         if let Some(rest) = rest {
             self.add_hour(time, rest);
@@ -117,21 +122,8 @@ impl DurationCollector {
         }
     }
 
-    /// A job scans each gap, so a long one is divided.
-    fn add_gap_until(&mut self, end: u64) {
-        let end = end.min(self.near.end);
-        if end <= self.end {
-            return;
-        }
-
-        let length = (end - self.end).div_ceil(GAP_PARTS_MAX).max(HOUR);
-        for start in (self.end..end).step_by(length as usize) {
-            self.gaps.push(BoundedTime {
-                start,
-                end: end.min(start.saturating_add(length)),
-                duration_max: None,
-            });
-        }
+    fn add_gap(&mut self, time: &Range<u64>) {
+        self.gaps.push(time.start.max(self.near.start)..time.end.min(self.near.end));
     }
 
     fn keep_greatest(&mut self) {
@@ -148,7 +140,7 @@ impl DurationCollector {
     /// The times without counts, and the traces and hours with the greatest bounds.
     #[must_use]
     pub fn finish(mut self) -> DurationBounds {
-        self.add_gap_until(self.near.end);
+        self.add_gap(&(self.end..self.near.end));
         self.keep_greatest();
 
         let bounded = |trace: &SlowTrace| {
@@ -157,9 +149,21 @@ impl DurationCollector {
         };
         let traces = self.traces.values().map(bounded).collect();
 
-        self.gaps.append(&mut self.hours);
-        DurationBounds { times: self.gaps, traces, rest_max: self.rest_max }
+        let times = merge_ranges(self.gaps).into_iter().flat_map(parts_of_gap).chain(self.hours).collect();
+        DurationBounds { times, traces, rest_max: self.rest_max }
     }
+}
+
+/// A job scans each gap, so a long one is divided.
+fn parts_of_gap(gap: Range<u64>) -> impl Iterator<Item = BoundedTime> {
+    let length = (gap.end - gap.start).div_ceil(GAP_PARTS_MAX).max(HOUR);
+    let end = gap.end;
+
+    gap.step_by(length as usize).map(move |start| BoundedTime {
+        start,
+        end: end.min(start.saturating_add(length)),
+        duration_max: None,
+    })
 }
 
 /// Whether pages of durations can decide all of a condition.

@@ -11,6 +11,7 @@ pub(super) const MICROSECOND: u64 = 1000;
 /// The attributes of the resource that a tuple has. The name of the span follows them.
 pub(super) const RESOURCE_KEYS: [&str; 3] =
     ["service.name", "deployment.environment.name", "deployment.environment"];
+pub(super) const SERVICE_POSITION: usize = 0;
 pub(super) const NAME_POSITION: usize = RESOURCE_KEYS.len();
 pub(super) const TEXTS: usize = NAME_POSITION + 1;
 
@@ -26,9 +27,9 @@ pub(super) struct StoredPage {
     pub(super) texts: Vec<String>,
     #[prost(message, repeated, tag = "2")]
     pub(super) tuples: Vec<StoredTuple>,
-    /// Whether all names are unknown.
-    #[prost(bool, tag = "3")]
-    pub(super) forgets_names: bool,
+    /// The numbers of the services in which all names are unknown.
+    #[prost(uint32, repeated, tag = "3")]
+    pub(super) nameless_services: Vec<u32>,
     /// The traces that tuples name, 16 bytes each. A slow trace has many tuples, so they share it.
     #[prost(bytes = "vec", tag = "4")]
     pub(super) trace_ids: Vec<u8>,

@@ -29,7 +29,7 @@ fn page_of(traces: &[SlowTrace]) -> Vec<u8> {
 fn bounds_of(pages: &[Vec<u8>], range: Range<u64>) -> DurationBounds {
     let mut collector = DurationCollector::new(Condition::Always, range, 1);
     for (hour, page) in (0..).zip(pages) {
-        assert!(collector.add(&(hour * HOUR..(hour + 1) * HOUR), page));
+        assert!(collector.add(&(hour * HOUR..(hour + 1) * HOUR), &[], page));
     }
     collector.finish()
 }
@@ -79,5 +79,5 @@ fn a_page_that_lacks_a_trace_of_a_tuple_is_invalid() {
     let page = message_page::encode(&stored).unwrap();
 
     assert!(Durations::decode(&page).is_none());
-    assert!(!DurationCollector::new(Condition::Always, 0..HOUR, 1).add(&(0..HOUR), &page));
+    assert!(!DurationCollector::new(Condition::Always, 0..HOUR, 1).add(&(0..HOUR), &[], &page));
 }

@@ -1,13 +1,16 @@
 //! Answers the metrics query of error groups from pages of errors, with the series that a scan would return. Only the
-//! messages and names differ: one stands in for all that have the same template.
-//! Owns: the gaps: times without counts, and minutes with errors that a border of the query cuts.
+//! messages and names differ: one stands in for all that have the same template. Of too many groups, the rare ones
+//! become one.
+//! Owns: the gaps: times without valid counts, and minutes with errors that a border of the query cuts.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::ops::Range;
 
 use ahash::RandomState;
 use hashbrown::HashMap;
+use vivace_block::merge_ranges;
 use vivace_model::time_units::MINUTE;
 use vivace_proto::internal::{Exemplar, FoundSeries, Label, OriginFilter, PartialSeries};
 use vivace_traceql::ast::{Attribute, Intrinsic, MetricsFunction};
@@ -15,10 +18,13 @@ use vivace_traceql::{Grid, LabelKey, PlanKind, ScanPlan};
 
 use super::page::{Cell, StoredGroup, StoredPage, stand_ins, template_bytes};
 use crate::calls::message_page;
-use crate::origins::{LABELS, Template, Variables, generalize};
+use crate::origins::{LABELS, REST, Template, Variables, generalize};
 
 /// A group's strings and steps are in the series of each pipeline, too.
 const COPIES: usize = 4;
+/// With more groups, only the most frequent stay apart. Messages with names in them make new groups all the time.
+const GROUPS_MAX: usize = 4000;
+const FREQUENT_GROUPS: usize = 1000;
 
 /// Collects the series of one job. All times are Unix nanoseconds.
 #[derive(Debug)]
@@ -29,6 +35,8 @@ pub struct ErrorCollector {
     /// What each pipeline measures, and the positions of its labels in [`LABELS`].
     pipelines: Vec<(Measure, Vec<usize>)>,
     groups: HashMap<Vec<Template>, Sum, RandomState>,
+    /// The origins of the groups that were too rare to stay apart.
+    rest: Option<Sum>,
     gaps: Vec<Range<u64>>,
     /// The end of the last hour that was added.
     end: u64,
@@ -43,7 +51,7 @@ enum Measure {
 }
 
 /// The origins of a group so far.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Sum {
     variables: Variables,
     /// By interval of the grid.
@@ -71,13 +79,14 @@ impl ErrorCollector {
             range,
             pipelines: measures,
             groups: HashMap::default(),
+            rest: None,
             gaps: Vec::new(),
             bytes: 0,
         })
     }
 
-    /// Adds the page of a counted time. Times must ascend. False if the page is invalid.
-    pub fn add(&mut self, time: &Range<u64>, page: &[u8]) -> bool {
+    /// Adds the page of a counted time, except for its `stale` periods. Times must ascend. False if the page is invalid.
+    pub fn add(&mut self, time: &Range<u64>, stale: &[Range<u64>], page: &[u8]) -> bool {
         let Some(page) = message_page::decode::<StoredPage>(page) else { return false };
         let with_templates = |mut stored: StoredGroup| Some((stored.take_templates()?, stored));
         let Some(groups) = page.groups.into_iter().map(with_templates).collect::<Option<Vec<_>>>() else {
@@ -86,6 +95,9 @@ impl ErrorCollector {
 
         self.add_gap(self.end..time.start);
         self.end = self.end.max(time.end);
+        for period in stale {
+            self.add_gap(period.clone());
+        }
 
         let service = Attribute::service().position_in(&LABELS).expect("the service is a label");
         let wanted_service =
@@ -96,18 +108,47 @@ impl ErrorCollector {
             let is_in_environment =
                 self.filter.environment.as_ref().is_none_or(|name| stored.environments.contains(name));
             if is_in_service && is_in_environment {
-                self.add_group(templates, variables, &stored);
+                self.add_group(templates, variables, &stored, stale);
+            }
+            if self.groups.len() > GROUPS_MAX {
+                self.keep_frequent_groups();
             }
         }
         true
     }
 
-    fn add_group(&mut self, templates: Vec<Template>, common: Variables, stored: &StoredGroup) {
+    /// Moves all other groups to the rest.
+    fn keep_frequent_groups(&mut self) {
+        let mut groups =
+            Vec::from_iter(self.groups.drain().map(|(key, sum)| (Reverse(sum.count()), key, sum)));
+        groups.sort_unstable_by(|(count, key, _), (other_count, other_key, _)| {
+            (count, key).cmp(&(other_count, other_key))
+        });
+
+        for (_, templates, sum) in groups.drain(FREQUENT_GROUPS.min(groups.len())..) {
+            self.bytes -=
+                COPIES * template_bytes(&templates) + sum.steps.values().map(Cell::bytes).sum::<usize>();
+
+            let rest = self.rest.get_or_insert_default();
+            for (interval, cell) in sum.steps {
+                self.bytes += rest.add(interval, cell);
+            }
+        }
+        self.groups.extend(groups.into_iter().map(|(_, templates, sum)| (templates, sum)));
+    }
+
+    fn add_group(
+        &mut self,
+        templates: Vec<Template>,
+        common: Variables,
+        stored: &StoredGroup,
+        stale: &[Range<u64>],
+    ) {
         let mut counted = Vec::new();
         let mut is_cut = false;
         for (number, cell) in stored.cells().enumerate() {
             let minute = minute_of(cell.first_start);
-            match self.interval_of(&minute) {
+            match self.interval_of(&minute, stale) {
                 Some(interval) => counted.push((number, interval, cell)),
                 None => {
                     is_cut = true;
@@ -128,7 +169,7 @@ impl ErrorCollector {
             common
         };
 
-        let is_counted = |exemplar: &&Exemplar| self.interval_of(&minute_of(exemplar.time)).is_some();
+        let is_counted = |exemplar: &&Exemplar| self.interval_of(&minute_of(exemplar.time), stale).is_some();
         let exemplar = [&stored.last, &stored.first].into_iter().find(is_counted).cloned();
 
         let sum = self.groups.entry(templates).or_insert_with_key(|templates| {
@@ -139,18 +180,19 @@ impl ErrorCollector {
         sum.exemplar = exemplar.or(sum.exemplar.take());
 
         for (_, interval, cell) in counted {
-            match sum.steps.entry(interval) {
-                Entry::Occupied(known) => known.into_mut().merge(&cell),
-                Entry::Vacant(place) => self.bytes += place.insert(cell).bytes(),
-            }
+            self.bytes += sum.add(interval, cell);
         }
     }
 
-    /// The interval that counts all of a time.
-    fn interval_of(&self, time: &Range<u64>) -> Option<u32> {
-        let interval = self.grid.interval(time.start)?;
+    /// The interval that counts all of a minute.
+    fn interval_of(&self, minute: &Range<u64>, stale: &[Range<u64>]) -> Option<u32> {
+        if stale.iter().any(|period| period.contains(&minute.start)) {
+            return None;
+        }
+
+        let interval = self.grid.interval(minute.start)?;
         let end = self.range.end.min(self.grid.timestamp(interval));
-        (self.range.start <= time.start && time.end <= end).then_some(interval)
+        (self.range.start <= minute.start && minute.end <= end).then_some(interval)
     }
 
     fn add_gap(&mut self, time: Range<u64>) {
@@ -172,10 +214,15 @@ impl ErrorCollector {
         self.add_gap(self.end..self.range.end);
         self.gaps.sort_unstable_by_key(|gap| gap.start);
 
-        let mut series = Vec::new();
-        for (templates, sum) in &self.groups {
-            let values = stand_ins(templates, &sum.variables);
+        // The list is partial anyway, and the query-frontend has to hold the groups of all partitions.
+        if self.rest.is_some() {
+            self.keep_frequent_groups();
+        }
+        let groups = self.groups.iter().map(|(templates, sum)| (stand_ins(templates, &sum.variables), sum));
+        let rest = self.rest.iter().map(|sum| (labels_of_rest(), sum));
 
+        let mut series = Vec::new();
+        for (values, sum) in groups.chain(rest) {
             for (pipeline, (measure, positions)) in (0..).zip(&self.pipelines) {
                 let label = |position: &usize| Label {
                     name: LABELS[*position].written.to_string(),
@@ -193,7 +240,7 @@ impl ErrorCollector {
         }
 
         series.sort_by_key(|series| series.pipeline);
-        (FoundSeries { series, ..FoundSeries::default() }, self.gaps)
+        (FoundSeries { series, ..FoundSeries::default() }, merge_ranges(self.gaps))
     }
 }
 
@@ -214,6 +261,21 @@ impl Measure {
 }
 
 impl Sum {
+    /// Returns by how many bytes it has grown.
+    fn add(&mut self, interval: u32, cell: Cell) -> usize {
+        match self.steps.entry(interval) {
+            Entry::Occupied(known) => {
+                known.into_mut().merge(&cell);
+                0
+            }
+            Entry::Vacant(place) => place.insert(cell).bytes(),
+        }
+    }
+
+    fn count(&self) -> u64 {
+        self.steps.values().map(|cell| cell.count).sum()
+    }
+
     /// Its series, still without labels.
     fn series(&self, measure: Measure) -> PartialSeries {
         let mut series = PartialSeries::default();
@@ -236,6 +298,14 @@ impl Sum {
         }
         series
     }
+}
+
+/// The values of [`LABELS`] for the rest: see [`crate::origins::is_rest`].
+fn labels_of_rest() -> Vec<LabelKey> {
+    let value_of = |label: &Attribute| {
+        if *label == Intrinsic::StatusMessage.into() { LabelKey::Text(REST.into()) } else { LabelKey::Nil }
+    };
+    LABELS.iter().map(value_of).collect()
 }
 
 const fn minute_of(time: u64) -> Range<u64> {

@@ -107,7 +107,9 @@ pub(super) fn stand_ins(templates: &[Template], mut variables: &[Option<String>]
 pub(super) fn template_bytes(templates: &[Template]) -> usize {
     let bytes_of = |template: &Template| match template {
         Template::Exact(value) => value.bytes(),
-        Template::Message { fixed, .. } => fixed.iter().map(|part| STRING_BYTES + part.len()).sum(),
+        Template::Message { fixed, .. } | Template::Name { fixed } => {
+            fixed.iter().map(|part| STRING_BYTES + part.len()).sum()
+        }
     };
     GROUP_BYTES + templates.iter().map(bytes_of).sum::<usize>()
 }

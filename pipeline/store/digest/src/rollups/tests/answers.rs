@@ -88,7 +88,7 @@ impl Stored {
         let mut unread =
             plan_hours(&self.section, SectionKind::Rollups, table, &plan, &mut collector).unwrap();
         while !unread.is_empty() {
-            for run in PageRun::divide(std::mem::take(&mut unread), &plan, &collector) {
+            for run in PageRun::divide(std::mem::take(&mut unread), &collector) {
                 for hour in run.read(self.section.clone()).await.unwrap() {
                     unread.extend(hour.unwrap().add_to(&mut collector).unwrap());
                 }
@@ -167,7 +167,7 @@ async fn a_query_for_one_of_many_services_reads_its_shard() {
     let of_all = stored.compare(&series("{ } | rate() by (name)", &HOURS, HOUR)).await;
     let one = "{ resource.service.name = \"service-7\" }";
     let of_one = stored.compare(&series(&format!("{one} | rate() by (name)"), &HOURS, HOUR)).await;
-    assert!(of_all.gaps + of_one.gaps == 0 && of_one.bytes < of_all.bytes / 5, "{of_all:?} {of_one:?}");
+    assert!(of_all.gaps + of_one.gaps == 0 && of_one.bytes < of_all.bytes / 4, "{of_all:?} {of_one:?}");
 
     let two = format!("{one} || {{ resource.service.name = \"service-8\" && name != \"GET /1\" }}");
     stored.compare(&series(&format!("{two} | histogram_over_time(duration) by (name)"), &HOURS, HOUR)).await;
@@ -175,6 +175,28 @@ async fn a_query_for_one_of_many_services_reads_its_shard() {
     // A minute that is cut is a gap in all shards.
     let cut = stored.compare(&series("{ } | rate() by (span.http.route)", &HOURS, 1350 * SECOND + 1)).await;
     assert!((1..1000).contains(&cut.scanned_spans), "{cut:?}");
+}
+
+#[tokio::test]
+async fn a_query_for_requests_skips_the_names_of_other_spans() {
+    let mut spans = traffic(0..24_000, HOUR / 24_000, 20, 5);
+    for (number, span) in (0..).zip(&mut spans).filter(|(number, _)| number % 4 > 0) {
+        span.kind = CLIENT;
+        span.name = format!("SELECT table_{}", pick(number, 6, 150));
+    }
+    let stored = Stored::new(spans).await;
+    let cost_of = async |filter: &str| {
+        stored.compare(&series(&format!("{{ {filter} }} | rate() by (name)"), &HOURS, HOUR)).await
+    };
+
+    let all = cost_of("").await;
+    for filter in ["kind = server", "kind = server || kind = consumer || nestedSetParent < 0"] {
+        let requests = cost_of(filter).await;
+        assert!(requests.gaps == 0 && requests.bytes < all.bytes / 2, "{filter}: {requests:?} {all:?}");
+    }
+    for filter in ["kind = client", "kind != server", "kind = server || name = \"SELECT table_7\""] {
+        assert_eq!(cost_of(filter).await.gaps, 0, "{filter}");
+    }
 }
 
 #[tokio::test]

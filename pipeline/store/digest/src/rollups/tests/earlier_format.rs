@@ -34,7 +34,9 @@ async fn the_header_locates_a_page_whose_spans_are_as_they_were_sent() {
 
     let reading = Reading { dimensions: vec![0], durations: true };
     let rollup = page.decode(&section, &BASE64_STANDARD.decode(PAGE).unwrap(), &reading).unwrap();
-    let of_front = rollup.of_services(|service| service == Some(&LabelKey::Text("front".into())));
+    let services = &rollup.tuples.columns()[0];
+    let service_of = |tuple| services.values()[services.code(tuple) as usize].as_ref()?.plain();
+    let of_front = rollup.of_tuples(|tuple| service_of(tuple) == Some(&LabelKey::Text("front".into())));
 
     let spans_in =
         |period| of_front.cells.iter().filter(|cell| cell.period == period).map(|cell| cell.count).sum();

@@ -4,7 +4,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use vivace_digest::calls::{DIMENSIONS, DurationCollector, ErrorCollector, decode};
+use vivace_digest::calls::{DIMENSIONS, DurationCollector, ErrorCollector, decode_for};
 use vivace_job::{FollowUp, Outcome};
 use vivace_model::scan::Condition;
 use vivace_model::time_units::HOUR;
@@ -46,26 +46,33 @@ impl Sum {
         })
     }
 
-    /// Adds the next hour. The time before it is a gap. False if its page is invalid; then it is a gap, too.
-    pub(super) fn add(&mut self, page: &CallsPage, bytes: &[u8]) -> Result<bool, EvalError> {
+    /// Adds the next hour. Its `stale` periods and the time before it are gaps. False if its page is invalid; then all
+    /// of it is a gap.
+    pub(super) fn add(
+        &mut self,
+        page: &CallsPage,
+        stale: &[Range<u64>],
+        bytes: &[u8],
+    ) -> Result<bool, EvalError> {
         let time: Range<u64> = page.hour.saturating_mul(HOUR)..page.counted_end;
 
         match self {
             Self::Calls { collector, end } => {
-                let rollup = decode(bytes, page.dimensions as usize).filter(|_| time.start >= *end);
+                let rollup =
+                    decode_for(collector, bytes, page.dimensions as usize).filter(|_| time.start >= *end);
                 let Some(rollup) = rollup else { return Ok(false) };
 
                 collector.add_gap(&(*end..time.start));
-                collector.add(&rollup)?;
+                collector.add_except(&rollup, stale)?;
                 *end = time.end;
                 Ok(true)
             }
             Self::Errors(collector, limit) => {
-                let is_valid = collector.add(&time, bytes);
+                let is_valid = collector.add(&time, stale, bytes);
                 limit.check(collector.bytes())?;
                 Ok(is_valid)
             }
-            Self::Durations(collector) => Ok(collector.add(&time, bytes)),
+            Self::Durations(collector) => Ok(collector.add(&time, stale, bytes)),
         }
     }
 

@@ -1,5 +1,6 @@
 //! Spans that arrive after their hour was counted, or far from the rest of their trace.
 
+use vivace_digest::calls::TraceKey;
 use vivace_query::{FAR_TRACES, UNJOINED_TRACE};
 
 use super::*;
@@ -118,10 +119,16 @@ async fn hours_whose_open_traces_went_on_are_counted_again() {
     assert_eq!(assert_continued(&pair).await, 0);
 }
 
+/// [`open_traces`], and so many others that the sample of their hour lacks the span without a parent.
+fn too_many_open_traces() -> Vec<ResourceSpans> {
+    let key = |trace: u64| TraceKey::of(&u128::from(trace + 1).to_be_bytes());
+    let others = (10_000..).filter(|trace| key(*trace) < key(9003)).take(4200);
+    others.map(|trace| at(70, trace, "log", span(2, 1, SERVER, vec![]))).chain(open_traces()).collect()
+}
+
 #[tokio::test]
 async fn an_hour_with_too_many_open_traces_is_counted_once_more() {
-    let others = (200..4400).map(|trace| at(70, trace, "log", span(2, 1, SERVER, vec![])));
-    let pair = Pair::with(others.chain(open_traces()).collect()).await;
+    let pair = Pair::with(too_many_open_traces()).await;
     let next_day = NOW.after(FAR_SLACK);
     assert_eq!(pair.count_calls(next_day).await, 0, "nothing has arrived");
 
@@ -135,8 +142,7 @@ async fn an_hour_with_too_many_open_traces_is_counted_once_more() {
 #[tokio::test]
 async fn an_hour_with_too_many_open_traces_warns_until_it_is_counted_again() {
     for is_checked in [false, true] {
-        let others = (200..4400).map(|trace| at(70, trace, "log", span(2, 1, SERVER, vec![])));
-        let pair = Pair::with(others.chain(open_traces()).collect()).await;
+        let pair = Pair::with(too_many_open_traces()).await;
         pair.add_block(continuations()).await;
         if is_checked {
             pair.count_calls(NOW).await;
@@ -172,7 +178,7 @@ async fn a_consumer_beyond_the_reach_of_its_producer_makes_no_edge_but_a_warning
 }
 
 #[tokio::test]
-async fn a_stream_or_a_late_span_makes_only_the_hour_of_its_start_stale() {
+async fn a_stream_makes_only_the_time_of_its_start_stale() {
     let mut pair = Pair::with(open_traces()).await;
     let stream = at(30, 103, "feed", span(1, 0, SERVER, vec![]));
     pair.add_block(vec![changed(stream, |span| span.end_time_unix_nano += 24 * HOUR)]).await;
@@ -180,6 +186,17 @@ async fn a_stream_or_a_late_span_makes_only_the_hour_of_its_start_stale() {
     assert!(pair.compare().await.1 > 0);
     pair.set_range(60..660);
     assert_eq!(pair.compare().await.1, 0);
+}
+
+#[tokio::test]
+async fn a_late_span_leaves_the_far_minutes_of_its_hour_counted() {
+    let mut pair = Pair::new().await;
+    pair.add_block(vec![at(61, 103, "feed", failed("late", span(1, 0, SERVER, vec![])))]).await;
+    assert!(pair.compare().await.1 > 0);
+
+    pair.set_range(95..660);
+    assert_eq!(pair.compare().await.1, 0);
+    assert_eq!(pair.same_answer(ERRORS).await.1, 0);
 }
 
 #[tokio::test]
