@@ -15,6 +15,7 @@ mod raw_series;
 mod sketches;
 mod stages;
 mod steps;
+mod totals;
 mod unseen;
 
 #[cfg(test)]
@@ -283,7 +284,7 @@ impl SeriesMerger {
         }
 
         let mut partials = self.pipelines.iter().flat_map(|merged| &merged.partials);
-        let has_matches = partials.any(|partial| partial.sketches.is_some() || partial.total() > 0);
+        let has_matches = partials.any(|partial| partial.total() > 0);
         Some(Accuracy::of(points, has_matches))
     }
 

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use vivace_api::changes::{Breakdown, Row};
 use vivace_model::time_units::HOUR;
 use vivace_query::{Group, Groups, Measures, QueryError, compute};
-use vivace_traceql::LabelKey;
 use vivace_traceql::ast::{Attribute, Field, Intrinsic, Pipeline, Relation};
+use vivace_traceql::{Accuracy, LabelKey};
 
 use crate::Scope;
 use crate::changes::presence::arrival;
@@ -226,6 +226,9 @@ impl Table {
         for (step, stats) in rows.values().flat_map(|series| &series.steps) {
             all_rows.steps.entry(*step).or_default().count += stats.count;
         }
+
+        let totals = ranked.iter().take(limit).map(|row| (row.series.total.count, row.series.total.variance));
+        scope.note_accuracy(|one_in| Accuracy::of_totals(totals, one_in));
 
         let mut listed = Vec::new();
         for RankedRow { key, series, shifts } in ranked.iter().take(limit) {

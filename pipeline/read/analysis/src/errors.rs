@@ -11,14 +11,15 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use vivace_api::changes::Timeline;
 use vivace_digest::origins::{
-    HOSTS, LABELS, REASONS, Template, Variables, failed, generalize, healed_origins, origins, template_of,
+    HOSTS, LABELS, REASONS, Template, Variables, failed, generalize, healed_origins, is_rest, origins,
+    template_of,
 };
 use vivace_memory::{Part, Permit};
 use vivace_model::conventions::{Description, SpanFields};
 use vivace_proto::internal::OriginFilter;
 use vivace_query::{Group, Groups, Measures, QueryError, Stats, compute};
-use vivace_traceql::LabelKey;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Kind, Target};
+use vivace_traceql::{Accuracy, LabelKey};
 
 use crate::Scope;
 use crate::name::Name;
@@ -26,7 +27,7 @@ use crate::plain::rfc_3339;
 use crate::services::service_of;
 use crate::timeline::Axis;
 
-/// Further groups count only in the total.
+/// With more groups, the rarer half counts only in the total.
 const GROUPS_MAX: usize = 5000;
 /// The series of a group has at most about so many steps.
 const POINTS: u64 = 60;
@@ -90,7 +91,7 @@ struct Collector {
     groups: BTreeMap<Key, Occurrences>,
     axis: Axis,
     total: u64,
-    /// Whether groups were left out because of [`GROUPS_MAX`].
+    /// Whether groups were left out, here or by a job.
     is_truncated: bool,
     memory: Permit,
 }
@@ -120,6 +121,8 @@ struct Occurrences {
     healed: u64,
     has_producers: bool,
     series: Vec<u64>,
+    /// Its estimated memory.
+    bytes: usize,
 }
 
 /// The `limit` most frequent errors that began in a service, or in any.
@@ -188,20 +191,24 @@ impl Collector {
         let stats = group.total();
         self.total += stats.count;
 
-        let is_full = self.groups.len() >= GROUPS_MAX;
+        if is_rest(group.label(&Intrinsic::StatusMessage.into())) {
+            self.is_truncated = true;
+            return Ok(());
+        }
+        if self.groups.len() >= GROUPS_MAX && !self.groups.contains_key(&key) {
+            self.drop_rarer_half()?;
+        }
+
         let occurrences = match self.groups.entry(key) {
             Entry::Occupied(entry) => {
                 let occurrences = entry.into_mut();
                 occurrences.merge(&stats, &variables);
                 occurrences
             }
-            Entry::Vacant(_) if is_full => {
-                self.is_truncated = true;
-                return Ok(());
-            }
             Entry::Vacant(entry) => {
                 let series = vec![0; self.axis.len()];
-                self.memory.grow(size_of_val(&series[..]) + string_bytes(entry.key(), &variables, group))?;
+                let bytes = size_of_val(&series[..]) + string_bytes(entry.key(), &variables, group);
+                self.memory.grow(bytes)?;
                 entry.insert(Occurrences {
                     stats,
                     variables,
@@ -209,6 +216,7 @@ impl Collector {
                     healed: 0,
                     has_producers: false,
                     series,
+                    bytes,
                 })
             }
         };
@@ -224,9 +232,22 @@ impl Collector {
         {
             let is_new = occurrences.hosts.insert(Name::of(host).text);
             if is_new {
+                occurrences.bytes += host.bytes();
                 self.memory.grow(host.bytes())?;
             }
         }
+        Ok(())
+    }
+
+    /// Makes room, so that a frequent error which begins late is still listed.
+    fn drop_rarer_half(&mut self) -> Result<(), QueryError> {
+        let mut ranked = Vec::from_iter(std::mem::take(&mut self.groups));
+        ranked.sort_by_key(|(_, occurrences)| Reverse(occurrences.stats.count));
+        ranked.truncate(GROUPS_MAX / 2);
+
+        self.memory.resize(ranked.iter().map(|(_, occurrences)| occurrences.bytes).sum())?;
+        self.groups = ranked.into_iter().collect();
+        self.is_truncated = true;
         Ok(())
     }
 
@@ -234,13 +255,17 @@ impl Collector {
     fn add_healed(&mut self, group: Group<'_>) {
         let (key, _) = Key::of(group);
         if let Some(occurrences) = self.groups.get_mut(&key) {
-            occurrences.healed += group.total().count;
+            // The group may have been dropped once, and lack its earlier errors.
+            occurrences.healed = (occurrences.healed + group.total().count).min(occurrences.stats.count);
         }
     }
 
     fn finish(self, scope: &Scope, limit: usize) -> Errors {
         let mut ranked: Vec<_> = self.groups.iter().collect();
         ranked.sort_by_key(|(_, occurrences)| Reverse(occurrences.stats.count));
+
+        let totals = ranked.iter().take(limit).map(|(_, group)| (group.stats.count, group.stats.variance));
+        scope.note_accuracy(|one_in| Accuracy::of_failed_totals(totals, one_in));
 
         let listed =
             ranked.iter().take(limit).map(|(key, occurrences)| self.describe(scope, key, occurrences));
@@ -253,7 +278,7 @@ impl Collector {
     }
 
     fn describe(&self, scope: &Scope, key: &Key, occurrences: &Occurrences) -> ErrorGroup {
-        let Occurrences { stats, variables, hosts, healed, has_producers, series } = occurrences;
+        let Occurrences { stats, variables, hosts, healed, has_producers, series, .. } = occurrences;
         let reasons = ReasonTexts::of(key, variables);
         let exemplar = stats.exemplar();
 

@@ -10,6 +10,7 @@ use vivace_query::{
     Aggregate, Answer, Caller, Engine, Groups, Omission, QueryError, Sample, SampleRequest, TOO_MANY_GROUPS,
     compute,
 };
+use vivace_traceql::Accuracy;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Pipeline, Query};
 
 /// The attribute of today's semantic conventions, and the older one.
@@ -95,6 +96,12 @@ impl Scope {
     /// The usual weight of a trace, if an aggregate so far has read a sample.
     pub(crate) fn sampled_one_in(&self) -> Option<u64> {
         self.notes.lock().warnings.sampled
+    }
+
+    /// Replaces the accuracy of the aggregates so far, which is that of their smallest cells, by that of the answer.
+    pub(crate) fn note_accuracy(&self, accuracy_of: impl FnOnce(u64) -> Accuracy) {
+        let warnings = &mut self.notes.lock().warnings;
+        warnings.accuracy = warnings.sampled.map(accuracy_of);
     }
 
     /// The length of the range, in seconds.

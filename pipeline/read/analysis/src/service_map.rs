@@ -16,6 +16,7 @@ use vivace_traceql::ast::{Attribute, Pipeline, Relation};
 
 use self::children::{Children, ChildrenGroupings, ServicePair};
 use self::targets::Target;
+use self::url_hosts::HostGroupings;
 use crate::name::{Name, UniqueNames};
 use crate::services::{Service, ServiceGroupings};
 use crate::{Latency, Scope};
@@ -94,22 +95,21 @@ struct MapBuilder<'a> {
 
 /// The map of services, and of what they call.
 pub async fn service_map(scope: Scope, unjoined: Unjoined) -> Result<ServiceMap, QueryError> {
+    let hosts = url_hosts::find_hosts(&scope).await?;
+
     // All groupings share one pass over the full traces.
     let mut aggregate = scope.aggregate();
     let children_groupings = ChildrenGroupings::new(&mut aggregate);
     let service_groupings = ServiceGroupings::new(&mut aggregate);
     let calls = targets::group_calls(&mut aggregate);
+    let hosts: Vec<_> = hosts.into_iter().map(|host| HostGroupings::new(&mut aggregate, host)).collect();
     let answer = scope.engine.aggregate(&scope.caller, aggregate).await?;
-
-    // The groups that a truncated answer lacks may be those of calls without a name.
-    let may_have_urls = answer.warnings.truncated.is_some() || targets::has_unnamed(&answer.value, calls);
-    let url_hosts = if may_have_urls { url_hosts::targets(&scope).await? } else { Vec::new() };
 
     let map_scope = scope.clone();
     let read = move |groups: &Groups| {
         let children = children_groupings.read(groups);
         let mut targets = targets::targets(groups, calls, &children.answered);
-        targets.extend(url_hosts);
+        targets.extend(hosts.into_iter().filter_map(|host| host.into_target(groups)));
 
         if unjoined == Unjoined::WarnedOf
             && let Some(cause) = children.why_callers_are_unknown()

@@ -256,7 +256,7 @@ pub(crate) fn rfc_3339(time: UnixNanos) -> String {
 /// Names a sample and its margin.
 fn sample_message(one_in: u64, accuracy: Option<Accuracy>, doubtful_points: DoubtfulPoints) -> String {
     let sample = format!("the numbers are estimates from a sample of 1 in {one_in} traces");
-    let Some(Accuracy { margin, too_few, has_matches }) = accuracy else { return sample };
+    let Some(Accuracy { margin, too_few, has_matches, has_only_bounds }) = accuracy else { return sample };
 
     if !has_matches {
         let traces = estimated_count(MISSED_TRACES_MAX * one_in as f64);
@@ -267,6 +267,9 @@ fn sample_message(one_in: u64, accuracy: Option<Accuracy>, doubtful_points: Doub
 
     let mut message = match margin {
         Some(margin) => format!("{sample}, typically within ±{} (95 % confidence)", percent(margin)),
+        None if has_only_bounds => {
+            format!("{sample}; the true minimum may be lower, and the true maximum higher")
+        }
         None => format!("{sample}, with an unknown margin"),
     };
     if too_few > 0.0 {
@@ -374,8 +377,8 @@ mod tests {
     #[test]
     fn an_estimate_names_its_margin_and_what_it_may_miss() {
         let message = |margin, too_few, has_matches| {
-            let message =
-                sample_message(64, Some(Accuracy { margin, too_few, has_matches }), DoubtfulPoints::Marked);
+            let accuracy = Accuracy { margin, too_few, has_matches, has_only_bounds: false };
+            let message = sample_message(64, Some(accuracy), DoubtfulPoints::Marked);
             message.replace("the numbers are estimates from a sample of 1 in 64 traces", "")
         };
 

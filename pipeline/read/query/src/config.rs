@@ -109,7 +109,7 @@ settings! {
         llm_file: PathBuf = PathBuf::new(),
         /// Use digests (indexes and rollups), which speed up long time ranges.
         digests_enabled: bool = true,
-        /// Estimate a metrics query that is too long to scan, instead of refusing it.
+        /// Estimate a metrics query or summary that is too long to scan, instead of refusing it.
         estimate_long_queries: bool = false,
         /// Memory for cached search results of single blocks; 0: no cache.
         result_cache_bytes: ByteSize = ByteSize::mib(64),

@@ -146,10 +146,8 @@ async fn the_hint_reads_a_part_scales_it_and_says_so() {
         let (exact, sampled) = (ask(query).await, ask(&format!("{query}with(sample=0.25)")).await);
         assert_eq!(exact["message"], Value::Null);
         let message = sampled["message"].as_str().unwrap();
-        assert!(
-            message.starts_with("the numbers are estimates from a sample of 1 in 4 traces, "),
-            "{message}"
-        );
+        assert!(message.starts_with("the numbers are estimates from a sample of 1 in 4 traces"), "{message}");
+        assert_eq!(message.contains("the true maximum higher"), query.contains("max_"), "{message}");
         assert_eq!(sampled.get("onlySampled"), None, "Tempo's clients reject unknown fields");
         assert_eq!(ask(&format!("{query}with(sample=0.25)&hints=true")).await["onlySampled"], true);
         assert!((sum(&sampled) / sum(&exact) - 1.0).abs() < 0.05, "{query}: {sampled}");

@@ -12,6 +12,8 @@ const TRACES_MIN: f64 = 10.0;
 /// Sizes and durations have long tails, and most samples lack their ends. So a missed trace may be this many times as
 /// large as the sampled ones.
 const TAIL_FACTOR: f64 = 3.0;
+/// Of many points, a few have a lower bound above their true value. Hardly any has one of this many times that value.
+const LUCKY_PEAK_FACTOR: f64 = 2.0;
 
 /// Finds the margins of the series of one pipeline.
 #[derive(Clone, Copy, Debug)]
@@ -103,7 +105,10 @@ impl Estimator {
             let high = count.value + reach(count.variance, large_trace) + unseen.spans;
             Margin::new(low, high, missed.support(count))
         });
-        margins.collect()
+
+        let mut margins: Vec<_> = margins.collect();
+        doubt_lucky_peaks(&mut margins, missed.series.value);
+        margins
     }
 
     /// The margin of the sum of each interval.
@@ -257,6 +262,22 @@ impl Estimator {
             is_rare: self.counts_rare_spans && series.value >= TRACES_MIN * per_span,
             intervals: self.intervals,
         }
+    }
+}
+
+/// In a series that mostly has too few traces, the points with enough are those that got too many by chance. So such a
+/// point must also lie clearly above the mean, as a true burst does. `total` is the count of all points.
+fn doubt_lucky_peaks(margins: &mut [Margin], total: f64) {
+    let with_support = |support: Support| margins.iter().filter(|margin| margin.support == support).count();
+    let few = with_support(Support::Few);
+    let enough = with_support(Support::Enough);
+    if few <= enough {
+        return;
+    }
+
+    let mean = total / (few + enough) as f64;
+    for margin in margins.iter_mut().filter(|margin| margin.low <= LUCKY_PEAK_FACTOR * mean) {
+        margin.support = margin.support.min(Support::Few);
     }
 }
 

@@ -36,6 +36,8 @@ pub struct Accuracy {
     pub too_few: f64,
     /// Whether the sample has any span that the query counts.
     pub has_matches: bool,
+    /// Whether its points are only bounds of the exact values, as minima and maxima are.
+    pub has_only_bounds: bool,
 }
 
 impl Margin {
@@ -67,6 +69,11 @@ impl Margin {
         weight.min(one_in).max(1.0)
     }
 
+    /// Whether it ends at this value on one side, and is open on the other.
+    fn is_bounded_by(self, value: f64) -> bool {
+        (self.low == value && self.high.is_infinite()) || (self.high == value && self.low.is_infinite())
+    }
+
     /// The margin in another unit.
     pub(super) fn divided_by(self, divisor: f64) -> Self {
         Self { low: self.low / divisor, high: self.high / divisor, ..self }
@@ -95,11 +102,13 @@ impl Accuracy {
         let mut weak = Vec::new();
         let mut point_count = 0_u64;
         let mut weak_count = 0_u64;
+        let mut bound_count = 0_u64;
 
         for (value, margin) in
             points.filter(|(value, margin)| !value.is_nan() && margin.support != Support::None)
         {
             point_count += 1;
+            bound_count += u64::from(margin.is_bounded_by(value));
             if margin.support == Support::Few {
                 weak_count += 1;
                 weak.extend(margin.relative_to(value));
@@ -109,7 +118,8 @@ impl Accuracy {
         }
 
         let margin = median(supported).or_else(|| median(weak));
-        Self { margin, too_few: weak_count as f64 / point_count.max(1) as f64, has_matches }
+        let too_few = weak_count as f64 / point_count.max(1) as f64;
+        Self { margin, too_few, has_matches, has_only_bounds: margin.is_none() && bound_count > 0 }
     }
 
     /// That of an answer which is made of both: the worse in each respect.
@@ -119,6 +129,7 @@ impl Accuracy {
             margin: self.margin.into_iter().chain(other.margin).reduce(f64::max),
             too_few: self.too_few.max(other.too_few),
             has_matches: self.has_matches || other.has_matches,
+            has_only_bounds: self.has_only_bounds && other.has_only_bounds,
         }
     }
 }

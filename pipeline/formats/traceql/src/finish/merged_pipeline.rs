@@ -307,6 +307,13 @@ const fn is_within_duration(attribute: &Attribute) -> bool {
 impl Partial {
     /// Count of all intervals.
     pub(super) fn total(&self) -> u64 {
-        self.steps.total()
+        let in_sketches =
+            self.sketches.iter().flat_map(|sketches| sketches.iter()).map(|(_, count, _)| count);
+        in_sketches.fold(self.steps.total(), u64::saturating_add)
+    }
+
+    /// The variance of that count, in spans.
+    pub(super) fn variance(&self) -> f64 {
+        self.steps.count_variance() + self.sketches.as_deref().map_or(0.0, Sketches::count_variance)
     }
 }

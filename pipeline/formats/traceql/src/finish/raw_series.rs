@@ -22,6 +22,8 @@ pub struct RawSeries {
     /// Intervals that have spans, ascending: each with its count, and its minimum, maximum or sum if there is one.
     /// For quantiles, an interval comes once for each rounded value, ascending.
     pub steps: Vec<(u32, u64, Option<f64>)>,
+    /// The variance of the count of all steps; 0 unless it comes from a sample.
+    pub variance: f64,
 }
 
 /// The values of an attribute that `compare()` has counted, in baseline and selection together.
@@ -47,7 +49,7 @@ impl RawSeries {
             remainder = count % unit;
             (interval, count / unit, value)
         });
-        Self { labels, exemplar, steps: steps.collect() }
+        Self { labels, exemplar, steps: steps.collect(), variance: partial.variance() }
     }
 }
 
@@ -75,6 +77,20 @@ impl SeriesMerger {
             counts.fold(0, u64::saturating_add)
         });
         spans.min().unwrap_or(0)
+    }
+
+    /// About how many spans the sample has for the pipeline with the most. Rare traces have less than the usual weight,
+    /// which the variance shows.
+    #[must_use]
+    pub fn sampled_spans_max(&self, one_in: u64) -> u64 {
+        let spans = self.pipelines.iter().map(|merged| {
+            let spans: f64 = merged.partials.iter().map(|partial| merged.spans(partial.total())).sum();
+            let variance: f64 = merged.partials.iter().map(Partial::variance).sum();
+
+            let weight = (1.0 + variance / spans.max(1.0)).min(one_in as f64);
+            (spans / weight) as u64
+        });
+        spans.max().unwrap_or(0)
     }
 
     /// The spans in the baseline and in the selection of a query with `compare()`.

@@ -42,6 +42,11 @@ impl Sketches {
         self.0.moments()
     }
 
+    /// The variance of the count of all cells.
+    pub(super) fn count_variance(&self) -> f64 {
+        self.0.count_variance()
+    }
+
     /// The quantile of each interval; NaN for those without spans.
     pub(super) fn quantiles(&self, q: f64, grid: &Grid) -> Vec<f64> {
         let mut samples = vec![f64::NAN; grid.intervals as usize];

@@ -65,19 +65,20 @@ impl Counts {
         only: Option<&str>,
         measures: Measures,
     ) -> Result<Self, QueryError> {
-        let service = Attribute::service();
+        // Apart, the requests are read from a small part of the rollups of operations.
+        let (spans, requests) =
+            tokio::try_join!(Self::of_spans(scope, axis), Self::of_requests(scope, axis, only, measures))?;
+        Ok(Self { spans: spans.spans, versions: spans.versions, ..requests })
+    }
+
+    /// Only the spans and versions. Those of all services tell whether one is silent, or all spans are late.
+    async fn of_spans(scope: &Scope, axis: Axis) -> Result<Self, QueryError> {
         let version = Attribute::resource("service.version");
-        let kind = Attribute::from(Intrinsic::Kind);
-        let operation = Attribute::from(Intrinsic::Name);
-        let requests =
-            Pipeline::filter(only.map(|name| service.equals(name)).into_iter().chain([is_request()]));
 
         let mut aggregate = scope.aggregate();
         aggregate.grid = Some(axis.grid());
-        // The spans of the other services tell whether one is silent, or all spans are late.
-        let spans_by_version = aggregate.count(Pipeline::filter([]), &[service.clone(), version.clone()]);
-        let requests_by_kind = aggregate.group(requests.clone(), &[service.clone(), kind.clone()], measures);
-        let requests_by_operation = aggregate.group(requests, &[service, operation.clone()], series::means());
+        let spans_by_version =
+            aggregate.count(Pipeline::filter([]), &[Attribute::service(), version.clone()]);
 
         let read = move |groups: &Groups| {
             let mut counts = Self::default();
@@ -85,6 +86,31 @@ impl Counts {
                 counts.spans.entry(service_of(group)).or_default().add(group);
                 add_by_value(&mut counts.versions, group, &version);
             }
+            counts
+        };
+        scope.read(aggregate, read).await
+    }
+
+    /// Only the requests, operations and consumers.
+    async fn of_requests(
+        scope: &Scope,
+        axis: Axis,
+        only: Option<&str>,
+        measures: Measures,
+    ) -> Result<Self, QueryError> {
+        let service = Attribute::service();
+        let kind = Attribute::from(Intrinsic::Kind);
+        let operation = Attribute::from(Intrinsic::Name);
+        let requests =
+            Pipeline::filter(only.map(|name| service.equals(name)).into_iter().chain([is_request()]));
+
+        let mut aggregate = scope.aggregate();
+        aggregate.grid = Some(axis.grid());
+        let requests_by_kind = aggregate.group(requests.clone(), &[service.clone(), kind.clone()], measures);
+        let requests_by_operation = aggregate.group(requests, &[service, operation.clone()], series::means());
+
+        let read = move |groups: &Groups| {
+            let mut counts = Self::default();
             for group in groups.of(requests_by_kind) {
                 counts.requests.entry(service_of(group)).or_default().add(group);
                 if *group.label(&kind) == LabelKey::Kind(Kind::Consumer) {

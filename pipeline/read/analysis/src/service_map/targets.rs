@@ -83,11 +83,6 @@ pub(super) fn group_calls(aggregate: &mut Aggregate) -> GroupingId {
     aggregate.group(Pipeline::filter([is_call()]), &by, Measures::latency())
 }
 
-/// Whether some calls have none of the naming attributes.
-pub(super) fn has_unnamed(groups: &Groups, calls: GroupingId) -> bool {
-    groups.of(calls).any(|group| target_of(group).is_none())
-}
-
 /// All databases, and what else leaves most of its calls without a child.
 pub(super) fn targets(
     groups: &Groups,

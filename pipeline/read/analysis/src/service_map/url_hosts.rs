@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use vivace_model::conventions::host_of;
-use vivace_query::{GroupingId, Groups, Measures, QueryError};
+use vivace_query::{Aggregate, GroupingId, Groups, Measures, QueryError};
 use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Literal, Pipeline};
 
 use super::targets::{EXTERNAL, Target, unnamed_calls};
@@ -22,7 +22,7 @@ const HOSTS_MAX: usize = 45;
 const HOST_BYTES_MAX: usize = 253;
 
 /// The groupings that count the calls to one host.
-struct HostGroupings {
+pub(super) struct HostGroupings {
     host: String,
     by_caller: GroupingId,
     /// The calls without a child.
@@ -36,46 +36,32 @@ struct HostSample {
     is_truncated: bool,
 }
 
-/// The hosts that leave most of their calls without a child.
-pub(super) async fn targets(scope: &Scope) -> Result<Vec<Target>, QueryError> {
-    let hosts = find_hosts(scope).await?;
-
-    let mut aggregate = scope.aggregate();
-    aggregate.accepts_calls = true;
-    let mut groupings = Vec::new();
-    for host in hosts {
+impl HostGroupings {
+    /// Adds the groupings to an aggregate.
+    pub(super) fn new(aggregate: &mut Aggregate, host: String) -> Self {
         let mut conditions = calls_to(&host);
         let calls = Pipeline::filter(conditions.clone());
         let by_caller = aggregate.group(calls, &[Attribute::service()], Measures::latency());
 
         conditions.push(Intrinsic::ChildCount.op(BinaryOp::Less, 1));
         let unanswered = aggregate.count(Pipeline::filter(conditions), &[]);
-        groupings.push(HostGroupings { host, by_caller, unanswered });
+        Self { host, by_caller, unanswered }
     }
 
-    let read = move |groups: &Groups| {
-        let mut targets = Vec::new();
-        for HostGroupings { host, by_caller, unanswered } in groupings {
-            let calls = groups.total(by_caller);
-            if groups.total(unanswered).count * 2 > calls.count {
-                let callers = groups.totals_by(by_caller, |group| Some(service_of(group)));
-                targets.push(Target {
-                    conditions: calls_to(&host),
-                    name: host,
-                    kind: EXTERNAL,
-                    calls,
-                    callers,
-                });
-            }
+    /// None unless the host leaves most of its calls without a child.
+    pub(super) fn into_target(self, groups: &Groups) -> Option<Target> {
+        let calls = groups.total(self.by_caller);
+        if groups.total(self.unanswered).count * 2 <= calls.count {
+            return None;
         }
-        targets
-    };
-    let answer = scope.engine.aggregate(&scope.caller, aggregate).await?;
-    scope.read_answer(answer, read).await
+
+        let callers = groups.totals_by(self.by_caller, |group| Some(service_of(group)));
+        Some(Target { conditions: calls_to(&self.host), name: self.host, kind: EXTERNAL, calls, callers })
+    }
 }
 
 /// Each round samples the URLs of the hosts that are still unknown, until a sample is complete.
-async fn find_hosts(scope: &Scope) -> Result<Vec<String>, QueryError> {
+pub(super) async fn find_hosts(scope: &Scope) -> Result<Vec<String>, QueryError> {
     let mut hosts = BTreeSet::new();
     let mut has_more = true;
     for _ in 0..ROUNDS_MAX {

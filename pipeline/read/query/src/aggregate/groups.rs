@@ -119,7 +119,8 @@ impl Groups {
     }
 
     fn add_one_series(&mut self, column: &Column, series: RawSeries) -> Result<(), QueryError> {
-        let RawSeries { mut labels, steps, mut exemplar } = series;
+        let RawSeries { mut labels, steps, mut exemplar, variance } = series;
+        let mut variance = if column.counts { variance } else { 0.0 };
 
         // If the column counts errors, the status follows the labels of the grouping.
         let label_count = self.tables[column.grouping].by.len();
@@ -129,9 +130,10 @@ impl Groups {
         let cells_by_interval = steps.chunk_by(|(interval, ..), (next, ..)| interval == next);
         let intervals = cells_by_interval.map(|cells| {
             let (interval, ..) = cells[0];
-            // The first interval gets the exemplar of the series.
+            // The first interval gets the exemplar and the variance of the series.
             let exemplar = exemplar.take().map(Box::new);
-            (interval, Stats { exemplar, ..stats_of(column, failed, cells) })
+            let variance = std::mem::take(&mut variance);
+            (interval, Stats { exemplar, variance, ..stats_of(column, failed, cells) })
         });
 
         self.add(column.grouping, labels, intervals)

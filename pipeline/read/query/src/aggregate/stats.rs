@@ -15,6 +15,8 @@ const EXEMPLAR_BYTES: usize = 2 * size_of::<Exemplar>();
 pub struct Stats {
     /// The number of spans.
     pub count: u64,
+    /// Its variance, if it is an estimate from a sample. Only the sum of all intervals of a group has a meaning.
+    pub variance: f64,
     /// The number of failed spans.
     pub errors: u64,
     /// The sum of the measured attribute.
@@ -39,6 +41,7 @@ impl Stats {
     /// Adds other spans.
     pub fn add(&mut self, other: &Self) {
         self.count = self.count.saturating_add(other.count);
+        self.variance += other.variance;
         self.errors = self.errors.saturating_add(other.errors);
         self.sum += other.sum;
         self.min = combine(self.min, other.min, f64::min);

@@ -182,6 +182,13 @@ impl<'a> Sampling<'a> {
         self.is_comparison.then_some(Attempt { rate, ..Attempt::default() })
     }
 
+    /// The same for an aggregate, of whose largest grouping the sample has so many spans. Its totals matter most, so
+    /// thin steps are no reason for an exact scan.
+    pub(crate) fn denser_for_totals(&self, used: &Attempt, sampled_spans: u64) -> Option<Attempt> {
+        let denser = self.denser(used, sampled_spans.saturating_mul(used.one_in()?))?;
+        (denser.one_in().is_some() || sampled_spans < MATCHES_MIN).then_some(denser)
+    }
+
     pub(crate) const fn is_comparison(&self) -> bool {
         self.is_comparison
     }

@@ -4,6 +4,7 @@
 
 use std::collections::VecDeque;
 
+use tokio::time::timeout_at;
 use vivace_memory::Part;
 use vivace_model::ErrorKind;
 use vivace_proto::internal::search::Kind;
@@ -11,7 +12,7 @@ use vivace_traceql::ast::{Attribute, Body, MetricsExpr};
 use vivace_traceql::{FinishOptions, Finished, Grid, LocalDays, Series, SeriesMerger};
 
 use super::NO_TRACE_LIMIT;
-use super::sampling::{SampleHint, Sampling};
+use super::sampling::{Attempt, SampleHint, Sampling};
 use super::series_results::{MergedSeries, PendingSeries, SeriesResults, mark_unknown_variances};
 use crate::answer::{DoubtfulPoints, Reply};
 use crate::jobs::runner::{JobRunner, RunnerEvent};
@@ -20,6 +21,8 @@ use crate::request::SeriesQuery;
 use crate::{Answer, Caller, Engine, QueryError, Reports, SeriesRequest, Warnings, compute, compute_over};
 
 const TOO_MANY_SERIES: &str = "there are more series than the limit; some of them are missing";
+/// If an estimate may replace a refusal, the exact answer gets this share of the timeout.
+const EXACT_TIME_SHARE: f64 = 0.8;
 
 /// The series of a metrics query.
 #[derive(Debug)]
@@ -71,6 +74,8 @@ struct SeriesSearch<'a> {
     query: &'a SeriesQuery,
     body: &'a MetricsExpr,
     hint: SampleHint,
+    /// Whether its pipelines are the groupings of an aggregate, some of which may well be empty.
+    is_aggregate: bool,
     options: FinishOptions,
     reports: Reports<TimeSeries>,
 }
@@ -118,9 +123,11 @@ impl Engine {
         // The hourly count answers any range of the map and of error groups, but not for these callers.
         let caller = &query.search.caller;
         let lacks_calls = query.search.limits_joins() && (caller.is_masked() || caller.tenants().len() > 1);
-        let without_hint = if lacks_calls { SampleHint::UnlessRefused } else { SampleHint::Exact };
+        let may_estimate = lacks_calls || self.settings_for(caller).estimate_long_queries;
+        let without_hint = if may_estimate { SampleHint::UnlessRefused } else { SampleHint::Exact };
 
-        SeriesSearch::new(self, query, without_hint, reports)?.finish(finish).await
+        let search = SeriesSearch::new(self, query, without_hint, reports)?;
+        SeriesSearch { is_aggregate: true, ..search }.finish(finish).await
     }
 
     /// What stored samples have of the spans of a search.
@@ -158,7 +165,7 @@ impl<'a> SeriesSearch<'a> {
         };
 
         let hint = SampleHint::of(&query.query).unwrap_or(without_hint);
-        Ok(Self { engine, query, body, hint, options, reports })
+        Ok(Self { engine, query, body, hint, is_aggregate: false, options, reports })
     }
 
     /// Runs it, and makes the result of its merged counts off the async threads.
@@ -224,7 +231,7 @@ impl<'a> SeriesSearch<'a> {
 
         loop {
             let attempt = attempts.pop_front().expect("the last attempt is never given up");
-            let mut answer = match self.count(&attempt.search(search)).await {
+            let mut answer = match self.count_in_time(&attempt, search).await {
                 Err(QueryError::GivenUp) => {
                     given_up.push(attempt);
                     continue;
@@ -237,10 +244,7 @@ impl<'a> SeriesSearch<'a> {
                 return Ok(answer);
             }
 
-            let merger = &answer.value.merger;
-            let matches =
-                if sampling.is_comparison() { self.smaller_side(merger) } else { merger.counted_spans() };
-            if let Some(denser) = sampling.denser(&attempt, matches)
+            if let Some(denser) = self.denser(&sampling, &attempt, &answer.value.merger)
                 && !given_up.contains(&denser)
             {
                 // If the denser one is given up, this one answers after all, mostly from the cache.
@@ -259,6 +263,33 @@ impl<'a> SeriesSearch<'a> {
                     sampling.lacks_traces(&attempt) || merger.lacks_rare_spans(one_in, &omissions);
             }
             return Ok(answer);
+        }
+    }
+
+    /// Makes an attempt. One that may scan without a limit is given up while there is still time for an estimate.
+    async fn count_in_time(
+        &mut self,
+        attempt: &Attempt,
+        search: &SearchQuery,
+    ) -> Result<Answer<MergedSeries>, QueryError> {
+        let search = attempt.search(search);
+        let deadline = search.caller.deadline.filter(|_| attempt.spans_max == Some(f64::INFINITY));
+        let Some(deadline) = deadline else { return self.count(&search).await };
+
+        let end = deadline.began + deadline.limit.mul_f64(EXACT_TIME_SHARE);
+        timeout_at(end, self.count(&search)).await.unwrap_or(Err(QueryError::GivenUp))
+    }
+
+    /// An attempt that reads more than the `used` one, if that has found too few spans.
+    fn denser(&self, sampling: &Sampling<'_>, used: &Attempt, merger: &SeriesMerger) -> Option<Attempt> {
+        let one_in = used.one_in()?;
+
+        if sampling.is_comparison() {
+            sampling.denser(used, self.smaller_side(merger))
+        } else if self.is_aggregate {
+            sampling.denser_for_totals(used, merger.sampled_spans_max(one_in))
+        } else {
+            sampling.denser(used, merger.counted_spans())
         }
     }
 

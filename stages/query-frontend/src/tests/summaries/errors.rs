@@ -5,7 +5,7 @@ use vivace_proto::otlp::trace::span::Event;
 use vivace_proto::otlp::trace::{Span, Status, TracesData};
 use vivace_testkit::{attribute, of_service};
 
-use super::{BEGIN, Caller, Config, S, list, span, texts};
+use super::{BEGIN, Caller, Config, S, list, span, texts, word};
 
 /// It starts as many seconds after the beginning as its id says, and takes one.
 fn failed(id: u64, parent: u64, message: &str) -> Span {
@@ -111,12 +111,29 @@ async fn more_messages_than_a_job_returns_hide_no_rare_error() {
 }
 
 #[tokio::test]
-async fn groups_beyond_the_limit_count_only_in_the_total() {
-    let status = failed(1, 0, "").status;
-    let named = |id: u64| Span { name: id.to_string(), status: status.clone(), ..span(id, 0, 2, vec![]) };
-    let caller = Caller::of_block(vec![of_service("a", (1..=9000).map(named).collect())]).await;
+async fn names_that_differ_in_ids_are_one_group() {
+    let names = ["GET /users/7", "GET /users/123456", "GET /users/me", "step 1", "step 2"];
+    let named = |(id, name): (u64, &str)| Span { name: name.into(), ..failed(id, 0, "lost") };
+    let caller = Caller::of_block(vec![of_service("a", (1..).zip(names).map(named).collect())]).await;
+    checked(&caller).await;
+
     let answer = caller.get("/api/metrics/errors?").await;
-    assert_eq!(json!([answer["total"], answer["message"]]), json!([9000, vivace_query::TOO_MANY_GROUPS]));
+    let operations = texts(list(&answer, "groups"), "operation");
+    assert_eq!(operations, ["GET /users/*", "GET /users/me", "step 1", "step 2"]);
+}
+
+#[tokio::test]
+async fn rare_groups_beyond_the_limit_count_only_in_the_total() {
+    let status = failed(1, 0, "").status;
+    let named = |id: u64| {
+        let name = if id > 9000 { "zzz".to_owned() } else { word(id) };
+        Span { name, status: status.clone(), ..span(id, 0, 2, vec![]) }
+    };
+    let caller = Caller::of_block(vec![of_service("a", (1..=9050).map(named).collect())]).await;
+
+    let answer = caller.get("/api/metrics/errors?").await;
+    assert_eq!(json!([answer["total"], answer["message"]]), json!([9050, vivace_query::TOO_MANY_GROUPS]));
+    assert_eq!(json!([answer["groups"][0]["operation"], answer["groups"][0]["count"]]), json!(["zzz", 50]));
 }
 
 #[tokio::test]

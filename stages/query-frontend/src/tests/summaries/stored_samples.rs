@@ -205,6 +205,7 @@ async fn a_setting_or_the_hint_lets_an_estimate_replace_a_refusal() {
 
         assert_eq!(status("").await == 200, estimate_long_queries);
         assert_ne!(status("with(sample=false)").await, 200);
+        assert_eq!(caller.send("/api/metrics/heatmap?").await.0 == 200, estimate_long_queries);
         assert!(is_near(caller.sum_of(&format!("{CHILDREN} with(sample=true)")).await, TRACES as f64));
     }
 }

@@ -124,7 +124,8 @@ fn a_maximum_has_only_a_lower_bound() {
 
     let margin = finished.series[0].margins[0];
     assert_eq!((margin.low, margin.high), (2.0, f64::INFINITY));
-    assert_eq!(finished.accuracy.unwrap().margin, None);
+    let accuracy = finished.accuracy.unwrap();
+    assert_eq!((accuracy.margin, accuracy.has_only_bounds), (None, true));
 }
 
 #[test]
@@ -190,6 +191,27 @@ fn rare_traces_alone_give_no_mean_and_no_quantile_unless_the_query_asks_for_them
         assert_eq!(series_count("", function), 0, "{function}");
         assert_eq!(series_count("status = error", function), 1, "{function}");
     }
+}
+
+#[test]
+fn the_spans_in_sketches_count_as_matches_of_a_sample() {
+    let query = "{ } | quantile_over_time(duration, 0.95) by (span.route)";
+    let Body::Metrics(body) = parse(query).unwrap().body else { panic!("{query} is no metrics query") };
+
+    let options = FinishOptions { sketches: true, ..FinishOptions::default() };
+    let mut merger = SeriesMerger::new(&body, GRID, options);
+    merger.add(found([PartialSeries { values: vec![2e9], ..sampled(0, "a", &[(0, 300)]) }])).unwrap();
+
+    assert_eq!((merger.counted_spans(), merger.sampled_spans_max(ONE_IN)), (300 * ONE_IN, 300));
+}
+
+#[test]
+fn among_points_of_few_traces_only_a_clear_burst_has_enough() {
+    let support_of_peak = |traces: u64| {
+        let series = [sampled(0, "a", &[(0, 5), (1, traces), (2, 6), (3, 4)])];
+        estimated("{ } | count_over_time() by (span.route)", series).series[0].margins[1].support
+    };
+    assert_eq!([13, 500].map(support_of_peak), [Support::Few, Support::Enough]);
 }
 
 #[test]

@@ -121,6 +121,17 @@ fn few_matches_in_the_densest_tier_lead_to_an_exact_scan_of_hours_but_not_of_a_d
 }
 
 #[test]
+fn thin_steps_of_an_aggregate_lead_to_no_exact_scan_but_a_thin_total_does() {
+    let query = query(BY_STATEMENT);
+    let sampling = sampling(&query, sampled(DAY_SPANS / 4.0, 0.0));
+    let first = sampling.attempts()[1];
+    let denser = |spans| sampling.denser_for_totals(&first, spans).map(|attempt| attempt.one_in());
+
+    assert!(sampling.denser(&first, 64 * 1000).is_some());
+    assert_eq!([100, 1000].map(denser), [Some(None), None]);
+}
+
+#[test]
 fn a_comparison_without_stored_samples_scans_more_if_a_side_is_small() {
     let query = query(COMPARISON);
     let sampling = sampling(&query, unsampled(27e6));
