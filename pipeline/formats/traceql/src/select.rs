@@ -62,7 +62,8 @@ impl Selected {
 
     /// Keeps only the spansets of these traces, whose numbers ascend.
     pub fn keep_traces(&mut self, traces: &[u32]) {
-        let (mut rows, mut start) = (Vec::with_capacity(self.rows.len()), 0);
+        let mut rows = Vec::with_capacity(self.rows.len());
+        let mut start = 0;
         let mut traces = traces.iter().peekable();
         self.spansets.retain_mut(|spanset| {
             let own = start as usize..spanset.end as usize;

@@ -107,7 +107,7 @@ impl Estimator {
         });
 
         let mut margins: Vec<_> = margins.collect();
-        doubt_lucky_peaks(&mut margins, missed.series.value);
+        doubt_lucky_peaks(&mut margins, &points);
         margins
     }
 
@@ -266,8 +266,8 @@ impl Estimator {
 }
 
 /// In a series that mostly has too few traces, the points with enough are those that got too many by chance. So such a
-/// point must also lie clearly above the mean, as a true burst does. `total` is the count of all points.
-fn doubt_lucky_peaks(margins: &mut [Margin], total: f64) {
+/// point must also lie clearly above the mean of the others, as a true burst or a busy hour does.
+fn doubt_lucky_peaks(margins: &mut [Margin], points: &[Item]) {
     let with_support = |support: Support| margins.iter().filter(|margin| margin.support == support).count();
     let few = with_support(Support::Few);
     let enough = with_support(Support::Enough);
@@ -275,7 +275,8 @@ fn doubt_lucky_peaks(margins: &mut [Margin], total: f64) {
         return;
     }
 
-    let mean = total / (few + enough) as f64;
+    let thin_points = points.iter().zip(&*margins).filter(|(_, margin)| margin.support == Support::Few);
+    let mean = thin_points.map(|(point, _)| point.spans).sum::<f64>() / few as f64;
     for margin in margins.iter_mut().filter(|margin| margin.low <= LUCKY_PEAK_FACTOR * mean) {
         margin.support = margin.support.min(Support::Few);
     }

@@ -9,25 +9,18 @@ use super::unseen::Unseen;
 impl Accuracy {
     /// That of counts of any spans, each given with its variance.
     pub fn of_totals(counts: impl Iterator<Item = (u64, f64)>, one_in: u64) -> Self {
-        Self::of_counts(counts, one_in, f64::INFINITY)
+        Self::of_counts(counts, estimator_of_totals(one_in))
     }
 
     /// The same for failed spans, which are drawn by their own weights. Counts that the sample has whole do not make
     /// the typical margin smaller.
     pub fn of_failed_totals(counts: impl Iterator<Item = (u64, f64)>, one_in: u64) -> Self {
-        Self::of_counts(counts, one_in, 0.0)
+        let estimator =
+            Estimator { counts_rare_spans: true, ordinary_spans: 0.0, ..estimator_of_totals(one_in) };
+        Self::of_counts(counts, estimator)
     }
 
-    fn of_counts(counts: impl Iterator<Item = (u64, f64)>, one_in: u64, ordinary_spans: f64) -> Self {
-        let estimator = Estimator {
-            one_in: one_in as f64,
-            intervals: 1,
-            is_unsigned: true,
-            counts_rare_spans: ordinary_spans == 0.0,
-            ordinary_spans,
-            unseen: Unseen::default(),
-        };
-
+    fn of_counts(counts: impl Iterator<Item = (u64, f64)>, estimator: Estimator) -> Self {
         let mut points = Vec::new();
         for (count, count_variance) in counts {
             let moments = Moments { count_variance, ..Moments::default() };
@@ -39,6 +32,17 @@ impl Accuracy {
         let uncertain = points.iter().copied().filter(|(_, margin)| margin.low < margin.high);
         let margin = Self::of(uncertain, has_matches).margin.or(has_matches.then_some(0.0));
         Self { margin, ..Self::of(points.into_iter(), has_matches) }
+    }
+}
+
+fn estimator_of_totals(one_in: u64) -> Estimator {
+    Estimator {
+        one_in: one_in as f64,
+        intervals: 1,
+        is_unsigned: true,
+        counts_rare_spans: false,
+        ordinary_spans: f64::INFINITY,
+        unseen: Unseen::default(),
     }
 }
 

@@ -102,6 +102,11 @@ impl Attempt {
         search
     }
 
+    /// Whether it may scan any number of spans, although another attempt follows.
+    pub(crate) fn is_bounded_only_by_time(&self) -> bool {
+        self.spans_max.is_some_and(f64::is_infinite)
+    }
+
     /// The highest weight of a trace; none if the answer is exact.
     pub(crate) fn one_in(&self) -> Option<u64> {
         self.tier.map(u64::from).max(self.rate.map(SampleRate::one_in))

@@ -273,7 +273,7 @@ impl<'a> SeriesSearch<'a> {
         search: &SearchQuery,
     ) -> Result<Answer<MergedSeries>, QueryError> {
         let search = attempt.search(search);
-        let deadline = search.caller.deadline.filter(|_| attempt.spans_max == Some(f64::INFINITY));
+        let deadline = search.caller.deadline.filter(|_| attempt.is_bounded_only_by_time());
         let Some(deadline) = deadline else { return self.count(&search).await };
 
         let end = deadline.began + deadline.limit.mul_f64(EXACT_TIME_SHARE);

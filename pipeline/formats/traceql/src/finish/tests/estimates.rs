@@ -211,7 +211,7 @@ fn among_points_of_few_traces_only_a_clear_burst_has_enough() {
         let series = [sampled(0, "a", &[(0, 5), (1, traces), (2, 6), (3, 4)])];
         estimated("{ } | count_over_time() by (span.route)", series).series[0].margins[1].support
     };
-    assert_eq!([13, 500].map(support_of_peak), [Support::Few, Support::Enough]);
+    assert_eq!([13, 25].map(support_of_peak), [Support::Few, Support::Enough]);
 }
 
 #[test]
