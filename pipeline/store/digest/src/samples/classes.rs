@@ -68,12 +68,12 @@ pub(super) fn projection() -> Projection {
     }
 }
 
-/// All traces of a row group, each with the weight 1. `value_shares` are the shares of each row's large values in the
-/// bytes of the row group. CPU-bound.
+/// All traces of a row group, each with the weight 1. `value_rows` says for how many spans the large values of each
+/// row count. CPU-bound.
 pub(super) fn roster(
     batch: &RecordBatch,
     runs: &TraceRuns,
-    value_shares: Option<&[f64]>,
+    value_rows: Option<&[f64]>,
 ) -> Result<Roster, ColumnError> {
     let (operations, classes) = classify_spans(batch)?;
     let columns = SummaryColumns {
@@ -101,8 +101,7 @@ pub(super) fn roster(
         let class =
             xxh3_64_with_seed(&[u8::from(rarest.failed), rarest.slowness, u8::from(is_large)], operation);
         let spans = columns.summary(runs.rows_of(trace));
-        let value_share: f64 = value_shares.map_or(0.0, |shares| shares[runs.rows_of(trace)].iter().sum());
-        let value_rows = (value_share * classes.len() as f64) as u32;
+        let value_rows = value_rows.map_or(0.0, |by_row| by_row[runs.rows_of(trace)].iter().sum()) as u32;
         let member = |handicap| Member::new(*id, rows, class as u32, handicap, spans).with_values(value_rows);
 
         if rows > TRACE_ROWS_MAX {

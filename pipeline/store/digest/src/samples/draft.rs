@@ -26,6 +26,8 @@ use crate::{DigestError, DigestFolder, DigestWriter, SectionKind, SectionReader}
 const USUAL_ROWS_PER_RARE_ROW: u64 = 4;
 /// They may always have this many, unless that is more than the usual spans of the densest tier.
 const RARE_ROWS_MIN: u64 = 2048;
+/// The large values of a rare trace count as one span for this many bytes, or for its block's mean if that is more.
+const VALUE_BYTES_PER_ROW_MIN: u64 = 256;
 /// Large rare traces have at most one span for this many usual ones.
 const USUAL_ROWS_PER_LARGE_ROW: u64 = 8;
 /// In the densest tier they may always have this many, and in each further one half as many. A join cannot bring back
@@ -114,10 +116,11 @@ impl Draft {
         let listed: HashSet<_> = rare.iter().chain(oversized).chain(large).map(Member::id).collect();
         let mut superseded = HashSet::new();
 
+        let row_bytes = block.bytes / block.rows.max(1);
         let mut added = Roster::default();
         let mut rows = 0;
         for &number in &row_groups {
-            let (runs, roster) = draw_rare(scan, number).await?;
+            let (runs, roster) = draw_rare(scan, number, row_bytes).await?;
             added.append(roster);
             rows += runs.rows() as u64;
 
@@ -133,7 +136,7 @@ impl Draft {
             scan: scan.clone(),
             row_groups,
             description: block.description(block.created),
-            bytes: block.bytes / block.rows.max(1) * rows,
+            bytes: row_bytes * rows,
             one_in: 1,
             superseded: Arc::default(),
         });
@@ -246,18 +249,26 @@ impl Draft {
     }
 }
 
-/// The traces of a row group, and those of them that may become rare traces of a tier.
-async fn draw_rare(scan: &BlockScan, number: usize) -> Result<(Arc<TraceRuns>, Roster), DigestError> {
+/// The traces of a row group, and those of them that may become rare traces of a tier. A span of its block takes
+/// `row_bytes` on average.
+async fn draw_rare(
+    scan: &BlockScan,
+    number: usize,
+    row_bytes: u64,
+) -> Result<(Arc<TraceRuns>, Roster), DigestError> {
     let projection = classes::projection();
     let pinned = scan.pin(number).await?;
     let with_trace_ids = true;
     pinned.prefetch(&[&projection], with_trace_ids, None).await?;
     let (runs, batch) = try_join(scan.runs(number), scan.columns(number, &projection, None)).await?;
-    let value_shares = scan.large_value_shares(number).await?;
+
+    let mut value_rows = scan.large_value_bytes(number).await?;
+    for bytes in value_rows.iter_mut().flatten() {
+        *bytes /= row_bytes.max(VALUE_BYTES_PER_ROW_MIN) as f64;
+    }
 
     vivace_compute::run(move || {
-        let mut roster =
-            classes::roster(&batch, &runs, value_shares.as_deref()).map_err(DigestError::build)?;
+        let mut roster = classes::roster(&batch, &runs, value_rows.as_deref()).map_err(DigestError::build)?;
         // This bounds the memory. It leaves more than a tier takes, so that the choice is made among all row groups.
         roster.thin(RARE_ROWS_MIN);
 

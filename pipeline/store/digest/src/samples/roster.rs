@@ -18,7 +18,7 @@ pub const TRACE_ROWS_MAX: u32 = 32_768;
 /// A trace with more spans is large: a sample may miss a few of them, and with them a good part of all spans.
 pub(super) const SMALL_TRACE_ROWS_MAX: u32 = 1024;
 
-/// Large values raise a trace's handicap by one for each time that they take as many bytes as this many usual spans.
+/// Large values raise a trace's handicap by one for each time that they count as this many spans.
 const ROWS_PER_HANDICAP: u32 = 16;
 /// A trace takes at most one part in this many of a budget for its large values, so that a single error always fits.
 const BUDGET_PARTS: u64 = 4;
@@ -74,7 +74,7 @@ pub(super) struct Member {
     handicap: u32,
     #[prost(message, required, tag = "7")]
     pub(super) spans: SpanSummary,
-    /// Its large values take as many bytes as so many usual spans.
+    /// Its large values count as so many spans.
     #[prost(uint32, tag = "8")]
     value_rows: u32,
 }
@@ -107,11 +107,12 @@ impl Member {
     /// A trace that stands for itself alone.
     pub(super) const fn new(id: [u8; 16], rows: u32, class: u32, handicap: u32, spans: SpanSummary) -> Self {
         let id = u128::from_be_bytes(id);
-        let (id_high, id_low) = ((id >> 64) as u64, id as u64);
+        let id_high = (id >> 64) as u64;
+        let id_low = id as u64;
         Self { id_high, id_low, rows, weight: 1, class, handicap, spans, value_rows: 0 }
     }
 
-    /// The same with large values that take as many bytes as so many usual spans. It displaces more others then.
+    /// The same with large values that count as so many spans. It displaces more others then.
     pub(super) const fn with_values(self, value_rows: u32) -> Self {
         let factor = 1 + value_rows.saturating_sub(self.rows) / ROWS_PER_HANDICAP;
         Self { value_rows, handicap: self.handicap.saturating_mul(factor), ..self }

@@ -214,7 +214,7 @@ async fn rare_spans_with_large_values_neither_fill_a_tier_nor_displace_a_single_
         let digest = shop.build(std::slice::from_ref(&block)).await;
 
         let bytes = Header::of(&shop.section(&digest)).unwrap().tiers[0].bytes();
-        assert!(bytes < block.bytes / 10, "{bytes} of {} bytes, in an event: {is_in_event}", block.bytes);
+        assert!(bytes < block.bytes / 8, "{bytes} of {} bytes, in an event: {is_in_event}", block.bytes);
         assert_eq!(shop.traces(&digest, 64).await.unwrap()[&trace_id(REFUND)].weight, 1);
     }
 }

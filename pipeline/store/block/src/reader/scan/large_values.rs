@@ -17,19 +17,19 @@ const LEAF_SHARE_MIN: f64 = 0.01;
 /// The columns of a row group that have a leaf with large values.
 struct LargeColumns {
     columns: Vec<usize>,
-    /// The share of those leaves in the bytes of the row group.
-    share: f64,
+    /// The bytes of those leaves.
+    bytes: u64,
 }
 
 impl BlockScan {
-    /// About the share of the row group's bytes that the large values of each row take. None if it has no large
-    /// values, which takes no read.
+    /// About the bytes of the file that the large values of each row take. None if the row group has no large values,
+    /// which takes no read.
     ///
     /// # Errors
     /// See [`Self::may_contain`].
-    pub async fn large_value_shares(&self, group: usize) -> Result<Option<Vec<f64>>, BlockError> {
+    pub async fn large_value_bytes(&self, group: usize) -> Result<Option<Vec<f64>>, BlockError> {
         let group = Group::load(&self.block, group).await?;
-        let LargeColumns { columns, share } = group.checked(|| LargeColumns::of(&group))?;
+        let LargeColumns { columns, bytes } = group.checked(|| LargeColumns::of(&group))?;
         if columns.is_empty() {
             return Ok(None);
         }
@@ -40,8 +40,8 @@ impl BlockScan {
             let least = sizes.iter().copied().min().unwrap_or_default();
             let total: usize = sizes.iter().map(|size| size - least).sum();
 
-            let share_of = |size: &usize| share * (size - least) as f64 / total.max(1) as f64;
-            Ok(Some(sizes.iter().map(share_of).collect()))
+            let bytes_of = |size: &usize| bytes as f64 * (size - least) as f64 / total.max(1) as f64;
+            Ok(Some(sizes.iter().map(bytes_of).collect()))
         };
         blocking(&self.block.source(), ANY_SIZE, measure).await
     }
@@ -65,12 +65,11 @@ impl LargeColumns {
             }
         }
 
-        let mut large = Self { columns: Vec::new(), share: 0.0 };
+        let mut large = Self { columns: Vec::new(), bytes: 0 };
         for (column, bytes) in large_leaves {
-            let share = bytes as f64 / all_bytes as f64;
-            if share >= LEAF_SHARE_MIN {
+            if bytes as f64 >= LEAF_SHARE_MIN * all_bytes as f64 {
                 large.columns.push(column);
-                large.share += share;
+                large.bytes += bytes;
             }
         }
         large.columns.dedup();
