@@ -21,8 +21,13 @@ pub(crate) fn drawn_traces(ids: &[[u8; 16]], one_in: u32) -> Vec<u32> {
     (0..).zip(ids).filter(|(_, id)| is_drawn(id, one_in)).map(|(position, _)| position).collect()
 }
 
-/// Whether no two of the ids begin alike.
+/// Whether the ids lie in both halves of all ids, and no two of them begin alike.
 fn look_random(ids: &[[u8; 16]]) -> bool {
+    let is_in_upper_half = |id: &[u8; 16]| id[0] >= 0x80;
+    if ids.first().map(is_in_upper_half) == ids.last().map(is_in_upper_half) {
+        return false;
+    }
+
     let prefix_bits = 2 * ids.len().ilog2() + EXTRA_PREFIX_BITS;
     let common_bits =
         |pair: &[[u8; 16]]| (u128::from_be_bytes(pair[0]) ^ u128::from_be_bytes(pair[1])).leading_zeros();
@@ -43,10 +48,10 @@ mod tests {
 
     use super::*;
 
-    /// The sorted ids of 2,000 traces. `id_of` gets the number of a trace, and random bits.
+    /// The sorted ids of 10,000 traces. `id_of` gets the number of a trace, and random bits.
     fn ids(id_of: impl Fn(u128, u128) -> u128) -> Vec<[u8; 16]> {
         let id = |number: u128| id_of(number, xxh3_128(&number.to_be_bytes())).to_be_bytes();
-        let mut ids: Vec<_> = (0..2000).map(id).collect();
+        let mut ids: Vec<_> = (0..10_000).map(id).collect();
         ids.sort_unstable();
         ids
     }
@@ -54,7 +59,7 @@ mod tests {
     #[test]
     fn random_ids_are_drawn_as_one_range() {
         let drawn = drawn_traces(&ids(|_, random| random), 10);
-        assert_eq!((drawn.len(), drawn[199] - drawn[0]), (200, 199));
+        assert_eq!((drawn.len(), drawn[999] - drawn[0]), (1000, 999));
     }
 
     #[test]
@@ -65,8 +70,8 @@ mod tests {
         for ids in [with_second, partly_short] {
             let drawn = drawn_traces(&ids, 10);
             for fifth in 0..5 {
-                let count = drawn.iter().filter(|position| **position / 400 == fifth).count();
-                assert!((15..=70).contains(&count), "{count} in the fifth {fifth}");
+                let count = drawn.iter().filter(|position| **position / 2000 == fifth).count();
+                assert!((150..=250).contains(&count), "{count} in the fifth {fifth}");
             }
         }
     }
