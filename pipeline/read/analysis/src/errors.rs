@@ -11,8 +11,8 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use vivace_api::changes::Timeline;
 use vivace_digest::origins::{
-    HOSTS, LABELS, REASONS, Template, Variables, failed, generalize, healed_origins, is_rest, origins,
-    template_of,
+    GroupSummary, HOSTS, LABELS, REASONS, Template, Variables, choose_groups, failed, generalize,
+    healed_origins, is_rest, origins, template_of,
 };
 use vivace_memory::{Part, Permit};
 use vivace_model::conventions::{Description, SpanFields};
@@ -27,7 +27,7 @@ use crate::plain::rfc_3339;
 use crate::services::service_of;
 use crate::timeline::Axis;
 
-/// With more groups, the rarer half counts only in the total.
+/// With more groups, half of them count only in the total.
 const GROUPS_MAX: usize = 5000;
 /// The series of a group has at most about so many steps.
 const POINTS: u64 = 60;
@@ -196,7 +196,7 @@ impl Collector {
             return Ok(());
         }
         if self.groups.len() >= GROUPS_MAX && !self.groups.contains_key(&key) {
-            self.drop_rarer_half()?;
+            self.drop_half()?;
         }
 
         let occurrences = match self.groups.entry(key) {
@@ -240,13 +240,16 @@ impl Collector {
     }
 
     /// Makes room, so that a frequent error which begins late is still listed.
-    fn drop_rarer_half(&mut self) -> Result<(), QueryError> {
-        let mut ranked = Vec::from_iter(std::mem::take(&mut self.groups));
-        ranked.sort_by_key(|(_, occurrences)| Reverse(occurrences.stats.count));
-        ranked.truncate(GROUPS_MAX / 2);
+    fn drop_half(&mut self) -> Result<(), QueryError> {
+        let summaries = self.groups.iter().map(|(key, occurrences)| GroupSummary {
+            service: &key.service,
+            operation: &key.operation,
+            count: occurrences.stats.count,
+        });
+        let mut chosen = choose_groups(&summaries.collect::<Vec<_>>(), GROUPS_MAX / 2).into_iter();
+        self.groups.retain(|_, _| chosen.next() == Some(true));
 
-        self.memory.resize(ranked.iter().map(|(_, occurrences)| occurrences.bytes).sum())?;
-        self.groups = ranked.into_iter().collect();
+        self.memory.resize(self.groups.values().map(|occurrences| occurrences.bytes).sum())?;
         self.is_truncated = true;
         Ok(())
     }

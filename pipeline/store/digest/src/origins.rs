@@ -6,6 +6,7 @@
 //!
 //! Digests store the result, so a change here or in `template` needs a new version of the section of calls.
 
+mod selection;
 mod template;
 
 use std::sync::LazyLock;
@@ -15,6 +16,7 @@ use vivace_traceql::ast::{
     Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Kind, Pipeline, Relation, Status, Target,
 };
 
+pub use self::selection::{GroupSummary, choose_groups};
 pub use self::template::{Template, Variables, generalize};
 
 /// The attributes that say why a span failed. The first are free text, the others types and codes.
@@ -51,7 +53,8 @@ pub static LABELS: LazyLock<Vec<Attribute>> = LazyLock::new(|| {
     labels
 });
 
-/// The status message of the one group that stands for all which a job has left out. It is no character of Unicode.
+/// The status message of the one group that stands for all which a job has left out. Unicode reserves this code point
+/// for the internal use of programs.
 pub(crate) const REST: &str = "\u{10ffff}";
 
 /// Whether the origins with this status message are those of the groups that a job has left out.

@@ -66,13 +66,16 @@ impl Counts {
         measures: Measures,
     ) -> Result<Self, QueryError> {
         // Apart, the requests are read from a small part of the rollups of operations.
-        let (spans, requests) =
+        let ((spans, versions), requests) =
             tokio::try_join!(Self::of_spans(scope, axis), Self::of_requests(scope, axis, only, measures))?;
-        Ok(Self { spans: spans.spans, versions: spans.versions, ..requests })
+        Ok(Self { spans, versions, ..requests })
     }
 
-    /// Only the spans and versions. Those of all services tell whether one is silent, or all spans are late.
-    async fn of_spans(scope: &Scope, axis: Axis) -> Result<Self, QueryError> {
+    /// The spans of each service and version. Those of all services tell whether one is silent, or all spans are late.
+    async fn of_spans(
+        scope: &Scope,
+        axis: Axis,
+    ) -> Result<(BTreeMap<Name, Series>, SeriesByServiceAndValue), QueryError> {
         let version = Attribute::resource("service.version");
 
         let mut aggregate = scope.aggregate();
@@ -81,12 +84,13 @@ impl Counts {
             aggregate.count(Pipeline::filter([]), &[Attribute::service(), version.clone()]);
 
         let read = move |groups: &Groups| {
-            let mut counts = Self::default();
+            let mut spans = BTreeMap::<Name, Series>::new();
+            let mut versions = SeriesByServiceAndValue::new();
             for group in groups.of(spans_by_version) {
-                counts.spans.entry(service_of(group)).or_default().add(group);
-                add_by_value(&mut counts.versions, group, &version);
+                spans.entry(service_of(group)).or_default().add(group);
+                add_by_value(&mut versions, group, &version);
             }
-            counts
+            (spans, versions)
         };
         scope.read(aggregate, read).await
     }

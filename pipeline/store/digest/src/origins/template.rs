@@ -22,6 +22,8 @@ const STATUS_CODE_DIGITS_MAX: usize = 3;
 /// The ids in a name: a UUID, a long hexadecimal number, or a word with four digits. In a path, any number is one, too.
 const UUID: &str = "[[:xdigit:]]{8}(?:-[[:xdigit:]]{4}){4}[[:xdigit:]]{8}";
 const ID: &str = r"[[:xdigit:]]{8,}|(?:[a-zA-Z]*\d){4}[[:alnum:]]*";
+/// A name with more is taken as it is, since the pattern of each id lengthens the query of its group.
+const IDS_MAX: usize = 32;
 static WORDS: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(&format!("(?:{UUID}|[[:alnum:]])[[:alnum:]]*")).expect("tests use the pattern")
 });
@@ -85,6 +87,10 @@ impl Template {
 
     pub(super) fn of_name(value: &LabelKey) -> (Self, Variables) {
         let LabelKey::Text(name) = value else { return Self::exact(value) };
+
+        if ids_of(name).nth(IDS_MAX).is_some() {
+            return Self::exact(value);
+        }
 
         let mut fixed = Vec::new();
         let mut variables = Vec::new();
@@ -272,7 +278,10 @@ mod tests {
         assert_eq!(generalized("GET /c/7fb1babe"), "GET /c/*");
         assert_eq!(generalized("chat gpt-4o-2024-08-06"), "chat gpt-4o-*-08-06");
         assert_eq!(generalized("job 0b6f3c1e-9d2a-4c55-8f10-7a3e5d9c2b41 done"), "job * done");
-        for name in ["S3.GetObject", "step 2", "sha256", "HTTP 503", "POST /oauth2/token", "task-07"] {
+        let many_ids = "/1".repeat(400);
+        for name in
+            [&many_ids, "S3.GetObject", "step 2", "sha256", "HTTP 503", "POST /oauth2/token", "task-07"]
+        {
             assert_eq!(generalized(name), name);
         }
     }

@@ -271,6 +271,11 @@ async fn of_very_many_counted_groups_the_frequent_ones_are_listed() {
     let frequent = (0..40).map(|number| error(610, 200 + number, "disk full"));
     let pair = Pair::with(rare.chain(frequent).collect()).await;
 
+    // The groups of other services keep all their errors.
+    let answer = pair.0[1].get(ERRORS).await;
+    let counts: Json = list(&answer, "groups").iter().take(3).map(|group| group["count"].clone()).collect();
+    assert_eq!(counts, json!([40, 17, 16]));
+
     let answer = pair.0[1].get(&format!("{ERRORS}service=job")).await;
     assert_eq!(
         json!([answer["groups"][0]["message"], answer["groups"][0]["count"]]),

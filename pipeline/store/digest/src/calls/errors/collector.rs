@@ -3,7 +3,6 @@
 //! become one.
 //! Owns: the gaps: times without valid counts, and minutes with errors that a border of the query cuts.
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::ops::Range;
@@ -18,13 +17,13 @@ use vivace_traceql::{Grid, LabelKey, PlanKind, ScanPlan};
 
 use super::page::{Cell, StoredGroup, StoredPage, stand_ins, template_bytes};
 use crate::calls::message_page;
-use crate::origins::{LABELS, REST, Template, Variables, generalize};
+use crate::origins::{GroupSummary, LABELS, REST, Template, Variables, choose_groups, generalize};
 
 /// A group's strings and steps are in the series of each pipeline, too.
 const COPIES: usize = 4;
-/// With more groups, only the most frequent stay apart. Messages with names in them make new groups all the time.
+/// With more groups, only some stay apart. Messages with names in them make new groups all the time.
 const GROUPS_MAX: usize = 4000;
-const FREQUENT_GROUPS: usize = 1000;
+const KEPT_GROUPS: usize = 1000;
 
 /// Collects the series of one job. All times are Unix nanoseconds.
 #[derive(Debug)]
@@ -85,7 +84,8 @@ impl ErrorCollector {
         })
     }
 
-    /// Adds the page of a counted time, except for its `stale` periods. Times must ascend. False if the page is invalid.
+    /// Adds the page of a counted time, except for its `stale` periods. Times must ascend.
+    /// False if the page is invalid.
     pub fn add(&mut self, time: &Range<u64>, stale: &[Range<u64>], page: &[u8]) -> bool {
         let Some(page) = message_page::decode::<StoredPage>(page) else { return false };
         let with_templates = |mut stored: StoredGroup| Some((stored.take_templates()?, stored));
@@ -99,7 +99,7 @@ impl ErrorCollector {
             self.add_gap(period.clone());
         }
 
-        let service = Attribute::service().position_in(&LABELS).expect("the service is a label");
+        let service = position_of(&Attribute::service());
         let wanted_service =
             self.filter.service.as_deref().map(|name| Template::Exact(LabelKey::Text(name.into())));
         for ((templates, variables), stored) in groups {
@@ -111,21 +111,32 @@ impl ErrorCollector {
                 self.add_group(templates, variables, &stored, stale);
             }
             if self.groups.len() > GROUPS_MAX {
-                self.keep_frequent_groups();
+                self.fold_rare_groups();
             }
         }
         true
     }
 
-    /// Moves all other groups to the rest.
-    fn keep_frequent_groups(&mut self) {
-        let mut groups =
-            Vec::from_iter(self.groups.drain().map(|(key, sum)| (Reverse(sum.count()), key, sum)));
-        groups.sort_unstable_by(|(count, key, _), (other_count, other_key, _)| {
-            (count, key).cmp(&(other_count, other_key))
-        });
+    /// Moves all but [`KEPT_GROUPS`] to the rest.
+    fn fold_rare_groups(&mut self) {
+        // The order decides ties.
+        let mut groups = Vec::from_iter(self.groups.drain());
+        groups.sort_unstable_by(|(templates, _), (other, _)| templates.cmp(other));
 
-        for (_, templates, sum) in groups.drain(FREQUENT_GROUPS.min(groups.len())..) {
+        let service = position_of(&Attribute::service());
+        let operation = position_of(&Intrinsic::Name.into());
+        let summaries = groups.iter().map(|(templates, sum)| GroupSummary {
+            service: &templates[service],
+            operation: &templates[operation],
+            count: sum.count(),
+        });
+        let chosen = choose_groups(&summaries.collect::<Vec<_>>(), KEPT_GROUPS);
+
+        for ((templates, sum), is_chosen) in groups.into_iter().zip(chosen) {
+            if is_chosen {
+                self.groups.insert(templates, sum);
+                continue;
+            }
             self.bytes -=
                 COPIES * template_bytes(&templates) + sum.steps.values().map(Cell::bytes).sum::<usize>();
 
@@ -134,7 +145,6 @@ impl ErrorCollector {
                 self.bytes += rest.add(interval, cell);
             }
         }
-        self.groups.extend(groups.into_iter().map(|(_, templates, sum)| (templates, sum)));
     }
 
     fn add_group(
@@ -216,7 +226,7 @@ impl ErrorCollector {
 
         // The list is partial anyway, and the query-frontend has to hold the groups of all partitions.
         if self.rest.is_some() {
-            self.keep_frequent_groups();
+            self.fold_rare_groups();
         }
         let groups = self.groups.iter().map(|(templates, sum)| (stand_ins(templates, &sum.variables), sum));
         let rest = self.rest.iter().map(|sum| (labels_of_rest(), sum));
@@ -298,6 +308,10 @@ impl Sum {
         }
         series
     }
+}
+
+fn position_of(label: &Attribute) -> usize {
+    label.position_in(&LABELS).expect("it is a label")
 }
 
 /// The values of [`LABELS`] for the rest: see [`crate::origins::is_rest`].
