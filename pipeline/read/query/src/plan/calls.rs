@@ -239,7 +239,10 @@ impl Planner<'_> {
 
     /// Whether an hour of the range is counted, but not in the detail that the search needs.
     fn lacks_page(&self, hour: &Hour, counted: &Counted) -> bool {
-        self.page_of(hour, counted).is_none() && self.page_of(hour, &Counted::Calls(Page::Services)).is_some()
+        let time = hour.time();
+        let range = self.range();
+        let is_in_range = time.start < range.end && range.start < time.end;
+        is_in_range && hour.page(Page::Services).is_some() && self.page_of(hour, counted).is_none()
     }
 
     /// The page of an hour that the search reads; none if the hour lacks it, or lies outside the range.

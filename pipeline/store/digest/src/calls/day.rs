@@ -73,6 +73,8 @@ struct HourHeader {
     recount_at: Option<u64>,
     #[prost(bool, tag = "10")]
     has_oversized_trace: bool,
+    #[prost(bool, tag = "11")]
+    is_stale_as_whole: bool,
 }
 
 impl Day {
@@ -191,6 +193,7 @@ impl HourHeader {
             count_at: hour.count_at.map(|time| time.0),
             recount_at: hour.recount_at.map(|time| time.0),
             has_oversized_trace: hour.has_oversized_trace,
+            is_stale_as_whole: hour.is_stale_as_whole,
         }
     }
 
@@ -213,6 +216,7 @@ impl HourHeader {
             count_at: self.count_at.map(UnixNanos),
             recount_at: self.recount_at.map(UnixNanos),
             has_oversized_trace: self.has_oversized_trace,
+            is_stale_as_whole: self.is_stale_as_whole,
             invalidations: self.invalidations,
         })
     }

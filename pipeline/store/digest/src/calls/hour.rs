@@ -76,6 +76,8 @@ pub struct Hour {
     pub(super) recount_at: Option<UnixNanos>,
     /// Whether one of its traces was too large to be assembled, so that each fragment was counted by itself.
     pub has_oversized_trace: bool,
+    /// Whether too many traces reach beyond their periods to list them. Then a new span near it may change any period.
+    pub(super) is_stale_as_whole: bool,
     /// How often it has become stale, or its count has failed.
     pub(super) invalidations: u32,
 }
@@ -172,7 +174,13 @@ impl Hour {
     }
 
     const fn range(&self, time: TimeRange) -> InvalidationRange {
-        InvalidationRange { hour: self.number, start: time.start.0, end: time.end.0, open_only: false }
+        InvalidationRange {
+            hour: self.number,
+            start: time.start.0,
+            end: time.end.0,
+            open_only: false,
+            whole_hour: self.is_stale_as_whole,
+        }
     }
 }
 

@@ -6,7 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use vivace_block::{BlockError, BlockScan};
+use vivace_model::nanos;
+use vivace_model::time_units::HOUR;
 
+use super::far_traces::LONG_TRACE;
+use super::hour::Hour;
 use super::period::{PERIODS_PER_HOUR, Period};
 use crate::trace_ids;
 
@@ -14,8 +18,11 @@ use crate::trace_ids;
 const KEPT_MAX: usize = 4096;
 /// The trace ids of this many row groups are read at once.
 const CONCURRENT_READS_MAX: usize = 4;
-/// An entry of a page has a bit for each period in which its trace is open, and the key above these.
-const PERIOD_BITS: u64 = (1 << PERIODS_PER_HOUR) - 1;
+/// An entry of a page has a bit for each period in which its trace is open, and this one if it is open in the hour as a
+/// whole.
+const HOUR_BIT: u64 = 1 << PERIODS_PER_HOUR;
+/// The key lies above these.
+const KEY_BITS: u64 = !(2 * HOUR_BIT - 1);
 
 /// The leading bits of the hash of a trace id. A collision only makes a period stale.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -25,7 +32,7 @@ impl TraceKey {
     /// The key of a trace id.
     #[must_use]
     pub fn of(id: &[u8; 16]) -> Self {
-        Self(trace_ids::hash(id) & !PERIOD_BITS)
+        Self(trace_ids::hash(id) & KEY_BITS)
     }
 }
 
@@ -82,25 +89,68 @@ impl OpenTraces {
     }
 }
 
-/// Collects the open traces of one hour. If there are too many, it keeps those with the smallest keys as a sample,
-/// which still shows that a consumer catches up.
-#[derive(Debug, Default)]
+/// Collects the open traces of one hour. If there are too many, it first drops those that reach only beyond their
+/// periods, and not beyond the counted time. Of the others it keeps those with the smallest keys as a sample, which
+/// still shows that a consumer catches up.
+#[derive(Debug)]
 pub(super) struct OpenTracesBuilder {
-    /// The bits of each trace's periods.
+    /// The bits of each trace.
     traces: BTreeMap<TraceKey, u64>,
+    /// A trace with one of these bits may reach beyond the counted time.
+    needed_bits: u64,
+    /// Whether it has dropped the others.
+    is_reduced: bool,
 }
 
 impl OpenTracesBuilder {
-    /// Goes on with the traces of a page.
-    pub(super) fn resume(page: &[u8]) -> Self {
-        Self { traces: entries_of(page).collect() }
+    /// Goes on with the traces of a page, which may be empty. The hour will be counted until `counted_end`, in Unix
+    /// nanoseconds.
+    pub(super) fn new(hour: &Hour, page: &[u8], counted_end: u64) -> Self {
+        let is_whole_hour = counted_end / HOUR > hour.number;
+        let is_recent = |period: &Period| {
+            !is_whole_hour && period.time().end > counted_end.saturating_sub(nanos(LONG_TRACE))
+        };
+        let recent_bits: u64 = Period::all_of(hour.number).filter(is_recent).map(bit_of).sum();
+
+        let mut builder = Self {
+            traces: entries_of(page).collect(),
+            needed_bits: HOUR_BIT | recent_bits,
+            is_reduced: false,
+        };
+        // A sample has to stay full: only that shows it to be one.
+        if OpenTraces::is_sample(page.len() as u64) {
+            builder.is_reduced = true;
+        } else if hour.is_stale_as_whole {
+            builder.reduce();
+        }
+        builder
     }
 
-    pub(super) fn add(&mut self, id: &[u8; 16], period: Period) {
-        *self.traces.entry(TraceKey::of(id)).or_default() |= bit_of(period);
+    /// Adds a trace that is open in these periods, and maybe in the hour as a whole.
+    pub(super) fn add(&mut self, id: &[u8; 16], periods: &[Period], is_open_in_hour: bool) {
+        let hour_bit = if is_open_in_hour { HOUR_BIT } else { 0 };
+        let bits = periods.iter().fold(hour_bit, |bits, period| bits | bit_of(*period));
+        if self.is_reduced && bits & self.needed_bits == 0 {
+            return;
+        }
+
+        *self.traces.entry(TraceKey::of(id)).or_default() |= bits;
+        if self.traces.len() >= KEPT_MAX && !self.is_reduced {
+            self.reduce();
+        }
         if self.traces.len() > KEPT_MAX {
             self.traces.pop_last();
         }
+    }
+
+    fn reduce(&mut self) {
+        self.traces.retain(|_, bits| *bits & self.needed_bits != 0);
+        self.is_reduced = true;
+    }
+
+    /// Whether it lacks traces that reach beyond their periods.
+    pub(super) const fn is_reduced(&self) -> bool {
+        self.is_reduced
     }
 
     /// The page that [`OpenTraces::new`] decodes.
@@ -109,13 +159,46 @@ impl OpenTracesBuilder {
     }
 }
 
-/// The traces of a page, with the bits of their periods.
+/// The traces of a page, with their bits.
 fn entries_of(page: &[u8]) -> impl Iterator<Item = (TraceKey, u64)> {
     let (entries, _) = page.as_chunks();
     let entries = entries.iter().copied().map(u64::from_be_bytes);
-    entries.map(|entry| (TraceKey(entry & !PERIOD_BITS), entry & PERIOD_BITS))
+    entries.map(|entry| (TraceKey(entry & KEY_BITS), entry & !KEY_BITS))
 }
 
 const fn bit_of(period: Period) -> u64 {
     1 << period.position_in_hour()
+}
+
+#[cfg(test)]
+mod tests {
+    use vivace_model::time_units::MINUTE;
+
+    use super::*;
+
+    fn id(number: u128) -> [u8; 16] {
+        number.to_be_bytes()
+    }
+
+    #[test]
+    fn of_too_many_traces_those_stay_that_may_reach_beyond_the_counted_time() {
+        let period = |minute: u64| [Period::at(minute * MINUTE)];
+        let is_listed = |builder: &OpenTracesBuilder, number: u128| {
+            OpenTraces::new([(0, builder.encode())]).periods_of(TraceKey::of(&id(number))).count() == 1
+        };
+
+        let mut hour = Hour::default();
+        let mut first_part = OpenTracesBuilder::new(&hour, &[], 30 * MINUTE);
+        first_part.add(&id(0), &period(0), true);
+        first_part.add(&id(1), &period(20), false);
+        for number in 2..9000 {
+            first_part.add(&id(number), &period(0), false);
+        }
+        assert_eq!([0, 1, 2, 8999].map(|number| is_listed(&first_part, number)), [true, true, false, false]);
+
+        hour.is_stale_as_whole = first_part.is_reduced();
+        let whole = OpenTracesBuilder::new(&hour, &first_part.encode(), HOUR);
+        assert_eq!([0, 1].map(|number| is_listed(&whole, number)), [true, false]);
+        assert!(whole.is_reduced());
+    }
 }

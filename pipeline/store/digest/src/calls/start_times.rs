@@ -85,11 +85,11 @@ impl StartTimes {
         ranges
     }
 
-    /// The periods of an hour in or near which a span started.
-    pub fn periods_near(&self, hour: u64) -> impl Iterator<Item = Period> {
-        Period::all_of(hour).filter(|period| {
+    /// The periods that these spans make stale in a range that they touch, which is not `open_only`.
+    pub fn stale_periods(&self, range: &InvalidationRange) -> impl Iterator<Item = Period> {
+        Period::all_of(range.hour).filter(|period| {
             let time = period.time();
-            self.overlaps(&widened(&(UnixNanos(time.start)..UnixNanos(time.end)), MARGIN))
+            range.whole_hour || self.overlaps(&widened(&(UnixNanos(time.start)..UnixNanos(time.end)), MARGIN))
         })
     }
 

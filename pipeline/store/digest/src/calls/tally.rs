@@ -69,9 +69,10 @@ impl Tally {
         let time = time.start.0..time.end.0;
         let numbers = time.start / HOUR..time.end.div_ceil(HOUR);
 
-        let mut hours: BTreeMap<_, _> = numbers.map(|number| (number, HourTally::new(number))).collect();
+        let mut hours: BTreeMap<_, _> =
+            numbers.map(|number| (number, HourTally::new(number, time.end))).collect();
         if let Some(earlier) = earlier {
-            hours.insert(earlier.hour.number, HourTally::resume(earlier));
+            hours.insert(earlier.hour.number, HourTally::resume(earlier, time.end));
         }
         Self { time, hours, oversized_traces, bytes_max }
     }
@@ -88,7 +89,8 @@ impl Tally {
         let mut rows = Vec::new();
 
         for (number, hour) in &mut self.hours {
-            let time = (number * HOUR).max(self.time.start)..((number + 1) * HOUR).min(self.time.end);
+            let whole_hour = number * HOUR..(number + 1) * HOUR;
+            let time = whole_hour.start.max(self.time.start)..whole_hour.end.min(self.time.end);
             let mut of_hour = Vec::new();
 
             for &trace in traces {
@@ -110,10 +112,11 @@ impl Tally {
                 }
 
                 of_hour.push(trace);
-                for period in columns.periods_of(&rows[counted_rows..]) {
-                    if columns.is_open(runs.rows_of(trace), &period.time()) {
-                        hour.open_traces.add(&runs.ids()[trace], period);
-                    }
+                let is_open = |time: &Range<u64>| columns.is_open(runs.rows_of(trace), time);
+                let periods = columns.periods_of(&rows[counted_rows..]);
+                let open_periods: Vec<_> = periods.filter(|period| is_open(&period.time())).collect();
+                if !open_periods.is_empty() {
+                    hour.open_traces.add(&runs.ids()[trace], &open_periods, is_open(&whole_hour));
                 }
             }
 
@@ -192,6 +195,7 @@ impl Tally {
                 pages[Page::Durations as usize] = durations.encode()?.into();
             }
             pages[Page::Open as usize] = open_traces.encode();
+            hour.is_stale_as_whole = open_traces.is_reduced();
 
             // Until the digest is written, only the lengths of the pages are known.
             hour.pages = pages.each_ref().map(|page| 0..page.len() as u64);
@@ -202,22 +206,23 @@ impl Tally {
 }
 
 impl HourTally {
-    fn new(number: u64) -> Self {
+    fn new(number: u64, counted_end: u64) -> Self {
+        let hour = Hour { number, ..Hour::default() };
         Self {
-            hour: Hour { number, ..Hour::default() },
             table: Table::new(),
             errors: Some(Errors::default()),
             durations: Some(Durations::default()),
-            open_traces: OpenTracesBuilder::default(),
+            open_traces: OpenTracesBuilder::new(&hour, &[], counted_end),
+            hour,
         }
     }
 
-    fn resume(earlier: HourWithPages) -> Self {
+    fn resume(earlier: HourWithPages, counted_end: u64) -> Self {
         Self {
             table: Table::resume(|page| earlier.page(page).clone()),
             errors: Errors::decode(earlier.page(Page::Errors)),
             durations: Durations::decode(earlier.page(Page::Durations)),
-            open_traces: OpenTracesBuilder::resume(earlier.page(Page::Open)),
+            open_traces: OpenTracesBuilder::new(&earlier.hour, earlier.page(Page::Open), counted_end),
             hour: earlier.hour,
         }
     }

@@ -106,7 +106,7 @@ impl Search<'_> {
                 if range.open_only {
                     maybe_continued.insert(range.hour);
                 } else {
-                    stale.0.extend(starts.periods_near(range.hour));
+                    stale.0.extend(starts.stale_periods(range));
                 }
             }
         }

@@ -154,6 +154,21 @@ async fn an_hour_with_too_many_open_traces_warns_until_it_is_counted_again() {
 }
 
 #[tokio::test]
+async fn thousands_of_calls_that_outlast_their_period_cause_no_warning_and_get_their_late_children() {
+    let call = |trace: u64| {
+        let call = at(10, trace, "job", span(1, 0, CLIENT, vec![attribute("peer.service", "x")]));
+        changed(call, |span| span.end_time_unix_nano = span.start_time_unix_nano + 14 * MINUTE)
+    };
+    let pair = Pair::with((10_000..15_000).map(call).collect()).await;
+
+    let far_span = at(300, 103, "feed", span(1, 0, SERVER, vec![]));
+    pair.add_block(vec![far_span, at(23, 10_000, "worker", span(2, 1, SERVER, vec![]))]).await;
+    let (map, _) = pair.same_answer(&format!("{MAP}quiet=true&")).await;
+    assert_eq!(["x", "worker"].map(|to| requests(&map, "job", to)), [Some(5000), Some(1)]);
+    assert_eq!(map.get("message"), None);
+}
+
+#[tokio::test]
 async fn a_consumer_beyond_the_reach_of_its_producer_makes_no_edge_but_a_warning() {
     let message = span(1, 0, PRODUCER, vec![attribute("messaging.system", "jobs")]);
     let mut pair = Pair::with(vec![at(10, 9002, "job", message)]).await;
