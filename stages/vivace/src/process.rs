@@ -309,7 +309,7 @@ async fn serve_offers(
     }
     let otlp = offers.otlp.map(|otlp| [otlp.grpc.port(), otlp.http.port()]);
     if let Some(listener) = grpc {
-        let options = settings.process.server(ports.guarded(Port::Grpc));
+        let options = settings.process.server(ports.guarded(Port::Grpc)).for_bursts();
         let router = servers::with_advice_for_senders(servers::grpc_router(offers.grpc).await, otlp);
         let server = Server::new("grpc", listener, router, options, ports.metrics);
         // This port serves only queries, so it uses their runtime.

@@ -16,6 +16,9 @@ use crate::Tls;
 const HTTP1_BUFFER_MAX: usize = 64 << 10;
 /// The default of HTTP/2; enough for small requests.
 const HTTP2_WINDOW: u32 = (64 << 10) - 1;
+/// The crate `h2` counts a small frame that waits to be read as 256 bytes, and closes the connection once such frames
+/// take half of its window. This leaves room for two of them.
+const WINDOW_PER_STREAM: u32 = 1 << 10;
 /// Fewest file descriptors reserved for files, Kafka and the store.
 const RESERVED_MIN: u64 = 256;
 /// One in this many descriptors is reserved for them, if that is more.
@@ -107,6 +110,15 @@ impl ServerOptions {
     /// Connections of one address to one listener, unless something else is set: half, so that one client alone never
     /// has all of them.
     pub const CONNECTIONS_PER_ADDRESS_MAX: usize = Self::CONNECTIONS_MAX / 2;
+
+    /// The same for clients that begin all their streams at once, as the jobs of a query do.
+    #[must_use]
+    pub fn for_bursts(self) -> Self {
+        Self {
+            http2_window: self.http2_window.max(self.streams_max.saturating_mul(WINDOW_PER_STREAM)),
+            ..self
+        }
+    }
 }
 
 impl Default for ServerOptions {

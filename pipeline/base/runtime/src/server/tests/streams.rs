@@ -1,4 +1,4 @@
-//! A client that reads some answers of an HTTP/2 connection, and others not.
+//! The streams of one HTTP/2 connection do not hold each other up.
 
 use std::pin::Pin;
 use std::time::Duration;
@@ -6,8 +6,9 @@ use std::time::Duration;
 use axum::Router;
 use axum::body::{Body, Bytes, HttpBody};
 use axum::http::{Request, header};
-use axum::routing::get;
-use futures::stream;
+use axum::routing::{get, post};
+use futures::future::join_all;
+use futures::{StreamExt, stream};
 use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::net::TcpStream;
@@ -15,7 +16,32 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::start;
+use super::{ServerOptions, start, start_with};
+
+#[tokio::test(start_paused = true)]
+async fn a_burst_of_small_requests_may_wait_to_be_read() {
+    let busy = async |request: Request<Body>| {
+        sleep(Duration::from_secs(1)).await;
+        drop(request);
+    };
+    let options = ServerOptions::default().for_bursts();
+    let streams = options.streams_max;
+    let server = start_with(Router::new().route("/", post(busy)), None, options).await;
+
+    let stream = TokioIo::new(TcpStream::connect(server.address).await.unwrap());
+    let (mut client, connection) = http2::handshake(TokioExecutor::new(), stream).await.unwrap();
+    let mut tasks = JoinSet::new();
+    tasks.spawn(connection);
+
+    // As with gRPC, the frame of the message does not end the stream.
+    let requests = (0..streams).map(|_| {
+        let body = stream::iter([Ok::<_, std::io::Error>("job")]).chain(stream::pending());
+        client.send_request(Request::post("http://x/").body(Body::from_stream(body)).unwrap())
+    });
+    for response in join_all(requests).await {
+        assert_eq!(response.unwrap().status(), 200);
+    }
+}
 
 #[tokio::test(start_paused = true)]
 async fn an_answer_that_nobody_reads_ends_though_others_are_read() {
