@@ -22,8 +22,8 @@ pub(super) struct Scheduler {
     waiting: VecDeque<PlannedJob>,
     running: HashMap<Ticket, RunningJob>,
     started: u64,
-    /// The tentative jobs that may still start before the first ones have all answered; none: any number.
-    first_wave: Option<usize>,
+    /// None if any number of tentative jobs may start.
+    wave: Option<Wave>,
     /// None if the search needs all its jobs.
     pace: Option<Pace>,
 }
@@ -47,6 +47,14 @@ struct RunningJob {
     is_tentative: bool,
     is_probe: bool,
     load: Load,
+}
+
+/// Tentative jobs that all answer before further ones start.
+#[derive(Clone, Copy, Debug)]
+struct Wave {
+    size: usize,
+    /// Those that have yet to start.
+    left: usize,
 }
 
 /// What a job costs.
@@ -78,14 +86,7 @@ struct Pace {
 impl Scheduler {
     /// A scheduler that runs up to `slots` jobs at the same time.
     pub(super) fn new(slots: usize) -> Self {
-        Self {
-            slots,
-            waiting: VecDeque::new(),
-            running: HashMap::new(),
-            started: 0,
-            first_wave: None,
-            pace: None,
-        }
+        Self { slots, waiting: VecDeque::new(), running: HashMap::new(), started: 0, wave: None, pace: None }
     }
 
     /// Begins with few scans of blocks, and runs more while they do not find `limit` traces.
@@ -95,7 +96,7 @@ impl Scheduler {
 
     /// Waits for the first `limit` tentative jobs before it starts others: most often, the longest traces all match.
     pub(super) const fn pace_for_slowest(&mut self, limit: usize) {
-        self.first_wave = Some(limit);
+        self.wave = Some(Wave { size: limit, left: limit });
     }
 
     pub(super) fn add(&mut self, shard: usize, jobs: Vec<Work>) {
@@ -166,7 +167,7 @@ impl Scheduler {
         due
     }
 
-    /// Tentative jobs are due only once they may start, and at first only one wave of them: its answers most often make
+    /// Tentative jobs are due only once they may start, and only one wave of them: its answers most often make
     /// the others needless.
     fn tentative_due_max(&self) -> usize {
         let may_start = self.is_tentative_next() && self.admits_tentative();
@@ -174,8 +175,20 @@ impl Scheduler {
             return 0;
         }
 
-        let rest_of_first_wave = self.first_wave.filter(|left| *left > 0);
-        rest_of_first_wave.unwrap_or(self.waiting.len())
+        self.wave_of_next_job().map_or(self.waiting.len(), |wave| wave.left)
+    }
+
+    /// If a wave was not enough, the named traces that are next in line make a larger one. They cost little, and may
+    /// still spare the scans of hours behind them.
+    fn wave_of_next_job(&self) -> Option<Wave> {
+        let wave = self.wave?;
+        if wave.left > 0 {
+            return Some(wave);
+        }
+
+        let named = self.waiting.iter().take_while(|job| job.work.is_for_named_trace());
+        let size = named.take(2 * wave.size).count();
+        (size > 0).then_some(Wave { size, left: size })
     }
 
     /// Whether all jobs so far have answered, and tentative ones are next.
@@ -208,8 +221,7 @@ impl Scheduler {
             return None;
         }
         if running.is_tentative {
-            // A job that starts after the first wave shows that the wave was not enough.
-            self.first_wave = self.first_wave.and_then(|left| left.checked_sub(1));
+            self.wave = self.wave_of_next_job().map(|wave| Wave { left: wave.left - 1, ..wave });
         }
 
         let ticket = Ticket(self.started);
@@ -248,7 +260,8 @@ impl Scheduler {
 
     fn admits_tentative(&self) -> bool {
         let only_tentative_run = self.running.values().all(|job| job.is_tentative);
-        only_tentative_run && (self.first_wave != Some(0) || self.running.is_empty())
+        let is_wave_full = self.wave.is_some_and(|wave| wave.left == 0);
+        only_tentative_run && (!is_wave_full || self.running.is_empty())
     }
 
     /// Counts a scan of blocks as begun, unless the pace holds it back.

@@ -1,6 +1,7 @@
 //! Work for tests that care only for its kind and its priority.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use vivace_ledger::BlockMeta;
 use vivace_model::reach::Reach;
@@ -42,6 +43,20 @@ pub(crate) fn scan(end: u64) -> Work {
 pub(crate) fn tentative(end: u64) -> Work {
     let part = TracePart::Window(RowGroupWindow { first: UnixNanos(0), last: Some(UnixNanos(end)) });
     Work::FullTraces(TraceScan { blocks: vec![Arc::new(block(end))], out_of_range: Vec::new(), part })
+}
+
+/// Reads a trace that lasts at most so many seconds.
+pub(crate) const fn named(seconds: u64) -> Work {
+    let duration_max = Duration::from_secs(seconds);
+    let part = TracePart::Named { id: Vec::new(), time: UnixNanos(0)..UnixNanos(1), duration_max };
+    Work::FullTraces(TraceScan { blocks: Vec::new(), out_of_range: Vec::new(), part })
+}
+
+/// Scans an hour whose traces last at most so many seconds.
+pub(crate) const fn bounded_hour(seconds: u64) -> Work {
+    let duration_max = Some(Duration::from_secs(seconds));
+    let part = TracePart::Slowest { time: UnixNanos(0)..UnixNanos(1), duration_max };
+    Work::FullTraces(TraceScan { blocks: Vec::new(), out_of_range: Vec::new(), part })
 }
 
 pub(crate) const fn summaries() -> Work {

@@ -261,9 +261,14 @@ impl Work {
         }
     }
 
+    /// Whether it reads one trace that the hourly count has named.
+    pub(crate) const fn is_for_named_trace(&self) -> bool {
+        matches!(self, Self::FullTraces(TraceScan { part: TracePart::Named { .. }, .. }))
+    }
+
     /// Whether older queriers refuse it, while a plain scan could take its place.
     pub(crate) const fn may_be_refused(&self) -> bool {
-        matches!(self, Self::Subjob(_) | Self::FullTraces(TraceScan { part: TracePart::Named { .. }, .. }))
+        matches!(self, Self::Subjob(_)) || self.is_for_named_trace()
     }
 
     /// Whether it finds results, rather than completing those of other jobs.

@@ -5,7 +5,7 @@ use std::iter::from_fn;
 use vivace_model::UnixNanos;
 
 use super::*;
-use crate::plan::examples::{recent, scan, summaries, tentative};
+use crate::plan::examples::{bounded_hour, named, recent, scan, summaries, tentative};
 
 /// Starts all jobs that may start. Returns their tickets, and their priorities.
 fn start_all(scheduler: &mut Scheduler) -> (Vec<Ticket>, Vec<Priority>) {
@@ -76,6 +76,23 @@ fn a_search_for_the_slowest_waits_once_for_its_first_wave() {
 
     scheduler.finish(wave[1], 0);
     assert_eq!(start_all(&mut scheduler).1.len(), 4);
+}
+
+#[test]
+fn named_traces_come_in_growing_waves_before_any_hour_is_due() {
+    let mut scheduler = Scheduler::new(64);
+    scheduler.pace_for_slowest(2);
+    scheduler.add(0, (11..=19).map(named).chain((1..=10).map(bounded_hour)).collect());
+
+    for size in [2, 4, 3, 10] {
+        assert_eq!(scheduler.due(|_| true).len(), size);
+
+        let (wave, _) = start_all(&mut scheduler);
+        assert_eq!(wave.len(), size);
+        for ticket in wave {
+            scheduler.finish(ticket, 0);
+        }
+    }
 }
 
 #[test]
