@@ -8,6 +8,7 @@ use arrow::datatypes::{Int32Type, Int64Type, TimestampNanosecondType};
 use hashbrown::HashMap;
 use vivace_model::scan::{Projection, TraceRuns};
 use vivace_model::schema::{AttributeScope, DURATION_NANOS, KIND, NAME, START_TIME, STATUS_CODE};
+use vivace_model::time_units::SECOND;
 use vivace_proto::otlp::trace::span::SpanKind;
 use vivace_proto::otlp::trace::status::StatusCode;
 use vivace_spans::{ColumnError, numbers};
@@ -25,10 +26,14 @@ const OPERATION_SPANS_MIN: u32 = 8;
 /// A span is slow if its duration has this many more binary digits than usual. Beyond the maximum, all are alike.
 const SLOWNESS_MIN: u32 = 2;
 const SLOWNESS_MAX: u32 = 6;
+/// A span of this duration has a slowness of its own, whatever is usual. Long traces have row groups to themselves,
+/// in which they would seem usual.
+const LONG_NANOS: i64 = 30 * SECOND.cast_signed();
+const SLOWNESS_OF_LONG: u8 = SLOWNESS_MAX as u8 + 1;
 /// The handicap of a span that is neither slow nor failed. It halves with each digit of slowness; a failure has none.
 const ORDINARY_HANDICAP: u32 = 2 << SLOWNESS_MAX;
 /// Failed or not, times each slowness.
-const CLASSES_PER_OPERATION: usize = 2 * (SLOWNESS_MAX as usize + 1);
+const CLASSES_PER_OPERATION: usize = 2 * (SLOWNESS_OF_LONG as usize + 1);
 
 /// The spans of one service and name.
 #[derive(Clone, Copy, Default)]
@@ -151,7 +156,9 @@ fn classify_spans(batch: &RecordBatch) -> Result<(Vec<Operation>, Vec<Class>), C
         class.operation = pooled_numbers[class.operation as usize];
 
         let slowness = digits(*duration).saturating_sub(usual_digits[class.operation as usize]);
-        if slowness >= SLOWNESS_MIN {
+        if *duration >= LONG_NANOS {
+            class.slowness = SLOWNESS_OF_LONG;
+        } else if slowness >= SLOWNESS_MIN {
             class.slowness = slowness.min(SLOWNESS_MAX) as u8;
         }
     }

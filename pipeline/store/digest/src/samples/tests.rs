@@ -166,6 +166,21 @@ async fn a_rare_trace_is_whole_after_a_merge_has_joined_its_fragments() {
 }
 
 #[tokio::test]
+async fn long_traces_are_rare_although_no_short_one_is_beside_them() {
+    let long = |number| Trace { millis: 1_200_000, ..Trace::new(number) };
+
+    let mut shop = Shop::new();
+    let ordinary = shop.block((0..20_000).map(Trace::new).flat_map(Trace::spans)).await;
+    let apart = shop.block((20_000..20_040).map(long).flat_map(Trace::spans)).await;
+    let digest = shop.build(&[ordinary, apart]).await;
+
+    let traces = shop.traces(&digest, 64).await.unwrap();
+    for number in 20_000..20_040 {
+        assert_eq!(traces.get(&trace_id(number)).map(|trace| trace.weight), Some(1), "trace {number}");
+    }
+}
+
+#[tokio::test]
 async fn ids_in_span_names_do_not_displace_rare_errors() {
     let has_failed = |number: &u64| number % 200 == 1;
     let spans = |number: u64| {
