@@ -75,10 +75,7 @@ impl MetricsQuery<'_> {
     /// Whether it asks for ranked differences instead of series. A chart for each value of each attribute would take
     /// thousands of lines.
     fn asks_for_differences(&self, api: &Api) -> bool {
-        let is_comparison = matches!(
-            self.query.body,
-            Body::Metrics(MetricsExpr::Pipeline { function: MetricsFunction::Compare { .. }, .. })
-        );
+        let is_comparison = matches!(&self.query.body, Body::Metrics(metrics) if metrics.is_comparison());
         self.alike || (is_comparison && !api.json)
     }
 

@@ -351,6 +351,12 @@ pub enum MetricsExpr {
 }
 
 impl MetricsExpr {
+    /// Whether its function is `compare()`.
+    #[must_use]
+    pub const fn is_comparison(&self) -> bool {
+        matches!(self, Self::Pipeline { function: MetricsFunction::Compare { .. }, .. })
+    }
+
     /// Spells the fields in `by()` as Tempo names their labels: `name` for `span:name`. Returns whether any changed.
     pub fn use_tempo_labels(&mut self) -> bool {
         match self {

@@ -191,8 +191,7 @@ impl SeriesMerger {
     pub fn new(body: &MetricsExpr, grid: Grid, options: FinishOptions) -> Self {
         let mut functions = Vec::new();
         pipelines_of(body, &mut functions);
-        let is_compare =
-            matches!(body, MetricsExpr::Pipeline { function: MetricsFunction::Compare { .. }, .. });
+        let is_compare = body.is_comparison();
         let series_max = match options.series_max {
             0 => usize::MAX,
             most if is_compare => most.max(COMPARE_SERIES_MAX),

@@ -14,6 +14,7 @@ use tokio::sync::Semaphore;
 use vivace_job::Job;
 use vivace_model::UnixNanos;
 
+pub(crate) use self::refusals::ESTIMATE_ADVICE;
 use crate::cache::block_job::BlockJob;
 use crate::plan::{SearchQuery, Work};
 use crate::queriers::{JobFailure, SearchJobAnswer};

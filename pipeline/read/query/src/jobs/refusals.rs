@@ -13,6 +13,9 @@ use crate::plan::scope::Window;
 use crate::plan::{Estimator, SearchQuery};
 use crate::{Engine, QueryError, Totals, Warnings};
 
+/// It ends the refusal of a metrics query.
+pub(crate) const ESTIMATE_ADVICE: &str = "For an estimate, add with(sample=true)";
+
 /// Spans that a querier scans in a second: twice what the cheapest query reaches on two processors.
 const SPANS_PER_SECOND: f64 = 50e6;
 /// Assembling full traces takes this many times as long.
@@ -135,7 +138,7 @@ fn too_many_spans(query: &SearchQuery, spans: f64, suggested_spans: f64, timeout
     }
 
     let may_be_estimated = matches!(&query.search.kind, Some(Kind::Series(kind)) if kind.sample.is_none());
-    let hint = if may_be_estimated { ". For an estimate, add with(sample=true)" } else { "" };
+    let hint = if may_be_estimated { format!(". {ESTIMATE_ADVICE}") } else { String::new() };
 
     QueryError::TooManySpans(format!(
         "the query would scan {estimate} than the queriers can within {} (VIVACE_QUERY_FRONTEND_QUERY_TIMEOUT). \

@@ -8,7 +8,7 @@ use vivace_digest::samples::TIERS;
 use vivace_proto::internal::SampleRate;
 use vivace_proto::internal::search::Kind;
 use vivace_traceql::Omissions;
-use vivace_traceql::ast::{Body, Literal, MetricsExpr, MetricsFunction, Query, SAMPLE_HINTS};
+use vivace_traceql::ast::{Body, Literal, Query, SAMPLE_HINTS};
 
 use crate::plan::scope::Portion;
 use crate::plan::{Inventory, SearchQuery, TierSize};
@@ -120,10 +120,7 @@ impl<'a> Sampling<'a> {
         search: &'a SearchQuery,
         inventory: Inventory,
     ) -> Self {
-        let is_comparison = matches!(
-            query.body,
-            Body::Metrics(MetricsExpr::Pipeline { function: MetricsFunction::Compare { .. }, .. })
-        );
+        let is_comparison = matches!(&query.body, Body::Metrics(metrics) if metrics.is_comparison());
         Self { hint, search, is_comparison, inventory }
     }
 

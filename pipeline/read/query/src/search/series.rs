@@ -15,6 +15,7 @@ use super::NO_TRACE_LIMIT;
 use super::sampling::{Attempt, SampleHint, Sampling};
 use super::series_results::{MergedSeries, PendingSeries, SeriesResults, mark_unknown_variances};
 use crate::answer::{DoubtfulPoints, Reply};
+use crate::jobs::ESTIMATE_ADVICE;
 use crate::jobs::runner::{JobRunner, RunnerEvent};
 use crate::plan::{Inventory, SearchQuery};
 use crate::request::SeriesQuery;
@@ -221,7 +222,7 @@ impl<'a> SeriesSearch<'a> {
     /// Counts all spans, or as many as the hint `sample` asks for.
     async fn count_sample(&mut self, search: &SearchQuery) -> Result<Answer<MergedSeries>, QueryError> {
         if self.hint == SampleHint::Exact {
-            return self.count(search).await;
+            return self.count(search).await.map_err(|error| self.with_advice(error));
         }
 
         let inventory = self.engine.inventory(search).await?;
@@ -266,7 +267,18 @@ impl<'a> SeriesSearch<'a> {
         }
     }
 
-    /// Makes an attempt. One that may scan without a limit is given up while there is still time for an estimate.
+    /// A comparison counts all values of all attributes, so a sample helps if they are too many.
+    fn with_advice(&self, error: QueryError) -> QueryError {
+        match error {
+            QueryError::TooLarge(message) if self.body.is_comparison() && !self.is_aggregate => {
+                QueryError::TooLarge(format!("{message}. {ESTIMATE_ADVICE}"))
+            }
+            other => other,
+        }
+    }
+
+    /// Makes an attempt. One that may scan without a limit is given up while there is still time for an estimate, and
+    /// so is a comparison with too many values.
     async fn count_in_time(
         &mut self,
         attempt: &Attempt,
@@ -277,7 +289,11 @@ impl<'a> SeriesSearch<'a> {
         let Some(deadline) = deadline else { return self.count(&search).await };
 
         let end = deadline.began + deadline.limit.mul_f64(EXACT_TIME_SHARE);
-        timeout_at(end, self.count(&search)).await.unwrap_or(Err(QueryError::GivenUp))
+        match timeout_at(end, self.count(&search)).await {
+            Ok(Err(error)) if is_too_large(&error) && self.body.is_comparison() => Err(QueryError::GivenUp),
+            Ok(counted) => counted,
+            Err(_) => Err(QueryError::GivenUp),
+        }
     }
 
     /// An attempt that reads more than the `used` one, if that has found too few spans.

@@ -49,6 +49,10 @@ fn spans(number: u64) -> [Span; 2] {
 
 /// Two blocks with a digest each.
 async fn with_samples(options: Options) -> Caller {
+    with_samples_of(spans, options).await
+}
+
+async fn with_samples_of(spans: fn(u64) -> [Span; 2], options: Options) -> Caller {
     let block = |numbers: Range<u64>| TracesData {
         resource_spans: vec![of_service("shop", numbers.flat_map(spans).collect())],
     };
@@ -207,6 +211,25 @@ async fn a_setting_or_the_hint_lets_an_estimate_replace_a_refusal() {
         assert_ne!(status("with(sample=false)").await, 200);
         assert_eq!(caller.send("/api/metrics/heatmap?").await.0 == 200, estimate_long_queries);
         assert!(is_near(caller.sum_of(&format!("{CHILDREN} with(sample=true)")).await, TRACES as f64));
+    }
+}
+
+#[tokio::test]
+async fn a_comparison_with_too_many_values_is_estimated_or_says_how_to_ask_for_that() {
+    let with_orders = |number: u64| {
+        let [root, child] = spans(number);
+        [Span { attributes: vec![attribute("order", format!("{number:0>200}"))], ..root }, child]
+    };
+    let path = format!("/api/metrics/query?q={}", encoded("{ } | compare({ name = `root` })"));
+
+    for estimate_long_queries in [false, true] {
+        let config =
+            Config { estimate_long_queries, group_bytes_max: ByteSize(256 << 10), ..Config::default() };
+        let caller = with_samples_of(with_orders, Options { config, ..Options::default() }).await;
+
+        let (status, body) = caller.send(&path).await;
+        let expected = if estimate_long_queries { "1 in 64 traces" } else { "add with(sample=true)" };
+        assert!(body.contains(expected), "{status}: {body:.300}");
     }
 }
 
