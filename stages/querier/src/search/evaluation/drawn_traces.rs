@@ -8,8 +8,9 @@ use std::ops::Range;
 use vivace_digest::samples::is_drawn;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Of n random ids, two share their leading 2 log n bits about every other time. These further bits make that rare.
-const EXTRA_PREFIX_BITS: u32 = 6;
+/// A cluster has so many ids within such a part of the mean distance of random ids. Chance hardly ever makes one.
+const CLUSTER_IDS: usize = 8;
+const CLUSTERS_PER_MEAN_DISTANCE: u128 = 16;
 
 /// The positions of one in so many of these ids, which ascend.
 pub(crate) fn drawn_traces(ids: &[[u8; 16]], one_in: u32) -> Vec<u32> {
@@ -21,17 +22,15 @@ pub(crate) fn drawn_traces(ids: &[[u8; 16]], one_in: u32) -> Vec<u32> {
     (0..).zip(ids).filter(|(_, id)| is_drawn(id, one_in)).map(|(position, _)| position).collect()
 }
 
-/// Whether the ids lie in both halves of all ids, and no two of them begin alike.
+/// Whether the ids have no cluster.
 fn look_random(ids: &[[u8; 16]]) -> bool {
-    let is_in_upper_half = |id: &[u8; 16]| id[0] >= 0x80;
-    if ids.first().map(is_in_upper_half) == ids.last().map(is_in_upper_half) {
-        return false;
-    }
-
-    let prefix_bits = 2 * ids.len().ilog2() + EXTRA_PREFIX_BITS;
-    let common_bits =
-        |pair: &[[u8; 16]]| (u128::from_be_bytes(pair[0]) ^ u128::from_be_bytes(pair[1])).leading_zeros();
-    ids.windows(2).all(|pair| common_bits(pair) < prefix_bits)
+    let mean_distance = u128::MAX / ids.len() as u128;
+    let is_cluster = |neighbours: &[[u8; 16]]| {
+        let first = u128::from_be_bytes(neighbours[0]);
+        let last = u128::from_be_bytes(neighbours[CLUSTER_IDS - 1]);
+        last.abs_diff(first) < mean_distance / CLUSTERS_PER_MEAN_DISTANCE
+    };
+    ids.len() >= CLUSTER_IDS && !ids.windows(CLUSTER_IDS).any(is_cluster)
 }
 
 /// The one of the equal parts of `0..length` that a hash chooses.
@@ -66,8 +65,14 @@ mod tests {
     fn ids_that_begin_with_a_time_or_with_zeros_are_drawn_from_all_over() {
         let with_second = ids(|number, random| (1_780_000_000 + number) << 96 | random >> 32);
         let partly_short = ids(|number, random| if number % 5 == 0 { random >> 64 } else { random });
+        let few_with_second =
+            ids(
+                |number, random| {
+                    if number % 200 == 0 { (1_780_000_000 + number) << 96 | random >> 32 } else { random }
+                },
+            );
 
-        for ids in [with_second, partly_short] {
+        for ids in [with_second, partly_short, few_with_second] {
             let drawn = drawn_traces(&ids, 10);
             for fifth in 0..5 {
                 let count = drawn.iter().filter(|position| **position / 2000 == fifth).count();
