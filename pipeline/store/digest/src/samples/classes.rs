@@ -1,5 +1,5 @@
 //! Gives each trace of a row group a class: that of its rarest span.
-//! A class is an operation of a service, whether it failed, and how much slower than usual it was.
+//! A class is an operation of a service, whether it failed, how much slower than usual it was, and how long.
 
 use std::ops::Range;
 
@@ -26,14 +26,13 @@ const OPERATION_SPANS_MIN: u32 = 8;
 /// A span is slow if its duration has this many more binary digits than usual. Beyond the maximum, all are alike.
 const SLOWNESS_MIN: u32 = 2;
 const SLOWNESS_MAX: u32 = 6;
-/// A span of this duration has a slowness of its own, whatever is usual. Long traces have row groups to themselves,
-/// in which they would seem usual.
-const LONG_NANOS: i64 = 30 * SECOND.cast_signed();
-const SLOWNESS_OF_LONG: u8 = SLOWNESS_MAX as u8 + 1;
+/// From each of these seconds on, a span has at most this handicap, whatever is usual. Long traces have row groups to
+/// themselves, in which they would seem usual.
+const LENGTHS: [(u64, u32); 5] = [(0, ORDINARY_HANDICAP), (30, 8), (120, 4), (480, 2), (1920, 2)];
 /// The handicap of a span that is neither slow nor failed. It halves with each digit of slowness; a failure has none.
 const ORDINARY_HANDICAP: u32 = 2 << SLOWNESS_MAX;
-/// Failed or not, times each slowness.
-const CLASSES_PER_OPERATION: usize = 2 * (SLOWNESS_OF_LONG as usize + 1);
+/// Failed or not, times each slowness and each length.
+const CLASSES_PER_OPERATION: usize = 2 * (SLOWNESS_MAX as usize + 1) * LENGTHS.len();
 
 /// The spans of one service and name.
 #[derive(Clone, Copy, Default)]
@@ -53,6 +52,8 @@ struct Class {
     operation: u32,
     failed: bool,
     slowness: u8,
+    /// An index in [`LENGTHS`].
+    length: u8,
 }
 
 /// The columns of a row group that the summaries of its traces need.
@@ -103,8 +104,8 @@ pub(super) fn roster(
         let operation = operations[rarest.operation as usize].hash;
         let rows = of_trace.len() as u32;
         let is_large = rows > SMALL_TRACE_ROWS_MAX;
-        let class =
-            xxh3_64_with_seed(&[u8::from(rarest.failed), rarest.slowness, u8::from(is_large)], operation);
+        let traits = [u8::from(rarest.failed), rarest.slowness, rarest.length, u8::from(is_large)];
+        let class = xxh3_64_with_seed(&traits, operation);
         let spans = columns.summary(runs.rows_of(trace));
         let value_rows = value_rows.map_or(0.0, |by_row| by_row[runs.rows_of(trace)].iter().sum()) as u32;
         let member = |handicap| Member::new(*id, rows, class as u32, handicap, spans).with_values(value_rows);
@@ -143,7 +144,8 @@ fn classify_spans(batch: &RecordBatch) -> Result<(Vec<Operation>, Vec<Class>), C
 
         operations[operation as usize].add(*duration);
         all.add(*duration);
-        classes.push(Class { operation, failed: statuses[row] == StatusCode::Error as i32, slowness: 0 });
+        let failed = statuses[row] == StatusCode::Error as i32;
+        classes.push(Class { operation, failed, slowness: 0, length: length_of(*duration) });
     }
 
     let (operations, pooled_numbers) = pool_infrequent(&operations);
@@ -156,9 +158,7 @@ fn classify_spans(batch: &RecordBatch) -> Result<(Vec<Operation>, Vec<Class>), C
         class.operation = pooled_numbers[class.operation as usize];
 
         let slowness = digits(*duration).saturating_sub(usual_digits[class.operation as usize]);
-        if *duration >= LONG_NANOS {
-            class.slowness = SLOWNESS_OF_LONG;
-        } else if slowness >= SLOWNESS_MIN {
+        if slowness >= SLOWNESS_MIN {
             class.slowness = slowness.min(SLOWNESS_MAX) as u8;
         }
     }
@@ -194,6 +194,11 @@ fn string_hashes(batch: &RecordBatch, column: &str) -> Vec<u64> {
 
     let hashes: Vec<u64> = (0..strings.len()).map(|key| xxh3_64(strings.value(key).as_bytes())).collect();
     dictionary.keys_iter().map(|key| key.map_or(0, |key| hashes[key])).collect()
+}
+
+fn length_of(duration: i64) -> u8 {
+    let seconds = duration.max(0).cast_unsigned() / SECOND;
+    LENGTHS[1..].iter().take_while(|(seconds_min, _)| seconds >= *seconds_min).count() as u8
 }
 
 fn digits(duration: i64) -> u32 {
@@ -248,11 +253,13 @@ impl Operation {
 impl Class {
     /// Its number among the classes of the row group.
     fn number(self) -> usize {
-        let within_operation = 2 * usize::from(self.slowness) + usize::from(self.failed);
+        let by_duration = usize::from(self.slowness) * LENGTHS.len() + usize::from(self.length);
+        let within_operation = 2 * by_duration + usize::from(self.failed);
         self.operation as usize * CLASSES_PER_OPERATION + within_operation
     }
 
-    const fn handicap(self) -> u32 {
-        if self.failed { 1 } else { ORDINARY_HANDICAP >> self.slowness }
+    fn handicap(self) -> u32 {
+        let (_, by_length) = LENGTHS[usize::from(self.length)];
+        if self.failed { 1 } else { by_length.min(ORDINARY_HANDICAP >> self.slowness) }
     }
 }
