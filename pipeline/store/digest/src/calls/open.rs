@@ -18,11 +18,20 @@ use crate::trace_ids;
 const KEPT_MAX: usize = 4096;
 /// The trace ids of this many row groups are read at once.
 const CONCURRENT_READS_MAX: usize = 4;
-/// An entry of a page has a bit for each period in which its trace is open, and this one if it is open in the hour as a
-/// whole.
+/// An entry of a page has a bit for each period in which its trace is open, and these for its [`Reach`].
 const HOUR_BIT: u64 = 1 << PERIODS_PER_HOUR;
+const COUNT_BIT: u64 = 2 * HOUR_BIT;
 /// The key lies above these.
-const KEY_BITS: u64 = !(2 * HOUR_BIT - 1);
+const KEY_BITS: u64 = !(2 * COUNT_BIT - 1);
+
+/// The longest time in which a trace is open.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Reach {
+    Period,
+    /// The part of its hour that was counted so far.
+    Count,
+    Hour,
+}
 
 /// The leading bits of the hash of a trace id. A collision only makes a period stale.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -96,8 +105,8 @@ impl OpenTraces {
 pub(super) struct OpenTracesBuilder {
     /// The bits of each trace.
     traces: BTreeMap<TraceKey, u64>,
-    /// A trace with one of these bits may reach beyond the counted time.
-    needed_bits: u64,
+    /// A trace that was open at the end of a count may still be if it has one of these periods.
+    recent_bits: u64,
     /// Whether it has dropped the others.
     is_reduced: bool,
 }
@@ -112,11 +121,7 @@ impl OpenTracesBuilder {
         };
         let recent_bits: u64 = Period::all_of(hour.number).filter(is_recent).map(bit_of).sum();
 
-        let mut builder = Self {
-            traces: entries_of(page).collect(),
-            needed_bits: HOUR_BIT | recent_bits,
-            is_reduced: false,
-        };
+        let mut builder = Self { traces: entries_of(page).collect(), recent_bits, is_reduced: false };
         // A sample has to stay full: only that shows it to be one.
         if OpenTraces::is_sample(page.len() as u64) {
             builder.is_reduced = true;
@@ -126,11 +131,15 @@ impl OpenTracesBuilder {
         builder
     }
 
-    /// Adds a trace that is open in these periods, and maybe in the hour as a whole.
-    pub(super) fn add(&mut self, id: &[u8; 16], periods: &[Period], is_open_in_hour: bool) {
-        let hour_bit = if is_open_in_hour { HOUR_BIT } else { 0 };
-        let bits = periods.iter().fold(hour_bit, |bits, period| bits | bit_of(*period));
-        if self.is_reduced && bits & self.needed_bits == 0 {
+    /// Adds a trace that is open in these periods.
+    pub(super) fn add(&mut self, id: &[u8; 16], periods: &[Period], reach: Reach) {
+        let reach_bit = match reach {
+            Reach::Period => 0,
+            Reach::Count => COUNT_BIT,
+            Reach::Hour => HOUR_BIT,
+        };
+        let bits = periods.iter().fold(reach_bit, |bits, period| bits | bit_of(*period));
+        if self.is_reduced && !reaches_beyond_count(bits, self.recent_bits) {
             return;
         }
 
@@ -144,7 +153,7 @@ impl OpenTracesBuilder {
     }
 
     fn reduce(&mut self) {
-        self.traces.retain(|_, bits| *bits & self.needed_bits != 0);
+        self.traces.retain(|_, bits| reaches_beyond_count(*bits, self.recent_bits));
         self.is_reduced = true;
     }
 
@@ -157,6 +166,10 @@ impl OpenTracesBuilder {
     pub(super) fn encode(&self) -> Bytes {
         self.traces.iter().flat_map(|(key, bits)| (key.0 | bits).to_be_bytes()).collect()
     }
+}
+
+const fn reaches_beyond_count(bits: u64, recent_bits: u64) -> bool {
+    bits & HOUR_BIT != 0 || (bits & COUNT_BIT != 0 && bits & recent_bits != 0)
 }
 
 /// The traces of a page, with their bits.
@@ -189,10 +202,10 @@ mod tests {
 
         let mut hour = Hour::default();
         let mut first_part = OpenTracesBuilder::new(&hour, &[], 30 * MINUTE);
-        first_part.add(&id(0), &period(0), true);
-        first_part.add(&id(1), &period(20), false);
+        first_part.add(&id(0), &period(0), Reach::Hour);
+        first_part.add(&id(1), &period(20), Reach::Count);
         for number in 2..9000 {
-            first_part.add(&id(number), &period(0), false);
+            first_part.add(&id(number), &period(20), Reach::Period);
         }
         assert_eq!([0, 1, 2, 8999].map(|number| is_listed(&first_part, number)), [true, true, false, false]);
 

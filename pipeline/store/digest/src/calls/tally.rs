@@ -22,7 +22,7 @@ use super::error::CountError;
 use super::errors::{self, Errors};
 use super::far_traces::{MISSING_PARENT, is_long_trace};
 use super::hour::{Hour, PAGES_PER_HOUR, Page};
-use super::open::OpenTracesBuilder;
+use super::open::{OpenTracesBuilder, Reach};
 use super::period::Period;
 use super::table::{self, Table};
 
@@ -116,7 +116,14 @@ impl Tally {
                 let periods = columns.periods_of(&rows[counted_rows..]);
                 let open_periods: Vec<_> = periods.filter(|period| is_open(&period.time())).collect();
                 if !open_periods.is_empty() {
-                    hour.open_traces.add(&runs.ids()[trace], &open_periods, is_open(&whole_hour));
+                    let reach = if is_open(&whole_hour) {
+                        Reach::Hour
+                    } else if is_open(&(whole_hour.start..time.end)) {
+                        Reach::Count
+                    } else {
+                        Reach::Period
+                    };
+                    hour.open_traces.add(&runs.ids()[trace], &open_periods, reach);
                 }
             }
 
