@@ -20,7 +20,7 @@ pub struct GroupSummary<'a, Service> {
 }
 
 /// Whether each group is among the `kept_max` that stay. Half of these are the most frequent, and the others those of
-/// the operations and services that have the fewest groups.
+/// the services and operations that have the fewest groups.
 #[must_use]
 pub fn choose_groups<Service: Ord>(groups: &[GroupSummary<'_, Service>], kept_max: usize) -> Vec<bool> {
     let mut in_service = BTreeMap::<_, usize>::new();
@@ -36,7 +36,7 @@ pub fn choose_groups<Service: Ord>(groups: &[GroupSummary<'_, Service>], kept_ma
     let less_frequent = &mut ranking[groups.len().min(kept_max / 2)..];
     less_frequent.sort_by_cached_key(|position| {
         let group = &groups[*position];
-        (in_operation[&(group.service, group.operation)], in_service[group.service])
+        (in_service[group.service], in_operation[&(group.service, group.operation)])
     });
 
     let mut chosen = vec![false; groups.len()];
@@ -60,5 +60,19 @@ mod tests {
 
         assert_eq!(choose_groups(&groups, 2), [false, true, false, true]);
         assert_eq!(choose_groups(&groups, 10), [true; 4]);
+    }
+
+    #[test]
+    fn the_ever_new_names_of_one_service_do_not_displace_the_groups_of_another() {
+        let operations = [0, 1, 2, 3, 4].map(|number| Template::Exact(LabelKey::Int(number)));
+        let group = |service, operation: usize, count| GroupSummary {
+            service,
+            operation: &operations[operation],
+            count,
+        };
+        let noisy = (1..5).map(|operation| group(&"noisy", operation, 3));
+        let groups: Vec<_> = noisy.chain([group(&"quiet", 0, 1), group(&"quiet", 0, 1)]).collect();
+
+        assert_eq!(choose_groups(&groups, 4), [true, true, false, false, true, true]);
     }
 }
