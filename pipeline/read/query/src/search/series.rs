@@ -286,14 +286,16 @@ impl<'a> SeriesSearch<'a> {
     ) -> Result<Answer<MergedSeries>, QueryError> {
         let search = attempt.search(search);
         let deadline = search.caller.deadline.filter(|_| attempt.is_bounded_only_by_time());
-        let Some(deadline) = deadline else { return self.count(&search).await };
+        let counted = match deadline {
+            Some(deadline) => {
+                let end = deadline.began + deadline.limit.mul_f64(EXACT_TIME_SHARE);
+                timeout_at(end, self.count(&search)).await.unwrap_or(Err(QueryError::GivenUp))
+            }
+            None => self.count(&search).await,
+        };
 
-        let end = deadline.began + deadline.limit.mul_f64(EXACT_TIME_SHARE);
-        match timeout_at(end, self.count(&search)).await {
-            Ok(Err(error)) if is_too_large(&error) && self.body.is_comparison() => Err(QueryError::GivenUp),
-            Ok(counted) => counted,
-            Err(_) => Err(QueryError::GivenUp),
-        }
+        let may_give_up = attempt.spans_max.is_some() && self.body.is_comparison();
+        counted.map_err(|error| if may_give_up && is_too_large(&error) { QueryError::GivenUp } else { error })
     }
 
     /// An attempt that reads more than the `used` one, if that has found too few spans.

@@ -230,6 +230,9 @@ async fn a_comparison_with_too_many_values_is_estimated_or_says_how_to_ask_for_t
         let (status, body) = caller.send(&path).await;
         let expected = if estimate_long_queries { "1 in 64 traces" } else { "add with(sample=true)" };
         assert!(body.contains(expected), "{status}: {body:.300}");
+
+        let (status, body) = caller.send(&format!("{path}{}", encoded(" with(sample=true)"))).await;
+        assert!(body.contains("1 in 64 traces"), "{status}: {body:.300}");
     }
 }
 

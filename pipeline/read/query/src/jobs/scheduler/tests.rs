@@ -79,12 +79,13 @@ fn a_search_for_the_slowest_waits_once_for_its_first_wave() {
 }
 
 #[test]
-fn named_traces_come_in_growing_waves_before_any_hour_is_due() {
+fn named_traces_come_in_growing_waves_before_all_hours_are_due() {
     let mut scheduler = Scheduler::new(64);
     scheduler.pace_for_slowest(2);
-    scheduler.add(0, (11..=19).map(named).chain((1..=10).map(bounded_hour)).collect());
+    let hours = (1..=30).chain([49]).map(bounded_hour);
+    scheduler.add(0, (41..=52).map(named).chain(hours).collect());
 
-    for size in [2, 4, 3, 10] {
+    for size in [2, 4, 8, 29] {
         assert_eq!(scheduler.due(|_| true).len(), size);
 
         let (wave, _) = start_all(&mut scheduler);
