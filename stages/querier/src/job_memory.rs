@@ -103,6 +103,11 @@ impl JobMemory {
         })
     }
 
+    /// For reads that reserve their own memory.
+    pub(crate) fn governor(&self) -> Arc<Governor> {
+        Arc::clone(&self.governor)
+    }
+
     /// Holds the memory of recent data that the job keeps, in place of what it kept before.
     pub(crate) fn keep_recent(&self, permit: Permit) {
         *self.recent.lock() = permit;

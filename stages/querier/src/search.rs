@@ -226,7 +226,8 @@ impl Search<'_> {
     /// Opens blocks concurrently.
     pub(crate) async fn open_all(&self, blocks: Vec<ScanBlock>) -> Result<Vec<Arc<Block>>, JobError> {
         let reader = Arc::clone(self.blocks);
-        let open = move |block| Block::open(Arc::clone(&reader), block);
+        let memory = self.memory.governor();
+        let open = move |block| Block::open(Arc::clone(&reader), Arc::clone(&memory), block);
         stream::iter(blocks).map(open).buffered(self.config.blocks_concurrent_max).boxed().try_collect().await
     }
 

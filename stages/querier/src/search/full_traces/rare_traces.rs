@@ -26,6 +26,7 @@ pub(crate) struct RareTraces {
     /// The same blocks, for when the traces are too many.
     all: Vec<ScanBlock>,
     reader: Arc<BlockReader>,
+    memory: Arc<Governor>,
     /// Those of `all` that were opened.
     opened: Mutex<Vec<Arc<Block>>>,
 }
@@ -48,6 +49,7 @@ impl RareTraces {
             ),
             all: std::mem::replace(blocks, rare.matching),
             reader: Arc::clone(reader),
+            memory: Arc::clone(memory),
             opened: Mutex::default(),
         }
     }
@@ -69,7 +71,7 @@ impl RareTraces {
                 units.extend(self.by_trace.units(&ids, None).await?);
             }
             None => {
-                let open = |block| Block::open(Arc::clone(&self.reader), block);
+                let open = |block| Block::open(Arc::clone(&self.reader), Arc::clone(&self.memory), block);
                 let blocks = concurrently(evaluation, self.all.clone(), open).await?;
                 units.extend(blocks.iter().flat_map(Block::units));
                 self.opened.lock().extend(blocks);

@@ -134,7 +134,7 @@ impl Search<'_> {
         {
             let block = BlockRef { path: path.to_string(), bytes: file.bytes, rows: file.rows };
             let whole = ScanBlock { block: Some(block), row_groups: Vec::new() };
-            blocks.push(Block::open(Arc::new(reader.clone()), whole));
+            blocks.push(Block::open(Arc::new(reader.clone()), self.memory.governor(), whole));
         }
         stream::iter(blocks).buffered(self.config.blocks_concurrent_max).try_collect().await
     }

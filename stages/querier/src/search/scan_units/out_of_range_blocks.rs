@@ -25,6 +25,7 @@ pub(crate) struct OutOfRangeBlocks {
     pub(crate) rule: ReachRule,
     blocks: Vec<OutOfRangeBlock>,
     reader: Arc<BlockReader>,
+    memory: Arc<Governor>,
     /// Blocks that are probed concurrently.
     concurrent: usize,
     indexes: TraceIndexes,
@@ -54,9 +55,10 @@ impl OutOfRangeBlocks {
             rule,
             blocks: out_of_range.blocks,
             reader: Arc::clone(reader),
+            memory: Arc::clone(memory),
             concurrent,
             indexes,
-            filters: TraceFilters::new(Arc::clone(reader)),
+            filters: TraceFilters::new(Arc::clone(reader), Arc::clone(memory)),
             opened: Mutex::default(),
             skipped_traces: false.into(),
         }
@@ -143,7 +145,7 @@ impl OutOfRangeBlocks {
         }
 
         let requested = ScanBlock { block: Some(block), row_groups };
-        let block = Block::open(Arc::clone(&self.reader), requested).await?;
+        let block = Block::open(Arc::clone(&self.reader), Arc::clone(&self.memory), requested).await?;
         self.opened.lock().push(Arc::clone(&block));
         Ok(Some(block))
     }

@@ -12,6 +12,7 @@ use arrow::array::{RecordBatch, UInt32Array};
 use arrow::compute::take_record_batch;
 use futures::{StreamExt, TryStreamExt, stream};
 use vivace_block::{BlockError, BlockReader, BlockScan, PinnedGroup};
+use vivace_memory::Governor;
 use vivace_model::reach::Extent;
 use vivace_model::scan::{Condition, Projection, TimeRange, TraceRuns};
 use vivace_model::{UnixNanos, WorkBudget};
@@ -78,12 +79,20 @@ impl PinnedUnit {
 }
 
 impl Block {
-    pub(crate) async fn open(reader: Arc<BlockReader>, requested: ScanBlock) -> Result<Arc<Self>, JobError> {
+    pub(crate) async fn open(
+        reader: Arc<BlockReader>,
+        memory: Arc<Governor>,
+        requested: ScanBlock,
+    ) -> Result<Arc<Self>, JobError> {
         let path = requested.block.as_ref().map_or_else(String::new, |block| block.path.clone());
-        catch_panics(|| path.clone(), Box::pin(Self::open_checked(reader, requested))).await
+        catch_panics(|| path.clone(), Box::pin(Self::open_checked(reader, memory, requested))).await
     }
 
-    async fn open_checked(reader: Arc<BlockReader>, requested: ScanBlock) -> Result<Arc<Self>, JobError> {
+    async fn open_checked(
+        reader: Arc<BlockReader>,
+        memory: Arc<Governor>,
+        requested: ScanBlock,
+    ) -> Result<Arc<Self>, JobError> {
         let block = requested.block.ok_or_else(|| JobError::Invalid("a block is not named".into()))?;
         let scan = reader.open(&path_of(&block)?, block.bytes).await;
         let scan = scan.map_err(|error| JobError::of_block(&block.path, error))?;
@@ -100,7 +109,7 @@ impl Block {
         groups.sort_unstable();
         groups.dedup();
 
-        let filters = TraceFilters::new(reader);
+        let filters = TraceFilters::new(reader, memory);
         Ok(Arc::new(Self { file: block, scan, filters, groups, inspected: AtomicBool::new(false) }))
     }
 
