@@ -178,17 +178,18 @@ impl Scheduler {
         self.wave_of_next_job().map_or(self.waiting.len(), |wave| wave.left)
     }
 
-    /// If a wave was not enough, a larger one follows, provided that it has mostly named traces. They cost little, and
-    /// may still spare the scans of hours behind them.
+    /// If a wave was not enough, a larger one follows, provided that it has mostly named traces. Otherwise those that
+    /// are next in line make one. They cost little, and may still spare the scans of hours behind them.
     fn wave_of_next_job(&self) -> Option<Wave> {
         let wave = self.wave?;
         if wave.left > 0 {
             return Some(wave);
         }
 
-        let size = self.waiting.len().min(2 * wave.size);
-        let named = self.waiting.iter().take(size).filter(|job| job.work.is_for_named_trace()).count();
-        (2 * named > size).then_some(Wave { size, left: size })
+        let are_named = || self.waiting.iter().take(2 * wave.size).map(|job| job.work.is_for_named_trace());
+        let is_mostly_named = 2 * are_named().filter(|is_named| *is_named).count() > are_named().len();
+        let size = are_named().take_while(|is_named| is_mostly_named || *is_named).count();
+        (size > 0).then_some(Wave { size, left: size })
     }
 
     /// Whether all jobs so far have answered, and tentative ones are next.

@@ -83,9 +83,10 @@ fn named_traces_come_in_growing_waves_before_all_hours_are_due() {
     let mut scheduler = Scheduler::new(64);
     scheduler.pace_for_slowest(2);
     let hours = (1..=30).chain([49]).map(bounded_hour);
-    scheduler.add(0, (41..=52).map(named).chain(hours).collect());
+    scheduler.add(0, (38..=52).map(named).chain(hours).collect());
 
-    for size in [2, 4, 8, 29] {
+    // The third wave has the hour among the named traces, and the fourth only the last two of these.
+    for size in [2, 4, 8, 2, 30] {
         assert_eq!(scheduler.due(|_| true).len(), size);
 
         let (wave, _) = start_all(&mut scheduler);
