@@ -19,8 +19,8 @@ pub struct GroupSummary<'a, Service> {
     pub count: u64,
 }
 
-/// Whether each group is among the `kept_max` that stay. Half of these are the most frequent, and the others those of
-/// the services and operations that have the fewest groups.
+/// Whether each group is among the `kept_max` that stay. Half of these are the most frequent. For the others the
+/// services take turns, each beginning with its operations that have the fewest groups.
 #[must_use]
 pub fn choose_groups<Service: Ord>(groups: &[GroupSummary<'_, Service>], kept_max: usize) -> Vec<bool> {
     let mut in_service = BTreeMap::<_, usize>::new();
@@ -36,8 +36,17 @@ pub fn choose_groups<Service: Ord>(groups: &[GroupSummary<'_, Service>], kept_ma
     let less_frequent = &mut ranking[groups.len().min(kept_max / 2)..];
     less_frequent.sort_by_cached_key(|position| {
         let group = &groups[*position];
-        (in_service[group.service], in_operation[&(group.service, group.operation)])
+        in_operation[&(group.service, group.operation)]
     });
+
+    let mut turns = BTreeMap::<_, usize>::new();
+    let mut turn_of = vec![0; groups.len()];
+    for position in less_frequent.iter() {
+        let turn = turns.entry(groups[*position].service).or_default();
+        turn_of[*position] = *turn;
+        *turn += 1;
+    }
+    less_frequent.sort_by_key(|position| (turn_of[*position], in_service[groups[*position].service]));
 
     let mut chosen = vec![false; groups.len()];
     for position in ranking.into_iter().take(kept_max) {
@@ -64,15 +73,26 @@ mod tests {
 
     #[test]
     fn the_ever_new_names_of_one_service_do_not_displace_the_groups_of_another() {
-        let operations = [0, 1, 2, 3, 4].map(|number| Template::Exact(LabelKey::Int(number)));
+        let operations: Vec<_> = (0..9).map(|number| Template::Exact(LabelKey::Int(number))).collect();
         let group = |service, operation: usize, count| GroupSummary {
             service,
             operation: &operations[operation],
             count,
         };
-        let noisy = (1..5).map(|operation| group(&"noisy", operation, 3));
+        let noisy = (1..9).map(|operation| group(&"noisy", operation, 3));
         let groups: Vec<_> = noisy.chain([group(&"quiet", 0, 1), group(&"quiet", 0, 1)]).collect();
 
-        assert_eq!(choose_groups(&groups, 4), [true, true, false, false, true, true]);
+        assert_eq!(choose_groups(&groups, 6)[8..], [true, true]);
+    }
+
+    #[test]
+    fn the_quiet_operation_of_the_noisiest_service_stays_beside_another_noisy_service() {
+        let [noisy, quiet] = [0, 1].map(|number| Template::Exact(LabelKey::Int(number)));
+        let group = |service, operation, count| GroupSummary { service, operation, count };
+        let mut groups = vec![group(&"noisiest", &quiet, 1)];
+        groups.extend((0..25).map(|_| group(&"noisiest", &noisy, 2)));
+        groups.extend((0..15).map(|_| group(&"other", &noisy, 2)));
+
+        assert!(choose_groups(&groups, 10)[0]);
     }
 }

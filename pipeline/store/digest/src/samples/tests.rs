@@ -181,6 +181,22 @@ async fn long_traces_are_rare_although_no_short_one_is_beside_them() {
 }
 
 #[tokio::test]
+async fn many_traces_of_half_a_minute_displace_neither_one_of_an_hour_nor_an_error() {
+    let lasting = |millis, number| Trace { millis, ..Trace::new(number) };
+    let rare = [lasting(3_600_000, 30_000), Trace { failed: true, ..Trace::new(30_001) }];
+
+    let mut shop = Shop::new();
+    let traces = (0..20_000).map(Trace::new).chain((20_000..30_000).map(|number| lasting(35_000, number)));
+    let block = shop.block(traces.chain(rare).flat_map(Trace::spans)).await;
+    let digest = shop.build(&[block]).await;
+
+    let traces = shop.traces(&digest, 64).await.unwrap();
+    for number in [30_000, 30_001] {
+        assert_eq!(traces.get(&trace_id(number)).map(|trace| trace.weight), Some(1), "trace {number}");
+    }
+}
+
+#[tokio::test]
 async fn ids_in_span_names_do_not_displace_rare_errors() {
     let has_failed = |number: &u64| number % 200 == 1;
     let spans = |number: u64| {
