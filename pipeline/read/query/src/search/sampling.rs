@@ -107,6 +107,13 @@ impl Attempt {
         self.spans_max.is_some_and(f64::is_infinite)
     }
 
+    /// Makes it an estimate, if it would read all traces.
+    pub(crate) fn thin_out(&mut self) {
+        if self.one_in().is_none() {
+            self.rate = rounded_rate(TRACES_ONE_IN_MAX.into());
+        }
+    }
+
     /// The highest weight of a trace; none if the answer is exact.
     pub(crate) fn one_in(&self) -> Option<u64> {
         self.tier.map(u64::from).max(self.rate.map(SampleRate::one_in))

@@ -229,12 +229,21 @@ impl<'a> SeriesSearch<'a> {
         let sampling = Sampling::new(self.hint, &self.query.query, search, inventory);
         let mut attempts = VecDeque::from(sampling.attempts());
         let mut given_up = Vec::new();
+        let mut has_too_many_values = false;
 
         loop {
             let attempt = attempts.pop_front().expect("the last attempt is never given up");
             let mut answer = match self.count_in_time(&attempt, search).await {
                 Err(QueryError::GivenUp) => {
                     given_up.push(attempt);
+                    continue;
+                }
+                Err(error)
+                    if is_too_large(&error) && sampling.is_comparison() && attempt.spans_max.is_some() =>
+                {
+                    given_up.push(attempt);
+                    has_too_many_values = true;
+                    attempts.iter_mut().for_each(Attempt::thin_out);
                     continue;
                 }
                 counted => counted?,
@@ -247,6 +256,7 @@ impl<'a> SeriesSearch<'a> {
 
             if let Some(denser) = self.denser(&sampling, &attempt, &answer.value.merger)
                 && !given_up.contains(&denser)
+                && !has_too_many_values
             {
                 // If the denser one is given up, this one answers after all, mostly from the cache.
                 attempts.push_front(attempt);
@@ -277,8 +287,7 @@ impl<'a> SeriesSearch<'a> {
         }
     }
 
-    /// Makes an attempt. One that may scan without a limit is given up while there is still time for an estimate, and
-    /// so is a comparison with too many values.
+    /// Makes an attempt. One that may scan without a limit is given up while there is still time for an estimate.
     async fn count_in_time(
         &mut self,
         attempt: &Attempt,
@@ -286,16 +295,10 @@ impl<'a> SeriesSearch<'a> {
     ) -> Result<Answer<MergedSeries>, QueryError> {
         let search = attempt.search(search);
         let deadline = search.caller.deadline.filter(|_| attempt.is_bounded_only_by_time());
-        let counted = match deadline {
-            Some(deadline) => {
-                let end = deadline.began + deadline.limit.mul_f64(EXACT_TIME_SHARE);
-                timeout_at(end, self.count(&search)).await.unwrap_or(Err(QueryError::GivenUp))
-            }
-            None => self.count(&search).await,
-        };
+        let Some(deadline) = deadline else { return self.count(&search).await };
 
-        let may_give_up = attempt.spans_max.is_some() && self.body.is_comparison();
-        counted.map_err(|error| if may_give_up && is_too_large(&error) { QueryError::GivenUp } else { error })
+        let end = deadline.began + deadline.limit.mul_f64(EXACT_TIME_SHARE);
+        timeout_at(end, self.count(&search)).await.unwrap_or(Err(QueryError::GivenUp))
     }
 
     /// An attempt that reads more than the `used` one, if that has found too few spans.
