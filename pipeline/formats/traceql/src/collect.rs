@@ -232,10 +232,12 @@ impl CollectorKind {
                 rare_exemplars_only,
                 series_max,
                 sketches,
+                packs_sketches,
                 ratios,
             } => {
                 let series = SeriesCollector::new(pipelines, *grid, *exemplars_max, *series_max)
                     .with_rare_exemplars_only(*rare_exemplars_only)
+                    .packing_sketches(*packs_sketches)
                     .weighted_by(ratios.clone(), plan.sampling_unit());
                 Self::Series(
                     series.of(plan.selectors()).for_facets(plan.hints().facets).with_sketches(*sketches),

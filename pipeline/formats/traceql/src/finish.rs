@@ -73,6 +73,7 @@ impl Sampling {
     fn add(&mut self, series: &mut PartialSeries) {
         self.sampled |= series.weighting() == Weighting::Sampled;
         if series.weighting() == Weighting::Stored {
+            crate::packed_sketch::unpack(series);
             self.unweighted |= !series.counts.is_empty();
             series
                 .counts

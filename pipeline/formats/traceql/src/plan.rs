@@ -98,6 +98,8 @@ pub enum PlanKind {
         series_max: usize,
         /// Whether quantiles are collected as sketches, not by powers of two.
         sketches: bool,
+        /// Whether these are returned [packed](crate::PackedSketch).
+        packs_sketches: bool,
         /// If sampled spans count for what they stand for: the attributes that may have the sampling ratio.
         ratios: Option<Vec<Attribute>>,
     },

@@ -55,6 +55,7 @@ pub(crate) struct SeriesCollector {
     /// The selector of each pipeline.
     selectors: Arc<[Selector]>,
     weigher: Weigher,
+    packs_sketches: bool,
 }
 
 #[derive(Debug)]
@@ -82,7 +83,12 @@ impl SeriesCollector {
                 PipelineCollector::Counted(Box::new(counter))
             }
         });
-        Self { pipelines: pipelines.collect(), selectors: Arc::default(), weigher: Weigher::default() }
+        Self {
+            pipelines: pipelines.collect(),
+            selectors: Arc::default(),
+            weigher: Weigher::default(),
+            packs_sketches: false,
+        }
     }
 
     /// Uses only those events, links and measured elements of lists that met the conditions of the selectors.
@@ -137,6 +143,12 @@ impl SeriesCollector {
                 counter.sketch_quantiles();
             }
         }
+        self
+    }
+
+    /// Whether sketches are returned packed.
+    pub(crate) const fn packing_sketches(mut self, packs: bool) -> Self {
+        self.packs_sketches = packs;
         self
     }
 
@@ -240,7 +252,9 @@ impl SeriesCollector {
         let mut found = FoundSeries::default();
         for (number, pipeline) in (0..).zip(self.pipelines) {
             match pipeline {
-                PipelineCollector::Counted(counter) => counter.finish(number, &mut found),
+                PipelineCollector::Counted(counter) => {
+                    counter.finish(number, self.packs_sketches, &mut found)
+                }
                 PipelineCollector::Compared(compare) => compare.finish(number, &mut found),
             }
         }

@@ -140,7 +140,7 @@ impl MergedPipeline {
 
     /// Returns the index of the series. A bucket between powers of two counts as the value in its middle.
     fn add_sketches(&mut self, mut labels: Labels, series: &mut PartialSeries) -> Result<u32, EvalError> {
-        if series.values.is_empty() {
+        if series.values.is_empty() && series.sketches.is_empty() {
             let edge;
             (labels, edge) = split_bucket(&labels);
             series.values = vec![edge * FRAC_1_SQRT_2; series.intervals.len()];
@@ -151,7 +151,8 @@ impl MergedPipeline {
         let before = sketches.as_deref().map_or(0, Sketches::bytes);
         let sketches = sketches.get_or_insert_default();
         sketches.add(series, &self.grid)?;
-        self.bytes += sketches.bytes() - before;
+        // Sketches shrink when their runs are joined.
+        self.bytes = self.bytes + sketches.bytes() - before;
         Ok(number)
     }
 

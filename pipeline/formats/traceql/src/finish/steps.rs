@@ -6,7 +6,7 @@ use vivace_proto::internal::Moments;
 use crate::collect::series::interval_table::Fold;
 
 /// Counts and combined values by interval, or by a part of one, ascending.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Steps<K = u32> {
     intervals: Vec<K>,
     counts: Vec<u64>,
@@ -17,6 +17,12 @@ pub(super) struct Steps<K = u32> {
 }
 
 impl<K: Copy + Default + Ord> Steps<K> {
+    /// Exact counts of ascending intervals.
+    pub(super) fn of_counts(steps: impl Iterator<Item = (K, u64)>) -> Self {
+        let (intervals, counts) = steps.unzip();
+        Self { intervals, counts, ..Self::default() }
+    }
+
     /// Bytes of memory.
     pub(super) const fn bytes(&self) -> usize {
         self.intervals.capacity() * size_of::<K>()

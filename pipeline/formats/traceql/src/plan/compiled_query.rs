@@ -181,6 +181,8 @@ impl CompiledQuery {
             exemplars_max: kind.exemplars_max as usize,
             series_max: kind.series_max as usize,
             sketches: kind.sketches,
+            // Each cell of a sample has moments.
+            packs_sketches: kind.packed_sketches && kind.sample.is_none() && !kind.from_samples,
             rare_exemplars_only: kind.rare_exemplars_only,
             ratios: kind.extrapolation.as_ref().map(|it| ratios(it, &mut output_columns)),
         };

@@ -6,6 +6,7 @@ use std::ops::Range;
 use prost::encoding::{decode_varint, encode_varint};
 
 use super::Rollup;
+use crate::PackedSketch;
 use crate::collect::series::sketch::DROPPED_BITS;
 
 /// The values of a sketch from one power of two to the next.
@@ -58,6 +59,13 @@ impl Bins {
         *total = total.saturating_add(count);
         self.first = self.first.min(bin);
         self.end = self.end.max(bin + 1);
+    }
+
+    /// Empties the bins into a sketch of rounded durations.
+    pub(super) fn take_packed(&mut self) -> PackedSketch {
+        let bins = std::mem::replace(&mut self.first, BINS)..std::mem::take(&mut self.end);
+        let counts = bins.map(|bin| (bin, std::mem::take(&mut self.counts[bin])));
+        PackedSketch::of(counts.filter(|(_, count)| *count > 0).map(|(bin, count)| (rounded(bin), count)))
     }
 
     /// Appends the encoded sketch, and empties the bins. Returns where the sketch is in `sketches`.

@@ -15,7 +15,7 @@ use crate::collect::series::exemplars::Exemplars;
 use crate::collect::series::interval_table::Fold;
 use crate::collect::series::measure::Measure;
 use crate::collect::series::{BUCKET, buckets, label, series_limit};
-use crate::{EvalError, LabelKey, Lists, PlanKind};
+use crate::{EvalError, LabelKey, Lists, PackedSketch, PlanKind};
 
 /// A byte of an encoded sketch takes about this many in a partial series.
 const SKETCH_GROWTH: usize = 12;
@@ -45,6 +45,7 @@ pub(super) struct PipelineSums {
 enum Output {
     Folded(Fold),
     Sketches,
+    PackedSketches,
     /// Sketches, too. They become a series for each bucket.
     Buckets,
 }
@@ -63,7 +64,21 @@ struct Step {
     interval: u32,
     count: u64,
     value: f64,
-    sketch: Vec<u8>,
+    sketch: StepSketch,
+}
+
+/// The durations of a step, as its output needs them.
+#[derive(Debug)]
+enum StepSketch {
+    None,
+    Bins(Vec<u8>),
+    Packed(PackedSketch),
+}
+
+impl StepSketch {
+    fn bins(&self) -> &[u8] {
+        if let Self::Bins(bins) = self { bins } else { &[] }
+    }
 }
 
 /// A cell, and where it counts.
@@ -78,10 +93,19 @@ impl PipelineSums {
     /// One for each pipeline of a search. None if it is of another kind, or if a label is no dimension.
     pub(super) fn of_search(kind: &PlanKind, dimensions: &[Attribute]) -> Option<Vec<Self>> {
         match kind {
-            PlanKind::Series { pipelines, grid, exemplars_max, series_max, sketches, ratios, .. } => {
+            PlanKind::Series {
+                pipelines,
+                grid,
+                exemplars_max,
+                series_max,
+                sketches,
+                packs_sketches,
+                ratios,
+                ..
+            } => {
                 let of_pipeline = |(function, by): &(MetricsFunction, Vec<Attribute>)| {
                     Some(Self {
-                        output: Output::of(function, *sketches),
+                        output: Output::of(function, *sketches, *packs_sketches),
                         extrapolates: ratios.is_some(),
                         series_max: series_limit(*series_max),
                         exemplars: Exemplars::new(grid.intervals, *exemplars_max),
@@ -235,19 +259,27 @@ impl PipelineSums {
                 }
                 Output::Folded(Fold::Min) => step.value = step.value.min(durations().min as f64),
                 Output::Folded(Fold::Max) => step.value = step.value.max(durations().max as f64),
-                Output::Sketches | Output::Buckets => {
+                Output::Sketches | Output::PackedSketches | Output::Buckets => {
                     self.bins.add_cell(rollup, summand.cell, count_per_span)
                 }
             }
         }
 
-        if matches!(self.output, Output::Sketches | Output::Buckets) {
-            self.bins.add_sketch(&step.sketch, 1);
-            self.bytes -= step.sketch.len() * SKETCH_GROWTH;
-            step.sketch.clear();
+        match &mut step.sketch {
+            StepSketch::None => {}
+            StepSketch::Bins(sketch) => {
+                self.bins.add_sketch(sketch, 1);
+                self.bytes -= sketch.len() * SKETCH_GROWTH;
+                sketch.clear();
 
-            self.bins.drain_into(&mut step.sketch);
-            self.bytes += step.sketch.len() * SKETCH_GROWTH;
+                self.bins.drain_into(sketch);
+                self.bytes += sketch.len() * SKETCH_GROWTH;
+            }
+            StepSketch::Packed(sketch) => {
+                self.bytes -= sketch.bytes();
+                sketch.add(&self.bins.take_packed());
+                self.bytes += sketch.bytes();
+            }
         }
     }
 
@@ -259,7 +291,9 @@ impl PipelineSums {
         let value = match self.output {
             Output::Folded(Fold::Count) => f64::NAN,
             Output::Folded(_) => span.duration as f64,
-            Output::Sketches | Output::Buckets => buckets::TIME_MIN.max(span.duration as f64),
+            Output::Sketches | Output::PackedSketches | Output::Buckets => {
+                buckets::TIME_MIN.max(span.duration as f64)
+            }
         };
         let exemplar = Exemplar {
             trace_id: span.trace_id.to_vec(),
@@ -296,6 +330,7 @@ impl PipelineSums {
             match self.output {
                 Output::Folded(fold) => finished.push(sums.into_folded(fold)),
                 Output::Sketches => finished.push(sums.into_sketches()),
+                Output::PackedSketches => finished.push(sums.into_packed()),
                 Output::Buckets => finished.extend(sums.into_buckets()),
             }
         }
@@ -307,9 +342,11 @@ impl PipelineSums {
 }
 
 impl Output {
-    fn of(function: &MetricsFunction, has_sketches: bool) -> Self {
+    fn of(function: &MetricsFunction, has_sketches: bool, packs_sketches: bool) -> Self {
+        let is_sketched = has_sketches && matches!(function, MetricsFunction::QuantileOverTime(..));
         match Measure::of(function) {
-            _ if has_sketches && matches!(function, MetricsFunction::QuantileOverTime(..)) => Self::Sketches,
+            _ if is_sketched && packs_sketches => Self::PackedSketches,
+            _ if is_sketched => Self::Sketches,
             Measure { bucketed: true, .. } => Self::Buckets,
             Measure { fold, .. } => Self::Folded(fold),
         }
@@ -318,8 +355,12 @@ impl Output {
 
 impl Step {
     fn new(interval: u32, output: Output) -> Self {
-        let value = if let Output::Folded(fold) = output { fold.start() } else { 0.0 };
-        Self { interval, count: 0, value, sketch: Vec::new() }
+        let (value, sketch) = match output {
+            Output::Folded(fold) => (fold.start(), StepSketch::None),
+            Output::Sketches | Output::Buckets => (0.0, StepSketch::Bins(Vec::new())),
+            Output::PackedSketches => (0.0, StepSketch::Packed(PackedSketch::default())),
+        };
+        Self { interval, count: 0, value, sketch }
     }
 }
 
@@ -334,9 +375,21 @@ impl SeriesSums {
 
     fn into_sketches(mut self) -> PartialSeries {
         for step in self.steps {
-            bins::for_each(&step.sketch, |bin, count| {
+            bins::for_each(step.sketch.bins(), |bin, count| {
                 push(&mut self.series, step.interval, Some(bins::rounded(bin)), count);
             });
+        }
+        self.series
+    }
+
+    fn into_packed(mut self) -> PartialSeries {
+        for step in self.steps {
+            let StepSketch::Packed(sketch) = step.sketch else { continue };
+            let sketch = sketch.into_bytes();
+            if !sketch.is_empty() {
+                self.series.intervals.push(step.interval);
+                self.series.sketches.push(sketch);
+            }
         }
         self.series
     }
@@ -352,7 +405,7 @@ impl SeriesSums {
 
         let mut by_bucket = BTreeMap::new();
         for step in &self.steps {
-            bins::for_each(&step.sketch, |bin, count| {
+            bins::for_each(step.sketch.bins(), |bin, count| {
                 let series = by_bucket.entry(bins::bucket(bin)).or_insert_with_key(empty_bucket);
                 push(series, step.interval, None, count);
             });

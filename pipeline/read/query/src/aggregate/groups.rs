@@ -8,11 +8,11 @@ use indexmap::IndexMap;
 use vivace_memory::{Governor, Part, Permit};
 use vivace_model::TraceId;
 use vivace_traceql::ast::{Attribute, Intrinsic, Literal, MetricsFunction, Status, Target};
-use vivace_traceql::{LabelKey, RawSeries, Sampling, SeriesMerger};
+use vivace_traceql::{LabelKey, PackedSketch, RawSeries, Sampling, SeriesMerger};
 
 use super::passes::Column;
 use super::request::{Aggregate, Grouping, GroupingId};
-use super::stats::{Bucket, Stats, merge_equal};
+use super::stats::{Stats, merge_equal};
 use crate::QueryError;
 
 /// Bytes of a group in its hash table, which is at least half full.
@@ -201,13 +201,14 @@ fn stats_of(column: &Column, failed: bool, cells: &[(u32, u64, Option<f64>)]) ->
             MetricsFunction::SumOverTime(_) => stats.sum = value.unwrap_or_default(),
             MetricsFunction::MinOverTime(_) => stats.min = value,
             MetricsFunction::MaxOverTime(_) => stats.max = value,
-            MetricsFunction::QuantileOverTime(..) => {
-                stats.sketch.push(Bucket { duration: value.unwrap_or_default() as u64, count });
-            }
             _ => {}
         }
     }
 
+    if matches!(column.function, MetricsFunction::QuantileOverTime(..)) {
+        stats.sketch =
+            PackedSketch::of(cells.iter().map(|(_, count, value)| (value.unwrap_or_default(), *count)));
+    }
     stats
 }
 

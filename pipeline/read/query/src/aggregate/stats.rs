@@ -4,6 +4,7 @@ use std::iter::Sum;
 
 use vivace_model::{SpanId, TraceId, UnixNanos};
 use vivace_proto::internal::Exemplar;
+use vivace_traceql::PackedSketch;
 
 /// Jobs return times as floats, which are exact only to this many nanoseconds.
 const TIME_STEP: u64 = 1000;
@@ -25,16 +26,8 @@ pub struct Stats {
     pub min: Option<f64>,
     /// The maximum of the measured attribute.
     pub max: Option<f64>,
-    /// In the order of their durations.
-    pub(super) sketch: Vec<Bucket>,
+    pub(super) sketch: PackedSketch,
     pub(super) exemplar: Option<Box<Exemplar>>,
-}
-
-/// The spans with one rounded duration.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Bucket {
-    pub(super) duration: u64,
-    pub(super) count: u64,
 }
 
 impl Stats {
@@ -46,15 +39,7 @@ impl Stats {
         self.sum += other.sum;
         self.min = combine(self.min, other.min, f64::min);
         self.max = combine(self.max, other.max, f64::max);
-
-        if !other.sketch.is_empty() {
-            self.sketch.extend(&other.sketch);
-            merge_equal(
-                &mut self.sketch,
-                |bucket| bucket.duration,
-                |kept, equal| kept.count = kept.count.saturating_add(equal.count),
-            );
-        }
+        self.sketch.add(&other.sketch);
 
         // The newer exemplar stays.
         if other.exemplar_time() > self.exemplar_time() {
@@ -74,7 +59,7 @@ impl Stats {
 
     /// Rounded durations, ascending, each with its number of spans.
     pub fn sketch(&self) -> impl Iterator<Item = (u64, u64)> + Clone {
-        self.sketch.iter().map(|bucket| (bucket.duration, bucket.count))
+        self.sketch.counts().map(|(duration, count)| (duration as u64, count))
     }
 
     /// The minimum of a time, to the microsecond.
@@ -99,9 +84,8 @@ impl Stats {
 
     /// The estimated bytes of memory, with the number of its interval.
     pub(super) fn bytes(&self) -> usize {
-        let sketch_bytes = self.sketch.capacity() * size_of::<Bucket>();
         let exemplar_bytes = if self.exemplar.is_some() { EXEMPLAR_BYTES } else { 0 };
-        size_of::<(u32, Self)>() + sketch_bytes + exemplar_bytes
+        size_of::<(u32, Self)>() + self.sketch.bytes() + exemplar_bytes
     }
 }
 

@@ -213,6 +213,7 @@ fn drop_before(found: &mut FoundSeries, first_kept: u32, kept_since: u64) {
         series.counts.drain(..dropped.min(series.counts.len()));
         series.values.drain(..dropped.min(series.values.len()));
         series.moments.drain(..dropped.min(series.moments.len()));
+        series.sketches.drain(..dropped.min(series.sketches.len()));
         series.exemplars.retain(|exemplar| exemplar.time >= kept_since);
 
         !series.intervals.is_empty()

@@ -15,6 +15,7 @@ use super::{BUCKET, CHUNK_ROWS, buckets, label, measured_values, partial};
 use crate::ast::{Attribute, Intrinsic, MetricsFunction};
 use crate::collect::labels::LabelKey;
 use crate::grid::Intervals;
+use crate::packed_sketch::pack;
 use crate::{Batch, EvalError, Grid, Lists, Values};
 
 /// Maximum number of cells of a pipeline: 128 MiB, or twice that with values.
@@ -274,7 +275,8 @@ impl Counter {
     }
 
     /// Adds the partial series.
-    pub(crate) fn finish(self, pipeline: u32, found: &mut FoundSeries) {
+    pub(crate) fn finish(self, pipeline: u32, packs_sketches: bool, found: &mut FoundSeries) {
+        let packs = packs_sketches && self.sketches.is_some() && self.moments.is_none();
         found.truncated |= self.sketches.as_ref().map_or(self.table.full, |sketches| sketches.full);
         let mut exemplars: Vec<_> = self.exemplars.iter().collect();
         exemplars.sort_by_key(|kept| kept.slot);
@@ -284,6 +286,10 @@ impl Counter {
             series.pipeline = pipeline;
             if let Some(moments) = &self.moments {
                 series.moments = moments.of_series(slot, &series);
+            }
+
+            if packs {
+                pack(&mut series);
             }
 
             let (tuple, bucket) = match &self.buckets {

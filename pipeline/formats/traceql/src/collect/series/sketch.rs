@@ -38,7 +38,16 @@ impl Cell {
     }
 
     pub(crate) const fn value(self) -> f64 {
-        f64::from_bits((self.0 & 0xffff) << DROPPED_BITS)
+        Self::value_of(self.code())
+    }
+
+    /// Its value, in 16 bits that ascend with it.
+    pub(crate) const fn code(self) -> u16 {
+        self.0 as u16
+    }
+
+    pub(crate) const fn value_of(code: u16) -> f64 {
+        f64::from_bits((code as u64) << DROPPED_BITS)
     }
 }
 

@@ -18,6 +18,8 @@ use crate::metrics::JobKind;
 
 /// Decoded results take this many times the memory of their encoded bytes.
 const DECODED_FACTOR: usize = 2;
+/// A packed sketch takes about this much more, however short it is.
+const SKETCH_BYTES: usize = 40;
 
 /// A job that can be sent to a querier: a lookup of a trace, or a job of a search.
 pub(crate) trait Dispatchable: Sync {
@@ -237,6 +239,10 @@ impl Dispatchable for Job {
 
         while let Some(part) = stream.try_next().await? {
             budget.reserve(&mut permit, part.encoded_len(), DECODED_FACTOR).map_err(AttemptError::Refused)?;
+            if let Some(Found::Series(found)) = &part.found {
+                let sketches: usize = found.series.iter().map(|series| series.sketches.len()).sum();
+                budget.reserve_memory(&mut permit, sketches * SKETCH_BYTES).map_err(AttemptError::Refused)?;
+            }
             parts.extend(part.found);
 
             // Only the last part has metrics.
