@@ -18,6 +18,9 @@ use crate::read_budget::ReadBudget;
 
 /// Groups are in memory twice while the answer is encoded.
 const COPIES: usize = 2;
+/// The groups of all jobs take at most this much. A query-frontend in the same process has the rest of their part: a
+/// job without memory is run again, but a merge without it fails its query.
+const ALL_GROUPS_BYTES_MAX: usize = 128 << 20;
 /// The smallest reservation for a read.
 const READ_BYTES_MIN: usize = 128 << 10;
 /// One read reserves at most one N-th of the memory for all reads, however wide its columns are. Merges leave
@@ -31,7 +34,21 @@ pub(crate) struct JobMemory {
     governor: Arc<Governor>,
     /// Recent data that the job keeps.
     recent: Mutex<Permit>,
-    groups: Mutex<Permit>,
+    /// Of the process, and of the [`GroupBudget`].
+    groups: Mutex<[Permit; 2]>,
+}
+
+/// Limits the groups of all jobs together.
+#[derive(Debug)]
+pub(crate) struct GroupBudget(Arc<Governor>);
+
+impl GroupBudget {
+    /// There is always room for one job whose groups take `job_bytes_max`.
+    pub(crate) fn new(job_bytes_max: usize) -> Self {
+        let bytes = job_bytes_max.saturating_mul(COPIES).max(ALL_GROUPS_BYTES_MAX);
+        let shares = Shares::exact(bytes, &[(Part::Groups, bytes, 0)]);
+        Self(Governor::new(shares.with_setting(Part::Groups, "VIVACE_QUERIER_SEARCH_GROUP_BYTES_MAX")))
+    }
 }
 
 /// The memory of a read.
@@ -95,11 +112,11 @@ fn capped(governor: &Governor, estimated: usize) -> usize {
 }
 
 impl JobMemory {
-    pub(crate) fn new(governor: &Arc<Governor>) -> Arc<Self> {
+    pub(crate) fn new(governor: &Arc<Governor>, GroupBudget(of_jobs): &GroupBudget) -> Arc<Self> {
         Arc::new(Self {
             governor: Arc::clone(governor),
             recent: Mutex::new(governor.empty(Part::Tail)),
-            groups: Mutex::new(governor.empty(Part::Groups)),
+            groups: Mutex::new([governor, of_jobs].map(|governor| governor.empty(Part::Groups))),
         })
     }
 
@@ -134,10 +151,12 @@ impl JobMemory {
 
     /// Reserves memory for the groups; they never shrink.
     pub(crate) fn reserve_groups(&self, bytes: usize) -> Result<(), JobError> {
-        let mut groups = self.groups.lock();
-        let lacking = bytes.saturating_mul(COPIES).saturating_sub(groups.bytes());
-        if lacking > 0 {
-            groups.grow(lacking)?;
+        // The process is last, so it never has to refuse a merge for a job that fails anyway.
+        for permit in self.groups.lock().iter_mut().rev() {
+            let lacking = bytes.saturating_mul(COPIES).saturating_sub(permit.bytes());
+            if lacking > 0 {
+                permit.grow(lacking)?;
+            }
         }
         Ok(())
     }
@@ -155,5 +174,24 @@ impl ScanPermit {
         let ReadMemory { permit, footprint } = &mut *self.read.lock();
         footprint.add(batch);
         permit.force_resize(footprint.bytes().max(permit.bytes()));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn jobs_leave_some_memory_of_groups_to_the_merges_of_their_process() {
+        let process = Governor::new(Shares::exact(256 << 20, &[(Part::Groups, 256 << 20, 0)]));
+        let budget = GroupBudget::new(64 << 20);
+        let [first, second] = [(); 2].map(|()| JobMemory::new(&process, &budget));
+
+        first.reserve_groups(40 << 20).unwrap();
+        assert!(second.reserve_groups(40 << 20).unwrap_err().lacks_memory());
+        let _merged = process.reserve(Part::Groups, 170 << 20).unwrap();
+
+        drop(first);
+        second.reserve_groups(40 << 20).unwrap();
     }
 }

@@ -174,7 +174,7 @@ mod tests {
                 outcome: Outcome::complete(Found::Traces(FoundTraces { traces, more: false })),
                 through: Offset(7),
                 metrics: SearchJobMetrics::default(),
-                memory: JobMemory::new(&memory),
+                memory: JobMemory::new(&memory, &crate::job_memory::GroupBudget::new(0)),
             };
 
             let parts: Vec<_> = answer.into_stream(()).try_collect().await.unwrap();

@@ -16,7 +16,7 @@ use vivace_traceql::ScanPlan;
 use super::search_answer::SearchAnswer;
 use crate::compute::compute_over;
 use crate::id_budget::{Attempt, IdBudget, IdMemory};
-use crate::job_memory::JobMemory;
+use crate::job_memory::{GroupBudget, JobMemory};
 use crate::read_budget::ReadBudget;
 use crate::recent::RecentSources;
 use crate::recent_rows::{self, RowsRequest};
@@ -36,6 +36,7 @@ pub(crate) struct SearchJobRunner {
     config: Config,
     reads: ReadBudget,
     ids: IdBudget,
+    groups: GroupBudget,
     /// Limits the jobs that read recent data.
     recent_jobs: FairSemaphore,
     memory: Arc<Governor>,
@@ -55,7 +56,8 @@ impl SearchJobRunner {
         let recent_jobs = FairSemaphore::new(config.jobs_max.div_ceil(RECENT_JOBS_ONE_IN), usize::MAX);
         let reads = ReadBudget::new(&config, &memory, is_remote);
         let ids = IdBudget::new(&memory);
-        Self { blocks, config, reads, ids, recent_jobs, memory }
+        let groups = GroupBudget::new(config.search_group_bytes_max.as_usize());
+        Self { blocks, config, reads, ids, groups, recent_jobs, memory }
     }
 
     /// The processor time of one job, and the memory of its steps.
@@ -115,7 +117,7 @@ impl SearchJobRunner {
             traces: TraceChoice::All,
             may_split: false,
             subjobs: Default::default(),
-            memory: JobMemory::new(&self.memory),
+            memory: JobMemory::new(&self.memory, &self.groups),
             ids,
         };
 

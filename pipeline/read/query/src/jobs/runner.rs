@@ -390,9 +390,25 @@ impl<'a> JobRunner<'a> {
             // The shard was reset meanwhile.
             _ if generation != self.shards[job.shard].generation => Ok(None),
             None => Ok(None),
-            Some(Ok(answer)) => self.job_answered(job, answer).map(Some),
+            Some(Ok(answer)) => {
+                if self.scheduler.note_answer() {
+                    self.limit_requests();
+                }
+                self.job_answered(job, answer).map(Some)
+            }
+            // The other jobs of this query may have had the memory.
+            Some(Err(failure)) if failure.lacks_memory() && self.scheduler.make_room(ticket) => {
+                self.limit_requests();
+                self.scheduler.add(job.shard, vec![job.work]);
+                Ok(None)
+            }
             Some(Err(failure)) => self.job_failed(job, failure),
         }
+    }
+
+    /// A job may send a request for each of its blocks. Those of later jobs get as many slots as the jobs have.
+    fn limit_requests(&mut self) {
+        self.requests = Arc::new(Semaphore::new(self.scheduler.slots()));
     }
 
     fn job_answered(&mut self, job: PlannedJob, answer: SearchJobAnswer) -> Result<RunnerEvent, QueryError> {

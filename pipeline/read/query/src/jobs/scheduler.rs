@@ -14,14 +14,23 @@ use std::collections::{HashMap, VecDeque};
 use super::scan_meter::PROBES;
 use crate::plan::{Priority, Work};
 
+/// After a lack of memory, each slot must answer so many jobs before the slots are doubled.
+const RECOVERY_ROUNDS: usize = 4;
+
 /// The waiting and the running jobs of a search.
 #[derive(Debug)]
 pub(super) struct Scheduler {
     slots: usize,
+    /// The slots while memory is not short.
+    slots_max: usize,
+    /// The jobs that have answered since the number of slots last changed.
+    answered: usize,
     /// Summaries, then probes, then the others by descending priority.
     waiting: VecDeque<PlannedJob>,
     running: HashMap<Ticket, RunningJob>,
     started: u64,
+    /// From this job on, each has run alone for lack of memory.
+    alone_from: Option<u64>,
     /// None if any number of tentative jobs may start.
     wave: Option<Wave>,
     /// None if the search needs all its jobs.
@@ -86,7 +95,17 @@ struct Pace {
 impl Scheduler {
     /// A scheduler that runs up to `slots` jobs at the same time.
     pub(super) fn new(slots: usize) -> Self {
-        Self { slots, waiting: VecDeque::new(), running: HashMap::new(), started: 0, wave: None, pace: None }
+        Self {
+            slots,
+            slots_max: slots,
+            answered: 0,
+            waiting: VecDeque::new(),
+            running: HashMap::new(),
+            started: 0,
+            alone_from: None,
+            wave: None,
+            pace: None,
+        }
     }
 
     /// Begins with few scans of blocks, and runs more while they do not find `limit` traces.
@@ -241,6 +260,40 @@ impl Scheduler {
         if job.load != Load::Summaries {
             pace.found_traces += traces;
         }
+    }
+
+    /// Runs fewer jobs at once, after one has [finished](Self::finish) for lack of memory: at most as many as go on.
+    /// False if that cannot help, since the job ran alone.
+    pub(super) fn make_room(&mut self, Ticket(failed): Ticket) -> bool {
+        if self.alone_from.is_some_and(|first| first <= failed) {
+            return false;
+        }
+
+        self.slots = self.running.len().min(self.slots.saturating_sub(1)).max(1);
+        self.answered = 0;
+        if self.slots == 1 {
+            self.alone_from.get_or_insert(self.started);
+        }
+        true
+    }
+
+    /// Notes that a job has answered. The shortage may be over, so a few rounds of answers double the slots again.
+    /// True if they have changed.
+    pub(super) fn note_answer(&mut self) -> bool {
+        self.answered += 1;
+        if self.slots == self.slots_max || self.answered < RECOVERY_ROUNDS * self.slots {
+            return false;
+        }
+
+        self.slots = self.slots_max.min(2 * self.slots);
+        self.answered = 0;
+        self.alone_from = None;
+        true
+    }
+
+    /// How many jobs may run at the same time.
+    pub(super) const fn slots(&self) -> usize {
+        self.slots
     }
 
     /// The greatest priority of the jobs that may still find something.

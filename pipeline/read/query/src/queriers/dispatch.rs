@@ -39,6 +39,16 @@ pub(crate) enum JobFailure {
 }
 
 impl JobFailure {
+    /// Whether the job, or its answer, has found no room at that moment.
+    pub(crate) fn lacks_memory(&self) -> bool {
+        match self {
+            Self::Query(QueryError::Job(status)) => status.code() == Code::ResourceExhausted,
+            Self::Query(QueryError::Memory(exhausted)) => !exhausted.never,
+            Self::Query(QueryError::Busy(_)) => true,
+            _ => false,
+        }
+    }
+
     /// The failure of a job whose last attempt has ended with this error.
     fn of(status: Status) -> Self {
         let message = status.message().to_owned();

@@ -174,3 +174,32 @@ fn probes_start_first() {
     assert!(!scheduler.is_probing());
     assert_eq!(start_all(&mut scheduler).1, [at(20), at(16), at(15), at(13)]);
 }
+
+#[test]
+fn fewer_jobs_run_after_one_has_lacked_memory_until_one_fails_alone() {
+    let mut scheduler = Scheduler::new(4);
+    scheduler.add(0, (1..=10).map(bounded_hour).collect());
+    let start = |scheduler: &mut Scheduler| -> Vec<Ticket> {
+        from_fn(|| scheduler.next(|_| true).is_some().then(|| scheduler.start(false).unwrap().0)).collect()
+    };
+    let fail = |scheduler: &mut Scheduler, ticket| {
+        scheduler.finish(ticket, 0);
+        scheduler.make_room(ticket)
+    };
+
+    let first = start(&mut scheduler);
+    assert!(fail(&mut scheduler, first[0]) && fail(&mut scheduler, first[1]));
+    scheduler.finish(first[2], 0);
+    scheduler.finish(first[3], 0);
+
+    let second = start(&mut scheduler);
+    assert_eq!(second.len(), 2);
+    assert!(fail(&mut scheduler, second[0]) && fail(&mut scheduler, second[1]), "they ran together");
+
+    let alone = start(&mut scheduler);
+    assert_eq!(alone.len(), 1);
+    assert!(!fail(&mut scheduler, alone[0]));
+
+    let changed_after: Vec<_> = (1..=40).filter(|_| scheduler.note_answer()).collect();
+    assert_eq!((changed_after, scheduler.slots()), (vec![4, 12], 4));
+}
