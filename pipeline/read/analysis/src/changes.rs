@@ -9,6 +9,7 @@
 
 mod calls;
 mod incident;
+mod operations;
 pub(crate) mod phrase;
 pub(crate) mod presence;
 mod question;

@@ -156,7 +156,10 @@ impl Scope {
 
     /// Makes the answer say what it lacks, and why.
     pub(crate) fn note_omission(&self, loss: &'static str, cause: String) {
-        self.notes.lock().warnings.omitted.push(Omission { loss, cause });
+        let omitted = &mut self.notes.lock().warnings.omitted;
+        if omitted.iter().all(|known| known.loss != loss) {
+            omitted.push(Omission { loss, cause });
+        }
     }
 
     /// Notes what the answer may lack because of spans that were never sent.

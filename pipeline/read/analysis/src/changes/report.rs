@@ -217,8 +217,9 @@ impl Report<'_> {
     /// For each step, what this kind of change is about: the mean duration, the share of errors, or the rate.
     fn curve(&self, service: &Name, operation: Option<&Name>, kind: ChangeKind) -> Vec<Option<f64>> {
         let Survey { frame, counts } = self.shown;
-        let series = match operation {
-            Some(name) => counts.operations.get(service).and_then(|operations| operations.get(name)),
+        let series = match operation.zip(counts.operations.get(service)) {
+            Some((name, operations)) => operations.get(name),
+            // The operations of the service may be too many for these steps.
             None => counts.requests.get(service),
         };
 

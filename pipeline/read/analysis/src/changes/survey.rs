@@ -9,6 +9,7 @@ use vivace_query::{Group, Groups, Measures, QueryError, compute};
 use vivace_traceql::LabelKey;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Kind, Pipeline};
 
+use super::operations::Costs;
 use super::presence::{arrival, silence};
 use super::series::{self, Frame, Series};
 use super::shifts::{BASELINE_SPANS_MIN, Shift, is_traffic, shifts};
@@ -38,6 +39,20 @@ pub(super) struct Counts {
 
 type SeriesByServiceAndValue = BTreeMap<Name, BTreeMap<Name, Series>>;
 
+/// What an answer says if only some services are compared by operation.
+const NOT_BY_OPERATION: &str = "some services are only compared as a whole";
+
+/// The series that a survey counts.
+#[derive(Clone, Copy)]
+enum Wanted<'a> {
+    /// Those of all services and their operations, or of one service's.
+    All(Option<&'a str>),
+    /// Those of all services, without their operations.
+    Services,
+    /// Only those of the operations of these services.
+    OperationsOf(&'a [Name]),
+}
+
 /// A shift of a service, or of one of its operations.
 #[derive(Clone, Debug)]
 pub(super) struct Symptom {
@@ -58,16 +73,43 @@ impl Symptom {
 }
 
 impl Counts {
-    /// Counts the requests of all services, or of `only` one, with these measures.
+    /// Counts the range and the time before it.
+    async fn of_all_steps(scope: &Scope, axis: Axis, wanted: Wanted<'_>) -> Result<Self, QueryError> {
+        let before = async {
+            let earlier = series::earlier(scope, axis)?;
+            scope.optional(series::NOT_COMPARED, Self::of(&earlier, axis, wanted, series::means())).await
+        };
+        let (counts, before) = tokio::join!(Self::of(scope, axis, wanted, series::quantiles()), before);
+        let mut counts = counts?;
+
+        let stored = if scope.is_extrapolated() {
+            Self::of(&scope.clone().extrapolating(false), axis, wanted, Measures::COUNT).await?
+        } else {
+            Self::default()
+        };
+
+        compute(move || {
+            counts.prepend(before.unwrap_or_default());
+            counts.weigh(&stored);
+            Ok(counts)
+        })
+        .await
+    }
+
+    /// Counts the range, and its requests with these measures.
     async fn of(
         scope: &Scope,
         axis: Axis,
-        only: Option<&str>,
+        wanted: Wanted<'_>,
         measures: Measures,
     ) -> Result<Self, QueryError> {
         // Apart, the requests are read from a small part of the rollups of operations.
-        let ((spans, versions), requests) =
-            tokio::try_join!(Self::of_spans(scope, axis), Self::of_requests(scope, axis, only, measures))?;
+        let requests = Self::of_requests(scope, axis, wanted, measures);
+        if matches!(wanted, Wanted::OperationsOf(_)) {
+            return requests.await;
+        }
+
+        let ((spans, versions), requests) = tokio::try_join!(Self::of_spans(scope, axis), requests)?;
         Ok(Self { spans, versions, ..requests })
     }
 
@@ -99,29 +141,40 @@ impl Counts {
     async fn of_requests(
         scope: &Scope,
         axis: Axis,
-        only: Option<&str>,
+        wanted: Wanted<'_>,
         measures: Measures,
     ) -> Result<Self, QueryError> {
         let service = Attribute::service();
         let kind = Attribute::from(Intrinsic::Kind);
         let operation = Attribute::from(Intrinsic::Name);
-        let requests =
-            Pipeline::filter(only.map(|name| service.equals(name)).into_iter().chain([is_request()]));
+        let of_services = match wanted {
+            Wanted::All(only) => only.map(|name| service.equals(name)),
+            Wanted::Services => None,
+            Wanted::OperationsOf(names) => {
+                Some(FieldExpr::any(names.iter().map(|name| name.is_in(&service))))
+            }
+        };
+        let requests = Pipeline::filter(of_services.into_iter().chain([is_request()]));
+
+        // Durations that are not wanted would need larger rollups.
+        let of_operations = if measures == Measures::COUNT { Measures::COUNT } else { series::means() };
 
         let mut aggregate = scope.aggregate();
         aggregate.grid = Some(axis.grid());
-        let requests_by_kind = aggregate.group(requests.clone(), &[service.clone(), kind.clone()], measures);
-        let requests_by_operation = aggregate.group(requests, &[service, operation.clone()], series::means());
+        let requests_by_kind = (!matches!(wanted, Wanted::OperationsOf(_)))
+            .then(|| aggregate.group(requests.clone(), &[service.clone(), kind.clone()], measures));
+        let requests_by_operation = (!matches!(wanted, Wanted::Services))
+            .then(|| aggregate.group(requests, &[service, operation.clone()], of_operations));
 
         let read = move |groups: &Groups| {
             let mut counts = Self::default();
-            for group in groups.of(requests_by_kind) {
+            for group in requests_by_kind.into_iter().flat_map(|grouping| groups.of(grouping)) {
                 counts.requests.entry(service_of(group)).or_default().add(group);
                 if *group.label(&kind) == LabelKey::Kind(Kind::Consumer) {
                     counts.consumers.insert(service_of(group));
                 }
             }
-            for group in groups.of(requests_by_operation) {
+            for group in requests_by_operation.into_iter().flat_map(|grouping| groups.of(grouping)) {
                 add_by_value(&mut counts.operations, group, &operation);
             }
             counts
@@ -166,25 +219,39 @@ fn add_by_value(all: &mut SeriesByServiceAndValue, group: Group<'_>, attribute: 
 impl Survey {
     /// Counts all services, or only one.
     pub(super) async fn of(scope: &Scope, axis: Axis, only: Option<&str>) -> Result<Self, QueryError> {
-        let before = async {
-            let earlier = series::earlier(scope, axis)?;
-            scope.optional(series::NOT_COMPARED, Counts::of(&earlier, axis, only, series::means())).await
-        };
-        let (counts, before) = tokio::join!(Counts::of(scope, axis, only, series::quantiles()), before);
-        let mut counts = counts?;
+        let costs = if only.is_some() { Costs::default() } else { Costs::of(scope, axis).await? };
+        if costs.all_fit() {
+            return Self::of_wanted(scope, axis, Wanted::All(only)).await;
+        }
 
-        let stored = if scope.is_extrapolated() {
-            Counts::of(&scope.clone().extrapolating(false), axis, only, Measures::COUNT).await?
-        } else {
-            Counts::default()
-        };
+        let survey = Self::of_wanted(scope, axis, Wanted::Services).await?;
+        let (chosen, mut survey) = compute(move || {
+            let symptoms = survey.symptoms();
+            Ok((costs.choose(&symptoms.iter().map(|symptom| &symptom.service).collect()), survey))
+        })
+        .await?;
+
+        let services = survey.counts.requests.len();
+        let cause = format!(
+            "the operations of {} of {services} services are too many; the page of a service compares its own",
+            services.saturating_sub(chosen.len())
+        );
+        scope.note_omission(NOT_BY_OPERATION, cause);
+
+        if !chosen.is_empty() {
+            let counts = Counts::of_all_steps(scope, axis, Wanted::OperationsOf(&chosen));
+            let counts = scope.optional("no service is compared by operation", Box::pin(counts)).await;
+            survey.counts.operations = counts.unwrap_or_default().operations;
+        }
+        Ok(survey)
+    }
+
+    async fn of_wanted(scope: &Scope, axis: Axis, wanted: Wanted<'_>) -> Result<Self, QueryError> {
+        let mut counts = Box::pin(Counts::of_all_steps(scope, axis, wanted)).await?;
 
         let scope = scope.clone();
-        let only = only.map(str::to_owned);
+        let only = if let Wanted::All(only) = wanted { only.map(str::to_owned) } else { None };
         compute(move || {
-            counts.prepend(before.unwrap_or_default());
-            counts.weigh(&stored);
-
             // The frame needs the spans of all services.
             let frame = Frame::new(&scope, axis, counts.spans.values());
             if let Some(only) = only {

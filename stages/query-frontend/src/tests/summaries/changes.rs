@@ -1,8 +1,8 @@
 //! Changes, tables, heatmaps and environments, of a gateway that calls a service with a bad deploy.
 
 use serde_json::json;
-use vivace_proto::otlp::trace::Status;
 use vivace_proto::otlp::trace::span::Link;
+use vivace_proto::otlp::trace::{ResourceSpans, Status};
 use vivace_testkit::{attribute, of_resource, of_service};
 
 use super::*;
@@ -14,7 +14,11 @@ async fn deployed() -> Caller {
 
 /// The same, but the version arrives at this second.
 async fn deployed_at(arrival: u64) -> Caller {
-    let mut all = Vec::new();
+    deployed_beside(arrival, Vec::new()).await
+}
+
+/// The same, with these further spans.
+async fn deployed_beside(arrival: u64, mut all: Vec<ResourceSpans>) -> Caller {
     for second in 0..600 {
         let (key, environment) =
             [("deployment.environment.name", "production"), ("deployment.environment", "staging")]
@@ -39,6 +43,30 @@ async fn deployed_at(arrival: u64) -> Caller {
         }
     }
     Caller::of_block(all).await
+}
+
+#[tokio::test]
+async fn among_too_many_operations_those_of_a_changed_service_are_compared() {
+    let of_wide_service = |service: u64| {
+        let request = |number: u64| Span {
+            trace_id: u128::from((service + 1) << 32 | number).to_be_bytes().to_vec(),
+            name: format!("operation {}", number % 1000),
+            start_time_unix_nano: BEGIN + number % 600 * S,
+            end_time_unix_nano: BEGIN + number % 600 * S + 1_000_000,
+            ..span(1, 0, 2, vec![])
+        };
+        of_service(&format!("wide {service}"), (0..6000).map(request).collect())
+    };
+    let mut caller = deployed_beside(420, (0..4).map(of_wide_service).collect()).await;
+    caller.range.start = NOW.0 - 7 * 1440 * 60 * S;
+
+    let answer = caller.get("/api/changes?").await;
+    assert_eq!(list(&answer, "services").len(), 6);
+    assert_eq!(answer["changes"][0]["operation"], "work", "{answer}");
+    assert!(answer["message"].as_str().unwrap().contains("only compared as a whole"), "{answer}");
+
+    let of_one = caller.get("/api/changes?service=wide%200").await;
+    assert_eq!(of_one["message"], json!(null));
 }
 
 #[tokio::test]

@@ -235,9 +235,10 @@ async fn a_comparison_with_too_many_values_is_estimated_or_says_how_to_ask_for_t
         assert!(body.contains("1 in 64 traces"), "{status}: {body:.300}");
     }
 
-    let config = Config { group_bytes_max: ByteSize(1 << 20), ..Config::default() };
-    let block =
-        TracesData { resource_spans: vec![of_service("shop", (0..TRACES).flat_map(with_orders).collect())] };
+    let config = Config { group_bytes_max: ByteSize(256 << 10), ..Config::default() };
+    let block = TracesData {
+        resource_spans: vec![of_service("shop", (0..TRACES / 4).flat_map(with_orders).collect())],
+    };
     let without_digests =
         Box::pin(Caller::with(Options { config, ..Options::default() }, &[block], TracesData::default()))
             .await;
