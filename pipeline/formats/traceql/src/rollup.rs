@@ -18,6 +18,7 @@ mod grouping;
 mod limit;
 mod merge;
 mod pipeline;
+mod sketch_sum;
 mod tuples;
 mod value;
 

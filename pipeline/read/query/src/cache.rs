@@ -95,7 +95,7 @@ impl ResultCache {
         let reserved = SearchJobAnswer::reserved(budget, encoded.len())?;
         let Some(parts) = decoded(encoded) else { return Ok(None) };
 
-        let answer = SearchJobAnswer { outcome: Outcome::of_parts(&job.task, parts), ..reserved };
+        let answer = reserved.with_outcome(Outcome::of_parts(&job.task, parts), budget)?;
         Ok(Some(CachedAnswer { answer, start }))
     }
 

@@ -22,7 +22,8 @@ pub enum QueryError {
     /// The time range has more spans than the queriers can scan in time.
     #[error("{0}")]
     TooManySpans(String),
-    /// An attempt would scan more than it may. The engine then answers in another way, so no client gets this.
+    /// An attempt would read more than it may. The engine or the analysis then answers in another way, so no client gets
+    /// this.
     #[error("an attempt at the query was given up")]
     GivenUp,
     /// The text of the query is no valid TraceQL.
@@ -173,6 +174,16 @@ impl QueryError {
             EvalError::Ended(WorkEnd::OutOfTime { .. }) => {
                 Self::OutOfTime(format!("{error} (VIVACE_QUERY_FRONTEND_QUERY_TIMEOUT): ask for less"))
             }
+        }
+    }
+
+    /// Whether a job, or its answer, has found no room at that moment.
+    pub(crate) fn lacks_memory(&self) -> bool {
+        match self {
+            Self::Job(status) => status.code() == Code::ResourceExhausted,
+            Self::Memory(exhausted) => !exhausted.never,
+            Self::Busy(_) => true,
+            _ => false,
         }
     }
 

@@ -17,12 +17,26 @@ use vivace_model::UnixNanos;
 pub(crate) use self::refusals::ESTIMATE_ADVICE;
 use crate::cache::block_job::BlockJob;
 use crate::plan::{SearchQuery, Work};
-use crate::queriers::{JobFailure, SearchJobAnswer};
+use crate::queriers::{JobFailure, SearchJobAnswer, WithoutMemory};
 use crate::view::PlannedPartition;
 use crate::{Engine, QueryError, Warnings};
 
 /// As many jobs as a querier runs at the same time by default. Most of them wait for the store.
 const JOBS_PER_QUERIER: usize = 64;
+
+/// Limits the requests of a search to queriers: a job of several blocks sends several.
+#[derive(Debug)]
+struct Requests {
+    permits: Semaphore,
+    without_memory: WithoutMemory,
+}
+
+impl Requests {
+    fn new(slots: usize) -> Self {
+        let without_memory = if slots > 1 { WithoutMemory::Fails } else { WithoutMemory::Waits };
+        Self { permits: Semaphore::new(slots), without_memory }
+    }
+}
 
 impl Engine {
     /// The jobs of one query at the same time.
@@ -60,19 +74,18 @@ impl Engine {
         Ok(join_all(reads).await)
     }
 
-    /// The answer of a job. If its results can be cached, only blocks without a cached result are searched. `permits`
-    /// limits the requests of the whole search.
+    /// The answer of a job. If its results can be cached, only blocks without a cached result are searched.
     async fn answer(
         &self,
         work: &Work,
         job: Job,
-        permits: &Semaphore,
+        requests: &Requests,
     ) -> Result<SearchJobAnswer, JobFailure> {
         let Some(parts) = self.cache.by_block(work, &job) else {
-            return self.run_job(&job, permits).await;
+            return self.run_job(&job, requests).await;
         };
 
-        let parts = stream::iter(parts).map(|part| self.answer_of_block(part, permits));
+        let parts = stream::iter(parts).map(|part| self.answer_of_block(part, requests));
         let mut answers = parts.buffered(self.config.job_blocks_max);
 
         let mut all = SearchJobAnswer::default();
@@ -85,27 +98,27 @@ impl Engine {
     async fn answer_of_block(
         &self,
         part: BlockJob,
-        permits: &Semaphore,
+        requests: &Requests,
     ) -> Result<SearchJobAnswer, JobFailure> {
         let cached = self.cache.get(&part.key, &part.job, &self.dispatcher.budget).await;
         let cached = cached.map_err(JobFailure::Query)?;
 
         if let Some((mut answer, edge)) = cached.and_then(|cached| part.reuse(cached)) {
             if let Some(edge) = edge {
-                answer.merge(self.run_job(&edge, permits).await?);
+                answer.merge(self.run_job(&edge, requests).await?);
             }
             return Ok(part.restore(answer));
         }
 
-        let answer = self.run_job(&part.job, permits).await?;
+        let answer = self.run_job(&part.job, requests).await?;
         self.cache.insert(&part.key, &part.job, &answer.outcome).await;
         Ok(part.restore(answer))
     }
 
-    async fn run_job(&self, job: &Job, permits: &Semaphore) -> Result<SearchJobAnswer, JobFailure> {
-        let _permit = permits.acquire().await.map_err(|_| JobFailure::Query(QueryError::Stopped))?;
+    async fn run_job(&self, job: &Job, requests: &Requests) -> Result<SearchJobAnswer, JobFailure> {
+        let _permit = requests.permits.acquire().await.map_err(|_| JobFailure::Query(QueryError::Stopped))?;
 
-        let answer = self.dispatcher.run(job).await?;
+        let answer = self.dispatcher.run(job, requests.without_memory).await?;
         self.dispatcher.metrics.spans_inspected.inc_by(answer.metrics.spans_inspected);
         Ok(answer)
     }

@@ -91,6 +91,7 @@ impl SearchQuery {
             days: None,
             full_traces: compiled.needs_full_trace(),
             may_skip: !matches!(compiled.condition(), Condition::Always),
+            counted_pipelines: compiled.rollup_needs().map_or(1, |needs| needs.by_pipeline.len()),
             suits,
         };
         query.suit_calls(&restricted.query, &compiled);

@@ -22,7 +22,9 @@ use vivace_proto::internal::QuerierService;
 use vivace_runtime::GrpcClient;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-pub(crate) use self::dispatch::{Dispatcher, JobFailure, SearchJobAnswer, TraceJobAnswer, UnreadableBlock};
+pub(crate) use self::dispatch::{
+    Dispatcher, JobFailure, SearchJobAnswer, TraceJobAnswer, UnreadableBlock, WithoutMemory,
+};
 use self::member::{Member, contains};
 
 /// How often names are resolved.

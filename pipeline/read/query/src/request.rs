@@ -117,6 +117,8 @@ pub(crate) struct SeriesQuery {
     pub(crate) exemplars_max: u32,
     /// The series of the answer at most; 0: no limit.
     pub(crate) series_max: usize,
+    /// See [`Aggregate::needs_rollups`](crate::Aggregate::needs_rollups).
+    pub(crate) needs_rollups: bool,
 }
 
 impl SeriesRequest {
@@ -182,7 +184,14 @@ impl SeriesRequest {
         let range = UnixNanos(grid.start)..UnixNanos(days.as_ref().map_or(grid.end(), LocalDays::end));
         let search =
             SearchQuery { days, ..SearchQuery::new(caller, &restricted, Some(range), Kind::Series(kind))? };
-        Ok(SeriesQuery { search, query: restricted.query, grid, exemplars_max, series_max })
+        Ok(SeriesQuery {
+            search,
+            query: restricted.query,
+            grid,
+            exemplars_max,
+            series_max,
+            needs_rollups: false,
+        })
     }
 
     /// A hint of the query wins: `with(exemplars=false)`, `with(exemplars=10)`.

@@ -17,8 +17,8 @@ mod tests;
 
 pub(crate) use self::builder::RollupsBuilder;
 pub(crate) use self::header::hours_with_spans;
-pub use self::header::{HourlySpans, dropped_layers};
+pub use self::header::{RollupHours, dropped_layers};
 pub(crate) use self::join::join;
 pub use self::layers::shortest_period;
-pub use self::read::{PageRun, PlannedHour, ReadHour, plan_hours};
+pub use self::read::{NeededPages, PageRun, PlannedHour, ReadHour, plan_hours};
 pub use self::tables::Table;

@@ -113,6 +113,7 @@ pub(super) struct Fixture {
     pub(super) readiness: Readiness,
     /// How blocks are written.
     pub(super) block_config: BlockConfig,
+    claimed_rows: Option<u64>,
     clock: Arc<dyn Clock>,
     blocks: AtomicU64,
 }
@@ -134,6 +135,8 @@ pub(super) struct Options {
     pub(super) store: Option<Arc<dyn ObjectStore>>,
     /// How blocks are read.
     pub(super) reader: Option<ReaderConfig>,
+    /// The spans that each block has by the ledger, so that plans take it for large.
+    pub(super) claimed_rows: Option<u64>,
 }
 
 async fn make_topics(log: &SharedLog) {
@@ -209,6 +212,7 @@ impl Fixture {
             tasks,
             readiness,
             block_config: BlockConfig::default(),
+            claimed_rows: options.claimed_rows,
             clock,
             blocks: AtomicU64::new(0),
         }
@@ -275,7 +279,8 @@ impl Fixture {
         let mut random = [0; 10];
         random[2..].copy_from_slice(&self.blocks.fetch_add(1, Ordering::Relaxed).to_be_bytes());
         let id = BlockId::new(NOW, random);
-        let block = BlockMeta::new(id, 0, description, sealed.stats, file.len() as u64);
+        let mut block = BlockMeta::new(id, 0, description, sealed.stats, file.len() as u64);
+        block.rows = self.claimed_rows.unwrap_or(block.rows);
         self.store.put(&block.path(), PutPayload::from(file)).await.unwrap();
         let body = EntryBody::Ingested { offsets, blocks: vec![block.clone()], rejected: vec![], last: None };
         chain.append(&state, &Proposal::new(body, rand_bytes(&block))).await.unwrap();

@@ -4,6 +4,7 @@
 //! Does not own: making final series of them (`finish`).
 
 pub(crate) mod buckets;
+mod cell_counts;
 pub(crate) mod compare;
 mod counter;
 pub(crate) mod dictionary;

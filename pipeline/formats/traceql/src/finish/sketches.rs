@@ -116,7 +116,16 @@ impl Sketches {
     /// The quantile of each interval; NaN for those without spans.
     pub(super) fn quantiles(&self, q: f64, grid: &Grid) -> Vec<f64> {
         let mut samples = vec![f64::NAN; grid.intervals as usize];
-        let steps = self.steps();
+        let steps = match self {
+            Self::Sampled(steps) => steps,
+            Self::Packed { intervals, .. } => {
+                for (interval, sketch) in intervals {
+                    samples[*interval as usize] = quantile(q, sketch.counts());
+                }
+                return samples;
+            }
+        };
+
         let (cells, mut counts) = steps.counts();
         for cells in cells.chunk_by(|a, b| a.interval() == b.interval()) {
             let own;

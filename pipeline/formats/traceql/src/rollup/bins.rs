@@ -28,23 +28,22 @@ impl Bins {
         Self { counts: vec![0; BINS], first: BINS, end: 0 }
     }
 
-    /// As in a scan, a negative duration does not count, and zero counts as one nanosecond.
     pub(super) fn add_duration(&mut self, duration: i64, count: u64) {
-        if duration >= 0 {
-            self.add(bin_of(duration.max(1) as f64), count);
+        if let Some(bin) = bin_of_duration(duration) {
+            self.add(bin, count);
         }
     }
 
-    /// Adds each duration of the cell with this index `weight` times.
-    pub(super) fn add_cell(&mut self, rollup: &Rollup, index: usize, weight: u64) {
+    /// Adds the durations of the cell with this index.
+    pub(super) fn add_cell(&mut self, rollup: &Rollup, index: usize) {
         let cell = &rollup.cells[index];
         let durations = &rollup.durations[index];
         if cell.has_sketch() {
-            return self.add_sketch(rollup.sketch(durations), weight);
+            return self.add_sketch(rollup.sketch(durations), 1);
         }
 
         for duration in [durations.min, durations.max].into_iter().take(cell.count as usize) {
-            self.add_duration(duration, weight);
+            self.add_duration(duration, 1);
         }
     }
 
@@ -53,7 +52,7 @@ impl Bins {
     }
 
     #[inline]
-    fn add(&mut self, bin: usize, count: u64) {
+    pub(super) fn add(&mut self, bin: usize, count: u64) {
         let Some(total) = self.counts.get_mut(bin) else { return };
 
         *total = total.saturating_add(count);
@@ -61,11 +60,15 @@ impl Bins {
         self.end = self.end.max(bin + 1);
     }
 
+    /// The bins that have a count, ascending. Each is emptied as it is returned.
+    pub(super) fn take(&mut self) -> impl Iterator<Item = (usize, u64)> {
+        let bins = std::mem::replace(&mut self.first, BINS)..std::mem::take(&mut self.end);
+        bins.map(|bin| (bin, std::mem::take(&mut self.counts[bin]))).filter(|(_, count)| *count > 0)
+    }
+
     /// Empties the bins into a sketch of rounded durations.
     pub(super) fn take_packed(&mut self) -> PackedSketch {
-        let bins = std::mem::replace(&mut self.first, BINS)..std::mem::take(&mut self.end);
-        let counts = bins.map(|bin| (bin, std::mem::take(&mut self.counts[bin])));
-        PackedSketch::of(counts.filter(|(_, count)| *count > 0).map(|(bin, count)| (rounded(bin), count)))
+        PackedSketch::of(self.take().map(|(bin, count)| (rounded(bin), count)))
     }
 
     /// Appends the encoded sketch, and empties the bins. Returns where the sketch is in `sketches`.
@@ -73,28 +76,20 @@ impl Bins {
         let start = sketches.len() as u32;
 
         let mut next_bin = 0;
-        for bin in self.first..self.end {
-            let count = std::mem::take(&mut self.counts[bin]);
-            if count == 0 {
-                continue;
-            }
-
+        for (bin, count) in self.take() {
             if bin > next_bin {
                 encode_varint(2 * (bin - next_bin) as u64 + 1, sketches);
             }
             encode_varint(2 * count.min(u64::MAX / 2), sketches);
             next_bin = bin + 1;
         }
-
-        self.first = BINS;
-        self.end = 0;
         start..sketches.len() as u32
     }
 }
 
 /// Calls `take` with each bin of an encoded sketch and its count, ascending.
 #[inline]
-pub(super) fn for_each(mut sketch: &[u8], mut take: impl FnMut(usize, u64)) {
+fn for_each(mut sketch: &[u8], mut take: impl FnMut(usize, u64)) {
     let mut bin = 0_usize;
     while !sketch.is_empty()
         && let Ok(number) = decode_varint(&mut sketch)
@@ -109,6 +104,11 @@ pub(super) fn for_each(mut sketch: &[u8], mut take: impl FnMut(usize, u64)) {
     }
 }
 
+/// As in a scan, a negative duration does not count, and zero counts as one nanosecond.
+pub(super) fn bin_of_duration(duration: i64) -> Option<usize> {
+    (duration >= 0).then(|| bin_of(duration.max(1) as f64))
+}
+
 fn bin_of(duration: f64) -> usize {
     // The bits of a positive float ascend with it: first the power of two, then the fraction.
     let bits = duration.to_bits() - 1_f64.to_bits();
@@ -121,7 +121,7 @@ fn bin_of(duration: f64) -> usize {
 }
 
 /// The value that a sketch has for the durations of a bin.
-pub(super) const fn rounded(bin: usize) -> f64 {
+const fn rounded(bin: usize) -> f64 {
     let value = bin / (VALUES + 1) * VALUES + (bin % (VALUES + 1)).saturating_sub(1);
     f64::from_bits(1_f64.to_bits() + ((value as u64) << DROPPED_BITS))
 }

@@ -129,7 +129,7 @@ impl Rollup {
 
             sum.include(durations.sum, durations.min, durations.max);
             if cell.has_sketch() {
-                bins.add_cell(part, summand.cell as usize, 1);
+                bins.add_cell(part, summand.cell as usize);
             }
         }
 

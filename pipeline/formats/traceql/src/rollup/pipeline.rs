@@ -8,6 +8,7 @@ use vivace_model::Weight;
 use vivace_proto::internal::{Exemplar, PartialSeries};
 
 use super::bins::{self, Bins};
+use super::sketch_sum::SketchSum;
 use super::tuples::{Groups, Tuples};
 use super::{Rollup, TupleExemplar, TupleValue};
 use crate::ast::{Attribute, MetricsFunction};
@@ -15,10 +16,13 @@ use crate::collect::series::exemplars::Exemplars;
 use crate::collect::series::interval_table::Fold;
 use crate::collect::series::measure::Measure;
 use crate::collect::series::{BUCKET, buckets, label, series_limit};
-use crate::{EvalError, LabelKey, Lists, PackedSketch, PlanKind};
+use crate::packed_sketch::unpack;
+use crate::{EvalError, LabelKey, Lists, PlanKind};
 
 /// A byte of an encoded sketch takes about this many in a partial series.
 const SKETCH_GROWTH: usize = 12;
+/// The buckets of a step take no more than a sketch of this size.
+const BUCKETS_BYTES_MAX: usize = 64;
 
 /// The series of one pipeline.
 #[derive(Debug)]
@@ -44,8 +48,10 @@ pub(super) struct PipelineSums {
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Output {
     Folded(Fold),
-    Sketches,
-    PackedSketches,
+    /// Query-frontends of 0.4 get them unpacked.
+    Sketches {
+        are_packed: bool,
+    },
     /// Sketches, too. They become a series for each bucket.
     Buckets,
 }
@@ -64,29 +70,7 @@ struct Step {
     interval: u32,
     count: u64,
     value: f64,
-    sketch: StepSketch,
-}
-
-/// The durations of a step, as its output needs them.
-#[derive(Debug)]
-enum StepSketch {
-    None,
-    Bins(Vec<u8>),
-    Packed(PackedSketch),
-}
-
-impl StepSketch {
-    fn bins(&self) -> &[u8] {
-        if let Self::Bins(bins) = self { bins } else { &[] }
-    }
-}
-
-/// A cell, and where it counts.
-struct Summand {
-    series: u32,
-    interval: u32,
-    /// An index in [`Rollup::cells`].
-    cell: usize,
+    sketch: SketchSum,
 }
 
 impl PipelineSums {
@@ -160,7 +144,8 @@ impl PipelineSums {
         // A group gets its series only when a cell counts, because empty series would count against the limit.
         let mut series_by_group: Vec<Option<u32>> = vec![None; is_selected.len()];
         let mut label_values = Vec::new();
-        let mut summands = Vec::new();
+        // The cells of a tuple follow each other, and often count in the same step.
+        let mut step = 0;
         for (index, cell) in rollup.cells.iter().enumerate() {
             let group = groups.of_tuple[cell.tuple as usize] as usize;
             let Some(interval) = intervals[cell.period as usize].filter(|_| is_selected[group]) else {
@@ -172,7 +157,9 @@ impl PipelineSums {
                 None => self.series_of(&rollup.tuples, cell.tuple, &mut label_values)?,
             };
             series_by_group[group] = Some(series);
-            summands.push(Summand { series, interval, cell: index });
+
+            step = self.step_of(series, interval, step);
+            self.add_to_step(series, step, rollup, index);
         }
 
         for exemplar in &rollup.exemplars {
@@ -182,13 +169,6 @@ impl PipelineSums {
             {
                 self.offer_exemplar(series, interval, exemplar);
             }
-        }
-
-        summands.sort_by_key(|summand| (summand.series, summand.interval));
-        for summands in
-            summands.chunk_by(|one, next| (one.series, one.interval) == (next.series, next.interval))
-        {
-            self.add_to_step(rollup, summands);
         }
         Ok(())
     }
@@ -231,54 +211,40 @@ impl PipelineSums {
         Ok(number)
     }
 
-    /// Adds cells that have the same series and interval.
-    fn add_to_step(&mut self, rollup: &Rollup, summands: &[Summand]) {
-        let Summand { series, interval, .. } = summands[0];
+    /// The position of an interval among the steps of a series. It may be the `likely` one.
+    fn step_of(&mut self, series: u32, interval: u32, likely: usize) -> usize {
         let steps = &mut self.series[series as usize].steps;
-        let position =
-            steps.binary_search_by_key(&interval, |step| step.interval).unwrap_or_else(|position| {
-                self.bytes += size_of::<Step>();
-                steps.insert(position, Step::new(interval, self.output));
-                position
-            });
-        let step = &mut steps[position];
-
-        for summand in summands {
-            let cell = &rollup.cells[summand.cell];
-            let weight = if self.extrapolates { weight_of(&rollup.tuples, cell.tuple) } else { None };
-            self.has_sampled_spans |= weight.is_some_and(|weight| weight != Weight::ONE);
-
-            let count_per_span = weight.map_or(1, Weight::millionths);
-            step.count = step.count.saturating_add(cell.count.saturating_mul(count_per_span));
-
-            let durations = || &rollup.durations[summand.cell];
-            match self.output {
-                Output::Folded(Fold::Count) => {}
-                Output::Folded(Fold::Sum) => {
-                    step.value += durations().sum * weight.map_or(1.0, Weight::as_f64)
-                }
-                Output::Folded(Fold::Min) => step.value = step.value.min(durations().min as f64),
-                Output::Folded(Fold::Max) => step.value = step.value.max(durations().max as f64),
-                Output::Sketches | Output::PackedSketches | Output::Buckets => {
-                    self.bins.add_cell(rollup, summand.cell, count_per_span)
-                }
-            }
+        if steps.get(likely).is_some_and(|step| step.interval == interval) {
+            return likely;
         }
 
-        match &mut step.sketch {
-            StepSketch::None => {}
-            StepSketch::Bins(sketch) => {
-                self.bins.add_sketch(sketch, 1);
-                self.bytes -= sketch.len() * SKETCH_GROWTH;
-                sketch.clear();
+        steps.binary_search_by_key(&interval, |step| step.interval).unwrap_or_else(|position| {
+            self.bytes += size_of::<Step>();
+            steps.insert(position, Step::new(interval, self.output));
+            position
+        })
+    }
 
-                self.bins.drain_into(sketch);
-                self.bytes += sketch.len() * SKETCH_GROWTH;
-            }
-            StepSketch::Packed(sketch) => {
-                self.bytes -= sketch.bytes();
-                sketch.add(&self.bins.take_packed());
-                self.bytes += sketch.bytes();
+    /// Adds the cell with this index to a step of a series.
+    fn add_to_step(&mut self, series: u32, step: usize, rollup: &Rollup, index: usize) {
+        let step = &mut self.series[series as usize].steps[step];
+        let cell = &rollup.cells[index];
+        let weight = if self.extrapolates { weight_of(&rollup.tuples, cell.tuple) } else { None };
+        self.has_sampled_spans |= weight.is_some_and(|weight| weight != Weight::ONE);
+
+        let count_per_span = weight.map_or(1, Weight::millionths);
+        step.count = step.count.saturating_add(cell.count.saturating_mul(count_per_span));
+
+        let durations = || &rollup.durations[index];
+        match self.output {
+            Output::Folded(Fold::Count) => {}
+            Output::Folded(Fold::Sum) => step.value += durations().sum * weight.map_or(1.0, Weight::as_f64),
+            Output::Folded(Fold::Min) => step.value = step.value.min(durations().min as f64),
+            Output::Folded(Fold::Max) => step.value = step.value.max(durations().max as f64),
+            Output::Sketches { .. } | Output::Buckets => {
+                self.bytes -= self.output.bytes_of(&step.sketch);
+                step.sketch.add_cell(rollup, index, count_per_span, &mut self.bins);
+                self.bytes += self.output.bytes_of(&step.sketch);
             }
         }
     }
@@ -291,9 +257,7 @@ impl PipelineSums {
         let value = match self.output {
             Output::Folded(Fold::Count) => f64::NAN,
             Output::Folded(_) => span.duration as f64,
-            Output::Sketches | Output::PackedSketches | Output::Buckets => {
-                buckets::TIME_MIN.max(span.duration as f64)
-            }
+            Output::Sketches { .. } | Output::Buckets => buckets::TIME_MIN.max(span.duration as f64),
         };
         let exemplar = Exemplar {
             trace_id: span.trace_id.to_vec(),
@@ -329,9 +293,10 @@ impl PipelineSums {
             sums.series.pipeline = pipeline;
             match self.output {
                 Output::Folded(fold) => finished.push(sums.into_folded(fold)),
-                Output::Sketches => finished.push(sums.into_sketches()),
-                Output::PackedSketches => finished.push(sums.into_packed()),
-                Output::Buckets => finished.extend(sums.into_buckets()),
+                Output::Sketches { are_packed } => {
+                    finished.push(sums.into_sketches(are_packed, &mut self.bins))
+                }
+                Output::Buckets => finished.extend(sums.into_buckets(&mut self.bins)),
             }
         }
 
@@ -345,22 +310,27 @@ impl Output {
     fn of(function: &MetricsFunction, has_sketches: bool, packs_sketches: bool) -> Self {
         let is_sketched = has_sketches && matches!(function, MetricsFunction::QuantileOverTime(..));
         match Measure::of(function) {
-            _ if is_sketched && packs_sketches => Self::PackedSketches,
-            _ if is_sketched => Self::Sketches,
+            _ if is_sketched => Self::Sketches { are_packed: packs_sketches },
             Measure { bucketed: true, .. } => Self::Buckets,
             Measure { fold, .. } => Self::Folded(fold),
         }
+    }
+
+    /// The memory of the durations of a step, and of what they become in a partial series.
+    fn bytes_of(self, sketch: &SketchSum) -> usize {
+        let grown_bytes = match self {
+            Self::Folded(_) | Self::Sketches { are_packed: true } => 0,
+            Self::Sketches { are_packed: false } => sketch.bytes(),
+            Self::Buckets => sketch.bytes().min(BUCKETS_BYTES_MAX),
+        };
+        sketch.bytes() + grown_bytes * SKETCH_GROWTH
     }
 }
 
 impl Step {
     fn new(interval: u32, output: Output) -> Self {
-        let (value, sketch) = match output {
-            Output::Folded(fold) => (fold.start(), StepSketch::None),
-            Output::Sketches | Output::Buckets => (0.0, StepSketch::Bins(Vec::new())),
-            Output::PackedSketches => (0.0, StepSketch::Packed(PackedSketch::default())),
-        };
-        Self { interval, count: 0, value, sketch }
+        let value = if let Output::Folded(fold) = output { fold.start() } else { 0.0 };
+        Self { interval, count: 0, value, sketch: SketchSum::default() }
     }
 }
 
@@ -373,29 +343,24 @@ impl SeriesSums {
         self.series
     }
 
-    fn into_sketches(mut self) -> PartialSeries {
+    fn into_sketches(mut self, are_packed: bool, bins: &mut Bins) -> PartialSeries {
         for step in self.steps {
-            bins::for_each(step.sketch.bins(), |bin, count| {
-                push(&mut self.series, step.interval, Some(bins::rounded(bin)), count);
-            });
-        }
-        self.series
-    }
-
-    fn into_packed(mut self) -> PartialSeries {
-        for step in self.steps {
-            let StepSketch::Packed(sketch) = step.sketch else { continue };
-            let sketch = sketch.into_bytes();
+            step.sketch.add_to(bins);
+            let sketch = bins.take_packed().into_bytes();
             if !sketch.is_empty() {
                 self.series.intervals.push(step.interval);
                 self.series.sketches.push(sketch);
             }
         }
+
+        if !are_packed {
+            unpack(&mut self.series);
+        }
         self.series
     }
 
     /// A series for each bucket between powers of two.
-    fn into_buckets(self) -> Vec<PartialSeries> {
+    fn into_buckets(self, bins: &mut Bins) -> Vec<PartialSeries> {
         let empty_bucket = |bucket: &u32| {
             let mut series = self.series.clone();
             series.labels.push(label(BUCKET, &LabelKey::float(buckets::upper_edge(*bucket))));
@@ -405,10 +370,11 @@ impl SeriesSums {
 
         let mut by_bucket = BTreeMap::new();
         for step in &self.steps {
-            bins::for_each(step.sketch.bins(), |bin, count| {
+            step.sketch.add_to(bins);
+            for (bin, count) in bins.take() {
                 let series = by_bucket.entry(bins::bucket(bin)).or_insert_with_key(empty_bucket);
                 push(series, step.interval, None, count);
-            });
+            }
         }
         by_bucket.into_values().collect()
     }

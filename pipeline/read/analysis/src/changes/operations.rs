@@ -48,6 +48,7 @@ impl Costs {
 
         let mut aggregate = counted.aggregate();
         aggregate.extrapolate = false;
+        aggregate.needs_rollups = true;
         aggregate.job_groups_max = Some(OPERATIONS_MAX);
         let by_operation = aggregate
             .count(Pipeline::filter([is_request()]), &[Attribute::service(), Intrinsic::Name.into()]);

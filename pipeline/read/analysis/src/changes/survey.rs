@@ -41,14 +41,17 @@ type SeriesByServiceAndValue = BTreeMap<Name, BTreeMap<Name, Series>>;
 
 /// What an answer says if only some services are compared by operation.
 const NOT_BY_OPERATION: &str = "some services are only compared as a whole";
+/// And if none is.
+const NONE_BY_OPERATION: &str = "no operations are compared";
+const TOO_MANY_TO_SCAN: &str = "they are too many to count in so long a range";
 
 /// The series that a survey counts.
 #[derive(Clone, Copy)]
 enum Wanted<'a> {
     /// Those of all services and their operations, or of one service's.
     All(Option<&'a str>),
-    /// Those of all services, without their operations.
-    Services,
+    /// The same without the operations.
+    Services(Option<&'a str>),
     /// Only those of the operations of these services.
     OperationsOf(&'a [Name]),
 }
@@ -73,14 +76,18 @@ impl Symptom {
 }
 
 impl Counts {
-    /// Counts the range and the time before it.
+    /// Counts the range and the time before it. It is given up if the operations of either would take a long scan.
     async fn of_all_steps(scope: &Scope, axis: Axis, wanted: Wanted<'_>) -> Result<Self, QueryError> {
         let before = async {
-            let earlier = series::earlier(scope, axis)?;
-            scope.optional(series::NOT_COMPARED, Self::of(&earlier, axis, wanted, series::means())).await
+            let Some(earlier) = series::earlier(scope, axis) else { return Ok(Self::default()) };
+            let counts = async { unless_given_up(Self::of(&earlier, axis, wanted, series::means()).await) };
+            match scope.optional(series::NOT_COMPARED, counts).await {
+                Some(counts) => counts.ok_or(QueryError::GivenUp),
+                None => Ok(Self::default()),
+            }
         };
-        let (counts, before) = tokio::join!(Self::of(scope, axis, wanted, series::quantiles()), before);
-        let mut counts = counts?;
+        let (mut counts, before) =
+            tokio::try_join!(Self::of(scope, axis, wanted, series::quantiles()), before)?;
 
         let stored = if scope.is_extrapolated() {
             Self::of(&scope.clone().extrapolating(false), axis, wanted, Measures::COUNT).await?
@@ -89,7 +96,7 @@ impl Counts {
         };
 
         compute(move || {
-            counts.prepend(before.unwrap_or_default());
+            counts.prepend(before);
             counts.weigh(&stored);
             Ok(counts)
         })
@@ -148,8 +155,7 @@ impl Counts {
         let kind = Attribute::from(Intrinsic::Kind);
         let operation = Attribute::from(Intrinsic::Name);
         let of_services = match wanted {
-            Wanted::All(only) => only.map(|name| service.equals(name)),
-            Wanted::Services => None,
+            Wanted::All(only) | Wanted::Services(only) => only.map(|name| service.equals(name)),
             Wanted::OperationsOf(names) => {
                 Some(FieldExpr::any(names.iter().map(|name| name.is_in(&service))))
             }
@@ -163,8 +169,9 @@ impl Counts {
         aggregate.grid = Some(axis.grid());
         let requests_by_kind = (!matches!(wanted, Wanted::OperationsOf(_)))
             .then(|| aggregate.group(requests.clone(), &[service.clone(), kind.clone()], measures));
-        let requests_by_operation = (!matches!(wanted, Wanted::Services))
+        let requests_by_operation = (!matches!(wanted, Wanted::Services(_)))
             .then(|| aggregate.group(requests, &[service, operation.clone()], of_operations));
+        aggregate.needs_rollups = requests_by_operation.is_some();
 
         let read = move |groups: &Groups| {
             let mut counts = Self::default();
@@ -207,6 +214,14 @@ impl Counts {
     }
 }
 
+/// None if the rollups have left too much to scan.
+fn unless_given_up<T>(result: Result<T, QueryError>) -> Result<Option<T>, QueryError> {
+    match result {
+        Err(QueryError::GivenUp) => Ok(None),
+        result => result.map(Some),
+    }
+}
+
 /// Adds a group to the series of its service and its value of an attribute, if it has one.
 fn add_by_value(all: &mut SeriesByServiceAndValue, group: Group<'_>, attribute: &Attribute) {
     let value = group.label(attribute);
@@ -219,17 +234,42 @@ fn add_by_value(all: &mut SeriesByServiceAndValue, group: Group<'_>, attribute: 
 impl Survey {
     /// Counts all services, or only one.
     pub(super) async fn of(scope: &Scope, axis: Axis, only: Option<&str>) -> Result<Self, QueryError> {
-        let costs = if only.is_some() { Costs::default() } else { Costs::of(scope, axis).await? };
-        if costs.all_fit() {
-            return Self::of_wanted(scope, axis, Wanted::All(only)).await;
+        let by_operation = async {
+            let costs = if only.is_some() { Costs::default() } else { Costs::of(scope, axis).await? };
+            if costs.all_fit() {
+                Self::of_wanted(scope, axis, Wanted::All(only)).await
+            } else {
+                Self::with_some_operations(scope, axis, costs).await
+            }
+        };
+        if let Some(survey) = unless_given_up(by_operation.await)? {
+            return Ok(survey);
         }
 
-        let survey = Self::of_wanted(scope, axis, Wanted::Services).await?;
+        scope.note_omission(NONE_BY_OPERATION, TOO_MANY_TO_SCAN.to_owned());
+        Self::of_wanted(scope, axis, Wanted::Services(only)).await
+    }
+
+    /// Counts all services, and the operations of as many as fit.
+    async fn with_some_operations(scope: &Scope, axis: Axis, costs: Costs) -> Result<Self, QueryError> {
+        let survey = Self::of_wanted(scope, axis, Wanted::Services(None)).await?;
         let (chosen, mut survey) = compute(move || {
             let symptoms = survey.symptoms();
             Ok((costs.choose(&symptoms.iter().map(|symptom| &symptom.service).collect()), survey))
         })
         .await?;
+
+        if !chosen.is_empty() {
+            let counts = Box::pin(Counts::of_all_steps(scope, axis, Wanted::OperationsOf(&chosen)));
+            match scope.optional(NONE_BY_OPERATION, async { unless_given_up(counts.await) }).await {
+                Some(Some(counts)) => survey.counts.operations = counts.operations,
+                Some(None) => {
+                    scope.note_omission(NONE_BY_OPERATION, TOO_MANY_TO_SCAN.to_owned());
+                    return Ok(survey);
+                }
+                None => return Ok(survey),
+            }
+        }
 
         let services = survey.counts.requests.len();
         let cause = format!(
@@ -237,12 +277,6 @@ impl Survey {
             services.saturating_sub(chosen.len())
         );
         scope.note_omission(NOT_BY_OPERATION, cause);
-
-        if !chosen.is_empty() {
-            let counts = Counts::of_all_steps(scope, axis, Wanted::OperationsOf(&chosen));
-            let counts = scope.optional("no service is compared by operation", Box::pin(counts)).await;
-            survey.counts.operations = counts.unwrap_or_default().operations;
-        }
         Ok(survey)
     }
 
@@ -250,7 +284,10 @@ impl Survey {
         let mut counts = Box::pin(Counts::of_all_steps(scope, axis, wanted)).await?;
 
         let scope = scope.clone();
-        let only = if let Wanted::All(only) = wanted { only.map(str::to_owned) } else { None };
+        let only = match wanted {
+            Wanted::All(only) | Wanted::Services(only) => only.map(str::to_owned),
+            Wanted::OperationsOf(_) => None,
+        };
         compute(move || {
             // The frame needs the spans of all services.
             let frame = Frame::new(&scope, axis, counts.spans.values());

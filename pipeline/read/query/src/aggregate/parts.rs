@@ -4,7 +4,6 @@
 
 use std::ops::Range;
 
-use tonic::Code;
 use vivace_traceql::Grid;
 use vivace_traceql::ast::Pipeline;
 
@@ -220,11 +219,6 @@ fn slices_of(range: &Range<u64>) -> Grid {
 }
 
 fn smaller_pass_may_succeed(error: &QueryError) -> bool {
-    match error {
-        QueryError::Job(status) => status.code() == Code::ResourceExhausted,
-        QueryError::TooLarge(_) | QueryError::OutOfTime(_) | QueryError::Memory(_) | QueryError::Busy(_) => {
-            true
-        }
-        _ => false,
-    }
+    error.lacks_memory()
+        || matches!(error, QueryError::TooLarge(_) | QueryError::OutOfTime(_) | QueryError::Memory(_))
 }

@@ -195,7 +195,14 @@ impl PassPlanner {
             search.accept_errors(filter.clone());
         }
 
-        Ok(SeriesQuery { search, query: restricted.query, grid, exemplars_max, series_max: self.series_max })
+        Ok(SeriesQuery {
+            search,
+            query: restricted.query,
+            grid,
+            exemplars_max,
+            series_max: self.series_max,
+            needs_rollups: self.aggregate.needs_rollups,
+        })
     }
 
     fn series_kind(&self, grid: Grid) -> SeriesKind {

@@ -32,6 +32,8 @@ struct ShardPlan {
     scan_spans: f64,
     /// Those that tentative jobs may add.
     tentative_spans: f64,
+    /// The bytes of digests that its jobs count, if the search has a limit for them.
+    counted_bytes: u64,
     /// In a dry run: what these and their follow-ups scan at most.
     worst_case: Amount,
 }
@@ -64,11 +66,16 @@ impl<'a> PlanReview<'a> {
         plan: Plan,
         parent: Option<&Work>,
     ) -> Vec<Work> {
+        let limits_counting = self.counted_bytes_max().is_some();
+
         let sum = &mut self.shards[shard];
         sum.usage.add_plan(estimator, &plan, parent);
         for work in &plan.jobs {
             sum.scan_spans += work.scan_spans(estimator);
             sum.tentative_spans += work.tentative_spans(estimator);
+            if limits_counting {
+                sum.counted_bytes += work.counted_bytes(estimator);
+            }
         }
 
         // A dry run reads digests nevertheless: only they can tell how much is left to scan.
@@ -86,7 +93,7 @@ impl<'a> PlanReview<'a> {
         checked.or_else(|refusal| self.refuse(refusal))
     }
 
-    /// Refuses a scan that no query could finish, and gives up an attempt that scans more than it may.
+    /// Refuses a scan that no query could finish, and gives up an attempt that scans or counts more than it may.
     pub(super) fn check_scan(&mut self) -> Result<(), QueryError> {
         self.check_scan_with(0.0)
     }
@@ -95,6 +102,11 @@ impl<'a> PlanReview<'a> {
     pub(super) fn check_scan_with(&mut self, tentative_spans: f64) -> Result<(), QueryError> {
         let spans = self.scan_spans() + tentative_spans;
         if matches!(self.query.portion, Portion::Attempt { spans_max, .. } if spans > spans_max) {
+            return self.give_up();
+        }
+
+        let counted_bytes: u64 = self.shards.iter().map(|shard| shard.counted_bytes).sum();
+        if self.counted_bytes_max().is_some_and(|bytes_max| counted_bytes > bytes_max) {
             return self.give_up();
         }
 
@@ -138,6 +150,13 @@ impl<'a> PlanReview<'a> {
     const fn give_up(&mut self) -> Result<(), QueryError> {
         self.is_given_up = true;
         Err(QueryError::GivenUp)
+    }
+
+    const fn counted_bytes_max(&self) -> Option<u64> {
+        match self.query.portion {
+            Portion::Attempt { counted_bytes_max, .. } => counted_bytes_max,
+            _ => None,
+        }
     }
 
     fn scan_spans(&self) -> f64 {

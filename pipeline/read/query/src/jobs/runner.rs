@@ -10,7 +10,6 @@ use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use prost::Message;
-use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tonic::Code;
 use tracing::Span;
@@ -21,6 +20,7 @@ use vivace_model::{Partition, TenantId};
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{JobCosts, SearchJobMetrics};
 
+use super::Requests;
 use super::review::PlanReview;
 use super::scan_meter::{ScanMeter, WaitingScan};
 use super::scheduler::{PlannedJob, Scheduler, Ticket};
@@ -60,8 +60,7 @@ pub(crate) struct JobRunner<'a> {
     scheduler: Scheduler,
     meter: ScanMeter,
     tasks: FuturesUnordered<BoxFuture<'a, TaskResult>>,
-    /// Limits requests to queriers: a job of several blocks sends several.
-    requests: Arc<Semaphore>,
+    requests: Arc<Requests>,
     /// False once older queriers have refused a subjob or a named trace.
     may_split: bool,
     subjob_memory: Permit,
@@ -127,7 +126,7 @@ impl<'a> JobRunner<'a> {
             scheduler: Scheduler::new(jobs_max),
             meter: ScanMeter::new(queriers),
             tasks: FuturesUnordered::new(),
-            requests: Arc::new(Semaphore::new(jobs_max)),
+            requests: Arc::new(Requests::new(jobs_max)),
             may_split: true,
             subjob_memory: engine.memory.empty(Part::Groups),
             warnings: Warnings::default(),
@@ -397,7 +396,9 @@ impl<'a> JobRunner<'a> {
                 self.job_answered(job, answer).map(Some)
             }
             // The other jobs of this query may have had the memory.
-            Some(Err(failure)) if failure.lacks_memory() && self.scheduler.make_room(ticket) => {
+            Some(Err(JobFailure::Query(error)))
+                if error.lacks_memory() && self.scheduler.make_room(ticket) =>
+            {
                 self.limit_requests();
                 self.scheduler.add(job.shard, vec![job.work]);
                 Ok(None)
@@ -408,7 +409,7 @@ impl<'a> JobRunner<'a> {
 
     /// A job may send a request for each of its blocks. Those of later jobs get as many slots as the jobs have.
     fn limit_requests(&mut self) {
-        self.requests = Arc::new(Semaphore::new(self.scheduler.slots()));
+        self.requests = Arc::new(Requests::new(self.scheduler.slots()));
     }
 
     fn job_answered(&mut self, job: PlannedJob, answer: SearchJobAnswer) -> Result<RunnerEvent, QueryError> {

@@ -6,15 +6,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use vivace_api::plan::AccessPath;
+use vivace_digest::SectionKind;
 use vivace_ledger::BlockMeta;
 use vivace_model::scan::TimeRange;
 use vivace_model::time_units::MINUTE;
 use vivace_proto::internal::SampleRate;
+use vivace_traceql::rollup::Cuts;
 
 use super::planner::{Planner, SearchQuery};
 use super::scope::{ROW_GROUP_ROWS, Window};
 use super::usage::{Amount, Usage};
-use super::work::{Plan, SpanPart, SpanScan, TracePart, TraceScan, Work};
+use super::work::{CallsRead, Plan, RollupRead, SpanPart, SpanScan, TracePart, TraceScan, Work};
 use crate::view::PlannedPartition;
 
 /// A block has what arrived on one date. If its time is longer than this, a few spans may have stretched it.
@@ -28,6 +30,8 @@ const AGE_MAX: Duration = Duration::from_hours(366 * 24);
 const SCANNED_TIME_MIN: Duration = Duration::from_mins(15);
 /// Rollups count by the hour, so they tell nothing new of a block whose time is no longer.
 const EVEN_LENGTH_MAX: Duration = Duration::from_hours(1);
+/// A byte of counted errors costs as much as so many of other counts: their messages compress well, and are parsed.
+const ERROR_BYTE_FACTOR: u64 = 12;
 
 /// Estimates the spans that a search reads of the blocks of one partition.
 #[derive(Clone, Copy, Debug)]
@@ -70,13 +74,21 @@ impl Estimator<'_> {
 
     /// The share by the hours of its rollups. Their digest may have other blocks, so only the block's minutes count.
     fn counted_share(self, block: &BlockMeta, time: &TimeRange) -> Option<f64> {
-        let hourly = self.partition.hourly_spans(block)?;
+        let hourly = self.partition.rollup_hours(block)?;
         let start = block.start_min.0 / MINUTE * MINUTE;
         let end = (block.end_max.0 / MINUTE + 1).saturating_mul(MINUTE);
 
-        let all_spans = hourly.during(&(start..end));
-        let spans = hourly.during(&(start.max(time.start.0)..end.min(time.end.0)));
+        let all_spans = hourly.spans_during(&(start..end));
+        let spans = hourly.spans_during(&(start.max(time.start.0)..end.min(time.end.0)));
         (all_spans > 0.0).then(|| spans / all_spans)
+    }
+
+    /// The size of the pages of rollups that a metrics query reads; none for those of 0.4, which are small.
+    fn page_bytes(self, read: &RollupRead) -> Option<u64> {
+        let formats = self.query.suits.rollups.as_ref().ok()?;
+        let format = formats.iter().find(|format| format.kind == SectionKind::Rollups)?;
+        let hours = self.partition.rollup_hours(read.blocks.first()?)?;
+        Some(hours.page_bytes(format.pages, &Cuts::of(&self.query.search)?))
     }
 }
 
@@ -153,6 +165,21 @@ impl Work {
         let is_for_a_time =
             matches!(self, Self::FullTraces(TraceScan { part: TracePart::Slowest { .. }, .. }));
         if is_for_a_time && self.is_tentative() { self.evaluated_spans(estimator) } else { 0.0 }
+    }
+
+    /// The bytes of rollups, calls or errors that it adds up, once for each pipeline. Its processor time is about
+    /// proportional to them.
+    pub(crate) fn counted_bytes(&self, estimator: Estimator<'_>) -> u64 {
+        let bytes = match self {
+            Self::Rollups(read) => estimator.page_bytes(read).unwrap_or_default(),
+            Self::Calls(CallsRead { calls, .. }) => {
+                let pages = calls.days.iter().flat_map(|day| &day.pages);
+                let bytes: u64 = pages.map(|page| page.end.saturating_sub(page.start)).sum();
+                if calls.origins.is_some() { bytes * ERROR_BYTE_FACTOR } else { bytes }
+            }
+            _ => 0,
+        };
+        bytes * estimator.query.counted_pipelines as u64
     }
 
     /// About the spans that it answers for, unless it leaves some to a follow-up.

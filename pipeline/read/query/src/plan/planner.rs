@@ -7,6 +7,7 @@ use std::sync::Arc;
 use vivace_api::plan::AccessPath;
 use vivace_digest::SectionKind;
 use vivace_digest::calls::Page;
+use vivace_digest::rollups::NeededPages;
 use vivace_ledger::BlockMeta;
 use vivace_model::reach::ReachRule;
 use vivace_model::{TenantId, UnixNanos};
@@ -33,6 +34,8 @@ pub(crate) struct SearchQuery {
     pub(crate) full_traces: bool,
     /// Whether queriers may skip row groups by its filter.
     pub(crate) may_skip: bool,
+    /// How many of its pipelines each go through the rollups or calls that it reads.
+    pub(crate) counted_pipelines: usize,
     pub(crate) suits: Suitability,
 }
 
@@ -53,6 +56,7 @@ pub(crate) struct RollupFormat {
     pub(crate) kind: SectionKind,
     /// The shortest period that it has for the query; nanoseconds.
     pub(crate) period: u64,
+    pub(crate) pages: NeededPages,
 }
 
 /// What the hourly count of full traces has for a query.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use vivace_api::plan::AccessPath;
 use vivace_digest::attributes::TagLookup;
-use vivace_digest::rollups::{Table, shortest_period};
+use vivace_digest::rollups::{NeededPages, Table, shortest_period};
 use vivace_digest::{Cover, Covered, SectionKind};
 use vivace_model::scan::TimeRange;
 use vivace_model::schema::AttributeScope;
@@ -55,7 +55,8 @@ pub(super) fn suit(
         let Some(table) = Table::having(&needs.attributes, kind) else { continue };
         let period = shortest_period(kind, table, needs.durations);
         if suits_step(search, period) {
-            formats.push(RollupFormat { kind, period });
+            let pages = NeededPages::new(table, needs.durations, &compiled.condition());
+            formats.push(RollupFormat { kind, period, pages });
         }
     }
     if formats.is_empty() { Err(Reason::Step) } else { Ok(formats) }

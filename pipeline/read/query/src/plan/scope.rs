@@ -21,6 +21,8 @@ pub(crate) enum Portion {
     Attempt {
         /// It is also given up if it would scan more.
         spans_max: f64,
+        /// Or if it would [count](super::Work::counted_bytes) more bytes of digests; none: it may count any number.
+        counted_bytes_max: Option<u64>,
         /// Stored samples with at least one trace in this many answer in place of their blocks; none: they do not.
         tier: Option<u32>,
     },

@@ -391,7 +391,8 @@ fn only_the_scans_beside_stored_samples_have_a_rate() {
     let month = Month::new();
     let (_, query) = estimated_questions(&month).pop().unwrap();
     let rate = SampleRate { traces_one_in: 8, row_groups_one_in: 2 };
-    let query = Attempt { tier: Some(512), rate: Some(rate), spans_max: Some(1e6) }.search(&query);
+    let query = Attempt { tier: Some(512), rate: Some(rate), spans_max: Some(1e6), counted_bytes_max: None }
+        .search(&query);
     let planner = month.planner(&query);
 
     let jobs = planner.plan().jobs;
@@ -407,7 +408,7 @@ fn only_the_scans_beside_stored_samples_have_a_rate() {
 fn the_job_of_sampled_full_traces_does_not_change_with_the_clock() {
     let month = Month::new();
     let query = series("{ } | sum_over_time(span:selfTime)", WEEK, HOUR);
-    let query = Attempt { tier: Some(512), rate: None, spans_max: Some(1e6) }.search(&query);
+    let query = Attempt { tier: Some(512), spans_max: Some(1e6), ..Attempt::default() }.search(&query);
     let planner = month.planner(&query);
 
     let jobs = planner.plan().jobs;

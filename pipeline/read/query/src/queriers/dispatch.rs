@@ -39,16 +39,6 @@ pub(crate) enum JobFailure {
 }
 
 impl JobFailure {
-    /// Whether the job, or its answer, has found no room at that moment.
-    pub(crate) fn lacks_memory(&self) -> bool {
-        match self {
-            Self::Query(QueryError::Job(status)) => status.code() == Code::ResourceExhausted,
-            Self::Query(QueryError::Memory(exhausted)) => !exhausted.never,
-            Self::Query(QueryError::Busy(_)) => true,
-            _ => false,
-        }
-    }
-
     /// The failure of a job whose last attempt has ended with this error.
     fn of(status: Status) -> Self {
         let message = status.message().to_owned();
@@ -86,6 +76,15 @@ impl UnreadableBlock {
     }
 }
 
+/// What happens to a job for which no querier has memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum WithoutMemory {
+    /// It is tried again after pauses, as other queries may end.
+    Waits,
+    /// It fails, so that its query can run fewer jobs. Beside the others, it would only waste their time.
+    Fails,
+}
+
 /// Sends jobs to queriers.
 #[derive(Debug)]
 pub(crate) struct Dispatcher {
@@ -103,11 +102,15 @@ impl Dispatcher {
     }
 
     /// Runs a job on the queriers in turn until one succeeds.
-    pub(crate) async fn run<J: Dispatchable>(&self, job: &J) -> Result<J::Answer, JobFailure> {
+    pub(crate) async fn run<J: Dispatchable>(
+        &self,
+        job: &J,
+        without_memory: WithoutMemory,
+    ) -> Result<J::Answer, JobFailure> {
         let permit = self.permits.acquire(job.bytes_estimated()).await;
         let mut permit = permit.map_err(|_| JobFailure::Query(QueryError::Stopped))?;
 
-        let result = self.try_members(job).await;
+        let result = self.try_members(job, without_memory).await;
         if let Ok(answer) = &result {
             let bytes = J::bytes_read(answer);
             permit.set_cost(bytes);
@@ -125,7 +128,11 @@ impl Dispatcher {
         result
     }
 
-    async fn try_members<J: Dispatchable>(&self, job: &J) -> Result<J::Answer, JobFailure> {
+    async fn try_members<J: Dispatchable>(
+        &self,
+        job: &J,
+        without_memory: WithoutMemory,
+    ) -> Result<J::Answer, JobFailure> {
         let mut tried = Vec::new();
 
         loop {
@@ -161,7 +168,11 @@ impl Dispatcher {
             if GrpcClient::is_disconnected(&status) {
                 self.queriers.report_loss(&member);
             }
-            if !should_retry(&status, tried.len()) {
+
+            let gives_way = status.code() == Code::ResourceExhausted
+                && without_memory == WithoutMemory::Fails
+                && tried.len() + 1 >= self.queriers.reachable();
+            if gives_way || !should_retry(&status, tried.len()) {
                 return Err(JobFailure::of(status));
             }
 

@@ -46,7 +46,7 @@ fn dispatcher(queriers: Queriers) -> Dispatcher {
 }
 
 async fn succeeds(dispatcher: &Dispatcher) -> bool {
-    dispatcher.run(&TraceJob::default()).await.is_ok()
+    dispatcher.run(&TraceJob::default(), WithoutMemory::Waits).await.is_ok()
 }
 
 fn queriers(count: usize) -> Queriers {

@@ -201,9 +201,16 @@ fn histogram_query(population: Population, spans_max: f64) -> Result<SeriesQuery
     search.search.start = range.start.0;
     search.search.end = range.end.0;
     search.blocks = Window::Of(range);
-    search.portion = Portion::Attempt { spans_max, tier: None };
+    search.portion = Portion::Attempt { spans_max, counted_bytes_max: None, tier: None };
 
-    Ok(SeriesQuery { search, query: restricted.query, grid, exemplars_max: 0, series_max: 0 })
+    Ok(SeriesQuery {
+        search,
+        query: restricted.query,
+        grid,
+        exemplars_max: 0,
+        series_max: 0,
+        needs_rollups: false,
+    })
 }
 
 /// Whole minutes or hours that cover the range, as rollups have them.

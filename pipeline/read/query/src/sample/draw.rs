@@ -117,7 +117,7 @@ impl Engine {
     pub(super) fn draw<'a>(&'a self, population: &'a Population, spans_max: f64) -> Reply<'a, Drawn> {
         Box::pin(async move {
             // All row groups are tried first, even in a long range: an index may leave few of them.
-            let portion = Portion::Attempt { spans_max, tier: None };
+            let portion = Portion::Attempt { spans_max, counted_bytes_max: None, tier: None };
             let search = SearchQuery { portion, ..population.search().await? };
             if let Some(results) = unless_refused(self.all_results(&search).await)? {
                 return compute(move || drawn_traces(results, 1.0)).await;

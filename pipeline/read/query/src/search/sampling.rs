@@ -17,13 +17,15 @@ use crate::plan::{Inventory, SearchQuery, TierSize};
 const SINGLE_SPANS_BUDGET: f64 = 4e6;
 const FULL_TRACES_BUDGET: f64 = 1.2e6;
 const COMPARISON_BUDGET: f64 = 250_000.0;
+/// The bytes of digests that take a few seconds of processor time to count. Hundreds of services have more in a month.
+const COUNTED_BYTES_BUDGET: u64 = 256 << 20;
 /// Up to this many spans, no query is estimated.
 const EXACT_SPANS_MIN: f64 = 1e6;
 /// The scans beside stored samples aim at this share of the budget.
 const UNSAMPLED_SHARE: f64 = 0.125;
 /// A span that does not match costs less. So if few do, a tier may have this many times the spans of the budget.
 const FEW_MATCHES_TIMES: f64 = 2.0;
-/// If no tier has enough matches, an exact scan may have this many times the spans of the budget.
+/// Where no estimate will do, an exact scan may have this many times the spans of the budget.
 const LAST_RESORT_TIMES: f64 = 12.0;
 
 /// A larger share than one in N would save little.
@@ -51,6 +53,8 @@ pub(crate) enum SampleHint {
     Adaptive,
     /// No hint, and an estimate only in place of a refusal.
     UnlessRefused,
+    /// All traces, but the query is given up if the rollups that suit it leave too much to scan.
+    IfRolledUp,
 }
 
 /// One way to answer a query.
@@ -62,6 +66,8 @@ pub(crate) struct Attempt {
     pub(crate) rate: Option<SampleRate>,
     /// It is given up if it would scan more; none: it is the last.
     pub(crate) spans_max: Option<f64>,
+    /// It is also given up if it would count more bytes of digests.
+    pub(crate) counted_bytes_max: Option<u64>,
 }
 
 /// Chooses the attempts of a query.
@@ -94,7 +100,8 @@ impl Attempt {
     pub(crate) fn search(&self, original: &SearchQuery) -> SearchQuery {
         let mut search = original.clone();
         if let Some(spans_max) = self.spans_max {
-            search.portion = Portion::Attempt { spans_max, tier: self.tier };
+            search.portion =
+                Portion::Attempt { spans_max, counted_bytes_max: self.counted_bytes_max, tier: self.tier };
         }
         if let Some(Kind::Series(kind)) = &mut search.search.kind {
             kind.sample = self.rate;
@@ -134,20 +141,27 @@ impl<'a> Sampling<'a> {
     /// The attempts in their order.
     pub(crate) fn attempts(&self) -> Vec<Attempt> {
         let exact_within = |spans_max| Attempt { spans_max: Some(spans_max), ..Attempt::default() };
+        let quick_within =
+            |spans_max| Attempt { counted_bytes_max: self.counted_bytes_max(), ..exact_within(spans_max) };
         let suits = &self.search.suits;
         let mut attempts = Vec::new();
 
         match self.hint {
-            SampleHint::Exact => return vec![Attempt::default()],
+            SampleHint::IfRolledUp if suits.rollups.is_ok() => {
+                return vec![exact_within(
+                    self.inventory.unsampled_spans + LAST_RESORT_TIMES * self.budget(),
+                )];
+            }
+            SampleHint::Exact | SampleHint::IfRolledUp => return vec![Attempt::default()],
             SampleHint::Fixed(one_in) => {
                 // Counts in digests are exact, and cheaper than a sample.
                 if suits.rollups.is_ok() || suits.calls.is_ok() {
-                    attempts.push(exact_within(self.exact_spans_max()));
+                    attempts.push(quick_within(self.exact_spans_max()));
                 }
                 attempts.extend(self.fixed_attempts(one_in));
                 return attempts;
             }
-            SampleHint::Adaptive => attempts.push(exact_within(self.exact_spans_max() + self.pruned_spans())),
+            SampleHint::Adaptive => attempts.push(quick_within(self.exact_spans_max() + self.pruned_spans())),
             SampleHint::UnlessRefused => attempts.push(exact_within(f64::INFINITY)),
         }
 
@@ -255,7 +269,13 @@ impl<'a> Sampling<'a> {
             tier: tier.map(|tier| tier.one_in),
             rate: self.unsampled_rate(),
             spans_max: Some(self.inventory.unsampled_spans + self.exact_spans_max()),
+            counted_bytes_max: self.counted_bytes_max(),
         }
+    }
+
+    /// Without stored samples, the estimate would be a sampled scan, which is no quicker than any counts.
+    fn counted_bytes_max(&self) -> Option<u64> {
+        self.inventory.has_samples().then_some(COUNTED_BYTES_BUDGET)
     }
 
     fn unsampled_rate(&self) -> Option<SampleRate> {

@@ -125,7 +125,13 @@ impl Engine {
         let caller = &query.search.caller;
         let lacks_calls = query.search.limits_joins() && (caller.is_masked() || caller.tenants().len() > 1);
         let may_estimate = lacks_calls || self.settings_for(caller).estimate_long_queries;
-        let without_hint = if may_estimate { SampleHint::UnlessRefused } else { SampleHint::Exact };
+        let without_hint = if query.needs_rollups {
+            SampleHint::IfRolledUp
+        } else if may_estimate {
+            SampleHint::UnlessRefused
+        } else {
+            SampleHint::Exact
+        };
 
         let search = SeriesSearch::new(self, query, without_hint, reports)?;
         SeriesSearch { is_aggregate: true, ..search }.finish(finish).await
@@ -232,7 +238,7 @@ impl<'a> SeriesSearch<'a> {
         let mut has_too_many_values = false;
 
         loop {
-            let attempt = attempts.pop_front().expect("the last attempt is never given up");
+            let attempt = attempts.pop_front().ok_or(QueryError::GivenUp)?;
             let mut answer = match self.count_in_time(&attempt, search).await {
                 Err(QueryError::GivenUp) => {
                     given_up.push(attempt);

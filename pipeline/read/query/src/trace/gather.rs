@@ -17,7 +17,7 @@ use super::{Trace, TraceRequest};
 use crate::answer::Reply;
 use crate::plan::DryRun;
 use crate::plan::trace_lookup::{TraceQuery, usage_of};
-use crate::queriers::{JobFailure, TraceJobAnswer};
+use crate::queriers::{JobFailure, TraceJobAnswer, WithoutMemory};
 use crate::view::PlannedPartition;
 use crate::{Answer, Caller, DamagedFile, Engine, QueryError, Totals};
 
@@ -207,7 +207,7 @@ impl Engine {
                 source: Some(source),
                 excerpt: query.excerpt.to_message(),
             };
-            self.dispatcher.run(&job).await
+            self.dispatcher.run(&job, WithoutMemory::Waits).await
         };
 
         try_join_all(self.lookup_sources(query, planned).into_iter().map(run)).await

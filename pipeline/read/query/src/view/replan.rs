@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use tracing::debug;
-use vivace_digest::rollups::HourlySpans;
+use vivace_digest::rollups::RollupHours;
 use vivace_digest::{Catalog, Cover, DigestFolder, DigestMeta, SectionKind};
 use vivace_ledger::{BlockMeta, PartitionState};
 use vivace_model::{BlockId, TenantId};
@@ -45,13 +45,13 @@ pub(super) struct TenantDigests {
     folder: DigestFolder,
     catalog: Arc<Catalog>,
     /// For each digest of the catalog. A query needs few of them, so they are decoded at their first use.
-    hourly_spans: Arc<[OnceLock<Option<HourlySpans>>]>,
+    rollup_hours: Arc<[OnceLock<Option<RollupHours>>]>,
 }
 
 impl TenantDigests {
     pub(super) fn new(tenant: TenantId, folder: DigestFolder, catalog: Arc<Catalog>) -> Self {
-        let hourly_spans = catalog.digests.iter().map(|_| OnceLock::new()).collect();
-        Self { tenant, folder, catalog, hourly_spans }
+        let rollup_hours = catalog.digests.iter().map(|_| OnceLock::new()).collect();
+        Self { tenant, folder, catalog, rollup_hours }
     }
 
     fn sections(&self, kind: SectionKind) -> impl Iterator<Item = (&Arc<DigestMeta>, DigestSection)> {
@@ -115,16 +115,16 @@ impl PlannedPartition {
     }
 
     /// The spans in each hour of the digest that has the rollups of a block. They include those of its other blocks.
-    pub(crate) fn hourly_spans(&self, block: &BlockMeta) -> Option<&HourlySpans> {
-        let TenantDigests { folder, catalog, hourly_spans, .. } =
+    pub(crate) fn rollup_hours(&self, block: &BlockMeta) -> Option<&RollupHours> {
+        let TenantDigests { folder, catalog, rollup_hours, .. } =
             self.digests.iter().find(|digests| digests.tenant == block.tenant)?;
 
         let counts_block =
             |digest: &Arc<DigestMeta>| digest.blocks.contains(&block.id) && digest.has(SectionKind::Rollups);
         let position = catalog.digests.iter().position(counts_block)?;
 
-        let decode = || HourlySpans::of(&folder.section(&catalog.digests[position], SectionKind::Rollups)?);
-        hourly_spans[position].get_or_init(decode).as_ref()
+        let decode = || RollupHours::of(&folder.section(&catalog.digests[position], SectionKind::Rollups)?);
+        rollup_hours[position].get_or_init(decode).as_ref()
     }
 
     /// Whether the block is live, and jobs may include it.

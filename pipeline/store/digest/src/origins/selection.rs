@@ -82,7 +82,8 @@ mod tests {
         let noisy = (1..9).map(|operation| group(&"noisy", operation, 3));
         let groups: Vec<_> = noisy.chain([group(&"quiet", 0, 1), group(&"quiet", 0, 1)]).collect();
 
-        assert_eq!(choose_groups(&groups, 6)[8..], [true, true]);
+        let chosen = choose_groups(&groups, 6);
+        assert_eq!(chosen, [true, true, true, true, false, false, false, false, true, true]);
     }
 
     #[test]

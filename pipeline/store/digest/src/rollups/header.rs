@@ -8,9 +8,11 @@ use prost::Message;
 use prost::encoding::decode_varint;
 use vivace_model::time_units::{HOUR, MINUTE};
 use vivace_proto::internal::DigestSection;
+use vivace_traceql::rollup::Cuts;
 
 use super::directory::{Directory, HourEntry, PageRef};
 use super::layers::{LAYERS, LAYERS_V1, Layer};
+use super::read::{NeededPages, PlannedHour};
 use super::shards::{SHARD_COUNT, Shards};
 use crate::{DigestError, DigestMeta, SectionKind, SectionReader};
 
@@ -62,11 +64,11 @@ pub(crate) fn hours_with_spans(digest: &DigestMeta) -> Option<impl Iterator<Item
     strays.is_empty().then(|| hours.into_keys())
 }
 
-/// How many spans of a digest started in each hour.
+/// The hours of a digest's rollups: how many spans started in each, and how large its pages are.
 #[derive(Debug)]
-pub struct HourlySpans(Directory);
+pub struct RollupHours(Directory);
 
-impl HourlySpans {
+impl RollupHours {
     /// None unless the header of the rollups counts all spans, which those of 0.4 do not.
     #[must_use]
     pub fn of(section: &DigestSection) -> Option<Self> {
@@ -80,7 +82,7 @@ impl HourlySpans {
 
     /// About the spans that started in a time, in Unix nanoseconds. It is exact for whole hours.
     #[must_use]
-    pub fn during(&self, time: &Range<u64>) -> f64 {
+    pub fn spans_during(&self, time: &Range<u64>) -> f64 {
         let hours = self.0.hours.range(time.start / HOUR..).map(|(_, entry)| entry);
 
         let mut spans = 0.0;
@@ -89,6 +91,13 @@ impl HourlySpans {
             spans += hour.spans as f64 * overlap as f64 / (hour.time.end - hour.time.start).max(1) as f64;
         }
         spans
+    }
+
+    /// The size of the pages that a query reads.
+    #[must_use]
+    pub fn page_bytes(&self, needed: NeededPages, cuts: &Cuts) -> u64 {
+        let hours = self.0.hours.values().filter(|entry| cuts.clip(&entry.time).is_some());
+        hours.filter_map(|entry| PlannedHour::choose(entry, needed, cuts)).map(|hour| hour.size()).sum()
     }
 }
 

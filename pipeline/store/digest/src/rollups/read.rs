@@ -3,6 +3,7 @@
 
 use std::ops::Range;
 
+use vivace_model::scan::Condition;
 use vivace_model::time_units::{HOUR, MINUTE};
 use vivace_traceql::rollup::{Cuts, Rollup, RollupCollector};
 use vivace_traceql::{EvalError, ScanPlan};
@@ -20,6 +21,13 @@ const DECODED_FACTOR: u64 = 16;
 const DECODED_COUNTS_FACTOR: u64 = 64;
 /// If borders cut more periods of five minutes, one scan of the hour is about as cheap as a scan of each.
 const LONG_CUTS_MAX: u64 = 3;
+
+/// What the pages of an hour must have to answer a query.
+#[derive(Clone, Copy, Debug)]
+pub struct NeededPages {
+    layer: Layer,
+    shards: Shards,
+}
 
 /// An hour that has spans in the range of a query, and pages that answer it.
 #[derive(Debug)]
@@ -69,8 +77,7 @@ pub fn plan_hours(
         collector.add_gap(&(start..start.saturating_add(1)));
     }
 
-    let needed = Layer { table, period: HOUR, has_durations: collector.needs_durations() };
-    let shards = Shards::meeting(plan.condition());
+    let needed = NeededPages::new(table, collector.needs_durations(), plan.condition());
 
     let mut hours = Vec::new();
     for entry in directory.hours.values() {
@@ -78,9 +85,7 @@ pub fn plan_hours(
             continue;
         }
 
-        // Even a query that no span can meet needs a page, to learn that the hour is no gap.
-        let shards = if entry.has_unknown_service || shards == Shards::NONE { Shards::ALL } else { shards };
-        match PlannedHour::choose(entry, needed, shards, collector.cuts()) {
+        match PlannedHour::choose(entry, needed, collector.cuts()) {
             Some(hour) => hours.push(hour),
             None => collector.add_gap(&entry.time),
         }
@@ -92,16 +97,30 @@ fn time_of_hours(hours: &Range<u64>) -> Range<u64> {
     hours.start.saturating_mul(HOUR)..hours.end.saturating_mul(HOUR)
 }
 
+impl NeededPages {
+    /// The pages of a table that have the spans which may meet a condition.
+    #[must_use]
+    pub fn new(table: Table, has_durations: bool, condition: &Condition) -> Self {
+        // Even a query that no span can meet needs a page, to learn that the hour is no gap.
+        let shards = Shards::meeting(condition);
+        Self {
+            layer: Layer { table, period: HOUR, has_durations },
+            shards: if shards == Shards::NONE { Shards::ALL } else { shards },
+        }
+    }
+}
+
 impl PlannedHour {
     /// Of the pages that leave the least time to a scan, the smallest. None if scanning the hour is as good.
-    fn choose(entry: &HourEntry, needed: Layer, shards: Shards, cuts: &Cuts) -> Option<Self> {
+    pub(super) fn choose(entry: &HourEntry, needed: NeededPages, cuts: &Cuts) -> Option<Self> {
+        let shards = if entry.has_unknown_service { Shards::ALL } else { needed.shards };
         let cut_periods = |pages: &PageSet| cuts.within(&entry.time, pages.layer.period).count() as u64;
         let is_useful = |pages: &PageSet| match pages.layer.period {
             ..=MINUTE => true,
             HOUR => cut_periods(pages) == 0,
             _ => cut_periods(pages) <= LONG_CUTS_MAX,
         };
-        let candidates: Vec<PageSet> = entry.covering(needed, shards).filter(is_useful).collect();
+        let candidates: Vec<PageSet> = entry.covering(needed.layer, shards).filter(is_useful).collect();
 
         let chosen =
             candidates.iter().min_by_key(|pages| (cut_periods(pages) * pages.layer.period, pages.size()))?;
@@ -110,9 +129,13 @@ impl PlannedHour {
         Some(Self { chosen: chosen.clone(), finer })
     }
 
+    pub(super) fn size(&self) -> u64 {
+        self.chosen.size()
+    }
+
     fn decoded_bytes(&self) -> u64 {
         let factor = if self.chosen.layer.has_durations { DECODED_FACTOR } else { DECODED_COUNTS_FACTOR };
-        self.chosen.size() * factor
+        self.size() * factor
     }
 }
 
@@ -122,7 +145,7 @@ impl PageRun {
     pub fn divide(hours: Vec<PlannedHour>, collector: &RollupCollector) -> Vec<Self> {
         let reading = Reading::of(collector);
 
-        let runs = divide_into_runs(hours, |hour| hour.chosen.size());
+        let runs = divide_into_runs(hours, PlannedHour::size);
         runs.into_iter().map(|hours| Self { hours, reading: reading.clone() }).collect()
     }
 

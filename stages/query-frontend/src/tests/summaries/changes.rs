@@ -1,6 +1,7 @@
 //! Changes, tables, heatmaps and environments, of a gateway that calls a service with a bad deploy.
 
 use serde_json::json;
+use vivace_digest::testing::digest_blocks;
 use vivace_proto::otlp::trace::span::Link;
 use vivace_proto::otlp::trace::{ResourceSpans, Status};
 use vivace_testkit::{attribute, of_resource, of_service};
@@ -67,6 +68,36 @@ async fn among_too_many_operations_those_of_a_changed_service_are_compared() {
 
     let of_one = caller.get("/api/changes?service=wide%200").await;
     assert_eq!(of_one["message"], json!(null));
+}
+
+#[tokio::test]
+async fn services_are_compared_as_a_whole_where_rollups_lack_their_operations() {
+    // Rollups keep no names of this length.
+    let name = "x".repeat(5000);
+    let request = |minute: u64| Span {
+        trace_id: u128::from(minute + 1).to_be_bytes().to_vec(),
+        name: name.clone(),
+        start_time_unix_nano: NOW.0 - (minute + 1) * 60 * S,
+        end_time_unix_nano: NOW.0 - (minute + 1) * 60 * S + 1_000_000,
+        ..span(1, 0, 2, vec![])
+    };
+    let blocks = [TracesData { resource_spans: vec![of_service("orders", (0..600).map(request).collect())] }];
+
+    for (claimed_rows, is_too_large) in [(None, false), (Some(200_000_000), true)] {
+        let options = Options { claimed_rows, ..Options::default() };
+        let mut caller = Box::pin(Caller::with(options, &blocks, TracesData::default())).await;
+        let fixture = &caller.fixture;
+        digest_blocks(&fixture.store, &fixture.chain(home()).load().await.unwrap(), 1).await.unwrap();
+        caller.range.start = NOW.0 - 1440 * 60 * S;
+
+        for path in ["/api/changes?", "/api/changes?service=orders"] {
+            let answer = caller.get(path).await;
+            assert_eq!(answer["services"][0]["requests"], 600, "{answer}");
+
+            let message = answer["message"].as_str().unwrap_or_default();
+            assert_eq!(message.contains("no operations are compared"), is_too_large, "{answer}");
+        }
+    }
 }
 
 #[tokio::test]

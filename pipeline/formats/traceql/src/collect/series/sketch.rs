@@ -1,15 +1,14 @@
 //! Sketches for quantiles: how often each value occurs, after rounding to six binary digits.
 //! Guarantee: rounding changes a value by at most 1/64, and no integer up to 64. Sketches add up exactly, in any order.
 
-use ahash::RandomState;
-use hashbrown::HashMap;
 use vivace_proto::internal::PartialSeries;
 
+use super::cell_counts::CellCounts;
 use super::dictionary::DROPPED;
 
 /// The bits of a float that are rounded away. The sign, the exponent and five bits of the fraction remain.
 pub(crate) const DROPPED_BITS: u32 = 47;
-/// Maximum number of cells of a pipeline: about 140 MiB.
+/// Maximum number of cells of a pipeline: about 170 MiB.
 const CELLS_MAX: usize = 7 << 20;
 /// Bytes of a cell in a table that has just grown.
 const CELL_BYTES: usize = 56;
@@ -70,7 +69,7 @@ pub fn quantile(q: f64, counts: impl Iterator<Item = (f64, u64)> + Clone) -> f64
 /// the hundreds of values that are possible.
 #[derive(Debug, Default)]
 pub(crate) struct SketchTable {
-    counts: HashMap<(u32, Cell), u64, RandomState>,
+    counts: CellCounts<(u32, Cell)>,
     /// What is not in `counts` yet.
     dense: DenseCounts,
     /// Something was left out.
@@ -122,8 +121,7 @@ impl SketchTable {
             if *slot == DROPPED || self.counts.len() >= CELLS_MAX {
                 self.full = true;
             } else {
-                let total = self.counts.entry((*slot, Cell::new(*interval, *value))).or_default();
-                *total = total.saturating_add(count);
+                self.counts.add((*slot, Cell::new(*interval, *value)), count);
             }
         }
     }
@@ -145,13 +143,12 @@ impl SketchTable {
 
     /// Moves the dense counts to the others.
     fn flush_dense(&mut self) {
-        self.counts.reserve(std::mem::take(&mut self.dense.cells));
+        self.dense.cells = 0;
 
         for (slot, counts) in (0..).zip(self.dense.counts.chunks(DENSE_VALUES)) {
             for (value, count) in (DENSE_FIRST_VALUE..).zip(counts).filter(|(_, count)| **count > 0) {
                 let cell = Cell::new(self.dense.interval, f64::from_bits(value << DROPPED_BITS));
-                let total = self.counts.entry((slot, cell)).or_default();
-                *total = total.saturating_add(u64::from(*count));
+                self.counts.add((slot, cell), u64::from(*count));
             }
         }
         self.dense.counts.clear();
@@ -160,15 +157,14 @@ impl SketchTable {
     /// Bytes of memory, with what the dense counts will take; `usize::MAX` if there was no cell left.
     pub(crate) fn bytes(&self) -> usize {
         let dense_bytes = self.dense.counts.capacity() * size_of::<u16>() + self.dense.cells * CELL_BYTES;
-        if self.counts.len() >= CELLS_MAX { usize::MAX } else { self.counts.allocation_size() + dense_bytes }
+        if self.counts.len() >= CELLS_MAX { usize::MAX } else { self.counts.bytes() + dense_bytes }
     }
 
     /// The cells of each slot that has any, without labels.
     pub(crate) fn finish(mut self) -> Vec<(u32, PartialSeries)> {
         self.flush_dense();
 
-        let mut cells: Vec<_> = self.counts.into_iter().collect();
-        cells.sort_unstable();
+        let cells = self.counts.into_sorted();
         let slots = cells.chunk_by(|((a, _), _), ((b, _), _)| a == b).map(|cells| {
             let series = PartialSeries {
                 intervals: cells.iter().map(|((_, cell), _)| cell.interval()).collect(),

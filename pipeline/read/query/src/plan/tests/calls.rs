@@ -24,6 +24,23 @@ fn calls_answer_for_days_that_begin_between_whole_hours() {
 }
 
 #[test]
+fn the_cost_of_calls_grows_with_the_hours_and_the_pipelines() {
+    let month = Month::new();
+    let counted_bytes = |text: &str, range| {
+        let query = series(text, range, HOUR);
+        let planner = month.planner(&query);
+        planner.plan().jobs.iter().map(|work| work.counted_bytes(planner.estimator())).sum::<u64>()
+    };
+
+    // Each hour has pages of ten bytes.
+    assert_eq!(counted_bytes(BY_CALLER, WEEK) - counted_bytes(BY_CALLER, DAY), 6 * 24 * 10);
+    assert_eq!(
+        counted_bytes(&format!("({BY_CALLER}) + ({BY_CALLER})"), DAY),
+        2 * counted_bytes(BY_CALLER, DAY)
+    );
+}
+
+#[test]
 fn a_search_for_the_slowest_names_no_gaps_if_all_hours_are_counted() {
     let month = Month::new();
     let query = search("{ }", WEEK, TraceOrder::Slowest);

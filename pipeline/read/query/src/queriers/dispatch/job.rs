@@ -63,6 +63,12 @@ fn hash_of(block: &BlockRef) -> u64 {
     xxh3_64(block.path.as_bytes())
 }
 
+/// The memory of the sketches in a result, beyond [`DECODED_FACTOR`].
+fn sketch_bytes(found: &Found) -> usize {
+    let Found::Series(found) = found else { return 0 };
+    found.series.iter().map(|series| series.sketches.len() * SKETCH_BYTES).sum()
+}
+
 /// The error for a stream that has ended before its last part.
 fn cut_off() -> AttemptError {
     AttemptError::Failed(Status::unavailable("answer was cut off"))
@@ -144,6 +150,16 @@ impl SearchJobAnswer {
         let mut answer = Self::default();
         budget.reserve(&mut answer.permit, bytes, DECODED_FACTOR)?;
         Ok(answer)
+    }
+
+    /// Fills a [reserved](Self::reserved) answer.
+    pub(crate) fn with_outcome(
+        mut self,
+        outcome: Outcome,
+        budget: &MemoryBudget,
+    ) -> Result<Self, QueryError> {
+        budget.reserve_memory(&mut self.permit, outcome.results.iter().map(sketch_bytes).sum())?;
+        Ok(Self { outcome, ..self })
     }
 
     /// The number of traces among its results.
@@ -239,10 +255,8 @@ impl Dispatchable for Job {
 
         while let Some(part) = stream.try_next().await? {
             budget.reserve(&mut permit, part.encoded_len(), DECODED_FACTOR).map_err(AttemptError::Refused)?;
-            if let Some(Found::Series(found)) = &part.found {
-                let sketches: usize = found.series.iter().map(|series| series.sketches.len()).sum();
-                budget.reserve_memory(&mut permit, sketches * SKETCH_BYTES).map_err(AttemptError::Refused)?;
-            }
+            let sketch_bytes = part.found.as_ref().map_or(0, sketch_bytes);
+            budget.reserve_memory(&mut permit, sketch_bytes).map_err(AttemptError::Refused)?;
             parts.extend(part.found);
 
             // Only the last part has metrics.

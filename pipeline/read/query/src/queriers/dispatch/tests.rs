@@ -12,7 +12,7 @@ use vivace_proto::internal::querier_server::Querier;
 use vivace_proto::internal::{JobMetrics, PartStream, SearchJob, SearchJobPart, TraceJob, TraceJobPart};
 
 use crate::memory_budget::MemoryBudget;
-use crate::queriers::{Dispatcher, JobFailure, Queriers};
+use crate::queriers::{Dispatcher, JobFailure, Queriers, WithoutMemory};
 use crate::{Metrics, QueryError};
 
 /// A querier whose first answers fail.
@@ -79,7 +79,7 @@ fn dispatcher(members: &[&Arc<Flaky>]) -> Dispatcher {
 }
 
 async fn run(dispatcher: &Dispatcher) -> Result<Vec<bytes::Bytes>, JobFailure> {
-    let answer = dispatcher.run(&TraceJob::default()).await?;
+    let answer = dispatcher.run(&TraceJob::default(), WithoutMemory::Waits).await?;
     assert_eq!(answer.through_offset, 5);
     Ok(answer.parts)
 }
@@ -118,6 +118,20 @@ async fn the_only_querier_is_tried_again_a_few_times() {
     let failure = run(&dispatcher(&[&flaky])).await.unwrap_err();
     assert!(matches!(failure, JobFailure::Query(QueryError::Job(status)) if status.message() == "not now"));
     assert_eq!(flaky.attempts(), 4);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_that_may_fail_for_lack_of_memory_tries_each_querier_once() {
+    for (without_memory, attempts) in [(WithoutMemory::Fails, 2), (WithoutMemory::Waits, 4)] {
+        let [first, second] =
+            [(); 2].map(|()| Flaky::new(usize::MAX, Failure::Code(Code::ResourceExhausted)));
+        let failure =
+            dispatcher(&[&first, &second]).run(&TraceJob::default(), without_memory).await.unwrap_err();
+
+        assert!(matches!(failure, JobFailure::Query(error) if error.lacks_memory()));
+        assert_eq!(first.attempts() + second.attempts(), attempts);
+        assert!(first.attempts() > 0 && second.attempts() > 0);
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -85,6 +85,30 @@ fn rollups_stay_in_use_if_only_the_newest_blocks_are_too_many() {
 }
 
 #[test]
+fn too_many_rollups_give_way_only_to_stored_samples() {
+    let query = query("{} | rate() by (name) with(sample=true)");
+    let limit_with = |inventory| sampling(&query, inventory).attempts()[0].counted_bytes_max;
+
+    assert_eq!(limit_with(sampled(DAY_SPANS, 0.0)), Some(COUNTED_BYTES_BUDGET));
+    assert_eq!(limit_with(unsampled(DAY_SPANS)), None);
+}
+
+#[test]
+fn a_query_that_needs_rollups_scans_all_that_has_no_digest_but_few_gaps() {
+    let spans_max = |text, inventory| {
+        let query = query(text);
+        let attempts =
+            Sampling::new(SampleHint::IfRolledUp, &query.query, &query.search, inventory).attempts();
+        assert_eq!(attempts.iter().map(Attempt::one_in).collect::<Vec<_>>(), [None]);
+        attempts[0].spans_max
+    };
+
+    assert_eq!(spans_max("{} | rate() by (name)", sampled(DAY_SPANS, 0.0)), Some(48e6));
+    assert_eq!(spans_max("{} | rate() by (name)", unsampled(DAY_SPANS)), Some(DAY_SPANS + 48e6));
+    assert_eq!(spans_max("{} | rate() by (span.db.query.text)", sampled(DAY_SPANS, 0.0)), None);
+}
+
+#[test]
 fn a_fixed_share_uses_a_tier_only_if_that_is_at_least_as_dense() {
     let of_share = |share: &str| attempts(&BY_STATEMENT.replace("true", share), sampled(DAY_SPANS, 1000.0));
     assert_eq!(of_share("0.1"), [(1, 10)]);

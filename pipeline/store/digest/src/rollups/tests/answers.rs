@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
-use vivace_proto::internal::{Search, SeriesKind, TagValuesKind};
-use vivace_traceql::rollup::RollupCollector;
+use vivace_proto::internal::{DigestSection, Search, SeriesKind, TagValuesKind};
+use vivace_traceql::rollup::{Cuts, RollupCollector};
 use vivace_traceql::{Collector, Grid, GroupLimit, PlanKind, ScanPlan, Spans};
 
 use super::*;
-use crate::rollups::{PageRun, plan_hours};
+use crate::rollups::{NeededPages, PageRun, RollupHours, plan_hours};
 
 /// The counts of all series by their labels, interval and value; or the values of a lookup, each with the count 1.
 type Totals = BTreeMap<String, u64>;
@@ -156,8 +156,48 @@ async fn any_step_and_range_scans_only_the_periods_that_it_cuts() {
         }
     }
 
+    // Packed sketches are equal as bytes where no gap divides an interval.
+    let mut packed = series(queries[2], &HOURS, HOUR);
+    if let Some(Kind::Series(kind)) = &mut packed.kind {
+        kind.packed_sketches = true;
+    }
+    let sketches = |found: Found| {
+        let Found::Series(found) = found else { panic!("unexpected result: {found:?}") };
+        let by_labels =
+            found.series.into_iter().map(|series| (format!("{:?}", series.labels), series.sketches));
+        BTreeMap::from_iter(by_labels)
+    };
+    let of_rollups = sketches(stored.read_rollups(&packed).await.0);
+    assert!(of_rollups.values().flatten().count() >= 2);
+    assert_eq!(of_rollups, sketches(stored.scan(&packed)));
+
     let of_drilldown = series("{ kind = server } | rate() by (resource.service.name)", &HOURS, 675 * SECOND);
     assert_eq!(stored.compare(&of_drilldown).await.gaps, 0);
+}
+
+#[tokio::test]
+async fn the_header_tells_how_many_bytes_a_query_reads() {
+    let stored = Stored::new(traffic(0..14_400, SECOND / 2, 2, 3)).await;
+    let section = DigestSection {
+        format: SectionKind::Rollups.format(),
+        header: stored.section.header().to_vec().into(),
+        ..DigestSection::default()
+    };
+    let hours = RollupHours::of(&section).unwrap();
+
+    let first_hour = BEGIN..BEGIN + HOUR;
+    for (query, range) in [("{ } | rate()", &HOURS), ("{ } | avg_over_time(duration) by (name)", &first_hour)]
+    {
+        let search = series(query, range, HOUR);
+        let plan = ScanPlan::new(&search).unwrap();
+        let needs = plan.rollup_needs().unwrap();
+        let table = Table::having(&needs.attributes, SectionKind::Rollups).unwrap();
+
+        let pages = NeededPages::new(table, needs.durations, plan.condition());
+        let expected_bytes = hours.page_bytes(pages, &Cuts::of(&search).unwrap());
+        assert!(expected_bytes > 0);
+        assert_eq!(expected_bytes, stored.compare(&search).await.bytes, "{query}");
+    }
 }
 
 #[tokio::test]
