@@ -129,10 +129,15 @@ pub(crate) fn unpack(series: &mut PartialSeries) {
 fn encode(cells: impl IntoIterator<Item = (u16, u64)>) -> Vec<u8> {
     let cells = cells.into_iter();
     let mut bytes = Vec::with_capacity((3 * cells.size_hint().0).max(JOIN_BYTES_MIN));
+    let mut cells = cells.filter(|(_, count)| *count > 0).peekable();
 
     // One more than the code before, so that no distance is 0.
     let mut position = 0;
-    for (code, count) in cells.filter(|(_, count)| *count > 0) {
+    while let Some((code, mut count)) = cells.next() {
+        while let Some((_, more)) = cells.next_if(|(next, _)| *next == code) {
+            count = count.saturating_add(more);
+        }
+
         let next = u64::from(code) + 1;
         if next <= position {
             bytes.push(0);

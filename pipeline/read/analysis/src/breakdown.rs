@@ -20,6 +20,10 @@ use crate::timeline::{Axis, millis};
 
 /// From this length on, callers are counted by hours, as digests have them.
 const HOURLY_RANGE_MIN: u64 = 12 * HOUR;
+/// Steps become longer while all rows together would have more steps with spans. Each takes about 200 bytes.
+const ROW_STEPS_MAX: f64 = 300_000.0;
+/// But the range keeps about so many.
+const STEPS_MIN: usize = 10;
 /// The first of these keys that a resource has names its pod.
 const POD_KEYS: [&str; 3] = ["k8s.pod.name", "service.instance.id", "host.name"];
 
@@ -127,7 +131,11 @@ pub async fn breakdown(
     by: Vec<By>,
     limit: usize,
 ) -> Result<Breakdown, QueryError> {
-    let table = Table::new(&scope, subject, by);
+    let mut table = Table::new(&scope, subject, by);
+    // Columns multiply the rows. A sample has too few spans for that to matter.
+    if table.columns.len() > 1 && !scope.estimate {
+        table.axis = table.affordable_axis(&scope).await?;
+    }
 
     let count_earlier = async {
         let earlier = series::earlier(&scope, table.axis)?;
@@ -170,15 +178,42 @@ impl Table {
         Self { spans: subject.into_pipeline(), columns, axis, accepts_calls }
     }
 
+    /// Its axis, with longer steps if the end of the range has very many rows.
+    async fn affordable_axis(&self, scope: &Scope) -> Result<Axis, QueryError> {
+        let (counted, scale) = series::end_of_range(scope, self.axis);
+        let mut aggregate = counted.aggregate();
+        aggregate.extrapolate = false;
+        aggregate.accepts_calls = self.accepts_calls;
+        let rows = aggregate.count(self.spans.clone(), &self.attributes());
+
+        let range = scope.range.clone();
+        let mut axis = self.axis;
+        let lookback = axis.nanos(&(0..axis.earlier));
+        let lengthen = move |groups: &Groups| {
+            let spans: Vec<f64> = groups.of(rows).map(|row| row.total().count as f64 * scale).collect();
+            let row_steps = |axis: Axis| spans.iter().map(|spans| spans.min(axis.len() as f64)).sum::<f64>();
+
+            while row_steps(axis) > ROW_STEPS_MAX && axis.shown().len() > STEPS_MIN {
+                let longer = Axis::new(&range, axis.step + 1);
+                axis = longer.looking_back(lookback.saturating_sub(longer.step));
+            }
+            axis
+        };
+        scope.read(aggregate, lengthen).await
+    }
+
+    fn attributes(&self) -> Vec<Attribute> {
+        self.columns.iter().flat_map(|column| column.attributes.clone()).collect()
+    }
+
     /// The series of each row, in the range of the scope.
     async fn count(&self, scope: &Scope, measures: Measures) -> Result<BTreeMap<Key, Series>, QueryError> {
         let columns = self.columns.clone();
-        let attributes: Vec<_> = columns.iter().flat_map(|column| column.attributes.clone()).collect();
 
         let mut aggregate = scope.aggregate();
         aggregate.grid = Some(self.axis.grid());
         aggregate.accepts_calls = self.accepts_calls;
-        let all = aggregate.group(self.spans.clone(), &attributes, measures);
+        let all = aggregate.group(self.spans.clone(), &self.attributes(), measures);
 
         let read = move |groups: &Groups| {
             let mut rows = BTreeMap::<Key, Series>::new();

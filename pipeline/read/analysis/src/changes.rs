@@ -32,7 +32,7 @@ use vivace_query::{Group, Groups, QueryError, compute};
 use vivace_traceql::ast::{Attribute, Field, Pipeline};
 
 use self::calls::Calls;
-use self::report::Report;
+use self::report::{NOT_ALL_LISTED, Report};
 use self::survey::{Survey, Symptom};
 use crate::Scope;
 use crate::name::Name;
@@ -71,7 +71,7 @@ pub async fn changes(scope: Scope, service: Option<&str>) -> Result<Overview, Qu
     let (mut symptoms, shown, finer) = compute(search).await?;
     if symptoms.len() > SYMPTOMS_MAX {
         symptoms.truncate(SYMPTOMS_MAX);
-        scope.note_truncated();
+        scope.note_omission(NOT_ALL_LISTED, format!("over {SYMPTOMS_MAX} operations have changed"));
     }
 
     let calls = scope.optional("changes are not traced to their source", Calls::of(&scope, &symptoms)).await;

@@ -22,8 +22,8 @@ pub enum QueryError {
     /// The time range has more spans than the queriers can scan in time.
     #[error("{0}")]
     TooManySpans(String),
-    /// An attempt would read more than it may. The engine or the analysis then answers in another way, so no client gets
-    /// this.
+    /// An attempt would read more than it may. The engine or the analysis then answers in another way, so no client
+    /// gets this.
     #[error("an attempt at the query was given up")]
     GivenUp,
     /// The text of the query is no valid TraceQL.

@@ -6,6 +6,7 @@
 mod builder;
 mod directory;
 mod header;
+mod hours;
 mod join;
 mod layers;
 pub(crate) mod page;
@@ -16,8 +17,9 @@ mod tables;
 mod tests;
 
 pub(crate) use self::builder::RollupsBuilder;
+pub use self::header::dropped_layers;
 pub(crate) use self::header::hours_with_spans;
-pub use self::header::{RollupHours, dropped_layers};
+pub use self::hours::RollupHours;
 pub(crate) use self::join::join;
 pub use self::layers::shortest_period;
 pub use self::read::{NeededPages, PageRun, PlannedHour, ReadHour, plan_hours};

@@ -92,6 +92,13 @@ test("a refresh does not repeat what was slow to answer", async ({ page, demo })
   }
 });
 
+test("errors and requests are shown although the changes have timed out", async ({ page, demo }) => {
+  await answerOnce(page, "changes", 504, "query was not answered within 30s");
+  await page.goto(demo.server.url);
+  await expect(page.getByText("query was not answered within 30s")).toBeVisible();
+  await expect(page.getByRole("table", { name: "Kinds of requests" })).toBeVisible();
+});
+
 test("a partial answer and a server that is gone are told", async ({ page, start }) => {
   const server = await start();
   await page.route("**/assets/editor-*", (route) => route.abort());

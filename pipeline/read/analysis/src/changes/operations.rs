@@ -3,11 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use vivace_model::UnixNanos;
-use vivace_model::time_units::HOUR;
 use vivace_query::{Groups, QueryError};
 use vivace_traceql::ast::{Attribute, Intrinsic, Pipeline};
 
+use super::series::end_of_range;
 use crate::Scope;
 use crate::name::Name;
 use crate::services::{is_request, service_of};
@@ -21,8 +20,6 @@ const CHOSEN_STEPS_MAX: f64 = 300_000.0;
 const OPERATION_STEPS: f64 = 30.0;
 /// A query names at most so many services.
 const SERVICES_MAX: usize = 100;
-/// The last part in so many of the range, and at least its last hour, shows which operations there are.
-const COUNTED_ONE_IN: u64 = 24;
 /// The operations that a job of that count returns.
 const OPERATIONS_MAX: usize = 100_000;
 
@@ -39,12 +36,7 @@ struct Cost {
 impl Costs {
     /// Estimates them from the end of the range.
     pub(super) async fn of(scope: &Scope, axis: Axis) -> Result<Self, QueryError> {
-        // Whole hours need no spans beside the rollups.
-        let end =
-            scope.range.end.min(scope.engine.now()).max(UnixNanos(scope.range.start.0.saturating_add(1)));
-        let start = end.0.saturating_sub(HOUR.max(scope.nanos() / COUNTED_ONE_IN)) / HOUR * HOUR;
-        let counted = scope.during(UnixNanos(start).max(scope.range.start)..end);
-        let scale = axis.nanos(&(0..axis.len())) as f64 / counted.nanos().max(1) as f64;
+        let (counted, scale) = end_of_range(scope, axis);
 
         let mut aggregate = counted.aggregate();
         aggregate.extrapolate = false;
@@ -71,9 +63,10 @@ impl Costs {
         self.0.values().map(|cost| cost.steps).sum::<f64>() <= STEPS_MAX
     }
 
-    /// As many services as fit: first those that have changed, then those whose operations have the most requests in
-    /// a step, since a change would show there.
-    pub(super) fn choose(&self, changed: &BTreeSet<&Name>) -> Vec<Name> {
+    /// As many services as fit: first those that seem slower, which only their operations can confirm. Then the others
+    /// that have changed, and then those whose operations have the most requests in a step, since a change would show
+    /// there.
+    pub(super) fn choose(&self, slower: &BTreeSet<&Name>, changed: &BTreeSet<&Name>) -> Vec<Name> {
         // A service that has changed may have had no request at the end of the range.
         let steps = self.0.values().map(|cost| cost.steps).sum::<f64>() / self.0.len() as f64;
         let usual = Cost { requests: 0.0, steps };
@@ -83,7 +76,7 @@ impl Costs {
         ranking.sort_by(|(_, left), (_, right)| {
             (right.requests / right.steps).total_cmp(&(left.requests / left.steps))
         });
-        ranking.sort_by_key(|(service, _)| !changed.contains(service));
+        ranking.sort_by_key(|(service, _)| (!slower.contains(service), !changed.contains(service)));
 
         let mut steps_left = CHOSEN_STEPS_MAX;
         let mut chosen = Vec::new();
@@ -118,6 +111,9 @@ mod tests {
         ]));
 
         assert!(!costs.all_fit());
-        assert_eq!(costs.choose(&BTreeSet::from([&name("changed")])), ["changed", "busy", "small"].map(name));
+        let [changed, small] = ["changed", "small"].map(name);
+        let (none, both) = (BTreeSet::new(), BTreeSet::from([&changed, &small]));
+        assert_eq!(costs.choose(&none, &BTreeSet::from([&changed])), ["changed", "busy", "small"].map(name));
+        assert_eq!(costs.choose(&BTreeSet::from([&small]), &both), ["small", "changed", "busy"].map(name));
     }
 }

@@ -22,6 +22,8 @@ use crate::timeline::millis;
 
 const SERVICES_MAX: usize = 2000;
 const CHANGES_MAX: usize = 100;
+/// What an answer says if it has left out the least important changes.
+pub(super) const NOT_ALL_LISTED: &str = "only the most important changes are listed";
 /// A question names at most so many calling operations.
 const CALLERS_MAX: usize = 5;
 /// A version may take so long to reach enough requests.
@@ -49,8 +51,11 @@ impl Report<'_> {
         }
 
         let mut changes = self.changes();
-        if last_seen.len() > SERVICES_MAX || changes.len() > CHANGES_MAX {
+        if last_seen.len() > SERVICES_MAX {
             self.scope.note_truncated();
+        }
+        if changes.len() > CHANGES_MAX {
+            self.scope.note_omission(NOT_ALL_LISTED, format!("there are more than {CHANGES_MAX}"));
         }
         changes.truncate(CHANGES_MAX);
 
@@ -216,7 +221,7 @@ impl Report<'_> {
 
     /// For each step, what this kind of change is about: the mean duration, the share of errors, or the rate.
     fn curve(&self, service: &Name, operation: Option<&Name>, kind: ChangeKind) -> Vec<Option<f64>> {
-        let Survey { frame, counts } = self.shown;
+        let Survey { frame, counts, .. } = self.shown;
         let series = match operation.zip(counts.operations.get(service)) {
             Some((name, operations)) => operations.get(name),
             // The operations of the service may be too many for these steps.
@@ -262,7 +267,7 @@ impl Report<'_> {
     }
 
     fn service(&self, name: &Name, last_seen: u64, names: &mut UniqueNames) -> Service {
-        let Survey { frame, counts } = self.shown;
+        let Survey { frame, counts, .. } = self.shown;
 
         let mut trends = Vec::new();
         for (position, symptom) in self.symptoms.iter().enumerate() {

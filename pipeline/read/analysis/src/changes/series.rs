@@ -30,6 +30,9 @@ const SHORT_RANGE_MAX: u64 = 2 * HOUR;
 const SHORT_LOOKBACK_FACTOR: u64 = 3;
 const SHORT_LOOKBACK_MAX: u64 = 45 * MINUTE;
 
+/// The end of a range is its last part in so many, and at least its last hour.
+const END_ONE_IN: u64 = 24;
+
 /// What an answer says if the time before the range could not be read.
 pub(crate) const NOT_COMPARED: &str = "the range is not compared with the time before it";
 
@@ -87,6 +90,17 @@ pub(crate) fn axis(scope: &Scope, step_min: u64, has_rollups: bool) -> Axis {
     let axis = Axis::new(&scope.range, step_min);
     let lookback_max = scope.nanos_max().saturating_sub(axis.step);
     axis.looking_back(lookback.min(lookback_max))
+}
+
+/// The end of the range, which shows how many series there are, and how many times as long all steps are.
+pub(crate) fn end_of_range(scope: &Scope, axis: Axis) -> (Scope, f64) {
+    // Whole hours need no spans beside the rollups.
+    let end = scope.range.end.min(scope.engine.now()).max(UnixNanos(scope.range.start.0.saturating_add(1)));
+    let start = end.0.saturating_sub(HOUR.max(scope.nanos() / END_ONE_IN)) / HOUR * HOUR;
+
+    let counted = scope.during(UnixNanos(start).max(scope.range.start)..end);
+    let scale = axis.nanos(&(0..axis.len())) as f64 / counted.nanos().max(1) as f64;
+    (counted, scale)
 }
 
 /// The scope of the steps before the range; none if there are none.

@@ -22,6 +22,8 @@ use crate::timeline::{Axis, millis};
 pub(super) struct Survey {
     pub(super) frame: Frame,
     pub(super) counts: Counts,
+    /// The services whose operations are counted; none: those of all are.
+    by_operation: Option<Vec<Name>>,
 }
 
 /// Series by service.
@@ -43,7 +45,7 @@ type SeriesByServiceAndValue = BTreeMap<Name, BTreeMap<Name, Series>>;
 const NOT_BY_OPERATION: &str = "some services are only compared as a whole";
 /// And if none is.
 const NONE_BY_OPERATION: &str = "no operations are compared";
-const TOO_MANY_TO_SCAN: &str = "they are too many to count in so long a range";
+const TOO_MANY_TO_SCAN: &str = "they are too many to count in so long a range, so no slowdown is found";
 
 /// The series that a survey counts.
 #[derive(Clone, Copy)]
@@ -247,7 +249,8 @@ impl Survey {
         }
 
         scope.note_omission(NONE_BY_OPERATION, TOO_MANY_TO_SCAN.to_owned());
-        Self::of_wanted(scope, axis, Wanted::Services(only)).await
+        let survey = Self::of_wanted(scope, axis, Wanted::Services(only)).await?;
+        Ok(Self { by_operation: Some(Vec::new()), ..survey })
     }
 
     /// Counts all services, and the operations of as many as fit.
@@ -255,7 +258,10 @@ impl Survey {
         let survey = Self::of_wanted(scope, axis, Wanted::Services(None)).await?;
         let (chosen, mut survey) = compute(move || {
             let symptoms = survey.symptoms();
-            Ok((costs.choose(&symptoms.iter().map(|symptom| &symptom.service).collect()), survey))
+            let slower = symptoms.iter().filter(|symptom| symptom.shift.kind == ChangeKind::Slower);
+            let slower = slower.map(|symptom| &symptom.service).collect();
+            let changed = symptoms.iter().map(|symptom| &symptom.service).collect();
+            Ok((costs.choose(&slower, &changed), Self { by_operation: Some(Vec::new()), ..survey }))
         })
         .await?;
 
@@ -273,11 +279,11 @@ impl Survey {
 
         let services = survey.counts.requests.len();
         let cause = format!(
-            "the operations of {} of {services} services are too many; the page of a service compares its own",
+            "the operations of {} of {services} services are too many, so only their own pages show a slowdown",
             services.saturating_sub(chosen.len())
         );
         scope.note_omission(NOT_BY_OPERATION, cause);
-        Ok(survey)
+        Ok(Self { by_operation: Some(chosen), ..survey })
     }
 
     async fn of_wanted(scope: &Scope, axis: Axis, wanted: Wanted<'_>) -> Result<Self, QueryError> {
@@ -294,7 +300,7 @@ impl Survey {
             if let Some(only) = only {
                 counts.spans.retain(|service, _| service.text == only);
             }
-            Ok(Self { frame, counts })
+            Ok(Self { frame, counts, by_operation: None })
         })
         .await
     }
@@ -359,6 +365,10 @@ impl Survey {
 
     /// Whether most requests of a service belong to operations that are too rare to have a baseline.
     fn has_mostly_rare_operations(&self, service: &Name, requests: &Series) -> bool {
+        if self.by_operation.as_ref().is_some_and(|counted| !counted.contains(service)) {
+            return false;
+        }
+
         let counts = self.operations_of(service).map(|(_, series)| series.count(series.active()));
         let of_frequent_operations: u64 = counts.filter(|count| *count >= BASELINE_SPANS_MIN).sum();
         of_frequent_operations < requests.count(requests.active()) / 2

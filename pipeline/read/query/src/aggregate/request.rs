@@ -24,8 +24,8 @@ pub struct Aggregate {
     pub extrapolate: bool,
     /// Whether estimates from a sample may answer, as with the hint `sample=true`. The warnings say if they did.
     pub estimate: bool,
-    /// Whether it fails with [`GivenUp`](crate::QueryError::GivenUp) if rollups suit it, but leave too much to scan. They
-    /// lack the dimensions that have nearly as many values as there are spans.
+    /// Whether it fails with [`GivenUp`](crate::QueryError::GivenUp) if rollups suit it, but leave too much to scan.
+    /// They lack the dimensions that have nearly as many values as there are spans.
     pub needs_rollups: bool,
     /// Groups of each grouping that a job returns; none: as many as series of a metrics query.
     pub job_groups_max: Option<usize>,

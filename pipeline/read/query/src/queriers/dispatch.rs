@@ -24,6 +24,8 @@ pub(crate) use self::job::{Dispatchable, SearchJobAnswer, TraceJobAnswer};
 
 /// Retries of one job.
 const RETRIES_MAX: usize = 3;
+/// Those of a job that waits for memory. Their pauses last three seconds.
+const MEMORY_RETRIES_MAX: usize = 6;
 /// Pause before a querier is tried again; it doubles each time.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
@@ -194,6 +196,7 @@ fn should_retry(status: &Status, retries: usize) -> bool {
         Code::InvalidArgument | Code::DataLoss => false,
         // The querier panicked, most likely on data that makes others panic, too.
         Code::Internal if !GrpcClient::is_disconnected(status) => retries == 0,
+        Code::ResourceExhausted => retries < MEMORY_RETRIES_MAX,
         // Also if the querier is too old for the job or a block (`Unimplemented`): another one may be newer.
         _ => retries < RETRIES_MAX,
     }

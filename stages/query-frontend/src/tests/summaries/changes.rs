@@ -46,8 +46,8 @@ async fn deployed_beside(arrival: u64, mut all: Vec<ResourceSpans>) -> Caller {
     Caller::of_block(all).await
 }
 
-#[tokio::test]
-async fn among_too_many_operations_those_of_a_changed_service_are_compared() {
+/// Four services with a thousand operations each, during the same ten minutes.
+fn wide_services() -> Vec<ResourceSpans> {
     let of_wide_service = |service: u64| {
         let request = |number: u64| Span {
             trace_id: u128::from((service + 1) << 32 | number).to_be_bytes().to_vec(),
@@ -58,7 +58,59 @@ async fn among_too_many_operations_those_of_a_changed_service_are_compared() {
         };
         of_service(&format!("wide {service}"), (0..6000).map(request).collect())
     };
-    let mut caller = deployed_beside(420, (0..4).map(of_wide_service).collect()).await;
+    (0..4).map(of_wide_service).collect()
+}
+
+#[tokio::test]
+async fn a_new_mix_of_operations_is_no_slowdown_where_they_are_not_compared() {
+    // Its rare names make it too costly to compare. The slow operation only becomes more frequent.
+    let request = |number: u64| {
+        let second = number % 600;
+        let is_slow = number / 600 % 10 < if second < 420 { 1 } else { 7 };
+        Span {
+            trace_id: u128::from(1 << 40 | number).to_be_bytes().to_vec(),
+            name: if is_slow { "report".into() } else { format!("ping {number}") },
+            start_time_unix_nano: BEGIN + second * S,
+            end_time_unix_nano: BEGIN + second * S + if is_slow { 200_000_000 } else { 10_000_000 },
+            ..span(1, 0, 2, vec![])
+        }
+    };
+    let mut services = wide_services();
+    services.push(of_service("mixed", (0..36_000).map(request).collect()));
+    let mut caller = Caller::of_block(services).await;
+    caller.range = BEGIN..BEGIN + 600 * S;
+
+    let answer = caller.get("/api/changes?").await;
+    assert!(answer["message"].as_str().unwrap().contains("only their own pages show a slowdown"), "{answer}");
+    assert!(!texts(list(&answer, "changes"), "kind").contains(&"slower"), "{}", answer["changes"]);
+}
+
+#[tokio::test]
+async fn a_table_of_very_many_rows_has_longer_steps() {
+    let mut caller = deployed_beside(420, wide_services()).await;
+    caller.range = BEGIN..BEGIN + 600 * S;
+    let table =
+        async |caller: &Caller, by: &str| caller.get(&format!("/api/metrics/breakdown?q=%7B%7D&{by}")).await;
+    assert_eq!(table(&caller, "by=service&by=operation").await["timeline"]["stepMs"], 5000);
+
+    let request = |number: u64| Span {
+        trace_id: u128::from(number + 1).to_be_bytes().to_vec(),
+        name: format!("operation {}", number % 4000),
+        start_time_unix_nano: BEGIN + number % 599 * S,
+        end_time_unix_nano: BEGIN + number % 599 * S + 1_000_000,
+        ..span(1, 0, 2, vec![])
+    };
+    let mut caller = Caller::of_block(vec![of_service("wide", (0..100_000).map(request).collect())]).await;
+    caller.range = BEGIN..BEGIN + 600 * S;
+
+    let answer = table(&caller, "by=service&by=operation").await;
+    assert!(answer["timeline"]["stepMs"].as_u64().unwrap() > 5000, "{}", answer["timeline"]);
+    assert_eq!(answer["rows"][0]["requests"], 25);
+}
+
+#[tokio::test]
+async fn among_too_many_operations_those_of_a_changed_service_are_compared() {
+    let mut caller = deployed_beside(420, wide_services()).await;
     caller.range.start = NOW.0 - 7 * 1440 * 60 * S;
 
     let answer = caller.get("/api/changes?").await;

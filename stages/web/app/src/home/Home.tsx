@@ -132,6 +132,9 @@ export default function Home(): JSX.Element {
           </>
         )}
       </Loaded>
+      <Show when={overview.error()}>
+        <div class="overview">{halves}</div>
+      </Show>
     </>
   );
 }

@@ -122,7 +122,7 @@ async fn the_only_querier_is_tried_again_a_few_times() {
 
 #[tokio::test(start_paused = true)]
 async fn a_job_that_may_fail_for_lack_of_memory_tries_each_querier_once() {
-    for (without_memory, attempts) in [(WithoutMemory::Fails, 2), (WithoutMemory::Waits, 4)] {
+    for (without_memory, attempts) in [(WithoutMemory::Fails, 2), (WithoutMemory::Waits, 7)] {
         let [first, second] =
             [(); 2].map(|()| Flaky::new(usize::MAX, Failure::Code(Code::ResourceExhausted)));
         let failure =

@@ -179,7 +179,7 @@ async fn any_step_and_range_scans_only_the_periods_that_it_cuts() {
 async fn the_header_tells_how_many_bytes_a_query_reads() {
     let stored = Stored::new(traffic(0..14_400, SECOND / 2, 2, 3)).await;
     let section = DigestSection {
-        format: SectionKind::Rollups.format(),
+        format: SectionKind::Rollups.format().to_owned(),
         header: stored.section.header().to_vec().into(),
         ..DigestSection::default()
     };
