@@ -7,7 +7,7 @@ export PATH := $(PATH):$(HOME)/.cargo/bin
 # turn it off. Plain `cargo test` stays incremental.
 export CARGO_INCREMENTAL ?= 0
 
-.PHONY: help setup run demo test test-all nightly drill matrix scaling upgrades golden limits check chart cluster image package test-package chart-pages pages simulate fairness bench bench-stack bench-month bench-search bench-long-traces bench-look-back bench-beside bench-formats bench-merge bench-parts bench-web web pictures
+.PHONY: help setup run demo test test-all nightly drill matrix zones scaling upgrades golden limits check chart cluster image package test-package chart-pages pages simulate fairness bench bench-stack bench-month bench-search bench-long-traces bench-look-back bench-beside bench-formats bench-merge bench-parts bench-web web pictures
 
 help: ## list these commands
 	@sed -n 's/^\([a-z-]*\):.*## /\1	/p' $(MAKEFILE_LIST) | expand -t 19
@@ -35,6 +35,9 @@ drill: ## stop each stage and dependency while Prometheus watches, about 20 minu
 
 matrix: ## the whole fault matrix, about 40 minutes: the table in bench/reports/fault-matrix.md
 	scripts/matrix.sh
+
+zones: ## all faults between three zones, in network namespaces, about 15 minutes: the table in bench/reports/zones.md
+	scripts/zones.sh
 
 scaling: ## ingesters come and go under load, some minutes: the table in bench/reports/scaling.md
 	scripts/scaling.sh

@@ -238,5 +238,10 @@ cost:
         queries: {"{{job}}": "sum by (job) (rate(vivace_block_reads_total[$__rate_interval]))"}
     Kafka:
       - {title: Written, unit: Bps, queries: {"{{topic}}": "sum by (topic) (rate(vivace_log_appended_bytes_total[$__rate_interval]))"}}
+      - title: Spans in a batch
+        unit: short
+        about: Small batches cost more CPU time and traffic. Fewer partitions and fewer distributors make them larger.
+        queries:
+          spans: sum(rate(vivace_distributor_spans_received_total[$__rate_interval])) / (max(sum by (topic) (rate(vivace_log_appended_batches_total[$__rate_interval]))) > 0)
       - {title: Read, unit: Bps, queries: {"{{topic}}": "sum by (topic) (rate(vivace_log_read_bytes_total[$__rate_interval]))"}}
       - {title: Time of an append, unit: s, quantiles: vivace_log_append_seconds, by: [topic]}

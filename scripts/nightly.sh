@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The tests with services that `make test-all` leaves out, one after another: limits and scaling in their short forms, rolling
-# restarts, the modules called `nightly`, and the long tests on the cluster. The drill has a command of its own.
-# Then the property tests, with a new seed.
+# restarts, the modules called `nightly`, all faults between zones, and the long tests on the cluster. The drill has a command
+# of its own. Then the property tests, with a new seed.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -12,6 +12,8 @@ scripts/service-tools.sh
 cargo build --workspace --bins --tests --locked
 .tools/nextest/bin/cargo-nextest nextest run --workspace --locked --profile services --run-ignored only --no-capture \
     --ignore-default-filter --filterset 'not default() and not test(/^drill::/)'
+VIVACE_ZONES=all .tools/nextest/bin/cargo-nextest nextest run --workspace --locked --profile services --run-ignored only \
+    --no-capture --filterset 'test(/^zones::/)'
 scripts/cluster.sh nightly
 PROPTEST_RNG_SEED="$(date +%s)"
 export PROPTEST_RNG_SEED

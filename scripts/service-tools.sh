@@ -4,7 +4,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-scripts/debian-packages.sh javac:default-jdk-headless mvn:maven curl jq openssl
+scripts/debian-packages.sh javac:default-jdk-headless mvn:maven curl jq openssl ip:iproute2 nft:nftables
 scripts/test-tools.sh
 scripts/prometheus.sh
 scripts/python-packages.sh .tools/venv integration-tests/python/requirements.txt

@@ -172,7 +172,6 @@ async fn worker(
     options: &LoadOptions,
 ) -> Result<(Vec<f64>, usize)> {
     let (mut latencies, mut retries) = (Vec::new(), 0);
-    let mut client = tonic::client::Grpc::new(channel);
     let mean = payload.spans as f64 / payload.requests.len().max(1) as f64;
     loop {
         let index = next.fetch_add(1, Ordering::Relaxed);
@@ -185,16 +184,12 @@ async fn worker(
         let mut attempt = 0;
         loop {
             let sent = Instant::now();
-            client.ready().await.context("connection lost")?;
-            let path = http::uri::PathAndQuery::from_static(
-                "/opentelemetry.proto.collector.trace.v1.TraceService/Export",
-            );
             let mut request = tonic::Request::new(request.clone());
             if let Some(tenant) = &options.tenant {
                 request.metadata_mut().insert("x-scope-orgid", tenant.parse()?);
             }
-            match client.unary(request, path, Raw).await {
-                Ok(_) => {
+            match export(channel.clone(), request).await {
+                Ok(()) => {
                     latencies.push(sent.elapsed().as_secs_f64() * 1e3);
                     break;
                 }
@@ -210,6 +205,16 @@ async fn worker(
             }
         }
     }
+}
+
+/// Sends one encoded request, once.
+pub(crate) async fn export(channel: Channel, request: tonic::Request<Bytes>) -> Result<(), tonic::Status> {
+    let mut client = tonic::client::Grpc::new(channel);
+    client.ready().await.map_err(|error| tonic::Status::unknown(format!("connection lost: {error}")))?;
+
+    let path =
+        http::uri::PathAndQuery::from_static("/opentelemetry.proto.collector.trace.v1.TraceService/Export");
+    client.unary(request, path, Raw).await.map(drop)
 }
 
 /// Passes bytes through: requests are already encoded, and only the status of responses matters.

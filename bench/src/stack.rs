@@ -10,9 +10,11 @@ mod proxy;
 mod queries;
 mod readers;
 mod requests;
+mod steady;
 mod table;
 
 use anyhow::{Result, ensure};
+use vivace_integration_tests::leave_for_own_network;
 
 use self::data_set::{DataSet, TEAM_RATE};
 use self::installation::Installation;
@@ -28,6 +30,13 @@ impl Stack {
     /// # Errors
     /// When a process does not start, spans are not stored, or two answers to a query differ.
     pub async fn run(&self, print: impl Fn(&str)) -> Result<()> {
+        if self.parts.contains(&Part::Zones)
+            && let Some(status) = leave_for_own_network(std::env::args_os().skip(1))?
+        {
+            ensure!(status.success(), "the run in its own network namespace has ended with {status}");
+            return Ok(());
+        }
+
         let mut tables = Tables::default();
         let measure_all = async {
             for binary in &self.binaries {
@@ -48,8 +57,13 @@ impl Stack {
             tables.add(binary, ingest::full_speed(self, binary, TEAM_RATE).await?);
         }
         if self.parts.contains(&Part::Paced) {
-            for batches in &self.batches {
-                tables.add(binary, ingest::paced(self, binary, *batches).await?);
+            for row in steady::one_broker(self, binary).await? {
+                tables.add(binary, row);
+            }
+        }
+        if self.parts.contains(&Part::Zones) {
+            for row in steady::three_zones(self, binary).await? {
+                tables.add(binary, row);
             }
         }
         if self.parts.contains(&Part::Tenants) {

@@ -109,6 +109,28 @@ fn month_reads_each_copy_of_yesterday_and_compares_answers() {
 
 #[test]
 #[ignore = "needs the binary, Kafka and S3"]
+fn stack_sees_that_quiet_senders_share_batches() {
+    let text = bench(&[
+        "stack",
+        "--parts=paced",
+        "--batches=sdk",
+        "--rate=1000",
+        "--seconds=3",
+        "--warm-up=0",
+        "--partitions=1",
+    ])
+    .unwrap();
+    println!("{text}");
+
+    let sdks = &rows(&text, "from SDKs")[0];
+    let spans_of_request: f64 = sdks[10].split(' ').next().unwrap().parse().unwrap();
+    let spans_of_batch: f64 = sdks[7].parse().unwrap();
+    assert!(spans_of_batch > 2.0 * spans_of_request);
+    assert_eq!([rows(&text, "beside SDKs").len(), rows(&text, "idle").len()], [1, 1]);
+}
+
+#[test]
+#[ignore = "needs the binary, Kafka and S3"]
 fn stack_counts_at_the_store_what_server_timing_claims() {
     // Without this cache, small files are read by ranges, as large ones are.
     let by_ranges = "--set=VIVACE_BLOCK_READER_SMALL_FILE_CACHE_BYTES=0";

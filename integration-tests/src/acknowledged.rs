@@ -25,6 +25,8 @@ struct Inner {
     /// Spans that were sent more than once, since an answer was lost: the log may hold them twice.
     resent: HashSet<SpanKey>,
     acknowledged: usize,
+    /// The traces of acknowledged spans, in the order of their acknowledgements.
+    order: Vec<TraceId>,
     /// Spans of all requests, as often as they were sent.
     attempted: usize,
     /// How often requests were refused, by the name of the gRPC code.
@@ -64,8 +66,17 @@ impl Acknowledged {
         let mut inner = self.inner.lock();
         for (trace, span) in spans {
             inner.traces.entry(*trace).or_default().insert(*span, true);
+            if inner.order.last() != Some(trace) {
+                inner.order.push(*trace);
+            }
         }
         inner.acknowledged += spans.len();
+    }
+
+    /// The trace of the last acknowledged span, or one so many traces before it.
+    #[must_use]
+    pub fn newest(&self, before: usize) -> Option<TraceId> {
+        self.inner.lock().order.iter().nth_back(before).copied()
     }
 
     /// Spans acknowledged so far.

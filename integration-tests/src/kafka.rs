@@ -1,9 +1,11 @@
-//! Starts real Kafka brokers on loopback: a single one, or a cluster of three.
+//! Starts real Kafka brokers on loopback: a single one, or a cluster of three. Or one in each zone.
 
 mod admin;
 mod java;
 
 use std::fs;
+use std::net::Ipv4Addr;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
@@ -13,6 +15,7 @@ use vivace_testkit::Process;
 
 pub use self::admin::{KafkaAdmin, Replicas};
 use self::java::{ClassList, java};
+use crate::network::Host;
 use crate::ports::free_port;
 use crate::tcp_proxy::TcpProxy;
 use crate::tools::tool;
@@ -90,6 +93,9 @@ pub struct KafkaBroker {
     lines: Vec<TcpProxy>,
     /// It loads classes of ours, which do not belong in the archive of all brokers.
     has_plugins: bool,
+    /// Its JVM has the optimising compiler.
+    is_optimised: bool,
+    host: Option<Host>,
 }
 
 impl KafkaBroker {
@@ -101,8 +107,54 @@ impl KafkaBroker {
         Self::start_with_lines(0).await
     }
 
-    /// Does the same with additional listeners behind proxies that can be cut; the broker advertises to each client the
-    /// listener that it came by.
+    /// Does the same with the JVM's optimising compiler, as in production. That takes much CPU time at first.
+    ///
+    /// # Errors
+    /// When the tools are missing or the broker does not start.
+    pub async fn start_optimised() -> anyhow::Result<Self> {
+        let port = free_port()?;
+        let listener = Listener { name: "PLAINTEXT".into(), port, advertised: port };
+        let mut broker = Self::prepare(CONTROLLER_ID, port, &single(&[listener], free_port()?)).await?;
+        broker.is_optimised = true;
+        broker.run().await?;
+        Ok(broker)
+    }
+
+    /// Starts the broker and controller of a zone, with Kafka's own timeouts. It is ready only with a second one.
+    /// Clients use the port 9092, controllers 9093, and followers 9094.
+    pub(crate) async fn start_in_zone(zone: usize, hosts: &[Host]) -> anyhow::Result<Self> {
+        let voters = hosts.iter().enumerate().map(|(id, host)| format!("{id}@{}:9093", host.address));
+        let address = hosts[zone].address;
+        let settings = format!(
+            "process.roles=broker,controller
+broker.rack={}
+listeners=PLAINTEXT://{address}:9092,CONTROLLER://{address}:9093,REPLICATION://{address}:9094
+listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,REPLICATION:PLAINTEXT
+inter.broker.listener.name=REPLICATION
+controller.listener.names=CONTROLLER
+controller.quorum.voters={}
+replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector
+auto.create.topics.enable=false
+offsets.topic.num.partitions=3
+log.cleaner.dedupe.buffer.size=16777216
+",
+            Self::rack(zone),
+            voters.collect::<Vec<_>>().join(",")
+        );
+
+        let mut broker = Self::prepare(zone, 9092, &settings).await?;
+        broker.host = Some(hosts[zone]);
+        broker.run().await?;
+        Ok(broker)
+    }
+
+    /// The name of a zone.
+    pub(crate) fn rack(zone: usize) -> String {
+        format!("zone-{zone}")
+    }
+
+    /// Starts a broker with additional listeners behind proxies that can be cut; the broker advertises to each client
+    /// the listener that it came by.
     ///
     /// # Errors
     /// When the tools are missing or the broker does not start.
@@ -159,7 +211,7 @@ listener.name.msk.oauthbearer.sasl.server.callback.handler.class=MskValidator
         let folder = tempfile::tempdir()?;
         let (data, file) = (folder.path().join("data"), folder.path().join("server.properties"));
         fs::write(&file, format!("node.id={id}\nlog.dirs={}\n{settings}", data.display()))?;
-        if id == CONTROLLER_ID {
+        if settings.lines().any(|line| line.starts_with("process.roles=") && line.ends_with("controller")) {
             let mut format = tokio::process::Command::from(java()?);
             format.args(["kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c"]).arg(file);
             let format = format.output().await.context("cannot run java")?;
@@ -172,7 +224,16 @@ listener.name.msk.oauthbearer.sasl.server.callback.handler.class=MskValidator
                 format!("version=1\nnode.id={id}\ncluster.id={CLUSTER_ID}\n"),
             )?;
         }
-        Ok(Self { process: None, folder, port, starts: 0, lines: Vec::new(), has_plugins: false })
+        Ok(Self {
+            process: None,
+            folder,
+            port,
+            starts: 0,
+            lines: Vec::new(),
+            has_plugins: false,
+            is_optimised: false,
+            host: None,
+        })
     }
 
     /// A client for the administration of topics.
@@ -186,7 +247,7 @@ listener.name.msk.oauthbearer.sasl.server.callback.handler.class=MskValidator
     /// The bootstrap address, `host:port`.
     #[must_use]
     pub fn brokers(&self) -> String {
-        format!("127.0.0.1:{}", self.port)
+        format!("{}:{}", self.host.map_or(Ipv4Addr::LOCALHOST, |host| host.address), self.port)
     }
 
     /// Bytes of the segments of a topic on the broker's disk.
@@ -194,17 +255,40 @@ listener.name.msk.oauthbearer.sasl.server.callback.handler.class=MskValidator
     /// # Errors
     /// When its folders cannot be read.
     pub fn topic_bytes(&self, topic: &str) -> anyhow::Result<u64> {
+        self.segments(topic)?.iter().map(|segment| Ok(segment.metadata()?.len())).sum()
+    }
+
+    /// The batches of records in them.
+    ///
+    /// # Errors
+    /// When they cannot be read.
+    pub fn topic_batches(&self, topic: &str) -> anyhow::Result<u64> {
+        let mut batches = 0;
+        for segment in self.segments(topic)? {
+            let bytes = fs::read(segment)?;
+
+            // A batch begins with its offset, and the length of its rest.
+            let mut start = 0;
+            while let Some(length) = bytes.get(start + 8..).and_then(<[u8]>::first_chunk) {
+                start += 12 + u32::from_be_bytes(*length) as usize;
+                batches += 1;
+            }
+        }
+        Ok(batches)
+    }
+
+    fn segments(&self, topic: &str) -> anyhow::Result<Vec<PathBuf>> {
         let folders = (0_u32..).map(|partition| self.folder.path().join(format!("data/{topic}-{partition}")));
-        let mut bytes = 0;
+        let mut segments = Vec::new();
         for folder in folders.take_while(|folder| folder.is_dir()) {
             for file in fs::read_dir(folder)? {
                 let path = file?.path();
                 if path.extension().is_some_and(|extension| extension == "log") {
-                    bytes += path.metadata()?.len();
+                    segments.push(path);
                 }
             }
         }
-        Ok(bytes)
+        Ok(segments)
     }
 
     /// One of the lines.
@@ -269,7 +353,14 @@ listener.name.msk.oauthbearer.sasl.server.callback.handler.class=MskValidator
         } else {
             ClassList::record(&mut command)?
         };
+        if self.is_optimised {
+            // With a fixed number of compilers, their CPU time can be told from the rest.
+            command.args(["-XX:TieredStopAtLevel=4", "-XX:-UseDynamicNumberOfCompilerThreads", "-Xms512m"]);
+        }
         command.arg("kafka.Kafka").arg(self.folder.path().join("server.properties"));
+        if let Some(host) = self.host {
+            command = host.command(&command);
+        }
         let log = self.folder.path().join(format!("broker-{}.log", self.starts));
         let process = self.process.insert(Process::spawn_guarded("the kafka broker", &command, &log)?);
         process.printed(STARTED, START_LIMIT).await?;

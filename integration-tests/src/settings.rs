@@ -1,5 +1,6 @@
 //! Every setting of the binary that the tests use, in one place.
 
+use std::net::Ipv4Addr;
 use std::path::Path;
 
 /// What one process runs.
@@ -41,9 +42,11 @@ impl Stage {
     }
 }
 
-/// Where one process listens, all on loopback.
+/// Where one process listens.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Ports {
+    /// Loopback, or the address of its zone.
+    pub(crate) address: Ipv4Addr,
     /// OTLP over gRPC.
     pub(crate) otlp_grpc: u16,
     /// OTLP over HTTP.
@@ -54,19 +57,26 @@ pub(crate) struct Ports {
     pub(crate) grpc: u16,
 }
 
+impl Ports {
+    /// One of the ports, as `host:port`.
+    pub(crate) fn at(&self, port: u16) -> String {
+        format!("{}:{port}", self.address)
+    }
+}
+
 /// The variables that every process gets.
 pub(crate) fn base(stage: Stage, ports: &Ports, folder: &Path) -> Vec<(String, String)> {
     let mut all = vec![
         ("VIVACE_DATA_DIR", folder.join("data").display().to_string()),
-        ("VIVACE_HTTP_LISTEN", loopback(ports.http)),
-        ("VIVACE_GRPC_LISTEN", loopback(ports.grpc)),
+        ("VIVACE_HTTP_LISTEN", ports.at(ports.http)),
+        ("VIVACE_GRPC_LISTEN", ports.at(ports.grpc)),
         ("VIVACE_ADMIN_LISTEN", loopback(0)),
         // The sample's spans are of one day, which is long ago at some time.
         ("VIVACE_COMPACTOR_RETENTION", "0s".to_owned()),
     ];
     if stage.takes_spans() {
-        all.push(("VIVACE_DISTRIBUTOR_GRPC_LISTEN", loopback(ports.otlp_grpc)));
-        all.push(("VIVACE_DISTRIBUTOR_HTTP_LISTEN", loopback(ports.otlp_http)));
+        all.push(("VIVACE_DISTRIBUTOR_GRPC_LISTEN", ports.at(ports.otlp_grpc)));
+        all.push(("VIVACE_DISTRIBUTOR_HTTP_LISTEN", ports.at(ports.otlp_http)));
     }
     all.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }
@@ -79,6 +89,15 @@ pub(crate) fn without_standard_ports() -> [(String, &'static str); 6] {
 
 /// Number of partitions of the spans topic.
 pub(crate) const PARTITIONS: &str = "VIVACE_TOPICS_PARTITIONS";
+
+/// Replicas of each partition.
+pub(crate) const REPLICATION: &str = "VIVACE_TOPICS_REPLICATION";
+
+/// The zone of a process. Releases before 0.5 refuse it.
+pub(crate) const RACK: &str = "VIVACE_KAFKA_RACK";
+
+/// The memory of a process.
+pub(crate) const MEMORY_LIMIT: &str = "VIVACE_MEMORY_LIMIT";
 
 /// Seal the open block at this age.
 pub(crate) const BLOCK_AGE_MAX: &str = "VIVACE_INGESTER_BLOCK_AGE_MAX";

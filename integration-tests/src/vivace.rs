@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Output};
 use std::sync::Arc;
@@ -16,8 +17,9 @@ use vivace_api::Client;
 use vivace_testkit::Process;
 
 use crate::control_group::ControlGroup;
+use crate::network::Host;
 use crate::ports::free_port;
-use crate::settings::{self, Ports, Stage, loopback};
+use crate::settings::{self, Ports, Stage};
 use crate::tools::vivace_binary;
 
 const READY_LIMIT: Duration = Duration::from_secs(60);
@@ -31,6 +33,7 @@ pub struct VivaceOptions {
     settings: BTreeMap<String, String>,
     group: Option<Arc<ControlGroup>>,
     binary: Option<PathBuf>,
+    host: Option<Host>,
 }
 
 impl VivaceOptions {
@@ -43,7 +46,14 @@ impl VivaceOptions {
     /// One stage under a name that tells it from others of its kind in logs.
     #[must_use]
     pub fn stage(name: &str, stage: Stage) -> Self {
-        Self { name: name.to_owned(), stage, settings: BTreeMap::new(), group: None, binary: None }
+        Self {
+            name: name.to_owned(),
+            stage,
+            settings: BTreeMap::new(),
+            group: None,
+            binary: None,
+            host: None,
+        }
     }
 
     /// Sets a variable.
@@ -71,6 +81,13 @@ impl VivaceOptions {
     #[must_use]
     pub fn within(mut self, group: &Arc<ControlGroup>) -> Self {
         self.group = Some(Arc::clone(group));
+        self
+    }
+
+    /// Runs on this host, and listens on its address.
+    #[must_use]
+    pub const fn on(mut self, host: Host) -> Self {
+        self.host = Some(host);
         self
     }
 
@@ -114,6 +131,7 @@ impl Vivace {
     /// When there are no free ports.
     pub fn prepare(options: VivaceOptions) -> anyhow::Result<Self> {
         let ports = Ports {
+            address: options.host.map_or(Ipv4Addr::LOCALHOST, |host| host.address),
             otlp_grpc: free_port()?,
             otlp_http: free_port()?,
             http: free_port()?,
@@ -171,6 +189,9 @@ impl Vivace {
             Some(group) => group.command(&binary),
             None => Command::new(&binary),
         };
+        if let Some(host) = self.options.host {
+            command = host.command(&command);
+        }
         command.current_dir(self.folder.path());
         // The binary refuses variables it does not know, so none of the caller's may reach it.
         for (name, _) in std::env::vars_os() {
@@ -185,6 +206,9 @@ impl Vivace {
             command.envs(settings::without_standard_ports());
         }
         command.envs(&self.options.settings);
+        if self.options.settings.contains_key(settings::RACK) && !knows(&binary, settings::RACK)? {
+            command.env_remove(settings::RACK);
+        }
         Ok(command)
     }
 
@@ -304,13 +328,13 @@ impl Vivace {
 
     fn url(&self, port: u16) -> String {
         let is_encrypted = self.options.settings.contains_key(settings::TLS_CERTIFICATE_FILE);
-        format!("{}://{}", if is_encrypted { "https" } else { "http" }, loopback(port))
+        format!("{}://{}", if is_encrypted { "https" } else { "http" }, self.ports.at(port))
     }
 
     /// Where other stages reach this one: `host:port`.
     #[must_use]
     pub fn internal(&self) -> String {
-        loopback(self.ports.grpc)
+        self.ports.at(self.ports.grpc)
     }
 
     /// A client of its API.
@@ -334,6 +358,11 @@ impl Vivace {
         ensure!(folder.is_dir(), "no {}; there is {:?}", folder.display(), entries(self.folder.path()));
         Ok(Arc::new(LocalFileSystem::new_with_prefix(folder)?))
     }
+}
+
+/// Whether a binary has a setting.
+fn knows(binary: &Path, setting: &str) -> anyhow::Result<bool> {
+    Ok(Command::new(binary).arg("config").env_clear().env(setting, "1").output()?.status.success())
 }
 
 fn entries(folder: &Path) -> Vec<PathBuf> {

@@ -9,7 +9,11 @@ import pytest
 from chart import EXAMPLES, VIVACE, container, example, minimal, pods, refusal, render
 from trees import having
 
-OF_PODS = {"status.podIP": "10.0.0.1", "metadata.name": "x-vivace-ingester-7d9f-abcde"}
+OF_PODS = {
+    "status.podIP": "10.0.0.1",
+    "metadata.name": "x-vivace-ingester-7d9f-abcde",
+    "metadata.labels['topology.kubernetes.io/zone']": "us-east-1a",
+}
 
 
 @functools.cache
@@ -53,6 +57,17 @@ def test_settings_arrive():
         "VIVACE_TOPICS_PARTITIONS=32",
     ):
         assert line in lines
+
+
+def test_readers_learn_their_zone_and_its_rack() -> None:
+    values = having(minimal(), {"kafka.racks": {"us-east-1a": "use1-az4", "us-east-1b": "use1-az6"}})
+    ingester = environment_of(pods(render(values))["Deployment", "ingester"])
+    lines = run("config", environment=tuple(ingester.items())).stdout.splitlines()
+    assert "VIVACE_KAFKA_RACK=us-east-1a" in lines
+    assert "VIVACE_KAFKA_RACK_NAMES=us-east-1a=use1-az4,us-east-1b=use1-az6" in lines
+
+    without = having(minimal(), {"kafka.readWithinZone": False})
+    assert "VIVACE_KAFKA_RACK" not in environment_of(pods(render(without))["Deployment", "ingester"])
 
 
 def test_tokens_for_kafka_arrive() -> None:

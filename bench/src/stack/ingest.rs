@@ -17,7 +17,7 @@ use super::options::{Binary, Stack};
 use super::table::{Cell, Row};
 use crate::process::{IDLE, wait_idle};
 use crate::stored::wait_merged;
-use crate::traffic::{Batches, TRACE_SPANS, Traffic};
+use crate::traffic::{TRACE_SPANS, Traffic};
 use crate::{LoadOptions, Payload, send};
 
 /// The default of `VIVACE_INGESTER_BLOCK_AGE_MAX`.
@@ -79,28 +79,6 @@ pub(super) async fn full_speed(options: &Stack, binary: &Binary, rate: u64) -> R
         cells,
         note,
     })
-}
-
-/// Sends at a fixed rate. The measurement ends before a block is sealed.
-pub(super) async fn paced(options: &Stack, binary: &Binary, batches: Batches) -> Result<Row> {
-    let mut writers = Writers::start(options, binary, &[]).await?;
-    let spans = options.rate * options.seconds;
-    let mut traffic = Traffic::new(2 * spans, options.rate, END_NANOS).in_batches(batches);
-    let mut payload = |spans| traffic.next_payload(spans).map(Arc::new).context("too few spans");
-    // A new broker spends its first seconds compiling.
-    let (warm_up, payload) = (payload(spans / 3)?, payload(spans)?);
-    let load = writers.load(16, Some(options.rate as f64));
-    send(&warm_up, &load).await?;
-    writers.ingester.wait_for(INGESTED, warm_up.spans as u64).await?;
-    let before = writers.usage()?;
-    let sent = send(&payload, &load).await?;
-    writers.ingester.wait_for(INGESTED, traffic.spans).await?;
-    let mut cells = writers.usage()?.since(&before, sent.spans as u64);
-    cells.extend([("ack p50, ms", sent.ack_p50_ms, 1), ("p99", sent.ack_p99_ms, 1)]);
-    let note =
-        format!("{:.0} spans/s, {} a request", sent.spans_per_second, sent.spans / payload.requests.len());
-    let table = "Ingest at a fixed rate, without writing blocks, CPU-seconds per million spans";
-    Ok(Row { table, name: batches.name().into(), cells, note })
 }
 
 /// Tenant k sends 1/k of the spans of the first, until each partition has sealed its blocks once.

@@ -41,7 +41,17 @@ pub(super) struct Pod {
 
 impl<'a> Installation<'a> {
     pub(super) async fn start(options: &'a Stack, binary: &'a Binary, partitions: u32) -> Result<Self> {
-        let (kafka, mut s3) = futures::try_join!(KafkaBroker::start(), S3Server::start())?;
+        Self::on(KafkaBroker::start(), options, binary, partitions).await
+    }
+
+    /// Does the same with a broker that is started otherwise.
+    pub(super) async fn on(
+        kafka: impl Future<Output = Result<KafkaBroker>>,
+        options: &'a Stack,
+        binary: &'a Binary,
+        partitions: u32,
+    ) -> Result<Self> {
+        let (kafka, mut s3) = futures::try_join!(kafka, S3Server::start())?;
         let s3_pid = s3.process().id();
         Ok(Self { options, binary, kafka, counts: Arc::default(), s3, s3_pid, partitions })
     }

@@ -15,7 +15,11 @@ pub struct Stack {
     #[arg(long = "binary", value_name = "BINARY", default_value = "target/dist/vivace", value_parser = binary)]
     pub(super) binaries: Vec<Binary>,
     /// What to measure. Without `ingest`, queries read the blocks that the binary wrote in an earlier run.
-    #[arg(long, value_delimiter = ',', default_value = "ingest,paced,tenants,queries,scale,refresh,day")]
+    #[arg(
+        long,
+        value_delimiter = ',',
+        default_value = "ingest,paced,zones,tenants,queries,scale,refresh,day"
+    )]
     pub(super) parts: Vec<Part>,
     /// Folder that keeps the blocks and answers of each binary, below its name.
     #[arg(long, default_value = "target/bench-stack")]
@@ -47,15 +51,18 @@ pub struct Stack {
     /// Spans of `day`.
     #[arg(long, default_value_t = 172_800_000)]
     pub(super) day_spans: u64,
-    /// Kinds of requests. `paced` sends each, `ingest` the first.
+    /// Kinds of requests. `paced` and `zones` send each, `ingest` the first.
     #[arg(long, value_delimiter = ',', default_value = "collector,sdk")]
     pub(super) batches: Vec<Batches>,
-    /// Spans per second of `paced` and `tenants`.
+    /// Spans per second of `paced`, `zones` and `tenants`.
     #[arg(long, default_value_t = 10_000, value_parser = value_parser!(u64).range(1..))]
     pub(super) rate: u64,
-    /// Seconds for which `paced` sends. `tenants` sends three times as long.
+    /// Seconds for which `paced` and `zones` measure. `tenants` sends three times as long.
     #[arg(long, default_value_t = 10, value_parser = value_parser!(u64).range(1..))]
     pub(super) seconds: u64,
+    /// Seconds for which `paced` sends before it measures, so that the broker has compiled its code.
+    #[arg(long, default_value_t = 30)]
+    pub(super) warm_up: u64,
     /// Tenants of `tenants`.
     #[arg(long, default_value_t = 200, value_parser = value_parser!(u64).range(1..))]
     pub(super) tenants: u64,
@@ -69,8 +76,10 @@ pub struct Stack {
 pub(super) enum Part {
     /// Stores and merges spans at full speed, and keeps the blocks for the queries.
     Ingest,
-    /// Sends at a fixed rate.
+    /// Sends at a steady rate, and not at all.
     Paced,
+    /// Counts the bytes between three zones under the same load. It needs network namespaces.
+    Zones,
     /// Counts the PUT requests for tenants of Zipf-distributed sizes.
     Tenants,
     /// First answers of a new querier.

@@ -31,3 +31,4 @@ mod sdks;
 mod senders;
 mod topics;
 mod upgrades;
+mod zones;

@@ -62,6 +62,11 @@ persistence:
 kafka:
   # Bootstrap brokers, as `host:port`; a list or a string with commas. Required, except with `standalone`.
   brokers: ""
+  # Read from a replica in the pod's zone, which saves traffic between zones. It needs Kubernetes 1.35, which labels
+  # pods with their zone, and brokers with `broker.rack` and the `RackAwareReplicaSelector`; otherwise it does nothing.
+  readWithinZone: true
+  # The `broker.rack` of each zone, if it is not the zone's name. Amazon MSK has ids: `{us-east-1a: use1-az4}`.
+  racks: {}
   # `plaintext`, `ssl`, `sasl_plaintext` or `sasl_ssl`.
   securityProtocol: ""
   sasl:

@@ -264,6 +264,10 @@ spec:
           value: 0.0.0.0:9095
         - name: VIVACE_HTTP_LISTEN
           value: 0.0.0.0:3200
+        - name: VIVACE_KAFKA_RACK
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.labels['topology.kubernetes.io/zone']
         - name: VIVACE_KAFKA_TOPICS_CREATE
           value: 'true'
         - name: VIVACE_LOG_FORMAT
@@ -397,6 +401,10 @@ spec:
           value: 0.0.0.0:9095
         - name: VIVACE_HTTP_LISTEN
           value: 0.0.0.0:3200
+        - name: VIVACE_KAFKA_RACK
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.labels['topology.kubernetes.io/zone']
         - name: VIVACE_KAFKA_TOPICS_CREATE
           value: 'true'
         - name: VIVACE_LOG_FORMAT
@@ -546,6 +554,10 @@ spec:
           value: 0.0.0.0:3200
         - name: VIVACE_INGESTER_INSTANCE
           value: $(POD_NAME)
+        - name: VIVACE_KAFKA_RACK
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.labels['topology.kubernetes.io/zone']
         - name: VIVACE_KAFKA_TOPICS_CREATE
           value: 'true'
         - name: VIVACE_LOG_FORMAT
@@ -786,6 +798,10 @@ spec:
           value: 0.0.0.0:9095
         - name: VIVACE_HTTP_LISTEN
           value: 0.0.0.0:3200
+        - name: VIVACE_KAFKA_RACK
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.labels['topology.kubernetes.io/zone']
         - name: VIVACE_KAFKA_TOPICS_CREATE
           value: 'true'
         - name: VIVACE_LOG_FORMAT
@@ -917,6 +933,10 @@ spec:
           value: 0.0.0.0:9095
         - name: VIVACE_HTTP_LISTEN
           value: 0.0.0.0:3200
+        - name: VIVACE_KAFKA_RACK
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.labels['topology.kubernetes.io/zone']
         - name: VIVACE_KAFKA_TOPICS_CREATE
           value: 'true'
         - name: VIVACE_LOG_FORMAT

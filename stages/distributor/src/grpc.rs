@@ -90,7 +90,8 @@ async fn handle(
     let (head, mut body) = request.into_parts();
     let tenant = intake.tenant(&head.headers)?;
     let encoding = Encoding::of_header(head.headers.get("grpc-encoding"))?;
-    let head = Head { format, encoding, framing: Framing::Grpc };
+    let pause = head.extensions.get().copied().unwrap_or_default();
+    let head = Head { format, encoding, framing: Framing::Grpc, pause };
     intake.ingest(head, tenant, &mut body).await
 }
 

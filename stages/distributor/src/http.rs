@@ -118,7 +118,7 @@ async fn answer(intake: &Intake, endpoint: &Endpoint, head: &Parts, body: &mut B
         return (StatusCode::UNSUPPORTED_MEDIA_TYPE, text).into_response();
     };
     let count = intake.metrics.request(format.protocol());
-    match handle(intake, format, headers, body).await {
+    match handle(intake, format, head, body).await {
         Ok(response) => {
             count.finish(Outcome::of(&response));
             (retention(intake, headers), format.accepted(&response)).into_response()
@@ -154,14 +154,16 @@ fn is_of_unknown_page(intake: &Intake, head: &Parts) -> bool {
 async fn handle(
     intake: &Intake,
     format: Format,
-    headers: &HeaderMap,
+    head: &Parts,
     body: &mut Body,
 ) -> Result<ExportTraceServiceResponse, RequestError> {
+    let headers = &head.headers;
     let tenant = intake.tenant(headers)?;
     let encoding = Encoding::of_header(headers.get(header::CONTENT_ENCODING))?;
     let length = headers.get(header::CONTENT_LENGTH).and_then(|value| value.to_str().ok());
     let framing = Framing::Http { content_length: length.and_then(|length| length.parse().ok()) };
-    intake.ingest(Head { format, encoding, framing }, tenant, body).await
+    let pause = head.extensions.get().copied().unwrap_or_default();
+    intake.ingest(Head { format, encoding, framing, pause }, tenant, body).await
 }
 
 fn failure(intake: &Intake, error: &RequestError, format: Format) -> Response {

@@ -8,6 +8,7 @@ mod parts;
 mod prepare_request;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::body::Body;
 use bytes::Bytes;
@@ -22,7 +23,7 @@ use vivace_memory::Governor;
 use vivace_model::{Clock, ErrorKind, Limits, Sharding, SystemClock, TenantId};
 use vivace_otlp::json::Unreadable;
 use vivace_otlp::{RecordLimits, Rejected, RejectedSpan, SpanError};
-use vivace_runtime::{Injected, LogThrottle, RefusalLog, Watched, caught, is_traced, leave_out};
+use vivace_runtime::{Injected, LogThrottle, Pause, RefusalLog, Watched, caught, is_traced, leave_out};
 
 use self::prepare_request::{Prepared, Progress, Received, Repairs, Rules};
 use crate::admission::{Admission, Limiter};
@@ -32,6 +33,7 @@ use crate::encoding::Encoding;
 use crate::error::RequestError;
 use crate::fail_points;
 use crate::format::Format;
+use crate::hold::Holds;
 use crate::metrics::{Metrics, Misdirected, MisdirectedLabels, RepairKind};
 use crate::request_memory::{self, RequestPermit};
 use crate::rpc::{ExportTraceServiceResponse, PartialSuccess, RpcStatus};
@@ -60,6 +62,7 @@ pub(crate) struct Intake {
     /// Whether each request must name its tenant.
     pub(crate) multitenancy_enabled: bool,
     record_limits: RecordLimits,
+    holds: Holds,
     pub(crate) limiter: Limiter,
     pub(crate) usage: UsageMetrics,
     pub(crate) memory: Arc<Governor>,
@@ -69,12 +72,13 @@ pub(crate) struct Intake {
     pub(crate) clock: Arc<dyn Clock>,
 }
 
-/// What the headers of a request say.
+/// What is known of a request before its body.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Head {
     pub(crate) format: Format,
     pub(crate) encoding: Encoding,
     pub(crate) framing: Framing,
+    pub(crate) pause: Pause,
 }
 
 /// Spans that came without a request: a UDP packet, or a record of a topic.
@@ -125,6 +129,7 @@ impl Intake {
             shards: None,
             multitenancy_enabled,
             record_limits,
+            holds: Holds::new(),
             limiter: Limiter::default(),
             usage: UsageMetrics::default(),
             memory,
@@ -156,6 +161,7 @@ impl Intake {
     ) -> Result<ExportTraceServiceResponse, RequestError> {
         let tenant = tenant.unwrap_or_default();
         let ingested = self.ingest_admitted(head, body, self.admission(&tenant)).await;
+        self.holds.note_answer(head.pause.address);
         ingested.inspect_err(|error| self.count_rate_limited(&tenant, error))
     }
 
@@ -165,6 +171,7 @@ impl Intake {
         body: &mut Body,
         admission: Admission,
     ) -> Result<ExportTraceServiceResponse, RequestError> {
+        let due = Instant::now() + self.holds.of_request(head.pause);
         let request = self.receive(head, body, admission).await?;
         let decoding = info_span!("decode", spans = Empty, bytes = Empty);
         let prepared = self.prepare(request).instrument(decoding.clone()).await?;
@@ -177,7 +184,8 @@ impl Intake {
         } else {
             info_span!("append", otel.kind = "producer", messaging.destination.name = self.topic)
         };
-        self.append(std::slice::from_ref(&checked)).instrument(appending).await?;
+        let hold = due.saturating_duration_since(Instant::now());
+        self.append_within(std::slice::from_ref(&checked), hold).instrument(appending).await?;
         Ok(self.acknowledge(checked))
     }
 
@@ -382,6 +390,11 @@ impl Intake {
 
     /// Makes the spans of all of them durable. After an error, some may be in the log.
     pub(crate) async fn append(&self, checked: &[Checked]) -> Result<(), RequestError> {
+        self.append_within(checked, Duration::ZERO).await
+    }
+
+    /// Does the same, but lets them wait for later spans for up to `hold`.
+    async fn append_within(&self, checked: &[Checked], hold: Duration) -> Result<(), RequestError> {
         let records: Vec<_> = checked.iter().flat_map(|checked| self.records_of(&checked.prepared)).collect();
         if records.is_empty() {
             return Ok(());
@@ -390,7 +403,7 @@ impl Intake {
         let started = Instant::now();
         let append = async {
             fail_points::APPENDING.pass().await.map_err(injected)?;
-            parts::append(self.log.as_ref(), &self.topic, records).await?;
+            parts::append(self.log.as_ref(), &self.topic, records, hold).await?;
             fail_points::APPENDED.pass().await.map_err(injected)
         };
         let appended = timeout(self.config.append_timeout, append).await;

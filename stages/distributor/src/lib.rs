@@ -16,6 +16,7 @@ mod external_topic;
 mod fail_points;
 mod format;
 mod grpc;
+mod hold;
 mod http;
 mod intake;
 mod listen;

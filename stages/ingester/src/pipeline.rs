@@ -182,7 +182,8 @@ impl Pipeline {
         let open = async {
             let (chain, state) = find_start(&self.shared.builder, self.partition).await?;
             let memory = self.shared.budget.reader(self.shared.log().reader_bytes()).await;
-            let reader = self.shared.log().read(&self.shared.topics.spans, self.partition, state.end()).await;
+            let reader =
+                self.shared.log().read_nearby(&self.shared.topics.spans, self.partition, state.end()).await;
             let reader = reader.map_err(|source| BuildError::Log { action: "read the topic", source })?;
             Ok::<_, BuildError>((chain, state, memory, reader))
         };

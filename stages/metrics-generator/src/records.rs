@@ -117,7 +117,9 @@ impl PartitionRecords {
     async fn fetch(&mut self) -> Result<(), LogError> {
         let reader = match &mut self.reader {
             Some(reader) => reader,
-            none => none.insert(Mutex::new(self.log.read(&self.topic, self.partition, self.passed).await?)),
+            none => {
+                none.insert(Mutex::new(self.log.read_nearby(&self.topic, self.partition, self.passed).await?))
+            }
         };
         self.passed = reader.get_mut().position();
         if self.passed >= self.end {

@@ -39,14 +39,13 @@ settings! {
         search_group_bytes_max: ByteSize = ByteSize::mib(64),
         /// Timeout for reading a partition's end offset, which proves an answer complete; then 503.
         log_end_wait: Duration = Duration::from_secs(5),
-        /// Answer queries while the message log is down. Answers may silently lack the newest spans: use it only
-        /// during outages.
+        /// Answer queries while the message log is down. They warn that they may lack the newest spans.
         answer_without_log: bool = false,
         /// How long to wait for a partition to get an ingester, before reading the log.
         owner_wait: Duration = Duration::from_secs(2),
         /// Timeout for an ingester to accept a request.
         owner_timeout: Duration = Duration::from_secs(5),
-        /// How long to wait for a lagging ingester, before reading the log.
+        /// How long to wait for a lagging ingester, before reading the log. VIVACE_KAFKA_RACK adds 500 ms.
         catch_up_wait: Duration = Duration::from_millis(250),
     }
 }

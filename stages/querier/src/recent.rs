@@ -3,7 +3,7 @@
 //! Does not own: who owns a partition (`owners`), connections to ingesters (`services`), following the
 //! log and answering from it (vivace-block-builder).
 //! Guarantee: an answer has every record from the requested offset up to its `through`, each once. `through` is not
-//! below the end of the log when the job began, unless the settings allow answers without that end.
+//! below the end of the log when the job began, unless the settings allow answers without that end, which say so.
 
 mod outages;
 mod owners;
@@ -100,6 +100,8 @@ pub(crate) trait RecentQuery: Sync {
 pub(crate) struct RecentAnswer<A> {
     pub(crate) answer: A,
     pub(crate) through: Offset,
+    /// The end of the log is unknown, so `through` may be below it.
+    pub(crate) lacks_log_end: bool,
     /// The query needs no more: it has enough, or failed.
     is_done: bool,
 }
@@ -161,6 +163,7 @@ impl RecentSources {
             && let Some(found) = self.query_owners(query, from, end).await?
         {
             self.metrics.recent(RecentOrigin::Owner);
+            let found = RecentAnswer { lacks_log_end: end.is_none(), ..found };
             return self.catch_up(query, from, end, found).await;
         }
 
@@ -369,9 +372,9 @@ async fn collect<Q: RecentQuery>(
         let (added, needs_more) = query.add_part(answer, part).await?;
         answer = added;
         if !needs_more {
-            return Ok(RecentAnswer { answer, through, is_done: true });
+            return Ok(RecentAnswer { answer, through, lacks_log_end: false, is_done: true });
         }
         next = rest.try_next().await?;
     }
-    Ok(RecentAnswer { answer, through, is_done: false })
+    Ok(RecentAnswer { answer, through, lacks_log_end: false, is_done: false })
 }

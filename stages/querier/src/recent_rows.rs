@@ -66,13 +66,15 @@ struct RecentRows<'a> {
 struct Progress {
     /// Complete for all records below this offset.
     through: Offset,
+    lacks_log_end: bool,
     bytes_read: u64,
     /// Spans that were skipped before the evaluation, which counts the others.
     spans_skipped: u64,
 }
 
 impl Progress {
-    const NONE: Self = Self { through: Offset(u64::MAX), bytes_read: 0, spans_skipped: 0 };
+    const NONE: Self =
+        Self { through: Offset(u64::MAX), lacks_log_end: false, bytes_read: 0, spans_skipped: 0 };
 }
 
 /// Searches recent data and blocks. Also returns the offset below which the results are complete.
@@ -96,6 +98,7 @@ pub(crate) async fn search(
         rows.search_arriving(blocks).await?
     };
 
+    metrics.lacks_log_end = rows.progress.lacks_log_end;
     metrics.bytes_read += rows.progress.bytes_read;
     metrics.spans_inspected += rows.progress.spans_skipped;
     Ok(((found, metrics), rows.progress.through))
@@ -121,6 +124,7 @@ pub(crate) async fn active_times(
         let of_tenant = active::find(sources, source.into(), tenant.as_str().to_owned(), end, budget).await?;
         spans.starts.merge(of_tenant.starts);
         spans.traces.extend(of_tenant.traces);
+        spans.lacks_log_end |= of_tenant.lacks_log_end;
     }
     Ok(spans)
 }
@@ -264,9 +268,11 @@ impl RecentRows<'_> {
 
         let plan = &self.search.plan;
         let query = RowsQuery { search, near: self.search.recent_time(), share, budget: plan.budget(), sink };
-        let RecentAnswer { answer, through, .. } = self.sources.find(&query, self.request.start).await?;
+        let RecentAnswer { answer, through, lacks_log_end, .. } =
+            self.sources.find(&query, self.request.start).await?;
 
         self.progress.through = self.progress.through.min(through);
+        self.progress.lacks_log_end |= lacks_log_end;
         self.progress.bytes_read += answer.bytes_read;
         // The traces of summaries and of further shares were inspected before.
         if share == TraceShare::ALL && !matches!(plan.kind(), PlanKind::Summaries { .. }) {

@@ -81,6 +81,16 @@ impl MonitoredLog {
         *self.failed_at.lock() = Some(Instant::now());
         self.appends.failed(error);
     }
+
+    fn counted(&self, topic: &str, inner: Box<dyn Reader>) -> Box<dyn Reader> {
+        let label = TopicLabel { topic: topic.to_owned() };
+        Box::new(CountingReader {
+            inner,
+            records: self.metrics.read_records.get_or_create_owned(&label),
+            bytes: self.metrics.read_bytes.get_or_create_owned(&label),
+            errors: self.metrics.read_errors.get_or_create_owned(&label),
+        })
+    }
 }
 
 /// An append of spans, which its caller may drop.
@@ -114,12 +124,21 @@ impl Drop for Append<'_> {
 #[warn(clippy::missing_trait_methods, reason = "a default would hide what the inner log says")]
 impl Log for MonitoredLog {
     async fn append(&self, topic: &str, records: Vec<NewRecord>) -> Result<Vec<Offset>, LogError> {
+        self.append_within(topic, records, Duration::ZERO).await
+    }
+
+    async fn append_within(
+        &self,
+        topic: &str,
+        records: Vec<NewRecord>,
+        hold: Duration,
+    ) -> Result<Vec<Offset>, LogError> {
         let (count, bytes): (u64, u64) =
             (records.len() as u64, records.iter().map(|record| record.value.len() as u64).sum());
         let started = Instant::now();
         let of_spans = (topic == self.spans_topic).then(|| Append { log: self, waits_since: Some(started) });
         let result = if of_spans.is_none() || self.room.take_for_spans(bytes + count * FRAME_BYTES) {
-            self.inner.append(topic, records).await
+            self.inner.append_within(topic, records, hold).await
         } else {
             let action = self.room.shortage().to_owned();
             Err(LogError::Storage { action, source: io::ErrorKind::StorageFull.into() })
@@ -168,14 +187,16 @@ impl Log for MonitoredLog {
         partition: Partition,
         from: Offset,
     ) -> Result<Box<dyn Reader>, LogError> {
-        let inner = self.inner.read(topic, partition, from).await?;
-        let label = TopicLabel { topic: topic.to_owned() };
-        Ok(Box::new(CountingReader {
-            inner,
-            records: self.metrics.read_records.get_or_create_owned(&label),
-            bytes: self.metrics.read_bytes.get_or_create_owned(&label),
-            errors: self.metrics.read_errors.get_or_create_owned(&label),
-        }))
+        Ok(self.counted(topic, self.inner.read(topic, partition, from).await?))
+    }
+
+    async fn read_nearby(
+        &self,
+        topic: &str,
+        partition: Partition,
+        from: Offset,
+    ) -> Result<Box<dyn Reader>, LogError> {
+        Ok(self.counted(topic, self.inner.read_nearby(topic, partition, from).await?))
     }
 
     async fn join(&self, topic: &str, group: &str) -> Result<Box<dyn Membership>, LogError> {

@@ -69,7 +69,7 @@ pub(crate) async fn run(command: ServiceCommand) -> Result<ExitCode> {
     match command {
         ServiceCommand::Setup(arguments) => {
             let _lock = lock()?;
-            setup::run(&unit, &arguments).await
+            Box::pin(setup::run(&unit, &arguments)).await
         }
         ServiceCommand::Set(arguments) => {
             let _lock = lock()?;

@@ -120,10 +120,12 @@ pub(crate) async fn open_log(
     let runs = |name| stages.iter().any(|stage| stage.name == name);
     let (takes_spans, takes_queries) = (runs("distributor"), runs("query-frontend"));
     let is_useful_without_log = is_kafka && takes_queries && settings.querier.answer_without_log;
+    let follows_zone = is_kafka && (takes_queries || runs("querier")) && !settings.querier.answer_without_log;
     let reports = Reports {
         metrics: TopicMetrics::new(&mut registry.lock()),
         answers,
         intake: (takes_spans && !is_useful_without_log).then(|| readiness.check("intake")),
+        zone: follows_zone.then(|| readiness.check("zone")),
         weak: readiness.dependency("topics"),
         lag_of: (takes_spans || takes_queries).then(|| settings.ingester.group.clone()),
     };

@@ -50,6 +50,9 @@ kafka.sasl: it needs kafka.securityProtocol sasl_ssl or sasl_plaintext
 kafka.tls: it needs kafka.securityProtocol ssl or sasl_ssl
 {{- end }}
 {{- end }}
+{{- if not .kafka.readWithinZone }}
+kafka.racks: it needs kafka.readWithinZone
+{{- end }}
 {{- $files := list "caKey" "certificateKey" "privateKeyKey" }}
 {{- $keysOfSecrets := dict "kafka.sasl" (list "usernameKey" "passwordKey") "remoteWrite" (list "authentication") }}
 {{- range list "kafka.tls" "remoteWrite.tls" "history.tls" "storage.tls" "backup.tls" }}

@@ -92,6 +92,10 @@ VIVACE_TOPICS_REPLICATION: {{ .topics.replication }}
 VIVACE_TOPICS_RETENTION: {{ toJson .topics.retention }}
 VIVACE_KAFKA_TOPICS_CREATE: {{ or (eq .topics.create "start") (eq $component.name "topics") }}
 VIVACE_KAFKA_BROKERS: {{ toJson .kafka.brokers }}
+{{- if .kafka.readWithinZone }}
+VIVACE_KAFKA_RACK: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+VIVACE_KAFKA_RACK_NAMES: {{ include "vivace.pairs" .kafka.racks }}
+{{- end }}
 {{- end }}
 VIVACE_KAFKA_SECURITY_PROTOCOL: {{ toJson .kafka.securityProtocol }}
 {{- with .kafka.sasl }}

@@ -30,6 +30,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
+pub use self::activity::Pause;
 pub use self::buffers::{BufferMemory, Reservation};
 pub use self::cors::{WebPages, is_origin};
 pub use self::guard::{Anonymous, ClientCertificate, Guard};

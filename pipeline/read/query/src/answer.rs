@@ -34,6 +34,9 @@ pub const FAR_TRACES: &str = "the answer may be partial: so many traces lack the
 pub const UNJOINED_TRACE: &str = "one or more traces are too large to join all their spans, so their calls, errors and \
     durations may be off; a service may be reusing a trace id";
 
+/// What an answer says of [`Warnings::without_log`].
+pub const WITHOUT_LOG: &str = "the newest spans may be missing, because the message log does not answer";
+
 /// A sample of 1 in N has a chance of 5 % to miss all of this many times N traces.
 const MISSED_TRACES_MAX: f64 = 3.0;
 
@@ -110,6 +113,8 @@ pub struct Warnings {
     pub far_traces: bool,
     /// The fragments of a very large trace were not joined.
     pub unjoined_trace: bool,
+    /// A querier could not tell whether it had the newest spans.
+    pub without_log: bool,
     /// A search for the newest traces has only looked back to this time, which is a whole second.
     pub searched_since: Option<UnixNanos>,
 }
@@ -141,6 +146,7 @@ impl Warnings {
         self.remote = self.remote.take().or(other.remote);
         self.far_traces |= other.far_traces;
         self.unjoined_trace |= other.unjoined_trace;
+        self.without_log |= other.without_log;
         self.searched_since = self.searched_since.max(other.searched_since);
     }
 
@@ -173,7 +179,11 @@ impl Warnings {
 
     /// Whether some spans that may match were not read.
     pub fn lacks_spans(&self) -> bool {
-        !self.damaged.is_empty() || self.remote.is_some() || self.far_traces || self.searched_since.is_some()
+        !self.damaged.is_empty()
+            || self.remote.is_some()
+            || self.far_traces
+            || self.without_log
+            || self.searched_since.is_some()
     }
 
     /// All warnings in one line, if there are any.
@@ -222,6 +232,9 @@ impl Warnings {
         }
         if self.unjoined_trace {
             reasons.push(UNJOINED_TRACE.to_owned());
+        }
+        if self.without_log {
+            reasons.push(WITHOUT_LOG.to_owned());
         }
 
         reasons

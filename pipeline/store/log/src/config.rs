@@ -112,7 +112,11 @@ settings! {
         /// A silent group member loses its partitions after this time, during which nobody ingests them. At least 6
         /// s.
         session_timeout: Duration = Duration::from_secs(15),
-        /// How long records wait for batching. Unless 0, small records also wait up to 100 ms for a write in flight.
+        /// The zone of this process, as in the brokers' `broker.rack`. Spans are then read from a replica in it.
+        rack: String = String::new(),
+        /// If brokers name the zones differently, as on Amazon MSK: `us-east-1a=use1-az4,…`.
+        rack_names: String = String::new(),
+        /// Least time that records wait for batching. Distributors wait up to 250 ms where senders can afford it.
         linger: Duration = Duration::from_millis(5),
         /// Partitions per producer client (at most 32 clients per compression). Lower it for slow brokers: a client
         /// writes to five partitions per broker at once.
@@ -120,6 +124,9 @@ settings! {
         partitions_per_producer: u32 = 16,
         /// `zstd`, `lz4`, `gzip` or `none`. Empty: the first of `zstd`, `lz4` and `none` that the brokers take.
         compression: Option<Compression> = None,
+        /// Level of zstd, from 1 to 12. Higher levels take more CPU time, and save traffic between zones.
+        #[unit = "level"]
+        compression_level: u32 = 3,
         /// Largest record, at most the brokers' `message.max.bytes`. Empty: 1000000, or for a single span the topic's
         /// limit, up to 20 MiB.
         message_bytes_max: Option<ByteSize> = None,
@@ -179,6 +186,22 @@ impl KafkaConfig {
         })
     }
 
+    /// The rack of this process as the brokers name it, if it has one.
+    pub(crate) fn broker_rack(&self) -> Option<&str> {
+        let rack = self.rack.trim();
+        let renamed = self.rack_pairs().flatten().find(|(zone, _)| *zone == rack).map(|(_, name)| name);
+        Some(renamed.unwrap_or(rack)).filter(|rack| !rack.is_empty())
+    }
+
+    /// The entries of `rack_names`; none for one that is no pair.
+    fn rack_pairs(&self) -> impl Iterator<Item = Option<(&str, &str)>> {
+        let entries = self.rack_names.split(',').filter(|entry| !entry.trim().is_empty());
+        entries.map(|entry| {
+            let (zone, name) = entry.split_once('=').map(|(zone, name)| (zone.trim(), name.trim()))?;
+            (!zone.is_empty() && !name.is_empty()).then_some((zone, name))
+        })
+    }
+
     /// The largest record that is sent.
     pub(crate) fn largest_record(&self) -> ByteSize {
         self.message_bytes_max.unwrap_or(ByteSize(RecordLimit::SUPPORTED.0 + RECORD_OVERHEAD))
@@ -197,6 +220,14 @@ impl KafkaConfig {
             return Err(
                 "VIVACE_KAFKA_SSL_CERTIFICATE_LOCATION and VIVACE_KAFKA_SSL_KEY_LOCATION go together".into(),
             );
+        }
+        if self.rack_pairs().any(|pair| pair.is_none()) {
+            return Err(
+                "VIVACE_KAFKA_RACK_NAMES must be pairs like us-east-1a=use1-az4, separated by commas".into(),
+            );
+        }
+        if !(1..=12).contains(&self.compression_level) {
+            return Err("VIVACE_KAFKA_COMPRESSION_LEVEL must be from 1 to 12".into());
         }
         if self.client_id.is_empty() {
             return Err("VIVACE_KAFKA_CLIENT_ID must not be empty".into());
@@ -396,6 +427,22 @@ mod tests {
         assert!(topics.validate().unwrap_err().contains("two topics"));
         let topics = TopicsConfig { owners: "a/b".into(), ..TopicsConfig::default() };
         assert!(topics.validate().unwrap_err().contains("'a/b'"));
+    }
+
+    #[test]
+    fn a_zone_is_named_as_the_brokers_do() {
+        let config = |rack: &str, names: &str| KafkaConfig {
+            rack: rack.into(),
+            rack_names: names.into(),
+            ..KafkaConfig::default()
+        };
+        let names = "us-east-1a=use1-az4, us-east-1b = use1-az6,";
+
+        assert_eq!(config("us-east-1b", names).broker_rack(), Some("use1-az6"));
+        assert_eq!(config("zone-c", names).broker_rack(), Some("zone-c"));
+        assert_eq!(config("", names).broker_rack(), None);
+        assert_eq!(config("", names).validate(), Ok(()));
+        assert!(config("", "us-east-1a:use1-az4").validate().unwrap_err().contains("RACK_NAMES"));
     }
 
     #[test]

@@ -79,6 +79,16 @@ pub enum LogError {
         /// The client library's error.
         source: Box<dyn std::error::Error + Send + Sync>,
     },
+    /// The brokers that answer are too few to know whether they still lead.
+    #[error(
+        "only the brokers {reached:?} answer, too few of the replicas of {topic}: this zone may be cut off from the others"
+    )]
+    CutOff {
+        /// Name of the topic.
+        topic: String,
+        /// The ids of the brokers that answer.
+        reached: Vec<i32>,
+    },
     /// Another member took this one's place in the group.
     #[error("consumer group membership was taken over: {0}")]
     Fenced(String),
@@ -96,9 +106,11 @@ impl LogError {
             | Self::TopicDiffers { .. }
             | Self::PartitionMissing { .. }
             | Self::TooLarge { .. } => ErrorKind::Invalid,
-            Self::Full | Self::InUse(_) | Self::Storage { .. } | Self::Unavailable { .. } => {
-                ErrorKind::Unavailable
-            }
+            Self::Full
+            | Self::InUse(_)
+            | Self::Storage { .. }
+            | Self::Unavailable { .. }
+            | Self::CutOff { .. } => ErrorKind::Unavailable,
             Self::Fenced(_) => ErrorKind::Fenced,
             Self::OffsetOutOfRange { .. } | Self::Truncated { .. } | Self::Corrupt(_) => ErrorKind::Corrupt,
         }

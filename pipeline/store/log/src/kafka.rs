@@ -3,14 +3,15 @@
 //! Does not own: retries across calls (callers do), which offset to start from.
 //! Broker restarts heal by themselves: librdkafka reconnects, and a client that broke for good is replaced.
 
+mod batches;
 mod brokers;
 mod client;
 mod codec;
 mod delivery;
 mod member;
 mod producer;
+mod quorum;
 mod reader;
-mod rounds;
 #[cfg(test)]
 mod tests;
 mod tokens;
@@ -35,10 +36,11 @@ use vivace_model::{ByteSize, Offset, OffsetRange, Partition};
 use self::client::{Failure, LogContext, partition_id};
 use self::member::KafkaMembership;
 use self::producer::Producer;
-use self::reader::KafkaReader;
+use self::quorum::{Quorums, Round};
+use self::reader::{KafkaReader, Source};
 pub use self::tokens::{Token, TokenSource, Tokens};
 use crate::{
-    KafkaConfig, Log, LogError, Membership, NewRecord, Reader, RecordLimit, Retention, TopicSpec,
+    KafkaConfig, Log, LogError, Membership, Metrics, NewRecord, Reader, RecordLimit, Retention, TopicSpec,
     TopicStatus, Weakness,
 };
 
@@ -59,6 +61,7 @@ struct Shared {
     config: KafkaConfig,
     tokens: Option<Tokens>,
     producer: Producer,
+    quorums: Quorums,
     /// Idle clients that read the commits of a group without joining it, by group. A client that fails is replaced.
     group_clients: Mutex<HashMap<String, BaseConsumer<LogContext>>>,
     /// `min.insync.replicas` of the topics whose settings were read.
@@ -82,7 +85,7 @@ impl KafkaLog {
     /// # Errors
     /// When librdkafka refuses a setting.
     pub fn connect(config: KafkaConfig) -> Result<Arc<Self>, LogError> {
-        Self::for_readers(config, u32::MAX, None)
+        Self::for_readers(config, u32::MAX, None, Metrics::default())
     }
 
     /// Does the same with tokens, if the settings need any, and with memory for so many readers. If a topic has more
@@ -94,8 +97,9 @@ impl KafkaLog {
         config: KafkaConfig,
         readers: u32,
         tokens: Option<Tokens>,
+        metrics: Metrics,
     ) -> Result<Arc<Self>, LogError> {
-        Ok(Self::with(Producer::new(&config, tokens.clone(), true)?, config, readers, tokens))
+        Ok(Self::with(Producer::new(&config, tokens.clone(), true, metrics)?, config, readers, tokens))
     }
 
     /// Does the same for topics that are only read. It needs no right to write, and must not be appended to.
@@ -107,7 +111,12 @@ impl KafkaLog {
         readers: u32,
         tokens: Option<Tokens>,
     ) -> Result<Arc<Self>, LogError> {
-        Ok(Self::with(Producer::new(&config, tokens.clone(), false)?, config, readers, tokens))
+        Ok(Self::with(
+            Producer::new(&config, tokens.clone(), false, Metrics::default())?,
+            config,
+            readers,
+            tokens,
+        ))
     }
 
     fn with(producer: Producer, config: KafkaConfig, readers: u32, tokens: Option<Tokens>) -> Arc<Self> {
@@ -115,6 +124,7 @@ impl KafkaLog {
             config,
             tokens,
             producer,
+            quorums: Quorums::default(),
             group_clients: Mutex::default(),
             in_sync_min: Mutex::default(),
             record_limits: Mutex::default(),
@@ -171,7 +181,25 @@ impl Shared {
         }
     }
 
-    /// Retries until the partition has a leader, within the request timeout.
+    /// The answers of the topic's replicas since that time; none if it is not replicated.
+    async fn round(self: &Arc<Self>, topic: &str, since: Instant) -> Result<Option<Arc<Round>>, LogError> {
+        if !self.quorums.knows(topic) {
+            topics::note_replicas(self, topic).await?;
+        }
+        self.known_round(topic, since).await
+    }
+
+    /// The same, but none while the replicas of the topic are unknown.
+    async fn known_round(
+        self: &Arc<Self>,
+        topic: &str,
+        since: Instant,
+    ) -> Result<Option<Arc<Round>>, LogError> {
+        let shared = Arc::clone(self);
+        self.quorums.round(move || shared.producer.current(), topic, since).await
+    }
+
+    /// Retries until the partition has a leader that its replicas confirm, within the request timeout.
     async fn watermarks(
         self: &Arc<Self>,
         topic: &str,
@@ -179,7 +207,16 @@ impl Shared {
     ) -> Result<OffsetRange, LogError> {
         let deadline = Instant::now() + self.config.request_timeout;
         loop {
-            match self.ask_watermarks(topic, partition).await {
+            let round = self.round(topic, Instant::now()).await?;
+            if let Some(round) = round.as_ref().filter(|round| !round.confirms(partition)) {
+                if Instant::now() >= deadline {
+                    return Err(round.failure(topic));
+                }
+                sleep(ASK_AGAIN).await;
+                continue;
+            }
+
+            match self.ask_watermarks(topic, partition, round).await {
                 Ok((low, high)) => {
                     self.note_partitions(partition.0.saturating_add(1));
                     let offset = |number: i64| Offset(u64::try_from(number).unwrap_or_default());
@@ -205,11 +242,16 @@ impl Shared {
         self: &Arc<Self>,
         topic: &str,
         partition: Partition,
+        round: Option<Arc<Round>>,
     ) -> Result<(i64, i64), Failure> {
         let (name, id) = (topic.to_owned(), partition_id(partition));
         let action = format!("failed to get the watermarks of {topic}/{partition}");
         self.ask(action, move |shared| {
-            let producer = shared.producer.current();
+            let producer = match round {
+                // A client that has replaced it may not know the leader.
+                Some(round) => round.client.upgrade().ok_or(KafkaError::Canceled)?,
+                None => shared.producer.current(),
+            };
             producer.client().fetch_watermarks(&name, id, shared.config.request_timeout)
         })
         .await
@@ -235,7 +277,16 @@ impl Log for KafkaLog {
     }
 
     async fn append(&self, topic: &str, records: Vec<NewRecord>) -> Result<Vec<Offset>, LogError> {
-        self.shared.producer.append(topic, records).await
+        self.append_within(topic, records, Duration::ZERO).await
+    }
+
+    async fn append_within(
+        &self,
+        topic: &str,
+        records: Vec<NewRecord>,
+        hold: Duration,
+    ) -> Result<Vec<Offset>, LogError> {
+        self.shared.producer.append(topic, records, hold).await
     }
 
     async fn watermarks(&self, topic: &str, partition: Partition) -> Result<OffsetRange, LogError> {
@@ -248,7 +299,19 @@ impl Log for KafkaLog {
         partition: Partition,
         from: Offset,
     ) -> Result<Box<dyn Reader>, LogError> {
-        Ok(Box::new(KafkaReader::open(Arc::clone(&self.shared), topic, partition, from)?))
+        Ok(Box::new(KafkaReader::open(Arc::clone(&self.shared), topic, partition, from, Source::Leader)?))
+    }
+
+    async fn read_nearby(
+        &self,
+        topic: &str,
+        partition: Partition,
+        from: Offset,
+    ) -> Result<Box<dyn Reader>, LogError> {
+        let Shared { config, quorums, .. } = &*self.shared;
+        let has_rack = config.broker_rack().is_some() && !quorums.is_unreplicated(topic);
+        let source = if has_rack { Source::Rack } else { Source::Leader };
+        Ok(Box::new(KafkaReader::open(Arc::clone(&self.shared), topic, partition, from, source)?))
     }
 
     fn record_limit(&self, topic: &str) -> Option<RecordLimit> {

@@ -161,7 +161,7 @@ pub trait Log: Send + Sync + fmt::Debug {
     /// The state of a topic now. It is cheap enough to be asked every second, and gives up after a few seconds.
     ///
     /// # Errors
-    /// [`LogError::TopicMissing`], or the log is unreachable or has stopped.
+    /// [`LogError::TopicMissing`], [`LogError::CutOff`], or the log is unreachable or has stopped.
     async fn describe(&self, topic: &str) -> Result<TopicStatus, LogError> {
         let mut partitions = 0;
         loop {
@@ -191,7 +191,21 @@ pub trait Log: Send + Sync + fmt::Debug {
     /// [`LogError::PartitionMissing`], [`LogError::Storage`] or [`LogError::Unavailable`] otherwise.
     async fn append(&self, topic: &str, records: Vec<NewRecord>) -> Result<Vec<Offset>, LogError>;
 
-    /// The watermarks of a partition: its first offset, and the offset of the next record.
+    /// Does the same, but the log may hold the records back for up to `hold`, to write them together with later ones.
+    ///
+    /// # Errors
+    /// Those of [`Log::append`].
+    async fn append_within(
+        &self,
+        topic: &str,
+        records: Vec<NewRecord>,
+        _hold: Duration,
+    ) -> Result<Vec<Offset>, LogError> {
+        self.append(topic, records).await
+    }
+
+    /// The watermarks of a partition: its first offset, and the offset of the next record. That is above all records
+    /// that were acknowledged before the call, also where a network partition has left a deposed leader.
     ///
     /// # Errors
     /// When the topic or partition does not exist or the log is unreachable.
@@ -207,6 +221,19 @@ pub trait Log: Send + Sync + fmt::Debug {
         partition: Partition,
         from: Offset,
     ) -> Result<Box<dyn Reader>, LogError>;
+
+    /// The same for a steady stream of spans. It may read from a replica in this zone, which gets records later.
+    ///
+    /// # Errors
+    /// Those of [`Log::read`].
+    async fn read_nearby(
+        &self,
+        topic: &str,
+        partition: Partition,
+        from: Offset,
+    ) -> Result<Box<dyn Reader>, LogError> {
+        self.read(topic, partition, from).await
+    }
 
     /// The largest record that the topic is known to take; none if nothing is known. Of Kafka it is what
     /// [`Log::weaknesses`] has seen last.
@@ -291,7 +318,7 @@ impl LogConfig {
     /// When the log cannot be opened or what it holds is damaged.
     pub fn open(&self, dir: &Path, metrics: &Metrics, tokens: Option<Tokens>) -> Result<SharedLog, LogError> {
         if self.is_kafka() {
-            Ok(KafkaLog::for_readers(self.kafka.clone(), self.topics.partitions, tokens)?)
+            Ok(KafkaLog::for_readers(self.kafka.clone(), self.topics.partitions, tokens, metrics.clone())?)
         } else {
             let log = LocalLog::open(dir, self.local.clone(), metrics.clone())?;
             log.expire_by_age(&self.topics.rejected);

@@ -18,9 +18,14 @@ pub(super) fn copied_bytes(records: &[SpansRecord]) -> usize {
     sizes().sum::<usize>().min(PART_BYTES_MAX).max(sizes().max().unwrap_or(0))
 }
 
-/// Appends one part after the other. The caller limits the time.
-pub(super) async fn append(log: &dyn Log, topic: &str, mut records: Vec<NewRecord>) -> Result<(), LogError> {
-    log.append(topic, next_part(&mut records)).await?;
+/// Appends one part after the other, of which only the first may be held. The caller limits the time.
+pub(super) async fn append(
+    log: &dyn Log,
+    topic: &str,
+    mut records: Vec<NewRecord>,
+    hold: Duration,
+) -> Result<(), LogError> {
+    log.append_within(topic, next_part(&mut records), hold).await?;
     while !records.is_empty() {
         let part = next_part(&mut records);
         // To refuse now would make the sender repeat the parts that are in the log already.

@@ -165,7 +165,8 @@ impl SearchJobRunner {
                 let recent_spans =
                     Box::pin(recent_rows::active_times(recent, &self.memory, &tenants, &calls, budget))
                         .await?;
-                let (outcome, metrics) = Box::pin(search.calls(request, calls, &recent_spans)).await?;
+                let (outcome, mut metrics) = Box::pin(search.calls(request, calls, &recent_spans)).await?;
+                metrics.lacks_log_end = recent_spans.lacks_log_end;
                 Ok(SearchAnswer::new(outcome, metrics, search.memory))
             }
         }

@@ -65,9 +65,10 @@ impl TraceJobRunner {
                 let memory = Arc::clone(&self.memory);
                 let query =
                     RecentTraceQuery { tenant, trace_id, excerpt, bytes_max, memory, budget: budget.clone() };
-                let RecentAnswer { mut answer, through, .. } =
+                let RecentAnswer { mut answer, through, lacks_log_end, .. } =
                     recent.find(&query, RecentStart::from(source)).await?;
                 answer.through = through;
+                answer.metrics.lacks_log_end = lacks_log_end;
                 answer
             }
         };

@@ -32,7 +32,8 @@ pub(super) async fn find(
     let search = Search { tenant, query: QUERY.into(), start: 0, end, kind };
 
     let query = RowsQuery { search, near: None, share: TraceShare::ALL, budget, sink: &NoteTimes(budget) };
-    sources.find(&query, from).await?.answer.rows
+    let found = sources.find(&query, from).await?;
+    Ok(RecentSpans { lacks_log_end: found.lacks_log_end, ..found.answer.rows? })
 }
 
 impl RowSink for NoteTimes<'_> {

@@ -189,8 +189,11 @@ async fn without_the_end_of_the_log_there_is_no_answer_unless_configured() {
     let config = Config { answer_without_log: true, ..Config::default() };
     let fixture = Fixture::new(config, &[("local", &ingester)]).await;
     fixture.announce(Some("local")).await;
+    assert!(!fixture.recent(0).await.unwrap().metrics.lacks_log_end);
     fixture.handle.set_faults(faults);
-    assert_eq!(fixture.recent(0).await.unwrap().names, ["a"]);
+    let answered = fixture.recent(0).await.unwrap();
+    assert_eq!(answered.names, ["a"]);
+    assert!(answered.metrics.lacks_log_end);
 }
 
 #[tokio::test(start_paused = true)]

@@ -3,7 +3,7 @@
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use vivace_proto::internal::JobCosts;
-use vivace_query::{Answer, Engine, FAR_TRACES, Trace, UNJOINED_TRACE, Warnings};
+use vivace_query::{Answer, Engine, FAR_TRACES, Trace, UNJOINED_TRACE, WITHOUT_LOG, Warnings};
 
 /// Browsers and Grafana show it, and proxies keep it.
 const SERVER_TIMING: HeaderName = HeaderName::from_static("server-timing");
@@ -25,8 +25,9 @@ const HEADER_BYTES_MAX: usize = 4 << 10;
 
 /// The costs of an answer, and the spans that it lacks.
 pub(crate) fn describe<T>(answer: &Answer<T>) -> HeaderMap {
-    let Warnings { damaged, remote, far_traces, unjoined_trace, .. } = &answer.warnings;
-    let warning = far_traces.then_some(FAR_TRACES).or(unjoined_trace.then_some(UNJOINED_TRACE));
+    let Warnings { damaged, remote, far_traces, unjoined_trace, without_log, .. } = &answer.warnings;
+    let warnings = [(without_log, WITHOUT_LOG), (far_traces, FAR_TRACES), (unjoined_trace, UNJOINED_TRACE)];
+    let warning = warnings.into_iter().find_map(|(applies, warning)| applies.then_some(warning));
 
     let mut bytes = 0;
     let paths = damaged.iter().map(|file| file.path.as_str()).take_while(|path| {

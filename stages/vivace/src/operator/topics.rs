@@ -28,7 +28,8 @@ pub(crate) async fn run(TopicsCommand::Ensure: TopicsCommand, settings: &Setting
     // This command creates topics even if the stages may not.
     config.topics_create = true;
     let tokens = kafka_tokens::start(&config)?;
-    let log = KafkaLog::for_readers(config, settings.topics.partitions, tokens)?;
+    let log =
+        KafkaLog::for_readers(config, settings.topics.partitions, tokens, vivace_log::Metrics::default())?;
     let counts = ensure_all(&*log, settings, |_| ()).await?.counts;
     warn_of_weaknesses(&*log, &settings.topics, counts).await;
     for spec in settings.topics.specs() {

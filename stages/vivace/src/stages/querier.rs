@@ -3,6 +3,7 @@
 use std::convert::Infallible;
 use std::future::ready;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::FutureExt;
 use tokio_util::sync::CancellationToken;
@@ -17,6 +18,9 @@ use crate::settings::Settings;
 
 /// What a querier sends back.
 const ANSWERS: ByteSize = ByteSize::mib(128);
+
+/// A follower learns that records are committed up to this much later than its leader.
+const FOLLOWER_DELAY: Duration = Duration::from_millis(500);
 
 pub(super) static QUERIER: StageSpec = StageSpec {
     name: "querier",
@@ -79,7 +83,11 @@ fn demands(settings: &Settings) -> Vec<Demand> {
 }
 
 fn start(wiring: &mut Wiring) {
-    let Settings { querier, reader, cache, topics, .. } = wiring.settings.clone();
+    let Settings { mut querier, reader, cache, topics, kafka, .. } = wiring.settings.clone();
+    if !kafka.rack.trim().is_empty() {
+        querier.catch_up_wait += FOLLOWER_DELAY;
+    }
+
     let mut recent = RecentServices::default().with_client(wiring.client.clone());
     if let Some(local) = &wiring.offers.recent {
         recent = recent.with_local(wiring.address.clone(), Arc::clone(local));

@@ -33,6 +33,8 @@ pub(crate) struct Reports {
     pub(crate) answers: Dependency,
     /// Whether spans can be taken, if readiness depends on that.
     pub(crate) intake: Option<ReadinessCheck>,
+    /// Whether the zone is connected to the others, if readiness depends on that.
+    pub(crate) zone: Option<ReadinessCheck>,
     /// Weak topics.
     pub(crate) weak: ReadinessCheck,
     /// The group whose lag is measured, if any.
@@ -63,9 +65,7 @@ impl Ensured {
 impl Follower {
     pub(crate) fn new(log: Arc<MonitoredLog>, settings: &Settings, counts: Counts, reports: Reports) -> Self {
         let may_grow = settings.log().is_kafka() && (settings.topics.grow || settings.kafka.topics_create);
-        if let Some(intake) = &reports.intake {
-            intake.ready();
-        }
+        reports.intake.iter().chain(&reports.zone).for_each(ReadinessCheck::ready);
         Self { log, topics: settings.topics.clone(), may_grow, partitions: Partitions::new(counts), reports }
     }
 
@@ -86,15 +86,18 @@ impl Follower {
 
     async fn follow_status(&self) -> Infallible {
         let Self { log, topics, partitions, reports, .. } = self;
-        let mut health = Health::new(reports.answers.clone(), reports.intake.clone());
+        let mut health = Health::new(reports.answers.clone(), reports.intake.clone(), reports.zone.clone());
         loop {
-            let (spans, ledger) = tokio::join!(log.describe(&topics.spans), log.describe(&topics.ledger));
+            let spans = log.describe(&topics.spans).await;
             health.note(&topics.spans, &spans);
             log.forget_old_failures();
             if let Ok(spans) = spans {
-                // Spans are stored without notifications, too. Those who write and read notifications report their
-                // errors.
-                let ledger = ledger.map_or(partitions.counts().ledger, |ledger| ledger.partitions);
+                let mut ledger = partitions.counts().ledger;
+                if ledger != spans.partitions {
+                    // Spans are stored without notifications, too. Those who write and read notifications report
+                    // their errors.
+                    ledger = log.describe(&topics.ledger).await.map_or(ledger, |ledger| ledger.partitions);
+                }
                 partitions.note(Counts { spans: spans.partitions, ledger });
                 for (topic, count) in [(&topics.spans, spans.partitions), (&topics.ledger, ledger)] {
                     reports.metrics.partitions.get_or_create(&[("topic", topic.clone())]).set(count.into());

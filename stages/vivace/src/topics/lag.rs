@@ -3,15 +3,18 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
+use futures::{StreamExt, stream};
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tracing::warn;
 use vivace_log::{Log, LogError};
-use vivace_model::{Offset, Partition, causes};
+use vivace_model::{Offset, OffsetRange, Partition, causes};
 
 use super::metrics::TopicMetrics;
 
 const MEASURE_EVERY: Duration = Duration::from_secs(10);
+/// Watermarks that are asked for together share the question to the replicas.
+const WATERMARKS_AT_ONCE: usize = 16;
 
 /// Measures the lag of a group for ever. A partition whose lag is unknown has no series.
 pub(super) async fn follow(
@@ -24,9 +27,12 @@ pub(super) async fn follow(
     let mut failures = 0_u64;
     loop {
         let (count, mut failure) = (*partitions.borrow(), None);
-        for partition in (0..count).map(Partition) {
+        let asked = stream::iter(0..count).map(|number| log.watermarks(topic, Partition(number)));
+        let watermarks: Vec<_> = asked.buffered(WATERMARKS_AT_ONCE).collect().await;
+
+        for (partition, there) in (0..count).map(Partition).zip(watermarks) {
             let labels = [("group", group.to_owned()), ("partition", partition.to_string())];
-            match measure(log, topic, group, partition).await {
+            match measure(log, topic, group, partition, there).await {
                 Ok((committed, lag)) => {
                     metrics.committed.get_or_create(&labels).set(committed.0.cast_signed());
                     metrics.lag.get_or_create(&labels).set(lag.cast_signed());
@@ -53,8 +59,9 @@ async fn measure(
     topic: &str,
     group: &str,
     partition: Partition,
+    there: Result<OffsetRange, LogError>,
 ) -> Result<(Offset, u64), LogError> {
+    let there = there?;
     let committed = log.committed(topic, group, partition).await?.unwrap_or(Offset::ZERO);
-    let there = log.watermarks(topic, partition).await?;
     Ok((committed, there.end.0.saturating_sub(committed.max(there.start).0)))
 }

@@ -55,7 +55,7 @@ impl Fixture {
         );
         let counts = ensure_all(log.as_ref(), settings, |_| ()).await.unwrap().counts;
         let (metrics, weak) = (TopicMetrics::new(&mut registry), readiness.dependency("topics"));
-        let reports = Reports { metrics, answers, intake: None, weak, lag_of: Some("g".into()) };
+        let reports = Reports { metrics, answers, intake: None, zone: None, weak, lag_of: Some("g".into()) };
         let follower = Follower::new(Arc::clone(&log), settings, counts, reports);
         let (partitions, mut running) = (follower.partitions(), JoinSet::new());
         running.spawn(async { follower.run(CancellationToken::new()).await.unwrap() });
@@ -180,11 +180,36 @@ async fn a_log_that_answers_and_refuses_spans_is_down() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_query_frontend_is_unready_in_a_zone_that_is_cut_off_but_not_without_any_broker() {
+    let readiness = Readiness::default();
+    let answers =
+        Dependency::new("message log", "log", readiness.dependency("log"), &mut Registry::default());
+    let mut health = Health::new(answers, None, Some(readiness.check("zone")));
+    let cut_off = || Err(LogError::CutOff { topic: SPANS.into(), reached: vec![3] });
+    let silent = || Err(LogError::Unavailable { action: "failed to ask".into(), source: "timed out".into() });
+
+    for (status, seconds, is_ready) in [
+        (cut_off(), 4, true),
+        (cut_off(), 10, false),
+        (silent(), 5, false),
+        (Ok(TopicStatus { partitions: 2, unwritable: 2 }), 1, true),
+        (cut_off(), 15, false),
+        (silent(), 15, true),
+    ] {
+        for _ in 0..seconds {
+            health.note(SPANS, &status);
+            pass(1).await;
+        }
+        assert_eq!(readiness.report().ready, is_ready, "{status:?} for {seconds} s");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_distributor_is_ready_unless_no_partition_has_taken_spans_for_a_while() {
     let readiness = Readiness::default();
     let answers =
         Dependency::new("message log", "log", readiness.dependency("log"), &mut Registry::default());
-    let mut health = Health::new(answers, Some(readiness.check("intake")));
+    let mut health = Health::new(answers, Some(readiness.check("intake")), None);
     let unwritable = |unwritable| Ok(TopicStatus { partitions: 2, unwritable });
     for (status, seconds, up_and_ready) in [
         (unwritable(1), 20, (false, true)),

@@ -75,7 +75,14 @@ async fn a_web_page_that_points_its_name_at_loopback_is_refused_at_every_port() 
         for allowed in ["", "other.test, proxy.test"] {
             let data = tempfile::tempdir().unwrap();
             let mut process = Running::start(vivace(data.path()).env("VIVACE_ALLOWED_HOSTS", allowed)).await;
-            for (name, port) in process.ports().iter().filter(|(_, port)| !port.routes.is_empty()) {
+            // A port logs its routes before its address.
+            let mut ports = process.ports();
+            while ports.values().any(|port| port.address.is_empty()) {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+                ports = process.ports();
+            }
+
+            for (name, port) in ports.iter().filter(|(_, port)| !port.routes.is_empty()) {
                 let url = format!("http://{}/metrics", port.address);
                 for (request, host, is_refused) in [
                     (client.get(&url), "page.test:3200", true),

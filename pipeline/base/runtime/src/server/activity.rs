@@ -2,7 +2,9 @@
 //! Owns: the rules for timeouts, whether the connection is idle, and ending single answers that nobody reads.
 //! Does not own: timers, and closing it (`connection`).
 
+use std::net::IpAddr;
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use axum::body::Body;
 use parking_lot::Mutex;
@@ -23,6 +25,15 @@ struct Untaken {
     rest: Weak<Rest>,
     /// When the client last read a part of it.
     since: Instant,
+}
+
+/// How long a client has paused before a request. Each request has it as an extension.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Pause {
+    /// The time since the last answer on its connection; none before the first.
+    pub on_connection: Option<Duration>,
+    /// The client's address, by which earlier connections may be known.
+    pub address: Option<IpAddr>,
 }
 
 /// The exceeded timeout.
@@ -72,14 +83,23 @@ struct State {
     untaken: Vec<Untaken>,
     /// When the client last read a part of any response.
     taken: Instant,
+    /// When the last response ended.
+    answered: Option<Instant>,
 }
 
 impl Activity {
     pub(super) fn new(became_idle: Arc<Notify>) -> Self {
         let now = Instant::now();
         let waits_for = WaitsFor::FirstByte;
-        let state =
-            State { http2: false, requests: 0, waits_for, since: now, untaken: Vec::new(), taken: now };
+        let state = State {
+            http2: false,
+            requests: 0,
+            waits_for,
+            since: now,
+            untaken: Vec::new(),
+            taken: now,
+            answered: None,
+        };
         Self { state: Mutex::new(state), became_idle }
     }
 
@@ -109,6 +129,7 @@ impl Activity {
     pub(super) fn request_ended(&self) {
         let mut state = self.state.lock();
         state.requests -= 1;
+        state.answered = Some(Instant::now());
         if state.requests == 0 {
             state.wait(WaitsFor::Request);
             drop(state);
@@ -142,6 +163,11 @@ impl Activity {
         drop(state);
         // A body that is locked is being read.
         late.iter().filter(|rest| rest.try_lock().is_some_and(|mut rest| rest.take().is_some())).count()
+    }
+
+    /// The time since the last response ended, if any has.
+    pub(super) fn pause(&self) -> Option<Duration> {
+        self.state.lock().answered.map(|answered| answered.elapsed())
     }
 
     /// Since when the connection has had no running request.

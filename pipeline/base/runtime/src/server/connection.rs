@@ -24,7 +24,7 @@ use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
-use super::activity::{Activity, WaitsFor};
+use super::activity::{Activity, Pause, WaitsFor};
 use super::admission::admit_all;
 use super::body::{AnswerBody, RequestBody, Running};
 use super::buffers::{BufferMemory, RequestMemory, Reservation, Uncounted};
@@ -276,6 +276,8 @@ impl Service<Request<hyper::body::Incoming>> for Requests {
             false => Body::new(RequestBody::new(body, timeouts.body, name, metrics.clone(), of_body)),
         };
         let mut request = Request::from_parts(head, body);
+        let pause = Pause { on_connection: self.activity.pause(), address: self.peer.map(|peer| peer.ip()) };
+        request.extensions_mut().insert(pause);
         if let Some(client) = &self.client {
             request.extensions_mut().insert(client.clone());
         } else if tls.requires_certificate()

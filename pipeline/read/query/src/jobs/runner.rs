@@ -420,6 +420,7 @@ impl<'a> JobRunner<'a> {
         // The warning advises this setting, which says that roots are never sent.
         self.warnings.far_traces |= metrics.far_traces_skipped && !self.rule.slack_without_root.is_zero();
         self.warnings.unjoined_trace |= metrics.has_unjoined_trace;
+        self.warnings.without_log |= metrics.lacks_log_end;
 
         if let Some(follow_up) = outcome.follow_up {
             if let FollowUp::Split(subjobs) = &follow_up {

@@ -277,6 +277,7 @@ impl PartitionAnswer {
             trace.blocks_skipped += metrics.blocks_skipped;
             trace.data.extend(parts);
 
+            found.warnings.without_log |= metrics.lacks_log_end;
             found.memory.merge(permit);
             found.totals.add(&Totals {
                 blocks: metrics.blocks_inspected,

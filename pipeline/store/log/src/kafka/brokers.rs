@@ -2,7 +2,6 @@
 //! When the last broker of a cluster stops or the first one starts, it may report an empty cluster. librdkafka then
 //! forgets its brokers and, if a connection breaks at the wrong moment, never contacts the configured ones again
 //! (confluentinc/librdkafka#5301, since 2.12). Its statistics show that, and only a new client helps.
-//! The same holds if all brokers that it heard of last are dead, while others are back.
 //! Owns: the detection. Does not own: the client and its replacement.
 
 use std::collections::HashMap;
@@ -15,16 +14,12 @@ use tracing::warn;
 pub(super) const STATISTICS_MILLIS: &str = "2000";
 /// A reconnecting client has no brokers for a moment.
 const LOOKS: u32 = 2;
-/// A connection to another known broker may take longer.
-const LOOKS_UNREACHABLE: u32 = 4;
 
 /// What the statistics say about the brokers.
 #[derive(Debug, Default)]
 pub(super) struct Brokers {
     /// Statistics in a row that named none.
     without: AtomicU32,
-    /// Statistics in a row in which none was connected, and the configured ones were not tried.
-    unreachable: AtomicU32,
 }
 
 /// The part of librdkafka's statistics (its STATISTICS.md) that matters here.
@@ -36,7 +31,6 @@ struct Statistics {
 #[derive(Deserialize)]
 struct Broker {
     source: String,
-    state: String,
 }
 
 impl Brokers {
@@ -44,18 +38,12 @@ impl Brokers {
     pub(super) fn note(&self, statistics: &[u8]) {
         match serde_json::from_slice::<Statistics>(statistics) {
             Ok(Statistics { brokers }) => {
-                let count_unless = |in_a_row: &AtomicU32, helps: fn(&str, &str) -> bool| {
-                    if brokers.values().any(|broker| helps(&broker.source, &broker.state)) {
-                        in_a_row.store(0, Ordering::Relaxed);
-                    } else {
-                        in_a_row.fetch_add(1, Ordering::Relaxed);
-                    }
-                };
-                // `internal` and `logical` entries are placeholders, but the latter can have a connection.
-                count_unless(&self.without, |source, _| matches!(source, "configured" | "learned"));
-                count_unless(&self.unreachable, |source, state| {
-                    source == "configured" || (source != "internal" && state == "UP")
-                });
+                // `internal` and `logical` entries are placeholders.
+                if brokers.values().any(|broker| matches!(broker.source.as_str(), "configured" | "learned")) {
+                    self.without.store(0, Ordering::Relaxed);
+                } else {
+                    self.without.fetch_add(1, Ordering::Relaxed);
+                }
             }
             Err(error) => warn!(target: "librdkafka", %error, "statistics are not understood"),
         }
@@ -70,35 +58,12 @@ impl Brokers {
     /// Whether the client has lost all brokers permanently.
     pub(super) fn are_lost(&self) -> bool {
         self.without.load(Ordering::Relaxed) >= LOOKS
-            || self.unreachable.load(Ordering::Relaxed) >= LOOKS_UNREACHABLE
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn brokers_are_lost_when_only_dead_ones_are_tried() {
-        for (source, state, lost) in [
-            ("learned", "CONNECT", true),
-            ("internal", "UP", true),
-            ("learned", "UP", false),
-            ("logical", "UP", false),
-            ("configured", "DOWN", false),
-        ] {
-            let statistics = serde_json::json!({"brokers": {
-                "dead": {"source": "learned", "state": "DOWN"},
-                "other": {"source": source, "state": state},
-            }});
-            let brokers = Brokers::default();
-            for _ in 0..LOOKS_UNREACHABLE {
-                assert!(!brokers.are_lost());
-                brokers.note(statistics.to_string().as_bytes());
-            }
-            assert_eq!(brokers.are_lost(), lost, "{source} {state}");
-        }
-    }
 
     #[test]
     fn brokers_are_lost_when_none_is_named_repeatedly() {

@@ -93,8 +93,7 @@ pub(super) fn producer(config: &KafkaConfig, writes: bool, compression: Compress
         .set("queue.buffering.max.kbytes", (queue / 1024).max(1).to_string())
         .set("queue.buffering.max.messages", "1000000");
     if compression == Compression::Zstd {
-        // The default of 3 takes a quarter longer for 2 % fewer bytes.
-        client.set("compression.level", "1");
+        client.set("compression.level", config.compression_level.to_string());
     }
     client
 }
@@ -119,7 +118,8 @@ pub(super) fn reader_bytes(config: &KafkaConfig) -> usize {
     ByteSize(config.fetch_bytes_max.as_u64() * (READER_FETCHES_MAX + 1)).as_usize()
 }
 
-pub(super) fn reader(config: &KafkaConfig) -> ClientConfig {
+/// With a rack, the leader may send the reader to a follower in it.
+pub(super) fn reader(config: &KafkaConfig, is_replicated: bool, rack: Option<&str>) -> ClientConfig {
     // Brokers return the first batch of a fetch, however large it is.
     let (fetch, message) = (config.fetch_bytes_max.as_u64(), config.usual_record().as_u64());
     let mut client = common(config);
@@ -140,6 +140,13 @@ pub(super) fn reader(config: &KafkaConfig) -> ClientConfig {
         .set("fetch.wait.max.ms", config.fetch_wait_max.as_millis().to_string())
         // The queue is small; with the default of 1 s a lagging reader would mostly wait.
         .set("fetch.queue.backoff.ms", "5");
+    if is_replicated {
+        // A leader that is cut off does not say so, and its fetch would end only after a minute.
+        client.set("topic.metadata.refresh.interval.ms", "3000");
+    }
+    if let Some(rack) = rack {
+        client.set("client.rack", rack);
+    }
     client
 }
 

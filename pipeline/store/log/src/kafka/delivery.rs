@@ -1,5 +1,5 @@
 //! Brings the delivery reports of a producer client to the appends that wait for them.
-//! rdkafka's `FutureProducer` would wake an append for each of its records, and takes 1 % of a core when idle.
+//! rdkafka's `FutureProducer` would wake an append for each of its records.
 //! Owns: the thread that polls a client. Does not own: what errors mean.
 
 use std::sync::Arc;
@@ -16,9 +16,8 @@ use tracing::warn;
 
 use super::client::LogContext;
 
-/// How soon the thread notices its shutdown. rdkafka sleeps for the whole milliseconds that are left of it, and spins
-/// for the rest: so it is slightly more than a whole number of them.
-const POLL: Duration = Duration::from_micros(100_050);
+/// How soon the thread notices its shutdown.
+const POLL: Duration = Duration::from_millis(250);
 
 /// A producer client and its thread. Dropping it blocks.
 pub(super) struct PolledClient {
@@ -75,21 +74,33 @@ pub(super) fn receipts(records: usize) -> (impl Iterator<Item = Box<Receipt>>, o
     ((0..records).map(move |index| Box::new(Receipt { index, pending: Arc::clone(&pending) })), receiver)
 }
 
-impl ProducerContext for LogContext {
-    type DeliveryOpaque = Box<Receipt>;
+impl Receipt {
+    /// The position of its record in the append.
+    pub(super) const fn index(&self) -> usize {
+        self.index
+    }
 
-    fn delivery(&self, result: &DeliveryResult<'_>, receipt: Box<Receipt>) {
-        let mut pending = receipt.pending.lock();
-        if let (Some(pending), Ok(message)) = (pending.as_mut(), result) {
-            pending.offsets[receipt.index] = message.offset();
+    /// Reports the offset of its record, or why it has none.
+    pub(super) fn settle(&self, result: Result<i64, KafkaError>) {
+        let mut pending = self.pending.lock();
+        if let (Some(pending), Ok(offset)) = (pending.as_mut(), &result) {
+            pending.offsets[self.index] = *offset;
             pending.missing -= 1;
         }
         if let Some(done) = pending.take_if(|pending| pending.missing == 0 || result.is_err()) {
             // The append may have timed out.
             let _awaited = done.outcome.send(match result {
                 Ok(_) => Ok(done.offsets),
-                Err((error, _)) => Err((receipt.index, error.clone())),
+                Err(error) => Err((self.index, error)),
             });
         }
+    }
+}
+
+impl ProducerContext for LogContext {
+    type DeliveryOpaque = Box<Receipt>;
+
+    fn delivery(&self, result: &DeliveryResult<'_>, receipt: Box<Receipt>) {
+        receipt.settle(result.as_ref().map(Message::offset).map_err(|(error, _)| error.clone()));
     }
 }

@@ -1,11 +1,12 @@
 //! Appends to Kafka: idempotent, acknowledged by all replicas in sync.
 //! Owns: the limit of bytes in flight, which client writes a partition, and replacing a client that failed permanently.
-//! Does not own: batching and retries within the delivery timeout (librdkafka's).
+//! Does not own: which records share a batch (`batches`), and retries within the delivery timeout (librdkafka's).
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -16,22 +17,22 @@ use tokio::time::timeout;
 use tracing::warn;
 use vivace_model::{Offset, Partition};
 
+use super::batches::{Batches, Closed, Ticket};
 use super::brokers::Brokers;
 use super::client::{self, LogContext, drop_aside, partition_id, unavailable};
 use super::codec::Codec;
 use super::delivery::{PolledClient, Receipt, receipts};
-use super::rounds::Rounds;
 use super::tokens::Tokens;
-use crate::{Compression, KafkaConfig, LogError, NewRecord};
+use crate::{Compression, KafkaConfig, LogError, Metrics, NewRecord};
 
-type Client = BaseProducer<LogContext>;
+pub(super) type Client = BaseProducer<LogContext>;
 
 /// Each client has a thread and a connection for each broker.
 const CLIENTS_MAX: u32 = 32;
 /// The limit of an idempotent client for each broker.
 const REQUESTS_IN_FLIGHT: usize = 5;
-/// Records of this mean size gain little from sharing a batch, so they wait for no round.
-const FULL_RECORD_BYTES: usize = 64 << 10;
+/// Records are held back only while at most one part in so many of the queue is in use.
+const HELD_ONE_IN: usize = 8;
 
 pub(super) struct Producer {
     config: KafkaConfig,
@@ -43,7 +44,33 @@ pub(super) struct Producer {
     clients: Mutex<BTreeMap<u32, Current>>,
     bytes_in_flight: AtomicUsize,
     codec: Codec,
-    rounds: Rounds,
+    batches: Batches<Held>,
+    metrics: Metrics,
+}
+
+/// A record that waits for its batch.
+struct Held {
+    /// All records of its append.
+    records: Arc<[NewRecord]>,
+    receipt: Box<Receipt>,
+    client: Arc<Client>,
+}
+
+/// Sends the batches of an append when it is dropped, so that a cancelled append leaves nothing behind.
+struct Holding<'a> {
+    producer: &'a Producer,
+    topic: &'a str,
+    ticket: Ticket,
+}
+
+impl Drop for Holding<'_> {
+    fn drop(&mut self) {
+        let Closed { items, batches } = self.producer.batches.close(self.topic, &self.ticket);
+        self.producer.metrics.count_batches(self.topic, batches);
+        for held in items {
+            held.send(self.topic);
+        }
+    }
 }
 
 /// The client that is in use for some partitions.
@@ -67,11 +94,22 @@ impl Drop for Reserved<'_> {
 }
 
 impl Producer {
-    pub(super) fn new(config: &KafkaConfig, tokens: Option<Tokens>, writes: bool) -> Result<Self, LogError> {
-        let (codec, rounds) = (Codec::new(config.compression), Rounds::new(config.linger));
-        let (config, clients) = (config.clone(), Mutex::default());
-        let producer =
-            Self { config, tokens, writes, clients, bytes_in_flight: AtomicUsize::new(0), codec, rounds };
+    pub(super) fn new(
+        config: &KafkaConfig,
+        tokens: Option<Tokens>,
+        writes: bool,
+        metrics: Metrics,
+    ) -> Result<Self, LogError> {
+        let producer = Self {
+            config: config.clone(),
+            tokens,
+            writes,
+            clients: Mutex::default(),
+            bytes_in_flight: AtomicUsize::new(0),
+            codec: Codec::new(config.compression),
+            batches: Batches::new(config.linger),
+            metrics,
+        };
         producer.working(0)?;
         Ok(producer)
     }
@@ -122,17 +160,24 @@ impl Producer {
         Ok(self.clients.lock()[&index].clone())
     }
 
-    pub(super) async fn append(&self, topic: &str, records: Vec<NewRecord>) -> Result<Vec<Offset>, LogError> {
+    pub(super) async fn append(
+        &self,
+        topic: &str,
+        records: Vec<NewRecord>,
+        hold: Duration,
+    ) -> Result<Vec<Offset>, LogError> {
         if records.is_empty() {
             return Ok(Vec::new());
         }
-        let reserved = self.reserve(&records)?;
+        let _reserved = self.reserve(&records)?;
+        let has_room = self.bytes_in_flight.load(Ordering::Relaxed)
+            <= self.config.queue_bytes_max.as_usize() / HELD_ONE_IN;
+        // librdkafka adds the linger.
+        let hold = if has_room { hold.saturating_sub(self.config.linger) } else { Duration::ZERO };
+
+        let records: Arc<[NewRecord]> = records.into();
         let mut used = BTreeMap::new();
-        let sending = async {
-            let is_small = reserved.bytes / records.len() < FULL_RECORD_BYTES;
-            let _round = if is_small { Some(self.rounds.join().await) } else { None };
-            self.send_all(topic, &records, &mut used).await
-        };
+        let sending = self.send_all(topic, &records, hold, &mut used);
         // librdkafka looks at its own timeout only once a second.
         let sent = timeout(client::delivery_time(&self.config), sending).await;
         let result = sent.unwrap_or_else(|_| {
@@ -159,21 +204,39 @@ impl Producer {
     async fn send_all(
         &self,
         topic: &str,
-        records: &[NewRecord],
+        records: &Arc<[NewRecord]>,
+        hold: Duration,
         used: &mut BTreeMap<u32, Current>,
     ) -> Result<Vec<Offset>, LogError> {
         loop {
             let needs_lz4 = self.codec.needs_lz4(records);
-            let (receipts, outcome) = receipts(records.len());
+            let (receipts, mut outcome) = receipts(records.len());
+            let mut items = Vec::with_capacity(records.len());
             for (record, receipt) in records.iter().zip(receipts) {
                 let index = self.client_of(record, needs_lz4);
                 let current = match used.entry(index) {
                     Entry::Occupied(entry) => entry.into_mut(),
                     Entry::Vacant(entry) => entry.insert(self.working(index)?),
                 };
-                send(&current.client.producer, topic, record, receipt)?;
+                let client = Arc::clone(&current.client.producer);
+                items.push((
+                    record.partition,
+                    size(record),
+                    Held { records: Arc::clone(records), receipt, client },
+                ));
             }
-            let (record, error) = match outcome.await {
+
+            // Other appends may send all the records before the time is over.
+            let holding = Holding { producer: self, topic, ticket: self.batches.add(topic, items) };
+            let is_due = hold.is_zero() || holding.ticket.is_full;
+            let early = if is_due { None } else { timeout(hold, &mut outcome).await.ok() };
+            drop(holding);
+
+            let outcome = match early {
+                Some(outcome) => outcome,
+                None => outcome.await,
+            };
+            let (record, error) = match outcome {
                 Ok(Ok(offsets)) => return offsets.into_iter().map(|raw| offset(raw, topic)).collect(),
                 Ok(Err((index, error))) => (&records[index], error),
                 Err(_) => return Err(unavailable("the producer was closed", KafkaError::Canceled)),
@@ -235,24 +298,32 @@ fn size(record: &NewRecord) -> usize {
     record.value.len() + record.key.as_ref().map_or(0, Bytes::len) + headers
 }
 
-fn send(client: &Client, topic: &str, record: &NewRecord, receipt: Box<Receipt>) -> Result<(), LogError> {
-    let mut headers = OwnedHeaders::new_with_capacity(record.headers.len());
-    for (key, value) in &record.headers {
-        headers = headers.insert(Header { key, value: Some(&value[..]) });
+impl Held {
+    /// Gives the record to librdkafka. Its append learns of a failure by the receipt.
+    fn send(self, topic: &str) {
+        let record = &self.records[self.receipt.index()];
+        let mut message = BaseRecord::<[u8], [u8], _>::with_opaque_to(topic, self.receipt)
+            .partition(partition_id(record.partition));
+
+        if !record.headers.is_empty() {
+            let mut headers = OwnedHeaders::new_with_capacity(record.headers.len());
+            for (key, value) in &record.headers {
+                headers = headers.insert(Header { key, value: Some(&value[..]) });
+            }
+            message = message.headers(headers);
+        }
+        if let Some(key) = &record.key {
+            message = message.key(key);
+        }
+        // Compaction removes a key whose newest value is null, not one with an empty value.
+        if !(record.value.is_empty() && record.key.is_some()) {
+            message = message.payload(&record.value);
+        }
+
+        if let Err((error, message)) = self.client.send(message) {
+            message.delivery_opaque.settle(Err(error));
+        }
     }
-    let mut message =
-        BaseRecord::<[u8], [u8], _>::with_opaque_to(topic, receipt).partition(partition_id(record.partition));
-    if !record.headers.is_empty() {
-        message = message.headers(headers);
-    }
-    if let Some(key) = &record.key {
-        message = message.key(key);
-    }
-    // Compaction removes a key whose newest value is null, not one with an empty value.
-    if !(record.value.is_empty() && record.key.is_some()) {
-        message = message.payload(&record.value);
-    }
-    client.send(message).map_err(|(error, _)| failed(error, topic, record))
 }
 
 fn offset(raw: i64, topic: &str) -> Result<Offset, LogError> {

@@ -5,6 +5,9 @@
 //! Guarantee: it never goes on in a log that was cut below its position. librdkafka notices a cut by the leader epoch
 //! of the last fetched record, and forgets that epoch with each assignment. So each assignment begins at the last
 //! record before the position, which is compared with what was read before.
+//!
+//! With a rack it reads from a follower, whose end may be anywhere below the leader's and so proves nothing. If the
+//! follower does not deliver what the leader has, the reader goes to the leader for a while.
 
 use std::fmt;
 use std::sync::Arc;
@@ -27,11 +30,16 @@ use crate::{LogError, Reader, Record};
 /// doubles with each replacement, in case that the network is just slow.
 const SILENCE: Duration = Duration::from_secs(20);
 const SILENCE_MAX: Duration = Duration::from_mins(2);
+/// The same for a follower, which goes silent when it loses its leader.
+const FOLLOWER_SILENCE: Duration = Duration::from_secs(8);
 /// When an assignment first reaches the end, the check comes after this time: the client does not say where the end is.
 const END_CHECK: Duration = Duration::from_secs(1);
 /// The client passes markers of transactions without a word, and reports the end only after a fetch has waited in vain.
 /// So a reader without records asks it for its position after this time, and again whenever the time has doubled.
 const POSITION_CHECK: Duration = Duration::from_millis(100);
+
+/// A reader that has left its follower returns after this time.
+const LEADER_TIME: Duration = Duration::from_mins(5);
 
 pub(super) struct KafkaReader {
     shared: Arc<Shared>,
@@ -61,6 +69,23 @@ pub(super) struct KafkaReader {
     look_at: Instant,
     /// The last check found records from this offset on.
     missing: Option<Offset>,
+    pub(super) source: Source,
+}
+
+/// The replica that a reader fetches from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Source {
+    Leader,
+    /// The one in its rack, if the leader names any.
+    Rack,
+    /// The leader in place of that, until this time.
+    LeaderUntil(Instant),
+}
+
+impl Source {
+    const fn silence(self) -> Duration {
+        if matches!(self, Self::Rack) { FOLLOWER_SILENCE } else { SILENCE }
+    }
 }
 
 /// What identifies a record.
@@ -123,8 +148,9 @@ impl KafkaReader {
         topic: &str,
         partition: Partition,
         from: Offset,
+        source: Source,
     ) -> Result<Self, LogError> {
-        let consumer = Some(create(&shared)?);
+        let consumer = Some(create(&shared, topic, source)?);
         let mut reader = Self {
             shared,
             consumer,
@@ -139,9 +165,10 @@ impl KafkaReader {
             known_end: Offset::ZERO,
             stopped: false,
             pending: None,
-            silence: SILENCE,
-            look_at: Instant::now() + SILENCE,
+            silence: source.silence(),
+            look_at: Instant::now() + source.silence(),
             missing: None,
+            source,
         };
         reader.assign(Offset::ZERO)?;
         Ok(reader)
@@ -166,8 +193,17 @@ impl KafkaReader {
     fn replace(&mut self, start: Offset) -> Result<(), LogError> {
         warn!(topic = self.topic, partition = %self.partition, offset = %self.next, "replacing a reader that does not return existing records");
         self.silence = (self.silence * 2).min(SILENCE_MAX);
-        let new = create(&self.shared)?;
+        let source = match self.source {
+            Source::Leader => Source::Leader,
+            Source::Rack | Source::LeaderUntil(_) => Source::LeaderUntil(Instant::now() + LEADER_TIME),
+        };
+        self.read_from(source, start)
+    }
+
+    fn read_from(&mut self, source: Source, start: Offset) -> Result<(), LogError> {
+        let new = create(&self.shared, &self.topic, source)?;
         drop_aside(self.consumer.replace(new));
+        self.source = source;
         self.assign(start)
     }
 
@@ -205,6 +241,9 @@ impl KafkaReader {
 
     /// Moves over the offsets without records at the end of the partition.
     fn reach_end(&mut self) -> Result<(), LogError> {
+        if self.source == Source::Rack {
+            return self.pass_markers();
+        }
         if self.comparing {
             self.truncated = true;
             return Ok(());
@@ -309,6 +348,10 @@ impl Reader for KafkaReader {
         let from = self.next;
         let mut records = Vec::new();
         let began = Instant::now();
+        if matches!(self.source, Source::LeaderUntil(until) if until <= began) && self.pending.is_none() {
+            self.read_from(Source::Rack, Offset::ZERO)?;
+        }
+
         while self.next == from {
             let deadline = self.look_at.min(Instant::now() + began.elapsed().max(POSITION_CHECK));
             if self.truncated {
@@ -334,7 +377,7 @@ impl Reader for KafkaReader {
                 self.look().await?;
             }
         }
-        self.silence = SILENCE;
+        self.silence = self.source.silence();
         Ok(records)
     }
 
@@ -343,8 +386,10 @@ impl Reader for KafkaReader {
     }
 }
 
-fn create(shared: &Shared) -> Result<StreamConsumer<LogContext>, LogError> {
-    let consumer = client::reader(&shared.reader_config()).create_with_context(shared.context());
+fn create(shared: &Shared, topic: &str, source: Source) -> Result<StreamConsumer<LogContext>, LogError> {
+    let rack = shared.config.broker_rack().filter(|_| source == Source::Rack);
+    let config = client::reader(&shared.reader_config(), !shared.quorums.is_unreplicated(topic), rack);
+    let consumer = config.create_with_context(shared.context());
     consumer.map_err(|error| unavailable("failed to set up a Kafka consumer", error))
 }
 

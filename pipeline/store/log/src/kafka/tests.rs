@@ -1,6 +1,8 @@
 //! On librdkafka's mock cluster, which speaks enough of the protocol to show that our calls are right. The contract is
 //! checked on a real broker (tests/kafka.rs).
 
+mod zones;
+
 use std::time::Duration;
 
 use futures::StreamExt;
@@ -71,7 +73,7 @@ impl Requests {
 
 /// A reader's client on an empty partition; ends when `enough` says so.
 async fn idle(config: &KafkaConfig, enough: impl Fn(&Requests) -> bool) -> StreamConsumer<Requests> {
-    let mut client = client::reader(config);
+    let mut client = client::reader(config, false, None);
     client.set("statistics.interval.ms", "100").set("enable.partition.eof", "false");
     let consumer: StreamConsumer<Requests> = client.create_with_context(Requests::default()).unwrap();
     consumer.assign(&client::at("t", Partition(0), Offset(0)).unwrap()).unwrap();
@@ -194,7 +196,8 @@ async fn a_record_where_there_was_a_hole_is_a_cut() {
     let log = KafkaLog::connect(config(&cluster)).unwrap();
     let record = || NewRecord { partition: Partition(0), key: None, headers: Vec::new(), value: "v".into() };
     log.append("t", vec![record()]).await.unwrap();
-    let mut reader = KafkaReader::open(Arc::clone(&log.shared), "t", Partition(0), Offset(2)).unwrap();
+    let mut reader =
+        KafkaReader::open(Arc::clone(&log.shared), "t", Partition(0), Offset(2), Source::Leader).unwrap();
     while !reader.after_hole {
         let read = tokio::time::timeout(Duration::from_millis(20), reader.next(1)).await;
         assert!(!matches!(read, Ok(Ok(_))), "{read:?}");
@@ -217,7 +220,8 @@ async fn clients_without_brokers_are_replaced() {
     assert!(!Arc::ptr_eq(&brokers, &log.shared.producer.brokers()[0]), "by another client");
 
     // It is behind, and nothing comes between two looks.
-    let mut reader = KafkaReader::open(Arc::clone(&log.shared), "t", Partition(0), Offset(0)).unwrap();
+    let mut reader =
+        KafkaReader::open(Arc::clone(&log.shared), "t", Partition(0), Offset(0), Source::Leader).unwrap();
     let silence = reader.silence;
     reader.look().await.unwrap();
     assert_eq!(reader.silence, silence);
@@ -396,7 +400,7 @@ async fn brokers_from_before_zstd_take_records() {
 #[tokio::test(flavor = "multi_thread")]
 async fn readers_of_more_partitions_share_the_same_memory() {
     let cluster = cluster(&[("t", 8)]);
-    let log = KafkaLog::for_readers(config(&cluster), 2, None).unwrap();
+    let log = KafkaLog::for_readers(config(&cluster), 2, None, Metrics::default()).unwrap();
     let planned = 2 * log.reader_bytes();
     assert_eq!(log.describe("t").await.unwrap(), TopicStatus { partitions: 8, unwritable: 0 });
     assert_eq!(8 * log.reader_bytes(), planned);
@@ -424,4 +428,23 @@ async fn many_partitions_are_written_by_several_clients_that_fail_alone() {
     let after = log.shared.producer.brokers();
     let kept: Vec<_> = before.iter().zip(&after).map(|(old, new)| Arc::ptr_eq(old, new)).collect();
     assert_eq!(kept, [true, false, true]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_held_append_leaves_with_the_next_that_cannot_wait_or_when_it_is_cancelled() {
+    let cluster = cluster(&[("t", 1)]);
+    let metrics = Metrics::default();
+    let log = KafkaLog::for_readers(config(&cluster), 1, None, metrics.clone()).unwrap();
+    let held = || log.append_within("t", compressible(), Duration::from_hours(1));
+
+    let (first, second, hasty) = tokio::join!(held(), held(), log.append("t", compressible()));
+    assert_eq!([first, second, hasty].map(Result::unwrap), [0, 1, 2].map(|offset| [Offset(offset)]));
+    assert_eq!(metrics.appended_batches("t"), 1);
+
+    assert!(futures::FutureExt::now_or_never(held()).is_none());
+    let mut reader = log.read("t", Partition(0), Offset(3)).await.unwrap();
+    assert_eq!(reader.next(1).await.unwrap()[0].offset, Offset(3));
+
+    let alone = log.append_within("t", compressible(), Duration::from_millis(20)).await;
+    assert_eq!(alone.unwrap(), [Offset(4)]);
 }

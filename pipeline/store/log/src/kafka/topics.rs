@@ -20,6 +20,8 @@ use crate::{LogError, Tokens, TopicSpec, TopicStatus, Weakness};
 
 /// Longest wait for the state of a topic.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
+/// The state of a topic rests on answers of its replicas that are at most this old.
+const ROUND_AGE_MAX: Duration = Duration::from_secs(3);
 
 /// A topic as the brokers describe it.
 struct TopicDescription {
@@ -143,9 +145,16 @@ pub(super) async fn has_partition(
 }
 
 pub(super) async fn status(shared: &Arc<Shared>, topic: &str) -> Result<TopicStatus, LogError> {
-    let found = find_within(shared, topic, STATUS_TIMEOUT.min(shared.config.request_timeout))
-        .await?
-        .filter(|found| found.partitions > 0);
+    let since = Instant::now().checked_sub(ROUND_AGE_MAX).unwrap_or_else(Instant::now);
+    let timeout = STATUS_TIMEOUT.min(shared.config.request_timeout);
+    let (found, round) = tokio::join!(find_within(shared, topic, timeout), shared.known_round(topic, since));
+
+    // In a zone that is cut off, its own broker reports that all is well, and the others do not answer.
+    if let Some(round) = round?.filter(|round| round.is_cut_off(shared.config.broker_rack())) {
+        return Err(round.failure(topic));
+    }
+
+    let found = found?.filter(|found| found.partitions > 0);
     let found = found.ok_or_else(|| LogError::TopicMissing(topic.to_owned()))?;
     shared.note_partitions(found.partitions);
     Ok(TopicStatus { partitions: found.partitions, unwritable: found.unwritable })
@@ -160,6 +169,11 @@ pub(super) async fn weaknesses(shared: &Arc<Shared>, spec: &TopicSpec) -> Result
         .lock()
         .extend(topic_settings::record_limit(&found).map(|limit| (spec.name.clone(), limit)));
     Ok(topic_settings::weaknesses(spec, topic.replicas, topic.brokers, &found))
+}
+
+/// Tells the quorums which brokers have the topic, if it exists.
+pub(super) async fn note_replicas(shared: &Arc<Shared>, topic: &str) -> Result<(), LogError> {
+    find(shared, topic).await.map(drop)
 }
 
 async fn find(shared: &Arc<Shared>, topic: &str) -> Result<Option<TopicDescription>, LogError> {
@@ -187,6 +201,9 @@ async fn find_within(
             partition.leader() < 0 || partition.isr().len() < in_sync_min.min(partition.replicas().len())
         };
         let (partitions, count) = (topic.partitions(), |count| u32::try_from(count).unwrap_or(u32::MAX));
+        if !partitions.is_empty() {
+            shared.quorums.note(&name, partitions.iter().map(MetadataPartition::replicas));
+        }
         Ok(Some(TopicDescription {
             brokers: metadata.brokers().len(),
             replicas: partitions.iter().map(|partition| partition.replicas().len()).min().unwrap_or(0),

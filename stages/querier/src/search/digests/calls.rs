@@ -38,6 +38,8 @@ const OPEN_BYTES: usize = 4 << 20;
 /// When the spans of recent data started, and their traces.
 #[derive(Debug, Default)]
 pub(crate) struct RecentSpans {
+    /// The end of the log was unknown, so there may be more.
+    pub(crate) lacks_log_end: bool,
     pub(crate) starts: StartTimes,
     pub(crate) traces: Vec<TraceKey>,
 }

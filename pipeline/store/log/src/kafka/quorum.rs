@@ -1,0 +1,219 @@
+//! Makes sure that a client knows the current leaders of a topic, before it asks them for the end of a partition.
+//!
+//! A broker that is cut off from the others believes that it still leads, and reports its old end. A new leader
+//! acknowledges records only together with a majority of the replicas. So any majority has a broker that knows of it,
+//! and librdkafka keeps the latest leader epoch that it hears of. This needs no clock, no write and no permission.
+//!
+//! Owns: which brokers are asked, and how many must answer. Does not own: retries.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use rdkafka::error::{KafkaError, RDKafkaErrorCode};
+use rdkafka::producer::Producer as _;
+use tokio::time::Instant;
+use vivace_kafka_ffi::{Description, Descriptions, Replicas};
+use vivace_model::Partition;
+
+use super::client::{partition_id, unavailable};
+use super::producer::Client;
+use crate::LogError;
+
+/// Longest wait for brokers that do not answer.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The quorums of all topics.
+#[derive(Default)]
+pub(super) struct Quorums {
+    /// The brokers that have a replica of a topic; empty if it is not replicated.
+    brokers: Mutex<HashMap<String, Vec<i32>>>,
+    /// The latest round of each topic. It is locked during the next, so that callers share that.
+    rounds: Mutex<HashMap<String, Arc<LatestRound>>>,
+}
+
+type LatestRound = tokio::sync::Mutex<Option<Arc<Round>>>;
+
+/// One question to all brokers of a topic.
+pub(super) struct Round {
+    began: Instant,
+    /// The client that has heard the answers.
+    pub(super) client: Weak<Client>,
+    answers: Answers,
+}
+
+#[derive(Default)]
+struct Answers {
+    has_any: bool,
+    /// The brokers that have answered, and know the topic.
+    brokers: BTreeSet<i32>,
+    /// The racks of all brokers that have one.
+    racks: BTreeMap<i32, String>,
+    /// What the latest answer says of each partition.
+    partitions: BTreeMap<i32, Replicas>,
+}
+
+impl Quorums {
+    /// Notes the replicas of each partition of a topic.
+    pub(super) fn note<'a>(&self, topic: &str, partitions: impl Iterator<Item = &'a [i32]>) {
+        let replicated = partitions.filter(|replicas| replicas.len() > 1);
+        let brokers: BTreeSet<i32> = replicated.flatten().copied().filter(|id| *id >= 0).collect();
+        self.brokers.lock().insert(topic.to_owned(), brokers.into_iter().collect());
+    }
+
+    /// Whether the replicas of a topic are known.
+    pub(super) fn knows(&self, topic: &str) -> bool {
+        self.brokers.lock().contains_key(topic)
+    }
+
+    /// Whether a topic is known to have only one replica of each partition.
+    pub(super) fn is_unreplicated(&self, topic: &str) -> bool {
+        self.brokers.lock().get(topic).is_some_and(Vec::is_empty)
+    }
+
+    /// A round that began no earlier than `since`. None if the topic is not known to be replicated.
+    pub(super) async fn round(
+        &self,
+        client: impl FnOnce() -> Arc<Client> + Send + 'static,
+        topic: &str,
+        since: Instant,
+    ) -> Result<Option<Arc<Round>>, LogError> {
+        let brokers = self.brokers.lock().get(topic).cloned().unwrap_or_default();
+        if brokers.is_empty() {
+            return Ok(None);
+        }
+
+        let latest = Arc::clone(self.rounds.lock().entry(topic.to_owned()).or_default());
+        let mut latest = latest.lock().await;
+        if let Some(round) = latest.as_ref().filter(|round| round.began >= since) {
+            return Ok(Some(Arc::clone(round)));
+        }
+
+        let (name, began) = (topic.to_owned(), Instant::now());
+        let asked = tokio::task::spawn_blocking(move || Round::ask(&client(), &name, &brokers, began)).await;
+        let round = asked.unwrap_or(Err(KafkaError::Canceled));
+        let round =
+            round.map_err(|error| unavailable(format!("failed to ask the replicas of {topic}"), error))?;
+
+        if round.answers.partitions.is_empty() {
+            // The topic may have moved to other brokers.
+            self.brokers.lock().remove(topic);
+        } else {
+            self.note(topic, round.answers.partitions.values().map(|replicas| replicas.all.as_slice()));
+        }
+        Ok(Some(Arc::clone(latest.insert(Arc::new(round)))))
+    }
+}
+
+impl Round {
+    /// Blocks until all partitions are confirmed, or no more answers come.
+    fn ask(client: &Arc<Client>, topic: &str, brokers: &[i32], began: Instant) -> Result<Self, KafkaError> {
+        let mut answers = Answers::default();
+        for description in Descriptions::ask(client.client(), topic, brokers, ANSWER_TIMEOUT)? {
+            answers.add(description);
+            if answers.confirm_all() {
+                break;
+            }
+        }
+        Ok(Self { began, client: Arc::downgrade(client), answers })
+    }
+
+    /// Whether the client knows the leader that the partition had when the round began, or a later one. It is also
+    /// true if brokers know no such partition, since they then report no end either.
+    pub(super) fn confirms(&self, partition: Partition) -> bool {
+        let replicas = self.answers.partitions.get(&partition_id(partition));
+        replicas.map_or(self.answers.has_any, |replicas| self.answers.confirm(replicas))
+    }
+
+    /// The error for a partition that it does not confirm.
+    pub(super) fn failure(&self, topic: &str) -> LogError {
+        if self.answers.has_any {
+            return LogError::CutOff {
+                topic: topic.to_owned(),
+                reached: self.answers.brokers.iter().copied().collect(),
+            };
+        }
+        unavailable(
+            format!("no replica of {topic} answers"),
+            KafkaError::MetadataFetch(RDKafkaErrorCode::OperationTimedOut),
+        )
+    }
+
+    /// Whether some brokers answer, but too few for any partition. If one of them is in another rack than this process,
+    /// the others are rather down, and no zone is better off.
+    pub(super) fn is_cut_off(&self, own_rack: Option<&str>) -> bool {
+        let Answers { partitions, brokers, racks, .. } = &self.answers;
+
+        // Brokers may have other names for the zones.
+        let own_rack = own_rack.filter(|own| racks.values().any(|rack| rack == own));
+        let mut reached_racks = brokers.iter().filter_map(|broker| racks.get(broker));
+        let reaches_other_rack = own_rack.is_some_and(|own| reached_racks.any(|rack| rack != own));
+
+        let confirms_any = partitions.values().any(|replicas| self.answers.confirm(replicas));
+        !(partitions.is_empty() || confirms_any || reaches_other_rack)
+    }
+}
+
+impl Answers {
+    fn add(&mut self, Description { broker, racks, partitions }: Description) {
+        self.has_any = true;
+        if !partitions.is_empty() {
+            self.brokers.insert(broker);
+            self.racks.extend(racks);
+            self.partitions.extend(partitions);
+        }
+    }
+
+    /// All replicas in sync are enough, too, since only these may become the leader. A broker cannot shrink that list
+    /// without the controller, so it is short only if the others are really down.
+    fn confirm(&self, Replicas { all, in_sync }: &Replicas) -> bool {
+        let has_answered = |broker: &&i32| self.brokers.contains(broker);
+        2 * all.iter().filter(has_answered).count() > all.len()
+            || in_sync.iter().all(|broker| has_answered(&broker))
+    }
+
+    fn confirm_all(&self) -> bool {
+        !self.partitions.is_empty() && self.partitions.values().all(|replicas| self.confirm(replicas))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_majority_or_all_replicas_in_sync_confirm_a_partition() {
+        for (all, in_sync, answered, is_confirmed) in [
+            (&[1, 2, 3][..], &[1, 2, 3][..], &[3][..], false),
+            (&[1, 2, 3], &[1, 2, 3], &[1, 3], true),
+            (&[1, 2, 3], &[1, 2, 3], &[3, 4, 5], false),
+            (&[1, 2, 3], &[3], &[3], true),
+            (&[1, 2, 3], &[1], &[3], false),
+            (&[1, 2], &[1, 2], &[1], false),
+            (&[1, 2, 3, 4], &[1, 2, 3, 4], &[1, 2], false),
+        ] {
+            let mut answers = Answers::default();
+            for broker in answered {
+                let replicas = Replicas { all: all.to_vec(), in_sync: in_sync.to_vec() };
+                answers.add(Description {
+                    broker: *broker,
+                    racks: (1..=9).map(|broker| (broker, format!("zone-{broker}"))).collect(),
+                    partitions: vec![(0, replicas)],
+                });
+            }
+
+            let round = Round { began: Instant::now(), client: Weak::new(), answers };
+            assert_eq!(round.confirms(Partition(0)), is_confirmed, "{answered:?} of {in_sync:?}");
+            assert_eq!(round.is_cut_off(None), !is_confirmed);
+            assert_eq!(round.is_cut_off(Some("unknown to the brokers")), !is_confirmed);
+            assert!(!round.is_cut_off(Some("zone-9")));
+        }
+    }
+
+    #[test]
+    fn silence_confirms_nothing_and_is_no_cut() {
+        let round = Round { began: Instant::now(), client: Weak::new(), answers: Answers::default() };
+        assert!(!round.confirms(Partition(0)) && !round.is_cut_off(None));
+    }
+}
