@@ -263,7 +263,7 @@ fn cpu_of_compilers(pid: u32) -> Result<f64> {
         let thread = format!("{pid}/task/{}", thread?.file_name().display());
         // Other threads may have ended meanwhile.
         let name = std::fs::read_to_string(Path::new("/proc").join(&thread).join("comm"));
-        if name.is_ok_and(|name| name.contains("CompilerThre")) {
+        if name.is_ok_and(|name| name.contains(" Compiler")) {
             seconds += CpuSeconds::of(&thread)?.total();
         }
     }
