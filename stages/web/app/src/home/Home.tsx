@@ -3,6 +3,7 @@
 import { createSignal, type JSX, Show } from "solid-js";
 import { last, param, refresh } from "../address";
 import { changes } from "../api/changes";
+import { ApiError, isTooLarge } from "../api/http";
 import type { Overview, ServiceHealth } from "../api/types";
 import { count } from "../format";
 import { Changes } from "../health/Changes";
@@ -22,6 +23,11 @@ import "./home.css";
 
 /** Services that are shown at first. */
 const FIRST = 15;
+
+/** Whether only this question was too much for the server, so that the others may still have answers. */
+function isTooCostly(error: Error | undefined): boolean {
+  return isTooLarge(error) || (error instanceof ApiError && error.status === 504);
+}
 
 function Quiet(props: { since: number | undefined }): JSX.Element {
   return (
@@ -132,7 +138,7 @@ export default function Home(): JSX.Element {
           </>
         )}
       </Loaded>
-      <Show when={overview.error()}>
+      <Show when={isTooCostly(overview.error())}>
         <div class="overview">{halves}</div>
       </Show>
     </>
