@@ -77,7 +77,8 @@ impl Network {
         run("nft add rule ip zones traffic counter name between")?;
 
         let logs = tempfile::tempdir()?;
-        let (mut created, mut holders) = (Vec::new(), Vec::new());
+        let mut created = Vec::new();
+        let mut holders = Vec::new();
         for zone in 0..hosts {
             let mut hold = command("unshare --net sh -c")?;
             hold.arg("echo created; exec sleep infinity");

@@ -219,14 +219,16 @@ impl Senders {
     async fn send(&mut self, payload: &Payload, rate: u64) -> Result<Vec<f64>> {
         let mean_gap = payload.spans as f64 / payload.requests.len() as f64 / rate as f64;
         let mut requests = payload.requests.iter().peekable();
-        let (mut pending, mut waits) = (FuturesUnordered::new(), Vec::new());
+        let mut pending = FuturesUnordered::new();
+        let mut waits = Vec::new();
         let mut due = Instant::now();
 
         loop {
             tokio::select! {
                 () = sleep_until(due), if requests.peek().is_some() => {
                     due += Duration::from_secs_f64(-mean_gap * (1.0 - self.random.random::<f64>()).ln());
-                    let (channel, request) = (self.rested(), requests.next().context("it was there")?.clone());
+                    let channel = self.rested();
+                    let request = requests.next().context("it was there")?.clone();
                     pending.push(async move {
                         let sent_at = Instant::now();
                         export(channel.clone(), tonic::Request::new(request)).await.map(|()| (sent_at, channel))

@@ -107,6 +107,7 @@ async fn cell(
         load.stop().await?;
     }
     let Seen { answers, errors, other_errors, other_wait } = watch.finish().await?;
-    let (name, wait) = (fault.name(), other_wait.as_secs_f64());
+    let name = fault.name();
+    let wait = other_wait.as_secs_f64();
     Ok(format!("| {name} | {answers} | {errors} | {other_errors} | {wait:.0} | {recovered:.0} | {note} |"))
 }

@@ -161,7 +161,8 @@ async fn depose(zones: &Zones, expressions: &[String], noted: &Acknowledged) -> 
     expressions.iter().try_for_each(|expression| zones.network.drop_packets(expression))?;
     let began = Instant::now();
 
-    let (mut paused, mut behind) = (0, 0);
+    let mut paused = 0;
+    let mut behind = 0;
     while began.elapsed() < FAULT_TIME {
         let acknowledged = noted.span_count();
         sleep(LOOK_EVERY).await;

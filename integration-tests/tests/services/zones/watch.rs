@@ -41,7 +41,8 @@ pub(super) struct Seen {
 
 impl Watch {
     pub(super) fn start(zones: &Zones, noted: &Arc<Acknowledged>) -> Self {
-        let (mut tasks, stop) = (JoinSet::new(), CancellationToken::new());
+        let mut tasks = JoinSet::new();
+        let stop = CancellationToken::new();
         for (number, zone) in zones.zones.iter().enumerate() {
             tasks.spawn(watch(number, zone.frontend.client(), Arc::clone(noted), stop.clone()));
         }
@@ -70,8 +71,10 @@ async fn watch(
     noted: Arc<Acknowledged>,
     stop: CancellationToken,
 ) -> anyhow::Result<Seen> {
-    let (mut seen, mut pending) = (Seen::default(), FuturesUnordered::new());
-    let (mut ticks, mut asked) = (interval(ASK_EVERY), 0);
+    let mut seen = Seen::default();
+    let mut pending = FuturesUnordered::new();
+    let mut ticks = interval(ASK_EVERY);
+    let mut asked = 0;
     let timed = async |number| {
         let began = Instant::now();
         (ask(&client, &noted, number).await, began.elapsed())
