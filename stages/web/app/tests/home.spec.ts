@@ -99,6 +99,25 @@ test("errors and requests are shown although the changes have timed out", async 
   await expect(page.getByRole("table", { name: "Kinds of requests" })).toBeVisible();
 });
 
+for (const [view, address] of [
+  ["start page", "/?"],
+  ["page of a service", "/service?name=payment&"],
+]) {
+  test(`the ${view} shows errors while it waits for the changes, and keeps them then`, async ({ page, demo }) => {
+    const release = await holdBack(page, "changes");
+    const errors = page.locator("table.origins").first();
+
+    await page.goto(`${demo.server.url}${address}${demo.times}`);
+    await expect(errors).toBeVisible();
+    await expect(page.locator("main > [data-state=loading]")).toBeVisible();
+
+    release();
+    await expect(page.locator("main > [data-state=loading]")).toBeHidden();
+    await expect(page.locator(".halves")).toHaveCount(1);
+    await expect(errors).toBeVisible();
+  });
+}
+
 test("a partial answer and a server that is gone are told", async ({ page, start }) => {
   const server = await start();
   await page.route("**/assets/editor-*", (route) => route.abort());

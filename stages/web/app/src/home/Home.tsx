@@ -3,12 +3,12 @@
 import { createSignal, type JSX, Show } from "solid-js";
 import { last, param, refresh } from "../address";
 import { changes } from "../api/changes";
-import { ApiError, isTooLarge } from "../api/http";
 import type { Overview, ServiceHealth } from "../api/types";
 import { count } from "../format";
 import { Changes } from "../health/Changes";
 import { ErrorGroups } from "../health/ErrorGroups";
 import { HealthTable } from "../health/HealthTable";
+import { Meanwhile } from "../health/Meanwhile";
 import { dataBegunBy } from "../health/onset";
 import { createPacedLoad } from "../health/paced";
 import { Minute, serviceHref, Version } from "../health/parts";
@@ -23,11 +23,6 @@ import "./home.css";
 
 /** Services that are shown at first. */
 const FIRST = 15;
-
-/** Whether only this question was too much for the server, so that the others may still have answers. */
-function isTooCostly(error: Error | undefined): boolean {
-  return isTooLarge(error) || (error instanceof ApiError && error.status === 504);
-}
 
 function Quiet(props: { since: number | undefined }): JSX.Element {
   return (
@@ -138,9 +133,7 @@ export default function Home(): JSX.Element {
           </>
         )}
       </Loaded>
-      <Show when={isTooCostly(overview.error())}>
-        <div class="overview">{halves}</div>
-      </Show>
+      <Meanwhile overview={overview}>{halves}</Meanwhile>
     </>
   );
 }

@@ -13,6 +13,7 @@ import { duration, ESTIMATED, percent, rate } from "../format";
 import { Changes } from "../health/Changes";
 import { ErrorGroups } from "../health/ErrorGroups";
 import { Figure } from "../health/HealthTable";
+import { Meanwhile } from "../health/Meanwhile";
 import { createPacedLoad, createPacedRefinedLoad } from "../health/paced";
 import { Minute, Version } from "../health/parts";
 import { deploysOf } from "../health/trouble";
@@ -167,16 +168,19 @@ export default function ServicePage(): JSX.Element {
     </div>
   );
   return (
-    <Loaded load={overview} doing="Counting requests">
-      {(answer) => (
-        <>
-          <Partial message={answer().message} />
-          <Extrapolated when={answer().extrapolated} />
-          <Show when={answer().services.find((it) => it.name === name)} fallback={<Absent name={name} />}>
-            {(service) => <Report service={service()} overview={answer()} halves={halves} />}
-          </Show>
-        </>
-      )}
-    </Loaded>
+    <>
+      <Loaded load={overview} doing="Counting requests">
+        {(answer) => (
+          <>
+            <Partial message={answer().message} />
+            <Extrapolated when={answer().extrapolated} />
+            <Show when={answer().services.find((it) => it.name === name)} fallback={<Absent name={name} />}>
+              {(service) => <Report service={service()} overview={answer()} halves={halves} />}
+            </Show>
+          </>
+        )}
+      </Loaded>
+      <Meanwhile overview={overview}>{halves}</Meanwhile>
+    </>
   );
 }
