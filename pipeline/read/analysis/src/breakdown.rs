@@ -182,7 +182,6 @@ impl Table {
     async fn affordable_axis(&self, scope: &Scope) -> Result<Axis, QueryError> {
         let (counted, scale) = series::end_of_range(scope, self.axis);
         let mut aggregate = counted.aggregate();
-        aggregate.extrapolate = false;
         aggregate.accepts_calls = self.accepts_calls;
         let rows = aggregate.count(self.spans.clone(), &self.attributes());
 

@@ -23,6 +23,27 @@ pub(super) struct Bins {
     end: usize,
 }
 
+/// The durations of a cell, as it stores them.
+pub(super) enum CellDurations<'a> {
+    Sketch(&'a [u8]),
+    /// The bin of each span. Up to two spans need no sketch: they are the shortest and the longest.
+    Single([Option<usize>; 2]),
+}
+
+impl<'a> CellDurations<'a> {
+    #[inline]
+    pub(super) fn of(rollup: &'a Rollup, index: usize) -> Self {
+        let cell = &rollup.cells[index];
+        let durations = &rollup.durations[index];
+        if cell.has_sketch() {
+            return Self::Sketch(rollup.sketch(durations));
+        }
+
+        let bin_if = |is_there: bool, duration: i64| is_there.then(|| bin_of_duration(duration)).flatten();
+        Self::Single([bin_if(cell.count >= 1, durations.min), bin_if(cell.count >= 2, durations.max)])
+    }
+}
+
 impl Bins {
     pub(super) fn new() -> Self {
         Self { counts: vec![0; BINS], first: BINS, end: 0 }
@@ -36,14 +57,9 @@ impl Bins {
 
     /// Adds the durations of the cell with this index.
     pub(super) fn add_cell(&mut self, rollup: &Rollup, index: usize) {
-        let cell = &rollup.cells[index];
-        let durations = &rollup.durations[index];
-        if cell.has_sketch() {
-            return self.add_sketch(rollup.sketch(durations), 1);
-        }
-
-        for duration in [durations.min, durations.max].into_iter().take(cell.count as usize) {
-            self.add_duration(duration, 1);
+        match CellDurations::of(rollup, index) {
+            CellDurations::Sketch(sketch) => self.add_sketch(sketch, 1),
+            CellDurations::Single(bins) => bins.into_iter().flatten().for_each(|bin| self.add(bin, 1)),
         }
     }
 
@@ -105,7 +121,7 @@ fn for_each(mut sketch: &[u8], mut take: impl FnMut(usize, u64)) {
 }
 
 /// As in a scan, a negative duration does not count, and zero counts as one nanosecond.
-pub(super) fn bin_of_duration(duration: i64) -> Option<usize> {
+fn bin_of_duration(duration: i64) -> Option<usize> {
     (duration >= 0).then(|| bin_of(duration.max(1) as f64))
 }
 

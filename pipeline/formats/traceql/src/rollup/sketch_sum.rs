@@ -6,7 +6,7 @@
 use prost::encoding::{decode_varint, encode_varint};
 
 use super::Rollup;
-use super::bins::{Bins, bin_of_duration};
+use super::bins::{Bins, CellDurations};
 
 /// Parts are not added up for fewer bytes.
 const PENDING_BYTES: usize = 512;
@@ -23,16 +23,13 @@ pub(super) struct SketchSum {
 impl SketchSum {
     /// Adds each duration of the cell with this index `weight` times. The bins must be empty, and stay so.
     pub(super) fn add_cell(&mut self, rollup: &Rollup, index: usize, weight: u64, bins: &mut Bins) {
-        let cell = &rollup.cells[index];
-        let durations = &rollup.durations[index];
-
-        if cell.has_sketch() {
-            self.push_sketch(rollup.sketch(durations), weight);
-        } else {
-            let own = [durations.min, durations.max].into_iter().take(cell.count as usize);
-            for bin in own.filter_map(bin_of_duration) {
-                encode_varint(weight, &mut self.parts);
-                encode_varint(2 * bin as u64 + 1, &mut self.parts);
+        match CellDurations::of(rollup, index) {
+            CellDurations::Sketch(sketch) => self.push_sketch(sketch, weight),
+            CellDurations::Single(own) => {
+                for bin in own.into_iter().flatten() {
+                    encode_varint(weight, &mut self.parts);
+                    encode_varint(2 * bin as u64 + 1, &mut self.parts);
+                }
             }
         }
 

@@ -39,7 +39,6 @@ impl Costs {
         let (counted, scale) = end_of_range(scope, axis);
 
         let mut aggregate = counted.aggregate();
-        aggregate.extrapolate = false;
         aggregate.needs_rollups = true;
         aggregate.job_groups_max = Some(OPERATIONS_MAX);
         let by_operation = aggregate

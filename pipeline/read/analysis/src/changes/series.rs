@@ -92,13 +92,14 @@ pub(crate) fn axis(scope: &Scope, step_min: u64, has_rollups: bool) -> Axis {
     axis.looking_back(lookback.min(lookback_max))
 }
 
-/// The end of the range, which shows how many series there are, and how many times as long all steps are.
+/// The stored spans at the end of the range, which show how many series there are; and how many times as long all
+/// steps are.
 pub(crate) fn end_of_range(scope: &Scope, axis: Axis) -> (Scope, f64) {
     // Whole hours need no spans beside the rollups.
     let end = scope.range.end.min(scope.engine.now()).max(UnixNanos(scope.range.start.0.saturating_add(1)));
     let start = end.0.saturating_sub(HOUR.max(scope.nanos() / END_ONE_IN)) / HOUR * HOUR;
 
-    let counted = scope.during(UnixNanos(start).max(scope.range.start)..end);
+    let counted = scope.during(UnixNanos(start).max(scope.range.start)..end).extrapolating(false);
     let scale = axis.nanos(&(0..axis.len())) as f64 / counted.nanos().max(1) as f64;
     (counted, scale)
 }

@@ -82,7 +82,7 @@ impl Counts {
     async fn of_all_steps(scope: &Scope, axis: Axis, wanted: Wanted<'_>) -> Result<Self, QueryError> {
         let before = async {
             let Some(earlier) = series::earlier(scope, axis) else { return Ok(Self::default()) };
-            let counts = async { unless_given_up(Self::of(&earlier, axis, wanted, series::means()).await) };
+            let counts = unless_given_up(Box::pin(Self::of(&earlier, axis, wanted, series::means())));
             match scope.optional(series::NOT_COMPARED, counts).await {
                 Some(counts) => counts.ok_or(QueryError::GivenUp),
                 None => Ok(Self::default()),
@@ -217,8 +217,10 @@ impl Counts {
 }
 
 /// None if the rollups have left too much to scan.
-fn unless_given_up<T>(result: Result<T, QueryError>) -> Result<Option<T>, QueryError> {
-    match result {
+async fn unless_given_up<T>(
+    part: impl Future<Output = Result<T, QueryError>>,
+) -> Result<Option<T>, QueryError> {
+    match part.await {
         Err(QueryError::GivenUp) => Ok(None),
         result => result.map(Some),
     }
@@ -244,7 +246,7 @@ impl Survey {
                 Self::with_some_operations(scope, axis, costs).await
             }
         };
-        if let Some(survey) = unless_given_up(by_operation.await)? {
+        if let Some(survey) = unless_given_up(by_operation).await? {
             return Ok(survey);
         }
 
@@ -267,7 +269,7 @@ impl Survey {
 
         if !chosen.is_empty() {
             let counts = Box::pin(Counts::of_all_steps(scope, axis, Wanted::OperationsOf(&chosen)));
-            match scope.optional(NONE_BY_OPERATION, async { unless_given_up(counts.await) }).await {
+            match scope.optional(NONE_BY_OPERATION, unless_given_up(counts)).await {
                 Some(Some(counts)) => survey.counts.operations = counts.operations,
                 Some(None) => {
                     scope.note_omission(NONE_BY_OPERATION, TOO_MANY_TO_SCAN.to_owned());

@@ -8,11 +8,11 @@ use indexmap::IndexMap;
 use vivace_memory::{Governor, Part, Permit};
 use vivace_model::TraceId;
 use vivace_traceql::ast::{Attribute, Intrinsic, Literal, MetricsFunction, Status, Target};
-use vivace_traceql::{LabelKey, PackedSketch, RawSeries, Sampling, SeriesMerger};
+use vivace_traceql::{LabelKey, PackedSketch, RawSeries, Sampling, SeriesMerger, merge_equal};
 
 use super::passes::Column;
 use super::request::{Aggregate, Grouping, GroupingId};
-use super::stats::{Stats, merge_equal};
+use super::stats::Stats;
 use crate::QueryError;
 
 /// Bytes of a group in its hash table, which is at least half full.

@@ -99,18 +99,6 @@ impl<'a> Sum<&'a Self> for Stats {
     }
 }
 
-/// Sorts the items, and merges those with equal keys. It takes linear time for two sorted runs.
-pub(super) fn merge_equal<T, K: Ord>(items: &mut Vec<T>, key: impl Fn(&T) -> K, merge: impl Fn(&mut T, &T)) {
-    items.sort_by_key(&key);
-    items.dedup_by(|next, kept| {
-        let is_equal = key(next) == key(kept);
-        if is_equal {
-            merge(kept, next);
-        }
-        is_equal
-    });
-}
-
 /// Chooses between two values, either of which may be missing.
 fn combine(first: Option<f64>, second: Option<f64>, choose: impl Fn(f64, f64) -> f64) -> Option<f64> {
     match (first, second) {

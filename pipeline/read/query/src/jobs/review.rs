@@ -2,6 +2,7 @@
 //! Owns: what a refusal means for a query, an attempt and a dry run, and which jobs a dry run runs.
 //! Does not own: the limits and their messages (`refusals`).
 
+use vivace_api::plan::AccessPath;
 use vivace_model::{ByteSize, UnixNanos};
 
 use crate::plan::scope::Portion;
@@ -174,6 +175,7 @@ impl<'a> PlanReview<'a> {
     fn findings(&self, usage: Usage) -> Findings {
         let query = self.query;
         Findings {
+            scan_passes: usage.reads.contains_key(&AccessPath::Scan).into(),
             usage,
             unsuitable: query.suits.rejections(),
             must_scan: query.suits.is_none(),

@@ -20,6 +20,8 @@ pub(crate) struct DryRun {
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
     pub(crate) usage: Usage,
+    /// How many of its searches scan blocks.
+    pub(crate) scan_passes: u32,
     /// The paths that do not suit the query, whatever is stored.
     pub(crate) unsuitable: BTreeSet<Rejection>,
     /// Whether one of its searches suits no path but the scan.
@@ -41,17 +43,18 @@ pub(crate) struct Findings {
 }
 
 impl DryRun {
-    /// Adds the findings of one search.
+    /// Adds the findings of one search. The searches of a query are passes over the same spans.
     pub(crate) fn note_search(&self, search: Findings) {
         let mut findings = self.findings.lock();
-        findings.usage.merge(&search.usage);
+        findings.usage.add_pass(&search.usage);
+        findings.scan_passes += search.scan_passes;
         findings.unsuitable.extend(search.unsuitable);
         findings.must_scan |= search.must_scan;
         findings.stops_early = findings.stops_early.or(search.stops_early);
         findings.may_skip |= search.may_skip;
         findings.asks_for_sample |= search.asks_for_sample;
         findings.exceeds_size_limit |= search.exceeds_size_limit;
-        findings.tentative_spans += search.tentative_spans;
+        findings.tentative_spans = findings.tentative_spans.max(search.tentative_spans);
         findings.may_be_refused |= search.may_be_refused;
         findings.start = findings.start.into_iter().chain(search.start).min();
     }

@@ -51,4 +51,19 @@ impl Usage {
             *self.rejected_spans.entry(rejection.clone()).or_default() += spans;
         }
     }
+
+    /// Adds another pass over the same spans. Only its jobs count again.
+    pub(crate) fn add_pass(&mut self, pass: &Self) {
+        for (path, amount) in &pass.reads {
+            let all = self.reads.entry(*path).or_default();
+            all.jobs += amount.jobs;
+            all.blocks = all.blocks.max(amount.blocks);
+            all.bytes = all.bytes.max(amount.bytes);
+            all.spans = all.spans.max(amount.spans);
+        }
+        for (rejection, spans) in &pass.rejected_spans {
+            let most = self.rejected_spans.entry(rejection.clone()).or_default();
+            *most = most.max(*spans);
+        }
+    }
 }

@@ -27,15 +27,7 @@ pub(super) fn summary(findings: &Findings, main_rejection: Option<&Rejection>) -
             }
             AccessPath::StoredSamples => Some(format!("estimates from about {spans} of stored samples")),
             AccessPath::Sample => Some(format!("scans a sample of about {spans}")),
-            AccessPath::Scan => Some(match findings.stops_early {
-                Some(TraceOrder::Newest) => format!("scans up to {spans}, newest first"),
-                Some(TraceOrder::Slowest) if findings.tentative_spans >= 1.0 => {
-                    format!("scans about {spans}")
-                }
-                Some(TraceOrder::Slowest) => format!("scans up to {spans}, slowest first"),
-                None if findings.may_skip => format!("scans up to {spans}"),
-                None => format!("scans about {spans}"),
-            }),
+            AccessPath::Scan => Some(scan(findings, &spans)),
         });
     }
 
@@ -49,6 +41,22 @@ pub(super) fn summary(findings: &Findings, main_rejection: Option<&Rejection>) -
     let cause =
         main_rejection.map(|rejection| format!(", because {}", reason(rejection))).unwrap_or_default();
     sentence(&format!("{}{cause}{}", clauses.join(", and "), worst_case(findings)))
+}
+
+/// How it scans these spans, as a clause of a summary.
+fn scan(findings: &Findings, spans: &str) -> String {
+    let clause = match findings.stops_early {
+        Some(TraceOrder::Newest) => format!("scans up to {spans}, newest first"),
+        Some(TraceOrder::Slowest) if findings.tentative_spans >= 1.0 => format!("scans about {spans}"),
+        Some(TraceOrder::Slowest) => format!("scans up to {spans}, slowest first"),
+        None if findings.may_skip => format!("scans up to {spans}"),
+        None => format!("scans about {spans}"),
+    };
+
+    match findings.scan_passes {
+        0 | 1 => clause,
+        passes => format!("{clause} in {passes} passes"),
+    }
 }
 
 /// What a search for the slowest may scan in addition, as the end of a summary.

@@ -175,6 +175,18 @@ async fn every_kind_of_query_has_a_plan_that_changes_no_later_answer() {
 }
 
 #[tokio::test]
+async fn several_passes_over_the_same_spans_count_them_once() {
+    let without_digests =
+        Box::pin(Caller::new(Config::default(), &[block(false)], TracesData::default())).await;
+    let caller = Caller { range: FIRST..FIRST + 6 * HOUR, ..without_digests };
+
+    let plan = caller.plan("metrics/service-map?").await;
+    assert!(plan.summary.starts_with("Scans up to 1,800 spans in 2 passes, because "), "{plan:?}");
+    assert_eq!(spans_of(&plan, AccessPath::Scan), SPANS);
+    assert!(plan.obstacles.iter().all(|obstacle| obstacle.spans <= Some(SPANS)), "{plan:?}");
+}
+
+#[tokio::test]
 async fn a_refused_query_has_a_plan_and_an_invalid_one_has_none() {
     let config = Config { search_bytes_max: vivace_model::ByteSize(1), ..Config::default() };
     let caller = with_digests(config, block(false)).await;

@@ -8,6 +8,8 @@ use std::hash::Hash;
 use ahash::RandomState;
 use hashbrown::HashMap;
 
+use crate::merge_equal;
+
 /// The keys of the table. It then takes less than a megabyte.
 const LATEST_KEYS_MAX: usize = 28_000;
 
@@ -64,15 +66,9 @@ impl<Key: Copy + Ord + Hash> CellCounts<Key> {
     }
 
     fn merge_runs(&mut self) {
-        // This sort finds the runs.
-        self.earlier.sort_by_key(|(key, _)| *key);
-        self.earlier.dedup_by(|(key, count), (kept_key, total)| {
-            let is_equal = key == kept_key;
-            if is_equal {
-                *total = total.saturating_add(*count);
-            }
-            is_equal
-        });
+        let add =
+            |(_, total): &mut (Key, u64), (_, count): &(Key, u64)| *total = total.saturating_add(*count);
+        merge_equal(&mut self.earlier, |(key, _)| *key, add);
         self.merged = self.earlier.len();
     }
 }
