@@ -118,6 +118,26 @@ for (const [view, address] of [
   });
 }
 
+test("the changes of a range that the user has left do not stay while the next ones are slow", async ({
+  page,
+  demo,
+}) => {
+  await page.goto(`${demo.server.url}/?${demo.times}`);
+  await expect(page.getByRole("table", { name: "Services" })).toBeVisible();
+
+  const release = await holdBack(page, "changes");
+  await page.evaluate(() => {
+    history.pushState(null, "", "/?last=24h");
+    dispatchEvent(new PopStateEvent("popstate"));
+  });
+  await expect(page.getByRole("table", { name: "Services" })).toBeHidden();
+  await expect(page.getByRole("table", { name: "Errors by origin" })).toBeVisible();
+  await expect(page.getByText("all along")).toBeHidden();
+
+  release();
+  await expect(page.getByRole("table", { name: "Services" })).toBeVisible();
+});
+
 test("a partial answer and a server that is gone are told", async ({ page, start }) => {
   const server = await start();
   await page.route("**/assets/editor-*", (route) => route.abort());

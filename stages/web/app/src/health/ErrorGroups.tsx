@@ -20,8 +20,8 @@ const GROUPS_MAX = 100;
 /** Rows of each table that are shown at first. */
 const FIRST = 5;
 
-/** With `hasDataStart`, the complete time begins with the data, not with the range. */
-type Found = WithComplete<Errors> & { hasDataStart?: boolean };
+/** `beginsWith` tells what the complete time begins with, unless that is the range. */
+type Found = WithComplete<Errors> & { beginsWith?: "data" | "firstError" };
 
 const unhealed = (group: ErrorGroup): number => Math.max(group.count - group.healed, 0);
 const isHealed = (group: ErrorGroup): boolean => unhealed(group) === 0;
@@ -38,8 +38,13 @@ function Times(props: { group: ErrorGroup; found: Found }): JSX.Element {
           {mark()}
           <Minute millis={Date.parse(props.group.first)} />
         </Match>
-        <Match when={props.found.hasDataStart}>
+        <Match when={props.found.beginsWith === "data"}>
           <span title="They occur from the first stored spans on">all along</span>
+        </Match>
+        <Match when={props.found.beginsWith === "firstError"}>
+          <span title="The stored spans may begin there, too">
+            by <Minute millis={Date.parse(props.group.first)} />
+          </span>
         </Match>
         <Match when={true}>
           before <Minute millis={props.found.complete.from} />
@@ -137,12 +142,13 @@ function Groups(props: { found: Found; healed: boolean }): JSX.Element {
   );
 }
 
-/** Takes the time before the first data out of the complete one. */
+/** Takes the time before the first data out of the complete one. Without an overview, only errors show data. */
 function withDataStart(answer: WithComplete<Errors>, overview: Overview | undefined): Found {
-  const from = overview && dataBegunBy(overview);
+  const firstError = Math.min(...answer.groups.map((group) => Date.parse(group.first)));
+  const from = overview ? dataBegunBy(overview) : firstError;
   if (!from || from <= answer.complete.from) return answer;
 
-  return { ...answer, hasDataStart: true, complete: { ...answer.complete, from } };
+  return { ...answer, beginsWith: overview ? "data" : "firstError", complete: { ...answer.complete, from } };
 }
 
 /** The overview tells when the data begins. */

@@ -17,6 +17,7 @@ export function Meanwhile(props: { overview: Load<Overview>; children: JSX.Eleme
   const isWaiting = createMemo(() => !props.overview.value() && !props.overview.error());
   const [isOverdue, setOverdue] = createSignal(false);
   createEffect(() => {
+    if (props.overview.value()) setOverdue(false);
     if (!isWaiting()) return;
 
     const timer = setTimeout(() => setOverdue(true), PATIENCE_MS);

@@ -1,6 +1,7 @@
-// Loads that follow a moving time range. Owns: how often they ask, so that an open tab costs the server little.
+// Loads that follow a moving time range. Owns: how often they ask, so that an open tab costs the server little, and
+// that no answer stays on the page for another range.
 
-import { createMemo } from "solid-js";
+import { createEffect, createMemo, createSignal, on, onCleanup } from "solid-js";
 import { last, MINUTE, type Range, range } from "../address";
 import type { Estimated } from "../estimate";
 import { createLoad, createRefinedLoad, type Load, type RefinedLoad } from "../load";
@@ -8,6 +9,8 @@ import { createLoad, createRefinedLoad, type Load, type RefinedLoad } from "../l
 /** A refresh waits this many times as long as the last answer took: for counts, and for what reads full traces. */
 const PAUSES = { counts: 10, traces: 100 };
 const PAUSE_MAX = 5 * MINUTE;
+/** The answer for the previous range stays this long, so that the page does not flicker if the next one is quick. */
+const OUTDATED_MS = 300;
 
 type Fetch<P, T> = (range: Range, params: P, signal: AbortSignal) => Promise<T>;
 
@@ -43,10 +46,36 @@ function createPace<P>(reads: keyof typeof PAUSES, params: () => P): Pace<P> {
   return { question, timed };
 }
 
+/** The same load, without its answer for a range that the user has left. */
+function ofChosenRange<T, L extends Load<T>>(load: L): L {
+  const chosen = createMemo(() => JSON.stringify(last() ?? range()));
+  const [isOutdated, setOutdated] = createSignal(false);
+  let timer: number | undefined;
+
+  const outdateSoon = (): void => {
+    timer ??= window.setTimeout(() => setOutdated(true), OUTDATED_MS);
+  };
+  const keep = (): void => {
+    clearTimeout(timer);
+    timer = undefined;
+    setOutdated(false);
+  };
+  createEffect(on(chosen, outdateSoon, { defer: true }));
+  createEffect(on([load.value, load.error], keep));
+  onCleanup(keep);
+
+  return {
+    ...load,
+    value: () => (isOutdated() ? undefined : load.value()),
+    error: () => (isOutdated() ? undefined : load.error()),
+  };
+}
+
 /** Loads at once for other parameters or another choice of range, and after a pause if the range has only moved on. */
 export function createPacedLoad<P, T>(reads: keyof typeof PAUSES, params: () => P, fetch: Fetch<P, T>): Load<T> {
   const { question, timed } = createPace(reads, params);
-  return createLoad(question, ({ range, params }, signal) => timed(fetch(range, params, signal), signal));
+  const load = createLoad(question, ({ range, params }, signal) => timed(fetch(range, params, signal), signal));
+  return ofChosenRange(load);
 }
 
 /** The same for a route that can estimate. Each choice gets one exact scan, and further ones only on request. */
@@ -58,7 +87,7 @@ export function createPacedRefinedLoad<P, T extends Estimated>(
   const { question, timed } = createPace(reads, params);
   let scannedChoice: string | undefined;
 
-  return createRefinedLoad(
+  const load = createRefinedLoad<Question<P>, T>(
     question,
     ({ range, params, choice }, sample, signal) => {
       if (!sample) scannedChoice = choice;
@@ -66,4 +95,5 @@ export function createPacedRefinedLoad<P, T extends Estimated>(
     },
     ({ choice }) => (choice === scannedChoice ? "onRequest" : "atOnce"),
   );
+  return ofChosenRange(load);
 }

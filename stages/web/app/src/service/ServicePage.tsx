@@ -169,6 +169,15 @@ export default function ServicePage(): JSX.Element {
   );
   return (
     <>
+      <Show when={name && !overview.value()}>
+        <div class="overview service-page">
+          <div class="heading">
+            <h1>
+              <Service name={name} />
+            </h1>
+          </div>
+        </div>
+      </Show>
       <Loaded load={overview} doing="Counting requests">
         {(answer) => (
           <>

@@ -43,13 +43,13 @@ export function Extrapolated(props: { when: boolean | undefined }): JSX.Element 
 }
 
 /** What went wrong, and what to do next. */
-export function Failure(props: { error: Error; retry: () => void }): JSX.Element {
+export function Failure(props: { error: Error; retry: () => void; isRetrying?: boolean }): JSX.Element {
   const status = (): number => (props.error instanceof ApiError ? props.error.status : 500);
   const shorter = (): number | undefined => SHORTER.find((length) => length < range().to - range().from);
   const isTooMuch = (): boolean => isTimeout(props.error) || isTooLarge(props.error);
   const shorten = (length: number): void => setRange(last() ? length : { from: range().to - length, to: range().to });
   return (
-    <div class="state" data-state="error" role="alert">
+    <div class="state" classList={{ stale: props.isRetrying }} data-state="error" role="alert">
       <h2 class="error">{capitalized(props.error.message)}</h2>
       <div class="soft">
         <Switch fallback={<Retry retry={props.retry} advice={status() === 0 ? "Check that Vivace runs." : ""} />}>
@@ -106,7 +106,9 @@ export function Loaded<T>(props: {
 }): JSX.Element {
   return (
     <Switch fallback={<Waiting doing={props.doing} />}>
-      <Match when={props.load.error()}>{(error) => <Failure error={error()} retry={props.load.reload} />}</Match>
+      <Match when={props.load.error()}>
+        {(error) => <Failure error={error()} retry={props.load.reload} isRetrying={props.load.loading()} />}
+      </Match>
       <Match when={props.load.value()}>{(value) => props.children(value)}</Match>
     </Switch>
   );
