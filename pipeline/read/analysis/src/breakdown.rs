@@ -2,8 +2,10 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use vivace_api::changes::{Breakdown, Row};
+use vivace_model::UnixNanos;
 use vivace_model::time_units::HOUR;
 use vivace_query::{Group, Groups, Measures, QueryError, compute};
 use vivace_traceql::ast::{Attribute, Field, Intrinsic, Pipeline, Relation};
@@ -21,8 +23,8 @@ use crate::timeline::{Axis, millis};
 /// From this length on, callers are counted by hours, as digests have them.
 const HOURLY_RANGE_MIN: u64 = 12 * HOUR;
 /// Steps become longer while all rows together would have more steps with spans. Each takes about 200 bytes.
-const ROW_STEPS_MAX: f64 = 300_000.0;
-/// But the range keeps about so many.
+const ROW_STEPS_MAX: f64 = 200_000.0;
+/// But they stop growing once the range has no more than so many.
 const STEPS_MIN: usize = 10;
 /// The first of these keys that a resource has names its pod.
 const POD_KEYS: [&str; 3] = ["k8s.pod.name", "service.instance.id", "host.name"];
@@ -45,6 +47,7 @@ struct Cell {
 
 /// The cells of a row. A cell is none if the spans have no attribute of its column.
 type Key = Vec<Option<Cell>>;
+type Rows = BTreeMap<Key, Series>;
 
 /// Which spans are counted, and by what.
 struct Table {
@@ -137,23 +140,24 @@ pub async fn breakdown(
         table.axis = table.affordable_axis(&scope).await?;
     }
 
-    let count_earlier = async {
-        let earlier = series::earlier(&scope, table.axis)?;
-        scope.optional(NOT_COMPARED, table.count(&earlier, series::means())).await
-    };
-    let (rows, earlier_rows) = tokio::join!(table.count(&scope, series::quantiles()), count_earlier);
-    let mut rows = rows?;
+    // The end of the range does not show the rows of a batch job, or of a service that has stopped.
+    let mut counted = table.count_all_steps(&scope).await;
+    if matches!(counted, Err(QueryError::TooLarge(_))) && has_many_steps(table.axis) {
+        table.axis = lengthened_while(table.axis, &scope.range, |_| true);
+        counted = table.count_all_steps(&scope).await;
+    }
+    let (mut rows, earlier_rows) = counted?;
 
     // Only the spans that are stored are evidence for a trend.
     let stored_rows = if scope.is_extrapolated() {
         table.count(&scope.clone().extrapolating(false), Measures::COUNT).await?
     } else {
-        BTreeMap::new()
+        Rows::new()
     };
     let hint = table.hint(&scope, &rows).await;
 
     compute(move || {
-        Series::prepend(&mut rows, earlier_rows.unwrap_or_default());
+        Series::prepend(&mut rows, earlier_rows);
         Series::weigh(&mut rows, &stored_rows);
 
         let sampled_one_in = scope.sampled_one_in();
@@ -164,6 +168,20 @@ pub async fn breakdown(
         Ok(Breakdown { hint, ..table.finish(&scope, &rows, limit) })
     })
     .await
+}
+
+fn has_many_steps(axis: Axis) -> bool {
+    axis.shown().len() > STEPS_MIN
+}
+
+/// Makes the steps of an axis longer while it has many, and `is_too_fine` holds. It looks back about as far.
+fn lengthened_while(mut axis: Axis, range: &Range<UnixNanos>, is_too_fine: impl Fn(Axis) -> bool) -> Axis {
+    let lookback = axis.nanos(&(0..axis.earlier));
+    while has_many_steps(axis) && is_too_fine(axis) {
+        let longer = Axis::new(range, axis.step + 1);
+        axis = longer.looking_back(lookback.saturating_sub(longer.step));
+    }
+    axis
 }
 
 impl Table {
@@ -186,17 +204,11 @@ impl Table {
         let rows = aggregate.count(self.spans.clone(), &self.attributes());
 
         let range = scope.range.clone();
-        let mut axis = self.axis;
-        let lookback = axis.nanos(&(0..axis.earlier));
+        let axis = self.axis;
         let lengthen = move |groups: &Groups| {
             let spans: Vec<f64> = groups.of(rows).map(|row| row.total().count as f64 * scale).collect();
             let row_steps = |axis: Axis| spans.iter().map(|spans| spans.min(axis.len() as f64)).sum::<f64>();
-
-            while row_steps(axis) > ROW_STEPS_MAX && axis.shown().len() > STEPS_MIN {
-                let longer = Axis::new(&range, axis.step + 1);
-                axis = longer.looking_back(lookback.saturating_sub(longer.step));
-            }
-            axis
+            lengthened_while(axis, &range, |axis| row_steps(axis) > ROW_STEPS_MAX)
         };
         scope.read(aggregate, lengthen).await
     }
@@ -205,8 +217,24 @@ impl Table {
         self.columns.iter().flat_map(|column| column.attributes.clone()).collect()
     }
 
+    /// The rows of the range, and of the time before it. The answer can do without the latter, but not if they are only
+    /// too large and the steps can grow.
+    async fn count_all_steps(&self, scope: &Scope) -> Result<(Rows, Rows), QueryError> {
+        let count_earlier = async {
+            let Some(earlier) = series::earlier(scope, self.axis) else { return Ok(Rows::new()) };
+            let count = async {
+                match self.count(&earlier, series::means()).await {
+                    Err(error @ QueryError::TooLarge(_)) if has_many_steps(self.axis) => Ok(Err(error)),
+                    counted => counted.map(Ok),
+                }
+            };
+            scope.optional(NOT_COMPARED, Box::pin(count)).await.unwrap_or_else(|| Ok(Rows::new()))
+        };
+        tokio::try_join!(self.count(scope, series::quantiles()), count_earlier)
+    }
+
     /// The series of each row, in the range of the scope.
-    async fn count(&self, scope: &Scope, measures: Measures) -> Result<BTreeMap<Key, Series>, QueryError> {
+    async fn count(&self, scope: &Scope, measures: Measures) -> Result<Rows, QueryError> {
         let columns = self.columns.clone();
 
         let mut aggregate = scope.aggregate();
@@ -215,7 +243,7 @@ impl Table {
         let all = aggregate.group(self.spans.clone(), &self.attributes(), measures);
 
         let read = move |groups: &Groups| {
-            let mut rows = BTreeMap::<Key, Series>::new();
+            let mut rows = Rows::new();
             for group in groups.of(all) {
                 let key = columns.iter().map(|column| column.cell(group)).collect();
                 rows.entry(key).or_default().add(group);
@@ -226,7 +254,7 @@ impl Table {
     }
 
     /// Names a similar attribute for the first column that is empty in all rows.
-    async fn hint(&self, scope: &Scope, rows: &BTreeMap<Key, Series>) -> Option<String> {
+    async fn hint(&self, scope: &Scope, rows: &Rows) -> Option<String> {
         let column = self.first_empty_column(rows)?;
         let text = format!("{{ }} | select({})", column.attributes[0]);
         let query = SentQuery {
@@ -241,7 +269,7 @@ impl Table {
     }
 
     /// Columns that digests have are built in, so they cannot be misspelt.
-    fn first_empty_column(&self, rows: &BTreeMap<Key, Series>) -> Option<&By> {
+    fn first_empty_column(&self, rows: &Rows) -> Option<&By> {
         if rows.is_empty() {
             return None;
         }
@@ -252,7 +280,7 @@ impl Table {
         Some(column)
     }
 
-    fn finish(&self, scope: &Scope, rows: &BTreeMap<Key, Series>, limit: usize) -> Breakdown {
+    fn finish(&self, scope: &Scope, rows: &Rows, limit: usize) -> Breakdown {
         let frame = Frame::new(scope, self.axis, rows.values());
         let ranked = rank(rows, &frame);
 
@@ -295,7 +323,7 @@ impl Table {
 }
 
 /// The rows that have spans in the range. Those that have shifted come first, then those with most spans.
-fn rank<'a>(rows: &'a BTreeMap<Key, Series>, frame: &Frame) -> Vec<RankedRow<'a>> {
+fn rank<'a>(rows: &'a Rows, frame: &Frame) -> Vec<RankedRow<'a>> {
     let mut ranked = Vec::new();
     for (key, series) in rows.iter().filter(|(_, series)| series.total.count > 0) {
         let lasting = shifts(series, frame).into_iter().filter(|shift| !shift.is_over).collect();

@@ -66,8 +66,8 @@ pub enum Parts {
 
 /// A time range has at most so many parts.
 pub const POINTS_MAX: u32 = 500;
-/// Meeting at whole minutes may change the length of a part by one in so many.
-const ALIGNMENT_ERROR_ONE_IN: u64 = 100;
+/// Meeting at whole minutes may change the length of a part by one in so many. That suffices for a day in 30 parts.
+const ALIGNMENT_ERROR_ONE_IN: u64 = 40;
 
 impl Parts {
     fn grid(self, start: u64, end: u64) -> Result<Grid, QueryError> {
@@ -89,7 +89,7 @@ impl Parts {
         }
     }
 
-    /// Equal parts that meet at whole minutes, if that changes the length of none by more than a hundredth. One more
+    /// Equal parts that meet at whole minutes, if that changes the length of none by more than a fortieth. One more
     /// interval has the rest of the last part.
     fn aligned_to_minutes(self, start: u64, end: u64) -> Option<Grid> {
         let Self::Equal(points @ 2..=POINTS_MAX) = self else { return None };

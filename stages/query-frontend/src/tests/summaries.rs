@@ -86,7 +86,7 @@ impl Caller {
     }
 
     async fn with(options: Options, blocks: &[TracesData], recent: TracesData) -> Self {
-        let querier = vivace_querier::Config { owner_wait: Duration::ZERO, ..Default::default() };
+        let querier = vivace_querier::Config { owner_wait: Duration::ZERO, ..options.querier.clone() };
         let fixture = Fixture::new(Options { querier, ..options }).await;
         for block in blocks {
             fixture.append(home(), &[TracesData::default()]).await;

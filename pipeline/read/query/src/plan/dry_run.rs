@@ -46,7 +46,7 @@ impl DryRun {
     /// Adds the findings of one search. The searches of a query are passes over the same spans.
     pub(crate) fn note_search(&self, search: Findings) {
         let mut findings = self.findings.lock();
-        findings.usage.add_pass(&search.usage);
+        findings.usage.add_pass(search.usage);
         findings.scan_passes += search.scan_passes;
         findings.unsuitable.extend(search.unsuitable);
         findings.must_scan |= search.must_scan;

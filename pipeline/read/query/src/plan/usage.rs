@@ -52,18 +52,19 @@ impl Usage {
         }
     }
 
-    /// Adds another pass over the same spans. Only its jobs count again.
-    pub(crate) fn add_pass(&mut self, pass: &Self) {
-        for (path, amount) in &pass.reads {
-            let all = self.reads.entry(*path).or_default();
-            all.jobs += amount.jobs;
-            all.blocks = all.blocks.max(amount.blocks);
-            all.bytes = all.bytes.max(amount.bytes);
-            all.spans = all.spans.max(amount.spans);
+    /// Adds another pass over the same spans. The one that scans more stands for both, and the other adds its jobs.
+    pub(crate) fn add_pass(&mut self, mut pass: Self) {
+        if pass.scanned_spans() >= self.scanned_spans() {
+            std::mem::swap(self, &mut pass);
         }
-        for (rejection, spans) in &pass.rejected_spans {
-            let most = self.rejected_spans.entry(rejection.clone()).or_default();
-            *most = most.max(*spans);
+
+        for (path, amount) in pass.reads {
+            self.reads.entry(path).or_default().jobs += amount.jobs;
         }
+    }
+
+    pub(crate) fn scanned_spans(&self) -> f64 {
+        let scans = [AccessPath::Scan, AccessPath::Sample].map(|path| self.reads.get(&path));
+        scans.into_iter().flatten().map(|amount| amount.spans).sum()
     }
 }

@@ -38,8 +38,8 @@ pub(super) fn summary(findings: &Findings, main_rejection: Option<&Rejection>) -
         return "Reads only recent data: no block has spans of this time.".to_owned();
     }
 
-    let cause =
-        main_rejection.map(|rejection| format!(", because {}", reason(rejection))).unwrap_or_default();
+    let cause = main_rejection.filter(|_| findings.usage.scanned_spans() >= 1.0);
+    let cause = cause.map(|rejection| format!(", because {}", reason(rejection))).unwrap_or_default();
     sentence(&format!("{}{cause}{}", clauses.join(", and "), worst_case(findings)))
 }
 
@@ -148,6 +148,9 @@ fn reason(Rejection { path, reason }: &Rejection) -> String {
         Reason::CommonValue => "the index finds possible matches in many row groups".into(),
         Reason::Declined if source == "indexes" => {
             "some indexes found too many row groups, or were unreadable".into()
+        }
+        Reason::Declined if *path == AccessPath::Names => {
+            "some lists of names lack values, or cannot tell what occurs in just this time range".into()
         }
         Reason::Declined => format!("a querier could not use some {source}"),
         Reason::OtherKind => format!("{source} serve other queries"),

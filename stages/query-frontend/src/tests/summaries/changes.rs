@@ -2,6 +2,7 @@
 
 use serde_json::json;
 use vivace_digest::testing::digest_blocks;
+use vivace_model::ByteSize;
 use vivace_proto::otlp::trace::span::Link;
 use vivace_proto::otlp::trace::{ResourceSpans, Status};
 use vivace_testkit::{attribute, of_resource, of_service};
@@ -106,6 +107,26 @@ async fn a_table_of_very_many_rows_has_longer_steps() {
     let answer = table(&caller, "by=service&by=operation").await;
     assert!(answer["timeline"]["stepMs"].as_u64().unwrap() > 5000, "{}", answer["timeline"]);
     assert_eq!(answer["rows"][0]["requests"], 25);
+}
+
+#[tokio::test]
+async fn a_table_gets_longer_steps_if_its_many_rows_end_before_the_range_does() {
+    let request = |number: u64| Span {
+        trace_id: u128::from(number + 1).to_be_bytes().to_vec(),
+        name: format!("operation {}", number % 2000),
+        start_time_unix_nano: NOW.0 - (4 * 3600 - number % 3599) * S,
+        end_time_unix_nano: NOW.0 - (4 * 3600 - number % 3599) * S + 1_000_000,
+        ..span(1, 0, 2, vec![])
+    };
+    let block = TracesData { resource_spans: vec![of_service("batch", (0..40_000).map(request).collect())] };
+    let querier = vivace_querier::Config { search_group_bytes_max: ByteSize::mib(3), ..Default::default() };
+    let mut caller =
+        Caller::with(Options { querier, ..Options::default() }, &[block], TracesData::default()).await;
+    caller.range = NOW.0 - 4 * 3600 * S..NOW.0;
+
+    let answer = caller.get("/api/metrics/breakdown?q=%7B%7D&by=service&by=operation").await;
+    assert!(answer["timeline"]["points"].as_u64().unwrap() <= 10, "{}", answer["timeline"]);
+    assert_eq!(answer["rows"][0]["requests"], 20);
 }
 
 #[tokio::test]

@@ -184,6 +184,10 @@ async fn several_passes_over_the_same_spans_count_them_once() {
     assert!(plan.summary.starts_with("Scans up to 1,800 spans in 2 passes, because "), "{plan:?}");
     assert_eq!(spans_of(&plan, AccessPath::Scan), SPANS);
     assert!(plan.obstacles.iter().all(|obstacle| obstacle.spans <= Some(SPANS)), "{plan:?}");
+
+    // An index answers the first pass, and the second scans.
+    let plan = with_digests(Config::default(), block(false)).await.plan("metrics/service-map?").await;
+    assert_eq!(plan.reads.iter().filter_map(|read| read.spans).sum::<u64>(), SPANS, "{plan:?}");
 }
 
 #[tokio::test]
