@@ -128,7 +128,15 @@ async fn merging(folder: &FilePath, rounds: usize, layout: BlockLayout) -> Resul
         let limits =
             MergeLimits { input_rows_max: 300_000, trace_rows_max: 500_000, file_bytes_max: 256 << 20 };
         let (inputs, config) = (inputs.clone(), BlockConfig::default());
-        let job = Merge { layout, inputs, description: description(), config, limits, keep: None };
+        let job = Merge {
+            elsewhere: Arc::default(),
+            layout,
+            inputs,
+            description: description(),
+            config,
+            limits,
+            keep: None,
+        };
         let mut number = 0;
         let name = || {
             number += 1;

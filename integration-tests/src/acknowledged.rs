@@ -29,6 +29,8 @@ struct Inner {
     order: Vec<TraceId>,
     /// Spans of all requests, as often as they were sent.
     attempted: usize,
+    /// The same without retries.
+    sent: usize,
     /// How often requests were refused, by the name of the gRPC code.
     refusals: BTreeMap<String, usize>,
 }
@@ -38,6 +40,7 @@ impl Acknowledged {
     pub fn sending(&self, spans: &[SpanKey]) {
         let mut inner = self.inner.lock();
         inner.attempted += spans.len();
+        inner.sent += spans.len();
         for (trace, span) in spans {
             inner.traces.entry(*trace).or_default().entry(*span).or_default();
         }
@@ -89,6 +92,12 @@ impl Acknowledged {
     #[must_use]
     pub fn attempted(&self) -> usize {
         self.inner.lock().attempted
+    }
+
+    /// Spans sent so far, each once: no answer may count more.
+    #[must_use]
+    pub fn sent_count(&self) -> usize {
+        self.inner.lock().sent
     }
 
     /// Spans of that trace acknowledged so far.

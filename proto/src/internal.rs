@@ -44,6 +44,15 @@ impl Search {
     }
 }
 
+impl RecentSharding {
+    /// The sharding of the records of both.
+    #[must_use]
+    pub fn of_both(first: Option<Self>, second: Option<Self>) -> Option<Self> {
+        let join = |all: Self, more: Self| Self { has_changed: all.has_changed || all != more, ..all };
+        first.into_iter().chain(second).reduce(join)
+    }
+}
+
 impl SampleRate {
     /// The spans that each one stands for.
     #[must_use]

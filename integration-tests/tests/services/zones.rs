@@ -90,7 +90,10 @@ async fn cell(
     };
     eventually(RECOVERY_LIMIT, has_begun).await?;
 
-    let watch = Watch::start(zones, noted);
+    // The previous release counts a span twice if it is resent across a restart.
+    let most =
+        if matches!(fault, Fault::Upgrade) { Acknowledged::attempted } else { Acknowledged::sent_count };
+    let watch = Watch::start(zones, noted, most);
     let note = fault.inject(zones, noted).await?.unwrap_or_default();
     let recovery = tokio::time::Instant::now();
     for zone in &mut zones.zones {

@@ -78,6 +78,8 @@ impl QueryPath {
         let blocks = BlockReader::new(Arc::clone(&store), config, vivace_block::Metrics::default());
         let parts = vivace_querier::Dependencies {
             blocks: Arc::new(blocks),
+            store: Arc::clone(&store),
+            clock: Arc::clone(&world.clock) as _,
             log: Arc::clone(&log),
             spans_topic: world.topics.spans.clone(),
             is_remote: true,

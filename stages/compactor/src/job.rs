@@ -4,6 +4,7 @@
 //! Guarantee: a file is deleted only if it is certain that no entry names it. Otherwise it stays, and is found as an
 //! orphan later. A merge that fails, or loses its inputs, does not cost the others of its batch.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use futures::{FutureExt, StreamExt, stream};
@@ -12,6 +13,7 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 use vivace_ledger::{Appended, BlockMeta, Chain, EntryBody, LedgerError, PartitionState};
+use vivace_model::BlockId;
 use vivace_runtime::caught;
 
 use crate::error::{JobError, JobFailure, causes};
@@ -101,7 +103,7 @@ impl JobRunner<'_> {
         }
     }
 
-    /// Lists the merges whose inputs are still live, and deletes the outputs of the others.
+    /// Lists the merges whose inputs and originals are still live, and deletes the outputs of the others.
     async fn list(
         &self,
         known: &PartitionState,
@@ -110,13 +112,14 @@ impl JobRunner<'_> {
         let mut unlisted = Vec::new();
         // This is called again only when the previous entry is certain not to be in the chain.
         let mut body = |state: &PartitionState| {
-            unlisted.extend(merged.extract_if(.., |merge| !are_live(&merge.inputs, state)));
+            let mut entry = EntryBlocks::default();
+            unlisted.extend(merged.extract_if(.., |merge| !entry.admit(merge, state)));
             (!merged.is_empty()).then(|| compacted(&merged))
         };
         let appended = self.append(known, &mut body).await;
         self.count(Outcome::Lost, unlisted.len());
         for lost in &unlisted {
-            info!(partition = %known.partition(), blocks = lost.inputs.len(), "another compactor already replaced these blocks, dropping our output");
+            info!(partition = %known.partition(), blocks = lost.inputs.len(), "{}", why_unlisted(lost));
         }
         if appended.is_err() {
             unlisted.append(&mut merged);
@@ -166,15 +169,49 @@ impl JobRunner<'_> {
     }
 }
 
+/// The blocks that the merges of one entry replace, and those that must stay.
+#[derive(Default)]
+struct EntryBlocks {
+    inputs: HashSet<BlockId>,
+    originals: HashSet<BlockId>,
+}
+
+impl EntryBlocks {
+    /// Adds a merge, unless its blocks are gone. Nor may an entry replace the originals of spans that it drops: two
+    /// merges could each leave a span to the other.
+    fn admit(&mut self, merge: &Merged, state: &PartitionState) -> bool {
+        let is_listable = are_live(&merge.inputs, state)
+            && are_live(&merge.originals, state)
+            && !merge.inputs.iter().any(|block| self.originals.contains(&block.id))
+            && !merge.originals.iter().any(|block| self.inputs.contains(&block.id));
+
+        if is_listable {
+            self.inputs.extend(merge.inputs.iter().map(|block| block.id));
+            self.originals.extend(merge.originals.iter().map(|block| block.id));
+        }
+        is_listable
+    }
+}
+
+const fn why_unlisted(merge: &Merged) -> &'static str {
+    if merge.originals.is_empty() {
+        "another compactor already replaced these blocks, dropping our output"
+    } else {
+        "a block with the originals of dropped duplicates was replaced meanwhile, merging again"
+    }
+}
+
 fn are_live(blocks: &[Arc<BlockMeta>], state: &PartitionState) -> bool {
     blocks.iter().all(|block| state.live().contains(block.id))
 }
 
 fn compacted(merged: &[Merged]) -> EntryBody {
+    // Earlier releases refuse a merge that leaves no block, unless spans have expired.
+    let as_expired = |merge: &Merged| if merge.outputs.is_empty() { merge.outcome.duplicates } else { 0 };
     EntryBody::Compacted {
         inputs: merged.iter().flat_map(|merge| &merge.inputs).map(|block| block.id).collect(),
         outputs: merged.iter().flat_map(|merge| &merge.outputs).cloned().collect(),
-        duplicates: merged.iter().map(|merge| merge.outcome.duplicates).sum(),
-        expired: merged.iter().map(|merge| merge.outcome.dropped).sum(),
+        duplicates: merged.iter().map(|merge| merge.outcome.duplicates - as_expired(merge)).sum(),
+        expired: merged.iter().map(|merge| merge.outcome.dropped + as_expired(merge)).sum(),
     }
 }

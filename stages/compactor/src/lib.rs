@@ -9,6 +9,7 @@
 
 mod clock_guard;
 mod config;
+mod copies;
 mod dependencies;
 mod digests;
 mod dry_run;

@@ -19,6 +19,7 @@ use vivace_model::{BlockId, OffsetRange, UnixNanos};
 use vivace_runtime::caught;
 use vivace_spans::BlockConfig;
 
+use crate::copies::Copies;
 use crate::error::{JobError, causes};
 use crate::fail_points;
 use crate::memory::{self, Fitted};
@@ -45,6 +46,8 @@ pub(crate) struct Merged {
     pub(crate) inputs: Vec<Arc<BlockMeta>>,
     pub(crate) outputs: Vec<BlockMeta>,
     pub(crate) outcome: MergeOutcome,
+    /// Other blocks that have the originals of dropped spans.
+    pub(crate) originals: Vec<Arc<BlockMeta>>,
     took: Duration,
 }
 
@@ -66,7 +69,7 @@ impl<'a> Merger<'a> {
         let mut named = Vec::new();
         let work = Box::pin(async {
             fail_points::MERGING.pass().await?;
-            let merged = self.write(inputs, fitted, now, &mut named).await;
+            let merged = Box::pin(self.write(inputs, fitted, now, &mut named)).await;
             let merged = merged.map_err(|source| JobError::Merge { inputs: inputs.len(), source })?;
             fail_points::MERGED.pass().await?;
             Ok(Some(merged))
@@ -76,60 +79,65 @@ impl<'a> Merger<'a> {
             () = stop.cancelled() => Ok(None),
             merged = caught(work) => merged.unwrap_or_else(|panicked| Err(panicked.into())),
         };
-        let Ok(Some(outcome)) = ended else {
+        let Ok(Some((outcome, copies))) = ended else {
             let files = named.iter().map(|id| block_path(&inputs[0].tenant, &inputs[0].date, *id));
             drop_files(self.shared, files.collect()).await;
             return ended.map(|_| None);
         };
+        let inputs = &inputs[..copies.inputs];
         let (outputs, took) = (outputs(inputs, now, &named, &outcome.outputs), started.elapsed());
         self.shared.metrics().merge_seconds.observe(took.as_secs_f64());
-        Ok(Some(Merged { inputs: inputs.to_vec(), outputs, outcome, took }))
+        Ok(Some(Merged { inputs: inputs.to_vec(), outputs, outcome, originals: copies.originals, took }))
     }
 
-    /// Writes the outputs. Their ids are added to `named` before any upload starts.
+    /// Writes the outputs, of as many inputs as were compared with other blocks. Their ids are added to `named`
+    /// before any upload starts.
     async fn write(
         &self,
         inputs: &[Arc<BlockMeta>],
         fitted: Fitted,
         now: UnixNanos,
         named: &mut Vec<BlockId>,
-    ) -> Result<MergeOutcome, BlockError> {
+    ) -> Result<(MergeOutcome, Copies), BlockError> {
         let shared = self.shared;
         let poisons = |block: &Arc<BlockMeta>| fail_points::MERGING.poisons(block.id.to_string().as_bytes());
         fail_points::MERGING.panic_if(inputs.iter().any(poisons));
-        let (Some(first), Some(description)) = (inputs.first(), description(inputs, now)) else {
-            return Ok(MergeOutcome::default());
-        };
         let layout = shared.dependencies.layout.current(&shared.dependencies.store).await;
         let governor = &shared.dependencies.memory;
         let mut permits = fitted.reserve(governor).await;
         let keep = self.retention_filter(inputs, fitted, now).await?;
         let input = |block: &Arc<BlockMeta>| MergeInput { path: block.path(), file_bytes: block.bytes };
-        let job = Merge {
-            layout,
-            inputs: inputs.iter().map(input).collect(),
-            description,
-            config: BlockConfig { row_group_rows_max: fitted.group_rows, ..shared.block.clone() },
-            limits: shared.config.limits(),
-            keep,
-        };
+        let mut files: Vec<_> = inputs.iter().map(input).collect();
 
-        let mut scans = open_inputs(&shared.reader, &job.inputs).await?;
+        let mut scans = open_inputs(&shared.reader, &files).await?;
         if let Some(enlarged) = fitted.enlarged_for(&list_sizes(&scans).await?, governor) {
             // Merges that kept memory while they wait for more could block each other.
             drop((scans, permits));
             permits = enlarged.reserve(governor).await;
-            scans = open_inputs(&shared.reader, &job.inputs).await?;
+            scans = open_inputs(&shared.reader, &files).await?;
         }
+
+        let copies = Box::pin(Copies::find(shared, self.state, inputs, &scans)).await?;
+        scans.truncate(copies.inputs);
+        files.truncate(copies.inputs);
+        let job = Merge {
+            layout,
+            inputs: files,
+            description: description(&inputs[..copies.inputs], now),
+            config: BlockConfig { row_group_rows_max: fitted.group_rows, ..shared.block.clone() },
+            limits: shared.config.limits(),
+            keep,
+            elsewhere: Arc::clone(&copies.spans),
+        };
 
         let name = || {
             let id = BlockId::new(now, shared.random().bytes());
             named.push(id);
-            block_path(&first.tenant, &first.date, id)
+            block_path(&inputs[0].tenant, &inputs[0].date, id)
         };
         let outcome = merge_opened(scans, &shared.dependencies.store, job, name).await;
         drop(permits);
-        outcome
+        Ok((outcome?, copies))
     }
 
     /// What drops the expired traces of a merge; none if all traces stay.
@@ -170,7 +178,7 @@ impl<'a> Merger<'a> {
 impl Merged {
     /// Counts and logs the merge, which the last entry of `state` has listed.
     pub(crate) fn count(&self, metrics: &Metrics, state: &PartitionState) {
-        let Self { inputs, outputs, outcome, took } = self;
+        let Self { inputs, outputs, outcome, took, .. } = self;
         let bytes_in = inputs.iter().map(|block| block.bytes).sum();
         let bytes_out = outputs.iter().map(|block| block.bytes).sum();
         let rows_out = outputs.iter().map(|block| block.rows).sum();
@@ -201,11 +209,10 @@ pub(crate) async fn drop_files(shared: &Shared, files: Vec<Path>) {
     }
 }
 
-/// Where the spans of merged blocks come from; none without inputs.
-fn description(inputs: &[Arc<BlockMeta>], created: UnixNanos) -> Option<Description> {
-    let first = inputs.first()?;
+/// Where the spans of merged blocks come from. A merge has at least one input.
+fn description(inputs: &[Arc<BlockMeta>], created: UnixNanos) -> Description {
     let (offsets, level) = (bounding_range(inputs), level(inputs));
-    Some(Description { offsets, level, ..first.description(created) })
+    Description { offsets, level, ..inputs[0].description(created) }
 }
 
 fn outputs(
@@ -214,9 +221,8 @@ fn outputs(
     named: &[BlockId],
     files: &[MergedBlock],
 ) -> Vec<BlockMeta> {
-    let (Some(first), Some(description)) = (inputs.first(), description(inputs, now)) else {
-        return Vec::new();
-    };
+    let first = &inputs[0];
+    let description = description(inputs, now);
     let block = |(id, file): (&BlockId, &MergedBlock)| BlockMeta {
         date: first.date.clone(),
         ..BlockMeta::new(*id, first.incarnation, description.clone(), file.stats, file.bytes)

@@ -4,7 +4,8 @@
 //!
 //! Blocks of one tenant, day and sharding are sorted by offsets. As soon as there are enough neighbours of one level,
 //! they are merged into a block of the next level, until blocks are large. So a span is rewritten only a few times, and
-//! a block has spans of about the same time. What is left of a day is merged when the day is over.
+//! a block has spans of about the same time. What is left of a day is merged when the day is over. An
+//! ingester's block that no merge takes is rewritten alone, if it may have copies of spans of earlier blocks.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashSet};
@@ -15,6 +16,7 @@ use vivace_ledger::{BlockMeta, PartitionState};
 use vivace_model::{BlockId, Sharding, TenantId, UnixNanos};
 
 use crate::Config;
+use crate::copies::earlier_blocks;
 use crate::retention::Retention;
 
 /// Most merges of a batch.
@@ -78,8 +80,16 @@ pub(crate) fn plan(
             let (due, mut rest): (Vec<_>, Vec<_>) =
                 blocks.into_iter().partition(|block| retention.is_due(block, now));
             rewrites.extend(runs(due, config, 1));
-            rest.retain(|block| is_mergeable(block, config));
+            let mut alone: Vec<_> = rest.extract_if(.., |block| !is_mergeable(block, config)).collect();
+            if let [last] = rest[..]
+                && now.since(last.created) >= config.settle_after
+            {
+                alone.push(last);
+            }
             merges(rest, now, config, &mut jobs);
+
+            alone.retain(|block| earlier_blocks(state, block).next().is_some());
+            jobs.extend(alone.into_iter().map(|block| Job::Merge(vec![Arc::clone(block)])));
         }
         // A merge ranks by the backlog that its tenant still has after the earlier ones.
         let mut waiting = 0;

@@ -1,5 +1,6 @@
 //! Compactors at work on a log and a store in memory, in paused time.
 
+mod copies;
 mod digests;
 mod fixture;
 mod holds;

@@ -37,7 +37,7 @@ use crate::hold::Holds;
 use crate::metrics::{Metrics, Misdirected, MisdirectedLabels, RepairKind};
 use crate::request_memory::{self, RequestPermit};
 use crate::rpc::{ExportTraceServiceResponse, PartialSuccess, RpcStatus};
-use crate::shards::Shards;
+use crate::shards::{PartitionCount, Placement, Shards};
 use crate::usage::{Dimensions, UsageMetrics};
 
 /// Most rejected spans that a response names; more are only counted.
@@ -53,6 +53,8 @@ pub(crate) struct Intake {
     log: SharedLog,
     pub(crate) topic: String,
     pub(crate) partitions: watch::Receiver<u32>,
+    /// Their number, as the requests have seen it.
+    partition_count: parking_lot::Mutex<PartitionCount>,
     /// Limits of tenants.
     pub(crate) limits: Watched<Limits>,
     /// The room in the data folder. The log takes from it; here it is only reported.
@@ -124,6 +126,7 @@ impl Intake {
             log,
             topic,
             partitions: watch::channel(partitions).1,
+            partition_count: parking_lot::Mutex::default(),
             limits,
             room: Room::default(),
             shards: None,
@@ -323,14 +326,23 @@ impl Intake {
         let settled = settled.of(tenant);
         let limits = self.limits.current();
         let limits = limits.of(tenant);
+        let now = self.clock.now();
+        let placement = Placement {
+            limits: self.limits.clone(),
+            settle: self.config.overrides_settle,
+            partitions: self.partition_count.lock().update(partitions, now),
+            shards: self.shards.clone(),
+        };
+
         Rules {
             sharding: settled.sharding(partitions),
+            placement,
             shards: self.shards.clone().filter(|_| settled.automatic_shard),
             records: self.record_limits,
             own_record_bytes_max: self.own_record_limit().map_or(0, |limit| limit.bytes().as_usize()),
             dimensions: Dimensions::new(&limits.cost_attribution),
             retention: limits.retention.keep,
-            now: self.clock.now(),
+            now,
             is_traced: is_traced(),
             admission,
         }

@@ -1,21 +1,20 @@
 //! Sizes the shards of tenants that have no `shard_size`: one partition, and more while a tenant sends much.
-//! Owns: the sharding of a request. Does not own: when a shard grows (`schedule`), the reports (`agreement`).
-//! Guarantee: no request waits for another process. A request that is retried within [`RETRY_WINDOW`] goes to the same
-//! partitions, where its duplicates are dropped.
+//! Does not own: the sharding of a request (`placement`), when a shard grows (`schedule`), the reports (`agreement`).
+//! Guarantee: no request waits for another process.
 
 mod agreement;
+mod placement;
 mod schedule;
 mod unreported;
 
 use std::collections::HashMap;
 
 use parking_lot::{Mutex, RwLock};
-use vivace_model::{Sharding, TenantId, UnixNanos};
-use vivace_otlp::view::{Group, Span, resource_spans, skip};
-use vivace_otlp::wire::{Parts, WireError};
+use vivace_model::{TenantId, UnixNanos};
 
 pub(crate) use self::agreement::Agreement;
-use self::schedule::{RETRY_WINDOW, Schedule};
+pub(crate) use self::placement::{PartitionCount, Placement};
+use self::schedule::Schedule;
 
 /// The automatic shards of all tenants.
 #[derive(Debug, Default)]
@@ -26,30 +25,15 @@ pub(crate) struct Shards {
 }
 
 impl Shards {
-    /// The sharding of a request in OTLP's protobuf. It goes by the time of the spans, which a retry does not change.
-    pub(crate) fn sharding(
-        &self,
-        tenant: &TenantId,
-        partitions: u32,
-        request: &[u8],
-        now: UnixNanos,
-    ) -> Sharding {
-        let recent = now.before(RETRY_WINDOW)..now.after(RETRY_WINDOW);
-        let time = end_of_first_span(request).filter(|time| recent.contains(time)).unwrap_or(now);
-        Sharding::new(partitions, self.schedule.read().size(tenant, time))
+    /// The partitions that a tenant has at a time. The topic may have fewer.
+    fn size(&self, tenant: &TenantId, time: UnixNanos) -> u32 {
+        self.schedule.read().size(tenant, time)
     }
 
     /// Counts bytes that a tenant has appended to the log.
     pub(crate) fn count(&self, tenant: &TenantId, bytes: u64) {
         *self.sent.lock().entry(tenant.clone()).or_default() += bytes;
     }
-}
-
-/// None if the request has no readable span. The split reports what is wrong with it.
-fn end_of_first_span(request: &[u8]) -> Option<UnixNanos> {
-    let members = |group| Group::read(group, Parts::Refuse).into_iter().flat_map(Group::members);
-    let span = resource_spans(request).map_while(Result::ok).flat_map(members).flat_map(members).next()?;
-    Span::read(span, skip::<WireError>, skip, skip).ok().map(|span| UnixNanos(span.end))
 }
 
 #[cfg(test)]

@@ -15,10 +15,11 @@ use tracing::debug;
 use vivace_block_builder::{
     BufferMemory, BuildError, Content, FrozenSet, Poison, RecentBuffer, Segment, decode, try_decode,
 };
+use vivace_ledger::PartitionState;
 use vivace_log::{LogError, Reader, Record};
 use vivace_model::{Backoff, ErrorKind, Partition};
-use vivace_spans::DuplicateFilter;
 
+use crate::duplicates::Duplicates;
 use crate::fail_points;
 use crate::memory_budget::{PartitionMemory, Pressure};
 use crate::metrics::SealCause;
@@ -54,7 +55,7 @@ pub(crate) struct Fetcher {
     partition: Partition,
     buffer: Arc<RecentBuffer>,
     reader: Box<dyn Reader>,
-    seen: Option<DuplicateFilter>,
+    duplicates: Duplicates,
     /// Quarantined records.
     poison: Arc<Poison>,
     /// Set while the search for a poison record is running.
@@ -96,7 +97,7 @@ impl Fetcher {
         let sealing_max = shared.config.sealing_max;
         let (sets, receiver) = mpsc::channel(sealing_max);
         let fetcher = Self {
-            seen: Some(DuplicateFilter::new(u64::from_le_bytes(shared.random().bytes()))),
+            duplicates: Duplicates::new(Arc::clone(&shared)),
             poison,
             limit,
             ahead: Vec::new(),
@@ -116,7 +117,12 @@ impl Fetcher {
         (fetcher, receiver)
     }
 
-    pub(crate) async fn run(mut self) -> Result<FetchEnd, BuildError> {
+    /// Fetches the records that follow this state of the ledger.
+    pub(crate) async fn run(mut self, state: PartitionState) -> Result<FetchEnd, BuildError> {
+        let recall = Box::pin(self.duplicates.recall(&state, &mut self.memory));
+        self.drain.run_until_cancelled(recall).await.transpose()?;
+        drop(state);
+
         loop {
             self.pass_holes().await;
             self.make_room();
@@ -125,7 +131,7 @@ impl Fetcher {
                     self.seal_open(SealCause::Shutdown).await;
                     return Ok(FetchEnd::Drained);
                 }
-                Step::Seal(cause, slot) => self.seal(cause, slot),
+                Step::Seal(cause, slot) => self.seal(cause, slot).await,
                 Step::Ingest(Ok(records)) => self.ingest(records).await?,
                 Step::Ingest(Err(
                     LogError::OffsetOutOfRange { .. }
@@ -248,40 +254,40 @@ impl Fetcher {
         if room < records.len() {
             self.ahead = records.split_off(room);
         }
-        let seen = self.seen.take().expect("it is put back after each use");
-        self.seen = Some(self.decode(segment, records, seen).await?);
+        if let Some(first) = records.first() {
+            self.duplicates.expire(first.timestamp);
+        }
+        self.decode(segment, records).await?;
+        self.buffer.decoded();
         Ok(fail_points::DECODED.pass().await?)
     }
 
-    /// Decodes few records in place, unless a query reads the segment. Returns `seen`.
-    async fn decode(
-        &mut self,
-        segment: Arc<Segment>,
-        records: Vec<Record>,
-        mut seen: DuplicateFilter,
-    ) -> Result<DuplicateFilter, BuildError> {
+    /// Decodes few records in place, unless a query reads the segment.
+    async fn decode(&mut self, segment: Arc<Segment>, records: Vec<Record>) -> Result<(), BuildError> {
         let is_small = records.iter().map(|record| record.value.len()).sum::<usize>() <= IN_PLACE_BYTES_MAX;
-        if is_small && try_decode(&self.shared.builder, &segment, &records, &mut seen, &self.poison)? {
+        if is_small
+            && try_decode(&self.shared.builder, &segment, &records, self.duplicates.filter(), &self.poison)?
+        {
             // The next records may be there already.
             yield_now().await;
-            return Ok(seen);
+            return Ok(());
         }
         let (builder, poison) = (Arc::clone(&self.shared.builder), Arc::clone(&self.poison));
-        vivace_compute::run(move || decode(&builder, &segment, records, &mut seen, &poison).map(|()| seen))
+        self.duplicates
+            .on_compute_thread(move |seen| decode(&builder, &segment, records, seen, &poison))
             .await
     }
 
-    fn seal(&mut self, cause: SealCause, slot: OwnedSemaphorePermit) {
+    async fn seal(&mut self, cause: SealCause, slot: OwnedSemaphorePermit) {
         let segment = self.buffer.freeze();
         self.limit = self.limit.map(SetLimit::next);
-        if let Some(seen) = &mut self.seen {
-            seen.next_generation();
-        }
+        let fingerprints = self.duplicates.close(segment.offsets()).await;
         self.shared.metrics().sealed(cause);
         let bytes = segment.memory_bytes();
         debug!(partition = %self.partition, offsets = %segment.offsets(), bytes, "sealing blocks: {}", cause.reason());
+        let frozen = FrozenSet::new(segment).with_fingerprints(fingerprints);
         // The channel has as many places as there are permits. It is closed only if this future is about to be dropped.
-        let _sent = self.sets.try_send(WaitingSet { frozen: FrozenSet::new(segment), slot });
+        let _sent = self.sets.try_send(WaitingSet { frozen, slot });
     }
 
     /// Seals the open segment as soon as there is a slot.
@@ -290,15 +296,15 @@ impl Fetcher {
             return;
         }
         if let Ok(slot) = Arc::clone(&self.slots).acquire_owned().await {
-            self.seal(cause, slot);
+            self.seal(cause, slot).await;
         }
     }
 
     /// Evicts listed segments after their retention, or earlier while memory is short, and reports the memory in use.
     fn make_room(&mut self) {
-        self.evict(self.shared.config.recent_retention);
+        while self.buffer.evict(self.shared.config.recent_retention) {}
         let mut memory = self.report();
-        while self.memory.pressure() > Pressure::None && self.evict_oldest() {
+        while self.memory.pressure() > Pressure::None && self.buffer.evict(Duration::ZERO) {
             memory = self.report();
         }
         self.shared.metrics().set_memory(self.partition, memory.total - memory.listed, memory.listed);
@@ -306,33 +312,9 @@ impl Fetcher {
 
     fn report(&mut self) -> BufferMemory {
         let memory = self.buffer.memory_bytes();
-        let seen = self.seen.as_ref().map_or(0, DuplicateFilter::memory_bytes);
+        let seen = self.duplicates.fit(&mut self.memory);
         self.memory.set(memory.total + seen);
         memory
-    }
-
-    fn evict(&mut self, retention: Duration) {
-        while self.buffer.evict(retention) {
-            self.forget_generation();
-        }
-    }
-
-    fn evict_oldest(&mut self) -> bool {
-        let evicted = self.buffer.evict(Duration::ZERO);
-        if evicted {
-            self.forget_generation();
-        }
-        evicted
-    }
-
-    fn forget_generation(&mut self) {
-        if let Some(seen) = &mut self.seen {
-            seen.forget_oldest();
-            if seen.is_empty() {
-                // Replace the filter: an emptied table keeps its memory.
-                *seen = DuplicateFilter::new(u64::from_le_bytes(self.shared.random().bytes()));
-            }
-        }
     }
 }
 

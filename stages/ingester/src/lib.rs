@@ -8,6 +8,7 @@
 //! Memory is bounded.
 
 mod config;
+mod duplicates;
 mod error;
 mod fail_points;
 mod fetch;

@@ -18,6 +18,8 @@ use vivace_model::causes;
 /// Above this part of the maximum, segments are sealed early and listed ones are evicted.
 const SOFT_PERCENT: usize = 70;
 
+/// The fingerprints of closed blocks may take one part in so many of the maximum.
+const FINGERPRINTS_ONE_IN: usize = 4;
 /// Memory of a record while it is decoded, as a multiple of its size: the record and its columns.
 const DECODED_TIMES: usize = 3;
 /// A wait for memory is logged after this time.
@@ -50,6 +52,8 @@ pub(crate) struct MemoryBudget {
 #[derive(Clone, Copy, Debug)]
 struct State {
     holders: usize,
+    /// The memory of all partitions' fingerprints of closed blocks.
+    fingerprints: usize,
     pressure: Pressure,
 }
 
@@ -59,7 +63,7 @@ impl MemoryBudget {
     pub(crate) fn new(governor: Arc<Governor>, max: usize, fetch_bytes: usize) -> Arc<Self> {
         let max = max.min(governor.shares().of(Part::Recent).ceiling);
         let fetch = fetch_bytes.saturating_mul(DECODED_TIMES).min(max / 4);
-        let state = State { holders: 0, pressure: Pressure::None };
+        let state = State { holders: 0, fingerprints: 0, pressure: Pressure::None };
         Arc::new(Self { governor, max, fetch, state: Mutex::new(state), changed: Notify::new() })
     }
 
@@ -88,6 +92,7 @@ impl MemoryBudget {
         PartitionMemory {
             budget: Arc::clone(self),
             permit: self.governor.empty(Part::Recent),
+            fingerprints: 0,
             seen: self.pressure(),
         }
     }
@@ -118,6 +123,8 @@ impl MemoryBudget {
 pub(crate) struct PartitionMemory {
     budget: Arc<MemoryBudget>,
     permit: Permit,
+    /// The part of it that is for the fingerprints of closed blocks.
+    fingerprints: usize,
     /// The pressure that [`Self::changed`] returned last.
     seen: Pressure,
 }
@@ -132,6 +139,21 @@ impl PartitionMemory {
     /// Reports fetched records of `bytes` bytes, until the next call of [`Self::set`].
     pub(crate) fn add_fetched(&mut self, bytes: usize) {
         self.set(self.permit.bytes().saturating_add(bytes.saturating_mul(DECODED_TIMES)));
+    }
+
+    /// Claims so many bytes for the fingerprints of closed blocks. A partition gets more than its equal share of their
+    /// memory only while others leave it.
+    pub(crate) fn claim_fingerprints(&mut self, bytes: usize) -> bool {
+        let bytes_max = self.budget.max / FINGERPRINTS_ONE_IN;
+        let mut state = self.budget.state.lock();
+
+        let all = state.fingerprints - self.fingerprints + bytes;
+        let is_granted = all <= bytes_max || bytes <= bytes_max / state.holders;
+        if is_granted {
+            state.fingerprints = all;
+            self.fingerprints = bytes;
+        }
+        is_granted
     }
 
     /// The current pressure.
@@ -162,7 +184,10 @@ impl PartitionMemory {
 impl Drop for PartitionMemory {
     fn drop(&mut self) {
         self.permit.shrink_to(0);
-        self.budget.update(|state| state.holders -= 1);
+        self.budget.update(|state| {
+            state.holders -= 1;
+            state.fingerprints -= self.fingerprints;
+        });
     }
 }
 

@@ -76,6 +76,8 @@ metrics! {
         open_bytes: Family<PartitionLabel, Gauge>,
         /// Memory of spans that are already stored.
         recent_bytes: Family<PartitionLabel, Gauge>,
+        /// Spans whose fingerprints did not fit into memory for ten minutes. If resent, they count twice until a merge.
+        pub(crate) forgotten_spans: Counter,
         /// Partitions assigned to this ingester.
         pub(crate) partitions: Gauge,
         /// 1 while nothing of the partition is stored until an operator repairs it.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
-use tracing::{debug, error, warn};
+use tracing::{debug, error, info, warn};
 use vivace_block_builder::{BuildError, RecentBuffer, SetError, find_start};
 use vivace_log::StopSignal;
 use vivace_model::{Backoff, ErrorKind, Offset, Partition, causes};
@@ -149,6 +149,10 @@ impl Pipeline {
             Some(false) => return self.start_over(causes(error)),
             None => {}
         }
+        if matches!(error, BuildError::OriginalsGone) {
+            info!(%partition, reason = causes(error), "ingesting again from the end of the ledger");
+            return Duration::ZERO;
+        }
         match error.kind() {
             ErrorKind::Unavailable => {
                 self.shared.record_retry(partition, "cannot work on the partition", error);
@@ -214,8 +218,9 @@ impl Pipeline {
             limit,
             self.stop.finish.clone(),
         );
+        let fetching = fetcher.run(state.clone());
         let storer = Storer::new(Arc::clone(shared), partition, Arc::clone(&buffer), chain, state, sets);
-        let mut work = Box::pin(async { tokio::try_join!(fetcher.run(), storer.run()) });
+        let mut work = Box::pin(async { tokio::try_join!(fetching, storer.run()) });
         let ended = tokio::select! {
             biased;
             () = self.stop.lost.cancelled() => {

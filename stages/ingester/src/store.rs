@@ -65,6 +65,7 @@ impl Storer {
                     self.finish(&listed).await;
                 }
                 () = self.buffer.suspected_stale() => self.check_chain().await?,
+                () = self.buffer.new_originals() => self.check_originals().await?,
                 () = sleep(IDLE_CHECK_EVERY) => self.check_chain().await?,
             }
         }
@@ -96,6 +97,13 @@ impl Storer {
             blocks = listed.blocks.len(), rows, bytes, memory = listed.segment.memory_bytes(), "blocks listed"
         );
         notify(&shared.builder, self.partition, listed.sequence).await;
+    }
+
+    /// Checks that dropped spans are still stored. Listing does that, too, but answers would lack them until then.
+    async fn check_originals(&mut self) -> Result<(), BuildError> {
+        self.checked = None;
+        self.check_chain().await?;
+        if self.buffer.has_originals_in(&self.state) { Ok(()) } else { Err(BuildError::OriginalsGone) }
     }
 
     /// Checks whether another ingester has listed our offsets, or the bucket has another chain.

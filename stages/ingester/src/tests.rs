@@ -2,6 +2,7 @@
 
 mod columns;
 mod divergence;
+mod duplicates;
 mod excerpts;
 mod layouts;
 mod limits;

@@ -6,16 +6,18 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use object_store::ObjectStore;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
 use tracing::{Instrument, debug, error, info_span};
 use vivace_block::BlockReader;
-use vivace_block_builder::Follower;
+use vivace_block_builder::{FollowedTopic, Follower};
 use vivace_compute::{FairPermit, FairSemaphore, TenantContext};
 use vivace_job::Job;
 use vivace_log::SharedLog;
 use vivace_memory::Governor;
+use vivace_model::Clock;
 use vivace_model::WorkBudget;
 use vivace_proto::internal::querier_server::{self, QuerierServer};
 use vivace_proto::internal::trace_job::Source as JobSource;
@@ -37,6 +39,10 @@ pub struct Dependencies {
     pub blocks: Arc<BlockReader>,
     /// Whether the blocks are in a bucket, not in a local folder.
     pub is_remote: bool,
+    /// The same store without caches, for the ledgers of partitions without an owner.
+    pub store: Arc<dyn ObjectStore>,
+    /// The clock.
+    pub clock: Arc<dyn Clock>,
     /// For the announcements of owners, and for recent data of partitions without an owner.
     pub log: SharedLog,
     /// Topic of spans.
@@ -88,16 +94,24 @@ impl Querier {
     /// A querier without a table of owners: [`Querier::run`] reads it.
     #[must_use]
     pub fn new(config: Config, dependencies: Dependencies) -> Self {
-        let Dependencies { blocks, is_remote, log, spans_topic, owners_topic, recent, memory, metrics } =
-            dependencies;
+        let Dependencies {
+            blocks,
+            is_remote,
+            store,
+            clock,
+            log,
+            spans_topic,
+            owners_topic,
+            recent,
+            memory,
+            metrics,
+        } = dependencies;
 
-        let follower = Follower::new(
-            Arc::clone(&log),
-            spans_topic.clone(),
-            config.search_recent_bytes_max.as_usize() / FOLLOWED_ONE_IN,
-            Arc::clone(&memory),
-            metrics.log_bytes.clone(),
-        );
+        let read_bytes = metrics.log_bytes.clone();
+        let topic =
+            FollowedTopic { log: Arc::clone(&log), name: spans_topic.clone(), read_bytes, store, clock };
+        let followed_bytes = config.search_recent_bytes_max.as_usize() / FOLLOWED_ONE_IN;
+        let follower = Follower::new(topic, followed_bytes, Arc::clone(&memory));
         let recent = RecentSources {
             config: config.clone(),
             log,

@@ -21,7 +21,7 @@ use vivace_memory::{Governor, Part, Permit};
 use vivace_model::scan::TraceShare;
 use vivace_model::{Offset, TenantId, WorkBudget};
 use vivace_proto::internal::search_job_part::Found;
-use vivace_proto::internal::{self, Calls, ScanBlock, SearchJobMetrics};
+use vivace_proto::internal::{self, Calls, RecentSharding, ScanBlock, SearchJobMetrics};
 use vivace_traceql::{PlanKind, ScanPlan};
 
 use self::compressed::{KeepShare, ShareRows, halves};
@@ -67,14 +67,20 @@ struct Progress {
     /// Complete for all records below this offset.
     through: Offset,
     lacks_log_end: bool,
+    sharding: Option<RecentSharding>,
     bytes_read: u64,
     /// Spans that were skipped before the evaluation, which counts the others.
     spans_skipped: u64,
 }
 
 impl Progress {
-    const NONE: Self =
-        Self { through: Offset(u64::MAX), lacks_log_end: false, bytes_read: 0, spans_skipped: 0 };
+    const NONE: Self = Self {
+        through: Offset(u64::MAX),
+        lacks_log_end: false,
+        sharding: None,
+        bytes_read: 0,
+        spans_skipped: 0,
+    };
 }
 
 /// Searches recent data and blocks. Also returns the offset below which the results are complete.
@@ -99,6 +105,7 @@ pub(crate) async fn search(
     };
 
     metrics.lacks_log_end = rows.progress.lacks_log_end;
+    metrics.recent_sharding = rows.progress.sharding;
     metrics.bytes_read += rows.progress.bytes_read;
     metrics.spans_inspected += rows.progress.spans_skipped;
     Ok(((found, metrics), rows.progress.through))
@@ -273,6 +280,9 @@ impl RecentRows<'_> {
 
         self.progress.through = self.progress.through.min(through);
         self.progress.lacks_log_end |= lacks_log_end;
+        // Tenants differ in their shardings, so only a change adds up.
+        let sharding = answer.sharding.filter(|it| it.has_changed || self.request.tenants.len() == 1);
+        self.progress.sharding = RecentSharding::of_both(self.progress.sharding, sharding);
         self.progress.bytes_read += answer.bytes_read;
         // The traces of summaries and of further shares were inspected before.
         if share == TraceShare::ALL && !matches!(plan.kind(), PlanKind::Summaries { .. }) {

@@ -95,14 +95,11 @@ impl Planned {
     fn write(&self, arrivals: &Arrivals, folder: &Path) -> Result<()> {
         let config = BlockConfig::default();
         let mut open = OpenBlock::new(TenantId::default(), &config);
-        let mut seen = DuplicateFilter::new(1);
 
         let mut stored = 0;
         let spans = arrivals.during(&self.period, self.partition, |record| {
             // No span is sent twice, and a filter that stays small is quick.
-            seen.next_generation();
-            seen.forget_oldest();
-            stored += open.append(&record, &mut seen).spans as u64;
+            stored += open.append(&record, &mut DuplicateFilter::new(1)).spans as u64;
         });
         ensure!(spans > 0, "a block has no spans: raise the rate");
         ensure!(stored == spans, "only {stored} of {spans} spans are valid");

@@ -3,10 +3,15 @@
 use std::fmt;
 use std::num::ParseIntError;
 use std::str::FromStr;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use crate::{Partition, TenantId, TraceId};
+
+/// A span that is sent again within this time counts once: it goes to the same partition, whose ingester drops it.
+/// Collectors retry for five minutes.
+pub const RESEND_WINDOW: Duration = Duration::from_mins(10);
 
 /// How the traces of a tenant are hashed over the partitions of the topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]

@@ -242,6 +242,14 @@ impl<'a> Span<'a> {
     }
 }
 
+/// The first end time that an encoded span names, which mostly comes before its attributes; 0 if it has none.
+#[inline]
+#[must_use]
+pub fn end_of(span: &[u8]) -> u64 {
+    let field = Fields::new(span).map_while(Result::ok).find(|field| field.number == span::END);
+    field.and_then(|field| field.fixed64().ok()).unwrap_or_default()
+}
+
 /// The links of an encoded span, without their attributes.
 #[inline]
 pub fn links(span: &[u8]) -> impl Iterator<Item = Result<Link<'_>, WireError>> {

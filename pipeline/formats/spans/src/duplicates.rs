@@ -1,118 +1,279 @@
-//! Detects spans that a client sent again while the original is in an open or retained block.
+//! Detects spans that a client has sent again.
+//! Owns: the fingerprint of a span, and the sets of them: one that grows for each tenant's open block, and compact ones
+//! for closed blocks.
+//! Does not own: how long closed blocks are remembered, and where their fingerprints are stored.
 
-mod fingerprints;
+mod closed;
+mod open;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use vivace_model::TenantId;
-use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128_with_secret};
+use vivace_model::{Offset, OffsetRange, TenantId, UnixNanos};
+use vivace_otlp::view::end_of;
+use xxhash_rust::xxh3::xxh3_128;
 
-use self::fingerprints::Fingerprints;
+pub use self::closed::BlockFingerprints;
+use self::closed::Seconds;
+use self::open::OpenFingerprints;
 
-/// The length of the hash's own default secret.
-const SECRET_BYTES: usize = 192;
 /// Spans that are looked up together.
 const AHEAD: usize = 32;
 
-/// Identifies a span: a keyed 128-bit hash over its bytes, its resource, scope and tenant. With a trillion spans and a
-/// million remembered ones, the chance of one false match is 10^-20.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Fingerprint([u8; 16]);
+/// Identifies a span within its tenant: a hash of its bytes, its resource and its scope. Files store it, so it must not
+/// change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Fingerprint(u128);
 
-/// The hash of the tenant, resource or scope that spans belong to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The hash of the resource or scope that spans belong to.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Context(u128);
 
-/// Remembers the fingerprints of the spans in one partition's open and retained blocks.
-///
-/// Each set of sealed blocks has a generation: call [`Self::next_generation`] when blocks are sealed, and
-/// [`Self::forget_oldest`] when the oldest are dropped.
+/// Remembers the spans of one partition's open blocks, and of some closed ones.
 #[derive(Debug)]
 pub struct DuplicateFilter {
     seed: u64,
-    /// The key of all hashes. Given only the seed, the hash would derive it again for each span.
-    secret: [u8; SECRET_BYTES],
-    seen: Fingerprints,
-    /// How many were inserted in each generation before the current one, oldest first.
-    earlier: VecDeque<usize>,
+    tenants: BTreeMap<TenantId, TenantSpans>,
+    /// The tenant of each closed block, oldest first.
+    order: VecDeque<TenantId>,
+    closed_bytes: usize,
+    originals: Originals,
     /// A filter that is also consulted, but does not grow.
     below: Option<Arc<Self>>,
 }
 
+/// A block that gets no more spans.
+#[derive(Clone, Debug)]
+pub struct ClosedBlock {
+    /// Whose spans it has.
+    pub tenant: TenantId,
+    /// The records that it was made of.
+    pub offsets: OffsetRange,
+    /// All its spans had arrived by then.
+    pub closed: UnixNanos,
+    /// Its spans that ended before this time may have expired, so they do not count.
+    pub stored_from: UnixNanos,
+    /// Its spans.
+    pub fingerprints: Arc<BlockFingerprints>,
+}
+
+/// The closed blocks that have the originals of dropped spans.
+#[derive(Clone, Debug, Default)]
+pub struct Originals(BTreeMap<(TenantId, Offset), Original>);
+
+/// The originals in one closed block.
+#[derive(Clone, Copy, Debug)]
+pub struct Original {
+    /// The records of the block.
+    pub offsets: OffsetRange,
+    /// The earliest end of these spans.
+    pub end: UnixNanos,
+}
+
+#[derive(Debug)]
+struct TenantSpans {
+    open: OpenFingerprints,
+    open_seconds: Seconds,
+    /// Oldest first.
+    closed: VecDeque<ClosedBlock>,
+    /// Those of all closed blocks. Most spans end later, and need no lookup.
+    closed_seconds: Seconds,
+}
+
+/// The part of a filter that is for one tenant.
+pub(crate) struct SeenSpans<'a> {
+    own: &'a mut TenantSpans,
+    below: Option<&'a TenantSpans>,
+    originals: &'a mut Originals,
+}
+
 impl DuplicateFilter {
-    /// An empty filter. The seed should be random, so that nobody can construct collisions.
+    /// An empty filter. The seed should be random, so that nobody can crowd a part of its tables.
     #[must_use]
     pub fn new(seed: u64) -> Self {
-        let secret = std::array::from_fn(|at| xxh3_64_with_seed(&at.to_le_bytes(), seed) as u8);
-        Self { seed, secret, seen: Fingerprints::default(), earlier: VecDeque::new(), below: None }
+        Self {
+            seed,
+            tenants: BTreeMap::new(),
+            order: VecDeque::new(),
+            closed_bytes: 0,
+            originals: Originals::default(),
+            below: None,
+        }
     }
 
-    /// A filter that also knows the fingerprints of `below`, and stores new ones itself.
+    /// A filter that also knows the spans of `below`, and stores new ones itself.
     #[must_use]
     pub fn above(below: &Arc<Self>) -> Self {
         Self { below: Some(Arc::clone(below)), ..Self::new(below.seed) }
     }
 
-    /// Starts a new generation.
-    pub fn next_generation(&mut self) {
-        self.earlier.push_back(self.seen.len() - self.earlier.iter().sum::<usize>());
+    /// Closes the open blocks, which were made of these records, and returns their fingerprints. It goes on remembering
+    /// them. CPU-bound: some milliseconds.
+    pub fn close(
+        &mut self,
+        offsets: OffsetRange,
+        now: UnixNanos,
+    ) -> BTreeMap<TenantId, Arc<BlockFingerprints>> {
+        let mut all = BTreeMap::new();
+        for (tenant, spans) in &mut self.tenants {
+            let open = spans.open.take();
+            let seconds = std::mem::take(&mut spans.open_seconds);
+            if !open.is_empty() {
+                all.insert(tenant.clone(), Arc::new(BlockFingerprints::new(open, seconds)));
+            }
+        }
+
+        for (tenant, fingerprints) in all.clone() {
+            self.remember(ClosedBlock {
+                tenant,
+                offsets,
+                closed: now,
+                stored_from: UnixNanos(0),
+                fingerprints,
+            });
+        }
+        self.tenants.retain(|_, spans| !spans.closed.is_empty());
+        all
     }
 
-    /// Forgets the oldest generation, unless it is the current one.
-    pub fn forget_oldest(&mut self) {
-        if let Some(count) = self.earlier.pop_front() {
-            self.seen.drop_oldest(count);
+    /// Adds a closed block, as the newest.
+    pub fn remember(&mut self, block: ClosedBlock) {
+        self.order.push_back(block.tenant.clone());
+        self.closed_bytes += block.fingerprints.memory_bytes();
+
+        let spans = self.tenants.entry(block.tenant.clone()).or_insert_with(|| TenantSpans::new(self.seed));
+        spans.closed_seconds.add_all(block.fingerprints.seconds());
+        spans.closed.push_back(block);
+    }
+
+    /// The oldest of the closed blocks.
+    #[must_use]
+    pub fn oldest(&self) -> Option<&ClosedBlock> {
+        self.tenants.get(self.order.front()?)?.closed.front()
+    }
+
+    /// Forgets the oldest closed block, and returns it.
+    pub fn forget_oldest(&mut self) -> Option<ClosedBlock> {
+        let tenant = self.order.pop_front()?;
+        let spans = self.tenants.get_mut(&tenant)?;
+        let block = spans.closed.pop_front()?;
+        self.closed_bytes -= block.fingerprints.memory_bytes();
+
+        spans.closed_seconds = Seconds::default();
+        for later in &spans.closed {
+            spans.closed_seconds.add_all(later.fingerprints.seconds());
+        }
+        Some(block)
+    }
+
+    /// Forgets the oldest closed blocks until the others take at most this much memory.
+    pub fn shrink_to(&mut self, closed_bytes: usize) {
+        while self.closed_bytes > closed_bytes {
+            self.forget_oldest();
         }
     }
 
-    /// Number of remembered fingerprints.
-    #[must_use]
-    pub fn len(&self) -> usize {
-        self.seen.len()
-    }
-
-    /// Whether there are no fingerprints.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.len() == 0
+    /// Where the originals of the spans are that it has dropped since the last call, unless in an open block.
+    pub fn take_originals(&mut self) -> Originals {
+        std::mem::take(&mut self.originals)
     }
 
     /// Approximate memory use in bytes.
     #[must_use]
     pub fn memory_bytes(&self) -> usize {
-        self.seen.memory_bytes()
+        self.closed_bytes + self.tenants.values().map(|spans| spans.open.memory_bytes()).sum::<usize>()
     }
 
-    /// The context of all spans of a tenant.
-    pub(crate) fn of_tenant(&self, tenant: &TenantId) -> Context {
-        Context(self.hash(tenant.as_str().as_bytes()))
+    /// The part of that which is for closed blocks.
+    #[must_use]
+    pub const fn closed_bytes(&self) -> usize {
+        self.closed_bytes
     }
 
-    /// The context of a resource or scope, given as its message and schema URL.
-    pub(crate) fn within(&self, outer: Context, [origin, schema_url]: [&[u8]; 2]) -> Context {
-        let hashes = [outer.0, self.hash(origin), self.hash(schema_url)].map(u128::to_le_bytes);
-        Context(self.hash(hashes.as_flattened()))
+    pub(crate) fn of_tenant(&mut self, tenant: &TenantId) -> SeenSpans<'_> {
+        SeenSpans {
+            own: self.tenants.entry(tenant.clone()).or_insert_with(|| TenantSpans::new(self.seed)),
+            below: self.below.as_ref().and_then(|below| below.tenants.get(tenant)),
+            originals: &mut self.originals,
+        }
+    }
+}
+
+impl Originals {
+    /// Adds others. Returns whether any of them are in a further block.
+    pub fn merge(&mut self, others: Self) -> bool {
+        let blocks = self.0.len();
+        for ((tenant, _), original) in others.0 {
+            self.add(tenant, original);
+        }
+        self.0.len() > blocks
     }
 
-    /// The fingerprint of an encoded span, which includes its ids and kind.
-    pub(crate) fn fingerprint(&self, scope: Context, span: &[u8]) -> Fingerprint {
-        Fingerprint((self.hash(span) ^ scope.0).to_le_bytes())
+    /// Those of each block, with its tenant.
+    pub fn iter(&self) -> impl Iterator<Item = (&TenantId, Original)> {
+        self.0.iter().map(|((tenant, _), original)| (tenant, *original))
     }
 
-    fn hash(&self, bytes: &[u8]) -> u128 {
-        xxh3_128_with_secret(bytes, &self.secret)
+    fn add(&mut self, tenant: TenantId, original: Original) {
+        let known = self.0.entry((tenant, original.offsets.start)).or_insert(original);
+        known.end = known.end.min(original.end);
+    }
+}
+
+impl TenantSpans {
+    fn new(seed: u64) -> Self {
+        Self {
+            open: OpenFingerprints::new(seed),
+            open_seconds: Seconds::default(),
+            closed: VecDeque::new(),
+            closed_seconds: Seconds::default(),
+        }
     }
 
-    /// Remembers a span; false if it was known already.
-    pub(crate) fn insert(&mut self, fingerprint: Fingerprint) -> bool {
-        !self.below.as_ref().is_some_and(|below| below.seen.contains(fingerprint))
-            && self.seen.insert(fingerprint)
+    /// The closed block that has a span.
+    #[inline]
+    fn closed_with(&self, fingerprint: Fingerprint, end: UnixNanos) -> Option<&ClosedBlock> {
+        if !self.closed_seconds.contains(end) {
+            return None;
+        }
+        self.closed
+            .iter()
+            .find(|block| end >= block.stored_from && block.fingerprints.contains(fingerprint, end))
+    }
+}
+
+impl SeenSpans<'_> {
+    /// Remembers an encoded span; false if it was known already.
+    pub(crate) fn insert(&mut self, span: &[u8], fingerprint: Fingerprint) -> bool {
+        let end = UnixNanos(end_of(span));
+        if let Some(block) = self.own.closed_with(fingerprint, end) {
+            self.originals.add(block.tenant.clone(), Original { offsets: block.offsets, end });
+            return false;
+        }
+
+        let has_it = |spans: &TenantSpans| {
+            spans.open.contains(fingerprint) || spans.closed_with(fingerprint, end).is_some()
+        };
+        self.own.open_seconds.add(end);
+        !self.below.is_some_and(has_it) && self.own.open.insert(fingerprint)
     }
 
     /// Forgets the span that was just inserted, because it was not stored after all.
     pub(crate) fn remove_newest(&mut self) {
-        self.seen.remove_newest();
+        self.own.open.remove_newest();
+    }
+}
+
+impl Context {
+    /// The context of a resource or scope within this one, given as its message and schema URL.
+    pub(crate) fn within(self, [origin, schema_url]: [&[u8]; 2]) -> Self {
+        let hashes = [self.0, xxh3_128(origin), xxh3_128(schema_url)].map(u128::to_le_bytes);
+        Self(xxh3_128(hashes.as_flattened()))
+    }
+
+    /// The fingerprint of an encoded span of this scope.
+    fn fingerprint(self, span: &[u8]) -> Fingerprint {
+        Fingerprint(xxh3_128(span) ^ self.0)
     }
 }
 
@@ -129,58 +290,15 @@ impl<'a, S: Iterator<Item = &'a [u8]>> LookAhead<'a, S> {
     }
 
     /// The next span and its fingerprint.
-    pub(crate) fn next(&mut self, filter: &DuplicateFilter) -> Option<(&'a [u8], Fingerprint)> {
+    pub(crate) fn next(&mut self, seen: &SeenSpans<'_>) -> Option<(&'a [u8], Fingerprint)> {
         if self.ahead.is_empty() {
             let spans = self.spans.by_ref().take(AHEAD);
-            self.ahead.extend(spans.map(|span| (span, filter.fingerprint(self.scope, span))));
-            filter.seen.prefetch(self.ahead.iter().map(|(_, fingerprint)| *fingerprint));
+            self.ahead.extend(spans.map(|span| (span, self.scope.fingerprint(span))));
+            seen.own.open.prefetch(self.ahead.iter().map(|(_, fingerprint)| *fingerprint));
         }
         self.ahead.pop_front()
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn remembers_until_its_generation_is_forgotten() {
-        let mut filter = DuplicateFilter::new(7);
-        let context = filter.of_tenant(&TenantId::default());
-        let span = filter.fingerprint(context, b"span");
-        assert!(filter.insert(span));
-        filter.next_generation();
-        assert!(!filter.insert(span));
-        filter.forget_oldest();
-        assert!(filter.insert(span));
-        filter.forget_oldest();
-        assert!(!filter.insert(span), "the present generation is never forgotten");
-        let other = filter.fingerprint(context, b"other");
-        assert!(filter.insert(other));
-        filter.remove_newest();
-        assert!(filter.insert(other) && !filter.insert(span));
-    }
-
-    #[test]
-    fn context_separates_its_parts() {
-        let filter = DuplicateFilter::new(7);
-        let tenant = filter.of_tenant(&TenantId::default());
-        let span = |resource, scope| {
-            filter.fingerprint(filter.within(filter.within(tenant, resource), scope), b"span")
-        };
-        let a = span([b"ab", b"c"], [b"", b""]);
-        assert_eq!(a, span([b"ab", b"c"], [b"", b""]));
-        assert_ne!(a, span([b"a", b"bc"], [b"", b""]));
-        assert_ne!(a, span([b"c", b"ab"], [b"", b""]));
-        assert_ne!(a, span([b"", b""], [b"ab", b"c"]));
-    }
-
-    #[test]
-    fn the_seed_is_the_key_and_a_filter_above_has_the_same() {
-        let span =
-            |filter: &DuplicateFilter| filter.fingerprint(filter.of_tenant(&TenantId::default()), &[1; 300]);
-        let below = Arc::new(DuplicateFilter::new(7));
-        assert_eq!(span(&DuplicateFilter::above(&below)), span(&below));
-        assert_ne!(span(&DuplicateFilter::new(8)), span(&below));
-    }
-}
+mod tests;

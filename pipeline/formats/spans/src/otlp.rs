@@ -13,7 +13,10 @@ pub(crate) mod value_column;
 
 use arrow::array::RecordBatch;
 use hashbrown::HashMap;
+use prost::Message;
+use vivace_proto::otlp::common::KeyValue;
 use vivace_proto::otlp::trace::{Span, TracesData};
+use xxhash_rust::xxh3::xxh3_128;
 
 pub use self::memory::decoded_bytes;
 use crate::ColumnError;
@@ -61,4 +64,31 @@ pub fn duplicate_rows(batch: &RecordBatch) -> Result<Vec<usize>, ColumnError> {
         if same_hash.iter().any(same) { duplicates.push(row) } else { same_hash.push(row) }
     }
     Ok(duplicates)
+}
+
+/// A hash of all that each row says, with its resource and scope. It is the same in any block, whichever attributes
+/// have columns there.
+///
+/// # Errors
+/// As [`to_traces_data`].
+pub fn content_hashes(batch: &RecordBatch) -> Result<Vec<u128>, ColumnError> {
+    let sort = |attributes: &mut [KeyValue]| attributes.sort_by(|left, right| left.key.cmp(&right.key));
+
+    let mut groups = SpanGroups::default();
+    let mut origins = HashMap::new();
+    let mut hashes = Vec::with_capacity(batch.num_rows());
+    for (scope, mut span) in to_spans(batch, &mut groups)? {
+        let origin = origins.entry(scope).or_insert_with(|| {
+            let mut origin = groups.without_spans(scope);
+            origin.resource.iter_mut().for_each(|resource| sort(&mut resource.attributes));
+            origin.scope_spans[0].scope.iter_mut().for_each(|scope| sort(&mut scope.attributes));
+            xxh3_128(&origin.encode_to_vec())
+        });
+
+        sort(&mut span.attributes);
+        span.events.iter_mut().for_each(|event| sort(&mut event.attributes));
+        span.links.iter_mut().for_each(|link| sort(&mut link.attributes));
+        hashes.push(xxh3_128(&span.encode_to_vec()) ^ *origin);
+    }
+    Ok(hashes)
 }

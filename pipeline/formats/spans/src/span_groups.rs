@@ -98,6 +98,22 @@ impl SpanGroups {
         SpanIndex { group, index: spans.len() - 1 }
     }
 
+    /// A group's resource, with its scope as the only one.
+    pub(crate) fn without_spans(&self, at: ScopeIndex) -> ResourceSpans {
+        let ResourceGroup { resource, schema_url, scopes, .. } = &self.resources[at.resource];
+        let group = &scopes[at.scope];
+        let scope = ScopeSpans {
+            scope: Some(group.scope.clone()),
+            spans: Vec::new(),
+            schema_url: group.schema_url.clone(),
+        };
+        ResourceSpans {
+            resource: Some(resource.clone()),
+            scope_spans: vec![scope],
+            schema_url: schema_url.clone(),
+        }
+    }
+
     pub(crate) fn span(&self, at: SpanIndex) -> &Span {
         &self.resources[at.group.resource].scopes[at.group.scope].spans[at.index]
     }

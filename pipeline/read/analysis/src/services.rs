@@ -280,6 +280,15 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_parts_of_a_day_meet_at_whole_minutes_and_those_of_an_hour_are_equal() {
+        let start = 1000 * MINUTE + 17;
+        let grid = |minutes: u64| Parts::Equal(30).grid(start, start + minutes * MINUTE).unwrap();
+
+        assert_eq!(grid(1440), Grid { start: 1000 * MINUTE, step: 48 * MINUTE, intervals: 31 });
+        assert_eq!(grid(60), Grid { start, step: 2 * MINUTE, intervals: 30 });
+    }
+
+    #[test]
     fn only_the_query_for_the_requests_of_a_service_stands_for_them() {
         assert!(matches!(Subject::of(requests_of("cart")), Subject::Requests(service) if service == "cart"));
 

@@ -113,6 +113,8 @@ pub struct Warnings {
     pub far_traces: bool,
     /// The fragments of a very large trace were not joined.
     pub unjoined_trace: bool,
+    /// About when the partitions of a tenant's traces have changed. The traces that ran then were not joined.
+    pub shard_changed: Option<UnixNanos>,
     /// A querier could not tell whether it had the newest spans.
     pub without_log: bool,
     /// A search for the newest traces has only looked back to this time, which is a whole second.
@@ -146,6 +148,7 @@ impl Warnings {
         self.remote = self.remote.take().or(other.remote);
         self.far_traces |= other.far_traces;
         self.unjoined_trace |= other.unjoined_trace;
+        self.shard_changed = self.shard_changed.max(other.shard_changed);
         self.without_log |= other.without_log;
         self.searched_since = self.searched_since.max(other.searched_since);
     }
@@ -233,11 +236,22 @@ impl Warnings {
         if self.unjoined_trace {
             reasons.push(UNJOINED_TRACE.to_owned());
         }
+        reasons.extend(self.shard_message());
         if self.without_log {
             reasons.push(WITHOUT_LOG.to_owned());
         }
 
         reasons
+    }
+
+    /// What an answer says of [`Self::shard_changed`].
+    pub fn shard_message(&self) -> Option<String> {
+        let minute = UnixNanos::from_secs(self.shard_changed?.as_secs() / 60 * 60);
+        Some(format!(
+            "traces that ran at about {} may be seen in two parts, because the tenant's shard or the number of \
+             partitions changed then; each is whole by its id",
+            rfc_3339(minute)
+        ))
     }
 
     /// Turns warnings into an error. A trace that a partial answer lacks is not known to be missing.

@@ -7,6 +7,7 @@ mod review;
 pub(crate) mod runner;
 mod scan_meter;
 mod scheduler;
+mod shard_changes;
 
 use futures::future::join_all;
 use futures::{StreamExt, TryStreamExt, stream};

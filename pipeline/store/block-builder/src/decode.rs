@@ -10,7 +10,7 @@ use parking_lot::RwLockWriteGuard;
 use tokio::time::Instant;
 use vivace_ledger::Fingerprint;
 use vivace_log::Record;
-use vivace_model::{Offset, Sharding, TenantId};
+use vivace_model::{Offset, TenantId};
 use vivace_spans::{BlockConfig, DuplicateFilter};
 
 use crate::builder::BlockBuilder;
@@ -84,6 +84,7 @@ fn decode_locked<'a>(
             .map_err(|source| BuildError::Record { offset: record.offset, source })?;
         between(&mut content);
     }
+    *content.has_new_originals.get_mut() |= content.originals.merge(seen.take_originals());
     if let Some(last) = records.last() {
         content.last = Some((last.offset, fingerprint(last)));
     }
@@ -112,7 +113,7 @@ fn decode_record(
         }
         (None, Ok(tenant)) => {
             DECODING.panic_if(DECODING.poisons(&record.value));
-            append(builder, content, tenant, record, seen)
+            append(builder, content, &tenant, record, seen)
         }
         (None, Err(error)) => vec![rejected_whole(record, RejectReason::Tenant, shorten(error.to_string()))],
     };
@@ -166,25 +167,14 @@ fn tenant_of(record: &Record) -> Bytes {
     record.header(TenantId::HEADER).map(Bytes::copy_from_slice).unwrap_or_default()
 }
 
-/// How the record was sharded. Records of other producers do not say, and their traces may be in any partition.
-fn sharding_of(record: &Record) -> Sharding {
-    let header = record.header(Sharding::HEADER_NEXT).or_else(|| record.header(Sharding::HEADER));
-    let text = header.and_then(|header| std::str::from_utf8(header).ok());
-    text.and_then(|text| text.parse().ok()).unwrap_or(Sharding::UNKNOWN)
-}
-
 fn append(
     builder: &BlockBuilder,
     content: &mut Content,
-    tenant: TenantId,
+    tenant: &TenantId,
     record: &Record,
     seen: &mut DuplicateFilter,
 ) -> Vec<RejectedRecord> {
-    let appended = content.append(&tenant, record, &builder.block, seen);
-    if content.tenants.contains_key(&tenant) {
-        let sharding = sharding_of(record);
-        content.shardings.entry(tenant).and_modify(|known| *known = known.or(sharding)).or_insert(sharding);
-    }
+    let appended = content.append(tenant, record, &builder.block, seen);
     builder.metrics().spans.inc_by(appended.spans as u64);
     builder.metrics().duplicates.inc_by(appended.duplicates as u64);
     let rejected = appended.rejected.into_iter().map(|rejected| RejectedRecord {

@@ -39,6 +39,12 @@ pub enum BuildError {
         /// The chain's end.
         end: Offset,
     },
+    /// The store does not return the fingerprints of the last blocks.
+    #[error("failed to read which spans the last blocks have")]
+    Fingerprints(#[source] object_store::Error),
+    /// Spans were dropped as duplicates, but the ledger may no longer have their originals.
+    #[error("spans were sent again after their originals were redacted or had expired")]
+    OriginalsGone,
     /// The topic ends before the chain.
     #[error(
         "the ledger ends at offset {end}, but the topic holds only {watermarks}: it is not the topic that was ingested. If \
@@ -110,8 +116,8 @@ impl BuildError {
         match self {
             Self::Log { source, .. } => source.kind(),
             Self::Ledger(source) => source.kind(),
-            Self::Injected(_) => ErrorKind::Unavailable,
-            Self::Fenced { .. } => ErrorKind::Fenced,
+            Self::Injected(_) | Self::Fingerprints(_) => ErrorKind::Unavailable,
+            Self::Fenced { .. } | Self::OriginalsGone => ErrorKind::Fenced,
             Self::Recreated { .. }
             | Self::Replaced { .. }
             | Self::Block { .. }

@@ -8,7 +8,8 @@
 //!
 //! The [`RecentBuffer`] holds the segments, and freezes the open one. Each other step is in the file of its name, and
 //! [`FrozenSet::store`] seals and uploads. Ingesters use them all; a replay lists the stored sets in its own entry.
-//! Owns: the steps and their retries, rejected records, where work on a partition starts, recent data (`recent`).
+//! Owns: the steps and their retries, rejected records, where work on a partition starts, the blocks that resent spans
+//! are compared with (`originals`), recent data (`recent`).
 //! Does not own: which records make a set, what to do about a failure (the callers), columns and Parquet (the block),
 //! the rules of the chain (the ledger).
 //! Guarantee: a ledger entry names only stored blocks, and rejected records that are on their topic. Only a set that an
@@ -22,6 +23,7 @@ pub mod fail_points;
 mod frozen;
 mod list;
 mod metrics;
+mod originals;
 mod range_reader;
 mod recent;
 mod rejected;
@@ -37,9 +39,11 @@ pub use error::{BuildError, FailedSet, SetError};
 pub use frozen::FrozenSet;
 pub use list::{ListedSet, notify};
 pub use metrics::{Metrics, RejectReason};
+pub use originals::{REMEMBERED_FOR, RecentBlocks};
 pub use range_reader::RangeReader;
 pub use recent::{
-    BufferMemory, Follower, RecentBuffer, RecentBuffers, RecentCounters, RecentData, RecentStore, Serving,
+    BufferMemory, FollowedTopic, Follower, RecentBuffer, RecentBuffers, RecentCounters, RecentData,
+    RecentStore, Serving,
 };
 pub use rejected::{REJECTED_PARTITION, shorten};
 pub use segment::{Content, Segment};

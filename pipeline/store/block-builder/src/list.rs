@@ -13,6 +13,7 @@ use crate::builder::BlockBuilder;
 use crate::error::BuildError;
 use crate::fail_points;
 use crate::metrics::observe;
+use crate::originals::are_stored;
 use crate::segment::Segment;
 use crate::upload::StoredSet;
 
@@ -46,7 +47,7 @@ impl StoredSet {
     /// Appends the entry that makes the blocks visible, and updates `state`, which the set must continue.
     ///
     /// # Errors
-    /// [`BuildError::Fenced`] if another writer has listed these offsets.
+    /// [`BuildError::Fenced`] if another writer has listed these offsets; [`BuildError::OriginalsGone`].
     pub async fn list(
         self,
         builder: &BlockBuilder,
@@ -58,7 +59,9 @@ impl StoredSet {
         let last = segment.content.read().last.map(|(_, last)| last);
         let body = EntryBody::Ingested { offsets, blocks: blocks.clone(), rejected, last };
         fail_points::LISTING.pass().await?;
-        *state = append(builder, chain, state, offsets.start, |_| body.clone()).await?;
+        let originals = segment.content.read().originals.clone();
+        let body = |state: &PartitionState| are_stored(&originals, state).then(|| body.clone());
+        *state = append(builder, chain, state, offsets.start, body).await?;
         fail_points::LISTED.pass().await?;
         observe(&builder.metrics().list_seconds, started.elapsed());
         Ok(ListedSet { segment, offsets, blocks, sequence: state.sequence() })
@@ -71,13 +74,13 @@ pub async fn notify(builder: &BlockBuilder, partition: Partition, sequence: u64)
 }
 
 /// Appends an entry that starts at the chain's end `start`. Retries without limit, on top of entries by others that do
-/// not move the end. Returns the new state.
+/// not move the end. Returns the new state. `body` returns none if a state lacks the originals of dropped spans.
 pub(crate) async fn append(
     builder: &BlockBuilder,
     chain: &Chain,
     known: &PartitionState,
     start: Offset,
-    body: impl Fn(&PartitionState) -> EntryBody,
+    body: impl Fn(&PartitionState) -> Option<EntryBody>,
 ) -> Result<PartitionState, BuildError> {
     let fits = |state: &PartitionState| state.end() == start && state.incarnation() == known.incarnation();
     let mut backoff = Backoff::until_success();
@@ -85,9 +88,10 @@ pub(crate) async fn append(
         builder.record_retry(chain.partition(), "cannot append to the ledger", error);
         retry_after(Some(backoff.next_with_jitter(builder.random())))
     };
-    let body = |state: &PartitionState| fits(state).then(|| body(state));
+    let body = |state: &PartitionState| body(state).filter(|_| fits(state));
     match chain.append_to_newest(known, builder.random(), body, retry).await? {
         Appended::Listed(state) => Ok(state),
+        Appended::Outdated(state) if fits(&state) => Err(BuildError::OriginalsGone),
         Appended::Outdated(state) => Err(BuildError::Fenced { start, end: state.end() }),
         Appended::Unknown(error) => Err(error.into()),
     }

@@ -31,7 +31,7 @@ use vivace_runtime::caught;
 
 pub use self::buffer::{BufferMemory, RecentBuffer, RecentBuffers, Serving};
 use self::error::{RecentError, RecentStream};
-pub use self::follower::Follower;
+pub use self::follower::{FollowedTopic, Follower};
 pub use self::store::RecentStore;
 
 /// Answers requests for recent data, of this process and of others.

@@ -17,8 +17,8 @@ use crate::segment::{Rows, Segment};
 
 /// Sealing takes a sorted copy of the columns, and this for each row: its position and its trace id.
 const SORT_ROW_BYTES: usize = 64;
-/// Initial estimate for a row in a file; the file's buffer grows if needed.
-const FILE_ROW_BYTES: usize = 64;
+/// Initial estimate for a row in a file, with its fingerprint; the file's buffer grows if needed.
+const FILE_ROW_BYTES: usize = 72;
 /// Memory for each further file that is uploaded concurrently: twice its footer and indexes, which do not go by rows.
 const FILE_BYTES: usize = 96 << 10;
 
@@ -103,6 +103,6 @@ mod tests {
         tokio::time::sleep(Duration::from_secs(100)).await;
         assert!(futures::poll!(&mut next).is_pending());
         drop(largest);
-        assert_eq!(next.await.bytes(), 1000 + 10 * 128);
+        assert_eq!(next.await.bytes(), 1000 + 10 * 136);
     }
 }

@@ -2,17 +2,17 @@
 //! Guarantee: a record's spans and its offset become visible together, and sealing moves no span. So queries can read a
 //! segment at any time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use parking_lot::RwLock;
 use tokio::time::Instant;
 use vivace_ledger::Fingerprint;
 use vivace_log::Record;
 use vivace_model::{Offset, OffsetRange, Sharding, TenantId};
-use vivace_spans::{Appended, BlockConfig, DuplicateFilter, OpenBlock, SealedBlock};
+use vivace_spans::{Appended, BlockConfig, DuplicateFilter, OpenBlock, Originals, SealedBlock};
 
 use crate::error::FailedSet;
 use crate::rejected::RejectedRecord;
@@ -73,8 +73,12 @@ pub struct Content {
     pub(crate) injected_failures: InjectedFailures,
     /// Spans by tenant.
     pub(crate) tenants: BTreeMap<TenantId, Rows>,
-    /// How the records of each tenant were sharded over partitions.
-    pub(crate) shardings: BTreeMap<TenantId, Sharding>,
+    /// The ways in which the records of each tenant were sharded over partitions.
+    pub(crate) shardings: BTreeMap<TenantId, BTreeSet<Sharding>>,
+    /// The earlier blocks that have the originals of the spans that were dropped as duplicates.
+    pub(crate) originals: Originals,
+    /// Whether one of these blocks was added since [`Segment::take_new_originals`].
+    pub(crate) has_new_originals: AtomicBool,
     /// Rejected records, or spans of them, until they are on their topic.
     pub(crate) rejected: Vec<RejectedRecord>,
     /// The last record of the last decoded batch.
@@ -140,9 +144,18 @@ impl Content {
         let appended = rows.block.append(&record.value, seen);
         if rows.block.is_empty() {
             self.tenants.remove(tenant);
+        } else {
+            self.shardings.entry(tenant.clone()).or_default().insert(sharding_of(record));
         }
         appended
     }
+}
+
+/// How the record was sharded. Records of other producers do not say, and their traces may be in any partition.
+fn sharding_of(record: &Record) -> Sharding {
+    let header = record.header(Sharding::HEADER_NEXT).or_else(|| record.header(Sharding::HEADER));
+    let text = header.and_then(|header| std::str::from_utf8(header).ok());
+    text.and_then(|text| text.parse().ok()).unwrap_or(Sharding::UNKNOWN)
 }
 
 impl Segment {
@@ -158,6 +171,8 @@ impl Segment {
             injected_failures: InjectedFailures::default(),
             tenants: BTreeMap::new(),
             shardings: BTreeMap::new(),
+            originals: Originals::default(),
+            has_new_originals: AtomicBool::new(false),
             rejected: Vec::new(),
             last: None,
             opened: None,
@@ -186,6 +201,11 @@ impl Segment {
             content.end = position;
             content.opened.get_or_insert_with(Instant::now);
         }
+    }
+
+    /// Whether spans were dropped as duplicates of a further earlier block since the last call.
+    pub fn take_new_originals(&self) -> bool {
+        self.content.read().has_new_originals.swap(false, Ordering::Relaxed)
     }
 
     /// Memory of spans and rejected records.

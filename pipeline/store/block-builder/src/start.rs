@@ -69,7 +69,8 @@ async fn note_lost(
     } else {
         error!(topic, %partition, %offsets, "records were deleted from the topic before they were stored and are lost");
     }
-    let state = list::append(builder, chain, state, offsets.start, |_| EntryBody::Lost { offsets }).await?;
+    let state =
+        list::append(builder, chain, state, offsets.start, |_| Some(EntryBody::Lost { offsets })).await?;
     builder.metrics().lost_offsets.inc_by(offsets.len());
     notify(builder, partition, state.sequence()).await;
     Ok(state)
@@ -88,7 +89,7 @@ async fn note_truncation(
         reason: "the topic lost its end".into(),
         truncation: Some(truncation),
     };
-    let state = list::append(builder, chain, state, offsets.end, body).await?;
+    let state = list::append(builder, chain, state, offsets.end, |state| Some(body(state))).await?;
     error!(
         topic = state.topic(), partition = %state.partition(), %offsets,
         "the topic lost its end, by an unclean election or a power cut. The spans of these offsets are in blocks; any that \

@@ -2,7 +2,7 @@
 //! Owns: block ids, the metadata in file and ledger, uploads and their retries.
 //! Does not own: which records a block is made of, the entry that makes it visible.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,11 +12,11 @@ use futures::stream::FuturesOrdered;
 use object_store::{ObjectStoreExt, PutPayload};
 use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{Instant, sleep, timeout};
-use vivace_block::write_block;
+use vivace_block::write_block_after;
 use vivace_ledger::{BlockMeta, PartitionState, Rejected};
 use vivace_model::block::Description;
 use vivace_model::{Backoff, BlockId, OffsetRange, Partition, Sharding, TenantId};
-use vivace_spans::SealedBlock;
+use vivace_spans::{BlockFingerprints, SealedBlock};
 
 use crate::builder::BlockBuilder;
 use crate::error::BuildError;
@@ -46,14 +46,15 @@ impl SealedSet {
         self,
         builder: &BlockBuilder,
         state: &PartitionState,
+        fingerprints: &BTreeMap<TenantId, Arc<BlockFingerprints>>,
     ) -> Result<StoredSet, BuildError> {
         let started = Instant::now();
         let Self { segment, offsets, blocks, memory } = self;
         let shardings = segment.content.read().shardings.clone();
         let (partition, incarnation) = (state.partition(), state.incarnation());
-        let origin = Origin { partition, incarnation, offsets };
+        let origin = Origin { partition, incarnation, offsets, shardings: &shardings, fingerprints };
         fail_points::ENCODING.panic_if(segment.content.read().injected_failures.encoding);
-        let blocks = upload_all(builder, origin, &shardings, blocks, memory.bytes()).await?;
+        let blocks = upload_all(builder, origin, blocks, memory.bytes()).await?;
         fail_points::UPLOADED.pass().await?;
         let records = segment.drain_rejected();
         // Records below the chain's end have been on their topic since they were ingested; a replay reads them again.
@@ -67,18 +68,19 @@ impl SealedSet {
 
 /// Origin of the records of a set of blocks.
 #[derive(Clone, Copy, Debug)]
-struct Origin {
+struct Origin<'a> {
     partition: Partition,
     /// The incarnation of the topic.
     incarnation: u32,
     offsets: OffsetRange,
+    shardings: &'a BTreeMap<TenantId, BTreeSet<Sharding>>,
+    fingerprints: &'a BTreeMap<TenantId, Arc<BlockFingerprints>>,
 }
 
 /// Encodes and uploads the blocks of a set. Retries without limit.
 async fn upload_all(
     builder: &BlockBuilder,
-    origin: Origin,
-    shardings: &BTreeMap<TenantId, Sharding>,
+    origin: Origin<'_>,
     blocks: Vec<(TenantId, Arc<SealedBlock>)>,
     memory_bytes: usize,
 ) -> Result<Vec<BlockMeta>, BuildError> {
@@ -88,8 +90,7 @@ async fn upload_all(
     let store = move |(tenant, block)| async move {
         // One block is encoded at a time, and only when the file before it has room.
         let encoding = encoder.lock().await;
-        let sharding = shardings.get(&tenant).copied().unwrap_or(Sharding::UNKNOWN);
-        let (meta, file) = encode(builder, origin, tenant, sharding, block).await?;
+        let (meta, file) = encode(builder, origin, tenant, block).await?;
         fail_points::UPLOADING.pass().await?;
         let _room = room.acquire_many(file.len().min(bytes_max / UPLOADS_MIN) as u32).await;
         drop(encoding);
@@ -100,16 +101,27 @@ async fn upload_all(
 
 async fn encode(
     builder: &BlockBuilder,
-    origin: Origin,
+    origin: Origin<'_>,
     tenant: TenantId,
-    sharding: Sharding,
     block: Arc<SealedBlock>,
 ) -> Result<(BlockMeta, Bytes), BuildError> {
-    let Origin { partition, incarnation, offsets } = origin;
+    let Origin { partition, incarnation, offsets, shardings, fingerprints } = origin;
+    let sharding = shardings
+        .get(&tenant)
+        .into_iter()
+        .flatten()
+        .copied()
+        .reduce(Sharding::or)
+        .unwrap_or(Sharding::UNKNOWN);
+    let fingerprints = fingerprints.get(&tenant).cloned();
+
     let created = builder.dependencies.clock.now();
     let description = Description { tenant, partition, sharding, offsets, level: 0, created };
     let (stats, config) = (block.stats, builder.block.clone());
-    let encode = move || (write_block(&block, &description, &config), description);
+    let encode = move || {
+        let preamble = fingerprints.map(|fingerprints| fingerprints.encode()).unwrap_or_default();
+        (write_block_after(&preamble, &block, &description, &config), description)
+    };
     let (file, description) = vivace_compute::run(encode).await;
     let file = file.map_err(|source| BuildError::Block { offsets, source })?;
     let id = BlockId::new(created, builder.random().bytes());

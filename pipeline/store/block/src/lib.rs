@@ -21,4 +21,6 @@ pub use reader::{
 };
 pub use reader::{ReadStats, merge_ranges};
 pub use vivace_parquet::EncodedColumn;
-pub use write::{BlockRowGroupWriter, BlockWriter, FileShape, write_block};
+pub use write::{
+    BlockRowGroupWriter, BlockWriter, FileShape, PREAMBLE_START, write_block, write_block_after,
+};

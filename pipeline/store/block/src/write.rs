@@ -30,6 +30,8 @@ use crate::file_schema::{derived, file_name};
 
 /// The newest version of the file format.
 pub(crate) const FORMAT_VERSION: u32 = version_of(BlockLayout::ByTime);
+/// Where the preamble of a file begins: after Parquet's magic number.
+pub const PREAMBLE_START: u64 = 4;
 /// False-positive rate for strings.
 const TEXT_FALSE_POSITIVES: f64 = 0.05;
 /// Rows of a page, unless it has few bytes.
@@ -103,6 +105,19 @@ pub fn write_block(
     description: &Description,
     config: &BlockConfig,
 ) -> Result<Bytes, BlockError> {
+    write_block_after(&[], sealed, description, config)
+}
+
+/// The same with a preamble, which readers of the block skip and merges leave out.
+///
+/// # Errors
+/// As [`write_block`].
+pub fn write_block_after(
+    preamble: &[u8],
+    sealed: &SealedBlock,
+    description: &Description,
+    config: &BlockConfig,
+) -> Result<Bytes, BlockError> {
     let write = || -> Result<Vec<u8>, ParquetError> {
         let Some(first) = sealed.groups.first() else {
             return Err(ParquetError::General("a block has at least one row".into()));
@@ -113,8 +128,9 @@ pub fn write_block(
             traces: sealed.stats.traces,
             high_cardinality: sealed.high_cardinality.clone(),
         };
-        let capacity = 64 * usize::try_from(sealed.stats.rows).unwrap_or(0);
+        let capacity = preamble.len() + 64 * usize::try_from(sealed.stats.rows).unwrap_or(0);
         let mut writer = BlockWriter::new(&first.schema, &shape, config, capacity)?;
+        writer.write_preamble(preamble)?;
         for group in &sealed.groups {
             writer.write(group)?;
         }

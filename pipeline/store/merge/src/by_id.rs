@@ -55,7 +55,7 @@ pub(super) async fn merge(
 impl RowGroupBuilder {
     /// Sets the next traces. All earlier ones must have been used.
     fn feed(&mut self, ranges: Vec<InputRange>) -> Result<(), BlockError> {
-        let mut window = MergeWindow::new(ranges, &self.files.target)?;
+        let mut window = MergeWindow::new(ranges, &self.files.target, &self.files.merge.elsewhere)?;
         window.traces = window.traces.iter().flat_map(|rows| window.parts(rows.clone())).collect();
         self.counts.duplicates += window.duplicates;
         self.pending.begin_window();

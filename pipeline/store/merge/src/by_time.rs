@@ -32,7 +32,7 @@ use super::input_rows::{InputRange, InputRow, InputRows};
 use super::output_schema::OutputSchema;
 use super::outputs::{Outputs, RowCounts, compute};
 use super::retry::retry;
-use crate::{KeepTraces, Merge, SelectTraces};
+use crate::{KeepTraces, Merge, SelectTraces, StoredElsewhere};
 
 /// Row groups that are read concurrently.
 const READS_AT_ONCE: usize = 4;
@@ -137,7 +137,7 @@ async fn copy(
 /// Reads the trace ids of all row groups, and plans the merge.
 async fn steps(groups: &[InputGroup], keys: TraceKeys, merge: &Merge) -> Result<Vec<Step>, BlockError> {
     let (slicer, has_filter) = (Slicer::new(&merge.config), merge.keep.is_some());
-    let reads = groups.iter().zip(0..).map(|(group, number)| group.summarize(number, keys));
+    let reads = groups.iter().zip(0..).map(|(group, number)| group.summarize(number, keys, &merge.elsewhere));
     let mut summaries = stream::iter(reads.collect::<Vec<_>>()).buffered(READS_AT_ONCE);
     let (mut planned, mut fragments) = (Vec::new(), Vec::new());
     while let Some((group, more)) = summaries.try_next().await? {
@@ -155,6 +155,7 @@ impl InputGroup {
         &self,
         planned: u32,
         keys: TraceKeys,
+        elsewhere: &Arc<StoredElsewhere>,
     ) -> Result<(PlannedGroup, Vec<PlannedFragment>), BlockError> {
         let row_bytes = retry(|| self.scan.list_bytes(self.number)).await?;
         let mut columns = Projection { fixed: [TRACE_ID].into(), ..Projection::default() };
@@ -165,6 +166,7 @@ impl InputGroup {
 
         let may_copy = self.may_copy;
         let selection = self.selection.clone();
+        let elsewhere = Arc::clone(elsewhere);
         let summarize = move || {
             let runs = Arc::new(trace_runs(&batch)?);
             let mut fragments = Vec::new();
@@ -175,7 +177,9 @@ impl InputGroup {
                 }
             }
 
-            let may_copy = may_copy && fragments.len() == runs.len() && !may_have_duplicates(&batch, &runs)?;
+            let keeps_all =
+                fragments.len() == runs.len() && !runs.ids().iter().any(|id| elsewhere.has_trace(id));
+            let may_copy = may_copy && keeps_all && !may_have_duplicates(&batch, &runs)?;
             let stats = may_copy.then(|| stats_of(&batch, runs.len())).transpose()?;
             Ok::<_, BlockError>((stats, fragments, runs))
         };

@@ -56,8 +56,15 @@ pub fn extract(
         trace_rows_max: config.row_group_rows_max,
         file_bytes_max: u64::MAX,
     };
-    let merge =
-        Merge { inputs: Vec::new(), description, config, layout: BlockLayout::ByTime, limits, keep: None };
+    let merge = Merge {
+        elsewhere: Arc::default(),
+        inputs: Vec::new(),
+        description,
+        config,
+        layout: BlockLayout::ByTime,
+        limits,
+        keep: None,
+    };
 
     Box::pin(async move {
         let store: Arc<dyn ObjectStore> = Arc::new(InMemory::new());

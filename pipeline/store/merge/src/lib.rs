@@ -1,8 +1,8 @@
 //! Merges several blocks of one tenant and partition into one or a few.
 //! Owns: joining trace fragments, dropping duplicates, and writing the files.
 //! Does not own: which blocks to merge, file names, the ledger, retention rules.
-//! Guarantee: each input row is written, is a duplicate of a written row, or belongs to a trace that is not kept; the
-//! counts add up.
+//! Guarantee: each input row is written, is a duplicate of a written row or of one that is stored elsewhere, or belongs
+//! to a trace that is not kept; the counts add up.
 //! A trace of more than `trace_rows_max` rows is written in parts, each with its own nested sets.
 //!
 //! ```text
@@ -30,6 +30,7 @@ mod outputs;
 mod pending_rows;
 mod reconcile;
 mod retry;
+mod stored_elsewhere;
 
 use std::error::Error;
 use std::fmt;
@@ -52,6 +53,7 @@ pub use self::extract::{ExtractInput, ExtractedBlock, extract};
 use self::output_schema::OutputSchema;
 use self::outputs::{Outputs, RowCounts};
 use self::retry::retry;
+pub use self::stored_elsewhere::{StoredElsewhere, Suspects};
 
 /// An input of at most this size is read with one request, and stays in memory.
 pub const SMALL_INPUT_BYTES_MAX: u64 = 4 << 20;
@@ -119,6 +121,8 @@ pub struct Merge {
     pub limits: MergeLimits,
     /// Decides which traces are kept; none: all of them.
     pub keep: Option<Arc<dyn KeepTraces>>,
+    /// Spans that other blocks have. They are dropped as duplicates.
+    pub elsewhere: Arc<StoredElsewhere>,
 }
 
 /// A block that a merge wrote.

@@ -7,14 +7,12 @@ use std::sync::Arc;
 
 use vivace_block::BlockError;
 use vivace_spans::slices::{ROW_GROUP_BYTES_MAX, Size, SlicedTrace};
-use vivace_spans::{Node, Numbering, duplicate_rows};
+use vivace_spans::{Node, Numbering, content_hashes, duplicate_rows};
 
 use super::column_gatherer::{NO_ROW, gather_rows};
 use super::input_rows::{InputRange, InputRow, InputRows};
 use super::output_schema::OutputSchema;
-
-/// Approximate number of rows that are decoded to messages at once. A message takes a few kilobytes.
-const COMPARED_ROWS: usize = 4096;
+use super::stored_elsewhere::{COMPARED_ROWS, StoredElsewhere};
 
 /// Complete traces in order.
 #[derive(Debug, Default)]
@@ -47,7 +45,11 @@ struct TraceRun {
 
 impl MergeWindow {
     /// Joins the rows into traces. Every trace must be complete.
-    pub(super) fn new(ranges: Vec<InputRange>, target: &OutputSchema) -> Result<Self, BlockError> {
+    pub(super) fn new(
+        ranges: Vec<InputRange>,
+        target: &OutputSchema,
+        elsewhere: &StoredElsewhere,
+    ) -> Result<Self, BlockError> {
         let mut runs = Vec::new();
         for (number, (input, rows)) in ranges.iter().enumerate() {
             for rows in rows {
@@ -67,13 +69,23 @@ impl MergeWindow {
             ranges.iter().map(|(input, _)| (input.starts(), input.spans())).collect();
         let mut candidates = Vec::new();
         let mut from_one_input = Vec::new();
+        let mut shared_rows = Vec::new();
         for runs in runs.chunk_by(|a, b| a.trace == b.trace) {
+            let first = window.rows.len();
             window.add(&keys, runs, &mut candidates);
+            if elsewhere.has_trace(&runs[0].trace) {
+                shared_rows.extend(first..window.rows.len());
+            }
             from_one_input.push(runs.len() == 1);
         }
         window.inputs = ranges.into_iter().map(|(input, _)| input).collect();
-        if !candidates.is_empty() {
-            let is_duplicate = window.find_duplicates(&candidates, target)?;
+        if !candidates.is_empty() || !shared_rows.is_empty() {
+            let mut is_duplicate = window.find_duplicates(&candidates, target)?;
+            for positions in shared_rows.chunks(COMPARED_ROWS) {
+                for (position, hash) in positions.iter().zip(window.content_hashes(positions, target)?) {
+                    is_duplicate[*position] |= elsewhere.has_content(hash);
+                }
+            }
             window.remove_duplicates(&is_duplicate, &mut from_one_input);
         }
         window.structure(&from_one_input);
@@ -150,9 +162,14 @@ impl MergeWindow {
         Ok(is_duplicate)
     }
 
-    fn remove_duplicates(&mut self, is_duplicate: &[bool], from_one_input: &mut [bool]) {
+    fn content_hashes(&self, positions: &[usize], target: &OutputSchema) -> Result<Vec<u128>, BlockError> {
+        let rows: Vec<InputRow> = positions.iter().map(|position| self.rows[*position]).collect();
+        Ok(content_hashes(&gather_rows(&self.inputs, &rows, target)?)?)
+    }
+
+    fn remove_duplicates(&mut self, is_duplicate: &[bool], from_one_input: &mut Vec<bool>) {
         let mut kept = Vec::with_capacity(self.rows.len());
-        for (rows, one_input) in self.traces.iter_mut().zip(from_one_input) {
+        for (rows, one_input) in self.traces.iter_mut().zip(&mut *from_one_input) {
             let first = kept.len();
             let before = rows.len();
             kept.extend(rows.clone().filter(|row| !is_duplicate[*row]).map(|row| self.rows[row]));
@@ -161,6 +178,10 @@ impl MergeWindow {
         }
         self.duplicates += (self.rows.len() - kept.len()) as u64;
         self.rows = kept;
+
+        // Other blocks may have all spans of a trace.
+        let traces = std::mem::take(&mut self.traces).into_iter().zip(std::mem::take(from_one_input));
+        (self.traces, *from_one_input) = traces.filter(|(rows, _)| !rows.is_empty()).unzip();
     }
 
     fn structure(&mut self, from_one_input: &[bool]) {

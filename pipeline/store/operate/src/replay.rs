@@ -101,6 +101,8 @@ impl From<BuildError> for ReplayError {
             | BuildError::Block { .. }
             | BuildError::Record { .. }
             | BuildError::Set { .. }
+            | BuildError::Fingerprints(_)
+            | BuildError::OriginalsGone
             | BuildError::Injected(_)) => {
                 let kind = error.kind();
                 Self::Build(Box::new(error), kind)

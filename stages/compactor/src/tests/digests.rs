@@ -27,7 +27,11 @@ impl Fixture {
         let mut fixture = Self::new(seed).await;
         fixture.config.block_bytes_max = ByteSize(1);
         fixture.config.look_every = 2 * MINUTE;
-        fixture.ingest(blocks).await;
+        for _ in 0..blocks {
+            fixture.ingest(1).await;
+            // A block that overlaps an earlier one would be rewritten.
+            sleep(Duration::from_secs(2)).await;
+        }
         fixture
     }
 

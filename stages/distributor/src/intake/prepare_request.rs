@@ -18,7 +18,7 @@ use crate::encoding::{Encoding, Inflate};
 use crate::error::RequestError;
 use crate::format::Format;
 use crate::request_memory::RequestPermit;
-use crate::shards::Shards;
+use crate::shards::{Placement, Shards};
 use crate::usage::{Dimensions, UsageByValues};
 
 // Work below these limits takes about a millisecond at most and is done on the async thread.
@@ -42,7 +42,9 @@ pub(super) struct Received {
 #[derive(Debug)]
 pub(super) struct Rules {
     pub(super) sharding: Sharding,
-    /// Set if the tenant's shard is automatic. It replaces `sharding` once the spans can be read.
+    /// It replaces `sharding` once the spans can be read.
+    pub(super) placement: Placement,
+    /// Set if the tenant's shard is automatic.
     pub(super) shards: Option<Arc<Shards>>,
     pub(super) records: RecordLimits,
     /// See [`SpanLimits::own_record_bytes_max`].
@@ -159,9 +161,8 @@ impl Received {
         }
         let size = bytes.len();
         self.rules.admission.take_bytes(size)?;
-        if let Rules { shards: Some(shards), sharding, admission, now, .. } = &mut self.rules {
-            *sharding = shards.sharding(admission.tenant(), sharding.partition_count, &bytes, *now);
-        }
+        let Rules { sharding, placement, admission, now, .. } = &mut self.rules;
+        *sharding = placement.sharding(admission.tenant(), &bytes, *now);
         let plan = plan(bytes, &mut self.rules, &mut repairs, &mut self.permit)?;
         let (spans, output, usage) = (plan.spans(), plan.output_bytes(), plan.accepted());
         self.rules.admission.take_spans(spans)?;

@@ -7,8 +7,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use vivace_model::{Sharding, TenantId, UnixNanos};
 
-/// How long senders retry a request. This is the default of the OpenTelemetry Collector.
-pub(super) const RETRY_WINDOW: Duration = Duration::from_mins(5);
+use super::placement::SPAN_AGE_MAX;
+
 /// A lease begins this long after it was taken, so that all distributors know it by then.
 const NOTICE: Duration = Duration::from_secs(5);
 /// A lease ends this long after it was last needed, so that a daily peak changes nothing.
@@ -88,7 +88,7 @@ impl Schedule {
     /// Drops the leases that no request needs any more.
     pub(super) fn expire(&mut self, now: UnixNanos) {
         for leases in self.tenants.values_mut().chain([&mut self.all]) {
-            leases.0.retain(|lease| now.since(lease.until) <= RETRY_WINDOW);
+            leases.0.retain(|lease| now.since(lease.until) <= SPAN_AGE_MAX);
         }
         self.tenants.retain(|_, leases| !leases.0.is_empty());
     }

@@ -13,7 +13,8 @@ use vivace_model::{Clock, ManualClock, Partition, UnixNanos};
 use vivace_runtime::LogThrottle;
 
 use super::Agreement;
-use super::schedule::{LEASE, RETRY_WINDOW};
+use super::placement::{SPAN_AGE_MAX, time_of};
+use super::schedule::LEASE;
 use crate::metrics::Metrics;
 
 const PARTITIONS: u32 = 32;
@@ -90,7 +91,8 @@ impl Cluster {
         let resource_spans = vec![ResourceSpans { scope_spans, ..ResourceSpans::default() }];
         let (request, tenant) = (TracesData { resource_spans }.encode_to_vec(), tenant.parse().unwrap());
         let sharding = |agreement: &Agreement| {
-            agreement.shards.sharding(&tenant, PARTITIONS, &request, self.clock.now())
+            let time = time_of(&request, self.clock.now());
+            vivace_model::Sharding::new(PARTITIONS, agreement.shards.size(&tenant, time))
         };
         let sizes: Vec<_> =
             self.distributors.iter().map(|(agreement, _)| sharding(agreement).shard_size).collect();
@@ -116,9 +118,10 @@ async fn a_retry_after_a_change_goes_where_the_request_went() {
     let cluster = Cluster::new(2).await;
     let first_sent = cluster.clock.now();
     assert_eq!(cluster.send(10_000_000, 15).await, 16);
+    cluster.clock.advance(vivace_model::RESEND_WINDOW);
     assert_eq!(cluster.size("shop", first_sent), 1);
     assert_eq!(
-        cluster.size("shop", first_sent.before(RETRY_WINDOW)),
+        cluster.size("shop", first_sent.before(SPAN_AGE_MAX)),
         16,
         "old spans must not overload a partition"
     );

@@ -120,23 +120,6 @@ async fn many_small_blocks_are_uploaded_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn spans_sent_again_are_stored_once_while_their_original_is_held() {
-    let rig = Rig::start(config()).await;
-    rig.append(vec![record(&[1, 2]), record(&[2, 3]), record(&[1, 2])]).await;
-    assert_eq!(rig.consumed(0, 3).await, [1, 2, 3]);
-    rig.append_spans(10..17).await;
-    rig.listed(10).await;
-    rig.append(vec![record(&[1]), record(&[4])]).await;
-    assert_eq!(rig.consumed(10, 12).await, [4], "the original is listed, but still held");
-    tokio::time::sleep(config().recent_retention + config().block_age_max).await;
-    rig.listed(12).await;
-    tokio::time::sleep(config().recent_retention).await;
-    rig.append(vec![record(&[1])]).await;
-    assert_eq!(rig.consumed(12, 13).await, [1], "its original is in a block only; compaction drops it");
-    assert_eq!(rig.metrics.build.duplicates.get(), 4);
-}
-
-#[tokio::test(start_paused = true)]
 async fn what_cannot_be_stored_is_quarantined_and_named() {
     let rig = Rig::start(config()).await;
     let mut bad_name = value(vec![span(7), Span { name: "\u{1}".into(), ..span(8) }]).to_vec();

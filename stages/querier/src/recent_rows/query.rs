@@ -7,7 +7,9 @@ use bytes::Bytes;
 use tonic::{Request, Status};
 use vivace_model::scan::{TimeRange, TraceRuns, TraceShare};
 use vivace_model::{Offset, WorkBudget};
-use vivace_proto::internal::{PartStream, RecentColumnsPart, RecentColumnsRequest, RecentService, Search};
+use vivace_proto::internal::{
+    PartStream, RecentColumnsPart, RecentColumnsRequest, RecentService, RecentSharding, Search,
+};
 use vivace_spans::{decode_batches, trace_runs};
 
 use super::sinks::RowSink;
@@ -34,6 +36,7 @@ pub(super) struct RowsAnswer<R> {
     /// Spans that the sink got.
     added: u64,
     pub(super) bytes_read: u64,
+    pub(super) sharding: Option<RecentSharding>,
 }
 
 impl<R> RowsAnswer<R> {
@@ -48,7 +51,7 @@ impl<S: RowSink> RecentQuery for RowsQuery<'_, S> {
     type Answer = RowsAnswer<S::Rows>;
 
     fn empty(&self) -> Self::Answer {
-        RowsAnswer { rows: Ok(self.sink.empty()), searched: 0, added: 0, bytes_read: 0 }
+        RowsAnswer { rows: Ok(self.sink.empty()), searched: 0, added: 0, bytes_read: 0, sharding: None }
     }
 
     fn budget(&self) -> &WorkBudget {
@@ -87,6 +90,7 @@ impl<S: RowSink> RecentQuery for RowsQuery<'_, S> {
         part: RecentColumnsPart,
     ) -> Result<(Self::Answer, bool), Status> {
         answer.searched += part.spans;
+        answer.sharding = RecentSharding::of_both(answer.sharding, part.sharding);
         answer.bytes_read += part.arrow.len() as u64;
         if part.arrow.is_empty() {
             return Ok((answer, true));

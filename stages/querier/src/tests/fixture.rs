@@ -179,6 +179,8 @@ impl Fixture {
 
         let metrics = Metrics::new(&mut Registry::default());
         let dependencies = Dependencies {
+            store: Arc::clone(reader.store()),
+            clock: Arc::new(vivace_model::SystemClock),
             blocks: Arc::new(reader),
             log: Arc::clone(&log),
             spans_topic: SPANS.into(),

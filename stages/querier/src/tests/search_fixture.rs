@@ -132,7 +132,10 @@ pub(super) fn columns_in_parts(
     let batch = open(spans, &BlockConfig::default()).scan(&projection, None).unwrap();
     let streams: Vec<_> = encode_batch(&batch, part_bytes).unwrap().map(Result::unwrap).collect();
     assert!(streams.iter().all(|stream| !decode_batches(stream.clone()).unwrap().is_empty()));
-    streams.into_iter().map(|arrow| RecentColumnsPart { arrow, through_offset: through, spans: 0 }).collect()
+    streams
+        .into_iter()
+        .map(|arrow| RecentColumnsPart { arrow, through_offset: through, ..RecentColumnsPart::default() })
+        .collect()
 }
 
 pub(super) fn search(query: &str, kind: Kind) -> Search {

@@ -27,7 +27,9 @@ const HEADER_BYTES_MAX: usize = 4 << 10;
 pub(crate) fn describe<T>(answer: &Answer<T>) -> HeaderMap {
     let Warnings { damaged, remote, far_traces, unjoined_trace, without_log, .. } = &answer.warnings;
     let warnings = [(without_log, WITHOUT_LOG), (far_traces, FAR_TRACES), (unjoined_trace, UNJOINED_TRACE)];
+    let shard_changed = answer.warnings.shard_message();
     let warning = warnings.into_iter().find_map(|(applies, warning)| applies.then_some(warning));
+    let warning = warning.or(shard_changed.as_deref());
 
     let mut bytes = 0;
     let paths = damaged.iter().map(|file| file.path.as_str()).take_while(|path| {

@@ -159,6 +159,9 @@ impl Fixture {
         let ingester = Arc::new(FakeIngester::default());
         let dependencies = vivace_querier::Dependencies {
             blocks: block_reader(&store, options.reader),
+            store: Arc::clone(&store),
+            // To it no block is recent, so it reads no fingerprints. Tests count the requests for blocks.
+            clock: Arc::new(ManualClock::new(NOW.after(Duration::from_hours(1)))),
             log: Arc::clone(&log),
             spans_topic: SPANS.into(),
             is_remote: true,

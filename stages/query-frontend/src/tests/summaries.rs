@@ -12,6 +12,7 @@ mod resolve;
 mod rollups;
 mod sampled;
 mod services;
+mod shard_changes;
 mod stored_samples;
 
 use std::ops::Range;

@@ -178,7 +178,7 @@ async fn delete_old_files(
     let readers = Readers::tell(settings, &done.entries).await;
     let lag = readers.lag_max(settings);
 
-    // Until ingesters forget the spans, they would drop them as duplicates if they were sent again.
+    // Until ingesters before 0.5 forget the spans, they would drop them as duplicates if they were sent again.
     let remembered = settings.ingester.recent_retention;
     let default_grace = GRACE.max(lag).max(remembered);
     let grace = if done.replaced.is_empty() { Duration::ZERO } else { grace.unwrap_or(default_grace) };

@@ -102,6 +102,8 @@ fn start(wiring: &mut Wiring) {
         Dependencies {
             blocks: Arc::new(BlockReader::with_memory(store, reader, &wiring.memory, block_metrics)),
             is_remote: !vivace_storage::is_local(&wiring.settings.process.storage_url),
+            store: Arc::clone(&wiring.queries_store),
+            clock: Arc::new(vivace_model::SystemClock),
             log: Arc::clone(&wiring.log),
             spans_topic: topics.spans,
             owners_topic: topics.owners,

@@ -19,6 +19,7 @@ mod real_traces;
 mod receivers;
 mod redact;
 mod releases;
+mod resent;
 mod retention;
 mod running;
 mod start;

@@ -59,6 +59,14 @@ impl<W: Write + Send> FileWriter<W> {
         self
     }
 
+    /// Writes bytes that belong to no row group. Readers of Parquet skip them.
+    ///
+    /// # Errors
+    /// If writing fails.
+    pub fn write_foreign(&mut self, bytes: &[u8]) -> Result<(), ParquetError> {
+        Ok(self.file.write_all(bytes)?)
+    }
+
     /// Starts the next row group.
     ///
     /// # Errors

@@ -11,7 +11,7 @@ use super::decode_error::DecodeError;
 use super::fixed::RareFields;
 use super::origins::Origins;
 use super::{Appended, OpenBlock, RejectedSpans};
-use crate::duplicates::{Context, DuplicateFilter, LookAhead};
+use crate::duplicates::{Context, DuplicateFilter, LookAhead, SeenSpans};
 
 /// Numbers of a span's resource and scope.
 #[derive(Clone, Copy)]
@@ -33,6 +33,7 @@ impl OpenBlock {
     /// are dropped and counted. Strings that are not UTF-8 are repaired: our distributor does that too, but other
     /// producers may write to the topic. Messages that come in parts are joined.
     pub fn append(&mut self, record: &[u8], seen: &mut DuplicateFilter) -> Appended {
+        let seen = &mut seen.of_tenant(&self.tenant);
         let mut appended = self.append_unrepaired(record, seen);
         for rejected in std::mem::take(&mut appended.rejected) {
             let Some(readable) = readable(&rejected) else {
@@ -47,7 +48,7 @@ impl OpenBlock {
         appended
     }
 
-    fn append_unrepaired(&mut self, record: &[u8], seen: &mut DuplicateFilter) -> Appended {
+    fn append_unrepaired(&mut self, record: &[u8], seen: &mut SeenSpans<'_>) -> Appended {
         let mut appended = Appended::default();
         for message in resource_spans(record) {
             match message {
@@ -63,12 +64,12 @@ impl OpenBlock {
         appended
     }
 
-    fn append_resource(&mut self, message: &[u8], seen: &mut DuplicateFilter, appended: &mut Appended) {
+    fn append_resource(&mut self, message: &[u8], seen: &mut SeenSpans<'_>, appended: &mut Appended) {
         let (group, resource) = match interned(&mut self.resources, message) {
             Ok(interned) => interned,
             Err(error) => return reject(appended, error, message, 0),
         };
-        let context = seen.within(seen.of_tenant(&self.tenant), group.header());
+        let context = Context::default().within(group.header());
         let parent = ParentResource { group, number: resource, context };
         let mut to_repair = SpansToRepair::default();
         for scope_spans in group.members() {
@@ -83,7 +84,7 @@ impl OpenBlock {
         &mut self,
         message: &[u8],
         parent: ParentResource<'_>,
-        seen: &mut DuplicateFilter,
+        seen: &mut SeenSpans<'_>,
         appended: &mut Appended,
         to_repair: &mut SpansToRepair,
     ) {
@@ -97,12 +98,12 @@ impl OpenBlock {
                 return reject(appended, error, &parent.group.with_members(&[message]), spans);
             }
         };
-        let context = seen.within(parent.context, group.header());
+        let context = parent.context.within(group.header());
         let origin = SpanOrigin { resource: parent.number, scope };
         let (mut repairable, mut first_error) = (Vec::new(), None);
         let mut spans = LookAhead::new(context, group.members());
         while let Some((span, fingerprint)) = spans.next(seen) {
-            if !seen.insert(fingerprint) {
+            if !seen.insert(span, fingerprint) {
                 appended.duplicates += 1;
                 continue;
             }

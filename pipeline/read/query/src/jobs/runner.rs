@@ -24,6 +24,7 @@ use super::Requests;
 use super::review::PlanReview;
 use super::scan_meter::{ScanMeter, WaitingScan};
 use super::scheduler::{PlannedJob, Scheduler, Ticket};
+use super::shard_changes::ShardChanges;
 use crate::plan::{Estimator, Plan, Planner, Priority, RunQuery, SearchQuery, Summaries, Work};
 use crate::queriers::{JobFailure, SearchJobAnswer, UnreadableBlock};
 use crate::view::PlannedPartition;
@@ -64,6 +65,8 @@ pub(crate) struct JobRunner<'a> {
     /// False once older queriers have refused a subjob or a named trace.
     may_split: bool,
     subjob_memory: Permit,
+    /// None unless the search needs full traces.
+    shard_changes: Option<ShardChanges>,
     /// All warnings but damaged blocks, which the shards have.
     warnings: Warnings,
 }
@@ -129,10 +132,15 @@ impl<'a> JobRunner<'a> {
             requests: Arc::new(Requests::new(jobs_max)),
             may_split: true,
             subjob_memory: engine.memory.empty(Part::Groups),
+            shard_changes: None,
             warnings: Warnings::default(),
         };
 
         let partitions = engine.planned_partitions(query, &mut runner.warnings).await?;
+        let states: Vec<_> = partitions.iter().map(|partition| &partition.state).collect();
+        runner.shard_changes =
+            query.full_traces.then(|| ShardChanges::in_blocks(&states, &query.caller.tenants, &query.blocks));
+
         let tenants_per_shard = if query.full_traces { usize::MAX } else { 1 };
         for run in query.runs().into_iter().map(Arc::new) {
             for tenants in query.caller.tenants.chunks(tenants_per_shard) {
@@ -255,6 +263,7 @@ impl<'a> JobRunner<'a> {
     /// An answer with the warnings and the totals so far, as the caller may know them.
     pub(crate) fn answer<T>(&self, value: T) -> Answer<T> {
         let mut warnings = self.warnings.clone();
+        warnings.shard_changed = self.shard_changes.as_ref().and_then(ShardChanges::latest);
         let partitions = self.shards.iter().filter_map(|shard| shard.planned.as_ref());
         warnings.damaged.extend(partitions.flat_map(|partition| &partition.damaged).cloned());
 
@@ -421,6 +430,9 @@ impl<'a> JobRunner<'a> {
         self.warnings.far_traces |= metrics.far_traces_skipped && !self.rule.slack_without_root.is_zero();
         self.warnings.unjoined_trace |= metrics.has_unjoined_trace;
         self.warnings.without_log |= metrics.lacks_log_end;
+        if let Some((changes, recent)) = self.shard_changes.as_mut().zip(metrics.recent_sharding) {
+            changes.add_recent(recent, self.engine.now());
+        }
 
         if let Some(follow_up) = outcome.follow_up {
             if let FollowUp::Split(subjobs) = &follow_up {

@@ -11,9 +11,10 @@ use std::time::Duration;
 use parking_lot::RwLock;
 use tokio::sync::Notify;
 use tokio::time::Instant;
-use vivace_ledger::Fingerprint;
+use vivace_ledger::{Fingerprint, PartitionState};
 use vivace_model::{Offset, Partition};
 
+use crate::originals::are_stored;
 use crate::segment::Segment;
 
 /// Why a request for recent data is refused.
@@ -53,6 +54,8 @@ pub struct RecentBuffer {
     maybe_stale: Notify,
     /// A segment was sealed or listed.
     stored: Notify,
+    /// Spans were dropped as duplicates of a further block.
+    new_originals: Notify,
 }
 
 impl RecentBuffer {
@@ -63,6 +66,7 @@ impl RecentBuffer {
             segments: RwLock::new([Buffered::new(start)].into()),
             maybe_stale: Notify::new(),
             stored: Notify::new(),
+            new_originals: Notify::new(),
         })
     }
 
@@ -105,6 +109,25 @@ impl RecentBuffer {
     /// Waits until a reader is refused. Cancel-safe.
     pub async fn suspected_stale(&self) {
         self.maybe_stale.notified().await;
+    }
+
+    /// Notes that records were added to the open segment.
+    pub fn decoded(&self) {
+        if self.open().take_new_originals() {
+            self.new_originals.notify_one();
+        }
+    }
+
+    /// Waits until spans were dropped as duplicates of a further block. Cancel-safe.
+    pub async fn new_originals(&self) {
+        self.new_originals.notified().await;
+    }
+
+    /// Whether the ledger has the originals of the spans that unlisted segments have dropped as duplicates.
+    #[must_use]
+    pub fn has_originals_in(&self, state: &PartitionState) -> bool {
+        let mut unlisted = self.segments().into_iter().filter(|segment| segment.start() >= state.end());
+        unlisted.all(|segment| are_stored(&segment.content.read().originals, state))
     }
 
     /// The open segment.

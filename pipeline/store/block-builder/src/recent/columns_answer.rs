@@ -20,7 +20,7 @@ use vivace_memory::{Governor, Part, Permit};
 use vivace_model::scan::{Projection, TimeRange, TraceRuns, TraceShare};
 use vivace_model::schema::{START_TIME, TRACE_ID};
 use vivace_model::{Offset, TenantId, UnixNanos};
-use vivace_proto::internal::{RecentColumnsPart, RecentColumnsRequest};
+use vivace_proto::internal::{RecentColumnsPart, RecentColumnsRequest, RecentSharding};
 use vivace_spans::{ASSEMBLE_COLUMNS, BatchStreams, encode_batch, trace_extents, trace_runs};
 use vivace_traceql::{PlanKind, Relevant, ScanPlan, Spans, unmark_extended};
 
@@ -85,6 +85,8 @@ struct ColumnsAnswer {
     sources: Fuse<RecentStream<Source>>,
     returned: Returned,
     through: Offset,
+    /// Of the sources so far.
+    sharding: Option<RecentSharding>,
     /// The streams of the current source.
     streams: Option<Streams>,
     /// Searched spans that no part has counted yet.
@@ -108,10 +110,17 @@ pub(super) async fn answer(
         _ => None,
     };
     let segments = store.segments(partition, from_offset, incarnation, traces).await?;
+    let mut sharding = None;
     let (sources, returned, through, _memory) = match segments {
         Segments::Owned { segments, memory } => {
             let (memory, scan) = (reserve(memory, &segments).await?, Arc::clone(&scan));
-            let (sources, returned, through) = budget.run(ANY_SIZE, move || scan.begin(segments)).await?;
+            let begin = move || {
+                let open = segments.last().cloned().map(SegmentRange::all);
+                let begun = scan.begin(segments)?;
+                Ok::<_, RecentError>((begun, open.map_or(Ok(None), |open| scan.sharding(&open))?))
+            };
+            let ((sources, returned, through), of_open) = budget.run(ANY_SIZE, begin).await?;
+            sharding = of_open;
             (stream::iter(sources).map(Ok).boxed(), returned, through, Some(memory))
         }
         // Followed segments come one by one, so the newest traces are not known. The segments are small, and the job
@@ -126,6 +135,7 @@ pub(super) async fn answer(
         sources: sources.fuse(),
         returned,
         through,
+        sharding,
         streams: None,
         spans: 0,
         sent_bytes: None,
@@ -154,7 +164,10 @@ impl ColumnsAnswer {
             self.returned = Returned::Relevant;
         }
         let spans = std::mem::take(&mut self.spans);
-        Ok(Some((RecentColumnsPart { arrow, through_offset: self.through.0, spans }, self)))
+        Ok(Some((
+            RecentColumnsPart { arrow, through_offset: self.through.0, spans, sharding: self.sharding },
+            self,
+        )))
     }
 
     /// The next stream, of the current source or a later one. Spans of sources without matches are counted, too.
@@ -169,10 +182,15 @@ impl ColumnsAnswer {
         while let Some(source) = self.sources.try_next().await? {
             let (scan, returned) = (Arc::clone(&self.scan), self.returned.clone());
             let select = move || {
+                let sharding = match &source {
+                    Source::Records(records) => scan.sharding(records)?,
+                    Source::Scanned(_) => None,
+                };
                 let (streams, spans) = scan.select(source, &returned)?;
-                encode(streams).map(|first| (first, spans))
+                encode(streams).map(|first| (first, spans, sharding))
             };
-            let (first, spans) = budget.run(ANY_SIZE, select).await?;
+            let (first, spans, sharding) = budget.run(ANY_SIZE, select).await?;
+            self.sharding = RecentSharding::of_both(self.sharding, sharding);
             self.spans += spans;
             if let Some((stream, rest)) = first {
                 self.streams = Some(rest);
@@ -216,6 +234,17 @@ impl Scan {
         };
         let share = TraceShare::new(request.share, request.shares);
         Ok(Self { tenant, plan, columns, range, share })
+    }
+
+    /// How these records were sharded, if the search needs full traces of their time.
+    fn sharding(&self, records: &SegmentRange) -> Result<Option<RecentSharding>, RecentError> {
+        if !self.plan.needs_full_trace() {
+            return Ok(None);
+        }
+
+        let (is_near, _) =
+            records.may_run_during(&self.tenant, self.range.as_ref().unwrap_or(self.plan.range()))?;
+        if is_near { records.sharding(&self.tenant) } else { Ok(None) }
     }
 
     /// The limit of a search for the newest traces that have a matching span.

@@ -38,6 +38,10 @@ pub(super) enum RecentError {
     FollowerMemory(MemoryExhausted),
     #[error("failed to read the log of partition {partition}")]
     Log { partition: Partition, source: LogError },
+    #[error(
+        "partition {partition} has no ingester, and the bucket does not tell which spans its last blocks have"
+    )]
+    LastBlocks { partition: Partition, source: Box<dyn std::error::Error + Send + Sync> },
     /// The View of the query is too old.
     #[error("partition {partition}: the log no longer holds offset {offset}")]
     Truncated { partition: Partition, offset: Offset },
@@ -78,7 +82,9 @@ impl From<RecentError> for Status {
             RecentError::UnknownKind => Code::Unimplemented,
             RecentError::NotHeld(_) => Code::NotFound,
             RecentError::NotBuffered(_) | RecentError::Truncated { .. } => Code::FailedPrecondition,
-            RecentError::HalfChanged | RecentError::LogSilent { .. } => Code::Unavailable,
+            RecentError::HalfChanged | RecentError::LogSilent { .. } | RecentError::LastBlocks { .. } => {
+                Code::Unavailable
+            }
             RecentError::AnswerMemory(_)
             | RecentError::FollowerMemory(_)
             | RecentError::Search(EvalError::Busy) => Code::ResourceExhausted,

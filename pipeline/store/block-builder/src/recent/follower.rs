@@ -15,15 +15,14 @@ use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
-use prometheus_client::metrics::counter::Counter;
 use tokio::time::Instant;
 use vivace_compute::FairSemaphore;
-use vivace_log::SharedLog;
 use vivace_memory::{Governor, Part};
 use vivace_model::{Offset, OffsetRange, Partition};
-use vivace_spans::DuplicateFilter;
+use vivace_spans::{ClosedBlock, DuplicateFilter};
 
-use self::feed::{FETCH_BYTES, Feed, SpansTopic};
+pub use self::feed::FollowedTopic;
+use self::feed::{FETCH_BYTES, Feed};
 use self::followed_partition::{FollowedPartition, MemoryLimit};
 use self::trace_index::TraceIndex;
 use self::unshared_read::UnsharedRead;
@@ -48,7 +47,7 @@ type Key = (Partition, Option<u32>);
 /// Reads the ends of partitions from the log, once for all queries of a process.
 #[derive(Debug)]
 pub struct Follower {
-    topic: Arc<SpansTopic>,
+    topic: Arc<FollowedTopic>,
     partitions: Mutex<HashMap<Key, Arc<FollowedPartition>>>,
     indexes: Mutex<HashMap<Key, Arc<TraceIndex>>>,
     limit: Arc<MemoryLimit>,
@@ -56,17 +55,11 @@ pub struct Follower {
 }
 
 impl Follower {
-    /// Keeps up to `bytes_max` of all partitions together, and counts the bytes of fetched records in `read_bytes`.
+    /// Keeps up to `bytes_max` of all partitions together.
     #[must_use]
-    pub fn new(
-        log: SharedLog,
-        topic: String,
-        bytes_max: usize,
-        memory: Arc<Governor>,
-        read_bytes: Counter,
-    ) -> Self {
+    pub fn new(topic: FollowedTopic, bytes_max: usize, memory: Arc<Governor>) -> Self {
         Self {
-            topic: Arc::new(SpansTopic { log, name: topic, read_bytes }),
+            topic: Arc::new(topic),
             partitions: Mutex::default(),
             indexes: Mutex::default(),
             limit: Arc::new(MemoryLimit::new(bytes_max, memory)),
@@ -129,9 +122,10 @@ impl Follower {
         };
         // Before the shared records: the View of this query is older than that of the first. After them: no memory.
         let before = OffsetRange::new(offsets.start, shared.offsets.start);
-        let before = self.read_unshared(key, before, None, traces.clone());
+        let before = self.read_unshared(key, before, None, shared.last_blocks, traces.clone());
         let seen = shared.seen.map(|seen| (followed.start(), seen));
-        let after = self.read_unshared(key, OffsetRange::new(shared.offsets.end, offsets.end), seen, traces);
+        let after = OffsetRange::new(shared.offsets.end, offsets.end);
+        let after = self.read_unshared(key, after, seen, Arc::default(), traces);
         let ranges = before.chain(stream::iter(shared.ranges).map(Ok)).chain(after);
         // The memory of the shared segments stays reserved while the stream has their partition.
         Ok(ranges.inspect(move |_| followed.touch()).boxed())
@@ -149,12 +143,14 @@ impl Follower {
         followed
     }
 
-    /// Reads records for one query alone. `seen` are the spans of earlier records, from an offset on.
+    /// Reads records for one query alone. `seen` are the spans of earlier records, from an offset on. The spans of
+    /// those `blocks` that come before the records are left out, too.
     fn read_unshared(
         self: &Arc<Self>,
         key: Key,
         offsets: OffsetRange,
         seen: Option<(Offset, Arc<DuplicateFilter>)>,
+        blocks: Arc<[ClosedBlock]>,
         traces: Option<Arc<[[u8; 16]]>>,
     ) -> RecentStream<SegmentRange> {
         if offsets.is_empty() {
@@ -173,6 +169,7 @@ impl Follower {
                 skipped: Vec::new(),
                 index: Some(TraceIndex::new(seen_from.unwrap_or(offsets.start), &limit.governor)),
             };
+            read.feed.remember(blocks.iter().filter(|block| block.offsets.end <= offsets.start).cloned());
             let index = follower.indexes.lock().get(&key).cloned();
             if let Some((index, traces)) = index.zip(traces) {
                 read.use_index(index, traces).await?;

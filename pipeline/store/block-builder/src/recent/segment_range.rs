@@ -7,7 +7,8 @@ use std::sync::Arc;
 use arrow::array::RecordBatch;
 use parking_lot::RwLockReadGuard;
 use vivace_model::scan::{Projection, TimeRange};
-use vivace_model::{Offset, OffsetRange, TenantId, TraceId};
+use vivace_model::{Offset, OffsetRange, Sharding, TenantId, TraceId};
+use vivace_proto::internal::RecentSharding;
 use vivace_spans::{Excerpt, OpenBlock, SealedBlock};
 
 use super::error::RecentError;
@@ -79,6 +80,18 @@ impl SegmentRange {
             Rows::Sealed(sealed) => Some((sealed.stats.start_min, sealed.stats.end_max)),
         });
         Ok((bounds.is_some_and(|(first, last)| first < time.end && time.start <= last), content.through()))
+    }
+
+    /// How the tenant's records of the segment were sharded, as far as they say.
+    pub(super) fn sharding(&self, tenant: &TenantId) -> Result<Option<RecentSharding>, RecentError> {
+        let content = self.content()?;
+        let known =
+            content.shardings.get(tenant).into_iter().flatten().filter(|it| **it != Sharding::UNKNOWN);
+
+        let message = |&Sharding { partition_count, shard_size }: &Sharding| {
+            Some(RecentSharding { partition_count, shard_size, has_changed: false })
+        };
+        Ok(known.map(message).fold(None, RecentSharding::of_both))
     }
 
     /// What an excerpt needs of a trace. CPU-bound.

@@ -50,6 +50,11 @@ impl BlockWriter {
         Arc::clone(&self.order)
     }
 
+    /// Writes bytes before the first row group.
+    pub(super) fn write_preamble(&mut self, bytes: &[u8]) -> Result<(), ParquetError> {
+        self.file.write_foreign(bytes)
+    }
+
     /// Writes a batch as a row group.
     pub fn write(&mut self, batch: &EncodedBatch) -> Result<(), ParquetError> {
         let order = self.order();

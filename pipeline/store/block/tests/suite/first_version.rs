@@ -77,6 +77,7 @@ async fn they_are_read_and_become_new_ones() {
     assert_eq!(&attributes(&rows.batches), expected);
     let limits = MergeLimits { input_rows_max: 10, trace_rows_max: 10, file_bytes_max: 1 << 20 };
     let job = Merge {
+        elsewhere: Arc::default(),
         layout: BlockLayout::ById,
         inputs: vec![input],
         description: description(),

@@ -119,6 +119,7 @@ impl Stored {
             MergeLimits { input_rows_max: 1 << 20, trace_rows_max: 1 << 20, file_bytes_max: 1 << 30 };
         let (inputs, description) = (self.inputs.clone(), description(1));
         let job = Merge {
+            elsewhere: Arc::default(),
             layout: BlockLayout::ByTime,
             inputs,
             description,

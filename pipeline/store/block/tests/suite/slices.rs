@@ -188,7 +188,15 @@ async fn a_damaged_page_is_not_copied() {
     bytes[(start + length - 1) as usize] ^= 1;
     blocks.store.put(damaged, bytes.into()).await.unwrap();
     let (inputs, description) = (blocks.inputs.clone(), description(1));
-    let job = Merge { inputs, description, config: config(), layout: ByTime, limits: LARGE, keep: None };
+    let job = Merge {
+        elsewhere: Arc::default(),
+        inputs,
+        description,
+        config: config(),
+        layout: ByTime,
+        limits: LARGE,
+        keep: None,
+    };
     let error = merge(&blocks.reader(), &blocks.store, job, || Path::from("out")).await.unwrap_err();
     assert!(matches!(&error, BlockError::Corrupt { path, .. } if path == damaged), "{error}");
 }

@@ -45,7 +45,7 @@ impl SliceBuilder {
     /// Sets the next traces. All earlier ones must have been used.
     pub(super) fn feed(&mut self, mut ranges: Vec<InputRange>, carry_over: bool) -> Result<(), BlockError> {
         ranges.append(&mut self.carried_over);
-        let window = MergeWindow::new(ranges, &self.files.target)?;
+        let window = MergeWindow::new(ranges, &self.files.target, &self.files.merge.elsewhere)?;
         let traces: Vec<_> = window.traces.iter().map(|rows| window.sliced(rows.clone())).collect();
         for slice in self.slicer.slices(&traces) {
             let rows = |trace: &usize| window.traces[*trace].clone();

@@ -14,14 +14,14 @@ use vivace_spans::DuplicateFilter;
 use super::error::BackupError;
 use crate::Replayer;
 
-/// For how many batches the ids of spans are kept, to drop those that a sender has repeated.
-const DUPLICATE_BATCHES: u32 = 16;
+/// The memory for the fingerprints of earlier batches, to drop the spans that a sender has repeated.
+const FINGERPRINT_BYTES: usize = 16 << 20;
 
 pub(super) struct Ingest<'a> {
     replayer: &'a Replayer,
     state: PartitionState,
-    /// The spans of earlier batches, and the number of these. A failure spoils it.
-    seen: Option<(DuplicateFilter, u32)>,
+    /// The spans of earlier batches. A failure spoils it.
+    seen: Option<DuplicateFilter>,
 }
 
 impl<'a> Ingest<'a> {
@@ -58,19 +58,17 @@ impl<'a> Ingest<'a> {
     async fn attempt(&mut self, records: Vec<Record>, poison: Poison) -> Result<(), BuildError> {
         let builder = Arc::clone(&self.replayer.builder);
         let segment = Segment::new(self.state.end());
-        let empty = || (DuplicateFilter::new(u64::from_le_bytes(builder.random().bytes())), 0);
-        let (mut seen, batches) = self.seen.take().unwrap_or_else(empty);
+        let empty = || DuplicateFilter::new(u64::from_le_bytes(builder.random().bytes()));
+        let mut seen = self.seen.take().unwrap_or_else(empty);
         let work = move || decode(&builder, &segment, records, &mut seen, &poison).map(|()| (segment, seen));
         let (segment, mut seen) = vivace_compute::run(work).await?;
 
         let builder = &self.replayer.builder;
         let stored = FrozenSet::new(segment).store(builder, &self.state, || {}).await?;
-        stored.list(builder, &builder.chain(self.state.partition()), &mut self.state).await?;
-        seen.next_generation();
-        if batches >= DUPLICATE_BATCHES {
-            seen.forget_oldest();
-        }
-        self.seen = Some((seen, batches + 1));
+        let listed = stored.list(builder, &builder.chain(self.state.partition()), &mut self.state).await?;
+        seen.close(listed.offsets(), builder.dependencies.clock.now());
+        seen.shrink_to(FINGERPRINT_BYTES);
+        self.seen = Some(seen);
         Ok(())
     }
 }

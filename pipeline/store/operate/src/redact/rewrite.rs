@@ -106,6 +106,7 @@ impl Redactor {
         let created = self.bucket.clock.now();
         let description = block.description(created);
         let job = Merge {
+            elsewhere: Arc::default(),
             layout: self.layout.current(&self.bucket.store).await,
             inputs: vec![MergeInput { path: block.path(), file_bytes: block.bytes }],
             description: description.clone(),

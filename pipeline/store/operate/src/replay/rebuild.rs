@@ -17,8 +17,8 @@ use super::{ReplayError, Replayer};
 const OPEN_SHARE: usize = 4;
 /// Entries read concurrently.
 const ENTRIES_AT_ONCE: usize = 16;
-/// For how many sets the ids of spans are kept, to detect duplicates.
-const DUPLICATE_SETS: u32 = 2;
+/// The fingerprints of earlier sets, which detect duplicates, take 1/`FINGERPRINTS_SHARE` of the memory.
+const FINGERPRINTS_SHARE: usize = 16;
 /// Most rejected records that the entry names.
 const NAMED_MAX: usize = 1000;
 
@@ -132,7 +132,6 @@ struct Rebuild<'a> {
     poison: Arc<Poison>,
     segment: Arc<Segment>,
     seen: DuplicateFilter,
-    sets: u32,
 }
 
 impl<'a> Rebuild<'a> {
@@ -147,7 +146,7 @@ impl<'a> Rebuild<'a> {
         let reader = reader.await.map_err(unread)?;
         let seen = DuplicateFilter::new(u64::from_le_bytes(builder.random().bytes()));
         let segment = Segment::new(offsets.start);
-        Ok(Self { replayer, state, offsets, reader, poison: Arc::new(poison), segment, seen, sets: 0 })
+        Ok(Self { replayer, state, offsets, reader, poison: Arc::new(poison), segment, seen })
     }
 
     async fn run(mut self, built: &mut Built) -> Result<Option<Fingerprint>, ReplayError> {
@@ -185,11 +184,8 @@ impl<'a> Rebuild<'a> {
         let stored = frozen.store(&self.replayer.builder, self.state, || {}).await?;
         built.blocks.extend(stored.blocks);
         built.reject(stored.rejected);
-        self.sets += 1;
-        self.seen.next_generation();
-        if self.sets > DUPLICATE_SETS {
-            self.seen.forget_oldest();
-        }
+        self.seen.close(offsets, self.replayer.builder.dependencies.clock.now());
+        self.seen.shrink_to(self.replayer.limits.memory_bytes_max.as_usize() / FINGERPRINTS_SHARE);
         Ok(())
     }
 }

@@ -58,6 +58,7 @@ async fn merge_all(rig: &Rig, layout: BlockLayout, config: BlockConfig, trace_ro
     let description = Description { offsets, level: 1, ..state.live().to_vec()[0].description(now) };
     let input = |block: &Arc<BlockMeta>| MergeInput { path: block.path(), file_bytes: block.bytes };
     let job = Merge {
+        elsewhere: Arc::default(),
         inputs: state.live().to_vec().iter().map(input).collect(),
         description: description.clone(),
         config,

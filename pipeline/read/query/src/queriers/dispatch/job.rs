@@ -194,6 +194,7 @@ impl SearchJobAnswer {
         self.metrics.far_traces_skipped |= metrics.far_traces_skipped;
         self.metrics.has_unjoined_trace |= metrics.has_unjoined_trace;
         self.metrics.lacks_log_end |= metrics.lacks_log_end;
+        self.metrics.recent_sharding = self.metrics.recent_sharding.or(metrics.recent_sharding);
         self.metrics.processors = self.metrics.processors.max(metrics.processors);
         JobCosts::add(&mut self.metrics.costs, metrics.costs);
     }

@@ -5,12 +5,13 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::time::Duration;
 
+use object_store::ObjectStore;
 use prometheus_client::metrics::counter::Counter;
 use tokio::time::timeout;
 use vivace_ledger::Fingerprint;
 use vivace_log::{LogError, Reader, Record, SharedLog};
-use vivace_model::{Offset, Partition};
-use vivace_spans::DuplicateFilter;
+use vivace_model::{Clock, Offset, Partition};
+use vivace_spans::{ClosedBlock, DuplicateFilter};
 
 use crate::decode::{decode_for_queries, fingerprint};
 use crate::recent::error::RecentError;
@@ -24,19 +25,25 @@ const FETCH_PAUSE: Duration = Duration::from_millis(50);
 /// The requested records exist, so a log that returns none for this long is broken.
 pub(super) const SILENCE_MAX: Duration = Duration::from_secs(10);
 
-/// The topic of spans.
+/// The topic of spans, and where its earlier records are stored.
 #[derive(Debug)]
-pub(super) struct SpansTopic {
-    pub(super) log: SharedLog,
-    pub(super) name: String,
-    /// Bytes of fetched records.
-    pub(super) read_bytes: Counter,
+pub struct FollowedTopic {
+    /// The log.
+    pub log: SharedLog,
+    /// The name of the topic.
+    pub name: String,
+    /// Counts the bytes of fetched records.
+    pub read_bytes: Counter,
+    /// The store of ledger and blocks, whose last ones tell which spans are duplicates.
+    pub store: Arc<dyn ObjectStore>,
+    /// The clock.
+    pub clock: Arc<dyn Clock>,
 }
 
 /// A position in a partition, and the spans before it.
 #[derive(Debug)]
 pub(super) struct Feed {
-    topic: Arc<SpansTopic>,
+    topic: Arc<FollowedTopic>,
     partition: Partition,
     position: Offset,
     /// At `position`, if there is one.
@@ -63,7 +70,7 @@ impl Fetched {
 impl Feed {
     /// Begins at `position`, and leaves out the spans in `seen`.
     pub(super) fn new(
-        topic: &Arc<SpansTopic>,
+        topic: &Arc<FollowedTopic>,
         partition: Partition,
         position: Offset,
         seen: Option<&Arc<DuplicateFilter>>,
@@ -77,6 +84,11 @@ impl Feed {
     /// The first offset that is not decoded.
     pub(super) const fn position(&self) -> Offset {
         self.position
+    }
+
+    /// Leaves out the spans of these blocks, too.
+    pub(super) fn remember(&mut self, blocks: impl Iterator<Item = ClosedBlock>) {
+        blocks.for_each(|block| self.seen.remember(block));
     }
 
     /// Goes on at another offset.

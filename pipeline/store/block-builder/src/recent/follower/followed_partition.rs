@@ -9,11 +9,13 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 use vivace_compute::{ANY_SIZE, TenantContext, WorkEnd, run_for_query};
+use vivace_ledger::Chain;
 use vivace_memory::{Governor, Part, Permit};
 use vivace_model::{Offset, OffsetRange, Partition};
-use vivace_spans::DuplicateFilter;
+use vivace_spans::{ClosedBlock, DuplicateFilter};
 
-use super::feed::{FETCH_BYTES, Feed, Fetched, SILENCE_MAX, SpansTopic};
+use super::feed::{FETCH_BYTES, Feed, Fetched, FollowedTopic, SILENCE_MAX};
+use crate::originals::RecentBlocks;
 use crate::recent::buffer::RecentBuffer;
 use crate::recent::error::RecentError;
 use crate::recent::segment_range::SegmentRange;
@@ -34,7 +36,7 @@ pub(super) struct MemoryLimit {
 /// A partition from an offset on.
 #[derive(Debug)]
 pub(super) struct FollowedPartition {
-    topic: Arc<SpansTopic>,
+    topic: Arc<FollowedTopic>,
     partition: Partition,
     start: Offset,
     /// The query that has the lock reads the log; all others wait.
@@ -49,6 +51,8 @@ pub(super) struct SharedRecords {
     pub(super) ranges: Vec<SegmentRange>,
     /// If the buffer is full: all of its spans.
     pub(super) seen: Option<Arc<DuplicateFilter>>,
+    /// The last blocks before the buffer.
+    pub(super) last_blocks: Arc<[ClosedBlock]>,
 }
 
 #[derive(Debug)]
@@ -57,6 +61,8 @@ struct State {
     buffer: Arc<RecentBuffer>,
     /// Set when the buffer does not grow any more: all of its spans.
     full: Option<Arc<DuplicateFilter>>,
+    /// The last blocks before the buffer, once they are read. Their spans are left out as duplicates.
+    last_blocks: Option<Arc<[ClosedBlock]>>,
     /// Counted in `limit`, too.
     memory: Permit,
     limit: Arc<MemoryLimit>,
@@ -70,7 +76,7 @@ impl MemoryLimit {
 
 impl FollowedPartition {
     pub(super) fn new(
-        topic: &Arc<SpansTopic>,
+        topic: &Arc<FollowedTopic>,
         partition: Partition,
         start: Offset,
         limit: &Arc<MemoryLimit>,
@@ -109,6 +115,10 @@ impl FollowedPartition {
             // Decoding has panicked.
             *state = State::new(Feed::new(&self.topic, partition, start, None), &state.limit);
         }
+        let last_blocks = match &state.last_blocks {
+            Some(blocks) => Arc::clone(blocks),
+            None => Box::pin(self.read_last_blocks(&mut state)).await?,
+        };
         while state.feed.position() < requested.end && state.full.is_none() {
             let Ok(memory) = state.limit.governor.reserve(Part::Tail, FETCH_MEMORY_BYTES) else {
                 state.mark_full();
@@ -133,7 +143,26 @@ impl FollowedPartition {
         let needed = segments.filter(|segment| !clamp(segment.offsets(), requested).is_empty());
         let offsets = clamp(OffsetRange::new(start, state.feed.position()), requested);
         let ranges = needed.map(|segment| SegmentRange::new(segment, offsets)).collect();
-        Ok(SharedRecords { offsets, ranges, seen: state.full.clone() })
+        Ok(SharedRecords { offsets, ranges, seen: state.full.clone(), last_blocks })
+    }
+
+    /// Reads which spans the last blocks have, as their next owner will. Cancel-safe.
+    async fn read_last_blocks(&self, state: &mut State) -> Result<Arc<[ClosedBlock]>, RecentError> {
+        let FollowedTopic { name, store, clock, .. } = &*self.topic;
+        let partition = self.partition;
+
+        let chain = Chain::new(Arc::clone(store), name, partition, Arc::clone(clock));
+        let ledger = chain
+            .load()
+            .await
+            .map_err(|error| RecentError::LastBlocks { partition, source: error.into() })?;
+        let mut blocks = RecentBlocks::before(self.start, &ledger, clock.now());
+        blocks.keep_while(|bytes| state.reserve_for_last_blocks(bytes));
+
+        let blocks = blocks.read(store.as_ref()).await;
+        let blocks = blocks.map_err(|error| RecentError::LastBlocks { partition, source: error.into() })?;
+        state.feed.remember(blocks.iter().cloned());
+        Ok(Arc::clone(state.last_blocks.insert(blocks.into())))
     }
 }
 
@@ -147,7 +176,20 @@ impl State {
     fn new(feed: Feed, limit: &Arc<MemoryLimit>) -> Self {
         // The follower tells incarnations apart, not the buffer.
         let buffer = RecentBuffer::new(feed.position(), 0);
-        Self { feed, buffer, full: None, memory: limit.governor.empty(Part::Tail), limit: Arc::clone(limit) }
+        let memory = limit.governor.empty(Part::Tail);
+        Self { feed, buffer, full: None, last_blocks: None, memory, limit: Arc::clone(limit) }
+    }
+
+    /// Raises its memory to `bytes`; false if that would leave too little for records.
+    fn reserve_for_last_blocks(&mut self, bytes: usize) -> bool {
+        let Some(more) = bytes.checked_sub(self.memory.bytes()) else { return true };
+
+        let has_room = self.limit.used.load(Ordering::Relaxed) + more <= self.limit.bytes_max / 4 * 3;
+        let is_reserved = has_room && self.memory.resize(bytes).is_ok();
+        if is_reserved {
+            self.limit.used.fetch_add(more, Ordering::Relaxed);
+        }
+        is_reserved
     }
 
     fn mark_full(&mut self) {

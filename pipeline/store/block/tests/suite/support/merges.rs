@@ -76,6 +76,7 @@ impl Blocks {
     ) -> MergeOutcome {
         let inputs = self.inputs.clone();
         let job = Merge {
+            elsewhere: Arc::default(),
             layout: self.layout,
             inputs,
             description: description(1),

@@ -133,6 +133,7 @@ impl Shop {
         digests: impl IntoIterator<Item = Option<Arc<DigestMeta>>>,
     ) -> Arc<DigestMeta> {
         let job = Merge {
+            elsewhere: Arc::default(),
             inputs: blocks
                 .iter()
                 .map(|block| MergeInput { path: block.path(), file_bytes: block.bytes })

@@ -1,0 +1,242 @@
+//! Finds the spans of a merge's inputs that other blocks have, too, as after a repeated import.
+//! Owns: which rows are compared, and how. Does not own: which blocks, and that they stay (the caller).
+//! Guarantee: a span counts as stored elsewhere only if a row with all the same content was read there.
+//!
+//! A copy lies within the time of its original's block, which few new spans do. These *suspects* are looked up by start
+//! and ids, and only the rows that are found are decoded.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use arrow::array::{AsArray, RecordBatch};
+use arrow::datatypes::{Int64Type, TimestampNanosecondType};
+use vivace_block::{BlockError, BlockReader, BlockScan};
+use vivace_model::UnixNanos;
+use vivace_model::scan::Projection;
+use vivace_model::schema::{DURATION_NANOS, SPAN_ID, START_TIME, TRACE_ID};
+use vivace_spans::{content_hashes, numbers};
+
+use crate::MergeInput;
+use crate::column_gatherer::gather_rows;
+use crate::input_rows::{InputRow, InputRows};
+use crate::output_schema::OutputSchema;
+use crate::retry::retry;
+
+/// Approximate number of rows that are decoded to messages at once. A message takes a few kilobytes.
+pub(super) const COMPARED_ROWS: usize = 4096;
+/// With more suspects, a merge takes no further input. Each takes up to 64 bytes.
+const SUSPECTS_MAX: usize = 500_000;
+/// If more row groups of a block have the times of suspects, its Bloom filters are asked first.
+const UNFILTERED_GROUPS_MAX: usize = 4;
+
+/// The spans of some inputs that may be copies.
+#[derive(Debug, Default)]
+pub struct Suspects {
+    /// Ascending.
+    spans: Vec<SpanKey>,
+}
+
+/// The suspects that other blocks have.
+#[derive(Debug, Default)]
+pub struct StoredElsewhere {
+    /// Their traces and the hashes of their content, ascending.
+    traces: Vec<[u8; 16]>,
+    contents: Vec<u128>,
+}
+
+/// What a copy has in common with its original, and few other spans.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct SpanKey {
+    start: UnixNanos,
+    trace: [u8; 16],
+    span: [u8; 8],
+}
+
+impl Suspects {
+    /// Adds the spans of an input that lie within one of these times, whose ends are inclusive.
+    ///
+    /// # Errors
+    /// As [`BlockReader::trace`].
+    pub async fn add(&mut self, input: &BlockScan, times: &[Range<UnixNanos>]) -> Result<(), BlockError> {
+        for group in 0..input.row_groups() {
+            let may_start_in = |time: &Range<UnixNanos>| {
+                input.start_bounds(group).is_none_or(|(first, last)| first <= time.end && time.start <= last)
+            };
+            let times: Vec<_> = times.iter().filter(|time| may_start_in(time)).cloned().collect();
+            if times.is_empty() {
+                continue;
+            }
+
+            let batch = read_keys(input, group).await?;
+            let within_times = move || {
+                let durations = numbers::<Int64Type>(&batch, DURATION_NANOS)?;
+                let is_suspect = |(key, nanos): &(SpanKey, &i64)| {
+                    let end = UnixNanos(key.start.0.saturating_add_signed(**nanos));
+                    times.iter().any(|time| time.start <= key.start && end <= time.end)
+                };
+                let suspects = keys_of(&batch)?.zip(durations).filter(is_suspect);
+                Ok::<_, BlockError>(suspects.map(|(key, _)| key).collect::<Vec<_>>())
+            };
+            self.spans.extend(vivace_compute::run(within_times).await?);
+        }
+
+        let mut spans = std::mem::take(&mut self.spans);
+        let sort = move || {
+            spans.sort();
+            spans
+        };
+        self.spans = vivace_compute::run(sort).await;
+        Ok(())
+    }
+
+    /// Whether no further input should be added.
+    #[must_use]
+    pub const fn is_full(&self) -> bool {
+        self.spans.len() >= SUSPECTS_MAX
+    }
+
+    /// The memory that they take, with what is found of them.
+    #[must_use]
+    pub const fn memory_bytes(&self) -> usize {
+        2 * self.spans.len() * size_of::<SpanKey>()
+    }
+
+    /// Whether any starts in this time, whose end is inclusive.
+    #[must_use]
+    pub fn start_in(&self, time: &Range<UnixNanos>) -> bool {
+        !self.starting_in(time).is_empty()
+    }
+
+    /// Those that a block has.
+    ///
+    /// # Errors
+    /// As [`BlockReader::trace`].
+    pub async fn find_in(
+        self: &Arc<Self>,
+        reader: &BlockReader,
+        block: &MergeInput,
+    ) -> Result<StoredElsewhere, BlockError> {
+        let scan = retry(|| reader.open(&block.path, block.file_bytes)).await?;
+
+        let mut found = StoredElsewhere::default();
+        for group in self.groups_to_read(reader, block, &scan).await? {
+            let batch = read_keys(&scan, group).await?;
+            let suspects = Arc::clone(self);
+            let select = move || {
+                let rows =
+                    keys_of(&batch)?.zip(0..).filter(|(key, _)| suspects.spans.binary_search(key).is_ok());
+                Ok::<_, BlockError>(rows.map(|(_, row)| (0, row)).collect::<Vec<InputRow>>())
+            };
+
+            let rows = vivace_compute::run(select).await?;
+            if !rows.is_empty() {
+                found.add(StoredElsewhere::of_rows(&scan, group, rows).await?);
+            }
+        }
+        Ok(found)
+    }
+
+    /// The row groups of a block that may have suspects.
+    async fn groups_to_read(
+        &self,
+        reader: &BlockReader,
+        block: &MergeInput,
+        scan: &BlockScan,
+    ) -> Result<Vec<usize>, BlockError> {
+        let starts_of = |group: usize| {
+            let (first, last) = scan.start_bounds(group).unwrap_or((UnixNanos(0), UnixNanos(u64::MAX)));
+            first..last
+        };
+        let mut groups: Vec<_> =
+            (0..scan.row_groups()).filter(|group| self.start_in(&starts_of(*group))).collect();
+
+        if groups.len() > UNFILTERED_GROUPS_MAX {
+            let all_starts = groups.iter().map(|group| starts_of(*group));
+            let all_starts = all_starts.reduce(|all, more| all.start.min(more.start)..all.end.max(more.end));
+            let suspects = self.starting_in(&all_starts.unwrap_or_default());
+            let mut traces: Vec<_> = suspects.iter().map(|key| key.trace).collect();
+            traces.sort_unstable();
+            traces.dedup();
+
+            let probed = retry(|| reader.probe(&block.path, block.file_bytes, &traces)).await?;
+            groups.retain(|group| probed.row_groups.contains(group));
+        }
+        Ok(groups)
+    }
+
+    fn starting_in(&self, time: &Range<UnixNanos>) -> &[SpanKey] {
+        let later = &self.spans[self.spans.partition_point(|key| key.start < time.start)..];
+        &later[..later.partition_point(|key| key.start <= time.end)]
+    }
+}
+
+impl StoredElsewhere {
+    /// Whether there are none.
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
+        self.contents.is_empty()
+    }
+
+    /// Adds those of another block.
+    pub fn add(&mut self, others: Self) {
+        self.traces.extend(others.traces);
+        self.traces.sort();
+        self.traces.dedup();
+
+        self.contents.extend(others.contents);
+        self.contents.sort();
+        self.contents.dedup();
+    }
+
+    pub(crate) fn has_trace(&self, trace: &[u8; 16]) -> bool {
+        self.traces.binary_search(trace).is_ok()
+    }
+
+    pub(crate) fn has_content(&self, hash: u128) -> bool {
+        self.contents.binary_search(&hash).is_ok()
+    }
+
+    /// These rows of a row group.
+    async fn of_rows(scan: &BlockScan, group: usize, rows: Vec<InputRow>) -> Result<Self, BlockError> {
+        let columns = retry(|| scan.promoted()).await?;
+        let loaded = retry(|| scan.load(group)).await?;
+        let all_rows = 0..scan.rows(group);
+
+        let hash = move || {
+            let input = [Arc::new(InputRows::stored(Arc::new(loaded), all_rows)?)];
+            let target = OutputSchema::choose(&[columns], 1, usize::MAX);
+
+            let traces = rows.iter().map(|(_, row)| input[0].traces()[*row as usize]).collect();
+            let mut contents = Vec::with_capacity(rows.len());
+            for rows in rows.chunks(COMPARED_ROWS) {
+                contents.extend(content_hashes(&gather_rows(&input, rows, &target)?)?);
+            }
+            contents.sort_unstable();
+            Ok(Self { traces, contents })
+        };
+        vivace_compute::run(hash).await
+    }
+}
+
+async fn read_keys(scan: &BlockScan, group: usize) -> Result<RecordBatch, BlockError> {
+    let columns =
+        Projection { fixed: [TRACE_ID, SPAN_ID, START_TIME, DURATION_NANOS].into(), ..Projection::default() };
+    retry(|| scan.columns(group, &columns, None)).await
+}
+
+fn keys_of(batch: &RecordBatch) -> Result<impl Iterator<Item = SpanKey>, BlockError> {
+    let starts = numbers::<TimestampNanosecondType>(batch, START_TIME)?.iter();
+    let ids = ids_of(batch, TRACE_ID)?.iter().zip(ids_of(batch, SPAN_ID)?);
+    let key = |(start, (trace, span)): (&i64, (&[u8; 16], &[u8; 8]))| SpanKey {
+        start: UnixNanos(start.cast_unsigned()),
+        trace: *trace,
+        span: *span,
+    };
+    Ok(starts.zip(ids).map(key))
+}
+
+fn ids_of<'a, const N: usize>(batch: &'a RecordBatch, name: &str) -> Result<&'a [[u8; N]], BlockError> {
+    let ids = batch.column_by_name(name).and_then(|ids| ids.as_fixed_size_binary_opt());
+    let ids = ids.and_then(|ids| ids.value_data().as_chunks().0.get(..batch.num_rows()));
+    ids.ok_or_else(|| BlockError::value(name, "the column is missing"))
+}

@@ -1,0 +1,163 @@
+//! A span that is sent again within ten minutes is stored once, unless its original is gone.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use object_store::ObjectStoreExt;
+use prometheus_client::metrics::counter::Counter;
+use vivace_block_builder::{FollowedTopic, Follower, RecentCounters, RecentData, RecentStore};
+use vivace_ledger::{BlockMeta, EntryBody, Proposal};
+use vivace_log::memory::MemoryLog;
+use vivace_model::{BlockId, ByteSize, Clock, ManualClock, Offset, RESEND_WINDOW, UnixNanos, WorkBudget};
+
+use crate::Config;
+use crate::testing::{Rig, config, record, span};
+
+/// A rig whose ledger has one block, with the spans 0 to 9.
+async fn with_a_block() -> (Rig, BlockMeta) {
+    let rig = Rig::start(config()).await;
+    rig.append_spans(0..10).await;
+    let block = rig.listed(10).await.live().to_vec()[0].as_ref().clone();
+    (rig, block)
+}
+
+/// The block that a merge or a redaction makes of the spans from this one on.
+fn rewritten(rig: &Rig, block: &BlockMeta, first_span: u64) -> BlockMeta {
+    BlockMeta {
+        id: BlockId::new(rig.clock.now(), [9; 10]),
+        level: 1,
+        rows: block.rows - first_span,
+        start_min: UnixNanos(span(first_span).start_time_unix_nano),
+        ..block.clone()
+    }
+}
+
+async fn list(rig: &Rig, body: EntryBody) {
+    rig.chain().append(&rig.state().await, &Proposal::new(body, [1; 16])).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn resent_spans_are_dropped_for_ten_minutes() {
+    let rig = Rig::start(config()).await;
+    rig.append(vec![record(&[1, 2]), record(&[2, 3]), record(&[1, 2])]).await;
+    assert_eq!(rig.consumed(0, 3).await, [1, 2, 3]);
+    rig.append_spans(10..17).await;
+    rig.listed(10).await;
+
+    tokio::time::sleep(RESEND_WINDOW).await;
+    rig.clock.advance(RESEND_WINDOW);
+    rig.append(vec![record(&[1]), record(&[4])]).await;
+    assert_eq!(rig.consumed(10, 12).await, [4]);
+
+    rig.clock.advance(Duration::from_mins(2));
+    rig.append(vec![record(&[1])]).await;
+    assert_eq!(rig.consumed(10, 13).await, [1, 4], "the compactor drops later copies");
+    assert_eq!(rig.metrics.build.duplicates.get(), 4);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_next_owner_drops_them_however_late_it_comes_and_although_the_block_was_merged() {
+    let (mut rig, block) = with_a_block().await;
+    rig.stop().await;
+    let outputs = vec![rewritten(&rig, &block, 0)];
+    list(&rig, EntryBody::Compacted { inputs: vec![block.id], outputs, duplicates: 0, expired: 0 }).await;
+
+    rig.clock.advance(RESEND_WINDOW);
+    rig.append(vec![record(&[0, 9, 10])]).await;
+    rig.clock.advance(Duration::from_hours(1));
+    rig.run();
+    assert_eq!(rig.consumed(10, 11).await, [10]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_querier_that_reads_the_log_drops_them_while_there_is_no_owner() {
+    let (mut rig, _) = with_a_block().await;
+    rig.stop().await;
+    let end = Offset(rig.append(vec![record(&[0, 9, 10])]).await);
+
+    let topic = FollowedTopic {
+        log: Arc::<MemoryLog>::clone(&rig.log),
+        name: rig.topics.spans.clone(),
+        read_bytes: Counter::default(),
+        store: Arc::new(rig.store.clone()),
+        clock: Arc::<ManualClock>::clone(&rig.clock),
+    };
+    let follower = Arc::new(Follower::new(topic, 1 << 20, Arc::clone(&rig.memory)));
+    let store =
+        RecentStore::Followed { follower, end, budget: WorkBudget::unlimited(), trace_bytes_max: usize::MAX };
+    rig.recent = Arc::new(RecentData::new(store, RecentCounters::default()));
+
+    assert_eq!(rig.ask(10).await.unwrap(), (vec![10], 11));
+    assert_eq!(rig.ask(0).await.unwrap(), (Vec::from_iter(0..=10), 11), "a View without the block");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_block_whose_fingerprints_are_damaged_or_gone_stops_nothing() {
+    for is_gone in [false, true] {
+        let (mut rig, block) = with_a_block().await;
+        rig.stop().await;
+
+        let store = rig.store.inner();
+        let mut file = store.get(&block.path()).await.unwrap().bytes().await.unwrap().to_vec();
+        file[150] ^= 1;
+        store.put(&block.path(), file.into()).await.unwrap();
+        if is_gone {
+            store.delete(&block.path()).await.unwrap();
+        }
+
+        rig.run();
+        rig.append(vec![record(&[0, 10])]).await;
+        assert_eq!(rig.consumed(10, 11).await, [0, 10]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn spans_that_come_again_after_a_redaction_or_their_expiry_are_stored() {
+    for (case, restarts) in (0..3).flat_map(|case| [(case, false), (case, true)]) {
+        let (mut rig, block) = with_a_block().await;
+        let inputs = vec![block.id];
+        let outputs = vec![rewritten(&rig, &block, 1)];
+        let body = match case {
+            0 => EntryBody::Redacted { inputs, outputs, removed: 1, duplicates: 0, reason: "test".into() },
+            1 => EntryBody::Expired { blocks: inputs },
+            _ => {
+                let start_min = UnixNanos(span(0).end_time_unix_nano + 1);
+                let outputs = vec![BlockMeta { start_min, ..outputs[0].clone() }];
+                EntryBody::Compacted { inputs, outputs, duplicates: 0, expired: 1 }
+            }
+        };
+        list(&rig, body).await;
+        if restarts {
+            rig.stop().await;
+            rig.run();
+        }
+
+        rig.append(vec![record(&[0, 10])]).await;
+        tokio::time::sleep(Duration::from_secs(30)).await;
+        assert_eq!(rig.consumed(10, 11).await, [0, 10], "case {case}, restart: {restarts}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_block_is_listed_without_a_span_whose_original_has_gone_meanwhile() {
+    let (rig, block) = with_a_block().await;
+    rig.append(vec![record(&[0, 10])]).await;
+    assert_eq!(rig.consumed(10, 11).await, [10]);
+
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    list(&rig, EntryBody::Expired { blocks: vec![block.id] }).await;
+    rig.stores([0, 10]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn fingerprints_take_a_quarter_of_the_memory_and_a_counter_tells_if_that_is_too_little() {
+    let rig = Rig::start(Config { rows_max: 1000, memory_bytes_max: ByteSize::mib(2), ..config() }).await;
+    let records = (0..800).map(|number| record(&Vec::from_iter(number * 100..number * 100 + 100)));
+    rig.append(records.collect()).await;
+    rig.listed(800).await;
+
+    let remembered = 80_000 - rig.metrics.forgotten_spans.get();
+    assert!((50_000..=65_536).contains(&remembered), "{remembered}");
+    rig.append(vec![record(&[0, 79_999])]).await;
+    assert_eq!(rig.consumed(800, 801).await, [0]);
+}
