@@ -23,9 +23,11 @@ use crate::timeline::{Axis, millis};
 /// From this length on, callers are counted by hours, as digests have them.
 const HOURLY_RANGE_MIN: u64 = 12 * HOUR;
 /// Steps become longer while all rows together would have more steps with spans. Each takes about 200 bytes.
-const ROW_STEPS_MAX: f64 = 200_000.0;
+const ROW_STEPS_MAX: f64 = 300_000.0;
 /// But they stop growing once the range has no more than so many.
 const STEPS_MIN: usize = 10;
+/// A table that turns out too large is counted again, with at most one step in so many.
+const RETRY_STEPS_ONE_IN: usize = 3;
 /// The first of these keys that a resource has names its pod.
 const POD_KEYS: [&str; 3] = ["k8s.pod.name", "service.instance.id", "host.name"];
 
@@ -142,8 +144,9 @@ pub async fn breakdown(
 
     // The end of the range does not show the rows of a batch job, or of a service that has stopped.
     let mut counted = table.count_all_steps(&scope).await;
-    if matches!(counted, Err(QueryError::TooLarge(_))) && has_many_steps(table.axis) {
-        table.axis = lengthened_while(table.axis, &scope.range, |_| true);
+    while matches!(counted, Err(QueryError::TooLarge(_))) && has_many_steps(table.axis) {
+        let steps_max = table.axis.len() / RETRY_STEPS_ONE_IN;
+        table.axis = lengthened_while(table.axis, &scope.range, |axis| axis.len() > steps_max);
         counted = table.count_all_steps(&scope).await;
     }
     let (mut rows, earlier_rows) = counted?;

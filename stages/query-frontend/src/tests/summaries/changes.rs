@@ -125,7 +125,7 @@ async fn a_table_gets_longer_steps_if_its_many_rows_end_before_the_range_does() 
     caller.range = NOW.0 - 4 * 3600 * S..NOW.0;
 
     let answer = caller.get("/api/metrics/breakdown?q=%7B%7D&by=service&by=operation").await;
-    assert!(answer["timeline"]["points"].as_u64().unwrap() <= 10, "{}", answer["timeline"]);
+    assert!(answer["timeline"]["points"].as_u64().unwrap() <= 17, "{}", answer["timeline"]);
     assert_eq!(answer["rows"][0]["requests"], 20);
 }
 

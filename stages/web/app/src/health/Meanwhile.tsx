@@ -18,6 +18,7 @@ export function Meanwhile(props: { overview: Load<Overview>; children: JSX.Eleme
   const [isOverdue, setOverdue] = createSignal(false);
   createEffect(() => {
     if (props.overview.value()) setOverdue(false);
+    if (isTooCostly(props.overview.error())) setOverdue(true);
     if (!isWaiting()) return;
 
     const timer = setTimeout(() => setOverdue(true), PATIENCE_MS);

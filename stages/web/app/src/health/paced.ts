@@ -10,7 +10,7 @@ import { createLoad, createRefinedLoad, type Load, type RefinedLoad } from "../l
 const PAUSES = { counts: 10, traces: 100 };
 const PAUSE_MAX = 5 * MINUTE;
 /** The answer for the previous range stays this long, so that the page does not flicker if the next one is quick. */
-const OUTDATED_MS = 300;
+const OUTDATED_MS = 1000;
 
 type Fetch<P, T> = (range: Range, params: P, signal: AbortSignal) => Promise<T>;
 
@@ -19,6 +19,11 @@ interface Question<P> {
   params: P;
   /** What the user has chosen. It stays the same while the range only moves on. */
   choice: string;
+}
+
+export interface OfRange {
+  /** Whether the answer is still that for the previous range. */
+  isStale: () => boolean;
 }
 
 interface Pace<P> {
@@ -47,18 +52,21 @@ function createPace<P>(reads: keyof typeof PAUSES, params: () => P): Pace<P> {
 }
 
 /** The same load, without its answer for a range that the user has left. */
-function ofChosenRange<T, L extends Load<T>>(load: L): L {
+function ofChosenRange<T, L extends Load<T>>(load: L): L & OfRange {
   const chosen = createMemo(() => JSON.stringify(last() ?? range()));
   const [isOutdated, setOutdated] = createSignal(false);
+  const [isStale, setStale] = createSignal(false);
   let timer: number | undefined;
 
   const outdateSoon = (): void => {
+    setStale(true);
     timer ??= window.setTimeout(() => setOutdated(true), OUTDATED_MS);
   };
   const keep = (): void => {
     clearTimeout(timer);
     timer = undefined;
     setOutdated(false);
+    setStale(false);
   };
   createEffect(on(chosen, outdateSoon, { defer: true }));
   createEffect(on([load.value, load.error], keep));
@@ -66,13 +74,18 @@ function ofChosenRange<T, L extends Load<T>>(load: L): L {
 
   return {
     ...load,
+    isStale,
     value: () => (isOutdated() ? undefined : load.value()),
     error: () => (isOutdated() ? undefined : load.error()),
   };
 }
 
 /** Loads at once for other parameters or another choice of range, and after a pause if the range has only moved on. */
-export function createPacedLoad<P, T>(reads: keyof typeof PAUSES, params: () => P, fetch: Fetch<P, T>): Load<T> {
+export function createPacedLoad<P, T>(
+  reads: keyof typeof PAUSES,
+  params: () => P,
+  fetch: Fetch<P, T>,
+): Load<T> & OfRange {
   const { question, timed } = createPace(reads, params);
   const load = createLoad(question, ({ range, params }, signal) => timed(fetch(range, params, signal), signal));
   return ofChosenRange(load);

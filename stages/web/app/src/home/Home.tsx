@@ -117,7 +117,7 @@ export default function Home(): JSX.Element {
             <Partial message={answer().message} />
             <Extrapolated when={answer().extrapolated} />
             <Show when={!isEmpty()} fallback={nothing()}>
-              <div class="overview">
+              <div class="overview" classList={{ stale: overview.isStale() }}>
                 <section>
                   <div class="heading">
                     <h2>What changed</h2>

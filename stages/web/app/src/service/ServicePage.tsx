@@ -122,11 +122,16 @@ function Title(props: { service: ServiceHealth }): JSX.Element {
   );
 }
 
-function Report(props: { service: ServiceHealth; overview: Overview; halves: JSX.Element }): JSX.Element {
+function Report(props: {
+  service: ServiceHealth;
+  overview: Overview;
+  halves: JSX.Element;
+  isStale: boolean;
+}): JSX.Element {
   const own = (): Change[] =>
     props.overview.changes.filter(({ service, affected }) => [service, ...affected].includes(props.service.name));
   return (
-    <div class="overview service-page">
+    <div class="overview service-page" classList={{ stale: props.isStale }}>
       <div>
         <Title service={props.service} />
         <Show when={own().length}>
@@ -184,7 +189,9 @@ export default function ServicePage(): JSX.Element {
             <Partial message={answer().message} />
             <Extrapolated when={answer().extrapolated} />
             <Show when={answer().services.find((it) => it.name === name)} fallback={<Absent name={name} />}>
-              {(service) => <Report service={service()} overview={answer()} halves={halves} />}
+              {(service) => (
+                <Report service={service()} overview={answer()} halves={halves} isStale={overview.isStale()} />
+              )}
             </Show>
           </>
         )}
