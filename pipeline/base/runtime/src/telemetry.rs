@@ -130,10 +130,13 @@ pub fn init_telemetry(
     };
     // Without self-tracing nobody wants spans, so they cost nothing.
     let events = filter_fn(|metadata| metadata.is_event()).with_max_level_hint(LevelFilter::TRACE);
-    let subscriber = Registry::default().with(lines.with_filter(config.filter().and(events)));
     match traces {
-        Some(traces) => subscriber.with(traces.layer()).try_init()?,
-        None => subscriber.try_init()?,
+        Some(traces) => {
+            let lines = lines.with_filter(config.filter().and(events));
+            Registry::default().with(lines).with(traces.layer()).try_init()?;
+        }
+        // A layer's own filter may drop the line after one that a library has only asked about.
+        None => Registry::default().with(lines).with(config.filter()).with(events).try_init()?,
     }
     panic::set_hook(Box::new(|panic| {
         let location = panic.location().map(ToString::to_string).unwrap_or_default();
