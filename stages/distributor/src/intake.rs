@@ -53,7 +53,7 @@ pub(crate) struct Intake {
     log: SharedLog,
     pub(crate) topic: String,
     pub(crate) partitions: watch::Receiver<u32>,
-    /// Their number, as the requests have seen it.
+    /// Their number, and when it changed.
     partition_count: parking_lot::Mutex<PartitionCount>,
     /// Limits of tenants.
     pub(crate) limits: Watched<Limits>,
@@ -319,18 +319,34 @@ impl Intake {
         Received::new(bytes, encoding, head.format, max, self.rules(admission), permit)
     }
 
+    /// Notes when the number of partitions changes, also while no request comes. Runs until it is dropped.
+    pub(crate) async fn follow_partitions(&self) {
+        let mut partitions = self.partitions.clone();
+        loop {
+            let count = *partitions.borrow_and_update();
+            self.partition_count.lock().update(count, self.clock.now());
+            if partitions.changed().await.is_err() {
+                return std::future::pending().await;
+            }
+        }
+    }
+
     fn rules(&self, admission: Admission) -> Rules {
         let tenant = admission.tenant();
+        let mut partition_count = self.partition_count.lock();
         let partitions = *self.partitions.borrow();
+        let now = self.clock.now();
+        let history = partition_count.update(partitions, now);
+        drop(partition_count);
+
         let settled = self.limits.delayed(self.config.overrides_settle);
         let settled = settled.of(tenant);
         let limits = self.limits.current();
         let limits = limits.of(tenant);
-        let now = self.clock.now();
         let placement = Placement {
             limits: self.limits.clone(),
             settle: self.config.overrides_settle,
-            partitions: self.partition_count.lock().update(partitions, now),
+            partitions: history,
             shards: self.shards.clone(),
         };
 

@@ -319,6 +319,11 @@ impl BoundDistributor {
                 }
             }
         }
+        let follower = Arc::clone(&intake);
+        let stopping = stop.clone();
+        servers.spawn(async move {
+            stopping.run_until_cancelled(follower.follow_partitions()).await;
+        });
         for consumer in consumers {
             // No load balancer has to notice first.
             servers.spawn(consumer.run(shutdown.clone()));

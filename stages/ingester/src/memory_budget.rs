@@ -19,7 +19,7 @@ use vivace_model::causes;
 const SOFT_PERCENT: usize = 70;
 
 /// The fingerprints of closed blocks may take one part in so many of the maximum.
-const FINGERPRINTS_ONE_IN: usize = 4;
+const FINGERPRINTS_ONE_IN: usize = 3;
 /// Memory of a record while it is decoded, as a multiple of its size: the record and its columns.
 const DECODED_TIMES: usize = 3;
 /// A wait for memory is logged after this time.

@@ -34,6 +34,10 @@ pub const FAR_TRACES: &str = "the answer may be partial: so many traces lack the
 pub const UNJOINED_TRACE: &str = "one or more traces are too large to join all their spans, so their calls, errors and \
     durations may be off; a service may be reusing a trace id";
 
+/// What an answer says of [`Warnings::shard_changed`].
+pub const SHARD_CHANGED: &str = "some traces may be seen in two parts, because the tenant's shard or the number of \
+    partitions changed around this time; each is whole by its id";
+
 /// What an answer says of [`Warnings::without_log`].
 pub const WITHOUT_LOG: &str = "the newest spans may be missing, because the message log does not answer";
 
@@ -113,8 +117,8 @@ pub struct Warnings {
     pub far_traces: bool,
     /// The fragments of a very large trace were not joined.
     pub unjoined_trace: bool,
-    /// About when the partitions of a tenant's traces have changed. The traces that ran then were not joined.
-    pub shard_changed: Option<UnixNanos>,
+    /// The partitions of a tenant's traces have changed. The traces that ran then were not joined.
+    pub shard_changed: bool,
     /// A querier could not tell whether it had the newest spans.
     pub without_log: bool,
     /// A search for the newest traces has only looked back to this time, which is a whole second.
@@ -148,7 +152,7 @@ impl Warnings {
         self.remote = self.remote.take().or(other.remote);
         self.far_traces |= other.far_traces;
         self.unjoined_trace |= other.unjoined_trace;
-        self.shard_changed = self.shard_changed.max(other.shard_changed);
+        self.shard_changed |= other.shard_changed;
         self.without_log |= other.without_log;
         self.searched_since = self.searched_since.max(other.searched_since);
     }
@@ -236,22 +240,14 @@ impl Warnings {
         if self.unjoined_trace {
             reasons.push(UNJOINED_TRACE.to_owned());
         }
-        reasons.extend(self.shard_message());
+        if self.shard_changed {
+            reasons.push(SHARD_CHANGED.to_owned());
+        }
         if self.without_log {
             reasons.push(WITHOUT_LOG.to_owned());
         }
 
         reasons
-    }
-
-    /// What an answer says of [`Self::shard_changed`].
-    pub fn shard_message(&self) -> Option<String> {
-        let minute = UnixNanos::from_secs(self.shard_changed?.as_secs() / 60 * 60);
-        Some(format!(
-            "traces that ran at about {} may be seen in two parts, because the tenant's shard or the number of \
-             partitions changed then; each is whole by its id",
-            rfc_3339(minute)
-        ))
     }
 
     /// Turns warnings into an error. A trace that a partial answer lacks is not known to be missing.

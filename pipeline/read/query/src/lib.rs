@@ -48,8 +48,8 @@ mod view;
 
 pub use aggregate::{Aggregate, Group, GroupingId, Groups, Measures, Stats, TOO_MANY_GROUPS};
 pub use answer::{
-    Answer, DamagedFile, DoubtfulPoints, ESTIMATED, FAR_TRACES, Omission, Totals, UNJOINED_TRACE,
-    WITHOUT_LOG, Warnings,
+    Answer, DamagedFile, DoubtfulPoints, ESTIMATED, FAR_TRACES, Omission, SHARD_CHANGED, Totals,
+    UNJOINED_TRACE, WITHOUT_LOG, Warnings,
 };
 pub use caller::Caller;
 pub use compute::{compute, compute_over};

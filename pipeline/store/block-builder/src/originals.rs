@@ -1,8 +1,12 @@
 //! The listed blocks that may have the originals of resent spans.
-//! Owns: for how long a block counts, reading its fingerprints, and whether its spans are still stored.
-//! Does not own: the filter (`vivace_spans`), how much memory it may take (its users).
+//! Owns: for how long a block counts, and reading its fingerprints.
+//! Does not own: which of its spans are still stored (`lineage`), the filter (`vivace_spans`), how much memory that may
+//! take (its users).
 //! Guarantee: no set is listed without a span whose original was redacted or has expired.
 
+mod lineage;
+
+use std::cell::LazyCell;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,8 +15,10 @@ use object_store::{ObjectStore, ObjectStoreExt};
 use tracing::warn;
 use vivace_block::PREAMBLE_START;
 use vivace_ledger::{BlockMeta, PartitionState};
-use vivace_model::{Backoff, Offset, OffsetRange, RESEND_WINDOW, TenantId, UnixNanos};
+use vivace_model::{Backoff, Offset, RESEND_WINDOW, UnixNanos};
 use vivace_spans::{BlockFingerprints, ClosedBlock, Originals};
+
+use self::lineage::Lineages;
 
 /// How long a block counts after it was closed. The extra minute is for clocks that differ.
 pub const REMEMBERED_FOR: Duration = RESEND_WINDOW.saturating_add(Duration::from_mins(1));
@@ -40,8 +46,9 @@ impl RecentBlocks {
         };
 
         let listed = state.live().iter().chain(state.retired().iter().map(|retired| retired.block));
+        let lineages = Lineages::of(state);
         let still_stored = |block: Arc<BlockMeta>| {
-            stored_from(state, &block.tenant, block.offsets).map(|time| (block, time))
+            lineages.stored_from(&block.tenant, block.offsets).map(|time| (block, time))
         };
         let mut blocks: Vec<_> = listed.filter(is_recent).filter_map(still_stored).collect();
         blocks.sort_by_key(|(block, _)| std::cmp::Reverse(block.offsets.start));
@@ -116,21 +123,9 @@ async fn read_fingerprints(
 
 /// Whether the ledger still has all those of the originals that it has listed.
 pub(crate) fn are_stored(originals: &Originals, state: &PartitionState) -> bool {
+    let lineages = LazyCell::new(|| Lineages::of(state));
     originals.iter().all(|(tenant, original)| {
         let is_listed = original.offsets.end <= state.end();
-        !is_listed || stored_from(state, tenant, original.offsets).is_some_and(|time| time <= original.end)
+        !is_listed || lineages.stored_from(tenant, original.offsets).is_some_and(|time| time <= original.end)
     })
-}
-
-/// The time from which a tenant's spans of these records are still stored: retention takes the oldest first. None if
-/// they are all gone, or if any may have been redacted.
-fn stored_from(state: &PartitionState, tenant: &TenantId, offsets: OffsetRange) -> Option<UnixNanos> {
-    let overlaps = |other: OffsetRange| other.start < offsets.end && offsets.start < other.end;
-    if state.redacted().is_some_and(overlaps) && state.may_have_redacted(tenant) {
-        return None;
-    }
-
-    let has_some =
-        |block: &Arc<BlockMeta>| block.incarnation == state.incarnation() && overlaps(block.offsets);
-    state.blocks(tenant, None).filter(has_some).map(|block| block.start_min).min()
 }

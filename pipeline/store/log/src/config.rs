@@ -124,9 +124,9 @@ settings! {
         partitions_per_producer: u32 = 16,
         /// `zstd`, `lz4`, `gzip` or `none`. Empty: the first of `zstd`, `lz4` and `none` that the brokers take.
         compression: Option<Compression> = None,
-        /// Level of zstd, from 1 to 12. Higher levels take more CPU time, and save traffic between zones.
+        /// Level of zstd, from 1 to 12. Empty: 3, or 6 with a rack, as traffic between zones costs more than CPU time.
         #[unit = "level"]
-        compression_level: u32 = 3,
+        compression_level: Option<u32> = None,
         /// Largest record, at most the brokers' `message.max.bytes`. Empty: 1000000, or for a single span the topic's
         /// limit, up to 20 MiB.
         message_bytes_max: Option<ByteSize> = None,
@@ -193,6 +193,11 @@ impl KafkaConfig {
         Some(renamed.unwrap_or(rack)).filter(|rack| !rack.is_empty())
     }
 
+    /// Level 6 saves 6 of 89 bytes a span for 5 CPU-seconds a million. Between zones, these bytes cost six times more.
+    pub(crate) fn zstd_level(&self) -> u32 {
+        self.compression_level.unwrap_or(if self.broker_rack().is_some() { 6 } else { 3 })
+    }
+
     /// The entries of `rack_names`; none for one that is no pair.
     fn rack_pairs(&self) -> impl Iterator<Item = Option<(&str, &str)>> {
         let entries = self.rack_names.split(',').filter(|entry| !entry.trim().is_empty());
@@ -226,7 +231,7 @@ impl KafkaConfig {
                 "VIVACE_KAFKA_RACK_NAMES must be pairs like us-east-1a=use1-az4, separated by commas".into(),
             );
         }
-        if !(1..=12).contains(&self.compression_level) {
+        if !(1..=12).contains(&self.zstd_level()) {
             return Err("VIVACE_KAFKA_COMPRESSION_LEVEL must be from 1 to 12".into());
         }
         if self.client_id.is_empty() {

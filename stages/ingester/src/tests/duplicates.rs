@@ -7,11 +7,15 @@ use object_store::ObjectStoreExt;
 use prometheus_client::metrics::counter::Counter;
 use vivace_block_builder::{FollowedTopic, Follower, RecentCounters, RecentData, RecentStore};
 use vivace_ledger::{BlockMeta, EntryBody, Proposal};
+use vivace_log::NewRecord;
 use vivace_log::memory::MemoryLog;
-use vivace_model::{BlockId, ByteSize, Clock, ManualClock, Offset, RESEND_WINDOW, UnixNanos, WorkBudget};
+use vivace_model::{
+    BlockId, ByteSize, Clock, ManualClock, Offset, OffsetRange, RESEND_WINDOW, Sharding, WorkBudget,
+};
+use vivace_proto::otlp::trace::Span;
 
 use crate::Config;
-use crate::testing::{Rig, config, record, span};
+use crate::testing::{Rig, config, record, record_of, span, value};
 
 /// A rig whose ledger has one block, with the spans 0 to 9.
 async fn with_a_block() -> (Rig, BlockMeta) {
@@ -21,19 +25,16 @@ async fn with_a_block() -> (Rig, BlockMeta) {
     (rig, block)
 }
 
-/// The block that a merge or a redaction makes of the spans from this one on.
-fn rewritten(rig: &Rig, block: &BlockMeta, first_span: u64) -> BlockMeta {
-    BlockMeta {
-        id: BlockId::new(rig.clock.now(), [9; 10]),
-        level: 1,
-        rows: block.rows - first_span,
-        start_min: UnixNanos(span(first_span).start_time_unix_nano),
-        ..block.clone()
-    }
+/// The block that a merge or a redaction makes of another, without so many of its spans.
+fn rewritten(rig: &Rig, block: &BlockMeta, dropped: u64) -> BlockMeta {
+    let id = BlockId::new(rig.clock.now(), [block.offsets.end.0 as u8; 10]);
+    BlockMeta { id, level: block.level + 1, rows: block.rows - dropped, ..block.clone() }
 }
 
 async fn list(rig: &Rig, body: EntryBody) {
-    rig.chain().append(&rig.state().await, &Proposal::new(body, [1; 16])).await.unwrap();
+    let state = rig.state().await;
+    let proposal = Proposal::new(body, u128::from(state.sequence()).to_be_bytes());
+    rig.chain().append(&state, &proposal).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
@@ -114,17 +115,18 @@ async fn a_block_whose_fingerprints_are_damaged_or_gone_stops_nothing() {
 #[tokio::test(start_paused = true)]
 async fn spans_that_come_again_after_a_redaction_or_their_expiry_are_stored() {
     for (case, restarts) in (0..3).flat_map(|case| [(case, false), (case, true)]) {
-        let (mut rig, block) = with_a_block().await;
+        let mut rig = Rig::start(config()).await;
+        rig.clock.advance(Duration::from_hours(72));
+        rig.append_spans(0..10).await;
+        let block = rig.listed(10).await.live().to_vec().remove(0);
+
+        // An older span stays, as one of a failed trace may.
         let inputs = vec![block.id];
         let outputs = vec![rewritten(&rig, &block, 1)];
         let body = match case {
             0 => EntryBody::Redacted { inputs, outputs, removed: 1, duplicates: 0, reason: "test".into() },
             1 => EntryBody::Expired { blocks: inputs },
-            _ => {
-                let start_min = UnixNanos(span(0).end_time_unix_nano + 1);
-                let outputs = vec![BlockMeta { start_min, ..outputs[0].clone() }];
-                EntryBody::Compacted { inputs, outputs, duplicates: 0, expired: 1 }
-            }
+            _ => EntryBody::Compacted { inputs, outputs, duplicates: 0, expired: 1 },
         };
         list(&rig, body).await;
         if restarts {
@@ -132,10 +134,79 @@ async fn spans_that_come_again_after_a_redaction_or_their_expiry_are_stored() {
             rig.run();
         }
 
-        rig.append(vec![record(&[0, 10])]).await;
+        rig.append(vec![record(&[5, 10])]).await;
         tokio::time::sleep(Duration::from_secs(30)).await;
-        assert_eq!(rig.consumed(10, 11).await, [0, 10], "case {case}, restart: {restarts}");
+        assert_eq!(rig.consumed(10, 11).await, [5, 10], "case {case}, restart: {restarts}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn young_spans_outlast_a_merge_that_drops_others_but_not_a_redaction_after_it() {
+    let (rig, earlier) = with_a_block().await;
+    rig.append_spans(10..20).await;
+    let block = rig.listed(20).await.live().to_vec().remove(0);
+
+    let outputs = vec![rewritten(&rig, &block, 1)];
+    list(&rig, EntryBody::Compacted { inputs: vec![block.id], outputs, duplicates: 1, expired: 0 }).await;
+    rig.append(vec![record(&[15, 20])]).await;
+    tokio::time::sleep(Duration::from_secs(30)).await;
+    assert_eq!(rig.consumed(20, 21).await, [20]);
+
+    // The dropped span may have been a copy of a redacted one.
+    let outputs = vec![rewritten(&rig, &earlier, 1)];
+    let reason = "test".into();
+    list(&rig, EntryBody::Redacted { inputs: vec![earlier.id], outputs, removed: 1, duplicates: 0, reason })
+        .await;
+    let state = rig.listed(21).await;
+    assert_eq!(state.live().to_vec()[0].rows, 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_merge_around_a_block_of_another_sharding_does_not_keep_its_spans() {
+    let rig = Rig::start(config()).await;
+    for (numbers, sharding) in [(0..10, "1"), (10..20, "2"), (20..30, "1")] {
+        let sharded = |number| NewRecord {
+            headers: vec![(Sharding::HEADER.into(), sharding.into())],
+            ..record(&[number])
+        };
+        let end = rig.append(numbers.map(sharded).collect()).await;
+        rig.listed(end).await;
+    }
+
+    let blocks = rig.state().await.live().to_vec();
+    let around = BlockMeta {
+        offsets: OffsetRange::new(Offset(0), Offset(30)),
+        rows: 20,
+        ..rewritten(&rig, &blocks[2], 0)
+    };
+    let inputs = blocks.iter().map(|block| block.id).collect();
+    list(&rig, EntryBody::Compacted { inputs, outputs: vec![around], duplicates: 0, expired: 10 }).await;
+
+    rig.append(vec![record(&[15, 30])]).await;
+    tokio::time::sleep(Duration::from_secs(30)).await;
+    assert_eq!(rig.consumed(30, 31).await, [15, 30]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn spans_of_any_age_outlast_merges_that_keep_all_rows() {
+    let mut rig = Rig::start(config()).await;
+    rig.clock.advance(Duration::from_hours(72));
+    let without_end = || record_of(value(vec![Span { end_time_unix_nano: 0, ..span(99) }]), None);
+    rig.append(vec![without_end()]).await;
+    rig.append_spans(1..10).await;
+    let mut block = rig.listed(10).await.live().to_vec()[0].as_ref().clone();
+
+    for _ in 0..2 {
+        rig.clock.advance(Duration::from_secs(1));
+        let inputs = vec![block.id];
+        block = rewritten(&rig, &block, 0);
+        list(&rig, EntryBody::Compacted { inputs, outputs: vec![block.clone()], duplicates: 0, expired: 0 })
+            .await;
+    }
+
+    rig.run();
+    rig.append(vec![without_end(), record(&[1, 10])]).await;
+    assert_eq!(rig.consumed(10, 12).await, [10]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -150,14 +221,14 @@ async fn no_block_is_listed_without_a_span_whose_original_has_gone_meanwhile() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn fingerprints_take_a_quarter_of_the_memory_and_a_counter_tells_if_that_is_too_little() {
+async fn fingerprints_take_a_third_of_the_memory_and_a_counter_tells_if_that_is_too_little() {
     let rig = Rig::start(Config { rows_max: 1000, memory_bytes_max: ByteSize::mib(2), ..config() }).await;
-    let records = (0..800).map(|number| record(&Vec::from_iter(number * 100..number * 100 + 100)));
+    let records = (0..1000).map(|number| record(&Vec::from_iter(number * 100..number * 100 + 100)));
     rig.append(records.collect()).await;
-    rig.listed(800).await;
+    rig.listed(1000).await;
 
-    let remembered = 80_000 - rig.metrics.forgotten_spans.get();
-    assert!((50_000..=65_536).contains(&remembered), "{remembered}");
-    rig.append(vec![record(&[0, 79_999])]).await;
-    assert_eq!(rig.consumed(800, 801).await, [0]);
+    let remembered = 100_000 - rig.metrics.forgotten_spans.get();
+    assert!((70_000..=87_381).contains(&remembered), "{remembered}");
+    rig.append(vec![record(&[0, 99_999])]).await;
+    assert_eq!(rig.consumed(1000, 1001).await, [0]);
 }

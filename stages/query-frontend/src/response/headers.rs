@@ -3,7 +3,7 @@
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use vivace_proto::internal::JobCosts;
-use vivace_query::{Answer, Engine, FAR_TRACES, Trace, UNJOINED_TRACE, WITHOUT_LOG, Warnings};
+use vivace_query::{Answer, Engine, FAR_TRACES, SHARD_CHANGED, Trace, UNJOINED_TRACE, WITHOUT_LOG, Warnings};
 
 /// Browsers and Grafana show it, and proxies keep it.
 const SERVER_TIMING: HeaderName = HeaderName::from_static("server-timing");
@@ -25,11 +25,16 @@ const HEADER_BYTES_MAX: usize = 4 << 10;
 
 /// The costs of an answer, and the spans that it lacks.
 pub(crate) fn describe<T>(answer: &Answer<T>) -> HeaderMap {
-    let Warnings { damaged, remote, far_traces, unjoined_trace, without_log, .. } = &answer.warnings;
-    let warnings = [(without_log, WITHOUT_LOG), (far_traces, FAR_TRACES), (unjoined_trace, UNJOINED_TRACE)];
-    let shard_changed = answer.warnings.shard_message();
-    let warning = warnings.into_iter().find_map(|(applies, warning)| applies.then_some(warning));
-    let warning = warning.or(shard_changed.as_deref());
+    let Warnings { damaged, remote, far_traces, unjoined_trace, shard_changed, without_log, .. } =
+        &answer.warnings;
+    let warnings = [
+        (without_log, WITHOUT_LOG),
+        (far_traces, FAR_TRACES),
+        (unjoined_trace, UNJOINED_TRACE),
+        (shard_changed, SHARD_CHANGED),
+    ];
+    let warnings: Vec<_> =
+        warnings.into_iter().filter_map(|(applies, warning)| applies.then_some(warning)).collect();
 
     let mut bytes = 0;
     let paths = damaged.iter().map(|file| file.path.as_str()).take_while(|path| {
@@ -40,7 +45,7 @@ pub(crate) fn describe<T>(answer: &Answer<T>) -> HeaderMap {
         (SERVER_TIMING, server_timing(answer.totals.costs)),
         (DAMAGED_BLOCKS, printable(&Vec::from_iter(paths).join(","))),
         (REMOTE_WARNING, remote.as_deref().and_then(printable)),
-        (WARNING, warning.and_then(printable)),
+        (WARNING, printable(&warnings.join("; "))),
         (TRUNCATED, answer.warnings.is_cut().then(|| HeaderValue::from_static("true"))),
     ];
     headers.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()

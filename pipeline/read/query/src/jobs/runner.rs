@@ -263,7 +263,7 @@ impl<'a> JobRunner<'a> {
     /// An answer with the warnings and the totals so far, as the caller may know them.
     pub(crate) fn answer<T>(&self, value: T) -> Answer<T> {
         let mut warnings = self.warnings.clone();
-        warnings.shard_changed = self.shard_changes.as_ref().and_then(ShardChanges::latest);
+        warnings.shard_changed = self.shard_changes.as_ref().is_some_and(ShardChanges::has_any);
         let partitions = self.shards.iter().filter_map(|shard| shard.planned.as_ref());
         warnings.damaged.extend(partitions.flat_map(|partition| &partition.damaged).cloned());
 
@@ -431,7 +431,7 @@ impl<'a> JobRunner<'a> {
         self.warnings.unjoined_trace |= metrics.has_unjoined_trace;
         self.warnings.without_log |= metrics.lacks_log_end;
         if let Some((changes, recent)) = self.shard_changes.as_mut().zip(metrics.recent_sharding) {
-            changes.add_recent(recent, self.engine.now());
+            changes.add_recent(recent);
         }
 
         if let Some(follow_up) = outcome.follow_up {

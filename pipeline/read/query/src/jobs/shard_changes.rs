@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
-use vivace_ledger::PartitionState;
+use vivace_ledger::{BlockMeta, PartitionState};
 use vivace_model::{Sharding, TenantId, UnixNanos};
 use vivace_proto::internal::RecentSharding;
 
@@ -13,15 +13,15 @@ use crate::plan::scope::Window;
 
 /// A change matters for a range that is at most so far from it. Few traces last longer.
 const MARGIN: Duration = Duration::from_hours(1);
+/// A block has what arrived on one date. Spans that began earlier than this before its last have wrong clocks.
+const BLOCK_LENGTH_MAX: Duration = Duration::from_hours(25);
 
-/// The changes of the shardings of a search's tenants around its range.
+/// The shardings of a search's tenants around its range.
 #[derive(Debug)]
 pub(super) struct ShardChanges {
-    latest: Option<UnixNanos>,
-    /// The sharding of the newest block, or of the recent data once that is known, and until when it applied. None if
-    /// there are several tenants, whose shardings may differ.
-    newest: Option<(Sharding, UnixNanos)>,
-    has_one_tenant: bool,
+    /// Those of each tenant.
+    shardings: Vec<BTreeSet<Sharding>>,
+    has_recent_change: bool,
 }
 
 impl ShardChanges {
@@ -32,49 +32,43 @@ impl ShardChanges {
             Window::Any => UnixNanos(0)..UnixNanos(u64::MAX),
         };
 
-        let mut changes = Self { latest: None, newest: None, has_one_tenant: tenants.len() == 1 };
-        for tenant in tenants {
-            let ends = ends_of_blocks(states, tenant, &time);
-            let pairs = ends.iter().zip(ends.iter().skip(1));
-            let changed = pairs.filter(|((_, old), (_, new))| old != new).map(|((end, _), _)| *end);
-
-            changes.latest = changed.filter(|end| time.contains(end)).chain(changes.latest).max();
-            changes.newest =
-                ends.last().map(|(end, sharding)| (*sharding, *end)).filter(|_| changes.has_one_tenant);
-        }
-        changes
+        let shardings = tenants.iter().map(|tenant| shardings_during(&time, states, tenant)).collect();
+        Self { shardings, has_recent_change: false }
     }
 
-    /// Adds the sharding of the recent data that a job has read.
-    pub(super) fn add_recent(&mut self, recent: RecentSharding, now: UnixNanos) {
-        if recent.has_changed {
-            self.latest = Some(now);
-        } else if self.has_one_tenant {
-            let sharding =
-                Sharding { partition_count: recent.partition_count, shard_size: recent.shard_size };
-            let (known, until) = *self.newest.get_or_insert((sharding, now));
-            self.latest = self.latest.max((known != sharding).then_some(until));
+    /// Adds the sharding of the recent data that a job has read. Of several tenants, it only tells a change.
+    pub(super) fn add_recent(&mut self, recent: RecentSharding) {
+        self.has_recent_change |= recent.has_changed;
+        if let [shardings] = &mut self.shardings[..] {
+            shardings
+                .insert(Sharding { partition_count: recent.partition_count, shard_size: recent.shard_size });
         }
     }
 
-    /// About when the last change was.
-    pub(super) const fn latest(&self) -> Option<UnixNanos> {
-        self.latest
+    pub(super) fn has_any(&self) -> bool {
+        self.has_recent_change || self.shardings.iter().any(|shardings| shardings.len() > 1)
     }
 }
 
-/// When the blocks of a time end, ascending, with their shardings. If the tenant has only one, the last block suffices.
-fn ends_of_blocks(
+/// The shardings of a tenant's blocks of a time.
+fn shardings_during(
+    time: &Range<UnixNanos>,
     states: &[&PartitionState],
     tenant: &TenantId,
-    time: &Range<UnixNanos>,
-) -> Vec<(UnixNanos, Sharding)> {
-    let shardings: BTreeSet<_> = states.iter().flat_map(|state| state.shardings(tenant)).collect();
-    let blocks_max = if shardings.len() > 1 { usize::MAX } else { 1 };
+) -> BTreeSet<Sharding> {
+    let is_of_time = |block: &BlockMeta| {
+        // No span has arrived after its block was made, whatever the clock of its sender says.
+        let end = block.end_max.min(block.created);
+        end.before(BLOCK_LENGTH_MAX) < time.end && time.start <= end
+    };
 
-    let blocks = states.iter().flat_map(|state| state.blocks(tenant, Some(time.clone())).take(blocks_max));
-    // No span has arrived after its block was made, whatever the clock of its sender says.
-    let mut ends: Vec<_> = blocks.map(|block| (block.end_max.min(block.created), block.sharding)).collect();
-    ends.sort_unstable();
-    ends
+    let mut shardings = BTreeSet::new();
+    for state in states {
+        // Most tenants have only one, so most partitions can add nothing.
+        if !state.shardings(tenant).iter().all(|sharding| shardings.contains(sharding)) {
+            let blocks = state.blocks(tenant, Some(time.clone())).filter(|block| is_of_time(block));
+            shardings.extend(blocks.map(|block| block.sharding));
+        }
+    }
+    shardings
 }

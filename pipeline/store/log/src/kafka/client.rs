@@ -93,7 +93,7 @@ pub(super) fn producer(config: &KafkaConfig, writes: bool, compression: Compress
         .set("queue.buffering.max.kbytes", (queue / 1024).max(1).to_string())
         .set("queue.buffering.max.messages", "1000000");
     if compression == Compression::Zstd {
-        client.set("compression.level", config.compression_level.to_string());
+        client.set("compression.level", config.zstd_level().to_string());
     }
     client
 }
@@ -329,6 +329,14 @@ pub(super) fn drop_aside<T: Send + 'static>(client: T) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn zstd_works_harder_between_zones_unless_its_level_is_set() {
+        for (rack, compression_level, expected) in [("", None, "3"), ("a", None, "6"), ("a", Some(1), "1")] {
+            let config = KafkaConfig { rack: rack.into(), compression_level, ..KafkaConfig::default() };
+            assert_eq!(producer(&config, true, Compression::Zstd).get("compression.level"), Some(expected));
+        }
+    }
 
     #[test]
     fn a_small_queue_has_room_for_the_largest_record() {

@@ -70,8 +70,21 @@ async fn a_query_of_full_traces_around_a_change_warns() {
         let Range { start, end } = caller.range;
         let answer = caller.fixture.get(&format!("{route}&start={start}&end={end}"), &[]).await;
         let warning = answer.headers["x-vivace-warning"].to_str().unwrap();
-        assert!(warning.starts_with("traces that ran at about 2026-05-28T12:26:00Z may be"), "{warning}");
+        assert!(warning.starts_with("some traces may be seen in two parts"), "{warning}");
     }
+}
+
+#[tokio::test]
+async fn a_change_is_seen_within_a_block_that_has_the_times_before_and_after_it() {
+    let mut caller = Caller::of_nothing().await;
+    let resource_spans =
+        [12, 1].into_iter().flat_map(|hours| span_at(NOW.0 - hours * HOUR).resource_spans).collect();
+    caller.fixture.append(home(), &[TracesData::default()]).await;
+    caller.fixture.ingest(home(), 1, &TracesData { resource_spans }).await;
+    caller.store_span(NOW.0 - 7 * HOUR, 2 * PARTITIONS).await;
+
+    caller.range = NOW.0 - 8 * HOUR..NOW.0 - 7 * HOUR;
+    assert!(caller.warns(FULL_TRACES).await);
 }
 
 #[tokio::test]
