@@ -134,6 +134,7 @@ async fn cut_off(zones: &Zones, expressions: &[&str]) -> anyhow::Result<String> 
             }
         }
 
+        ensure!(has_left || unready_after.is_none(), "the zone is ready again while it is cut off");
         unready_after = unready_after.or(has_left.then(|| began.elapsed()));
         ensure!(has_left || began.elapsed() < UNREADY_LIMIT, "the zone is still ready");
         sleep(LOOK_EVERY).await;

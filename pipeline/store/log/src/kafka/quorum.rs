@@ -140,6 +140,11 @@ impl Round {
         )
     }
 
+    /// Whether no replica has answered.
+    pub(super) const fn is_silent(&self) -> bool {
+        !self.answers.has_any
+    }
+
     /// Whether some brokers answer, but too few for any partition. If one of them is in another rack than this process,
     /// the others are rather down, and no zone is better off.
     pub(super) fn is_cut_off(&self, own_rack: Option<&str>) -> bool {
@@ -214,6 +219,6 @@ mod tests {
     #[test]
     fn silence_confirms_nothing_and_is_no_cut() {
         let round = Round { began: Instant::now(), client: Weak::new(), answers: Answers::default() };
-        assert!(!round.confirms(Partition(0)) && !round.is_cut_off(None));
+        assert!(!round.confirms(Partition(0)) && !round.is_cut_off(None) && round.is_silent());
     }
 }

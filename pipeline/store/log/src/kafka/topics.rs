@@ -149,13 +149,24 @@ pub(super) async fn status(shared: &Arc<Shared>, topic: &str) -> Result<TopicSta
     let timeout = STATUS_TIMEOUT.min(shared.config.request_timeout);
     let (found, round) = tokio::join!(find_within(shared, topic, timeout), shared.known_round(topic, since));
 
+    let round = match round? {
+        // The lookup has only now told the replicas.
+        None if found.is_ok() => shared.known_round(topic, since).await?,
+        round => round,
+    };
+
     // In a zone that is cut off, its own broker reports that all is well, and the others do not answer.
-    if let Some(round) = round?.filter(|round| round.is_cut_off(shared.config.broker_rack())) {
+    if let Some(round) = round.as_ref().filter(|round| round.is_cut_off(shared.config.broker_rack())) {
         return Err(round.failure(topic));
     }
 
     let found = found?.filter(|found| found.partitions > 0);
     let found = found.ok_or_else(|| LogError::TopicMissing(topic.to_owned()))?;
+    // The question to that broker may wait behind appends that it cannot complete.
+    if let Some(round) = round.filter(|round| round.is_silent()) {
+        return Err(round.failure(topic));
+    }
+
     shared.note_partitions(found.partitions);
     Ok(TopicStatus { partitions: found.partitions, unwritable: found.unwritable })
 }
