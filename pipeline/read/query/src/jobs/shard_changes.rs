@@ -9,12 +9,10 @@ use vivace_ledger::{BlockMeta, PartitionState};
 use vivace_model::{Sharding, TenantId, UnixNanos};
 use vivace_proto::internal::RecentSharding;
 
-use crate::plan::scope::Window;
+use crate::plan::scope::{BLOCK_LENGTH_MAX, Window};
 
 /// A change matters for a range that is at most so far from it. Few traces last longer.
 const MARGIN: Duration = Duration::from_hours(1);
-/// A block has what arrived on one date. Spans that began earlier than this before its last have wrong clocks.
-const BLOCK_LENGTH_MAX: Duration = Duration::from_hours(25);
 
 /// The shardings of a search's tenants around its range.
 #[derive(Debug)]

@@ -14,15 +14,13 @@ use vivace_proto::internal::SampleRate;
 use vivace_traceql::rollup::Cuts;
 
 use super::planner::{Planner, SearchQuery};
-use super::scope::{ROW_GROUP_ROWS, Window};
+use super::scope::{BLOCK_LENGTH_MAX, ROW_GROUP_ROWS, Window};
 use super::usage::{Amount, Usage};
 use super::work::{CallsRead, Plan, RollupRead, SpanPart, SpanScan, TracePart, TraceScan, Work};
 use crate::view::PlannedPartition;
 
-/// A block has what arrived on one date. If its time is longer than this, a few spans may have stretched it.
-const USUAL_LENGTH_MAX: Duration = Duration::from_hours(25);
-/// The spans of such a block are taken to lie within this time. Blocks have a limited size, so the guess may move some
-/// spans across the edge of a range, but a long range counts them all.
+/// The spans of a stretched block are taken to lie within this time. Blocks have a limited size, so the guess may move
+/// some spans across the edge of a range, but a long range counts them all.
 const CORE_LENGTH: Duration = Duration::from_hours(1);
 /// A span that is older than its block by more than this has a wrong clock.
 const AGE_MAX: Duration = Duration::from_hours(366 * 24);
@@ -138,6 +136,16 @@ impl Work {
         self.own_blocks().map(|block| block.rows as f64 * self.share(block, window, estimator)).sum()
     }
 
+    /// The same, with the other spans of their row groups, as a scan reads and reports those, too.
+    fn inspected_spans(&self, estimator: Estimator<'_>) -> f64 {
+        let spans_of = |block: &BlockMeta| {
+            let in_range = self.share_in_range(block, &estimator.query.blocks, estimator);
+            let at_edges = if in_range > 0.0 { ROW_GROUP_ROWS as f64 / block.rows as f64 } else { 0.0 };
+            block.rows as f64 * (in_range + at_edges).min(self.share_max(block))
+        };
+        self.own_blocks().map(spans_of).sum()
+    }
+
     /// About the spans to which its processor time is proportional; 0 if there are none such. Unlike
     /// [`Self::scan_spans`], this counts for the jobs that do the work, not for the one that stands for them.
     pub(crate) fn evaluated_spans(&self, estimator: Estimator<'_>) -> f64 {
@@ -182,14 +190,14 @@ impl Work {
         bytes * estimator.query.counted_pipelines as u64
     }
 
-    /// About the spans that it answers for, unless it leaves some to a follow-up.
+    /// About the spans that it answers for or inspects, unless it leaves some to a follow-up.
     fn covered_spans(&self, estimator: Estimator<'_>) -> f64 {
         match self {
             Self::Rollups(read) => estimator.spans_of_all(&read.blocks),
             Self::Calls(read) => read.spans,
             Self::Samples(read) => read.spans,
             Self::Lookup(lookup) => lookup.scans.iter().map(|scan| scan.scan_spans(estimator)).sum(),
-            _ => self.scan_spans(estimator),
+            _ => self.inspected_spans(estimator),
         }
     }
 
@@ -201,23 +209,30 @@ impl Work {
 
     /// The share of a block that it scans.
     fn share(&self, block: &BlockMeta, window: &Window, estimator: Estimator<'_>) -> f64 {
-        let in_range = match self.scanned_time() {
+        self.share_in_range(block, window, estimator).min(self.share_max(block))
+    }
+
+    fn share_in_range(&self, block: &BlockMeta, window: &Window, estimator: Estimator<'_>) -> f64 {
+        match self.scanned_time() {
             Some(time) => estimator.share_during(block, time),
             None => estimator.share_in(block, window),
-        };
+        }
+    }
 
+    /// The share of a block that it scans if its time has all of the block.
+    fn share_max(&self, block: &BlockMeta) -> f64 {
         match self {
             Self::Spans(SpanScan { part: SpanPart::RowGroups(remaining), .. })
             | Self::FullTraces(TraceScan { part: TracePart::Rare(remaining), .. }) => {
-                in_range.min(remaining.share_of(block))
+                remaining.share_of(block)
             }
             Self::Draw { picks, .. } => {
                 let picked_rows = picks.step.recip().ceil() * ROW_GROUP_ROWS as f64;
-                in_range.min(picked_rows / block.rows as f64)
+                (picked_rows / block.rows as f64).min(1.0)
             }
             // As a lookup by id, it scans nothing.
             Self::Fetch { .. } => 0.0,
-            _ => in_range,
+            _ => 1.0,
         }
     }
 }
@@ -242,8 +257,9 @@ impl Usage {
 
         let scanned: f64 = plan.jobs.iter().map(|work| work.scan_spans(estimator)).sum();
         if scanned > 0.0 {
+            let inspected: f64 = plan.jobs.iter().map(|work| work.inspected_spans(estimator)).sum();
             for rejection in &plan.rejections {
-                *self.rejected_spans.entry(rejection.clone()).or_default() += scanned;
+                *self.rejected_spans.entry(rejection.clone()).or_default() += inspected;
             }
         }
 
@@ -274,7 +290,7 @@ fn path_of(work: &Work, query: &SearchQuery) -> AccessPath {
 fn guessed_share(block: &BlockMeta, time: &TimeRange) -> f64 {
     let block_time = block.start_min..block.end_max.after(Duration::from_nanos(1));
     let even_share = share_of(&block_time, time);
-    if block_time.end.since(block_time.start) <= USUAL_LENGTH_MAX {
+    if block_time.end.since(block_time.start) <= BLOCK_LENGTH_MAX {
         return even_share;
     }
 

@@ -11,6 +11,8 @@ use vivace_proto::internal::DrawnTrace;
 
 /// The usual size of a row group, for estimates.
 pub(crate) const ROW_GROUP_ROWS: u64 = 32_768;
+/// A block has what arrived on one date. If its time is longer, spans with wrong clocks may have stretched it.
+pub(crate) const BLOCK_LENGTH_MAX: Duration = Duration::from_hours(25);
 
 /// How much of its blocks a search reads.
 #[derive(Clone, Debug)]

@@ -95,6 +95,17 @@ async fn a_plan_says_why_a_query_scans_and_the_counter_does_once_it_runs() {
 }
 
 #[tokio::test]
+async fn a_plan_of_a_short_range_counts_the_whole_row_group_that_its_scan_inspects() {
+    let caller = with_digests(Config::default(), block(false)).await;
+    let caller = Caller { range: FIRST + 2 * HOUR..FIRST + 3 * HOUR, ..caller };
+
+    let plan = caller.plan(&series(BY_PATH)).await;
+    caller.get(&format!("/api/{}", series(BY_PATH))).await;
+    assert_eq!(spans_of(&plan, AccessPath::Scan), caller.fixture.metrics.spans_inspected.get());
+    assert_eq!(plan.obstacles[0].spans, Some(SPANS));
+}
+
+#[tokio::test]
 async fn a_plan_has_the_gaps_that_only_the_rollups_know() {
     let caller = with_digests(Config::default(), block(true)).await;
     let route = series("{ } | rate() by (name)");
@@ -102,9 +113,10 @@ async fn a_plan_has_the_gaps_that_only_the_rollups_know() {
     let plan = caller.plan(&route).await;
     assert_eq!(plan.obstacles[0].reason, "gaps");
 
-    let scanned = spans_of(&plan, AccessPath::Scan);
-    assert!((1..=SPANS / 6 + 1).contains(&scanned), "{plan:?}");
-    assert!((scanned + spans_of(&plan, AccessPath::Rollups)).abs_diff(SPANS) <= 1, "{plan:?}");
+    assert!((SPANS * 5 / 6 - 1..SPANS).contains(&spans_of(&plan, AccessPath::Rollups)), "{plan:?}");
+
+    caller.get(&format!("/api/{route}")).await;
+    assert_eq!(spans_of(&plan, AccessPath::Scan), caller.fixture.metrics.spans_inspected.get());
 }
 
 #[tokio::test]
@@ -123,7 +135,7 @@ async fn gaps_count_their_own_spans_and_each_block_once() {
 
     let scan = plan.reads.iter().find(|read| read.path == AccessPath::Scan).unwrap();
     assert_eq!((scan.jobs, scan.blocks), (2, Some(1)), "{plan:?}");
-    assert!(scan.spans.unwrap().abs_diff(SPANS / 2) <= 10, "{plan:?}");
+    assert!(spans_of(&plan, AccessPath::Rollups).abs_diff(SPANS / 2) <= 10, "{plan:?}");
 }
 
 #[tokio::test]
@@ -136,14 +148,10 @@ async fn a_plan_knows_the_busy_and_the_quiet_hours_of_a_block() {
     }
     let mut caller = with_digests(Config::default(), crowded).await;
 
-    for (hours, query, path, expected) in [
-        (0..2, BY_PATH, AccessPath::Scan, SPANS / 2),
-        (0..2, BY_SERVICE, AccessPath::Rollups, SPANS / 2),
-        (1..4, BY_PATH, AccessPath::Scan, SPANS / 6),
-    ] {
+    for (hours, expected) in [(0..2, SPANS / 2), (1..4, SPANS / 6)] {
         caller.range = FIRST + hours.start * HOUR..FIRST + hours.end * HOUR;
-        let plan = caller.plan(&format!("metrics/query?q={}", encoded(query))).await;
-        assert_eq!(spans_of(&plan, path), expected, "{hours:?}: {plan:?}");
+        let plan = caller.plan(&format!("metrics/query?q={}", encoded(BY_SERVICE))).await;
+        assert_eq!(spans_of(&plan, AccessPath::Rollups), expected, "{hours:?}: {plan:?}");
     }
 }
 
