@@ -110,6 +110,8 @@ export const last = (): number | undefined => place().last;
 export const range = createRoot(() =>
   createMemo(() => place().range, place().range, { equals: (a, b) => a.from === b.from && a.to === b.to }),
 );
+/** What the user has chosen as the range. It stays the same while the range only moves on. */
+export const chosenRange = createRoot(() => createMemo(() => JSON.stringify(last() ?? range())));
 
 /** The URL of a view, with the tenant, the environment and the time range of this one. */
 export function href(to: string, changes: Changes = {}): string {

@@ -13,6 +13,7 @@ import Home from "./home/Home";
 import { moveAmongRows, onKeys } from "./keys";
 import { Header } from "./shell/Header";
 import { Login } from "./shell/Login";
+import { followScrolling } from "./shell/scrolling";
 import { fetchEarly } from "./trace/fetchTrace";
 import { Empty, Failure, Waiting } from "./ui/states";
 
@@ -57,7 +58,7 @@ function Page(): JSX.Element {
   const name = createMemo(() => path().split("/")[0] ?? "");
   // A view begins again for another trace, service, environment or tenant.
   const place = createMemo(() => JSON.stringify([path(), ...["name", "environment", "tenant"].map(param)]));
-  createEffect(on(place, () => main?.scrollTo(0, 0)));
+  followScrolling(() => main, place);
   onKeys({ j: () => moveAmongRows(1), k: () => moveAmongRows(-1), Escape: () => path() !== "" && back() });
   return (
     <>

@@ -138,6 +138,29 @@ test("the changes of a range that the user has left do not stay while the next o
   await expect(page.getByRole("table", { name: "Services" })).toBeVisible();
 });
 
+test("the page returns to where the user was when the slow answer for another range comes", async ({ page, demo }) => {
+  await page.setViewportSize({ width: 1280, height: 400 });
+  await page.goto(`${demo.server.url}/?${demo.times}`);
+  await expect(page.getByRole("table", { name: "Errors by origin" })).toBeVisible();
+  const main = page.getByRole("main");
+  const position = (): Promise<number> => main.evaluate((element) => element.scrollTop);
+  await main.evaluate((element) => element.scrollTo(0, 300));
+  expect(await position()).toBe(300);
+
+  const release = await holdBack(page, "changes");
+  await page.evaluate(() => {
+    const params = new URLSearchParams(location.search);
+    params.set("to", `${Number(params.get("to")) + 60_000}`);
+    history.pushState(null, "", `/?${params}`);
+    dispatchEvent(new PopStateEvent("popstate"));
+  });
+  await expect(page.getByText("Looking for changes")).toBeInViewport();
+
+  release();
+  await expect(page.getByRole("table", { name: "Services" })).toBeAttached();
+  await expect.poll(position).toBe(300);
+});
+
 test("a partial answer and a server that is gone are told", async ({ page, start }) => {
   const server = await start();
   await page.route("**/assets/editor-*", (route) => route.abort());

@@ -2,7 +2,7 @@
 // that no answer stays on the page for another range.
 
 import { createEffect, createMemo, createSignal, on, onCleanup } from "solid-js";
-import { last, MINUTE, type Range, range } from "../address";
+import { chosenRange, MINUTE, type Range, range } from "../address";
 import type { Estimated } from "../estimate";
 import { createLoad, createRefinedLoad, type Load, type RefinedLoad } from "../load";
 
@@ -35,7 +35,7 @@ interface Pace<P> {
 function createPace<P>(reads: keyof typeof PAUSES, params: () => P): Pace<P> {
   let due = 0;
   const question = createMemo(
-    () => ({ range: range(), params: params(), choice: JSON.stringify([last() ?? range(), params()]) }),
+    () => ({ range: range(), params: params(), choice: JSON.stringify([chosenRange(), params()]) }),
     undefined,
     { equals: (a, b) => a.choice === b.choice && Date.now() < due },
   );
@@ -53,7 +53,6 @@ function createPace<P>(reads: keyof typeof PAUSES, params: () => P): Pace<P> {
 
 /** The same load, without its answer for a range that the user has left. */
 function ofChosenRange<T, L extends Load<T>>(load: L): L & OfRange {
-  const chosen = createMemo(() => JSON.stringify(last() ?? range()));
   const [isOutdated, setOutdated] = createSignal(false);
   const [isStale, setStale] = createSignal(false);
   let timer: number | undefined;
@@ -68,7 +67,7 @@ function ofChosenRange<T, L extends Load<T>>(load: L): L & OfRange {
     setOutdated(false);
     setStale(false);
   };
-  createEffect(on(chosen, outdateSoon, { defer: true }));
+  createEffect(on(chosenRange, outdateSoon, { defer: true }));
   createEffect(on([load.value, load.error], keep));
   onCleanup(keep);
 

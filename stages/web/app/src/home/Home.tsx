@@ -53,8 +53,7 @@ function LastSeen(props: { row: ServiceHealth }): JSX.Element {
   );
 }
 
-function Services(props: { overview: Overview }): JSX.Element {
-  const [all, setAll] = createSignal(false);
+function Services(props: { overview: Overview; showsAll: boolean; showAll: () => void }): JSX.Element {
   return (
     <section>
       <div class="heading">
@@ -63,7 +62,7 @@ function Services(props: { overview: Overview }): JSX.Element {
       <HealthTable
         label="Services"
         headings={["Service", "Change in its worst operation", "Version"]}
-        rows={props.overview.services.slice(0, all() ? undefined : FIRST)}
+        rows={props.overview.services.slice(0, props.showsAll ? undefined : FIRST)}
         timeline={props.overview.timeline}
         marks={deploysOf}
         Name={(it) => (
@@ -74,8 +73,8 @@ function Services(props: { overview: Overview }): JSX.Element {
         Note={LastSeen}
         Last={(it) => <Version service={it.row} />}
       />
-      <Show when={!all() && props.overview.services.length > FIRST}>
-        <button type="button" class="link show-all" onClick={() => setAll(true)}>
+      <Show when={!props.showsAll && props.overview.services.length > FIRST}>
+        <button type="button" class="link show-all" onClick={() => props.showAll()}>
           Show all {count(props.overview.services.length)} services
         </button>
       </Show>
@@ -86,6 +85,7 @@ function Services(props: { overview: Overview }): JSX.Element {
 export default function Home(): JSX.Element {
   useTitle(() => undefined);
   const overview = createPacedLoad("counts", () => ({}), changes);
+  const [showsAll, setShowsAll] = createSignal(false);
   const isEmpty = (): boolean => overview.value()?.services.length === 0;
   const newest = createNewest(() => (isEmpty() ? "{ }" : undefined));
   // Rows do not move under the pointer or the focus.
@@ -126,7 +126,7 @@ export default function Home(): JSX.Element {
                     <Changes changes={answer().changes} timeline={answer().timeline} />
                   </Show>
                 </section>
-                <Services overview={answer()} />
+                <Services overview={answer()} showsAll={showsAll()} showAll={() => setShowsAll(true)} />
                 {halves}
               </div>
             </Show>
