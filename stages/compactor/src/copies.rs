@@ -53,14 +53,14 @@ impl Copies {
         }
 
         let suspects = Arc::new(suspects);
-        let mut spans = StoredElsewhere::default();
+        let mut spans = Vec::new();
         let mut originals = Vec::new();
         for block in others.into_values().filter(|block| suspects.start_in(&time_of(block))) {
             let file = MergeInput { path: block.path(), file_bytes: block.bytes };
             match suspects.find_in(&shared.reader, &file).await {
                 Ok(found) if found.is_empty() => {}
                 Ok(found) => {
-                    spans.add(found);
+                    spans.push(found);
                     originals.push(block);
                 }
                 Err(error @ BlockError::Read { .. }) => return Err(error),
@@ -69,7 +69,9 @@ impl Copies {
                 }
             }
         }
-        Ok(Self { inputs: compared, spans: Arc::new(spans), originals, _memory: memory })
+
+        let spans = Arc::new(StoredElsewhere::of_all(spans).await);
+        Ok(Self { inputs: compared, spans, originals, _memory: memory })
     }
 }
 

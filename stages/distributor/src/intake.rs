@@ -333,14 +333,14 @@ impl Intake {
 
     fn rules(&self, admission: Admission) -> Rules {
         let tenant = admission.tenant();
+        // A request may see a new number before `follow_partitions` has woken up.
         let mut partition_count = self.partition_count.lock();
         let partitions = *self.partitions.borrow();
         let now = self.clock.now();
         let history = partition_count.update(partitions, now);
         drop(partition_count);
 
-        let settled = self.limits.delayed(self.config.overrides_settle);
-        let settled = settled.of(tenant);
+        let is_automatic = self.limits.delayed(self.config.overrides_settle).of(tenant).automatic_shard;
         let limits = self.limits.current();
         let limits = limits.of(tenant);
         let placement = Placement {
@@ -351,9 +351,8 @@ impl Intake {
         };
 
         Rules {
-            sharding: settled.sharding(partitions),
             placement,
-            shards: self.shards.clone().filter(|_| settled.automatic_shard),
+            shards: self.shards.clone().filter(|_| is_automatic),
             records: self.record_limits,
             own_record_bytes_max: self.own_record_limit().map_or(0, |limit| limit.bytes().as_usize()),
             dimensions: Dimensions::new(&limits.cost_attribution),
@@ -403,7 +402,7 @@ impl Intake {
 
     /// The records for the log. They share their bytes with those of `prepared`.
     fn records_of(&self, prepared: &Prepared) -> impl Iterator<Item = NewRecord> {
-        let Rules { sharding, admission, .. } = &prepared.rules;
+        let Prepared { sharding, rules: Rules { admission, .. }, .. } = prepared;
         let tenant = self.multitenancy_enabled.then(|| admission.tenant().as_str().as_bytes());
         let tenant = tenant.map(|tenant| (TenantId::HEADER.to_owned(), Bytes::copy_from_slice(tenant)));
         let sharding = (Sharding::HEADER.to_owned(), Bytes::from(sharding.to_string()));

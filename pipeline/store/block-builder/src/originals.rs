@@ -46,7 +46,7 @@ impl RecentBlocks {
         };
 
         let listed = state.live().iter().chain(state.retired().iter().map(|retired| retired.block));
-        let lineages = Lineages::of(state);
+        let lineages = LazyCell::new(|| Lineages::of(state));
         let still_stored = |block: Arc<BlockMeta>| {
             lineages.stored_from(&block.tenant, block.offsets).map(|time| (block, time))
         };

@@ -13,7 +13,7 @@ mod slice_builder;
 use std::ops::Range;
 use std::sync::Arc;
 
-use arrow::array::{AsArray, RecordBatch};
+use arrow::array::RecordBatch;
 use arrow::datatypes::TimestampNanosecondType;
 use futures::future::try_join_all;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -28,7 +28,7 @@ use self::plan::{PlannedFragment, PlannedGroup, Step, TraceKeys};
 use self::slice_builder::SliceBuilder;
 use super::block_files::{BlockFiles, stats_of};
 use super::column_gatherer::gather_rows;
-use super::input_rows::{InputRange, InputRow, InputRows};
+use super::input_rows::{InputRange, InputRow, InputRows, ids_of};
 use super::output_schema::OutputSchema;
 use super::outputs::{Outputs, RowCounts, compute};
 use super::retry::retry;
@@ -209,9 +209,8 @@ impl InputGroup {
 /// Whether two spans have the same ids and start. An ingester drops a span only if it equals another byte for byte.
 fn may_have_duplicates(batch: &RecordBatch, runs: &TraceRuns) -> Result<bool, BlockError> {
     let starts = numbers::<TimestampNanosecondType>(batch, START_TIME)?;
-    let ids = batch.column_by_name(SPAN_ID).and_then(|ids| ids.as_fixed_size_binary_opt());
-    let ids = ids.ok_or_else(|| BlockError::value(SPAN_ID, "the column is missing"))?;
-    let repeats = |row: usize| starts[row - 1] == starts[row] && ids.value(row - 1) == ids.value(row);
+    let ids = ids_of::<8>(batch, SPAN_ID)?;
+    let repeats = |row: usize| starts[row - 1] == starts[row] && ids[row - 1] == ids[row];
     Ok((0..runs.len()).any(|trace| runs.rows_of(trace).skip(1).any(repeats)))
 }
 

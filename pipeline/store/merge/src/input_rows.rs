@@ -210,3 +210,13 @@ impl<'a> SelectedRows<'a> {
         Ok(found.filter(|found| found.filled() > 0))
     }
 }
+
+/// The ids in a column of a batch.
+pub(super) fn ids_of<'a, const N: usize>(
+    batch: &'a RecordBatch,
+    name: &str,
+) -> Result<&'a [[u8; N]], BlockError> {
+    let ids = batch.column_by_name(name).and_then(|ids| ids.as_fixed_size_binary_opt());
+    let ids = ids.and_then(|ids| ids.value_data().as_chunks().0.get(..batch.num_rows()));
+    ids.ok_or_else(|| BlockError::value(name, "the column is missing"))
+}

@@ -8,7 +8,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use arrow::array::{AsArray, RecordBatch};
+use arrow::array::RecordBatch;
 use arrow::datatypes::{Int64Type, TimestampNanosecondType};
 use vivace_block::{BlockError, BlockReader, BlockScan};
 use vivace_model::UnixNanos;
@@ -18,7 +18,7 @@ use vivace_spans::{content_hashes, numbers};
 
 use crate::MergeInput;
 use crate::column_gatherer::gather_rows;
-use crate::input_rows::{InputRow, InputRows};
+use crate::input_rows::{InputRow, InputRows, ids_of};
 use crate::output_schema::OutputSchema;
 use crate::retry::retry;
 
@@ -118,7 +118,7 @@ impl Suspects {
     ) -> Result<StoredElsewhere, BlockError> {
         let scan = retry(|| reader.open(&block.path, block.file_bytes)).await?;
 
-        let mut found = StoredElsewhere::default();
+        let mut found = Vec::new();
         for group in self.groups_to_read(reader, block, &scan).await? {
             let batch = read_keys(&scan, group).await?;
             let suspects = Arc::clone(self);
@@ -130,10 +130,10 @@ impl Suspects {
 
             let rows = vivace_compute::run(select).await?;
             if !rows.is_empty() {
-                found.add(StoredElsewhere::of_rows(&scan, group, rows).await?);
+                found.push(StoredElsewhere::of_rows(&scan, group, rows).await?);
             }
         }
-        Ok(found)
+        Ok(StoredElsewhere::of_all(found).await)
     }
 
     /// The row groups of a block that may have suspects.
@@ -177,15 +177,22 @@ impl StoredElsewhere {
         self.contents.is_empty()
     }
 
-    /// Adds those of another block.
-    pub fn add(&mut self, others: Self) {
-        self.traces.extend(others.traces);
-        self.traces.sort();
-        self.traces.dedup();
+    /// Joins those of several blocks or row groups.
+    pub async fn of_all(parts: Vec<Self>) -> Self {
+        let join = move || {
+            let mut all = Self::default();
+            for part in parts {
+                all.traces.extend(part.traces);
+                all.contents.extend(part.contents);
+            }
 
-        self.contents.extend(others.contents);
-        self.contents.sort();
-        self.contents.dedup();
+            all.traces.sort_unstable();
+            all.traces.dedup();
+            all.contents.sort_unstable();
+            all.contents.dedup();
+            all
+        };
+        vivace_compute::run(join).await
     }
 
     pub(crate) fn has_trace(&self, trace: &[u8; 16]) -> bool {
@@ -196,7 +203,7 @@ impl StoredElsewhere {
         self.contents.binary_search(&hash).is_ok()
     }
 
-    /// These rows of a row group.
+    /// These rows of a row group, not yet in order.
     async fn of_rows(scan: &BlockScan, group: usize, rows: Vec<InputRow>) -> Result<Self, BlockError> {
         let columns = retry(|| scan.promoted()).await?;
         let loaded = retry(|| scan.load(group)).await?;
@@ -211,7 +218,6 @@ impl StoredElsewhere {
             for rows in rows.chunks(COMPARED_ROWS) {
                 contents.extend(content_hashes(&gather_rows(&input, rows, &target)?)?);
             }
-            contents.sort_unstable();
             Ok(Self { traces, contents })
         };
         vivace_compute::run(hash).await
@@ -233,10 +239,4 @@ fn keys_of(batch: &RecordBatch) -> Result<impl Iterator<Item = SpanKey>, BlockEr
         span: *span,
     };
     Ok(starts.zip(ids).map(key))
-}
-
-fn ids_of<'a, const N: usize>(batch: &'a RecordBatch, name: &str) -> Result<&'a [[u8; N]], BlockError> {
-    let ids = batch.column_by_name(name).and_then(|ids| ids.as_fixed_size_binary_opt());
-    let ids = ids.and_then(|ids| ids.value_data().as_chunks().0.get(..batch.num_rows()));
-    ids.ok_or_else(|| BlockError::value(name, "the column is missing"))
 }

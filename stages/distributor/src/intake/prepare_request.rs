@@ -41,8 +41,6 @@ pub(super) struct Received {
 /// What applies to the spans of a request.
 #[derive(Debug)]
 pub(super) struct Rules {
-    pub(super) sharding: Sharding,
-    /// It replaces `sharding` once the spans can be read.
     pub(super) placement: Placement,
     /// Set if the tenant's shard is automatic.
     pub(super) shards: Option<Arc<Shards>>,
@@ -70,6 +68,7 @@ enum Input {
 #[derive(Debug)]
 pub(super) struct Prepared {
     pub(super) split: SplitRequest,
+    pub(super) sharding: Sharding,
     /// Spans in the request.
     pub(super) spans: usize,
     /// Size of the request as plain protobuf.
@@ -161,9 +160,8 @@ impl Received {
         }
         let size = bytes.len();
         self.rules.admission.take_bytes(size)?;
-        let Rules { sharding, placement, admission, now, .. } = &mut self.rules;
-        *sharding = placement.sharding(admission.tenant(), &bytes, *now);
-        let plan = plan(bytes, &mut self.rules, &mut repairs, &mut self.permit)?;
+        let sharding = self.rules.placement.sharding(self.rules.admission.tenant(), &bytes, self.rules.now);
+        let plan = plan(bytes, sharding, &mut self.rules, &mut repairs, &mut self.permit)?;
         let (spans, output, usage) = (plan.spans(), plan.output_bytes(), plan.accepted());
         self.rules.admission.take_spans(spans)?;
         let usage_by_values = self.rules.dimensions.usage(&plan);
@@ -178,6 +176,7 @@ impl Received {
         let Self { rules, permit, .. } = self;
         Ok(Progress::Done(Prepared {
             split,
+            sharding,
             spans,
             bytes: size,
             usage,
@@ -202,18 +201,19 @@ fn is_own(plan: &SplitPlan) -> bool {
 /// Plans the records, and repairs strings if that is necessary.
 fn plan(
     bytes: Bytes,
+    sharding: Sharding,
     rules: &mut Rules,
     repairs: &mut Repairs,
     permit: &mut RequestPermit,
 ) -> Result<SplitPlan, RequestError> {
-    match plan_in_memory(&bytes, rules, permit) {
+    match plan_in_memory(&bytes, sharding, rules, permit) {
         Err(RequestError::Split(SplitError::Text { growth })) => {
             permit.grow(bytes.len() + growth)?;
             let repaired = repair_and_cut(&bytes, growth, rules.admission.cut_at());
             drop(bytes);
             permit.shrink_to(repaired.request.capacity());
             (repairs.strings, repairs.cut) = (repaired.strings, repaired.cut);
-            plan_in_memory(&repaired.request.into(), rules, permit)
+            plan_in_memory(&repaired.request.into(), sharding, rules, permit)
         }
         planned => planned,
     }
@@ -222,11 +222,12 @@ fn plan(
 /// Plans the records, and reserves more memory for the plan until it fits. Spans of usual sizes need one attempt.
 fn plan_in_memory(
     request: &Bytes,
+    sharding: Sharding,
     rules: &mut Rules,
     permit: &mut RequestPermit,
 ) -> Result<SplitPlan, RequestError> {
-    let Rules { sharding, records, own_record_bytes_max, admission, retention, now, .. } = rules;
-    let shard = TenantShard::new(*sharding, admission.tenant());
+    let Rules { records, own_record_bytes_max, admission, retention, now, .. } = rules;
+    let shard = TenantShard::new(sharding, admission.tenant());
     let expired_before = ExpiredSpans::limit(*now, *retention);
     let mut limits =
         SpanLimits { expired_before, plan_bytes_max: PLAN_BYTES_FREE, ..admission.span_limits() };

@@ -8,7 +8,8 @@ use vivace_job::{FollowUp, FullTraceScan, Job, Outcome, Task, TraceSeeds};
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::trace_job::Source;
 use vivace_proto::internal::{
-    BlockRef, JobCosts, JobMetrics, QuerierService, SUBJOB_ROW_GROUPS, SearchJobMetrics, TraceJob,
+    BlockRef, JobCosts, JobMetrics, QuerierService, RecentSharding, SUBJOB_ROW_GROUPS, SearchJobMetrics,
+    TraceJob,
 };
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -194,7 +195,8 @@ impl SearchJobAnswer {
         self.metrics.far_traces_skipped |= metrics.far_traces_skipped;
         self.metrics.has_unjoined_trace |= metrics.has_unjoined_trace;
         self.metrics.lacks_log_end |= metrics.lacks_log_end;
-        self.metrics.recent_sharding = self.metrics.recent_sharding.or(metrics.recent_sharding);
+        self.metrics.recent_sharding =
+            RecentSharding::of_both(self.metrics.recent_sharding, metrics.recent_sharding);
         self.metrics.processors = self.metrics.processors.max(metrics.processors);
         JobCosts::add(&mut self.metrics.costs, metrics.costs);
     }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
+use tracing::warn;
 use vivace_compute::{ANY_SIZE, TenantContext, WorkEnd, run_for_query};
 use vivace_ledger::Chain;
 use vivace_memory::{Governor, Part, Permit};
@@ -157,7 +158,10 @@ impl FollowedPartition {
             .await
             .map_err(|error| RecentError::LastBlocks { partition, source: error.into() })?;
         let mut blocks = RecentBlocks::before(self.start, &ledger, clock.now());
-        blocks.keep_while(|bytes| state.reserve_for_last_blocks(bytes));
+        let spans = blocks.keep_while(|bytes| state.reserve_for_last_blocks(bytes));
+        if spans > 0 {
+            warn!(%partition, spans, "the fingerprints of the last blocks do not fit into memory, so resent spans may count twice until an ingester has the partition");
+        }
 
         let blocks = blocks.read(store.as_ref()).await;
         let blocks = blocks.map_err(|error| RecentError::LastBlocks { partition, source: error.into() })?;
