@@ -110,6 +110,11 @@ async fn cell(
         load.stop().await?;
     }
     let Seen { answers, errors, other_errors, other_wait } = watch.finish().await?;
+
+    // While requests are on their way, a few spans too many do not show.
+    let count = zones.zones[0].frontend.client().count(watch::COUNT, SHOP_SECONDS).await?;
+    ensure!(count <= most(noted) as u64, "{count} spans counted where {} were sent", most(noted));
+
     let name = fault.name();
     let wait = other_wait.as_secs_f64();
     Ok(format!("| {name} | {answers} | {errors} | {other_errors} | {wait:.0} | {recovered:.0} | {note} |"))

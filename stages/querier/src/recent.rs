@@ -10,6 +10,7 @@ mod owners;
 mod services;
 mod trace;
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -172,7 +173,7 @@ impl RecentSources {
             Some(end) => end,
             None => self.end(from.partition).await?,
         };
-        self.read_log(query, from, end, query.empty()).await
+        self.read_log(query, from, from.offset..end, query.empty()).await
     }
 
     /// Queries the owner, then each new one, until one answers. None if none did in time.
@@ -258,8 +259,7 @@ impl RecentSources {
         match end {
             Some(end) if found.through < end && !found.is_done => {
                 self.metrics.recent(RecentOrigin::CatchUp);
-                let rest = RecentStart { offset: found.through.max(from.offset), ..from };
-                self.read_log(query, rest, end, found.answer).await
+                self.read_log(query, from, found.through.max(from.offset)..end, found.answer).await
             }
             _ => {
                 // The owner answers again, so what was read of the log is no longer needed.
@@ -269,17 +269,18 @@ impl RecentSources {
         }
     }
 
-    /// Adds the records up to `end` to the answer, from a service in this process that follows the log.
+    /// Adds the records at `offsets` to an answer that begins at `from`. A service in this process follows the log.
     async fn read_log<Q: RecentQuery>(
         &self,
         query: &Q,
         from: RecentStart,
-        end: Offset,
+        offsets: Range<Offset>,
         answer: Q::Answer,
     ) -> Result<RecentAnswer<Q::Answer>, JobError> {
         let store = RecentStore::Followed {
             follower: Arc::clone(&self.follower),
-            end,
+            start: from.offset,
+            end: offsets.end,
             budget: query.budget().clone(),
             trace_bytes_max: query.trace_bytes_max(),
         };
@@ -287,7 +288,7 @@ impl RecentSources {
         let service: RecentService = Arc::new(RecentData::new(store, counters));
 
         let read = async {
-            let mut parts = query.send(&service, from).await?;
+            let mut parts = query.send(&service, RecentStart { offset: offsets.start, ..from }).await?;
             let first = first_part(&mut parts).await?;
             collect(query, answer, first, parts).await
         };

@@ -84,8 +84,13 @@ async fn a_querier_that_reads_the_log_drops_them_while_there_is_no_owner() {
         clock: Arc::<ManualClock>::clone(&rig.clock),
     };
     let follower = Arc::new(Follower::new(topic, 1 << 20, Arc::clone(&rig.memory)));
-    let store =
-        RecentStore::Followed { follower, end, budget: WorkBudget::unlimited(), trace_bytes_max: usize::MAX };
+    let store = RecentStore::Followed {
+        follower,
+        start: end,
+        end,
+        budget: WorkBudget::unlimited(),
+        trace_bytes_max: usize::MAX,
+    };
     rig.recent = Arc::new(RecentData::new(store, RecentCounters::default()));
 
     assert_eq!(rig.ask(10).await.unwrap(), (vec![10], 11));

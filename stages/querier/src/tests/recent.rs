@@ -252,6 +252,21 @@ async fn records_that_an_owner_lacks_come_from_the_log() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_copy_that_an_owner_lacks_does_not_count_beside_its_original() {
+    // With the smaller limit, the querier cannot keep the records that the owner has answered for.
+    for search_recent_bytes_max in [ByteSize::mib(64), ByteSize(1)] {
+        let ingester = FakeIngester::new(|_, _| Ok(vec![part("owned", 2)]));
+        let fixture =
+            Fixture::new(Config { search_recent_bytes_max, ..Config::default() }, &[("local", &ingester)])
+                .await;
+        fixture.announce(Some("local")).await;
+        fixture.append(&[&[(7, "a")], &[(7, "b")], &[(7, "a")], &[(7, "b"), (7, "c")]]).await;
+
+        assert_eq!(fixture.recent(0).await.unwrap().names, ["owned", "c"], "{search_recent_bytes_max}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_owner_can_be_bypassed() {
     let ingester = FakeIngester::new(|_, _| Ok(vec![part("never", 9)]));
     let fixture = Fixture::new(Config::default(), &[("local", &ingester)]).await;

@@ -73,7 +73,7 @@ impl Follower {
 
     /// Stops following a partition, because its owner answers. Queries keep what they use until they are done.
     pub fn forget(&self, partition: Partition) {
-        self.partitions.lock().retain(|(followed, _), _| *followed != partition);
+        self.partitions.lock().retain(|(own, _), followed| *own != partition || followed.has_lagging_owner());
         self.indexes.lock().retain(|(indexed, _), _| *indexed != partition);
     }
 
@@ -93,21 +93,24 @@ impl Follower {
         }
     }
 
-    /// The records at `offsets`, which the log must have reached: in order, each once. If the query needs only some
-    /// `traces`, records without them may be left out.
+    /// The records at `offsets`, which the log must have reached: in order, each once, and without copies of the spans
+    /// from `seen_from` on. If the query needs only some `traces`, records without them may be left out.
     pub(super) async fn read(
         self: &Arc<Self>,
-        partition: Partition,
-        incarnation: Option<u32>,
+        key: Key,
+        mut seen_from: Offset,
         offsets: OffsetRange,
         traces: Option<Arc<[[u8; 16]]>>,
     ) -> Result<RecentStream<SegmentRange>, RecentError> {
         if offsets.is_empty() {
             return Ok(stream::empty().boxed());
         }
-        let key = (partition, incarnation);
         let (followed, shared) = loop {
-            let followed = self.follow(key, offsets.start);
+            let followed = self.follow(key, seen_from);
+            if seen_from < offsets.start {
+                followed.note_lagging_owner();
+            }
+
             match followed.read(offsets).await {
                 // The log does not go on where the segments end, so they can never grow again. Only queries for the
                 // removed records fail; one that begins later follows the partition from there.
@@ -116,6 +119,7 @@ impl Follower {
                     if offset >= offsets.start {
                         return Err(error);
                     }
+                    seen_from = offsets.start;
                 }
                 shared => break (followed, shared?),
             }
@@ -123,7 +127,7 @@ impl Follower {
         // Before the shared records: the View of this query is older than that of the first. After them: no memory.
         let before = OffsetRange::new(offsets.start, shared.offsets.start);
         let before = self.read_unshared(key, before, None, shared.last_blocks, traces.clone());
-        let seen = shared.seen.map(|seen| (followed.start(), seen));
+        let seen = shared.seen.map(|seen| (OffsetRange::new(followed.start(), shared.position), seen));
         let after = OffsetRange::new(shared.offsets.end, offsets.end);
         let after = self.read_unshared(key, after, seen, Arc::default(), traces);
         let ranges = before.chain(stream::iter(shared.ranges).map(Ok)).chain(after);
@@ -143,13 +147,13 @@ impl Follower {
         followed
     }
 
-    /// Reads records for one query alone. `seen` are the spans of earlier records, from an offset on. The spans of
+    /// Reads records for one query alone. `seen` are the spans of some earlier records. The spans of
     /// those `blocks` that come before the records are left out, too.
     fn read_unshared(
         self: &Arc<Self>,
         key: Key,
         offsets: OffsetRange,
-        seen: Option<(Offset, Arc<DuplicateFilter>)>,
+        seen: Option<(OffsetRange, Arc<DuplicateFilter>)>,
         blocks: Arc<[ClosedBlock]>,
         traces: Option<Arc<[[u8; 16]]>>,
     ) -> RecentStream<SegmentRange> {
@@ -161,13 +165,14 @@ impl Follower {
             let Self { topic, limit, unshared_reads, .. } = &*follower;
             let permit = unshared_reads.acquire(UNSHARED_BYTES as u64).await.expect("any number may wait");
             let memory = limit.governor.reserve_waiting(Part::Tail, UNSHARED_BYTES, UNSHARED_WAIT_MAX).await;
-            let (seen_from, seen) = seen.unzip();
+            let (seen_offsets, seen) = seen.unzip();
+            let seen_offsets = seen_offsets.unwrap_or(OffsetRange::new(offsets.start, offsets.start));
             let mut read = UnsharedRead {
                 _permits: (permit, memory.map_err(RecentError::FollowerMemory)?),
-                feed: Feed::new(topic, key.0, offsets.start, seen.as_ref()),
+                feed: Feed::new(topic, key.0, seen_offsets.end, seen.as_ref()),
                 offsets,
                 skipped: Vec::new(),
-                index: Some(TraceIndex::new(seen_from.unwrap_or(offsets.start), &limit.governor)),
+                index: Some(TraceIndex::new(seen_offsets.start, &limit.governor)),
             };
             read.feed.remember(blocks.iter().filter(|block| block.offsets.end <= offsets.start).cloned());
             let index = follower.indexes.lock().get(&key).cloned();

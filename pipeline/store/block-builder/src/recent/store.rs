@@ -30,6 +30,9 @@ pub enum RecentStore {
     Followed {
         /// Reads the log.
         follower: Arc<Follower>,
+        /// Where the job's recent data begins. If another source has answered for its first records, the copies of
+        /// their spans are left out nevertheless.
+        start: Offset,
         /// Where answers end. The log has come at least so far.
         end: Offset,
         /// Processor time of the job.
@@ -62,10 +65,11 @@ impl RecentStore {
                 let buffer = buffers.get(partition).ok_or(RecentError::NotHeld(partition))?;
                 Ok(Segments::Owned { segments: buffer.snapshot(from, incarnation)?, memory })
             }
-            Self::Followed { follower, end, .. } => {
+            Self::Followed { follower, start, end, .. } => {
                 let through = from.max(*end);
+                let offsets = OffsetRange::new(from, through);
                 let ranges =
-                    follower.read(partition, incarnation, OffsetRange::new(from, through), traces).await?;
+                    follower.read((partition, incarnation), from.min(*start), offsets, traces).await?;
                 Ok(Segments::Followed { ranges, through })
             }
         }

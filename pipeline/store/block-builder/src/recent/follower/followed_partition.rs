@@ -3,7 +3,7 @@
 //! limit (`follower`).
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -43,6 +43,8 @@ pub(super) struct FollowedPartition {
     /// The query that has the lock reads the log; all others wait.
     state: Arc<tokio::sync::Mutex<State>>,
     used: Mutex<Instant>,
+    /// Such an owner is in time for some queries, and each of the others would read all records again.
+    has_lagging_owner: AtomicBool,
 }
 
 /// What the buffer has of the offsets that a query needs.
@@ -50,6 +52,8 @@ pub(super) struct SharedRecords {
     /// The offsets of the records, within those of the query.
     pub(super) offsets: OffsetRange,
     pub(super) ranges: Vec<SegmentRange>,
+    /// Where the buffer ends. That may be before the offsets of the query.
+    pub(super) position: Offset,
     /// If the buffer is full: all of its spans.
     pub(super) seen: Option<Arc<DuplicateFilter>>,
     /// The last blocks before the buffer.
@@ -84,7 +88,22 @@ impl FollowedPartition {
     ) -> Self {
         let state = State::new(Feed::new(topic, partition, start, None), limit);
         let state = Arc::new(tokio::sync::Mutex::new(state));
-        Self { topic: Arc::clone(topic), partition, start, state, used: Mutex::new(Instant::now()) }
+        Self {
+            topic: Arc::clone(topic),
+            partition,
+            start,
+            state,
+            used: Mutex::new(Instant::now()),
+            has_lagging_owner: AtomicBool::new(false),
+        }
+    }
+
+    pub(super) fn note_lagging_owner(&self) {
+        self.has_lagging_owner.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn has_lagging_owner(&self) -> bool {
+        self.has_lagging_owner.load(Ordering::Relaxed)
     }
 
     pub(super) const fn start(&self) -> Offset {
@@ -144,7 +163,13 @@ impl FollowedPartition {
         let needed = segments.filter(|segment| !clamp(segment.offsets(), requested).is_empty());
         let offsets = clamp(OffsetRange::new(start, state.feed.position()), requested);
         let ranges = needed.map(|segment| SegmentRange::new(segment, offsets)).collect();
-        Ok(SharedRecords { offsets, ranges, seen: state.full.clone(), last_blocks })
+        Ok(SharedRecords {
+            offsets,
+            ranges,
+            position: state.feed.position(),
+            seen: state.full.clone(),
+            last_blocks,
+        })
     }
 
     /// Reads which spans the last blocks have, as their next owner will. Cancel-safe.
