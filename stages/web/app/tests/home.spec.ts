@@ -155,6 +155,8 @@ test("the page returns to where the user was when the slow answer for another ra
     dispatchEvent(new PopStateEvent("popstate"));
   });
   await expect(page.getByText("Looking for changes")).toBeInViewport();
+  await page.locator(".range").click();
+  await page.locator(".range").click();
 
   release();
   await expect(page.getByRole("table", { name: "Services" })).toBeAttached();

@@ -1,10 +1,11 @@
 // What changed: a sentence for each change, its curve, and the link to its explanation.
 
-import { createSignal, Index, type JSX, Match, Show, Switch } from "solid-js";
+import { Index, type JSX, Match, Show, Switch } from "solid-js";
 import { href } from "../address";
 import { explainHref } from "../api/explain";
 import type { Change, Timeline } from "../api/types";
 import { partsOf, sentence, wordsOf } from "../sentence";
+import { createListLength } from "../shell/scrolling";
 import { Dot } from "../ui/parts";
 import { Minute } from "./parts";
 import { Sparkline } from "./Sparkline";
@@ -46,12 +47,12 @@ function Sentence(props: { change: Change; tone: Tone }): JSX.Element {
 }
 
 export function Changes(props: { changes: Change[]; timeline: Timeline }): JSX.Element {
-  const [all, setAll] = createSignal(false);
+  const [limit, setLimit] = createListLength("changes", FIRST);
   const tone = (change: Change): Tone => (change.trouble ? toneOf(change) : undefined);
   return (
     <>
       <ul class="changes" aria-label="What changed">
-        <Index each={props.changes.slice(0, all() ? undefined : FIRST)}>
+        <Index each={props.changes.slice(0, limit())}>
           {(change, at) => (
             <li data-tone={tone(change())}>
               <div>
@@ -76,8 +77,8 @@ export function Changes(props: { changes: Change[]; timeline: Timeline }): JSX.E
           )}
         </Index>
       </ul>
-      <Show when={!all() && props.changes.length > FIRST}>
-        <button type="button" class="link show-all" onClick={() => setAll(true)}>
+      <Show when={props.changes.length > limit()}>
+        <button type="button" class="link show-all" onClick={() => setLimit(Infinity)}>
           Show all {props.changes.length} changes
         </button>
       </Show>

@@ -1,6 +1,6 @@
 // Errors by origin and message. Those that made requests fail come first, and those that were healed apart.
 
-import { createSignal, Index, type JSX, Match, Show, Switch } from "solid-js";
+import { Index, type JSX, Match, Show, Switch } from "solid-js";
 import { href, type Range } from "../address";
 import { errors } from "../api/changes";
 import type { WithComplete } from "../api/summaries";
@@ -8,6 +8,7 @@ import type { ErrorGroup, Errors, Overview } from "../api/types";
 import { withoutPartialCounts } from "../charts/steps";
 import { about, gapsOf } from "../estimate";
 import { brief, shortName } from "../format";
+import { createListLength } from "../shell/scrolling";
 import { EstimateNote } from "../ui/EstimateNote";
 import { Service } from "../ui/parts";
 import { Loaded, Partial } from "../ui/states";
@@ -108,7 +109,7 @@ function Group(props: { group: ErrorGroup; found: Found }): JSX.Element {
 }
 
 function Groups(props: { found: Found; healed: boolean }): JSX.Element {
-  const [all, setAll] = createSignal(false);
+  const [limit, setLimit] = createListLength(props.healed ? "healed" : "errors", FIRST);
   const groups = (): ErrorGroup[] =>
     props.found.groups
       .filter((group) => isHealed(group) === props.healed)
@@ -128,13 +129,11 @@ function Groups(props: { found: Found; healed: boolean }): JSX.Element {
           </tr>
         </thead>
         <tbody>
-          <Index each={groups().slice(0, all() ? undefined : FIRST)}>
-            {(group) => <Group group={group()} found={props.found} />}
-          </Index>
+          <Index each={groups().slice(0, limit())}>{(group) => <Group group={group()} found={props.found} />}</Index>
         </tbody>
       </table>
-      <Show when={!all() && groups().length > FIRST}>
-        <button type="button" class="link show-all" onClick={() => setAll(true)}>
+      <Show when={groups().length > limit()}>
+        <button type="button" class="link show-all" onClick={() => setLimit(Infinity)}>
           Show {groups().length - FIRST} more
         </button>
       </Show>

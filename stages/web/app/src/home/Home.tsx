@@ -1,6 +1,6 @@
 // The start page: what changed, the services by trouble, their errors, and where requests spend their time.
 
-import { createSignal, type JSX, Show } from "solid-js";
+import { type JSX, Show } from "solid-js";
 import { last, param, refresh } from "../address";
 import { changes } from "../api/changes";
 import type { Overview, ServiceHealth } from "../api/types";
@@ -14,6 +14,7 @@ import { createPacedLoad } from "../health/paced";
 import { Minute, serviceHref, Version } from "../health/parts";
 import { deploysOf } from "../health/trouble";
 import { poll } from "../load";
+import { createListLength } from "../shell/scrolling";
 import { createNewest, Earlier } from "../ui/Earlier";
 import { Service, useTitle } from "../ui/parts";
 import { Empty, Extrapolated, Loaded, Partial } from "../ui/states";
@@ -53,7 +54,8 @@ function LastSeen(props: { row: ServiceHealth }): JSX.Element {
   );
 }
 
-function Services(props: { overview: Overview; showsAll: boolean; showAll: () => void }): JSX.Element {
+function Services(props: { overview: Overview }): JSX.Element {
+  const [limit, setLimit] = createListLength("services", FIRST);
   return (
     <section>
       <div class="heading">
@@ -62,7 +64,7 @@ function Services(props: { overview: Overview; showsAll: boolean; showAll: () =>
       <HealthTable
         label="Services"
         headings={["Service", "Change in its worst operation", "Version"]}
-        rows={props.overview.services.slice(0, props.showsAll ? undefined : FIRST)}
+        rows={props.overview.services.slice(0, limit())}
         timeline={props.overview.timeline}
         marks={deploysOf}
         Name={(it) => (
@@ -73,8 +75,8 @@ function Services(props: { overview: Overview; showsAll: boolean; showAll: () =>
         Note={LastSeen}
         Last={(it) => <Version service={it.row} />}
       />
-      <Show when={!props.showsAll && props.overview.services.length > FIRST}>
-        <button type="button" class="link show-all" onClick={() => props.showAll()}>
+      <Show when={props.overview.services.length > limit()}>
+        <button type="button" class="link show-all" onClick={() => setLimit(Infinity)}>
           Show all {count(props.overview.services.length)} services
         </button>
       </Show>
@@ -85,7 +87,6 @@ function Services(props: { overview: Overview; showsAll: boolean; showAll: () =>
 export default function Home(): JSX.Element {
   useTitle(() => undefined);
   const overview = createPacedLoad("counts", () => ({}), changes);
-  const [showsAll, setShowsAll] = createSignal(false);
   const isEmpty = (): boolean => overview.value()?.services.length === 0;
   const newest = createNewest(() => (isEmpty() ? "{ }" : undefined));
   // Rows do not move under the pointer or the focus.
@@ -126,7 +127,7 @@ export default function Home(): JSX.Element {
                     <Changes changes={answer().changes} timeline={answer().timeline} />
                   </Show>
                 </section>
-                <Services overview={answer()} showsAll={showsAll()} showAll={() => setShowsAll(true)} />
+                <Services overview={answer()} />
                 {halves}
               </div>
             </Show>

@@ -1,6 +1,6 @@
 // The kinds of requests that enter the system: how long they take, and where they spend that time.
 
-import { createSignal, Index, type JSX, Show } from "solid-js";
+import { Index, type JSX, Show } from "solid-js";
 import { href } from "../address";
 import { breakdown } from "../api/changes";
 import { explain, explainHref } from "../api/explain";
@@ -10,6 +10,7 @@ import { type Estimate, gapsOf } from "../estimate";
 import { duration, ESTIMATED, percent, shortName } from "../format";
 import { Figure } from "../health/HealthTable";
 import { createPacedLoad, createPacedRefinedLoad } from "../health/paced";
+import { createListLength } from "../shell/scrolling";
 import { EstimateNote } from "../ui/EstimateNote";
 import { Dot } from "../ui/parts";
 import { Loaded, Partial } from "../ui/states";
@@ -72,7 +73,7 @@ function Kind(props: { row: BreakdownRow; tree: Explanation["tree"]; estimate: E
 }
 
 export function RequestKinds(): JSX.Element {
-  const [limit, setLimit] = createSignal(FIRST);
+  const [limit, setLimit] = createListLength("requests", FIRST);
   const kinds = createPacedRefinedLoad(
     "counts",
     () => ({ q: ROOTS, by: ["service", "operation"], limit: limit() }),

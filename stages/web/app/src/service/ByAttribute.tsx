@@ -14,6 +14,7 @@ import { Minute } from "../health/parts";
 import { deploysOf } from "../health/trouble";
 import { createLoad } from "../load";
 import { conditionsOf, withCondition } from "../query/conditions";
+import { createListLength } from "../shell/scrolling";
 import { EstimateNote } from "../ui/EstimateNote";
 import { Choices } from "../ui/parts";
 import { withCode } from "../ui/Suggestions";
@@ -68,7 +69,7 @@ function othersThan(row: BreakdownRow, service: ServiceHealth): string | undefin
 }
 
 export function ByAttribute(props: { service: ServiceHealth }): JSX.Element {
-  const [limit, setLimit] = createSignal(FIRST);
+  const [limit, setLimit] = createListLength("values", FIRST);
   const load = createPacedRefinedLoad(
     "counts",
     () => ({ service: props.service.name, by: [by()], limit: limit() }),
