@@ -60,7 +60,7 @@ pub struct PathRead {
     pub title: String,
     /// The jobs that queriers get. A scan of full traces may split into more.
     pub jobs: u64,
-    /// About the spans that it answers for, or that a scan inspects. Those of recent data are unknown.
+    /// About the spans that it answers for, or whose row groups a scan reads. Those of recent data are unknown.
     /// If a query makes several passes, these are the spans of the one that scans most.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spans: Option<u64>,

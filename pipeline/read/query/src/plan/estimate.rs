@@ -22,6 +22,8 @@ use crate::view::PlannedPartition;
 /// The spans of a stretched block are taken to lie within this time. Blocks have a limited size, so the guess may move
 /// some spans across the edge of a range, but a long range counts them all.
 const CORE_LENGTH: Duration = Duration::from_hours(1);
+/// An ingester's block has what arrived within minutes.
+const FRESH_CORE_LENGTH: Duration = Duration::from_mins(5);
 /// A span that is older than its block by more than this has a wrong clock.
 const AGE_MAX: Duration = Duration::from_hours(366 * 24);
 /// For the slowest traces of a shorter time, most of the work is finding their fragments, however few spans it has.
@@ -290,7 +292,8 @@ fn path_of(work: &Work, query: &SearchQuery) -> AccessPath {
 fn guessed_share(block: &BlockMeta, time: &TimeRange) -> f64 {
     let block_time = block.start_min..block.end_max.after(Duration::from_nanos(1));
     let even_share = share_of(&block_time, time);
-    if block_time.end.since(block_time.start) <= BLOCK_LENGTH_MAX {
+    let length_max = if block.level == 0 { CORE_LENGTH } else { BLOCK_LENGTH_MAX };
+    if block_time.end.since(block_time.start) <= length_max {
         return even_share;
     }
 
@@ -310,7 +313,8 @@ fn core_of(block: &BlockMeta) -> TimeRange {
     } else {
         block.created
     };
-    block.start_min.max(end.before(CORE_LENGTH))..end
+    let length = if block.level == 0 { FRESH_CORE_LENGTH } else { CORE_LENGTH };
+    block.start_min.max(end.before(length))..end
 }
 
 /// The share of `whole` that lies in `time`; 0 if it is empty.
@@ -333,6 +337,7 @@ mod tests {
     /// The estimated spans of the last day, of a block with 1,000 spans that was made just now.
     fn spans_of_last_day(start_min: u64, end_max: u64) -> f64 {
         let block = BlockMeta {
+            level: 1,
             rows: 1000,
             start_min: UnixNanos(start_min),
             created: UnixNanos(NOW),
@@ -349,6 +354,12 @@ mod tests {
         for start_min in [NOW - 2 * HOUR, NOW - 2 * MINUTE, 0] {
             assert_eq!(spans_of_last_day(start_min, YEAR_2100), 1000.0, "{start_min}");
         }
+    }
+
+    #[test]
+    fn a_late_span_does_not_spread_an_ingesters_block_over_hours() {
+        let block = BlockMeta { start_min: UnixNanos(NOW - 6 * HOUR), ..block(NOW - 1) };
+        assert!(guessed_share(&block, &(UnixNanos(NOW - 10 * MINUTE)..UnixNanos(NOW))) > 0.99);
     }
 
     #[test]

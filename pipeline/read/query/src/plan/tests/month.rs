@@ -133,6 +133,7 @@ fn block(number: u64, start: u64, end: u64) -> BlockMeta {
     BlockMeta {
         id: id(number),
         offsets: OffsetRange::new(Offset(number), Offset(number + 1)),
+        level: u32::from(end - start > 5 * MINUTE),
         rows,
         traces: rows / 10,
         bytes: rows * SPAN_BYTES,
