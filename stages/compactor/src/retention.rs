@@ -17,7 +17,7 @@ use vivace_merge::KeepTraces;
 use vivace_model::scan::{Projection, TraceRuns};
 use vivace_model::schema::{DURATION_NANOS, START_TIME, STATUS_CODE};
 use vivace_model::span_time::timed_range;
-use vivace_model::{MatchingTraces, RetentionLimits, SlowTraces, TenantId, UnixNanos};
+use vivace_model::{MatchingTraces, RetentionLimits, SlowTraces, TOO_YOUNG_TO_EXPIRE, TenantId, UnixNanos};
 use vivace_proto::internal::{Search, TracesKind, search};
 use vivace_spans::{ASSEMBLE_COLUMNS, unfolded};
 use vivace_traceql::{ScanPlan, Spans};
@@ -180,7 +180,8 @@ impl Retention {
         let age_when_written =
             if block.level == 0 { Duration::ZERO } else { block.created.since(end_of(block)) };
         let age = now.since(end_of(block));
-        self.times().into_iter().any(|time| age > time && (block.level == 0 || age_when_written <= time))
+        let mut times = self.times().into_iter().map(|time| time.max(TOO_YOUNG_TO_EXPIRE));
+        times.any(|time| age > time && (block.level == 0 || age_when_written <= time))
     }
 
     /// Whether some trace of the block may be expired.
@@ -244,7 +245,8 @@ impl KeepTraces for RetentionFilter {
     ) -> Result<Vec<bool>, Box<dyn Error + Send + Sync>> {
         let lifetimes = self.retention.lifetimes(batch, traces)?;
         let kept = traces.ids().iter().zip(lifetimes).map(|(id, Lifetime { end, keep })| {
-            self.now.since(end.min(self.end_max)) <= self.split.get(id).copied().unwrap_or(keep)
+            let keep = self.split.get(id).copied().unwrap_or(keep);
+            self.now.since(end.min(self.end_max)) <= keep.max(TOO_YOUNG_TO_EXPIRE)
         });
         Ok(kept.collect())
     }

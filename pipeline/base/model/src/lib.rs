@@ -52,7 +52,7 @@ pub use overridable::Key;
 pub use overrides::{CompactionOverrides, GlobalOverrides, Overrides, TenantOverrides};
 pub use random::Random;
 pub use secret::{Secret, has_credentials};
-pub use sharding::{RESEND_WINDOW, Sharding, TenantShard, partition_of};
+pub use sharding::{RESEND_WINDOW, Sharding, TOO_YOUNG_TO_EXPIRE, TenantShard, partition_of};
 pub use tenant::{TenantError, TenantId};
 pub use tenant_limits::{
     CostAttribution, CostAttributionOverrides, IngestionLimits, IngestionOverrides, Limits, LongAttributes,

@@ -12,6 +12,9 @@ use crate::{Partition, TenantId, TraceId};
 /// A span that is sent again within this time counts once: it goes to the same partition, whose ingester drops it.
 /// Collectors retry for five minutes.
 pub const RESEND_WINDOW: Duration = Duration::from_mins(10);
+/// A merge keeps the traces that ended within this time, also if the retention is shorter. So an ingester knows that a
+/// merged block still has the originals of fresh spans.
+pub const TOO_YOUNG_TO_EXPIRE: Duration = Duration::from_mins(15);
 
 /// How the traces of a tenant are hashed over the partitions of the topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]

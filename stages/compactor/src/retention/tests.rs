@@ -49,6 +49,22 @@ fn a_block_is_due_once_for_each_class() {
 }
 
 #[test]
+fn a_merge_keeps_what_may_still_be_resent_however_short_the_retention_is() {
+    let minutes = Duration::from_mins;
+    let retention = Retention { keep: Some(minutes(5)), errors: Some(days(1)), ..Retention::default() };
+    let is_due = |age| retention.is_due(&block(1).ending(ago(minutes(age))), NOW);
+    assert!(!is_due(10) && is_due(16));
+
+    let mut block = OpenBlock::new(TenantId::default(), &BlockConfig::default());
+    let data = spans(&[(1, ago(minutes(10)).0), (2, ago(minutes(16)).0)]);
+    block.append(&prost::Message::encode_to_vec(&data), &mut DuplicateFilter::new(1));
+    let batch = block.seal(BlockLayout::ById).batches().remove(0);
+
+    let filter = RetentionFilter { retention, now: NOW, end_max: NOW, split: HashMap::new() };
+    assert_eq!(filter.keep(&batch, &trace_runs(&batch).unwrap()).unwrap(), [true, false]);
+}
+
+#[test]
 fn clocks_of_senders_do_not_keep_blocks_for_ever() {
     let future = BlockMeta { end_max: UnixNanos(u64::MAX), ..block(1).ending(ago(days(50))) };
     assert!(classes().is_over(&future, NOW));

@@ -3,13 +3,9 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use vivace_ledger::{BlockMeta, PartitionState, Retired};
-use vivace_model::{OffsetRange, TenantId, UnixNanos};
-
-/// A merge that drops spans keeps those that ended within this time before it: hardly a retention is shorter.
-const TOO_YOUNG_TO_EXPIRE: Duration = Duration::from_mins(15);
+use vivace_model::{OffsetRange, TOO_YOUNG_TO_EXPIRE, TenantId, UnixNanos};
 
 /// The live and retired blocks of one state of a ledger.
 pub(super) struct Lineages<'a> {
