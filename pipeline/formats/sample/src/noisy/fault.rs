@@ -1,0 +1,55 @@
+//! The faults of an operation.
+
+use std::ops::Range;
+
+use super::Conditions;
+
+/// A fault, and the minutes in which it holds.
+#[derive(Clone, Debug)]
+pub struct Fault {
+    /// What is wrong.
+    pub kind: FaultKind,
+    /// They need not be whole.
+    pub minutes: Range<f64>,
+}
+
+/// What is wrong with an operation.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum FaultKind {
+    /// This share of the requests fails.
+    Errors(f64),
+    /// This share is refused.
+    Refusals(f64),
+    /// Requests take so many times as long.
+    Slower(f64),
+    /// The same factor is reached little by little, at the end of the fault.
+    Ramp(f64),
+    /// The process stops for a second at intervals of so many seconds.
+    Pauses(u32),
+    /// No requests come.
+    Absence,
+}
+
+impl Fault {
+    pub(super) fn holds_at(&self, minute: f64) -> bool {
+        self.minutes.contains(&minute)
+    }
+
+    pub(super) fn applied_to(&self, healthy: &Conditions, minute: u64) -> Conditions {
+        let mut faulty = healthy.clone();
+        match self.kind {
+            FaultKind::Errors(share) => faulty.error_share = share,
+            FaultKind::Refusals(share) => faulty.refusal_share = share,
+            FaultKind::Slower(factor) => faulty.slowdown *= factor,
+            FaultKind::Ramp(factor) => {
+                let progress = (minute as f64 - self.minutes.start) / (self.minutes.end - self.minutes.start);
+                faulty.slowdown *= 1.0 + (factor - 1.0) * progress.clamp(0.0, 1.0);
+            }
+            FaultKind::Pauses(seconds) => {
+                faulty.pauses = (0..60).step_by(seconds as usize).map(f64::from).collect()
+            }
+            FaultKind::Absence => faulty.requests = 0.0,
+        }
+        faulty
+    }
+}
