@@ -4,7 +4,7 @@
 //! `RemoteStore`, which coalesces and hedges reads of a bucket;
 //! `StoreRequests`, which counts what providers bill; `TaggedStore`, which gives files a storage class and tags;
 //! `ExplainedStore`, whose errors are short, and `lasting_problem`, which says what to change if one can never work;
-//! and [`FaultyStore`], which fails for tests.
+//! [`NumberedFiles`], a document that several processes change; and [`FaultyStore`], which fails for tests.
 //! Does not own: what is stored, and caches in memory (`vivace_block`).
 
 #[cfg(feature = "process")]
@@ -28,6 +28,7 @@ mod lasting_problem;
 mod listing;
 #[cfg(feature = "process")]
 mod monitored;
+mod numbered_files;
 #[cfg(feature = "process")]
 mod open;
 #[cfg(feature = "process")]
@@ -54,6 +55,7 @@ pub use faulty::{FaultCounts, Faults, FaultyStore};
 pub use health::{CHECK_FOLDER, StoreHealth};
 #[cfg(feature = "process")]
 pub use monitored::MonitoredStore;
+pub use numbered_files::NumberedFiles;
 #[cfg(feature = "process")]
 pub use open::{StorageError, aws_credentials, base, check_url, open, open_counted, open_existing};
 #[cfg(feature = "process")]

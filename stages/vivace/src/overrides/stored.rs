@@ -1,53 +1,33 @@
-//! What users have set, in object storage:
-//!
-//! ```text
-//! overrides/<version, 20 digits>.json    created once, never changed; the newest one counts
-//! ```
-//!
+//! What users have set, in numbered files below `overrides/` of the bucket.
 //! Owns: these files. Does not own: what is in them of each tenant (`user_overrides`).
 //! Guarantee: a change that was answered is never lost, whoever else changes something at the same time, nor is what
 //! only newer versions know.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use futures::TryStreamExt;
-use object_store::path::Path;
-use object_store::{Error, ObjectMeta, ObjectStore, ObjectStoreExt, PutMode, PutOptions};
-use parking_lot::Mutex;
+use object_store::{Error, ObjectStore};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
-use tokio::time::{Instant, timeout};
 use tracing::warn;
 use vivace_model::{ByteSize, TenantId, TenantOverrides};
 use vivace_runtime::Watched;
+use vivace_storage::NumberedFiles;
 
 use super::user_overrides::UserOverrides;
 
 const FOLDER: &str = "overrides";
 /// Largest file: the overrides of all tenants.
 const FILE_BYTES_MAX: ByteSize = ByteSize::mib(4);
-/// Time for one request.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 /// Attempts to be the first with the next version.
 const ATTEMPTS_MAX: usize = 20;
-/// Replaced files are deleted after this time: no attempt takes as long, so nobody creates a deleted version again.
-const KEPT_HOURS: i64 = 1;
-/// Interval of listing all files. In between, a process asks for the next version only, which costs much less. The
-/// interval is shorter than the time for which files are kept, so the next version is still there.
-const LIST_EVERY: Duration = Duration::from_mins(30);
-/// Files that one change deletes.
-const DELETED_MAX: usize = 10;
 
 /// The newest version that this process knows, and where others are.
 #[derive(Debug)]
 pub(super) struct StoredOverrides {
-    store: Arc<dyn ObjectStore>,
+    files: NumberedFiles,
     pub(super) newest: Watched<Version>,
-    /// When all files were listed.
-    listed: Mutex<Option<Instant>>,
 }
 
 /// A version of the overrides of all tenants.
@@ -87,13 +67,12 @@ pub(super) enum ChangeError<R> {
 impl StoredOverrides {
     /// Knows of no overrides yet.
     pub(super) fn new(store: Arc<dyn ObjectStore>) -> Self {
-        Self { store, newest: Watched::fixed(Version::default()), listed: Mutex::default() }
+        Self { files: NumberedFiles::new(store, FOLDER), newest: Watched::fixed(Version::default()) }
     }
 
     /// Reads the newest version. If that fails, the last one stays.
     pub(super) async fn look(&self) {
-        let is_listed = self.listed.lock().is_some_and(|listed| listed.elapsed() < LIST_EVERY);
-        match self.find_newest(!is_listed).await {
+        match self.find_newest(self.files.needs_listing()).await {
             Ok(_) => {}
             Err(problem) if problem.is::<Error>() => self.newest.keep_unanswered(problem.as_ref()),
             Err(problem) => self.newest.keep(problem.as_ref()),
@@ -141,13 +120,11 @@ impl StoredOverrides {
     pub(super) async fn find_newest(&self, among_all: bool) -> Result<Version> {
         let mut newest = Version::clone(&self.newest.current());
         if among_all {
-            let newer = self.store.list_with_offset(Some(&Path::from(FOLDER)), &path(newest.number));
-            let newer: Vec<ObjectMeta> =
-                answered(newer.try_collect()).await.context("cannot list the overrides of users")?;
-            if let Some(last) = newer.iter().filter_map(number).max() {
+            let last =
+                self.files.newest_after(newest.number).await.context("cannot list the overrides of users")?;
+            if let Some(last) = last {
                 newest = self.read(last).await?.unwrap_or(newest);
             }
-            *self.listed.lock() = Some(Instant::now());
         }
         while let Some(next) = self.read(newest.number + 1).await? {
             newest = next;
@@ -158,14 +135,13 @@ impl StoredOverrides {
 
     /// The version with this number, if there is one.
     async fn read(&self, number: u64) -> Result<Option<Version>> {
-        let path = path(number);
+        let path = self.files.path(number);
         let read = async {
-            let found = match answered(self.store.get(&path)).await {
-                Err(Error::NotFound { .. }) => return Ok(None),
-                found => found?,
+            let Some(json) = self.files.read(number, FILE_BYTES_MAX.as_usize()).await? else {
+                return Ok(None);
             };
-            ensure!(found.meta.size <= FILE_BYTES_MAX.0, "it is larger than {FILE_BYTES_MAX}");
-            let version: Version = serde_json::from_slice(&answered(found.bytes()).await?)?;
+            ensure!(json.len() <= FILE_BYTES_MAX.as_usize(), "it is larger than {FILE_BYTES_MAX}");
+            let version: Version = serde_json::from_slice(&json)?;
             Ok(Some(Version { number, ..version }))
         };
         read.await.with_context(|| format!("cannot read {path}"))
@@ -178,31 +154,13 @@ impl StoredOverrides {
             json.len() <= FILE_BYTES_MAX.as_usize(),
             "the overrides of all users exceed {FILE_BYTES_MAX}"
         );
-        let path = path(next.number);
-        let put = self.store.put_opts(&path, json.into(), PutOptions::from(PutMode::Create));
-        match answered(put).await {
-            Ok(_) => Ok(true),
-            Err(Error::AlreadyExists { .. } | Error::Precondition { .. }) => Ok(false),
-            Err(error) => Err(error).with_context(|| format!("cannot create {path}")),
-        }
+        let created = self.files.create(next.number, json).await;
+        created.with_context(|| format!("cannot create {}", self.files.path(next.number)))
     }
 
     /// Deletes versions that were replaced long ago. What fails is done after the next change.
     async fn clean_up(&self, newest: u64) {
-        let clean_up = async {
-            let files: Vec<ObjectMeta> =
-                answered(self.store.list(Some(&Path::from(FOLDER))).try_collect()).await?;
-            let Some(last) = files.iter().find(|file| number(file) == Some(newest)) else { return Ok(()) };
-            let is_old = |file: &&ObjectMeta| {
-                number(file).is_some_and(|number| number < newest)
-                    && (last.last_modified - file.last_modified).num_hours() >= KEPT_HOURS
-            };
-            for file in files.iter().filter(is_old).take(DELETED_MAX) {
-                answered(self.store.delete(&file.location)).await?;
-            }
-            Ok::<_, Error>(())
-        };
-        if let Err(error) = clean_up.await {
+        if let Err(error) = self.files.clean_up(newest).await {
             warn!(%error, "cannot delete old overrides of users, trying again after the next change");
         }
     }
@@ -231,31 +189,23 @@ impl Version {
     }
 }
 
-fn path(number: u64) -> Path {
-    Path::from(format!("{FOLDER}/{number:020}.json"))
-}
-
-fn number(file: &ObjectMeta) -> Option<u64> {
-    file.location.filename()?.strip_suffix(".json")?.parse().ok()
-}
-
-/// The answer of the store, if it comes in time.
-async fn answered<T>(answer: impl Future<Output = object_store::Result<T>>) -> object_store::Result<T> {
-    let late =
-        |elapsed: tokio::time::error::Elapsed| Error::Generic { store: FOLDER, source: elapsed.into() };
-    timeout(ANSWER_TIMEOUT, answer).await.map_err(late)?
-}
-
 #[cfg(test)]
 mod tests {
     use std::convert::Infallible;
+    use std::time::Duration;
 
     use futures::future::join_all;
+    use object_store::ObjectStoreExt;
     use object_store::memory::InMemory;
+    use object_store::path::Path;
     use serde_json::json;
     use vivace_storage::{Faults, FaultyStore};
 
     use super::*;
+
+    fn path(number: u64) -> Path {
+        format!("overrides/{number:020}.json").into()
+    }
 
     /// Adds a dimension to those that a tenant has.
     async fn add(stored: &StoredOverrides, tenant: &TenantId, name: &str) -> Result<(), ChangeError<String>> {
@@ -339,7 +289,7 @@ mod tests {
             add(&writer, &tenant, name).await.unwrap();
         }
         store.delete(&path(4)).await.unwrap();
-        tokio::time::advance(LIST_EVERY).await;
+        tokio::time::advance(Duration::from_mins(30)).await;
         reader.look().await;
         assert_eq!(dimensions(&reader.newest.current(), &tenant), ["a", "b", "c", "d", "e"]);
     }
