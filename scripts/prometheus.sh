@@ -1,14 +1,17 @@
 #!/usr/bin/env bash
-# Unpacks Prometheus and promtool into .tools/prometheus/, where they are missing.
+# Unpacks Prometheus, promtool and Alertmanager into .tools/prometheus/, where they are missing.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-[ ! -x .tools/prometheus/usr/bin/promtool ] || exit 0
+[ ! -x .tools/prometheus/usr/bin/prometheus-alertmanager ] || exit 0
+rm -rf .tools/prometheus
 mkdir -p .tools/prometheus
 # Unpacked only: once installed, it would run as a service.
 unpack() (
     cd .tools/prometheus
-    apt-get download -q prometheus >&2 && dpkg-deb --extract prometheus_*.deb .
+    apt-get download -q prometheus prometheus-alertmanager >&2 &&
+        dpkg-deb --extract prometheus_*.deb . &&
+        dpkg-deb --extract prometheus-alertmanager_*.deb .
 )
 if ! unpack; then
     sudo=()

@@ -13,6 +13,7 @@ mod embedded;
 mod external_topics;
 mod global_rates;
 mod grafana;
+mod incidents;
 mod kafka_and_s3;
 mod kafka_tokens;
 mod limits;

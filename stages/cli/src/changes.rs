@@ -73,6 +73,11 @@ pub(super) fn headline(change: &Change, terminal: Terminal) -> Line {
     mark.add(Style::Bold, &summary).add(Style::Plain, &format!(" {time}"))
 }
 
+/// The sentences about its impact and its details.
+pub(super) fn facts(change: &Change) -> String {
+    format!("{} {}", change.impact, change.detail).trim().to_owned()
+}
+
 /// A sentence of the server, written from its parts without the packages of its RPC methods.
 pub(super) fn sentence(text: &str, parts: &[SentencePart], terminal: Terminal) -> String {
     // A pipe gets the whole names, and earlier releases send no parts.

@@ -5,7 +5,7 @@ use std::ops::Range;
 use anyhow::{Context, Result, bail};
 use serde::Deserialize;
 use vivace_model::UnixNanos;
-use vivace_traceql::ast::{BinaryOp, Body, Field, FieldExpr, Intrinsic, Kind, SpansetExpr, Stage};
+use vivace_traceql::ast::{Body, FieldExpr, SpansetExpr, Stage};
 use vivace_traceql::parse;
 
 use super::api::Api;
@@ -49,14 +49,4 @@ pub(super) async fn environment(
         format!("the environment {name:?} has no spans {}; {others}", during(range))
     })?;
     single(&format!("{{ {} }}", found.condition)).map(Some)
-}
-
-/// The condition that a span has no parent.
-pub(super) fn is_root() -> FieldExpr {
-    Intrinsic::NestedSetParent.op(BinaryOp::Less, 0)
-}
-
-/// The condition that a span is a request to its service.
-pub(super) fn is_request() -> FieldExpr {
-    FieldExpr::any([Intrinsic::Kind.equals(Kind::Server), Intrinsic::Kind.equals(Kind::Consumer), is_root()])
 }

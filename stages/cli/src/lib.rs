@@ -12,6 +12,7 @@ mod file;
 mod filter;
 mod generator_status;
 mod import;
+mod incidents;
 mod indented;
 mod meaning;
 mod measure;
@@ -41,6 +42,7 @@ use clap::Args;
 use self::api::{ADMIN_PORT, Api};
 pub use self::api::{QUERY_API, parse_address};
 pub use self::certificates::{Certificates, TOKEN_VARIABLE};
+pub use self::incidents::show_urgent_week;
 pub use self::output::{CODE_PARTIAL, PartlyDone, print, print_error};
 use self::period::Period;
 use self::terminal::Terminal;
@@ -81,16 +83,25 @@ impl Options {
 pub enum ClientCommand {
     /// Finds what changed, and explains it.
     ///
-    /// Alone or with a service, it looks for changes in the last hour: in latency,
-    /// errors, traffic and versions, and for services that fell silent.
+    /// Alone or with a service, it lists the open incidents, those that ended in the
+    /// last day, and new versions and traffic of the last hour.
     ///
     /// With a filter, an operation or a baseline, it makes one comparison, by default
     /// of the last 15 minutes with the 15 before. A filter for failed or slow requests
     /// compares them with the others.
+    ///
+    /// With --fail-if-worse, exit code 4: they are worse; 5: there are too few to tell.
     #[command(verbatim_doc_comment)]
     Why {
         #[command(flatten)]
         why: why::WhyOptions,
+        #[command(flatten)]
+        options: Options,
+    },
+    /// Lists the incidents that are open, and those that ended in the last day.
+    Incidents {
+        #[command(flatten)]
+        incidents: incidents::IncidentsOptions,
         #[command(flatten)]
         options: Options,
     },
@@ -162,8 +173,14 @@ pub async fn run(command: ClientCommand) -> Result<ExitCode> {
     let output = match command {
         ClientCommand::Why { why, options } => {
             let api = Api::new(QUERY_API, &options)?;
-            let (text, page) = why::run(&api, &why, terminal).await?;
-            api.output(text, page)
+            let answer = why::run(&api, &why, terminal).await?;
+            let code = api.output(answer.text, answer.page).print()?;
+            return Ok(answer.judgement.map_or(code, |judgement| judgement.report(code)));
+        }
+        ClientCommand::Incidents { incidents, options } => {
+            let api = Api::new(QUERY_API, &options)?;
+            let text = incidents::run(&api, &incidents, terminal).await?;
+            api.output(text, None)
         }
         ClientCommand::Services { services, options } => {
             let api = Api::new(QUERY_API, &options)?;

@@ -3,6 +3,7 @@
 
 mod earlier_release;
 mod explanation;
+mod judgement;
 mod question;
 
 use anyhow::Result;
@@ -15,6 +16,7 @@ use vivace_model::{Clock, SystemClock};
 use vivace_traceql::ast::{Attribute, Field, Pipeline};
 
 use self::explanation::Layout;
+use self::judgement::Judgement;
 pub(super) use self::question::WhyOptions;
 use super::api::Api;
 use super::changes::{self, Subject};
@@ -27,21 +29,23 @@ use super::{filter, response};
 const REFUSALS_OF_0_4: [&str; 2] =
     ["baseline must be before, yesterday, lastWeek or none", "give either baseline"];
 
-/// Renders the answer; also returns its URL on the web page.
-pub(super) async fn run(
-    api: &Api,
-    options: &WhyOptions,
-    terminal: Terminal,
-) -> Result<(String, Option<Url>)> {
+/// A rendered answer.
+pub(super) struct Answer {
+    pub(super) text: String,
+    /// The same on the web page.
+    pub(super) page: Option<Url>,
+    /// Set if the exit code is to tell whether the requests are worse.
+    pub(super) judgement: Option<Judgement>,
+}
+
+pub(super) async fn run(api: &Api, options: &WhyOptions, terminal: Terminal) -> Result<Answer> {
     let (now, layout) = (SystemClock.now(), Layout { terminal, indent: 0, details: options.details });
     let options = options.disambiguated(api, now).await?;
 
     if let Some(subject) = options.subject(now)? {
         let (view, parameters) = subject.view();
-        return Ok((
-            what_changed(api, &subject, options.limit, layout).await?,
-            api.page(&[view], &parameters),
-        ));
+        let text = what_changed(api, &subject, options.limit, layout).await?;
+        return Ok(Answer { text, page: api.page(&[view], &parameters), judgement: None });
     }
 
     let mut question = options.comparison(api, now).await?;
@@ -53,11 +57,14 @@ pub(super) async fn run(
         answer => answer?,
     };
 
+    let explanation = Explanation::deserialize(&answer)?;
+    let judgement = options.fail_if_worse.then(|| Judgement::of(&explanation)).transpose()?;
     if api.json {
-        return Ok((response::json(&answer), None));
+        return Ok(Answer { text: response::json(&answer), page: None, judgement });
     }
-    let explanation = Explanation::deserialize(answer)?;
-    Ok((layout.draw(&explanation), api.page(&["explain"], &question::for_page(question, &explanation))))
+
+    let page = api.page(&["explain"], &question::for_page(question, &explanation));
+    Ok(Answer { text: layout.draw(&explanation), page, judgement })
 }
 
 async fn explain(api: &Api, question: &[(&str, String)]) -> Result<Value> {
@@ -71,7 +78,7 @@ async fn what_changed(api: &Api, subject: &Subject<'_>, limit: usize, layout: La
     for (at, change) in overview.changes.iter().enumerate() {
         changes::headline(change, terminal).wrap(2, terminal, &mut out);
         if !change.detail.is_empty() {
-            Line::new("  ").add(Style::Plain, &change.detail).wrap(2, terminal, &mut out);
+            Line::new("  ").add(Style::Plain, &changes::facts(change)).wrap(2, terminal, &mut out);
         }
         out.push('\n');
         if at >= limit {
@@ -116,7 +123,7 @@ async fn unchanged(api: &Api, subject: &Subject<'_>, overview: &Overview, layout
         return Ok(out);
     }
     let Some(service) = subject.service else {
-        let advice = "--since 1d looks further back, --baseline yesterday finds gradual changes, and \
+        let advice = "--since 7d looks further back, --baseline yesterday finds small changes, and \
                       --errors explains the usual failures.";
         Line::styled(Style::Dim, advice).wrap(0, layout.terminal, &mut out);
         return Ok(out);

@@ -2,6 +2,7 @@
 //! Does not own: what is counted (vivace-analysis).
 
 mod explain;
+mod incidents;
 mod resolve;
 
 use std::sync::Arc;
@@ -14,9 +15,9 @@ use vivace_analysis::service_map::Unjoined;
 use vivace_analysis::services::{POINTS_MAX, Parts, Subject};
 use vivace_analysis::suggestions::Outcome;
 use vivace_analysis::{
-    Scope, changes, differences, environments, errors, facets, heatmap, peers, service_map, services,
+    Scope, differences, environments, errors, facets, heatmap, peers, service_map, services,
 };
-use vivace_api::changes::{Breakdown, Heatmap, Overview};
+use vivace_api::changes::{Breakdown, Heatmap};
 use vivace_api::differences::Comparison;
 use vivace_api::{Estimate, QueryCheck};
 use vivace_query::QueryError;
@@ -68,7 +69,8 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
         Endpoint::json(SERVICES, services),
         Endpoint::json(SERVICE_MAP, service_map),
         Endpoint::json(ERRORS, errors),
-        Endpoint::json(CHANGES, changes),
+        Endpoint::json(incidents::CHANGES, incidents::changes),
+        Endpoint::json(incidents::INCIDENTS, incidents::incidents),
         Endpoint::json(BREAKDOWN, breakdown),
         Endpoint::json(HEATMAP, heatmap),
         Endpoint::json(ENVIRONMENTS, environments),
@@ -316,26 +318,6 @@ pub(crate) async fn errors(request: ApiRequest) -> Summary<errors::Errors> {
     respond(&request, "errors", |scope| errors::errors(scope.estimating(sample), service, limit)).await
 }
 
-const CHANGES: Operation = Operation {
-    path: "/api/changes",
-    summary: "What changed, and how each service is doing",
-    description: "Times are Unix milliseconds.",
-    parameters: &[
-        START,
-        END,
-        SINCE_OR_HOUR,
-        ENVIRONMENT,
-        EXTRAPOLATE,
-        Parameter::text("service", "Only this service and its changes."),
-    ],
-    ..Operation::GET
-};
-
-async fn changes(request: ApiRequest) -> Summary<Overview> {
-    let (extrapolate, service) = (request.params.flag("extrapolate")?, request.params.get("service"));
-    respond(&request, "changes", |scope| changes::changes(scope.extrapolating(extrapolate), service)).await
-}
-
 const BREAKDOWN: Operation = Operation {
     path: "/api/metrics/breakdown",
     summary: "Requests, errors and durations over time, by the values of attributes",
@@ -389,9 +371,9 @@ const HEATMAP: Operation = Operation {
 async fn heatmap(request: ApiRequest) -> Summary<Heatmap> {
     let extrapolate = request.params.flag("extrapolate")?;
     let sample = request.params.flag("sample")?;
-    let spans = subject(&request).await?.into_pipeline();
+    let subject = subject(&request).await?;
 
-    let run = |scope: Scope| heatmap::heatmap(scope.extrapolating(extrapolate).estimating(sample), spans);
+    let run = |scope: Scope| heatmap::heatmap(scope.extrapolating(extrapolate).estimating(sample), subject);
     respond(&request, "heatmap", run).await
 }
 

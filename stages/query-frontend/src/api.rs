@@ -5,14 +5,17 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use axum::http::{Extensions, HeaderMap};
+use parking_lot::Mutex;
 use vivace_access::Mask;
 use vivace_analysis::suggestions::SentQuery;
 use vivace_api::REMOTE_HEADER;
+use vivace_api::changes::Change;
 use vivace_memory::Governor;
 use vivace_model::UnixNanos;
 use vivace_query::{Caller, Config, Engine, ParsedQuery, QueryError};
 use vivace_runtime::BuildInfo;
 
+use crate::incidents::Records;
 use crate::request::tenants::Tenancy;
 use crate::{LlmMapping, Metrics};
 
@@ -28,6 +31,8 @@ pub(crate) struct Api {
     /// For answers.
     pub(crate) memory: Arc<Governor>,
     pub(crate) llm_mapping: Arc<LlmMapping>,
+    /// What the watch has last recorded.
+    pub(crate) incidents: Mutex<Arc<Records>>,
 }
 
 impl Api {
@@ -42,6 +47,12 @@ impl Api {
         let caller = Caller::new(self.tenancy.tenants(headers)?, mask);
         let is_local = headers.get(REMOTE_HEADER).is_some_and(|value| value == "off");
         Ok(if is_local { caller.without_remote() } else { caller })
+    }
+
+    /// Gives incidents the ids that the watch has recorded.
+    pub(crate) fn identify(&self, caller: &Caller, environment: Option<&str>, changes: &mut [Change]) {
+        let records = Arc::clone(&self.incidents.lock());
+        records.identify(caller.tenants(), environment, changes);
     }
 
     /// Parses a user's query. A syntax error suggests a correction, with names and values from the time range.

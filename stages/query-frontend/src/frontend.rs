@@ -6,6 +6,8 @@ use std::sync::Arc;
 use axum::extract::State;
 use axum::http::header;
 use axum::routing::get;
+use object_store::ObjectStore;
+use reqwest::Url;
 use vivace_access::Routes;
 use vivace_proto::tempopb::streaming_querier_server::StreamingQuerierServer;
 use vivace_query::{Config, Engine, compute};
@@ -13,6 +15,7 @@ use vivace_runtime::{BuildInfo, WebPages};
 
 use crate::api::Api;
 use crate::error::ApiError;
+use crate::incidents::{IncidentMetrics, IncidentsConfig, SendError, Watcher};
 use crate::openapi::{self, Operation};
 use crate::request::tenants::Tenancy;
 use crate::serving::serve;
@@ -44,7 +47,18 @@ impl QueryFrontend {
         let (config, memory) = (engine.config().clone(), Arc::clone(engine.memory()));
         let tenancy = Tenancy { enabled: engine.has_tenants(), several: config.multi_tenant_queries_enabled };
         let (engine, llm_mapping) = (Arc::new(engine), Arc::new(llm_mapping));
-        Self(Arc::new(Api { config, engine, tenancy, build, services, metrics, memory, llm_mapping }))
+        let incidents = parking_lot::Mutex::default();
+        Self(Arc::new(Api {
+            config,
+            engine,
+            tenancy,
+            build,
+            services,
+            metrics,
+            memory,
+            llm_mapping,
+            incidents,
+        }))
     }
 
     /// The routes of the API, and of its streams over gRPC.
@@ -79,6 +93,20 @@ impl QueryFrontend {
     /// The engine that answers its queries.
     pub fn engine(&self) -> Arc<Engine> {
         Arc::clone(&self.0.engine)
+    }
+
+    /// The watch of this query-frontend for incidents. `page` is the URL of the web page, for links.
+    ///
+    /// # Errors
+    /// If the settings are invalid.
+    pub fn watcher(
+        &self,
+        config: IncidentsConfig,
+        page: Url,
+        store: Arc<dyn ObjectStore>,
+        metrics: IncidentMetrics,
+    ) -> Result<Watcher, SendError> {
+        Watcher::new(Arc::clone(&self.0), config, page, store, metrics)
     }
 
     #[cfg(test)]

@@ -1,5 +1,5 @@
 //! Serves queries over HTTP and gRPC. Each API has a folder, and nothing outside of it knows its messages: `tempo`,
-//! `jaeger`, `mcp`, and `analysis` for Vivace's own summaries.
+//! `jaeger`, `mcp`, and `analysis` for Vivace's own summaries. `incidents` asks by itself, and tells the operator.
 //!
 //! ```text
 //! serving: access, metrics ─► request: caller, parameters ─► a handler ─► response: encoding, headers
@@ -14,6 +14,7 @@ mod analysis;
 mod api;
 mod error;
 mod frontend;
+mod incidents;
 mod jaeger;
 mod mcp;
 mod metrics;
@@ -26,6 +27,7 @@ mod tempo;
 mod tests;
 
 pub use frontend::{Dependencies, QueryFrontend, web_pages};
+pub use incidents::{IncidentMetrics, IncidentsConfig, SendError, Watcher, send_test};
 pub use jaeger::JaegerApi;
 pub use metrics::Metrics;
 pub use tempo::{StreamingApi, operations};

@@ -9,6 +9,7 @@ type Commands<'a> = &'a [(&'a str, &'a str)];
 
 const INVESTIGATE: Commands<'_> = &[
     ("why", "finds what changed, and explains it"),
+    ("incidents", "lists open incidents, and those that have ended"),
     ("services", "lists services with their rate, errors and latency"),
     ("query", "finds traces by words or TraceQL, and draws metrics"),
     ("trace", "shows a trace of the server or of a file as a tree"),
@@ -28,6 +29,7 @@ const OPERATE: Commands<'_> = &[
     ("restore", "restores a backup into an empty folder or bucket"),
     ("move", "moves the data folder to a bucket or to Kafka"),
     ("retention", "says what retention and the disk limit would delete"),
+    ("notify", "tests where incidents go, and previews last week"),
     ("topics", "prepares the topics on Kafka"),
     ("probe", "writes traces at a low rate, and reads them back"),
     ("audit", "checks the ledger and the blocks"),

@@ -10,6 +10,7 @@ mod blocks;
 mod layout;
 mod location;
 mod moving;
+mod notify;
 mod readers;
 mod redact;
 mod replay;
@@ -62,6 +63,9 @@ pub(crate) enum OperatorCommand {
     /// Says what retention and the disk limit of these settings would delete, while Vivace runs or not. Without
     /// --confirm it changes nothing.
     Retention(retention::Arguments),
+    /// Sends a test message to the destinations of incidents. Then it asks the server which incidents the last week
+    /// would have sent.
+    Notify(notify::Arguments),
     /// Prepares the topics on Kafka.
     #[command(subcommand)]
     Topics(topics::TopicsCommand),
@@ -93,6 +97,7 @@ pub(crate) async fn run(task: OperatorCommand, settings: &Settings) -> Result<Ex
         OperatorCommand::Retention(arguments) => {
             Box::pin(retention::run(&arguments, settings)).await.map(|()| ExitCode::SUCCESS)
         }
+        OperatorCommand::Notify(arguments) => Box::pin(notify::run(&arguments, settings)).await,
         OperatorCommand::Topics(task) => topics::run(task, settings).await.map(|()| ExitCode::SUCCESS),
     }
 }

@@ -6,6 +6,8 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use anyhow::Context;
+use reqwest::Url;
 use tracing::warn;
 use vivace_block::ReaderConfig;
 use vivace_disk::DiskLimit;
@@ -122,6 +124,7 @@ all_settings! {
     ingester: vivace_ingester::Config = "Ingester",
     querier: vivace_querier::Config = "Querier",
     query_frontend: vivace_query_frontend::Config = "Query-frontend",
+    incidents: vivace_query_frontend::IncidentsConfig = "Incidents",
     compactor: vivace_compactor::Config = "Compactor",
     metrics_generator: vivace_metrics_generator::Config = "Metrics-generator",
 }
@@ -149,6 +152,19 @@ impl Settings {
     pub(crate) fn log(&self) -> LogConfig {
         let Self { local, kafka, topics, .. } = self.clone();
         LogConfig { local, kafka, topics }
+    }
+
+    /// Where people open the web page.
+    pub(crate) fn page_url(&self) -> anyhow::Result<Url> {
+        if !self.incidents.page_url.is_empty() {
+            return Ok(self.incidents.page_url.trim().parse()?);
+        }
+
+        let listen = self.process.http_listen;
+        let scheme = if self.tls.certificate_file.is_some() { "https" } else { "http" };
+        let host = if listen.ip().is_loopback() { "localhost".to_owned() } else { host_name() };
+        let url = format!("{scheme}://{host}:{}{}/", listen.port(), self.query_frontend.http_api_prefix);
+        url.parse().context("set VIVACE_INCIDENTS_PAGE_URL, as the name of this host makes no URL")
     }
 
     /// Whether there is access control, TLS or multi-tenancy.

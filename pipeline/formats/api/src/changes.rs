@@ -1,4 +1,4 @@
-//! The responses of `/api/changes`, `/api/metrics/breakdown` and `/api/metrics/heatmap`.
+//! The responses of `/api/changes`, `/api/incidents`, `/api/metrics/breakdown` and `/api/metrics/heatmap`.
 //!
 //! Times are Unix milliseconds, and durations nanoseconds. All strings are plain text, and may come from spans.
 
@@ -19,15 +19,43 @@ pub type ExplainParameters = BTreeMap<String, String>;
 pub struct Overview {
     /// The times of all curves.
     pub timeline: Timeline,
-    /// Each change once, at its source, the worst first. Empty if all is as before.
+    /// Each change once, at its source. Those that are open at the end of the range come first, the worst at the top.
+    /// Then come those that ended in the range or in the day before its end. Empty if all is as before.
     pub changes: Vec<Change>,
-    /// The earliest data that the range was compared with; none if there is too little to find a change.
+    /// The time by which the compared data had begun; none if there is too little to find a change.
     pub compared_since_ms: Option<u64>,
     /// The sources of changes, then the services that they affect, then the others by their requests.
     pub services: Vec<Service>,
     /// Why the answer is partial.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
+}
+
+/// The changes that do harm.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+#[schemars(!default)]
+pub struct Incidents {
+    /// The times of all curves.
+    pub timeline: Timeline,
+    /// Those that are open at the end of the range, the worst first. Then those that ended in it, the last first.
+    pub incidents: Vec<Change>,
+    /// Why the answer is partial.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+}
+
+/// What has become of an incident.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum IncidentState {
+    /// It goes on.
+    Open,
+    /// It has lasted for days without a recovery, so its level counts as the usual one.
+    Norm,
+    /// It is over.
+    #[serde(other)]
+    Ended,
 }
 
 /// Point `i` of a curve covers `stepMs` from `startMs + i * stepMs`. Times are Unix milliseconds.
@@ -50,14 +78,22 @@ pub struct Timeline {
 #[serde(default, rename_all = "camelCase")]
 #[schemars(!default)]
 pub struct Change {
+    /// Set if it is an incident: any change but a harmless version or more traffic. `/incident?id=ID` is its link.
+    pub id: Option<String>,
+    /// Set if it is an incident.
+    pub state: Option<IncidentState>,
     /// What changed.
     pub kind: ChangeKind,
     /// Whether it does harm, and is not over.
     pub trouble: bool,
-    /// The service in which it began.
+    /// Whether it has lasted and mattered enough for a message.
+    pub urgent: bool,
+    /// The service in which it began; empty if the spans of all services are missing.
     pub service: String,
     /// The operation that changed most; none if it is about the whole service.
     pub operation: Option<String>,
+    /// The database or host whose calls account for it.
+    pub dependency: Option<String>,
     /// Such as "orders GET /orders is 5.2 times slower". It begins with the service and the operation.
     pub summary: String,
     /// The summary in parts. Earlier releases send none.
@@ -68,15 +104,21 @@ pub struct Change {
     pub detail: String,
     /// The detail in parts. Earlier releases send none.
     pub detail_parts: Vec<SentencePart>,
+    /// Such as "About 1,200 requests failed."; empty if that is not known.
+    pub impact: String,
+    /// Of an incident: about the requests of its service that failed, were refused, were slow or are missing.
+    pub affected_requests: Option<u64>,
     /// When it began, which may be before the range.
     pub since_ms: u64,
     /// When it ended.
     pub until_ms: Option<u64>,
+    /// When it became the norm.
+    pub norm_since_ms: Option<u64>,
     /// The version that arrived with it.
     pub version: Option<String>,
     /// Other services that changed because of it.
     pub affected: Vec<String>,
-    /// What changed, over time: the mean duration, the share of errors, or requests per second.
+    /// What changed, over time: the mean duration, the share of errors or refusals, or requests per second.
     pub curve: Vec<Option<f64>>,
     /// TraceQL that finds its requests.
     pub query: String,
@@ -92,6 +134,10 @@ pub enum ChangeKind {
     Errors,
     /// A service sends no spans.
     Silent,
+    /// More requests are refused, as with HTTP's 4xx.
+    Refusals,
+    /// A regular job has missed several runs.
+    Stopped,
     /// Requests take longer.
     Slower,
     /// Messages wait longer for their consumer.
@@ -106,6 +152,14 @@ pub enum ChangeKind {
     #[default]
     #[serde(other)]
     Other,
+}
+
+impl ChangeKind {
+    /// Whether it is found by spans that are missing.
+    #[must_use]
+    pub const fn is_absence(self) -> bool {
+        matches!(self, Self::Silent | Self::Stopped | Self::LessTraffic)
+    }
 }
 
 /// A service with spans in the range, or in the time that the range is compared with.

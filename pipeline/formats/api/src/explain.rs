@@ -189,6 +189,8 @@ pub enum FindingKind {
     MissingCall,
     /// More errors begin in an operation.
     Errors,
+    /// More requests are refused, as with HTTP's 4xx.
+    Refusals,
     /// Messages wait longer in a queue.
     Queue,
     /// A service sends no spans.

@@ -15,6 +15,7 @@ use crate::Scope;
 use crate::changes::presence::arrival;
 use crate::changes::series::{self, Frame, NOT_COMPARED, Series};
 use crate::changes::shifts::{Shift, shifts};
+use crate::changes::steps::Steps;
 use crate::name::Name;
 use crate::services::Subject;
 use crate::suggestions::SentQuery;
@@ -136,7 +137,7 @@ pub async fn breakdown(
     by: Vec<By>,
     limit: usize,
 ) -> Result<Breakdown, QueryError> {
-    let mut table = Table::new(&scope, subject, by);
+    let mut table = Table::new(&scope, &subject, by).await;
     // Columns multiply the rows. A sample has too few spans for that to matter.
     if table.columns.len() > 1 && !scope.estimate {
         table.axis = table.affordable_axis(&scope).await?;
@@ -188,7 +189,7 @@ fn lengthened_while(mut axis: Axis, range: &Range<UnixNanos>, is_too_fine: impl 
 }
 
 impl Table {
-    fn new(scope: &Scope, subject: Subject, columns: Vec<By>) -> Self {
+    async fn new(scope: &Scope, subject: &Subject, columns: Vec<By>) -> Self {
         let is_digested =
             matches!(subject, Subject::Requests(_)) && columns.iter().all(|column| column.is_digested);
         let accepts_calls = is_digested && columns.iter().any(By::is_caller);
@@ -196,12 +197,12 @@ impl Table {
 
         let step_min = if accepts_calls && scope.nanos() >= HOURLY_RANGE_MIN { HOUR } else { 0 };
         let axis = series::axis(scope, step_min, has_rollups);
-        Self { spans: subject.into_pipeline(), columns, axis, accepts_calls }
+        Self { spans: subject.spans(scope).await, columns, axis, accepts_calls }
     }
 
     /// Its axis, with longer steps if the end of the range has very many rows.
     async fn affordable_axis(&self, scope: &Scope) -> Result<Axis, QueryError> {
-        let (counted, scale) = series::end_of_range(scope, self.axis);
+        let (counted, scale) = series::end_of_range(scope, self.axis.nanos(&(0..self.axis.len())));
         let mut aggregate = counted.aggregate();
         aggregate.accepts_calls = self.accepts_calls;
         let rows = aggregate.count(self.spans.clone(), &self.attributes());
@@ -284,13 +285,10 @@ impl Table {
     }
 
     fn finish(&self, scope: &Scope, rows: &Rows, limit: usize) -> Breakdown {
-        let frame = Frame::new(scope, self.axis, rows.values());
+        let frame = Frame::new(scope, Steps::of(&[self.axis]), rows.values());
         let ranked = rank(rows, &frame);
 
-        let mut all_rows = Series::default();
-        for (step, stats) in rows.values().flat_map(|series| &series.steps) {
-            all_rows.steps.entry(*step).or_default().count += stats.count;
-        }
+        let all_rows = Series::sum_of(rows.values());
 
         let totals = ranked.iter().take(limit).map(|row| (row.series.total.count, row.series.total.variance));
         scope.note_accuracy(|one_in| Accuracy::of_totals(totals, one_in));
@@ -329,7 +327,7 @@ impl Table {
 fn rank<'a>(rows: &'a Rows, frame: &Frame) -> Vec<RankedRow<'a>> {
     let mut ranked = Vec::new();
     for (key, series) in rows.iter().filter(|(_, series)| series.total.count > 0) {
-        let lasting = shifts(series, frame).into_iter().filter(|shift| !shift.is_over).collect();
+        let lasting = shifts(series, frame).into_iter().filter(Shift::is_open).collect();
         ranked.push(RankedRow { key, series, shifts: lasting });
     }
 

@@ -212,7 +212,8 @@ fn string(value: Value) -> Option<String> {
 /// `payment slow` is about the requests in which that service was slow, not about slow ones that passed through it.
 async fn narrow_to_slow_spans(scope: &Scope, words: &mut Words) -> Result<(), QueryError> {
     let Some(service) = words.only_service().filter(|_| words.slowest) else { return Ok(()) };
-    let latency = latency_of(scope, services::requests_of(service)).await?;
+    let requests = services::Subject::Requests(service.to_owned()).spans(scope).await;
+    let latency = latency_of(scope, requests).await?;
 
     if latency.p95 > 0 {
         let threshold = Literal::Duration(rounded_down(latency.p95, THRESHOLD_DIGITS).cast_signed());

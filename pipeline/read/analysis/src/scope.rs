@@ -3,6 +3,7 @@
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use vivace_model::UnixNanos;
@@ -13,10 +14,15 @@ use vivace_query::{
 use vivace_traceql::Accuracy;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Pipeline, Query};
 
+use crate::requests::{self, Requests};
+use crate::timeline::Axis;
+
 /// The attribute of today's semantic conventions, and the older one.
 pub(crate) const ENVIRONMENT_KEYS: [&str; 2] = ["deployment.environment.name", "deployment.environment"];
 /// An optional part of an answer may take the timeout of the query, divided by this.
 const OPTIONAL_TIMEOUT_DIVISOR: u32 = 3;
+/// What an answer says if it knows requests only by their kind.
+const ONLY_USUAL_REQUESTS: &str = "nested server spans may count as requests";
 
 /// The condition that a span belongs to an environment.
 pub fn is_in_environment(name: &str) -> FieldExpr {
@@ -33,6 +39,8 @@ pub struct Scope {
     pub(crate) environment_name: Option<String>,
     extrapolate: bool,
     pub(crate) estimate: bool,
+    /// Without exceptions until [`Self::knowing_requests`].
+    pub(crate) requests: Arc<Requests>,
     /// What the aggregates so far add to the answer. Its value says whether any was extrapolated.
     notes: Arc<Mutex<Answer<bool>>>,
 }
@@ -48,6 +56,7 @@ impl Scope {
             environment_name: None,
             extrapolate: false,
             estimate: false,
+            requests: Arc::default(),
             notes: Arc::default(),
         }
     }
@@ -68,6 +77,17 @@ impl Scope {
     #[must_use]
     pub fn in_environment(self, name: Option<&str>) -> Self {
         Self { environment: name.map(is_in_environment), environment_name: name.map(str::to_owned), ..self }
+    }
+
+    /// Learns which spans are the requests of all services, or of one.
+    pub(crate) async fn knowing_requests(self, only: Option<&str>) -> Self {
+        let learned = self.optional(ONLY_USUAL_REQUESTS, Box::pin(requests::learn(&self, only))).await;
+        Self { requests: Arc::new(learned.unwrap_or_default()), ..self }
+    }
+
+    /// The requests of a service.
+    pub(crate) fn requests_of(&self, service: &str) -> Pipeline {
+        Pipeline::filter([Attribute::service().equals(service), self.requests.condition_within(service)])
     }
 
     /// Runs an analysis as one query. `name` is what Vivace's own traces show of it.
@@ -125,8 +145,19 @@ impl Scope {
     }
 
     /// Another time, as part of the same answer.
-    pub(crate) fn during(&self, range: Range<UnixNanos>) -> Self {
+    #[must_use]
+    pub fn during(&self, range: Range<UnixNanos>) -> Self {
         Self { range, ..self.clone() }
+    }
+
+    /// Vivace's own spans of a time, in all environments, for a look that leaves no notes in the answer.
+    pub(crate) fn apart(&self, range: Range<UnixNanos>) -> Self {
+        Self::new(&self.engine, &self.caller.without_remote(), range).estimating(self.estimate)
+    }
+
+    /// The same answer, from Vivace's own spans alone.
+    pub(crate) fn without_remote(&self) -> Self {
+        Self { caller: self.caller.without_remote(), ..self.clone() }
     }
 
     /// Those of the spans that belong to its environment. Aggregates do this by themselves.
@@ -173,6 +204,18 @@ impl Scope {
         aggregate.extrapolate = self.extrapolate;
         aggregate.estimate = self.estimate;
         aggregate.within.clone_from(&self.environment);
+        aggregate
+    }
+
+    /// The same for all steps of an axis, in place of its range. The limit of ranges does not apply to them.
+    pub(crate) fn aggregate_of(&self, axis: Axis) -> Aggregate {
+        let start = UnixNanos(axis.time(0));
+        let end = UnixNanos(axis.time(axis.len()));
+
+        let mut aggregate = self.aggregate();
+        aggregate.range = end.before(Duration::from_nanos(1))..end;
+        aggregate.lookback = aggregate.range.start.since(start);
+        aggregate.grid = Some(axis.grid());
         aggregate
     }
 

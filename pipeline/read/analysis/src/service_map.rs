@@ -95,12 +95,13 @@ struct MapBuilder<'a> {
 
 /// The map of services, and of what they call.
 pub async fn service_map(scope: Scope, unjoined: Unjoined) -> Result<ServiceMap, QueryError> {
+    let scope = scope.knowing_requests(None).await;
     let hosts = url_hosts::find_hosts(&scope).await?;
 
     // All groupings share one pass over the full traces.
     let mut aggregate = scope.aggregate();
     let children_groupings = ChildrenGroupings::new(&mut aggregate);
-    let service_groupings = ServiceGroupings::new(&mut aggregate);
+    let service_groupings = ServiceGroupings::new(&scope, &mut aggregate);
     let calls = targets::group_calls(&mut aggregate);
     let hosts: Vec<_> = hosts.into_iter().map(|host| HostGroupings::new(&mut aggregate, host)).collect();
     let answer = scope.engine.aggregate(&scope.caller, aggregate).await?;

@@ -1,8 +1,9 @@
 //! The services with their requests, and their operations.
-//! Owns: what a request of a service is.
+//! Does not own: what a request of a service is (`requests`).
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use schemars::JsonSchema;
@@ -13,6 +14,7 @@ use vivace_traceql::Grid;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Kind, Literal, Pipeline};
 
 use crate::name::{Name, UniqueNames};
+use crate::requests::Requests;
 use crate::{Latency, Scope};
 
 /// The services of a time range.
@@ -50,6 +52,7 @@ pub(crate) struct ServiceGroupings {
     /// All spans, so that a service without requests is found, too.
     all_spans: GroupingId,
     requests: GroupingId,
+    known_requests: Arc<Requests>,
     /// The length of each service's series.
     points: usize,
     environment: Option<FieldExpr>,
@@ -118,8 +121,9 @@ fn checked_grid(start: u64, step: u64, intervals: u64) -> Result<Grid, QueryErro
 pub async fn services(scope: Scope, parts: Parts) -> Result<Services, QueryError> {
     let mut aggregate = scope.aggregate();
     aggregate.grid = Some(parts.grid(scope.range.start.0, scope.range.end.0)?);
+    let scope = scope.knowing_requests(None).await;
 
-    let mut groupings = ServiceGroupings::new(&mut aggregate);
+    let mut groupings = ServiceGroupings::new(&scope, &mut aggregate);
     if let Parts::Equal(points) = parts {
         // A grid that is aligned to minutes has one more interval than the series has points.
         groupings.points = points as usize;
@@ -179,14 +183,9 @@ pub(crate) fn service_of(group: Group<'_>) -> Name {
     Name::of(group.label(&Attribute::service()))
 }
 
-/// Servers, consumers and roots are requests.
-pub(crate) fn is_request() -> FieldExpr {
-    FieldExpr::is_request()
-}
-
-/// The requests of a service.
-pub fn requests_of(service: &str) -> Pipeline {
-    Pipeline::filter([Attribute::service().equals(service), is_request()])
+/// The requests of a service without exceptions.
+fn usual_requests_of(service: &str) -> Pipeline {
+    Pipeline::filter([Attribute::service().equals(service), FieldExpr::is_request()])
 }
 
 /// The spans that a summary is about.
@@ -206,7 +205,7 @@ impl Subject {
         if let Some(FieldExpr::Binary { left: first_condition, .. }) = spans.as_filter()
             && let FieldExpr::Binary { right: value, .. } = &**first_condition
             && let FieldExpr::Literal(Literal::Text(service)) = &**value
-            && spans == requests_of(service)
+            && spans == usual_requests_of(service)
         {
             return Self::Requests(service.to_string());
         }
@@ -214,22 +213,25 @@ impl Subject {
     }
 
     /// The query that finds them.
-    #[must_use]
-    pub fn into_pipeline(self) -> Pipeline {
+    pub(crate) async fn spans(&self, scope: &Scope) -> Pipeline {
         match self {
-            Self::Requests(service) => requests_of(&service),
-            Self::Spans(spans) => spans,
+            Self::Requests(service) => {
+                scope.clone().knowing_requests(Some(service)).await.requests_of(service)
+            }
+            Self::Spans(spans) => spans.clone(),
         }
     }
 }
 
 impl ServiceGroupings {
     /// Adds the groupings to an aggregate.
-    pub(crate) fn new(aggregate: &mut Aggregate) -> Self {
+    pub(crate) fn new(scope: &Scope, aggregate: &mut Aggregate) -> Self {
         let by_service = [Attribute::service()];
+        let requests = Pipeline::filter([scope.requests.condition()]);
         Self {
             all_spans: aggregate.count(Pipeline::filter([]), &by_service),
-            requests: aggregate.group(Pipeline::filter([is_request()]), &by_service, Measures::latency()),
+            requests: aggregate.group(requests, &by_service, Measures::latency()),
+            known_requests: Arc::clone(&scope.requests),
             points: aggregate.grid.map_or(1, |grid| grid.intervals as usize),
             environment: aggregate.within.clone(),
         }
@@ -262,7 +264,8 @@ impl ServiceGroupings {
         }
         let total: Stats = requests.iter().map(|(_, stats)| stats).sum();
 
-        let mut conditions = vec![value.is_in(&Attribute::service()), is_request()];
+        let mut conditions =
+            vec![value.is_in(&Attribute::service()), self.known_requests.condition_within(&value.text)];
         conditions.extend(self.environment.clone());
 
         Service {
@@ -290,9 +293,11 @@ mod tests {
 
     #[test]
     fn only_the_query_for_the_requests_of_a_service_stands_for_them() {
-        assert!(matches!(Subject::of(requests_of("cart")), Subject::Requests(service) if service == "cart"));
+        assert!(
+            matches!(Subject::of(usual_requests_of("cart")), Subject::Requests(service) if service == "cart")
+        );
 
-        let in_one_zone = requests_of("cart").and(Attribute::resource("zone").equals("a"));
+        let in_one_zone = usual_requests_of("cart").and(Attribute::resource("zone").equals("a"));
         assert!(matches!(Subject::of(in_one_zone), Subject::Spans(_)));
         let all_spans = Pipeline::filter([Attribute::service().equals("cart")]);
         assert!(matches!(Subject::of(all_spans), Subject::Spans(_)));

@@ -41,7 +41,12 @@ impl Axis {
         let whole_days = shortest.next_multiple_of(DAY);
         let step = STEPS.into_iter().find(|step| *step >= shortest).unwrap_or(whole_days);
 
-        Self { step, earlier: 0, origin: start / step * step, end }
+        Self::with_step(start..end, step)
+    }
+
+    /// Steps of this length.
+    pub(crate) const fn with_step(time: Range<u64>, step: u64) -> Self {
+        Self { step, earlier: 0, origin: time.start / step * step, end: time.end }
     }
 
     /// Adds the whole steps of so much time before the range.
@@ -63,11 +68,6 @@ impl Axis {
     /// The start of a step; after the last one, the end of the range.
     pub(crate) fn time(self, step: usize) -> u64 {
         self.origin.saturating_add(self.step.saturating_mul(step as u64)).min(self.end)
-    }
-
-    /// The step in which a time lies.
-    pub(crate) const fn step_of(self, time: u64) -> usize {
-        (time.saturating_sub(self.origin) / self.step) as usize
     }
 
     /// The time that these steps cover.

@@ -22,7 +22,7 @@ use crate::queriers::{Dispatcher, Queriers};
 use crate::remote::RemoteSource;
 use crate::view::damage::Damage;
 use crate::view::{Catalogs, Views};
-use crate::{Config, Metrics};
+use crate::{Caller, Config, Metrics};
 
 /// Runs queries.
 #[derive(Debug)]
@@ -123,6 +123,11 @@ impl Engine {
     /// The time by the engine's clock.
     pub fn now(&self) -> UnixNanos {
         self.clock.now()
+    }
+
+    /// Whether the remote source is asked, too, for a time range of this caller that begins at `start`.
+    pub fn asks_remote(&self, caller: &Caller, start: UnixNanos) -> bool {
+        self.remote.as_ref().is_some_and(|remote| remote.covers(caller, start))
     }
 
     /// The name of the spans topic.

@@ -33,6 +33,7 @@ mod federation;
 mod jobs;
 mod limits;
 mod memory_budget;
+mod memos;
 mod metrics;
 mod parsed_query;
 mod plan;

@@ -25,7 +25,7 @@ impl Engine {
 
         let findings = dry_run.take_findings();
         let start = findings.start.unwrap_or_default();
-        let asks_history = self.remote.as_ref().is_some_and(|remote| remote.covers(caller, start));
+        let asks_history = self.asks_remote(caller, start);
 
         let plan = if caller.is_masked() { plan_without_data(&findings) } else { plan_of(findings) };
         Ok(Plan { asks_history, ..plan })

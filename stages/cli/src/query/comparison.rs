@@ -8,7 +8,6 @@ use vivace_model::UnixNanos;
 use vivace_traceql::ast::{BinaryOp, Body, Field, FieldExpr, Intrinsic, Literal, Pipeline, Query};
 
 use crate::api::Api;
-use crate::filter;
 use crate::meaning::{Meaning, Search};
 use crate::period::parameters;
 
@@ -38,7 +37,7 @@ pub(super) async fn query(
 /// Slow is what reaches the p95 of the requests among the spans, or of all spans if none is a request.
 async fn is_slow(api: &Api, spans: &Pipeline, range: &Range<UnixNanos>) -> Result<FieldExpr> {
     let mut p95 = None;
-    for spans in [&spans.then(&Pipeline::filter([filter::is_request()])), spans] {
+    for spans in [&spans.then(&Pipeline::filter([FieldExpr::is_request()])), spans] {
         let mut parameters = parameters(Some(range));
         parameters.push(("q", format!("{spans} | quantile_over_time(duration, .95)")));
         let answer: MetricsResponse = api.json(&["api", "metrics", "query"], &parameters).await?;

@@ -71,9 +71,9 @@ fn select_all_requests(conditions: &mut Vec<FieldExpr>) {
     conditions.retain(|condition| *condition != has_failed() && threshold(condition).is_none());
 
     if conditions.iter().all(|condition| is_about_resource(condition, ENVIRONMENT_PREFIX)) {
-        conditions.push(filter::is_root());
+        conditions.push(FieldExpr::is_root());
     } else if conditions.iter().all(|condition| is_about_resource(condition, "")) {
-        conditions.push(filter::is_request());
+        conditions.push(FieldExpr::is_request());
     }
 }
 
@@ -121,7 +121,7 @@ mod tests {
 
     #[test]
     fn failed_and_slow_requests_are_compared_with_the_others() {
-        let requests = format!("resource.service.name = \"pay\" && ({})", filter::is_request());
+        let requests = format!("resource.service.name = \"pay\" && ({})", FieldExpr::is_request());
 
         assert_eq!(
             translated("{ resource.service.name = `pay` && status = error }", "auto").unwrap(),

@@ -59,6 +59,10 @@ pub struct WhyOptions {
     /// Compare requests that took longer, such as `500ms`, with the others.
     #[arg(long, help_heading = "Baseline", value_name = "DURATION", value_parser = times::duration)]
     slower_than: Option<Duration>,
+    /// Exit with 4 if the requests are significantly slower than their baseline or fail more often, and with 5 if there
+    /// are too few to tell. For a canary, give `service.version=NEW --baseline version:OLD`.
+    #[arg(long, help_heading = "Baseline", conflicts_with_all = ["errors", "slower_than"])]
+    pub(super) fail_if_worse: bool,
     /// Also show minor findings, queries, and the mean request.
     #[arg(long)]
     pub(super) details: bool,
@@ -107,7 +111,8 @@ impl WhyOptions {
     /// Where to look for changes; none if the arguments ask for one comparison.
     pub(super) fn subject(&self, now: UnixNanos) -> Result<Option<Subject<'_>>> {
         let ((service, filter), range) = (self.requests()?, self.period.range_or_hour(now)?);
-        let compares = filter.is_some() || self.operation.is_some() || self.has_baseline();
+        let compares =
+            filter.is_some() || self.operation.is_some() || self.has_baseline() || self.fail_if_worse;
         Ok((!compares).then_some(Subject { service, environment: self.environment.as_deref(), range }))
     }
 

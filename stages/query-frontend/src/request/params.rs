@@ -6,6 +6,8 @@ use std::time::Duration;
 use axum::extract::Query;
 use axum::http::Uri;
 use jiff::tz::TimeZone;
+use vivace_analysis::explain::{Question, RequestQuery};
+use vivace_api::changes::ExplainParameters;
 use vivace_api::explain::Baseline;
 use vivace_input::{SimpleSearch, SimpleSearchError, read_duration, read_seconds_or_duration, read_time};
 use vivace_model::UnixNanos;
@@ -204,6 +206,20 @@ impl Params {
         let seconds = self.get("since").and_then(read_seconds_or_duration);
         seconds.map_or_else(|| self.duration("since"), |since| Ok(Some(since)))
     }
+}
+
+/// The question that explains a change.
+pub(crate) fn question_of(parameters: &ExplainParameters, now: UnixNanos) -> Result<Question, QueryError> {
+    let text = |name: &str| parameters.get(name).map_or("", String::as_str);
+    let at = |name: &str| time(name, text(name), now).map(|time| time.min(now));
+
+    Ok(Question {
+        requests: RequestQuery::parse(text("q"))?,
+        range: at("start")?..at("end")?,
+        baseline_requests: None,
+        baseline_range: Some(at("baselineStart")?..at("baselineEnd")?),
+        durations: None,
+    })
 }
 
 /// The time of a parameter. Without an offset it is in UTC: the caller's zone is unknown, and all servers must agree.

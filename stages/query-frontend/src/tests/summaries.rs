@@ -5,9 +5,11 @@ mod changes;
 mod errors;
 mod explain;
 mod facets;
+mod incidents;
 mod llm;
 mod plans;
 mod refresh;
+mod requests;
 mod resolve;
 mod rollups;
 mod sampled;
@@ -62,6 +64,7 @@ pub(super) fn examples(path: &str) -> Option<(bool, Vec<String>)> {
         "/api/metrics/peers" => (false, &["service=shop&name=&duration=1s", "service=&name=&duration=1s"]),
         "/api/metrics/services" | "/api/metrics/service-map" => (false, &[""]),
         "/api/metrics/errors" => (true, &[""]),
+        "/api/incidents" => (false, &["", "id=20260528-2016-1f3a9c"]),
         "/api/changes" | "/api/metrics/heatmap" | "/api/metrics/environments" | "/api/status/page" => {
             (false, &[""])
         }

@@ -72,6 +72,10 @@ const MAIN: &[(&str, &[&str])] = &[
             "QUERY_FRONTEND_HTTP_API_PREFIX",
         ],
     ),
+    (
+        "Messages about incidents",
+        &["INCIDENTS_ALERTMANAGER_URL", "INCIDENTS_WEBHOOK_URL", "INCIDENTS_SLACK_URL", "INCIDENTS_PAGE_URL"],
+    ),
     ("Migration from Tempo", &["QUERY_FRONTEND_HISTORY_URL", "QUERY_FRONTEND_HISTORY_UNTIL"]),
     ("Metrics from spans", &["METRICS_GENERATOR_REMOTE_WRITE_URL"]),
     ("Logging", &["LOG_LEVEL", "LOG_FORMAT"]),

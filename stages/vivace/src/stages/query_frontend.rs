@@ -1,5 +1,6 @@
 //! The query-frontend in this process.
 
+use std::convert::Infallible;
 use std::future::ready;
 use std::mem::take;
 use std::sync::Arc;
@@ -7,7 +8,7 @@ use std::sync::Arc;
 use futures::FutureExt;
 use vivace_ledger::ViewKeeper;
 use vivace_memory::{Claim, Demand, Part};
-use vivace_query_frontend::{Dependencies, Metrics, QueryFrontend};
+use vivace_query_frontend::{Dependencies, IncidentMetrics, Metrics, QueryFrontend};
 use vivace_runtime::serve_on_runtime;
 
 use super::metrics_generator::METRICS_GENERATOR;
@@ -40,7 +41,9 @@ pub(super) static QUERY_FRONTEND: StageSpec = StageSpec {
         ];
         scale_all(sizes, shares, Claim::Elastic);
     },
-    register_metrics: |registry| drop((vivace_query::Metrics::new(registry), Metrics::new(registry))),
+    register_metrics: |registry| {
+        drop((vivace_query::Metrics::new(registry), Metrics::new(registry), IncidentMetrics::new(registry)));
+    },
     preflight: Some(|settings| ready(try_files(settings)).boxed_local()),
     start: |wiring| ready(start(wiring)).boxed_local(),
     dry_run: None,
@@ -62,6 +65,22 @@ fn try_files(settings: &Settings) -> anyhow::Result<()> {
     let config = &settings.query_frontend;
     vivace_query::check_history_files(config).map_err(anyhow::Error::msg)?;
     vivace_query_frontend::LlmMapping::load(&config.llm_file).map(drop).map_err(anyhow::Error::msg)
+}
+
+fn watch_incidents(wiring: &mut Wiring, frontend: &QueryFrontend) -> anyhow::Result<()> {
+    let config = wiring.settings.incidents.clone();
+    if !config.watch {
+        return Ok(());
+    }
+
+    let metrics = IncidentMetrics::new(&mut wiring.registry.lock());
+    let store = Arc::clone(&wiring.queries_store);
+    let watcher = frontend.watcher(config, wiring.settings.page_url()?, store, metrics)?;
+    wiring.spawn(&QUERY_FRONTEND, |shutdown| async move {
+        shutdown.run_until_cancelled(Box::pin(watcher.run())).await;
+        Ok::<_, Infallible>(())
+    });
+    Ok(())
 }
 
 fn start(wiring: &mut Wiring) -> anyhow::Result<()> {
@@ -114,6 +133,8 @@ fn start(wiring: &mut Wiring) -> anyhow::Result<()> {
     wiring.offers.pages = take(&mut wiring.offers.pages).merge(vivace_web::routes(prefix));
     wiring.offers.grpc.add_service(frontend.streaming_server());
     wiring.offers.grpc.add_service(frontend.jaeger_server());
+    watch_incidents(wiring, &frontend)?;
+
     let ready = wiring.readiness.check(QUERY_FRONTEND.name);
     let requests = (!wiring.settings.log().is_kafka()).then(|| FolderRequests::refresh(&wiring.settings));
     wiring.spawn(&QUERY_FRONTEND, |shutdown| async move {

@@ -109,13 +109,14 @@ impl FieldExpr {
         Intrinsic::NestedSetParent.op(BinaryOp::Less, 0)
     }
 
-    /// The condition that a span is a request of its service: a server, a consumer, or a root.
+    /// The condition that work enters a service with a span: a server, a consumer, or a root. A client without a parent
+    /// is a poll, or the housekeeping of a pool.
     #[must_use]
     pub fn is_request() -> Self {
         Self::any([
             Intrinsic::Kind.equals(Kind::Server),
             Intrinsic::Kind.equals(Kind::Consumer),
-            Self::is_root(),
+            Self::all([Self::is_root(), Intrinsic::Kind.op(BinaryOp::NotEqual, Kind::Client)]),
         ])
     }
 

@@ -1,17 +1,27 @@
-//! Which of the changed operations call which, from a bounded sample of their traces.
+//! Which of the changed operations call which, and which calls they wait for, from bounded samples of their traces.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
 
+use futures::{StreamExt, TryStreamExt, stream};
 use vivace_proto::otlp::trace::span::SpanKind;
 use vivace_proto::otlp::trace::{Span, TracesData};
 use vivace_query::{QueryError, compute};
 use vivace_traceql::ast::{FieldExpr, Status};
 
+use super::culprits::{Culprit, OutgoingCall, Period, Suspects};
 use super::survey::Symptom;
 use crate::Scope;
 use crate::plain::{attributes_of, spans_of, status_of, text};
+use crate::requests::Requests;
 
-const SPANS_MAX: usize = 10_000;
+/// The size of the samples of one time and of its baseline.
+const SPANS_MAX: usize = 6000;
+/// So many times get samples, and so many of them at once.
+const TIMES_MAX: usize = 12;
+const TIMES_AT_ONCE: usize = 2;
+/// What an answer says if some have got none.
+pub(super) const NOT_TRACED: &str = "some changes are not traced to their source";
 /// A span's ancestors are followed so far. Parent ids may form a cycle.
 const DEPTH_MAX: usize = 100;
 
@@ -28,6 +38,7 @@ pub(super) struct Calls {
     pub(super) consumers: BTreeSet<usize>,
     /// Requests with a failed call that no span has answered.
     pub(super) unanswered: BTreeSet<usize>,
+    culprits: BTreeMap<usize, Culprit>,
 }
 
 /// An operation whose requests call those of a symptom. It need not have a symptom itself.
@@ -41,32 +52,72 @@ pub(super) struct CallingOperation {
 struct SampledSpan<'a> {
     service: &'a str,
     span: &'a Span,
+    is_request: bool,
     /// The symptoms whose request it is.
     symptoms: Vec<usize>,
 }
 
 type SpansById<'a> = HashMap<&'a [u8], SampledSpan<'a>>;
+/// Some symptoms with their positions.
+type Numbered = Vec<(usize, Symptom)>;
 
 impl Calls {
     pub(super) async fn of(scope: &Scope, symptoms: &[Symptom]) -> Result<Self, QueryError> {
-        // What has stopped is found only in the baseline, so the sample begins in the middle of that.
-        let shifts = symptoms.iter().map(|symptom| &symptom.shift);
-        let start = shifts.clone().map(|shift| shift.baseline.start.midpoint(shift.baseline.end)).min();
-        let end = shifts.map(|shift| shift.time.end).max();
-        let Some((start, end)) = start.zip(end) else { return Ok(Self::default()) };
+        let mut times = by_time(symptoms);
+        if times.len() > TIMES_MAX {
+            times.truncate(TIMES_MAX);
+            scope.note_omission(NOT_TRACED, format!("they happened at over {TIMES_MAX} different times"));
+        }
 
-        let any_symptom = FieldExpr::any(symptoms.iter().map(Symptom::condition));
-        let sample = scope.sample(any_symptom, start..end, SPANS_MAX).await?;
+        let sampling: Vec<_> = times.into_iter().map(|symptoms| Self::of_one_time(scope, symptoms)).collect();
+        let parts: Vec<_> = stream::iter(sampling).buffered(TIMES_AT_ONCE).try_collect().await?;
 
-        let symptoms = symptoms.to_vec();
+        let mut calls = Self::default();
+        for mut part in parts {
+            calls.waits.append(&mut part.waits);
+            calls.in_same_trace.append(&mut part.in_same_trace);
+            calls.callers.append(&mut part.callers);
+            calls.consumers.append(&mut part.consumers);
+            calls.unanswered.append(&mut part.unanswered);
+            calls.culprits.append(&mut part.culprits);
+        }
+        Ok(calls)
+    }
+
+    /// Samples the window of the worst symptom. What has stopped is found only in its baseline.
+    async fn of_one_time(scope: &Scope, symptoms: Numbered) -> Result<Self, QueryError> {
+        let worst = &symptoms[0].1.shift;
+        let any_symptom = FieldExpr::any(symptoms.iter().map(|(_, symptom)| symptom.condition()));
+        let (before, during) = tokio::try_join!(
+            scope.sample(any_symptom.clone(), worst.baseline.clone(), SPANS_MAX),
+            scope.sample(any_symptom, worst.window.clone(), SPANS_MAX),
+        )?;
+
+        let requests = Arc::clone(&scope.requests);
         compute(move || {
             let mut calls = Self::default();
-            for trace in &sample.traces {
-                calls.add_trace(&trace.spans, &symptoms);
+            let mut suspects = Suspects::default();
+            for (period, sample) in [(Period::Before, &before), (Period::During, &during)] {
+                for trace in &sample.traces {
+                    let spans = spans_by_id(&trace.spans, &requests, &symptoms);
+                    calls.add_trace(&spans);
+                    calls.add_outgoing(&spans, period, trace.weight, &mut suspects);
+                }
+            }
+
+            for (position, symptom) in &symptoms {
+                calls
+                    .culprits
+                    .extend(suspects.culprit(*position, &symptom.shift).map(|culprit| (*position, culprit)));
             }
             Ok(calls)
         })
         .await
+    }
+
+    /// What the requests of a symptom wait for, or get no answer from, if that accounts for it.
+    pub(super) fn culprit_of(&self, symptom: usize) -> Option<&Culprit> {
+        self.culprits.get(&symptom)
     }
 
     /// Whether a request of one symptom has one of the other below it.
@@ -87,24 +138,41 @@ impl Calls {
         self.callers.get(&symptom).into_iter().flatten()
     }
 
-    fn add_trace(&mut self, trace: &TracesData, symptoms: &[Symptom]) {
-        let spans = spans_by_id(trace, symptoms);
-        let parent_ids: HashSet<&[u8]> =
-            spans.values().map(|sampled| &*sampled.span.parent_span_id).collect();
+    /// Notes the client spans of a trace, and the requests that they belong to.
+    fn add_outgoing(&mut self, spans: &SpansById<'_>, period: Period, weight: f64, suspects: &mut Suspects) {
+        let children: HashMap<&[u8], &SampledSpan<'_>> =
+            spans.values().map(|sampled| (&*sampled.span.parent_span_id, sampled)).collect();
 
         for sampled in spans.values() {
             let span = sampled.span;
-            let (status, _) = status_of(span);
-            let is_failed_call = span.kind() == SpanKind::Client && status == Status::Error;
-            if is_failed_call
-                && !parent_ids.contains(&*span.span_id)
-                && let Some(request) = requests_above(&spans, span).next()
-            {
-                self.unanswered.extend(&request.symptoms);
+            suspects.add_request(period, &sampled.symptoms, has_failed(span), weight);
+            if span.kind() != SpanKind::Client {
+                continue;
             }
 
+            let child = children.get(&*span.span_id);
+            if period == Period::During && has_failed(span) && child.is_none() {
+                self.unanswered
+                    .extend(requests_above(spans, span).take(1).flat_map(|request| &request.symptoms));
+            }
+
+            // Of nested client spans, the innermost is the call.
+            if child.is_none_or(|child| child.is_request) {
+                let call = OutgoingCall {
+                    service: sampled.service,
+                    span,
+                    callee: child.map(|child| child.service),
+                    has_own_error: has_failed(span) && child.is_none_or(|child| !has_failed(child.span)),
+                };
+                suspects.add_call(period, &call, &awaiting_symptoms(spans, span), weight);
+            }
+        }
+    }
+
+    fn add_trace(&mut self, spans: &SpansById<'_>) {
+        for sampled in spans.values() {
             for &symptom in &sampled.symptoms {
-                self.add_request(symptom, span, &spans);
+                self.add_request(symptom, sampled.span, spans);
             }
         }
 
@@ -140,17 +208,42 @@ impl Calls {
     }
 }
 
-fn spans_by_id<'a>(trace: &'a TracesData, symptoms: &[Symptom]) -> SpansById<'a> {
+/// The symptoms that happened together, the worst first.
+fn by_time(symptoms: &[Symptom]) -> Vec<Numbered> {
+    let mut times: Vec<Numbered> = Vec::new();
+    for (position, symptom) in symptoms.iter().cloned().enumerate() {
+        match times.iter_mut().find(|time| time[0].1.shift.coincides_with(&symptom.shift)) {
+            Some(time) => time.push((position, symptom)),
+            None => times.push(vec![(position, symptom)]),
+        }
+    }
+    times
+}
+
+/// The symptoms whose requests wait for a span.
+fn awaiting_symptoms(spans: &SpansById<'_>, span: &Span) -> BTreeSet<usize> {
+    let mut symptoms = BTreeSet::new();
+    for request in requests_above(spans, span) {
+        symptoms.extend(&request.symptoms);
+        if is_consumer(request.span) {
+            break;
+        }
+    }
+    symptoms
+}
+
+fn spans_by_id<'a>(trace: &'a TracesData, requests: &Requests, symptoms: &Numbered) -> SpansById<'a> {
     let mut spans = SpansById::new();
     for resource in &trace.resource_spans {
         let service = text(attributes_of(resource), "service.name").unwrap_or_default();
         for span in spans_of(resource) {
-            if is_request(span) {
+            if requests.include(service, span) {
                 // In Zipkin's traces, a client shares its id with its server. The server replaces it.
                 let symptoms = symptoms_of_request(service, span, symptoms);
-                spans.insert(&span.span_id, SampledSpan { service, span, symptoms });
+                spans.insert(&span.span_id, SampledSpan { service, span, is_request: true, symptoms });
             } else {
-                spans.entry(&span.span_id).or_insert(SampledSpan { service, span, symptoms: Vec::new() });
+                let other = SampledSpan { service, span, is_request: false, symptoms: Vec::new() };
+                spans.entry(&span.span_id).or_insert(other);
             }
         }
     }
@@ -158,23 +251,24 @@ fn spans_by_id<'a>(trace: &'a TracesData, symptoms: &[Symptom]) -> SpansById<'a>
 }
 
 /// The positions of the symptoms that are about a request's operation, or about its whole service.
-fn symptoms_of_request(service: &str, request: &Span, symptoms: &[Symptom]) -> Vec<usize> {
+fn symptoms_of_request(service: &str, request: &Span, symptoms: &Numbered) -> Vec<usize> {
     let is_about_request = |symptom: &Symptom| {
         symptom.service.text == service
             && symptom.operation.as_ref().is_none_or(|name| name.text == request.name)
     };
-    (0..symptoms.len()).filter(|position| is_about_request(&symptoms[*position])).collect()
+    symptoms.iter().filter(|(_, symptom)| is_about_request(symptom)).map(|(position, _)| *position).collect()
 }
 
 /// The ancestors of a span that are requests, the nearest first.
 fn requests_above<'a>(spans: &'a SpansById<'a>, span: &Span) -> impl Iterator<Item = &'a SampledSpan<'a>> {
     let parent_of = |child: &Span| spans.get(&*child.parent_span_id);
     let ancestors = std::iter::successors(parent_of(span), move |ancestor| parent_of(ancestor.span));
-    ancestors.take(DEPTH_MAX).filter(|ancestor| is_request(ancestor.span))
+    ancestors.take(DEPTH_MAX).filter(|ancestor| ancestor.is_request)
 }
 
-fn is_request(span: &Span) -> bool {
-    matches!(span.kind(), SpanKind::Server | SpanKind::Consumer) || span.parent_span_id.is_empty()
+fn has_failed(span: &Span) -> bool {
+    let (status, _) = status_of(span);
+    status == Status::Error
 }
 
 fn is_consumer(span: &Span) -> bool {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use vivace_api::changes::ChangeKind;
 
+use super::culprits::Culprit;
 use super::shifts::Shift;
 use super::survey::Symptom;
 use crate::name::Name;
@@ -13,6 +14,12 @@ pub(super) struct Incident<'a> {
     pub(super) source: &'a Symptom,
     /// The version that arrived with it.
     pub(super) version: Option<&'a str>,
+    /// What its requests wait for, or get no answer from.
+    pub(super) culprit: Option<&'a Culprit>,
+    /// The requests of its service that have suffered as those of the source have.
+    pub(super) affected_requests: f64,
+    /// Whether it or one of its effects lasts and matters enough for a message.
+    pub(super) is_urgent: bool,
     /// The shifts of other kinds that the same operation has, or the service as a whole.
     pub(super) side_effects: Vec<&'a Shift>,
     /// The other operations of the service that changed with it.
@@ -33,11 +40,15 @@ impl<'a> Incident<'a> {
         source: &'a Symptom,
         effects: &[&'a Symptom],
         version: Option<&'a str>,
+        culprit: Option<&'a Culprit>,
         healthy_callers: BTreeSet<&'a str>,
     ) -> Self {
         let mut incident = Self {
             source,
             version,
+            culprit,
+            affected_requests: source.shift.affected,
+            is_urgent: effects.iter().chain([&source]).any(|symptom| symptom.shift.is_urgent),
             side_effects: Vec::new(),
             other_operations: BTreeSet::new(),
             errors_elsewhere: None,
@@ -61,6 +72,9 @@ impl<'a> Incident<'a> {
             && effect.operation != self.source.operation
         {
             self.other_operations.insert(operation);
+            if effect.shift.kind == self.source.shift.kind && self.source.operation.is_some() {
+                self.affected_requests += effect.shift.affected;
+            }
         } else if effect.shift.kind != self.source.shift.kind {
             self.side_effects.push(&effect.shift);
         }

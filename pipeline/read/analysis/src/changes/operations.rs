@@ -3,13 +3,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use vivace_model::UnixNanos;
+use vivace_model::time_units::{DAY, HOUR};
 use vivace_query::{Groups, QueryError};
 use vivace_traceql::ast::{Attribute, Intrinsic, Pipeline};
 
+use super::history::History;
 use super::series::end_of_range;
-use crate::Scope;
+use super::steps::Steps;
 use crate::name::Name;
-use crate::services::{is_request, service_of};
+use crate::services::service_of;
 use crate::timeline::Axis;
 
 /// The steps with spans that the series of all operations may have. Each takes about 200 bytes on its way.
@@ -34,23 +37,33 @@ struct Cost {
 }
 
 impl Costs {
-    /// Estimates them from the end of the range.
-    pub(super) async fn of(scope: &Scope, axis: Axis) -> Result<Self, QueryError> {
-        let (counted, scale) = end_of_range(scope, axis);
+    /// Estimates them from the end of a history, and from how much of it has data.
+    pub(super) async fn of(history: &History) -> Result<Self, QueryError> {
+        let scope = &history.scope;
+        let steps = Steps::of(&history.tiers);
+        let with_data = steps.during(&(history.first_data()..steps.end()));
 
-        let mut aggregate = counted.aggregate();
+        let all = scope
+            .during(UnixNanos(steps.end().saturating_sub(DAY).max(steps.time(0)))..UnixNanos(steps.end()));
+        let (counted, scale) = end_of_range(&all, steps.nanos(&with_data));
+        let steps_max = with_data.len() as f64;
+
+        let mut aggregate =
+            counted.aggregate_of(Axis::with_step(counted.range.start.0..counted.range.end.0, HOUR));
         aggregate.needs_rollups = true;
         aggregate.job_groups_max = Some(OPERATIONS_MAX);
-        let by_operation = aggregate
-            .count(Pipeline::filter([is_request()]), &[Attribute::service(), Intrinsic::Name.into()]);
+        let by_operation = aggregate.count(
+            Pipeline::filter([scope.requests.condition()]),
+            &[Attribute::service(), Intrinsic::Name.into()],
+        );
 
         let read = move |groups: &Groups| {
             let mut costs = Self::default();
             for group in groups.of(by_operation) {
-                let requests = group.total().count as f64 * scale;
+                let requests = group.total().count as f64 * scale.max(1.0);
                 let cost = costs.0.entry(service_of(group)).or_default();
                 cost.requests += requests;
-                cost.steps += OPERATION_STEPS + requests.min(axis.len() as f64);
+                cost.steps += OPERATION_STEPS + requests.min(steps_max);
             }
             costs
         };

@@ -12,7 +12,7 @@ use vivace_traceql::LabelKey;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Kind};
 
 use super::series::Frame;
-use super::shifts::{BASELINE_NANOS_MIN, BASELINE_SPANS_MIN, DURATION_MIN, Shift};
+use super::shifts::{BASELINE_NANOS_MIN, BASELINE_SPANS_MIN, DURATION_MIN, Shape, Shift, URGENT_BACKLOG};
 use super::survey::{Survey, Symptom};
 use crate::Scope;
 use crate::name::Name;
@@ -26,6 +26,7 @@ const EARLIER_SPANS_MAX: usize = 10_000;
 /// A consumer is behind if most of at least so many recent messages waited so long.
 const MESSAGES_MIN: usize = 5;
 const WAIT_MIN: u64 = SECOND;
+const URGENT_WAIT_MIN: u64 = MINUTE;
 /// They must also have waited so many times longer than this percentile of the usual waits.
 const FACTOR_MIN: u64 = 3;
 const USUAL_PERCENTILE: usize = 90;
@@ -49,7 +50,7 @@ struct Wait {
 pub(super) async fn backlogs(scope: &Scope, survey: &Survey) -> Result<Vec<Symptom>, QueryError> {
     let frame = &survey.frame;
     let services = &survey.counts.consumers;
-    let Range { start, end } = frame.axis.times(&frame.active);
+    let Range { start, end } = frame.steps.times(&frame.active);
     let recent_start = end.min(frame.settled).saturating_sub(RECENT);
     if services.is_empty() || recent_start <= start {
         return Ok(Vec::new());
@@ -143,18 +144,17 @@ fn growth(earlier: &[Wait], recent: &[Wait], frame: &Frame) -> Option<Shift> {
     }
 
     let last_usual = all.iter().rfind(|wait| wait.consumed_at < since)?.consumed_at;
-    let step_of = |wait: &Wait| frame.axis.step_of(wait.consumed_at);
+    let step_of = |wait: &Wait| frame.steps.step_of(wait.consumed_at);
     let steps = all.chunk_by(|left, right| step_of(left) == step_of(right));
+    let time = since..frame.steps.end();
+    let baseline = last_usual.saturating_sub(BASELINE_NANOS_MIN)..last_usual;
     Some(Shift {
-        kind: ChangeKind::Queue,
-        time: since..frame.range.end,
-        is_over: false,
-        window: since..frame.range.end,
-        baseline: last_usual.saturating_sub(BASELINE_NANOS_MIN)..last_usual,
         before: percentile(usual, MEDIAN) as f64,
         after: recent_median as f64,
         excess: recent_median as f64,
-        waits: steps.map(|step| (step[0].consumed_at, percentile(step, MEDIAN))).collect(),
+        is_urgent: lasted >= URGENT_BACKLOG && recent_median >= URGENT_WAIT_MIN,
+        shape: Shape::Waits(steps.map(|step| (step[0].consumed_at, percentile(step, MEDIAN))).collect()),
+        ..Shift::during(ChangeKind::Queue, time.clone(), time, baseline)
     })
 }
 

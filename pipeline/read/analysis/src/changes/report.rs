@@ -1,196 +1,211 @@
-//! Makes the answer: a change for each source and each harmless version, and a row for each service.
+//! Makes a change of each source, and of each harmless version.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use vivace_api::changes::{Change, ChangeKind, Overview, Service, Version};
-use vivace_model::time_units::{MILLISECOND, MINUTE};
+use vivace_api::changes::{Change, ChangeKind, Trend};
+use vivace_model::time_units::MINUTE;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Pipeline};
 
-use super::calls::Calls;
+use super::culprits::Culprit;
+use super::findings::{Findings, NOT_ALL_LISTED};
 use super::incident::Incident;
+use super::incident_id::incident_id;
 use super::question::question;
 use super::series::{Series, rounded};
-use super::shifts::BASELINE_STEPS_MIN;
+use super::shifts::{Shape, State};
 use super::sources::sources;
-use super::survey::{Survey, Symptom};
+use super::survey::{Release, Symptom};
 use super::wording;
 use crate::Scope;
-use crate::name::{Name, UniqueNames};
-use crate::services::is_request;
-use crate::timeline::millis;
+use crate::name::Name;
+use crate::timeline::{Axis, millis};
 
-const SERVICES_MAX: usize = 2000;
 const CHANGES_MAX: usize = 100;
-/// What an answer says if it has left out the least important changes.
-pub(super) const NOT_ALL_LISTED: &str = "only the most important changes are listed";
 /// A question names at most so many calling operations.
 const CALLERS_MAX: usize = 5;
 /// A version may take so long to reach enough requests.
 const ROLLOUT: u64 = 5 * MINUTE;
 
-/// All that the answer is made of.
+/// All that changes are made of.
 pub(super) struct Report<'a> {
     pub(super) scope: &'a Scope,
-    /// The survey whose steps the curves have.
-    pub(super) shown: &'a Survey,
-    /// The survey in which the symptoms were found.
-    pub(super) searched: &'a Survey,
-    /// The worst first. Other things name them by their position.
-    pub(super) symptoms: &'a [Symptom],
-    pub(super) calls: &'a Calls,
+    pub(super) findings: &'a Findings,
+    /// The steps of curves.
+    pub(super) axis: Axis,
 }
 
 impl Report<'_> {
-    /// `last_seen` has the services of the day before.
-    pub(super) fn overview(&self, mut last_seen: BTreeMap<Name, u64>) -> Overview {
-        for survey in [self.shown, self.searched] {
-            for (service, spans) in &survey.counts.spans {
-                last_seen.insert(service.clone(), survey.frame.axis.time(spans.active().end));
-            }
-        }
+    /// A change for each source: the open ones, the worst first, and then the others, the last first. Then one for each
+    /// harmless version, the newest first.
+    pub(super) fn changes(&self) -> Vec<Change> {
+        let Findings { survey, symptoms, calls } = self.findings;
+        let sources = sources(symptoms, calls);
 
-        let mut changes = self.changes();
-        if last_seen.len() > SERVICES_MAX {
-            self.scope.note_truncated();
-        }
-        if changes.len() > CHANGES_MAX {
-            self.scope.note_omission(NOT_ALL_LISTED, format!("there are more than {CHANGES_MAX}"));
-        }
-        changes.truncate(CHANGES_MAX);
-
-        let frame = &self.searched.frame;
-        let has_baseline =
-            frame.active.len() > BASELINE_STEPS_MIN && frame.axis.nanos(&frame.active) > MINUTE;
-        Overview {
-            timeline: self.shown.frame.axis.timeline(),
-            services: self.services(last_seen, &changes),
-            changes,
-            compared_since_ms: has_baseline.then(|| millis(frame.axis.time(frame.active.start))),
-            message: None,
-        }
-    }
-
-    /// A change for each source, the worst first, and then for each harmless version, the newest first.
-    fn changes(&self) -> Vec<Change> {
-        let sources = sources(self.symptoms, self.calls);
-        let mut changes = Vec::new();
-        for (position, &source) in sources.iter().enumerate() {
-            if source == position {
-                changes.push(self.change(source, &self.effects_of(source, &sources)));
-            }
-        }
+        let mut positions: Vec<_> =
+            (0..sources.len()).filter(|position| sources[*position] == *position).collect();
+        positions.sort_by_key(|position| {
+            let shift = &symptoms[*position].shift;
+            (!shift.is_open()).then_some(Reverse(shift.time.end))
+        });
+        let mut changes: Vec<_> = positions
+            .into_iter()
+            .map(|source| self.change(source, &self.effects_of(source, &sources)))
+            .collect();
 
         let mut deploys = Vec::new();
-        for service in self.searched.counts.spans.keys() {
+        for service in survey.counts.spans.keys() {
             // Only the newest version can be a change. The service's row has them all.
-            let Some(newest) = self.searched.versions(service).pop() else { continue };
+            let Some(newest) = survey.releases(service).pop() else { continue };
             let is_blamed = changes.iter().any(|change| {
-                change.service == service.text && change.version.as_ref() == Some(&newest.name)
+                change.service == service.text && change.version.as_ref() == Some(&newest.name.text)
             });
             if !is_blamed {
-                deploys.extend(self.deploy(service, newest));
+                deploys.extend(self.deploy(service, &newest));
             }
         }
         deploys.sort_by_key(|deploy| Reverse(deploy.since_ms));
-
         changes.append(&mut deploys);
+
+        if changes.len() > CHANGES_MAX {
+            changes.truncate(CHANGES_MAX);
+            self.scope.note_omission(NOT_ALL_LISTED, format!("there are more than {CHANGES_MAX}"));
+        }
         changes
+    }
+
+    /// The open symptoms of a service. Of each kind, that of the operation that changed most stays.
+    pub(super) fn trends_of(&self, service: &Name) -> Vec<Trend> {
+        let mut trends = Vec::new();
+        for (position, Symptom { service: own, shift, .. }) in self.findings.symptoms.iter().enumerate() {
+            if own == service && shift.is_open() && shift.shape != Shape::Gap {
+                trends.push(shift.trend(&self.requests_to_explain(position)));
+            }
+        }
+
+        trends.dedup_by_key(|trend| trend.kind);
+        trends
     }
 
     /// The other symptoms that have this source.
     fn effects_of(&self, source: usize, sources: &[usize]) -> Vec<&Symptom> {
         let effects = (0..sources.len()).filter(|effect| sources[*effect] == source && *effect != source);
-        effects.map(|effect| &self.symptoms[effect]).collect()
+        effects.map(|effect| &self.findings.symptoms[effect]).collect()
     }
 
     /// The change for the symptom at this position.
     fn change(&self, position: usize, effects: &[&Symptom]) -> Change {
-        let source = &self.symptoms[position];
-        let Symptom { service, operation, shift } = source;
-        let version = self.version_behind(source);
-        let affected: BTreeSet<_> =
-            effects.iter().map(|effect| &effect.service).filter(|affected| *affected != service).collect();
-        let curve = match shift.kind {
-            ChangeKind::Queue => self.curve_of_waits(&shift.waits),
-            kind => self.curve(service, operation.as_ref(), kind),
-        };
+        let source = &self.findings.symptoms[position];
+        let shift = &source.shift;
+        let culprit = self.findings.calls.culprit_of(position);
 
-        let incident =
-            Incident::new(source, effects, version.as_deref(), self.healthy_callers_if_silent(position));
-        let summary = wording::summary(source);
+        // Calls that fail at a service count for it, although it has no error to show.
+        let (service, operation) = match culprit.and_then(Culprit::service) {
+            _ if shift.shape == Shape::Gap => ("", None),
+            Some(callee) => (callee, None),
+            None => (source.service.text.as_str(), source.operation.as_ref().map(|name| name.text.as_str())),
+        };
+        let mut affected: BTreeSet<_> = effects.iter().map(|effect| effect.service.text.as_str()).collect();
+        affected.extend((shift.shape != Shape::Gap).then_some(source.service.text.as_str()));
+        affected.remove(service);
+
+        let version = self.version_behind(service, shift.time.start);
+        let mut incident =
+            Incident::new(source, effects, version, culprit, self.healthy_callers_if_silent(position));
+        incident.affected_services.remove(service);
+        let summary = wording::summary(&incident);
         let detail = wording::detail(&incident);
+
+        let is_incident = shift.kind != ChangeKind::MoreTraffic;
         Change {
+            id: is_incident.then(|| incident_id(shift.time.start, service, shift.kind, operation)),
+            state: is_incident.then_some(shift.state),
             kind: shift.kind,
-            trouble: !shift.is_over && shift.kind != ChangeKind::MoreTraffic,
-            service: service.text.clone(),
-            operation: operation.as_ref().map(|name| name.text.clone()),
+            trouble: is_incident && shift.is_open(),
+            urgent: is_incident && incident.is_urgent,
+            service: service.to_owned(),
+            operation: operation.map(str::to_owned),
+            dependency: culprit.and_then(Culprit::dependency).map(str::to_owned),
             summary: summary.text(),
             summary_parts: summary.into_parts(),
             figure: wording::figure(shift),
             detail: detail.text(),
             detail_parts: detail.into_parts(),
+            impact: wording::impact(&incident),
+            affected_requests: is_incident.then_some(incident.affected_requests.round() as u64),
             since_ms: millis(shift.time.start),
-            until_ms: shift.is_over.then_some(millis(shift.time.end)),
-            version,
-            affected: affected.into_iter().map(|name| name.text.clone()).collect(),
-            curve,
-            query: self.filter([source.condition(), is_request()]).to_string(),
+            until_ms: (shift.state == State::Ended).then_some(millis(shift.time.end)),
+            norm_since_ms: (shift.state == State::Norm).then_some(millis(shift.time.end)),
+            version: version.map(str::to_owned),
+            affected: affected.into_iter().map(str::to_owned).collect(),
+            curve: self.curve_of(source),
+            query: self.requests_among(&source.service, source.condition()).to_string(),
             explain: question(&self.requests_to_explain(position), &shift.window, &shift.baseline),
         }
     }
 
-    /// The newest version of the service that arrived about when the symptom began.
-    fn version_behind(&self, symptom: &Symptom) -> Option<String> {
-        let start = symptom.shift.time.start;
-        let step = self.searched.frame.axis.step;
-        let earliest_ms = millis(start.saturating_sub(ROLLOUT.max(step)));
-        let latest_ms = millis(start.saturating_add(step.max(MINUTE)));
+    /// The newest version of a service that arrived at about this time.
+    fn version_behind(&self, service: &str, start: u64) -> Option<&str> {
+        let survey = &self.findings.survey;
+        let steps = &survey.frame.steps;
+        let step = steps.length(steps.step_of(start));
+        let time = start.saturating_sub(ROLLOUT.max(step))..=start.saturating_add(step.max(MINUTE));
 
+        let service = survey.counts.spans.keys().find(|name| name.text == service)?;
         let arrived_then =
-            |version: &Version| version.since_ms.is_some_and(|ms| (earliest_ms..=latest_ms).contains(&ms));
-        let version = self.searched.versions(&symptom.service).into_iter().rfind(arrived_then)?;
-        Some(version.name)
+            |release: &Release<'_>| release.arrival.is_some_and(|step| time.contains(&steps.time(step)));
+        let release = survey.releases(service).into_iter().rfind(arrived_then)?;
+        Some(&release.name.text)
     }
 
     /// If the symptom is a silence: the services that called the silent one, and have no symptom themselves.
     fn healthy_callers_if_silent(&self, position: usize) -> BTreeSet<&str> {
-        if self.symptoms[position].shift.kind != ChangeKind::Silent {
+        let Findings { symptoms, calls, .. } = self.findings;
+        let silence = &symptoms[position].shift;
+        if silence.kind != ChangeKind::Silent || silence.shape == Shape::Gap {
             return BTreeSet::new();
         }
 
-        let callers = self.calls.callers_of(position).map(|caller| caller.service.as_str());
-        callers.filter(|caller| self.symptoms.iter().all(|symptom| symptom.service.text != *caller)).collect()
+        let has_symptom = |caller: &str| {
+            symptoms
+                .iter()
+                .any(|symptom| symptom.service.text == caller && symptom.shift.coincides_with(silence))
+        };
+        calls
+            .callers_of(position)
+            .map(|caller| caller.service.as_str())
+            .filter(|caller| !has_symptom(caller))
+            .collect()
     }
 
     /// The change for a version that arrived in the range.
-    fn deploy(&self, service: &Name, version: Version) -> Option<Change> {
-        let frame = &self.searched.frame;
-        let since_ms = version.since_ms.filter(|ms| *ms >= frame.axis.timeline().start_ms)?;
-        let start = since_ms * MILLISECOND;
+    fn deploy(&self, service: &Name, release: &Release<'_>) -> Option<Change> {
+        let frame = &self.findings.survey.frame;
+        let start = frame.steps.time(release.arrival.filter(|step| frame.shown().contains(step))?);
 
         // A harmless version must not get the blame for what changed later.
-        let symptoms = self.symptoms.iter().filter(|symptom| symptom.service == *service);
+        let symptoms = self.findings.symptoms.iter().filter(|symptom| symptom.service == *service);
         let next_symptom =
             symptoms.map(|symptom| symptom.shift.time.start).filter(|time| *time > start).min();
-        let window = start..next_symptom.unwrap_or(frame.range.end);
+        let window = start..next_symptom.unwrap_or(frame.steps.end());
 
         let baseline_nanos = (window.end - window.start).max(ROLLOUT);
-        let first_data = frame.axis.time(frame.active.start);
+        let first_data = frame.steps.time(frame.active.start);
         let baseline = start.saturating_sub(baseline_nanos).max(first_data)..start;
 
         let of_service = service.is_in(&Attribute::service());
-        let summary = wording::summary_of_deploy(&service.text, &version.name);
+        let version = &release.name.text;
+        let summary = wording::summary_of_deploy(&service.text, version, release.is_rollback());
         Some(Change {
             kind: ChangeKind::Version,
             service: service.text.clone(),
             summary: summary.text(),
             summary_parts: summary.into_parts(),
-            figure: version.name.clone(),
-            since_ms,
-            version: Some(version.name),
-            curve: self.curve(service, None, ChangeKind::Slower),
-            query: self.filter([of_service.clone(), is_request()]).to_string(),
+            figure: version.clone(),
+            since_ms: millis(start),
+            version: Some(version.clone()),
+            curve: self.curve(self.findings.survey.counts.requests.get(service), ChangeKind::Slower),
+            query: self.requests_among(service, of_service.clone()).to_string(),
             explain: question(&self.filter([of_service]), &window, &baseline),
             ..Change::default()
         })
@@ -198,13 +213,13 @@ impl Report<'_> {
 
     /// The requests that explain a symptom. Retries, unanswered calls and waits in a queue show only in the callers.
     fn requests_to_explain(&self, position: usize) -> Pipeline {
-        let symptom = &self.symptoms[position];
-        let needs_callers =
-            symptom.shift.kind != ChangeKind::Slower || self.calls.consumers.contains(&position);
+        let Findings { symptoms, calls, .. } = self.findings;
+        let symptom = &symptoms[position];
+        let needs_callers = symptom.shift.kind != ChangeKind::Slower || calls.consumers.contains(&position);
 
         let mut alternatives = Vec::new();
         if needs_callers {
-            for caller in self.calls.callers_of(position).take(CALLERS_MAX) {
+            for caller in calls.callers_of(position).take(CALLERS_MAX) {
                 let of_service = Attribute::service().equals(caller.service.as_str());
                 let of_operation = Intrinsic::Name.equals(caller.operation.as_str());
                 alternatives.push(FieldExpr::all([of_service, of_operation]));
@@ -215,83 +230,51 @@ impl Report<'_> {
     }
 
     /// The spans of the scope's environment that meet all conditions.
-    fn filter(&self, conditions: impl IntoIterator<Item = FieldExpr>) -> Pipeline {
+    pub(super) fn filter(&self, conditions: impl IntoIterator<Item = FieldExpr>) -> Pipeline {
         self.scope.narrow(Pipeline::filter(conditions))
     }
 
-    /// For each step, what this kind of change is about: the mean duration, the share of errors, or the rate.
-    fn curve(&self, service: &Name, operation: Option<&Name>, kind: ChangeKind) -> Vec<Option<f64>> {
-        let Survey { frame, counts, .. } = self.shown;
-        let series = match operation.zip(counts.operations.get(service)) {
-            Some((name, operations)) => operations.get(name),
-            // The operations of the service may be too many for these steps.
+    /// The requests among some spans of a service.
+    pub(super) fn requests_among(&self, service: &Name, spans: FieldExpr) -> Pipeline {
+        self.filter([spans, self.scope.requests.condition_within(&service.text)])
+    }
+
+    fn curve_of(&self, Symptom { service, operation, shift }: &Symptom) -> Vec<Option<f64>> {
+        // The sample may lack a step, which then has the wait of the one before.
+        if let Shape::Waits(waits) = &shift.shape {
+            let latest_wait = |step: usize| waits.range(..self.axis.time(step + 1)).next_back();
+            return self.axis.shown().map(|step| latest_wait(step).map(|(_, nanos)| *nanos as f64)).collect();
+        }
+
+        let counts = &self.findings.survey.counts;
+        let series = match operation {
+            Some(name) => counts.operations.get(service).and_then(|operations| operations.get(name)),
             None => counts.requests.get(service),
         };
+        self.curve(series, shift.kind)
+    }
 
-        let value = |step: usize| {
-            let series = series?;
-            let stats = series.drawable(step, frame);
+    /// For each step, what this kind of change is about: the mean duration, a share of the requests, or their rate.
+    fn curve(&self, series: Option<&Series>, kind: ChangeKind) -> Vec<Option<f64>> {
+        let Some(series) = series else { return vec![None; self.axis.shown().len()] };
+        let frame = self.findings.survey.frame.for_series(series);
+
+        // What the history has in one step: a sum, and what that is divided by.
+        let fraction = |step: usize| {
+            let of_requests = |sum: f64| Some((sum, series.drawable(step, &frame)?.count as f64));
             match kind {
-                ChangeKind::Slower => stats.map(|stats| (stats.sum / stats.count as f64).round()),
-                ChangeKind::Errors => stats.map(|stats| rounded(stats.errors as f64 / stats.count as f64)),
-                _ => series.rate(step, frame).map(rounded),
+                ChangeKind::Slower => of_requests(series.steps.get(&step)?.sum),
+                ChangeKind::Errors => of_requests(series.steps.get(&step)?.errors as f64),
+                ChangeKind::Refusals => of_requests(series.refusals.in_step(step)? as f64),
+                _ => Some((series.count(step..step + 1) as f64, frame.seconds(step)?)),
             }
         };
-        frame.axis.shown().map(value).collect()
-    }
-
-    /// The sample may lack a step, which then has the wait of the one before.
-    fn curve_of_waits(&self, waits: &BTreeMap<u64, u64>) -> Vec<Option<f64>> {
-        let axis = self.shown.frame.axis;
-        let latest_wait = |step: usize| {
-            let (_, nanos) = waits.range(..axis.time(step + 1)).next_back()?;
-            Some(*nanos as f64)
+        let value = |step: usize| {
+            let steps = frame.steps.during(&self.axis.times(&(step..step + 1)));
+            let (sum, all) =
+                steps.filter_map(fraction).reduce(|all, more| (all.0 + more.0, all.1 + more.1))?;
+            Some(if kind == ChangeKind::Slower { (sum / all).round() } else { rounded(sum / all) })
         };
-        axis.shown().map(latest_wait).collect()
-    }
-
-    /// The sources of trouble, then the services with other symptoms, then the rest by their requests.
-    fn services(&self, last_seen: BTreeMap<Name, u64>, changes: &[Change]) -> Vec<Service> {
-        let mut ranked: Vec<_> = last_seen.into_iter().collect();
-        ranked.sort_by_cached_key(|(name, _)| {
-            let as_source = changes.iter().position(|change| change.trouble && change.service == name.text);
-            let as_affected =
-                self.symptoms.iter().position(|symptom| !symptom.shift.is_over && symptom.service == *name);
-            let requests = self.shown.counts.requests.get(name).map_or(0, |series| series.total.count);
-            (as_source.unwrap_or(usize::MAX), as_affected.unwrap_or(usize::MAX), Reverse(requests))
-        });
-        ranked.truncate(SERVICES_MAX);
-
-        let mut names = UniqueNames::default();
-        ranked.iter().map(|(name, last_seen)| self.service(name, *last_seen, &mut names)).collect()
-    }
-
-    fn service(&self, name: &Name, last_seen: u64, names: &mut UniqueNames) -> Service {
-        let Survey { frame, counts, .. } = self.shown;
-
-        let mut trends = Vec::new();
-        for (position, symptom) in self.symptoms.iter().enumerate() {
-            if symptom.service == *name && !symptom.shift.is_over {
-                trends.push(symptom.shift.trend(&self.requests_to_explain(position)));
-            }
-        }
-        // Of each kind, the operation that changed most stays.
-        trends.dedup_by_key(|trend| trend.kind);
-
-        let is_silent = trends.iter().any(|trend| trend.kind == ChangeKind::Silent);
-        let has_no_spans = counts.spans.get(name).is_none_or(|spans| spans.total.count == 0);
-
-        let requests = self.filter([name.is_in(&Attribute::service()), is_request()]);
-        let mut numbers = counts.requests.get(name).unwrap_or(&Series::default()).numbers(frame, &requests);
-        // The finer steps know better when young data began.
-        numbers.rate = self.searched.frame.mean_rate(numbers.requests);
-
-        Service {
-            name: names.give(&name.text, "service"),
-            numbers,
-            trends,
-            last_seen_ms: (is_silent || has_no_spans).then_some(millis(last_seen)),
-            versions: self.searched.versions(name),
-        }
+        self.axis.shown().map(value).collect()
     }
 }

@@ -1,8 +1,9 @@
 //! The spans of a group in each step of a range, and of the time before it.
-//! Owns: how far back a range is compared, and which steps are complete.
+//! Owns: how far back the rows of a table are compared, and which steps are complete.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::Arc;
 
 use vivace_api::changes::{Curves, Numbers};
 use vivace_model::UnixNanos;
@@ -10,6 +11,8 @@ use vivace_model::time_units::{DAY, HOUR, MINUTE, SECOND, WEEK};
 use vivace_query::{Group, Measures, Stats};
 use vivace_traceql::ast::{Intrinsic, Pipeline};
 
+use super::refusals::Refusals;
+use super::steps::Steps;
 use crate::timeline::Axis;
 use crate::{Latency, Scope};
 
@@ -20,6 +23,11 @@ const UNSETTLED_ONE_IN: u64 = 20;
 /// A step that the end of the range cuts has a rate if at least one part in so many of it is left.
 /// It has means and quantiles if it has that part of the spans.
 const CUT_STEP_ONE_IN: u64 = 4;
+
+/// A span is sent when it ends. The longest spans of so many last steps tell how much later than its start that is.
+const ARRIVAL_STEPS: usize = 60;
+/// A job that ran once was absent for longer than it ran. What has run for this long is no such job.
+const STEADY_NANOS: u64 = 6 * HOUR;
 
 /// Shares and quantiles of an estimate need so many sampled spans of the usual weight.
 const SAMPLED_SPANS_MIN: u64 = 10;
@@ -43,6 +51,7 @@ pub(crate) struct Series {
     pub(crate) steps: BTreeMap<usize, Stats>,
     /// The spans of the range itself, which may start within a step.
     pub(crate) total: Stats,
+    pub(crate) refusals: Refusals,
     /// The spans that a stored one stands for, on average, if the counts are extrapolated.
     weight: Option<f64>,
     /// The usual weight of a trace, if the counts are estimates from a sample.
@@ -52,11 +61,13 @@ pub(crate) struct Series {
 /// The steps of some series, and what is known about them.
 #[derive(Clone, Debug)]
 pub(crate) struct Frame {
-    pub(crate) axis: Axis,
+    pub(crate) steps: Arc<Steps>,
     /// From the first to the last step in which any series has spans.
     pub(crate) active: Range<usize>,
-    /// The spans before this time have arrived.
+    /// The spans that started before this time have arrived, if they are short. It is no later than the steps end.
     pub(crate) settled: u64,
+    /// The spans that ended before this time have arrived.
+    pub(crate) arrived: u64,
     /// The range that was asked for.
     pub(crate) range: Range<u64>,
     /// The number of series.
@@ -92,15 +103,15 @@ pub(crate) fn axis(scope: &Scope, step_min: u64, has_rollups: bool) -> Axis {
     axis.looking_back(lookback.min(lookback_max))
 }
 
-/// The stored spans at the end of the range, which show how many series there are; and how many times as long all
-/// steps are.
-pub(crate) fn end_of_range(scope: &Scope, axis: Axis) -> (Scope, f64) {
+/// The stored spans at the end of the range, which show how many series there are; and how many times as long `nanos`
+/// are.
+pub(crate) fn end_of_range(scope: &Scope, nanos: u64) -> (Scope, f64) {
     // Whole hours need no spans beside the rollups.
     let end = scope.range.end.min(scope.engine.now()).max(UnixNanos(scope.range.start.0.saturating_add(1)));
     let start = end.0.saturating_sub(HOUR.max(scope.nanos() / END_ONE_IN)) / HOUR * HOUR;
 
     let counted = scope.during(UnixNanos(start).max(scope.range.start)..end).extrapolating(false);
-    let scale = axis.nanos(&(0..axis.len())) as f64 / counted.nanos().max(1) as f64;
+    let scale = nanos as f64 / counted.nanos().max(1) as f64;
     (counted, scale)
 }
 
@@ -113,9 +124,35 @@ pub(crate) fn earlier(scope: &Scope, axis: Axis) -> Option<Scope> {
 impl Series {
     /// Adds a group of the range.
     pub(crate) fn add(&mut self, group: Group<'_>) {
-        for (step, stats) in group.intervals {
-            self.steps.entry(*step as usize).or_default().add(stats);
-            self.total.add(stats);
+        self.add_from(0, group);
+        self.total.add(&group.total());
+    }
+
+    /// Adds a group whose first interval is this step. It does not count in the total.
+    pub(crate) fn add_from(&mut self, first_step: usize, group: Group<'_>) {
+        for (interval, stats) in group.intervals {
+            self.steps.entry(first_step + *interval as usize).or_default().add(stats);
+        }
+    }
+
+    /// The numbers of spans of several series together.
+    pub(crate) fn sum_of<'a>(all: impl Iterator<Item = &'a Self>) -> Self {
+        let mut sum = Self::default();
+        for series in all {
+            sum.weight = sum.weight.into_iter().chain(series.weight).reduce(f64::max);
+            for (step, stats) in &series.steps {
+                sum.steps.entry(*step).or_default().count += stats.count;
+            }
+        }
+        sum
+    }
+
+    /// Adds series that have other steps.
+    pub(crate) fn join<K: Ord>(all: &mut BTreeMap<K, Self>, others: BTreeMap<K, Self>) {
+        for (key, mut other) in others {
+            let series = all.entry(key).or_default();
+            series.steps.append(&mut other.steps);
+            series.refusals.join(other.refusals);
         }
     }
 
@@ -132,8 +169,10 @@ impl Series {
     /// Sets the weights of extrapolated series from their `stored` spans. One that has none gets the largest.
     pub(crate) fn weigh<K: Ord>(all: &mut BTreeMap<K, Self>, stored: &BTreeMap<K, Self>) {
         for (key, series) in &mut *all {
-            series.weight =
-                stored.get(key).map(|stored| series.total.count as f64 / stored.total.count.max(1) as f64);
+            let weight_by = |stored: &Self| {
+                series.count(stored.active()) as f64 / stored.count(stored.active()).max(1) as f64
+            };
+            series.weight = stored.get(key).map(weight_by);
         }
 
         let largest = all.values().filter_map(|series| series.weight).reduce(f64::max);
@@ -204,8 +243,9 @@ impl Series {
 
     fn curves(&self, frame: &Frame) -> Curves {
         let mut curves = Curves::default();
-        for step in frame.axis.shown() {
-            curves.rate.push(self.rate(step, frame).map(rounded));
+        let of_series = frame.for_series(self);
+        for step in frame.shown() {
+            curves.rate.push(self.rate(step, &of_series).map(rounded));
 
             let stats = self.drawable(step, frame);
             curves.error_share.push(stats.map(|stats| rounded(stats.errors as f64 / stats.count as f64)));
@@ -225,7 +265,21 @@ fn has_quantiles(stats: &Stats) -> bool {
 }
 
 impl Frame {
-    pub(crate) fn new<'a>(scope: &Scope, axis: Axis, all: impl ExactSizeIterator<Item = &'a Series>) -> Self {
+    pub(crate) fn new<'a>(
+        scope: &Scope,
+        steps: Steps,
+        all: impl ExactSizeIterator<Item = &'a Series>,
+    ) -> Self {
+        Self::at(scope.engine.now().0, scope.range.start.0..scope.range.end.0, steps, all)
+    }
+
+    /// The same at any time.
+    pub(crate) fn at<'a>(
+        now: u64,
+        range: Range<u64>,
+        steps: Steps,
+        all: impl ExactSizeIterator<Item = &'a Series>,
+    ) -> Self {
         let series = all.len();
         let active = all
             .map(Series::active)
@@ -233,32 +287,51 @@ impl Frame {
             .reduce(|left, right| left.start.min(right.start)..left.end.max(right.end))
             .unwrap_or_default();
 
-        let range = scope.range.start.0..scope.range.end.0;
-        let settled = scope.engine.now().0.saturating_sub(EXPORT_DELAY).min(range.end);
-        Self { axis, active, settled, range, series }
+        let arrived = now.saturating_sub(EXPORT_DELAY);
+        Self { settled: arrived.min(steps.end()), steps: Arc::new(steps), active, arrived, range, series }
+    }
+
+    /// The same for a series whose spans may be long, like streams and builds: the last steps lack those that still run.
+    pub(crate) fn for_series(&self, series: &Series) -> Self {
+        let mut longest: Vec<_> = series.steps.values().rev().take(ARRIVAL_STEPS).map(Stats::max).collect();
+        longest.sort_by(f64::total_cmp);
+
+        let usual_length = longest.get(longest.len() * 3 / 4).copied().unwrap_or_default() as u64;
+        Self { settled: self.settled.min(self.arrived.saturating_sub(usual_length)), ..self.clone() }
+    }
+
+    /// The steps that overlap the range.
+    pub(crate) fn shown(&self) -> Range<usize> {
+        self.steps.during(&self.range)
+    }
+
+    /// Whether something that had spans in these steps was there to stay.
+    pub(crate) fn was_steady(&self, steps: Range<usize>) -> bool {
+        let absent_nanos = self.steps.nanos(&(self.active.start..steps.start));
+        self.steps.nanos(&steps) >= absent_nanos.min(STEADY_NANOS)
     }
 
     /// The rate of the spans of the range, since the first data.
     pub(crate) fn mean_rate(&self, spans: u64) -> f64 {
-        let start = self.range.start.max(self.axis.time(self.active.start));
+        let start = self.range.start.max(self.steps.time(self.active.start));
         let nanos = self.range.end.saturating_sub(start).max(1);
         spans as f64 * SECOND as f64 / nanos as f64
     }
 
     /// Whether a step ends within the range, and all its spans have arrived.
     fn is_whole(&self, step: usize) -> bool {
-        self.axis.time(step).saturating_add(self.axis.step) <= self.settled
+        self.steps.time(step).saturating_add(self.steps.length(step)) <= self.settled
     }
 
     /// The length of a step, if its count is complete.
     pub(crate) fn seconds(&self, step: usize) -> Option<f64> {
-        let Range { start, end } = self.axis.times(&(step..step + 1));
+        let Range { start, end } = self.steps.times(&(step..step + 1));
         let nanos = end - start;
 
         // The data may have begun within its first step.
         let is_after_first_data = step > self.active.start;
         let has_arrived = end.saturating_sub(self.settled) <= nanos / UNSETTLED_ONE_IN;
-        let is_long_enough = nanos >= self.axis.step / CUT_STEP_ONE_IN;
+        let is_long_enough = nanos >= self.steps.length(step) / CUT_STEP_ONE_IN;
         (is_after_first_data && has_arrived && is_long_enough).then(|| nanos as f64 / SECOND as f64)
     }
 }

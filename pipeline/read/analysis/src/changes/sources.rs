@@ -1,8 +1,12 @@
 //! Traces symptoms to their sources. Delays and errors travel up to the callers, and traffic down to the callees.
 
-use vivace_api::changes::ChangeKind::{Errors, LessTraffic, MoreTraffic, Queue, Silent, Slower};
+use vivace_api::changes::ChangeKind::{
+    Errors, LessTraffic, MoreTraffic, Queue, Refusals, Silent, Slower, Stopped,
+};
+use vivace_model::time_units::MINUTE;
 
 use super::calls::Calls;
+use super::shifts::Shape;
 use super::survey::Symptom;
 
 /// A callee accounts for its caller's delay or errors if it has at least this share of them.
@@ -10,10 +14,13 @@ const SHARE_MIN: f64 = 0.3;
 /// If a larger share of a caller's requests fail, hardly any reach its callees.
 const OUTAGE_ERROR_SHARE: f64 = 0.9;
 
+/// Services that fall silent within this time do so together.
+const TOGETHER: u64 = 2 * MINUTE;
+
 /// Says whether the one symptom of a pair follows from the other.
 type Rule = fn(&Pair<'_>) -> bool;
 /// The strongest evidence first.
-const RULES: [Rule; 3] = [is_passed_on, is_side_effect, is_sibling];
+const RULES: [Rule; 4] = [is_passed_on, is_side_effect, has_same_culprit, is_sibling];
 
 /// The position of each symptom's source, which may be itself. The symptoms are ordered, the worst first.
 pub(super) fn sources(symptoms: &[Symptom], calls: &Calls) -> Vec<usize> {
@@ -21,7 +28,7 @@ pub(super) fn sources(symptoms: &[Symptom], calls: &Calls) -> Vec<usize> {
     for rule in RULES {
         // The mildest symptoms get a cause first, so of two that could explain each other, the worse is the source.
         for effect in (0..symptoms.len()).rev() {
-            if sources[effect] != effect {
+            if sources[effect] != effect || symptoms[effect].shift.shape == Shape::Gap {
                 continue;
             }
 
@@ -29,7 +36,8 @@ pub(super) fn sources(symptoms: &[Symptom], calls: &Calls) -> Vec<usize> {
                 let pair =
                     Pair { symptoms, calls, effect, cause, is_cause_a_source: sources[cause] == cause };
                 let would_be_circle = sources[cause] == effect;
-                !would_be_circle && symptoms[effect].shift.is_during(&symptoms[cause].shift) && rule(&pair)
+                let is_in_time = symptoms[effect].shift.is_during(&symptoms[cause].shift);
+                cause != effect && !would_be_circle && is_in_time && rule(&pair)
             };
             let Some(cause) = (0..symptoms.len()).find(|cause| is_cause(*cause)) else { continue };
 
@@ -87,10 +95,14 @@ fn is_passed_on(pair: &Pair<'_>) -> bool {
     let effect = &pair.effect().shift;
     let cause = &pair.cause().shift;
     match (effect.kind, cause.kind) {
-        (Slower, Slower) | (Errors, Errors) => {
+        // The excess of a tail is only roughly known, so it is not compared.
+        (Slower, Slower) if effect.shape == Shape::Tail || cause.shape == Shape::Tail => {
+            pair.waits_for_cause()
+        }
+        (Slower, Slower) | (Errors | Refusals, Errors | Refusals) => {
             pair.waits_for_cause() && cause.excess >= SHARE_MIN * effect.excess
         }
-        (MoreTraffic, MoreTraffic) | (LessTraffic | Silent, LessTraffic | Silent) => {
+        (MoreTraffic, MoreTraffic) | (LessTraffic | Silent | Stopped, LessTraffic | Silent | Stopped) => {
             pair.is_called_by_cause()
         }
         _ => false,
@@ -103,14 +115,16 @@ fn is_side_effect(pair: &Pair<'_>) -> bool {
     match (pair.effect().shift.kind, pair.cause().shift.kind) {
         (Errors | Slower, Silent) => pair.waits_for_cause() && calls.unanswered.contains(&pair.effect),
         (Errors, Slower) => pair.waits_for_cause() && pair.is_cause_a_source,
-        (Slower, Errors) => pair.has_same_requests() || pair.waits_for_cause(),
-        (MoreTraffic, Errors) => pair.has_same_requests() && calls.callers_of(pair.effect).next().is_some(),
+        (Slower, Errors | Refusals) => pair.has_same_requests() || pair.waits_for_cause(),
+        (MoreTraffic, Errors | Refusals) => {
+            pair.has_same_requests() && calls.callers_of(pair.effect).next().is_some()
+        }
         (MoreTraffic, Slower) => pair.is_called_by_cause(),
-        (LessTraffic, Errors | Slower) => {
+        (LessTraffic, Errors | Refusals | Slower) => {
             pair.has_same_requests() || calls.share_a_trace(pair.effect, pair.cause)
         }
         (Queue, Errors | Slower) | (LessTraffic, Queue) => pair.has_same_requests(),
-        (Silent, Errors) => {
+        (Silent, Errors | Refusals) => {
             // If its callers get no answers, the silent service is down, and their errors are the effect.
             let is_called_in_vain =
                 calls.unanswered.iter().any(|caller| calls.waits_for(*caller, pair.effect));
@@ -120,11 +134,18 @@ fn is_side_effect(pair: &Pair<'_>) -> bool {
     }
 }
 
+/// Both wait for the same dependency, or get no answers from it.
+fn has_same_culprit(pair: &Pair<'_>) -> bool {
+    let target = |symptom: usize| pair.calls.culprit_of(symptom).map(|culprit| &culprit.target);
+    pair.is_cause_a_source && target(pair.effect).is_some() && target(pair.effect) == target(pair.cause)
+}
+
 /// Another operation of the service, or another service that fell silent at the same time.
 fn is_sibling(pair: &Pair<'_>) -> bool {
     let effect = pair.effect();
     let cause = pair.cause();
-    let fell_silent_together = effect.shift.kind == Silent && effect.shift.time == cause.shift.time;
+    let fell_silent_together =
+        effect.shift.kind == Silent && effect.shift.time.start.abs_diff(cause.shift.time.start) <= TOGETHER;
 
     pair.is_cause_a_source
         && effect.shift.kind == cause.shift.kind

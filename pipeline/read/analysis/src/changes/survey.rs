@@ -1,45 +1,21 @@
-//! Counts the services, operations and versions of a range and of the time before it, and lists their shifts.
-//! Guarantee: it groups only by dimensions of rollups.
+//! Counts the history of all services, as finely as that is affordable, and lists the shifts of each.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::ops::Range;
 
-use vivace_api::changes::{ChangeKind, Version};
-use vivace_model::time_units::DAY;
-use vivace_query::{Group, Groups, Measures, QueryError, compute};
-use vivace_traceql::LabelKey;
-use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Kind, Pipeline};
+use vivace_api::changes::ChangeKind;
+use vivace_model::time_units::SECOND;
+use vivace_query::{QueryError, compute};
+use vivace_traceql::ast::{Attribute, FieldExpr, Intrinsic};
 
+use super::counts::{Counts, Wanted, unless_given_up};
+use super::history::History;
 use super::operations::Costs;
-use super::presence::{arrival, silence};
-use super::series::{self, Frame, Series};
-use super::shifts::{BASELINE_SPANS_MIN, Shift, is_traffic, shifts};
-use crate::Scope;
+use super::presence::{arrival, silence, stopped_job};
+use super::series::{Frame, Series};
+use super::shifts::{BASELINE_SPANS_MIN, Shape, Shift, State, URGENT_SILENCE, is_traffic, shifts};
+use super::steps::Steps;
 use crate::name::Name;
-use crate::services::{is_request, service_of};
-use crate::timeline::{Axis, millis};
-
-/// The series of all services.
-pub(super) struct Survey {
-    pub(super) frame: Frame,
-    pub(super) counts: Counts,
-    /// The services whose operations are counted; none: those of all are.
-    by_operation: Option<Vec<Name>>,
-}
-
-/// Series by service.
-#[derive(Default)]
-pub(super) struct Counts {
-    pub(super) spans: BTreeMap<Name, Series>,
-    pub(super) requests: BTreeMap<Name, Series>,
-    /// The requests of each operation.
-    pub(super) operations: SeriesByServiceAndValue,
-    /// The services with consumer spans in the range.
-    pub(super) consumers: BTreeSet<Name>,
-    /// The spans of each version.
-    versions: SeriesByServiceAndValue,
-}
-
-type SeriesByServiceAndValue = BTreeMap<Name, BTreeMap<Name, Series>>;
 
 /// What an answer says if only some services are compared by operation.
 const NOT_BY_OPERATION: &str = "some services are only compared as a whole";
@@ -47,15 +23,17 @@ const NOT_BY_OPERATION: &str = "some services are only compared as a whole";
 const NONE_BY_OPERATION: &str = "no operations are compared";
 const TOO_MANY_TO_SCAN: &str = "they are too many to count in so long a range, so no slowdown is found";
 
-/// The series that a survey counts.
-#[derive(Clone, Copy)]
-enum Wanted<'a> {
-    /// Those of all services and their operations, or of one service's.
-    All(Option<&'a str>),
-    /// The same without the operations.
-    Services(Option<&'a str>),
-    /// Only those of the operations of these services.
-    OperationsOf(&'a [Name]),
+/// If at most this share of all spans arrives, the way of the spans has failed, and not each service.
+const GAP_SHARE_MAX: f64 = 0.1;
+
+/// The series of all services.
+pub(super) struct Survey {
+    pub(super) frame: Frame,
+    pub(super) counts: Counts,
+    /// The spans of all services together, also if only one is asked about.
+    all_spans: Series,
+    /// The services whose operations are counted; none: those of all are.
+    by_operation: Option<Vec<Name>>,
 }
 
 /// A shift of a service, or of one of its operations.
@@ -64,6 +42,14 @@ pub(super) struct Symptom {
     pub(super) service: Name,
     pub(super) operation: Option<Name>,
     pub(super) shift: Shift,
+}
+
+/// A value of `service.version`.
+pub(super) struct Release<'a> {
+    pub(super) name: &'a Name,
+    pub(super) spans: &'a Series,
+    /// The step in which it last arrived; none if it ran from the first data on.
+    pub(super) arrival: Option<usize>,
 }
 
 impl Symptom {
@@ -77,187 +63,37 @@ impl Symptom {
     }
 }
 
-impl Counts {
-    /// Counts the range and the time before it. It is given up if the operations of either would take a long scan.
-    async fn of_all_steps(scope: &Scope, axis: Axis, wanted: Wanted<'_>) -> Result<Self, QueryError> {
-        let before = async {
-            let Some(earlier) = series::earlier(scope, axis) else { return Ok(Self::default()) };
-            let counts = unless_given_up(Box::pin(Self::of(&earlier, axis, wanted, series::means())));
-            match scope.optional(series::NOT_COMPARED, counts).await {
-                Some(counts) => counts.ok_or(QueryError::GivenUp),
-                None => Ok(Self::default()),
-            }
-        };
-        let (mut counts, before) =
-            tokio::try_join!(Self::of(scope, axis, wanted, series::quantiles()), before)?;
-
-        let stored = if scope.is_extrapolated() {
-            Self::of(&scope.clone().extrapolating(false), axis, wanted, Measures::COUNT).await?
-        } else {
-            Self::default()
-        };
-
-        compute(move || {
-            counts.prepend(before);
-            counts.weigh(&stored);
-            Ok(counts)
-        })
-        .await
-    }
-
-    /// Counts the range, and its requests with these measures.
-    async fn of(
-        scope: &Scope,
-        axis: Axis,
-        wanted: Wanted<'_>,
-        measures: Measures,
-    ) -> Result<Self, QueryError> {
-        // Apart, the requests are read from a small part of the rollups of operations.
-        let requests = Self::of_requests(scope, axis, wanted, measures);
-        if matches!(wanted, Wanted::OperationsOf(_)) {
-            return requests.await;
-        }
-
-        let ((spans, versions), requests) = tokio::try_join!(Self::of_spans(scope, axis), requests)?;
-        Ok(Self { spans, versions, ..requests })
-    }
-
-    /// The spans of each service and version. Those of all services tell whether one is silent, or all spans are late.
-    async fn of_spans(
-        scope: &Scope,
-        axis: Axis,
-    ) -> Result<(BTreeMap<Name, Series>, SeriesByServiceAndValue), QueryError> {
-        let version = Attribute::resource("service.version");
-
-        let mut aggregate = scope.aggregate();
-        aggregate.grid = Some(axis.grid());
-        let spans_by_version =
-            aggregate.count(Pipeline::filter([]), &[Attribute::service(), version.clone()]);
-
-        let read = move |groups: &Groups| {
-            let mut spans = BTreeMap::<Name, Series>::new();
-            let mut versions = SeriesByServiceAndValue::new();
-            for group in groups.of(spans_by_version) {
-                spans.entry(service_of(group)).or_default().add(group);
-                add_by_value(&mut versions, group, &version);
-            }
-            (spans, versions)
-        };
-        scope.read(aggregate, read).await
-    }
-
-    /// Only the requests, operations and consumers.
-    async fn of_requests(
-        scope: &Scope,
-        axis: Axis,
-        wanted: Wanted<'_>,
-        measures: Measures,
-    ) -> Result<Self, QueryError> {
-        let service = Attribute::service();
-        let kind = Attribute::from(Intrinsic::Kind);
-        let operation = Attribute::from(Intrinsic::Name);
-        let of_services = match wanted {
-            Wanted::All(only) | Wanted::Services(only) => only.map(|name| service.equals(name)),
-            Wanted::OperationsOf(names) => {
-                Some(FieldExpr::any(names.iter().map(|name| name.is_in(&service))))
-            }
-        };
-        let requests = Pipeline::filter(of_services.into_iter().chain([is_request()]));
-
-        // Durations that are not wanted would need larger rollups.
-        let of_operations = if measures == Measures::COUNT { Measures::COUNT } else { series::means() };
-
-        let mut aggregate = scope.aggregate();
-        aggregate.grid = Some(axis.grid());
-        let requests_by_kind = (!matches!(wanted, Wanted::OperationsOf(_)))
-            .then(|| aggregate.group(requests.clone(), &[service.clone(), kind.clone()], measures));
-        let requests_by_operation = (!matches!(wanted, Wanted::Services(_)))
-            .then(|| aggregate.group(requests, &[service, operation.clone()], of_operations));
-        aggregate.needs_rollups = requests_by_operation.is_some();
-
-        let read = move |groups: &Groups| {
-            let mut counts = Self::default();
-            for group in requests_by_kind.into_iter().flat_map(|grouping| groups.of(grouping)) {
-                counts.requests.entry(service_of(group)).or_default().add(group);
-                if *group.label(&kind) == LabelKey::Kind(Kind::Consumer) {
-                    counts.consumers.insert(service_of(group));
-                }
-            }
-            for group in requests_by_operation.into_iter().flat_map(|grouping| groups.of(grouping)) {
-                add_by_value(&mut counts.operations, group, &operation);
-            }
-            counts
-        };
-        scope.read(aggregate, read).await
-    }
-
-    /// Sets the weights of extrapolated counts from those of the `stored` spans.
-    fn weigh(&mut self, stored: &Self) {
-        Series::weigh(&mut self.spans, &stored.spans);
-        Series::weigh(&mut self.requests, &stored.requests);
-        for (service, operations) in &stored.operations {
-            Series::weigh(self.operations.entry(service.clone()).or_default(), operations);
-        }
-        for (service, versions) in &stored.versions {
-            Series::weigh(self.versions.entry(service.clone()).or_default(), versions);
-        }
-    }
-
-    /// Adds the counts of the time before the range.
-    fn prepend(&mut self, earlier: Self) {
-        Series::prepend(&mut self.spans, earlier.spans);
-        Series::prepend(&mut self.requests, earlier.requests);
-        for (service, operations) in earlier.operations {
-            Series::prepend(self.operations.entry(service).or_default(), operations);
-        }
-        for (service, versions) in earlier.versions {
-            Series::prepend(self.versions.entry(service).or_default(), versions);
-        }
-    }
-}
-
-/// None if the rollups have left too much to scan.
-async fn unless_given_up<T>(
-    part: impl Future<Output = Result<T, QueryError>>,
-) -> Result<Option<T>, QueryError> {
-    match part.await {
-        Err(QueryError::GivenUp) => Ok(None),
-        result => result.map(Some),
-    }
-}
-
-/// Adds a group to the series of its service and its value of an attribute, if it has one.
-fn add_by_value(all: &mut SeriesByServiceAndValue, group: Group<'_>, attribute: &Attribute) {
-    let value = group.label(attribute);
-    if *value != LabelKey::Nil {
-        let of_service = all.entry(service_of(group)).or_default();
-        of_service.entry(Name::of(value)).or_default().add(group);
+impl Release<'_> {
+    /// Whether it had run before it last arrived.
+    pub(super) fn is_rollback(&self) -> bool {
+        self.arrival.is_some_and(|step| self.spans.active().start < step)
     }
 }
 
 impl Survey {
     /// Counts all services, or only one.
-    pub(super) async fn of(scope: &Scope, axis: Axis, only: Option<&str>) -> Result<Self, QueryError> {
+    pub(super) async fn of(history: &History, only: Option<&str>) -> Result<Self, QueryError> {
         let by_operation = async {
-            let costs = if only.is_some() { Costs::default() } else { Costs::of(scope, axis).await? };
+            let costs = if only.is_some() { Costs::default() } else { Costs::of(history).await? };
             if costs.all_fit() {
-                Self::of_wanted(scope, axis, Wanted::All(only)).await
+                Self::of_wanted(history, Wanted::All(only)).await
             } else {
-                Self::with_some_operations(scope, axis, costs).await
+                Self::with_some_operations(history, costs).await
             }
         };
         if let Some(survey) = unless_given_up(by_operation).await? {
             return Ok(survey);
         }
 
-        scope.note_omission(NONE_BY_OPERATION, TOO_MANY_TO_SCAN.to_owned());
-        let survey = Self::of_wanted(scope, axis, Wanted::Services(only)).await?;
+        history.scope.note_omission(NONE_BY_OPERATION, TOO_MANY_TO_SCAN.to_owned());
+        let survey = Self::of_wanted(history, Wanted::Services(only)).await?;
         Ok(Self { by_operation: Some(Vec::new()), ..survey })
     }
 
     /// Counts all services, and the operations of as many as fit.
-    async fn with_some_operations(scope: &Scope, axis: Axis, costs: Costs) -> Result<Self, QueryError> {
-        let survey = Self::of_wanted(scope, axis, Wanted::Services(None)).await?;
+    async fn with_some_operations(history: &History, costs: Costs) -> Result<Self, QueryError> {
+        let scope = &history.scope;
+        let survey = Self::of_wanted(history, Wanted::Services(None)).await?;
         let (chosen, mut survey) = compute(move || {
             let symptoms = survey.symptoms();
             let slower = symptoms.iter().filter(|symptom| symptom.shift.kind == ChangeKind::Slower);
@@ -268,7 +104,7 @@ impl Survey {
         .await?;
 
         if !chosen.is_empty() {
-            let counts = Box::pin(Counts::of_all_steps(scope, axis, Wanted::OperationsOf(&chosen)));
+            let counts = Box::pin(Counts::of(history, Wanted::OperationsOf(&chosen)));
             match scope.optional(NONE_BY_OPERATION, unless_given_up(counts)).await {
                 Some(Some(counts)) => survey.counts.operations = counts.operations,
                 Some(None) => {
@@ -288,27 +124,48 @@ impl Survey {
         Ok(Self { by_operation: Some(chosen), ..survey })
     }
 
-    async fn of_wanted(scope: &Scope, axis: Axis, wanted: Wanted<'_>) -> Result<Self, QueryError> {
-        let mut counts = Box::pin(Counts::of_all_steps(scope, axis, wanted)).await?;
+    async fn of_wanted(history: &History, wanted: Wanted<'_>) -> Result<Self, QueryError> {
+        let counts = Box::pin(Counts::of(history, wanted)).await?;
 
-        let scope = scope.clone();
+        let scope = history.scope.clone();
+        let steps = Steps::of(&history.tiers);
         let only = match wanted {
             Wanted::All(only) | Wanted::Services(only) => only.map(str::to_owned),
             Wanted::OperationsOf(_) => None,
         };
         compute(move || {
-            // The frame needs the spans of all services.
-            let frame = Frame::new(&scope, axis, counts.spans.values());
+            let mut survey = Self::new(Frame::new(&scope, steps, counts.spans.values()), counts);
             if let Some(only) = only {
-                counts.spans.retain(|service, _| service.text == only);
+                survey.counts.spans.retain(|service, _| service.text == only);
             }
-            Ok(Self { frame, counts, by_operation: None })
+            Ok(survey)
         })
         .await
     }
 
+    pub(super) fn new(frame: Frame, counts: Counts) -> Self {
+        Self { all_spans: Series::sum_of(counts.spans.values()), frame, counts, by_operation: None }
+    }
+
+    /// All symptoms of its history.
     pub(super) fn symptoms(&self) -> Vec<Symptom> {
-        self.counts.spans.iter().flat_map(|(service, spans)| self.symptoms_of(service, spans)).collect()
+        let of_services =
+            self.counts.spans.iter().flat_map(|(service, spans)| self.symptoms_of(service, spans));
+        let mut symptoms = of_services.collect();
+
+        for gap in self.gaps() {
+            replace_by_gap(&mut symptoms, gap);
+        }
+        symptoms
+    }
+
+    /// The times in which hardly any spans have arrived.
+    fn gaps(&self) -> impl Iterator<Item = Shift> {
+        let is_gap = |shift: &Shift| {
+            shift.kind == ChangeKind::LessTraffic && shift.after <= GAP_SHARE_MAX * shift.before
+        };
+        let silence = silence(&self.all_spans, self.frame.settled, &self.frame);
+        silence.into_iter().chain(shifts(&self.all_spans, &self.frame).into_iter().filter(is_gap))
     }
 
     fn symptoms_of(&self, service: &Name, spans: &Series) -> Vec<Symptom> {
@@ -317,7 +174,15 @@ impl Survey {
 
         let mut symptoms = Vec::new();
         for (operation, series) in self.operations_of(service) {
-            for shift in shifts(series, &self.frame) {
+            let mut found = shifts(series, &self.frame);
+            if let Some(stopped) = stopped_job(series, &self.frame) {
+                found.retain(|shift| shift.kind != ChangeKind::LessTraffic || shift.state == State::Ended);
+                found.push(stopped);
+            }
+
+            for mut shift in found {
+                // Releases rename and remove operations.
+                shift.is_urgent &= shift.kind != ChangeKind::LessTraffic;
                 symptoms.push(Symptom {
                     service: service.clone(),
                     operation: Some(operation.clone()),
@@ -327,15 +192,13 @@ impl Survey {
         }
         self.add_shifts_of_whole_service(service, requests, &mut symptoms);
 
-        let longest_request =
-            requests.steps.values().map(|stats| stats.max() as u64).max().unwrap_or_default();
-        if let Some(silence) = silence(spans, longest_request, &self.frame) {
-            end_at_silence(&mut symptoms, &silence);
-            symptoms.push(Symptom { service: service.clone(), operation: None, shift: silence });
+        // A request that still runs has sent no span yet.
+        let present_silence = silence(spans, self.frame.for_series(requests).settled, &self.frame);
+        let losses: Vec<_> =
+            symptoms.iter().filter_map(|symptom| self.as_silence(&symptom.shift, spans)).collect();
+        for silence in present_silence.into_iter().chain(losses) {
+            self.add_silence(service, requests, silence, &mut symptoms);
         }
-
-        // What began over a day before the range is no news.
-        symptoms.retain(|symptom| symptom.shift.time.start >= self.frame.range.start.saturating_sub(DAY));
         symptoms
     }
 
@@ -343,24 +206,28 @@ impl Survey {
         self.counts.operations.get(service).into_iter().flatten()
     }
 
-    /// Adds the shifts that no operation shows, and puts a shift of traffic in the place of those of its operations.
+    /// Adds the shifts that no operation shows. One of traffic or refusals takes the place of those of its operations.
     fn add_shifts_of_whole_service(&self, service: &Name, requests: &Series, symptoms: &mut Vec<Symptom>) {
         let has_ids_in_names = self.has_mostly_rare_operations(service, requests);
         for shift in shifts(requests, &self.frame) {
-            let is_part = |symptom: &Symptom| {
-                let part = &symptom.shift;
-                part.kind == shift.kind && (part.is_during(&shift) || shift.is_during(part))
-            };
+            let is_part =
+                |symptom: &Symptom| symptom.shift.kind == shift.kind && symptom.shift.coincides_with(&shift);
             let stands_for_service = match symptoms.iter().filter(|symptom| is_part(symptom)).count() {
                 // The mean of a service moves with its mix of operations. It counts only if their names contain ids.
                 0 => shift.kind != ChangeKind::Slower || has_ids_in_names,
                 1 => false,
-                _ => is_traffic(shift.kind),
+                _ => is_traffic(shift.kind) || shift.kind == ChangeKind::Refusals,
             };
 
             if stands_for_service {
+                let is_urgent =
+                    shift.is_urgent || symptoms.iter().any(|part| is_part(part) && part.shift.is_urgent);
                 symptoms.retain(|symptom| !is_part(symptom));
-                symptoms.push(Symptom { service: service.clone(), operation: None, shift });
+                symptoms.push(Symptom {
+                    service: service.clone(),
+                    operation: None,
+                    shift: Shift { is_urgent, ..shift },
+                });
             }
         }
     }
@@ -376,34 +243,95 @@ impl Survey {
         of_frequent_operations < requests.count(requests.active()) / 2
     }
 
-    /// The versions of a service in the range, the newest last.
-    pub(super) fn versions(&self, service: &Name) -> Vec<Version> {
-        let start_ms_of = |step| millis(self.frame.axis.time(step));
-        let all_spans = self.counts.spans.get(service);
+    /// A loss of requests as a silence, if its service sent no spans at all meanwhile. That finds the silences that
+    /// have ended, and those of services that usually pause at other times.
+    fn as_silence(&self, loss: &Shift, spans: &Series) -> Option<Shift> {
+        let steps = self.frame.steps.during(&loss.time);
+        let end = if loss.is_open() { steps.end } else { steps.end.saturating_sub(1) };
+        let inner = steps.start + 1..end;
+        if loss.kind != ChangeKind::LessTraffic || inner.is_empty() || spans.count(inner) > 0 {
+            return None;
+        }
 
-        let mut versions = Vec::new();
-        for (name, spans) in self.counts.versions.get(service).into_iter().flatten() {
-            if spans.total.count > 0 {
-                versions.push(Version {
-                    name: name.text.clone(),
-                    since_ms: all_spans.and_then(|all| arrival(spans, all)).map(start_ms_of),
-                    last_seen_ms: start_ms_of(spans.active().end),
-                });
+        let before = self.rate_during(spans, &loss.baseline);
+        let is_urgent = loss.time.end - loss.time.start >= URGENT_SILENCE;
+        Some(Shift {
+            kind: ChangeKind::Silent,
+            before,
+            after: 0.0,
+            excess: before,
+            is_urgent,
+            ..loss.clone()
+        })
+    }
+
+    /// A silence takes the place of the loss of traffic and of the jobs that it stops, and ends the other symptoms.
+    fn add_silence(
+        &self,
+        service: &Name,
+        requests: &Series,
+        mut silence: Shift,
+        symptoms: &mut Vec<Symptom>,
+    ) {
+        let is_known = |symptom: &Symptom| {
+            symptom.shift.kind == ChangeKind::Silent && symptom.shift.coincides_with(&silence)
+        };
+        if symptoms.iter().any(is_known) {
+            return;
+        }
+
+        symptoms
+            .retain(|symptom| !symptom.shift.kind.is_absence() || !symptom.shift.coincides_with(&silence));
+        if silence.state != State::Ended {
+            for Symptom { shift, .. } in symptoms.iter_mut().filter(|symptom| symptom.shift.is_open()) {
+                shift.state = State::Ended;
+                shift.time.end = silence.time.start.max(shift.time.start);
             }
         }
 
-        versions.sort_by_key(|version| (version.since_ms, version.last_seen_ms));
-        versions
+        let seconds = (silence.time.end - silence.time.start) as f64 / SECOND as f64;
+        silence.affected = self.rate_during(requests, &silence.baseline) * seconds;
+        symptoms.push(Symptom { service: service.clone(), operation: None, shift: silence });
+    }
+
+    /// Spans per second in the steps of a time.
+    fn rate_during(&self, series: &Series, time: &Range<u64>) -> f64 {
+        let steps = self.frame.steps.during(time);
+        series.count(steps.clone()) as f64 * SECOND as f64 / self.frame.steps.nanos(&steps).max(1) as f64
+    }
+
+    /// The versions of a service, the newest last.
+    pub(super) fn releases(&self, service: &Name) -> Vec<Release<'_>> {
+        let all_spans = self.counts.spans.get(service);
+        let release =
+            |(name, spans)| Release { name, spans, arrival: all_spans.and_then(|all| arrival(spans, all)) };
+
+        let mut releases: Vec<_> =
+            self.counts.versions.get(service).into_iter().flatten().map(release).collect();
+        releases.sort_by_key(|release| (release.arrival, release.spans.active().end));
+        releases
     }
 }
 
-/// A silence takes the place of a lasting loss of traffic, and ends the other symptoms of its service.
-fn end_at_silence(symptoms: &mut Vec<Symptom>, silence: &Shift) {
-    symptoms.retain(|symptom| symptom.shift.is_over || symptom.shift.kind != ChangeKind::LessTraffic);
-    for Symptom { shift, .. } in symptoms {
-        if !shift.is_over {
-            shift.is_over = true;
-            shift.time.end = silence.time.start.max(shift.time.start);
-        }
+/// Puts one symptom in the place of the absences of several services during a gap in all spans.
+fn replace_by_gap(symptoms: &mut Vec<Symptom>, gap: Shift) {
+    let is_part = |symptom: &Symptom| {
+        symptom.shift.kind.is_absence() && symptom.shift.shape != Shape::Gap && symptom.shift.is_during(&gap)
+    };
+    let services: BTreeSet<_> =
+        symptoms.iter().filter(|part| is_part(part)).map(|part| &part.service).collect();
+    if services.len() < 2 {
+        return;
     }
+
+    // Its explanation is that of the service that sent most.
+    let parts: Vec<_> = symptoms.extract_if(.., |symptom| is_part(symptom)).collect();
+    let Some(largest) = parts.iter().max_by(|left, right| left.shift.excess.total_cmp(&right.shift.excess))
+    else {
+        return;
+    };
+
+    let is_urgent = gap.time.end - gap.time.start >= URGENT_SILENCE;
+    let shift = Shift { kind: ChangeKind::Silent, shape: Shape::Gap, affected: 0.0, is_urgent, ..gap };
+    symptoms.push(Symptom { service: largest.service.clone(), operation: None, shift });
 }

@@ -13,6 +13,7 @@ use super::incident::Incident;
 use super::presence::{arrival, silence};
 use super::series::{Frame, Series};
 use super::shifts::{Shift, shifts};
+use super::steps::Steps;
 use super::survey::Symptom;
 use super::wording;
 use crate::name::Name;
@@ -76,6 +77,8 @@ fn simulate(seed: u64, minutes: u64, age: u64, load: impl Fn(f64) -> Load) -> (S
     let range = now - minutes * MINUTE..now;
     let axis = Axis::new(&(UnixNanos(range.start)..UnixNanos(now)), 0).looking_back(3 * minutes * MINUTE);
 
+    let steps = Steps::of(&[axis]);
+
     let mut series = Series::default();
     let mut time = now - age * MINUTE;
     let arrived_until = now - 5 * SECOND;
@@ -86,7 +89,7 @@ fn simulate(seed: u64, minutes: u64, age: u64, load: impl Fn(f64) -> Load) -> (S
             nanos *= SLOW_FACTOR;
         }
 
-        let stats = series.steps.entry(axis.step_of(time)).or_default();
+        let stats = series.steps.entry(steps.step_of(time)).or_default();
         stats.count += 1;
         stats.sum += nanos;
         stats.max = Some(stats.max().max(nanos));
@@ -99,7 +102,7 @@ fn simulate(seed: u64, minutes: u64, age: u64, load: impl Fn(f64) -> Load) -> (S
     }
 
     let active = series.active().start..axis.len();
-    let frame = Frame { axis, active, settled: now - 15 * SECOND, range, series: 5 };
+    let frame = Frame { active, series: 5, ..Frame::at(now, range, steps, [].into_iter()) };
     (series, frame)
 }
 
@@ -133,7 +136,7 @@ fn check(minutes: u64, age: u64, load: impl Fn(f64) -> Load, expected: &[BriefSh
 
     for seed in 0..SEEDS {
         let (series, frame) = simulate(seed, minutes, age, &load);
-        let all = match silence(&series, 0, &frame) {
+        let all = match silence(&series, frame.settled, &frame) {
             Some(silence) => vec![silence],
             None => shifts(&series, &frame),
         };
@@ -141,7 +144,7 @@ fn check(minutes: u64, age: u64, load: impl Fn(f64) -> Load, expected: &[BriefSh
         let brief = |shift: &Shift| BriefShift {
             kind: shift.kind,
             minutes_ago: (frame.range.end - shift.time.start) as f64 / MINUTE as f64,
-            is_over: shift.is_over,
+            is_over: !shift.is_open(),
         };
         let found: Vec<_> = all.iter().map(brief).collect();
         let is_right = found.iter().zip(expected).all(|(found, expected)| matches(found, expected));
@@ -218,7 +221,7 @@ fn an_earlier_outage_hides_no_silence_but_a_job_may_pause() {
     let frame = frame_of_an_hour();
     let is_silent = |sends: fn(usize) -> bool| {
         let spans: Vec<_> = (0..230).map(|step| if sends(step) { 50 } else { 0 }).collect();
-        silence(&counts(&spans), 0, &frame).is_some()
+        silence(&counts(&spans), frame.settled, &frame).is_some()
     };
 
     assert!(is_silent(|step| !(100..120).contains(&step)));
@@ -290,14 +293,14 @@ fn an_incident_is_worded_with_each_of_its_consequences_and_in_parts() {
         &symptom("orders", "list", LessTraffic, 10.0, 4.0),
     ];
 
-    let parts = wording::summary(&source).into_parts();
+    let incident = Incident::new(&source, &effects, Some("1.5.0"), None, BTreeSet::new());
+    let parts = wording::summary(&incident).into_parts();
     let parts: Vec<_> = parts.iter().map(|part| (part.kind, part.text.as_str())).collect();
     assert_eq!(
         parts,
         [(PartKind::Subject, "orders list"), (PartKind::Text, " is "), (PartKind::Figure, "5 times slower")]
     );
 
-    let incident = Incident::new(&source, &effects, Some("1.5.0"), BTreeSet::new());
     assert_eq!(
         wording::detail(&incident).text(),
         "It began with version 1.5.0. The mean rose from 20.0 ms to 100 ms. \
@@ -311,8 +314,7 @@ fn a_sliver_of_the_last_step_is_not_drawn() {
     let last_step_is_drawn = |nanos_of_last_step: u64| {
         let range = UnixNanos(DAY)..UnixNanos(DAY + 100 * MINUTE + nanos_of_last_step);
         let axis = Axis::new(&range, 0);
-        let frame =
-            Frame { axis, active: 0..axis.len(), settled: range.end.0, range: DAY..range.end.0, series: 1 };
+        let frame = Frame::at(2 * DAY, DAY..range.end.0, Steps::of(&[axis]), [].into_iter());
 
         let mut series = Series::default();
         for step in 0..axis.len() {

@@ -6,13 +6,15 @@ use std::collections::BTreeSet;
 use vivace_api::changes::{ChangeKind, Trend};
 use vivace_api::explain::PartKind;
 use vivace_model::counted;
-use vivace_model::quantity::{duration, estimated_duration, percent, significant};
+use vivace_model::quantity::{duration, estimated_count, estimated_duration, percent, significant};
+use vivace_model::time_units::DAY;
 use vivace_traceql::ast::Pipeline;
 
+use super::culprits::{Culprit, Harm, Target};
 use super::incident::Incident;
 use super::phrase::{Phrase, phrase};
 use super::question::question;
-use super::shifts::Shift;
+use super::shifts::{Shape, Shift, State, norm_after};
 use super::survey::Symptom;
 use crate::timeline::millis;
 
@@ -36,25 +38,75 @@ impl Shift {
 }
 
 /// `orders GET /orders is 5.2 times slower`.
-pub(super) fn summary(source: &Symptom) -> Phrase {
-    let subject = Phrase::of(PartKind::Subject, subject(source).text());
-    phrase![subject, " ", verb(&source.shift), " ", Phrase::of(PartKind::Figure, figure(&source.shift))]
+pub(super) fn summary(incident: &Incident<'_>) -> Phrase {
+    let source = incident.source;
+    let shift = &source.shift;
+    let figure = Phrase::of(PartKind::Figure, figure(shift));
+    let is_over = shift.state == State::Ended;
+
+    if shift.shape == Shape::Gap {
+        return phrase!["Vivace ", if is_over { "received " } else { "has received " }, figure];
+    }
+    if let Some(callee) = incident.culprit.and_then(Culprit::service) {
+        let causes = if is_over { " caused " } else { " causes " };
+        return phrase![Phrase::of(PartKind::Subject, callee), causes, figure, " in ", subject(source)];
+    }
+    phrase![Phrase::of(PartKind::Subject, subject(source).text()), " ", verb(shift), " ", figure]
 }
 
 /// `orders runs version 1.5.0`.
-pub(super) fn summary_of_deploy(service: &str, version: &str) -> Phrase {
-    phrase![Phrase::of(PartKind::Subject, service), " runs version ", Phrase::of(PartKind::Figure, version)]
+pub(super) fn summary_of_deploy(service: &str, version: &str, is_rollback: bool) -> Phrase {
+    let verb = if is_rollback { " is back at version " } else { " runs version " };
+    phrase![Phrase::of(PartKind::Subject, service), verb, Phrase::of(PartKind::Figure, version)]
+}
+
+/// `About 1,200 requests failed.` It is empty if that is not known.
+pub(super) fn impact(incident: &Incident<'_>) -> String {
+    let errors_elsewhere =
+        incident.errors_elsewhere.filter(|_| incident.source.shift.kind == ChangeKind::Silent);
+    let (kind, count) = match errors_elsewhere {
+        Some(errors) => (ChangeKind::Errors, errors.shift.affected),
+        None => (incident.source.shift.kind, incident.affected_requests),
+    };
+
+    let (noun, what_happened) = match kind {
+        _ if count < 1.5 => return String::new(),
+        ChangeKind::Errors => ("requests", "failed"),
+        ChangeKind::Refusals => ("requests", "were refused"),
+        ChangeKind::Slower => ("requests", "were affected"),
+        ChangeKind::Silent | ChangeKind::LessTraffic => ("requests", "are missing"),
+        ChangeKind::Stopped => ("runs", "are missing"),
+        _ => return String::new(),
+    };
+    format!("About {} {noun} {what_happened}.", estimated_count(count))
 }
 
 /// Whole sentences about the version, the level before, and what else has changed.
 pub(super) fn detail(incident: &Incident<'_>) -> Phrase {
     let source = &incident.source.shift;
-    let version = incident.version.map(|version| format!("It began with version {version}. "));
-    let mut detail = phrase![version, level_before(source)];
+    let version = incident.version.map(|version| match incident.culprit {
+        Some(_) => format!("Version {version} arrived at the same time. "),
+        None => format!("It began with version {version}. "),
+    });
+    let mut detail = phrase![incident.culprit.map(origin), version, level_before(source)];
     for sentence in consequences(incident) {
         detail = phrase![detail, " ", sentence];
     }
     detail
+}
+
+/// Where it begins, with a space at its end.
+fn origin(Culprit { target, harm }: &Culprit) -> String {
+    match (target, harm) {
+        (Target::Dependency(name), Harm::Delay(nanos)) => {
+            format!("Calls to {name} take about {} more. ", estimated_duration(*nanos))
+        }
+        (Target::Dependency(name), _) => format!("The errors begin in calls to {name}. "),
+        (Target::Service(name), Harm::NoAnswer) => {
+            format!("Calls to {name} fail, and it has no spans of them. ")
+        }
+        (Target::Service(name), _) => format!("Calls to {name} fail, although its own spans show no error. "),
+    }
 }
 
 /// A sentence for each kind of consequence that an incident has.
@@ -72,7 +124,7 @@ fn consequences(incident: &Incident<'_>) -> Vec<Phrase> {
         sentences.push(phrase![subject(errors), " ", predicate(&errors.shift), " with it."]);
     }
     if let Some(services) = list(&incident.affected_services) {
-        let affects = if incident.source.shift.is_over { "affected" } else { "affects" };
+        let affects = if incident.source.shift.state == State::Ended { "affected" } else { "affects" };
         sentences.push(phrase!["This ", affects, " ", services, "."]);
     }
     if let Some(services) = list(&incident.silent_services) {
@@ -80,6 +132,17 @@ fn consequences(incident: &Incident<'_>) -> Vec<Phrase> {
     }
     if let Some(services) = list(&incident.healthy_callers) {
         sentences.push(phrase!["It was called by ", services, "."]);
+    }
+
+    let source = &incident.source.shift;
+    if source.recurrences > 0 {
+        let before =
+            if source.recurrences == 1 { "once".into() } else { counted(source.recurrences, "time") };
+        sentences.push(phrase!["The same happened ", before, " in the day before."]);
+    }
+    if source.state == State::Norm {
+        let days = counted(norm_after(source.kind) / DAY, "day");
+        sentences.push(phrase!["It has not recovered: after ", days, ", this counts as the norm."]);
     }
     sentences
 }
@@ -100,9 +163,11 @@ const fn verb(shift: &Shift) -> &'static str {
         ChangeKind::Errors => ("has", "had"),
         ChangeKind::Slower | ChangeKind::Queue => ("is", "was"),
         ChangeKind::Silent => ("has sent", "sent"),
+        ChangeKind::Refusals => ("refuses", "refused"),
+        ChangeKind::Stopped => ("has", "had"),
         _ => ("gets", "got"),
     };
-    if shift.is_over { past } else { present }
+    if matches!(shift.state, State::Ended) { past } else { present }
 }
 
 /// How much has changed: `5.2 times slower`.
@@ -111,6 +176,13 @@ pub(super) fn figure(shift: &Shift) -> String {
     let factor = after / before.max(f64::EPSILON);
     match shift.kind {
         ChangeKind::Errors => format!("{} errors", percent(after)),
+        ChangeKind::Refusals => match &shift.shape {
+            Shape::Code(code) => format!("{} with {code}", percent(after)),
+            _ => format!("{} of its requests", percent(after)),
+        },
+        ChangeKind::Stopped => "stopped running".into(),
+        ChangeKind::Silent if after > 0.0 => "hardly any spans".into(),
+        ChangeKind::Slower if shift.shape == Shape::Tail => format!("{} times slower at p99", number(factor)),
         // Spans that took no time before have no factor.
         ChangeKind::Slower if before < 1.0 => format!("{} slower", duration(after as u64)),
         ChangeKind::Slower if factor < TIMES_SLOWER_MIN => format!("{} slower", percent(factor - 1.0)),
@@ -127,12 +199,24 @@ pub(super) fn figure(shift: &Shift) -> String {
 /// A sentence with the level before a shift.
 fn level_before(shift: &Shift) -> String {
     let Shift { before, after, .. } = *shift;
+    let rise = || format!("from {} to {}", duration(before as u64), duration(after as u64));
+    match &shift.shape {
+        Shape::Ramp => return format!("The mean rose gradually {}.", rise()),
+        Shape::Tail => return format!("The 99th percentile rose {}, while the mean hardly moved.", rise()),
+        Shape::Period(nanos) => return format!("It ran about every {} before.", estimated_duration(*nanos)),
+        Shape::Gap => {
+            let advice = "All services are missing at once, so check the collectors and the way to Vivace.";
+            return format!("{} spans a second arrived before. {advice}", number(before));
+        }
+        Shape::Step | Shape::Code(_) | Shape::Waits(_) => {}
+    }
+
     match shift.kind {
+        ChangeKind::Refusals if before == 0.0 => "None were refused before.".into(),
+        ChangeKind::Refusals => format!("{} were refused before.", percent(before)),
         ChangeKind::Errors if before == 0.0 => "None failed before.".into(),
         ChangeKind::Errors => format!("{} failed before.", percent(before)),
-        ChangeKind::Slower => {
-            format!("The mean rose from {} to {}.", duration(before as u64), duration(after as u64))
-        }
+        ChangeKind::Slower => format!("The mean rose {}.", rise()),
         ChangeKind::Queue => format!("Messages waited about {} before.", estimated_duration(before as u64)),
         ChangeKind::Silent => format!("It sent {} a second before.", number(before)),
         _ => format!("The rate went from {} to {} a second.", number(before), number(after)),

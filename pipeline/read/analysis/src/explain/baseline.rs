@@ -12,7 +12,6 @@ use super::question::Question;
 use super::request_query::RequestQuery;
 use crate::latency::{latency_of, rounded_down};
 use crate::scope::ENVIRONMENT_KEYS;
-use crate::services::is_request;
 use crate::{Latency, Scope};
 
 const VERSION_KEY: &str = "service.version";
@@ -187,7 +186,7 @@ fn as_requests(mut query: RequestQuery) -> RequestQuery {
     if has_only(&query, &is_environment) {
         query.conditions.insert(0, FieldExpr::is_root());
     } else if has_only(&query, &is_of_resource) {
-        query.conditions.push(is_request());
+        query.conditions.push(FieldExpr::is_request());
     }
     query
 }
@@ -199,7 +198,7 @@ fn names_its_requests(query: &RequestQuery) -> bool {
         |side: &FieldExpr| matches!(side, FieldExpr::Attribute(own) if own.position_in(&naming).is_some());
 
     let names_them = |condition: &FieldExpr| {
-        *condition == is_request()
+        *condition == FieldExpr::is_request()
             || *condition == FieldExpr::is_root()
             || matches!(condition, FieldExpr::Binary { op: BinaryOp::Equal, left, .. } if is_naming(left))
     };

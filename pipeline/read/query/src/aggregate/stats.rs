@@ -31,6 +31,17 @@ pub struct Stats {
 }
 
 impl Stats {
+    /// The count, sum, maximum and sketch of some durations.
+    pub fn of_durations(nanos: &[f64]) -> Self {
+        Self {
+            count: nanos.len() as u64,
+            sum: nanos.iter().sum(),
+            max: nanos.iter().copied().reduce(f64::max),
+            sketch: PackedSketch::of(nanos.iter().map(|nanos| (*nanos, 1))),
+            ..Self::default()
+        }
+    }
+
     /// Adds other spans.
     pub fn add(&mut self, other: &Self) {
         self.count = self.count.saturating_add(other.count);

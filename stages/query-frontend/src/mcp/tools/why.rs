@@ -9,7 +9,7 @@ use vivace_analysis::changes::changes;
 use vivace_analysis::environments;
 use vivace_analysis::explain::{Question, RequestQuery, explain};
 use vivace_analysis::suggestions::Outcome;
-use vivace_api::changes::{Change, ExplainParameters};
+use vivace_api::changes::Change;
 use vivace_api::explain::{Baseline, Explanation, Finding, Side};
 use vivace_model::quantity::percent;
 use vivace_model::{UnixNanos, counted};
@@ -45,8 +45,8 @@ const EXPLAINED_MAX: usize = 3;
 
 pub(super) const WHY: Tool = Tool {
     name: "why",
-    description: "Start here, without arguments: finds what changed (latency, errors, traffic, versions, silent \
-                  services) and since when, with the cause, the version, pod or customer, and example traces.",
+    description: "Start here, without arguments: finds open incidents and what changed (latency, errors, traffic, \
+                  versions, silent services) and since when, with the cause, the version, pod or customer, and example traces.",
     parameters: &[SERVICE, QUERY, BASELINE, BASELINE_QUERY, ENVIRONMENT, START, END],
     run: |call| {
         if [QUERY, BASELINE, BASELINE_QUERY].into_iter().any(|it| call.arguments.text(it).is_some()) {
@@ -59,13 +59,15 @@ pub(super) const WHY: Tool = Tool {
 
 async fn what_changed(call: Call) -> Result<ToolOutput, QueryError> {
     let (service, range) = (call.arguments.text(SERVICE), call.range()?);
-    let found = call.scope()?.extrapolating(true).run("changes", |scope| changes(scope, service)).await?;
+    let mut found = call.scope()?.extrapolating(true).run("changes", |scope| changes(scope, service)).await?;
+    call.api.identify(&call.caller, call.arguments.text(ENVIRONMENT), &mut found.value.changes);
+
     let (all, period) = (&found.value.changes, during(&range));
     let title = match found.value.compared_since_ms {
         _ if !all.is_empty() => format!("{} {period}, the worst first.", counted(all.len(), "change")),
         _ if found.value.services.is_empty() => format!("There are no such spans {period}."),
         None => format!("There is too little data {period} to find a change."),
-        Some(_) => format!("Nothing changed {period}. baseline=yesterday finds gradual changes."),
+        Some(_) => format!("Nothing changed {period}, and no incident is open."),
     };
     let mut answer = ToolOutput::new(&title, found.warnings.message());
     let explained = all.len().min(EXPLAINED_MAX);
@@ -74,7 +76,7 @@ async fn what_changed(call: Call) -> Result<ToolOutput, QueryError> {
         if shown < explained {
             // Each change that follows keeps its share of the room.
             let room = answer.room() / (all.len().min(explained + 1) - shown);
-            let question = question(&all[shown].explain, call.now)?;
+            let question = params::question_of(&all[shown].explain, call.now)?;
             match Box::pin(explain(&call.api.engine, &call.caller, question, &[])).await {
                 Ok(found) => add_explanation(&mut answer, &found.value, room),
                 Err(error) => {
@@ -152,17 +154,6 @@ fn against(
     Question { requests, range, baseline_requests: None, baseline_range, durations: None }
 }
 
-/// The question that explains a change.
-fn question(parameters: &ExplainParameters, now: UnixNanos) -> Result<Question, QueryError> {
-    let text = |name: &str| parameters.get(name).map_or("", String::as_str);
-    let at = |name: &str| params::time(name, text(name), now).map(|it| it.min(now));
-    Ok(against(
-        RequestQuery::parse(text("q"))?,
-        at("start")?..at("end")?,
-        Some(at("baselineStart")?..at("baselineEnd")?),
-    ))
-}
-
 fn change_line(number: usize, change: &Change) -> String {
     let since = UnixNanos::from_millis(change.since_ms);
     let period = change.until_ms.map_or_else(
@@ -171,7 +162,9 @@ fn change_line(number: usize, change: &Change) -> String {
     );
     let detail =
         if change.detail.is_empty() { String::new() } else { format!(" {}", sentence(&change.detail)) };
-    format!("Change {number}: {} {period}.{detail}", sentence(&change.summary))
+    let incident =
+        change.id.as_ref().map(|id| format!(" {} It is incident {id}.", change.impact)).unwrap_or_default();
+    format!("Change {number}: {} {period}.{detail}{}", sentence(&change.summary), incident.replace("  ", " "))
 }
 
 /// Adds the first finding, and further ones while it has taken less than `room` bytes.

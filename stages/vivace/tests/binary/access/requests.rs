@@ -81,7 +81,7 @@ fn examples(route: &str, tenants: [&Words; 2], now: u64) -> Vec<Request> {
         "/api/explain" | "/api/search/facets" | "/api/metrics/errors" => vec![with(range.to_vec())],
         "/api/metrics/services" | "/api/metrics/service-map" => vec![with(range.to_vec())],
         // Their curves leave out the last seconds before now, so a range that has these depends on the clock.
-        "/api/changes" | "/api/metrics/breakdown" => {
+        "/api/changes" | "/api/incidents" | "/api/metrics/breakdown" => {
             vec![with(vec![range[0].clone(), ("end", (end - 20).to_string())])]
         }
         "/api/metrics/heatmap" | "/api/metrics/environments" => vec![with(range.to_vec())],

@@ -9,5 +9,6 @@ export type Curve = Change["curve"];
 export type Numbers = Omit<BreakdownRow, "values" | "sinceMs">;
 
 export const changes = ask("/api/changes", { extrapolate: true });
+export const incidents = ask("/api/incidents");
 export const breakdown = ask("/api/metrics/breakdown", { extrapolate: true });
 export const errors = askForCounts("/api/metrics/errors");

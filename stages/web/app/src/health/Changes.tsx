@@ -1,7 +1,7 @@
 // What changed: a sentence for each change, its curve, and the link to its explanation.
 
 import { Index, type JSX, Match, Show, Switch } from "solid-js";
-import { href } from "../address";
+import { href, path } from "../address";
 import { explainHref } from "../api/explain";
 import type { Change, Timeline } from "../api/types";
 import { partsOf, sentence, wordsOf } from "../sentence";
@@ -18,7 +18,9 @@ const FIRST = 4;
 function Sentence(props: { change: Change; tone: Tone }): JSX.Element {
   return (
     <p class="sentence">
-      <Dot service={props.change.service} />
+      <Show when={props.change.service}>
+        <Dot service={props.change.service} />
+      </Show>
       <Index each={partsOf(props.change.summary, props.change.summaryParts)}>
         {(part) => (
           <Switch fallback={wordsOf(part())}>
@@ -46,18 +48,42 @@ function Sentence(props: { change: Change; tone: Tone }): JSX.Element {
   );
 }
 
-export function Changes(props: { changes: Change[]; timeline: Timeline }): JSX.Element {
-  const [limit, setLimit] = createListLength("changes", FIRST);
+/** Its impact and details, and the ways to its dependency and to its own page. */
+function Facts(props: { change: Change }): JSX.Element {
+  return (
+    <p class="soft">
+      {props.change.impact} {sentence(props.change.detail, props.change.detailParts)}
+      <Show when={props.change.dependency}>
+        {(name) => (
+          <a class="link more" href={href("dependency", { name: name() })}>
+            Calls to <bdi>{name()}</bdi>
+          </a>
+        )}
+      </Show>
+      <Show when={path() !== "incident" && props.change.id}>
+        {(id) => (
+          <a class="link more" href={href("incident", { id: id(), from: undefined, to: undefined })}>
+            Link
+          </a>
+        )}
+      </Show>
+    </p>
+  );
+}
+
+export function Changes(props: { changes: Change[]; timeline: Timeline; label?: string }): JSX.Element {
+  const label = props.label ?? "What changed";
+  const [limit, setLimit] = createListLength(label, FIRST);
   const tone = (change: Change): Tone => (change.trouble ? toneOf(change) : undefined);
   return (
     <>
-      <ul class="changes" aria-label="What changed">
+      <ul class="changes" aria-label={label}>
         <Index each={props.changes.slice(0, limit())}>
           {(change, at) => (
             <li data-tone={tone(change())}>
               <div>
                 <Sentence change={change()} tone={tone(change())} />
-                <p class="soft">{sentence(change().detail, change().detailParts)}</p>
+                <Facts change={change()} />
               </div>
               <Sparkline
                 values={change().curve}

@@ -12,7 +12,7 @@ import { createListLength } from "../shell/scrolling";
 import { EstimateNote } from "../ui/EstimateNote";
 import { Service } from "../ui/parts";
 import { Loaded, Partial } from "../ui/states";
-import { dataBegunBy, reachesEdge } from "./onset";
+import { reachesEdge } from "./onset";
 import { createPacedRefinedLoad } from "./paced";
 import { Minute } from "./parts";
 import { Sparkline } from "./Sparkline";
@@ -144,7 +144,7 @@ function Groups(props: { found: Found; healed: boolean }): JSX.Element {
 /** Takes the time before the first data out of the complete one. Without an overview, only errors show data. */
 function withDataStart(answer: WithComplete<Errors>, overview: Overview | undefined): Found {
   const firstError = Math.min(...answer.groups.map((group) => Date.parse(group.first)));
-  const from = overview ? dataBegunBy(overview) : firstError;
+  const from = overview ? overview.comparedSinceMs : firstError;
   if (!from || from <= answer.complete.from) return answer;
 
   return { ...answer, beginsWith: overview ? "data" : "firstError", complete: { ...answer.complete, from } };

@@ -1,7 +1,7 @@
 // Whether the first error of a group is its beginning, or only the edge of the time that was read or of the data.
 
 import type { Range } from "../address";
-import type { ErrorGroup, Overview } from "../api/types";
+import type { ErrorGroup } from "../api/types";
 
 /** Fewer errors do not tell how long their usual pause is. */
 const ERRORS_MIN = 20;
@@ -9,18 +9,6 @@ const ERRORS_MIN = 20;
 const PAUSES = 3;
 /** Errors come in bursts, so a pause of this share of the time is never long. */
 const SHORT_SHARE = 0.01;
-/** The server divides young data into at least so many steps, down to this length: `finer_steps` in Rust. */
-const YOUNG_DATA_STEPS = 30;
-const STEP_MIN = 15_000;
-
-/** The time by which the compared data had begun. The overview names only the start of the step in which it did. */
-export function dataBegunBy(overview: Pick<Overview, "comparedSinceMs" | "timeline">): number | undefined {
-  const { comparedSinceMs: since, timeline } = overview;
-  if (!since) return undefined;
-
-  const youngStep = Math.max((timeline.endMs - since) / (YOUNG_DATA_STEPS - 1), STEP_MIN);
-  return since + Math.min(timeline.stepMs, youngStep);
-}
 
 /** Whether the time before its first error is no more than a usual pause. */
 export function reachesEdge(group: Pick<ErrorGroup, "count" | "first" | "last">, read: Range): boolean {

@@ -14,12 +14,12 @@ export const FAILING = 0.1;
 export const errorShare = ({ errors, requests }: Counts): number => (requests ? errors / requests : 0);
 export const isFailing = (counts: Counts, estimate: Estimate | undefined): boolean =>
   errorShare(counts) >= FAILING && !hasTooFew("errorShare", counts, estimate);
-export const toneOf = ({ kind }: Trend): Tone => (kind === "errors" ? "failing" : "changed");
+export const toneOf = ({ kind }: Pick<Trend, "kind">): Tone => (kind === "errors" ? "failing" : "changed");
 
 export function tones(numbers: Numbers, estimate: Estimate | undefined): Record<"rate" | "errors" | "latency", Tone> {
   const has = (...kinds: Trend["kind"][]): boolean => numbers.trends.some(({ kind }) => kinds.includes(kind));
   return {
-    rate: has("silent", "lessTraffic", "moreTraffic") ? "changed" : undefined,
+    rate: has("silent", "stopped", "lessTraffic", "moreTraffic") ? "changed" : undefined,
     errors: has("errors") || isFailing(numbers, estimate) ? "failing" : undefined,
     latency: has("slower") ? "changed" : undefined,
   };

@@ -1,18 +1,18 @@
 // The start page: what changed, the services by trouble, their errors, and where requests spend their time.
 
-import { type JSX, Show } from "solid-js";
+import { createEffect, type JSX, Show } from "solid-js";
 import { last, param, refresh } from "../address";
 import { changes } from "../api/changes";
-import type { Overview, ServiceHealth } from "../api/types";
+import type { Change, Overview, ServiceHealth } from "../api/types";
 import { count } from "../format";
 import { Changes } from "../health/Changes";
 import { ErrorGroups } from "../health/ErrorGroups";
 import { HealthTable } from "../health/HealthTable";
 import { Meanwhile } from "../health/Meanwhile";
-import { dataBegunBy } from "../health/onset";
 import { createPacedLoad } from "../health/paced";
 import { Minute, serviceHref, Version } from "../health/parts";
 import { deploysOf } from "../health/trouble";
+import { noteChanges, openIncidents, today } from "../incident/open";
 import { poll } from "../load";
 import { createListLength } from "../shell/scrolling";
 import { createNewest, Earlier } from "../ui/Earlier";
@@ -31,14 +31,33 @@ function Quiet(props: { since: number | undefined }): JSX.Element {
       <Show when={props.since} fallback={<span class="soft">There are too few spans yet to tell a change.</span>}>
         {(since) => (
           <>
-            <b>Nothing changed.</b>{" "}
+            <b>{openIncidents().length ? "This range had no change." : "Nothing changed."}</b>{" "}
             <span class="soft">
-              Latency, errors, traffic and versions were compared back to <Minute millis={since()} />.
+              Latency, errors, refusals, traffic and versions were compared back to <Minute millis={since()} />.
             </span>
           </>
         )}
       </Show>
     </p>
+  );
+}
+
+/** The incidents of today that a range in the past does not show. */
+function Today(props: { shown: Change[] }): JSX.Element {
+  const isShown = (incident: Change): boolean => props.shown.some(({ id }) => id === incident.id);
+  const others = (): Change[] => (last() ? [] : (today()?.incidents.filter((incident) => !isShown(incident)) ?? []));
+  const label = (): string => (others().some(({ trouble }) => trouble) ? "Open now" : "Ended today");
+  return (
+    <Show when={others().length > 0 && today()}>
+      {(found) => (
+        <section>
+          <div class="heading">
+            <h2>{label()}</h2>
+          </div>
+          <Changes label="Incidents of today" changes={others()} timeline={found().timeline} />
+        </section>
+      )}
+    </Show>
   );
 }
 
@@ -91,6 +110,10 @@ export default function Home(): JSX.Element {
   const newest = createNewest(() => (isEmpty() ? "{ }" : undefined));
   // Rows do not move under the pointer or the focus.
   const isRead = (): boolean => document.querySelector("main :is(tbody, .changes):is(:hover, :focus-within)") !== null;
+  createEffect(() => {
+    const answer = overview.value();
+    if (answer && last() && !overview.isStale()) noteChanges(answer.changes, answer.timeline);
+  });
   poll(1000, () => last() && isEmpty() && refresh());
   poll(10_000, () => last() && !isRead() && refresh());
   const nothing = (): JSX.Element => (
@@ -117,13 +140,16 @@ export default function Home(): JSX.Element {
           <>
             <Partial message={answer().message} />
             <Extrapolated when={answer().extrapolated} />
+            <div class="overview today">
+              <Today shown={answer().changes} />
+            </div>
             <Show when={!isEmpty()} fallback={nothing()}>
               <div class="overview" classList={{ stale: overview.isStale() }}>
                 <section>
                   <div class="heading">
                     <h2>What changed</h2>
                   </div>
-                  <Show when={answer().changes.length} fallback={<Quiet since={dataBegunBy(answer())} />}>
+                  <Show when={answer().changes.length} fallback={<Quiet since={answer().comparedSinceMs ?? undefined} />}>
                     <Changes changes={answer().changes} timeline={answer().timeline} />
                   </Show>
                 </section>

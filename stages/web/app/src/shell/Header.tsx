@@ -6,6 +6,7 @@ import { challenge, isSignedIn } from "../api/http";
 import { QUERY_VIEWS } from "../box/check";
 import { SearchBox } from "../box/SearchBox";
 import { FileChooser } from "../file/Drop";
+import { watchIncidents } from "../incident/open";
 import { progress } from "../load";
 import { dark, switchTheme } from "../theme";
 import { EnvironmentPicker } from "./EnvironmentPicker";
@@ -25,6 +26,7 @@ export function Header(props: { view: string; children: JSX.Element }): JSX.Elem
   const current = (): string => (props.view === "service" ? "" : props.view);
   const kept = (view: string) =>
     QUERY_VIEWS.includes(view) ? { q: param("q"), words: param("words"), order: param("order") } : {};
+  watchIncidents();
   return (
     <header>
       <div class="top">

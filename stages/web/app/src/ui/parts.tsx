@@ -3,6 +3,7 @@
 import { createEffect, createSignal, For, type JSX, onCleanup } from "solid-js";
 import { serviceColor } from "../colors";
 import { datedTime, utc } from "../format";
+import { openIncidents } from "../incident/open";
 
 export function Dot(props: { service: string }): JSX.Element {
   return <i class="dot" style={{ background: serviceColor(props.service) }} />;
@@ -97,7 +98,9 @@ export function Copy(props: { text: () => string; label?: string; button?: boole
 /** Sets the title of the document. */
 export function useTitle(title: () => string | undefined): void {
   createEffect(() => {
-    document.title = title() ? `${title()} · Vivace` : "Vivace";
+    const open = openIncidents().length;
+    const incidents = open > 0 && `● ${open} ${open === 1 ? "incident" : "incidents"}`;
+    document.title = [incidents, title(), "Vivace"].filter(Boolean).join(" · ");
   });
 }
 

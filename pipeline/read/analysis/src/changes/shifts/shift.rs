@@ -4,66 +4,143 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use vivace_api::changes::ChangeKind;
-use vivace_model::time_units::MINUTE;
+pub(crate) use vivace_api::changes::IncidentState as State;
+use vivace_model::time_units::{DAY, HOUR, MINUTE};
 
 use crate::changes::series::Frame;
 
-/// The baseline of a shift is as long as the shift, but at least so long if there is that much data.
+/// The baseline of an explanation is as long as its window, but at least so long if there is that much data.
 pub(crate) const BASELINE_NANOS_MIN: u64 = 10 * MINUTE;
+/// Of a long shift, this last time is explained.
+const WINDOW_MAX: u64 = HOUR;
 /// A shift that goes on for longer than this after another one has ended does not belong to that.
 const OUTLASTING_MAX: u64 = 2 * MINUTE;
+
+/// The longest that [`norm_after`] is.
+pub(crate) const NORM_AFTER_MAX: u64 = 7 * DAY;
 
 /// A time in which a series was at another level.
 #[derive(Clone, Debug)]
 pub(crate) struct Shift {
     pub(crate) kind: ChangeKind,
+    pub(crate) shape: Shape,
+    /// Until it ended, or became the norm.
     pub(crate) time: Range<u64>,
-    pub(crate) is_over: bool,
-    /// Its time without the step in which it began. An explanation compares this with the baseline.
+    pub(crate) state: State,
+    /// Its time without the step in which it began, or the last part of that. An explanation compares this with the
+    /// baseline.
     pub(crate) window: Range<u64>,
     /// A usual time before it.
     pub(crate) baseline: Range<u64>,
-    /// The usual level: the mean nanoseconds, the share of errors, or the spans per second.
+    /// The usual level: nanoseconds, a share of the requests, or spans per second.
     pub(crate) before: f64,
-    /// The level during the shift.
+    /// The level during the shift; while it is open, the level of its last minutes.
     pub(crate) after: f64,
     /// The additional nanoseconds, errors or spans of each second.
     pub(crate) excess: f64,
-    /// Of a queue, which has no series: the median nanoseconds that messages waited at some times.
-    pub(crate) waits: BTreeMap<u64, u64>,
+    /// The requests that failed, were refused, were slow or are missing, beyond the usual ones.
+    pub(crate) affected: f64,
+    /// Whether it lasts and matters enough for a message.
+    pub(crate) is_urgent: bool,
+    /// How often the same happened in the day before it.
+    pub(crate) recurrences: usize,
+}
+
+/// What there is to say about a shift besides its kind.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Shape {
+    Step,
+    /// Durations rose little by little.
+    Ramp,
+    /// Only the slowest requests are slower. The levels are 99th percentiles.
+    Tail,
+    /// Most refusals have this code.
+    Code(String),
+    /// A job used to run at intervals of so many nanoseconds.
+    Period(u64),
+    /// A queue has no series. These are the median nanoseconds that messages waited at some times.
+    Waits(BTreeMap<u64, u64>),
+    /// The spans of all services are missing.
+    Gap,
 }
 
 impl Shift {
-    /// A shift in these steps, still without numbers. `usual` are the steps before it.
+    /// An open shift in these steps, still without numbers. `usual` are the steps before it.
     pub(crate) fn new(kind: ChangeKind, steps: &Range<usize>, usual: &Range<usize>, frame: &Frame) -> Self {
-        let axis = frame.axis;
+        let all = &frame.steps;
+        let settled = all.times(&without_onset(steps));
+        let window = settled.start.max(settled.end.saturating_sub(WINDOW_MAX))..settled.end;
 
         // It may have begun late in the step before.
-        let baseline_end = axis.time(if usual.len() > 1 { usual.end - 1 } else { usual.end });
-        let baseline_nanos = axis.nanos(steps).max(BASELINE_NANOS_MIN);
-        let baseline_start = baseline_end.saturating_sub(baseline_nanos).max(axis.time(usual.start));
+        let baseline_end = all.time(if usual.len() > 1 { usual.end - 1 } else { usual.end });
+        let baseline_nanos = all.nanos(steps).clamp(BASELINE_NANOS_MIN, WINDOW_MAX);
+        let baseline_start = baseline_end.saturating_sub(baseline_nanos).max(all.time(usual.start));
 
+        Self::during(kind, all.times(steps), window, baseline_start..baseline_end)
+    }
+
+    /// The same at any time.
+    pub(crate) const fn during(
+        kind: ChangeKind,
+        time: Range<u64>,
+        window: Range<u64>,
+        baseline: Range<u64>,
+    ) -> Self {
         Self {
             kind,
-            time: axis.times(steps),
-            is_over: steps.end < axis.len(),
-            window: axis.times(&without_onset(steps)),
-            baseline: baseline_start..baseline_end,
+            shape: Shape::Step,
+            time,
+            state: State::Open,
+            window,
+            baseline,
             before: 0.0,
             after: 0.0,
             excess: 0.0,
-            waits: BTreeMap::new(),
+            affected: 0.0,
+            is_urgent: false,
+            recurrences: 0,
         }
+    }
+
+    /// Makes an open shift the norm if it has lasted long enough.
+    pub(crate) fn settled(mut self) -> Self {
+        let norm_time = self.time.start.saturating_add(norm_after(self.kind));
+        if self.state == State::Open && norm_time < self.time.end {
+            self.state = State::Norm;
+            self.time.end = norm_time;
+        }
+        self
+    }
+
+    pub(crate) fn is_open(&self) -> bool {
+        self.state == State::Open
     }
 
     /// Whether at least half of its time lies in that of the other, and it does not outlast it.
     pub(crate) fn is_during(&self, other: &Self) -> bool {
-        let shared_start = self.time.start.max(other.time.start);
-        let shared_end = self.time.end.min(other.time.end);
-        let shares_half = shared_end.saturating_sub(shared_start) >= (self.time.end - self.time.start) / 2;
+        // What has become the norm goes on.
+        let end = |shift: &Self| {
+            if shift.state == State::Norm { self.time.end.max(other.time.end) } else { shift.time.end }
+        };
+        let shared = end(self).min(end(other)).saturating_sub(self.time.start.max(other.time.start));
+        let shares_half = shared > 0 && shared >= (end(self) - self.time.start) / 2;
 
-        let outlasts = !self.is_over && self.time.end.saturating_sub(other.time.end) > OUTLASTING_MAX;
+        let outlasts = self.is_open() && end(self).saturating_sub(end(other)) > OUTLASTING_MAX;
         shares_half && !outlasts
+    }
+
+    pub(crate) fn coincides_with(&self, other: &Self) -> bool {
+        self.is_during(other) || other.is_during(self)
+    }
+}
+
+/// How long a new level lasts before it counts as the usual one. People remove services and lose customers on purpose,
+/// and they may accept a slower release, but hardly errors.
+pub(crate) const fn norm_after(kind: ChangeKind) -> u64 {
+    match kind {
+        ChangeKind::Errors | ChangeKind::Stopped => NORM_AFTER_MAX,
+        ChangeKind::Refusals | ChangeKind::Slower | ChangeKind::Queue => 3 * DAY,
+        _ => DAY,
     }
 }
 

@@ -1,0 +1,304 @@
+//! Counts the services, operations, versions and refusals of a history.
+//! Guarantee: it groups only by dimensions of rollups.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use futures::future::join_all;
+use vivace_query::{Group, Groups, Measures, QueryError, compute};
+use vivace_traceql::LabelKey;
+use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Kind, Pipeline};
+
+use super::history::{EARLIER_NOT_READ, History};
+use super::series::{self, Series};
+use crate::Scope;
+use crate::name::Name;
+use crate::outcome::{self, is_refusal};
+use crate::services::service_of;
+use crate::timeline::Axis;
+
+/// What an answer says if it knows of no refusals.
+const NO_REFUSALS: &str = "refused requests are not compared";
+const TOO_MANY_TO_SCAN: &str = "rollups leave too many spans to scan";
+
+/// Series by service.
+#[derive(Default)]
+pub(super) struct Counts {
+    pub(super) spans: BTreeMap<Name, Series>,
+    pub(super) requests: BTreeMap<Name, Series>,
+    /// The requests of each operation.
+    pub(super) operations: SeriesByServiceAndValue,
+    /// The services with consumer spans.
+    pub(super) consumers: BTreeSet<Name>,
+    /// The spans of each version.
+    pub(super) versions: SeriesByServiceAndValue,
+}
+
+type SeriesByServiceAndValue = BTreeMap<Name, BTreeMap<Name, Series>>;
+
+/// The series that are counted.
+#[derive(Clone, Copy)]
+pub(super) enum Wanted<'a> {
+    /// Those of all services and their operations, or of one service's.
+    All(Option<&'a str>),
+    /// The same without the operations.
+    Services(Option<&'a str>),
+    /// Only those of the operations of these services.
+    OperationsOf(&'a [Name]),
+}
+
+/// One tier of a history.
+struct Tier<'a> {
+    scope: &'a Scope,
+    axis: Axis,
+    /// The number of its first step in the history.
+    first_step: usize,
+    wanted: Wanted<'a>,
+    /// Whether it only counts the spans that are stored, which are the evidence for extrapolated counts.
+    is_evidence: bool,
+}
+
+/// The requests of an operation that were refused with one code.
+struct Refused {
+    service: Name,
+    operation: Name,
+    code: String,
+    by_step: BTreeMap<usize, u64>,
+}
+
+impl Counts {
+    /// Counts all tiers. It is given up if the operations of the range would take a long scan.
+    pub(super) async fn of(history: &History, wanted: Wanted<'_>) -> Result<Self, QueryError> {
+        let mut counts = Self::of_tiers(&history.scope, &history.tiers, wanted, false).await?;
+        if !history.scope.is_extrapolated() {
+            return Ok(counts);
+        }
+
+        let unweighted = history.scope.clone().extrapolating(false);
+        let stored = Self::of_tiers(&unweighted, &history.tiers, wanted, true).await?;
+        compute(move || {
+            counts.weigh(&stored);
+            Ok(counts)
+        })
+        .await
+    }
+
+    async fn of_tiers(
+        scope: &Scope,
+        axes: &[Axis],
+        wanted: Wanted<'_>,
+        is_evidence: bool,
+    ) -> Result<Self, QueryError> {
+        let count = async |position: usize| {
+            let first_step = axes[..position].iter().map(|axis| axis.len()).sum();
+            let tier = Tier { scope, axis: axes[position], first_step, wanted, is_evidence };
+            Box::pin(tier.count_if_possible()).await
+        };
+        let counting: Vec<_> = (0..axes.len()).rev().map(count).collect();
+        let newest_first = join_all(counting).await.into_iter().collect::<Result<Vec<_>, _>>()?;
+
+        compute(move || {
+            // A tier behind a missing one is of no use: the time between would look like a silence.
+            let mut all = Self::default();
+            newest_first.into_iter().map_while(|tier| tier).for_each(|tier| all.add(tier));
+            Ok(all)
+        })
+        .await
+    }
+
+    /// Adds the counts of another time.
+    fn add(&mut self, other: Self) {
+        Series::join(&mut self.spans, other.spans);
+        Series::join(&mut self.requests, other.requests);
+        self.consumers.extend(other.consumers);
+
+        for (service, operations) in other.operations {
+            Series::join(self.operations.entry(service).or_default(), operations);
+        }
+        for (service, versions) in other.versions {
+            Series::join(self.versions.entry(service).or_default(), versions);
+        }
+    }
+
+    /// Adds the refusals of some steps to the series of their operations and services.
+    fn add_refusals(&mut self, steps: Range<usize>, refusals: Vec<Refused>) {
+        let operations = self.operations.values_mut().flat_map(BTreeMap::values_mut);
+        for series in operations.chain(self.requests.values_mut()) {
+            series.refusals.counted.push(steps.clone());
+        }
+
+        for Refused { service, operation, code, by_step } in refusals {
+            let of_operation = self.operations.get_mut(&service).and_then(|all| all.get_mut(&operation));
+            for series in of_operation.into_iter().chain(self.requests.get_mut(&service)) {
+                series.refusals.add(&code, &by_step);
+            }
+        }
+    }
+
+    /// Sets the weights of extrapolated counts from those of the `stored` spans.
+    fn weigh(&mut self, stored: &Self) {
+        Series::weigh(&mut self.spans, &stored.spans);
+        Series::weigh(&mut self.requests, &stored.requests);
+        for (service, operations) in &stored.operations {
+            Series::weigh(self.operations.entry(service.clone()).or_default(), operations);
+        }
+        for (service, versions) in &stored.versions {
+            Series::weigh(self.versions.entry(service.clone()).or_default(), versions);
+        }
+    }
+}
+
+impl Tier<'_> {
+    /// The answer can do without a tier that lies before its range, and says so.
+    async fn count_if_possible(&self) -> Result<Option<Counts>, QueryError> {
+        if self.axis.time(self.axis.len()) > self.scope.range.start.0 {
+            return self.count().await.map(Some);
+        }
+
+        let counted = self.scope.optional(EARLIER_NOT_READ, unless_given_up(Box::pin(self.count()))).await;
+        if matches!(counted, Some(None)) {
+            self.scope.note_omission(EARLIER_NOT_READ, TOO_MANY_TO_SCAN.to_owned());
+        }
+        Ok(counted.flatten())
+    }
+
+    async fn count(&self) -> Result<Counts, QueryError> {
+        // Apart, each is read from the smallest rollups that have it.
+        let refusals = async { Ok(self.refusals_if_possible().await) };
+        let (spans, mut counts, refusals) = tokio::try_join!(self.spans(), self.requests(), refusals)?;
+
+        if let Some(refusals) = refusals {
+            counts.add_refusals(self.first_step..self.first_step + self.axis.len(), refusals);
+        }
+        Ok(Counts { spans: spans.spans, versions: spans.versions, ..counts })
+    }
+
+    /// The spans of each service and version. Those of all services tell whether one is silent, or all spans are late.
+    async fn spans(&self) -> Result<Counts, QueryError> {
+        if matches!(self.wanted, Wanted::OperationsOf(_)) {
+            return Ok(Counts::default());
+        }
+
+        let version = Attribute::resource("service.version");
+        let mut aggregate = self.scope.aggregate_of(self.axis);
+        aggregate.needs_rollups = self.axis.time(self.axis.len()) <= self.scope.range.start.0;
+        let by_version = aggregate.count(Pipeline::filter([]), &[Attribute::service(), version.clone()]);
+
+        let first_step = self.first_step;
+        let read = move |groups: &Groups| {
+            let mut counts = Counts::default();
+            for group in groups.of(by_version) {
+                counts.spans.entry(service_of(group)).or_default().add_from(first_step, group);
+                add_by_value(&mut counts.versions, first_step, group, &version);
+            }
+            counts
+        };
+        self.scope.read(aggregate, read).await
+    }
+
+    /// The requests, operations and consumers.
+    async fn requests(&self) -> Result<Counts, QueryError> {
+        let service = Attribute::service();
+        let kind = Attribute::from(Intrinsic::Kind);
+        let operation = Attribute::from(Intrinsic::Name);
+        let requests = Pipeline::filter(self.request_conditions());
+
+        let of_services = if self.is_evidence { Measures::COUNT } else { series::means() };
+        let of_operations = Measures { sketch: !self.is_evidence, ..of_services.clone() };
+
+        let mut aggregate = self.scope.aggregate_of(self.axis);
+        let by_kind = (!matches!(self.wanted, Wanted::OperationsOf(_)))
+            .then(|| aggregate.group(requests.clone(), &[service.clone(), kind.clone()], of_services));
+        let by_operation = (!matches!(self.wanted, Wanted::Services(_)))
+            .then(|| aggregate.group(requests, &[service, operation.clone()], of_operations));
+        aggregate.needs_rollups = by_operation.is_some();
+
+        let first_step = self.first_step;
+        let read = move |groups: &Groups| {
+            let mut counts = Counts::default();
+            for group in by_kind.into_iter().flat_map(|grouping| groups.of(grouping)) {
+                counts.requests.entry(service_of(group)).or_default().add_from(first_step, group);
+                if *group.label(&kind) == LabelKey::Kind(Kind::Consumer) {
+                    counts.consumers.insert(service_of(group));
+                }
+            }
+            for group in by_operation.into_iter().flat_map(|grouping| groups.of(grouping)) {
+                add_by_value(&mut counts.operations, first_step, group, &operation);
+            }
+            counts
+        };
+        self.scope.read(aggregate, read).await
+    }
+
+    /// Status codes are only in the rollups of operations, so services that are compared as a whole get none.
+    async fn refusals_if_possible(&self) -> Option<Vec<Refused>> {
+        if self.is_evidence || matches!(self.wanted, Wanted::Services(_)) {
+            return None;
+        }
+
+        let counted = self.scope.optional(NO_REFUSALS, unless_given_up(self.refusals())).await;
+        if matches!(counted, Some(None)) {
+            self.scope.note_omission(NO_REFUSALS, TOO_MANY_TO_SCAN.to_owned());
+        }
+        counted.flatten()
+    }
+
+    async fn refusals(&self) -> Result<Vec<Refused>, QueryError> {
+        let operation = Attribute::from(Intrinsic::Name);
+        let mut by = vec![Attribute::service(), operation.clone()];
+        by.extend(outcome::code_attributes());
+
+        let mut aggregate = self.scope.aggregate_of(self.axis);
+        aggregate.needs_rollups = true;
+        let conditions = self.request_conditions().into_iter().chain([is_refusal()]);
+        let by_code = aggregate.count(Pipeline::filter(conditions), &by);
+
+        let first_step = self.first_step;
+        let refused = move |group: Group<'_>| Refused {
+            service: service_of(group),
+            operation: Name::of(group.label(&operation)),
+            code: outcome::code_of(group),
+            by_step: group
+                .intervals
+                .iter()
+                .map(|(step, stats)| (first_step + *step as usize, stats.count))
+                .collect(),
+        };
+        self.scope.read(aggregate, move |groups| groups.of(by_code).map(refused).collect()).await
+    }
+
+    fn request_conditions(&self) -> Vec<FieldExpr> {
+        let service = Attribute::service();
+        let of_services = match self.wanted {
+            Wanted::All(only) | Wanted::Services(only) => only.map(|name| service.equals(name)),
+            Wanted::OperationsOf(names) => {
+                Some(FieldExpr::any(names.iter().map(|name| name.is_in(&service))))
+            }
+        };
+        of_services.into_iter().chain([self.scope.requests.condition()]).collect()
+    }
+}
+
+/// None if the rollups have left too much to scan.
+pub(super) async fn unless_given_up<T>(
+    part: impl Future<Output = Result<T, QueryError>>,
+) -> Result<Option<T>, QueryError> {
+    match part.await {
+        Err(QueryError::GivenUp) => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+/// Adds a group to the series of its service and its value of an attribute, if it has one.
+fn add_by_value(
+    all: &mut SeriesByServiceAndValue,
+    first_step: usize,
+    group: Group<'_>,
+    attribute: &Attribute,
+) {
+    let value = group.label(attribute);
+    if *value != LabelKey::Nil {
+        let of_service = all.entry(service_of(group)).or_default();
+        of_service.entry(Name::of(value)).or_default().add_from(first_step, group);
+    }
+}

@@ -1,0 +1,240 @@
+//! Finds the database, host or silent callee that accounts for a symptom. Its own spans cannot show it: it has none.
+//! Guarantee: like is compared with like, so a new statement or more calls do not make a dependency the culprit.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use vivace_api::changes::ChangeKind;
+use vivace_model::conventions::host_of;
+use vivace_proto::otlp::trace::Span;
+
+use super::shifts::{Shape, Shift};
+use crate::plain::text;
+
+/// The first of these that a call has names what it calls.
+const HOST_KEYS: [&str; 4] = ["service.peer.name", "peer.service", "server.address", "net.peer.name"];
+const URL_KEYS: [&str; 2] = ["url.full", "http.url"];
+const SYSTEM_KEYS: [&str; 3] = ["db.system.name", "db.system", "messaging.system"];
+const STATEMENT_KEYS: [&str; 2] = ["db.query.text", "db.statement"];
+/// So many letters of a statement tell it from others.
+const STATEMENT_LETTERS: usize = 60;
+
+/// A culprit has at least this share of the failed requests, or of the additional time.
+const SHARE_MIN: f64 = 0.5;
+/// This share of the calls of a slow dependency are of a kind that takes this factor longer.
+const SLOW_CALLS_SHARE_MIN: f64 = 0.6;
+const SLOW_CALL_FACTOR: f64 = 1.5;
+/// So many sampled calls must show the harm.
+const CALLS_MIN: usize = 5;
+
+/// What accounts for a symptom.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Culprit {
+    pub(super) target: Target,
+    pub(super) harm: Harm,
+}
+
+/// What a client span calls.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Target {
+    /// It never has spans.
+    Dependency(String),
+    Service(String),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Harm {
+    /// Each call takes so many nanoseconds more.
+    Delay(u64),
+    /// Calls fail, and most have no span of their callee.
+    NoAnswer,
+    /// Calls fail, although the spans of their callee do not.
+    HiddenErrors,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Period {
+    Before,
+    During,
+}
+
+/// A client span of a sampled trace.
+pub(super) struct OutgoingCall<'a> {
+    pub(super) service: &'a str,
+    pub(super) span: &'a Span,
+    /// The service of its child.
+    pub(super) callee: Option<&'a str>,
+    /// Whether it has failed, and no child has.
+    pub(super) has_own_error: bool,
+}
+
+/// Calls that are alike.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct CallKind {
+    service: String,
+    name: String,
+    host: Option<String>,
+    statement: String,
+}
+
+/// Weighted sums of requests or calls.
+#[derive(Clone, Copy, Debug, Default)]
+struct Tally {
+    sampled: usize,
+    count: f64,
+    failed: f64,
+    unanswered: f64,
+    nanos: f64,
+}
+
+/// The calls of the requests of some symptoms, which are named by their positions.
+#[derive(Default)]
+pub(super) struct Suspects {
+    /// The service that has answered such calls at any time.
+    callees: HashMap<CallKind, String>,
+    before: HashMap<CallKind, Tally>,
+    during: HashMap<usize, HashMap<CallKind, Tally>>,
+    requests: HashMap<usize, Tally>,
+}
+
+impl Culprit {
+    pub(super) fn service(&self) -> Option<&str> {
+        match &self.target {
+            Target::Service(name) => Some(name),
+            Target::Dependency(_) => None,
+        }
+    }
+
+    pub(super) fn dependency(&self) -> Option<&str> {
+        match &self.target {
+            Target::Dependency(name) => Some(name),
+            Target::Service(_) => None,
+        }
+    }
+}
+
+impl Suspects {
+    pub(super) fn add_request(&mut self, period: Period, symptoms: &[usize], has_failed: bool, weight: f64) {
+        for symptom in symptoms.iter().filter(|_| period == Period::During) {
+            let failed = if has_failed { weight } else { 0.0 };
+            self.requests.entry(*symptom).or_default().add(Tally {
+                count: weight,
+                failed,
+                ..Tally::default()
+            });
+        }
+    }
+
+    /// `symptoms` are those whose requests wait for the call.
+    pub(super) fn add_call(
+        &mut self,
+        period: Period,
+        call: &OutgoingCall<'_>,
+        symptoms: &BTreeSet<usize>,
+        weight: f64,
+    ) {
+        let kind = CallKind::of(call);
+        if let Some(callee) = call.callee {
+            self.callees.entry(kind.clone()).or_insert_with(|| callee.to_owned());
+        }
+
+        let failed = if call.has_own_error { weight } else { 0.0 };
+        let tally = Tally {
+            sampled: 1,
+            count: weight,
+            failed,
+            unanswered: if call.callee.is_none() { failed } else { 0.0 },
+            nanos: weight
+                * call.span.end_time_unix_nano.saturating_sub(call.span.start_time_unix_nano) as f64,
+        };
+        match period {
+            Period::Before => self.before.entry(kind).or_default().add(tally),
+            Period::During => {
+                for symptom in symptoms {
+                    self.during.entry(*symptom).or_default().entry(kind.clone()).or_default().add(tally);
+                }
+            }
+        }
+    }
+
+    pub(super) fn culprit(&self, symptom: usize, shift: &Shift) -> Option<Culprit> {
+        let requests = self.requests.get(&symptom)?;
+        let mut by_target = BTreeMap::<Target, Vec<(&CallKind, Tally)>>::new();
+        for (kind, tally) in self.during.get(&symptom)? {
+            if let Some(target) = self.target_of(kind) {
+                by_target.entry(target).or_default().push((kind, *tally));
+            }
+        }
+
+        by_target.into_iter().find_map(|(target, calls)| {
+            let harm = match (shift.kind, &target) {
+                (ChangeKind::Errors, _) => failure(&calls, requests),
+                (ChangeKind::Slower, Target::Dependency(_)) if shift.shape != Shape::Tail => {
+                    self.delay(&calls, (shift.after - shift.before) * requests.count)
+                }
+                _ => None,
+            };
+            Some(Culprit { target, harm: harm? })
+        })
+    }
+
+    fn target_of(&self, kind: &CallKind) -> Option<Target> {
+        match self.callees.get(kind) {
+            Some(callee) => (*callee != kind.service).then(|| Target::Service(callee.clone())),
+            None => kind.host.clone().map(Target::Dependency),
+        }
+    }
+
+    /// The delay of most calls, if it accounts for the additional nanoseconds of all requests.
+    fn delay(&self, calls: &[(&CallKind, Tally)], additional_nanos: f64) -> Option<Harm> {
+        let mut slow = Tally::default();
+        for (kind, during) in calls {
+            let Some(before) = self.before.get(kind) else { continue };
+            let usual_nanos = during.count * before.nanos / before.count;
+            if during.nanos > SLOW_CALL_FACTOR * usual_nanos {
+                slow.add(Tally { nanos: during.nanos - usual_nanos, ..*during });
+            }
+        }
+
+        let all_calls: f64 = calls.iter().map(|(_, tally)| tally.count).sum();
+        let is_slow = slow.sampled >= CALLS_MIN && slow.count >= SLOW_CALLS_SHARE_MIN * all_calls;
+        (is_slow && slow.nanos >= SHARE_MIN * additional_nanos)
+            .then(|| Harm::Delay((slow.nanos / slow.count) as u64))
+    }
+}
+
+/// How the calls fail, if that accounts for the failed requests.
+fn failure(calls: &[(&CallKind, Tally)], requests: &Tally) -> Option<Harm> {
+    let mut all = Tally::default();
+    calls.iter().for_each(|(_, tally)| all.add(*tally));
+
+    let harm = if 2.0 * all.unanswered > all.failed { Harm::NoAnswer } else { Harm::HiddenErrors };
+    (all.sampled >= CALLS_MIN && requests.failed > 0.0 && all.failed >= SHARE_MIN * requests.failed)
+        .then_some(harm)
+}
+
+impl CallKind {
+    fn of(OutgoingCall { service, span, .. }: &OutgoingCall<'_>) -> Self {
+        let first = |keys: &[&str]| keys.iter().find_map(|key| text(&span.attributes, key));
+        let host =
+            first(&HOST_KEYS).or_else(|| first(&URL_KEYS).map(host_of)).or_else(|| first(&SYSTEM_KEYS));
+        let letters =
+            first(&STATEMENT_KEYS).unwrap_or_default().chars().filter(|letter| letter.is_alphabetic());
+
+        Self {
+            service: (*service).to_owned(),
+            name: span.name.clone(),
+            host: host.map(str::to_owned),
+            statement: letters.take(STATEMENT_LETTERS).collect(),
+        }
+    }
+}
+
+impl Tally {
+    fn add(&mut self, other: Self) {
+        self.sampled += other.sampled;
+        self.count += other.count;
+        self.failed += other.failed;
+        self.unanswered += other.unanswered;
+        self.nanos += other.nanos;
+    }
+}

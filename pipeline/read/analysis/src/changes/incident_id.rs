@@ -1,0 +1,60 @@
+//! The id of an incident: `20261230-0825-1f3a9c`. It has the minute of its start in UTC, and a hash of its service and kind.
+//! So an incident can be found again without any record, also if a later look puts its start a little earlier.
+
+use vivace_api::changes::{Change, ChangeKind};
+use vivace_model::UnixNanos;
+use vivace_model::time_units::MILLISECOND;
+use xxhash_rust::xxh3::xxh3_64;
+
+const MINUTE_FORMAT: &str = "%Y%m%d-%H%M";
+/// Longer steps move the start of an old incident by up to so much.
+const START_SLACK_MS: u64 = 2 * 3_600_000;
+
+/// What an id says.
+#[derive(Clone, Debug)]
+pub struct IncidentId {
+    text: String,
+    pub(super) start: UnixNanos,
+    service_hash: String,
+}
+
+impl IncidentId {
+    /// None if it is no id.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
+        let (minute, hashes) = text.rsplit_once('-')?;
+        let time = jiff::civil::DateTime::strptime(MINUTE_FORMAT, minute).ok()?;
+        let nanos = jiff::tz::Offset::UTC.to_timestamp(time).ok()?.as_nanosecond();
+
+        let is_hash = hashes.len() == 6 && hashes.bytes().all(|digit| digit.is_ascii_hexdigit());
+        let service_hash = is_hash.then(|| hashes[..4].to_owned())?;
+        Some(Self { text: text.to_owned(), start: UnixNanos(nanos.try_into().ok()?), service_hash })
+    }
+
+    /// The incident with this id, or else that of its service which began nearest to it. Its source may have moved to
+    /// another service, which then affects the first.
+    pub(super) fn select(&self, incidents: Vec<Change>) -> Option<Change> {
+        let start_ms = self.start.0 / MILLISECOND;
+        let is_candidate = |change: &Change| {
+            let mut services = change.affected.iter().chain([&change.service]);
+            let time = change.since_ms.saturating_sub(START_SLACK_MS)..change.until_ms.unwrap_or(u64::MAX);
+            time.contains(&start_ms) && services.any(|service| hash_of_service(service) == self.service_hash)
+        };
+        let distance =
+            |change: &Change| (change.id.as_ref() != Some(&self.text), change.since_ms.abs_diff(start_ms));
+
+        let found = incidents.into_iter().filter(is_candidate).min_by_key(distance)?;
+        Some(Change { id: Some(self.text.clone()), ..found })
+    }
+}
+
+/// The id of an incident that is seen for the first time.
+pub(super) fn incident_id(start: u64, service: &str, kind: ChangeKind, operation: Option<&str>) -> String {
+    let time = jiff::Timestamp::from_nanosecond(start.into()).expect("64 bits end in the year 2554");
+    let rest = xxh3_64(format!("{kind:?} {}", operation.unwrap_or_default()).as_bytes()) & 0xff;
+    format!("{}-{}{rest:02x}", time.strftime(MINUTE_FORMAT), hash_of_service(service))
+}
+
+fn hash_of_service(service: &str) -> String {
+    format!("{:04x}", xxh3_64(service.as_bytes()) & 0xffff)
+}

@@ -1,0 +1,168 @@
+//! The rows of services, with the numbers and curves of the range itself.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use vivace_api::changes::{Change, ChangeKind, Overview, Service, Version};
+use vivace_model::UnixNanos;
+use vivace_model::time_units::{DAY, MINUTE};
+use vivace_query::{Groups, QueryError};
+use vivace_traceql::ast::{Attribute, Field, Pipeline};
+
+use super::report::Report;
+use super::series::{self, Frame, Series};
+use super::shifts::BASELINE_STEPS_MIN;
+use super::steps::Steps;
+use crate::Scope;
+use crate::name::{Name, UniqueNames};
+use crate::services::service_of;
+use crate::timeline::{Axis, millis};
+
+const SERVICES_MAX: usize = 2000;
+
+/// The requests of each service in the steps of the range.
+pub(super) struct Shown {
+    pub(super) axis: Axis,
+    requests: BTreeMap<Name, Series>,
+}
+
+impl Shown {
+    pub(super) async fn of(scope: &Scope, only: Option<&str>) -> Result<Self, QueryError> {
+        // One step before the range tells that its first one is not the first with data.
+        let axis = Axis::new(&scope.range, 0);
+        let axis = axis.looking_back(axis.step);
+        let service = Attribute::service();
+        let requests = Pipeline::filter(
+            only.map(|name| service.equals(name)).into_iter().chain([scope.requests.condition()]),
+        );
+
+        let count = async |scope: Option<Scope>, measures| {
+            let Some(scope) = scope else { return Ok(BTreeMap::new()) };
+            let mut aggregate = scope.aggregate();
+            aggregate.grid = Some(axis.grid());
+            let by_service = aggregate.group(requests.clone(), std::slice::from_ref(&service), measures);
+
+            let read = move |groups: &Groups| {
+                let mut all = BTreeMap::<Name, Series>::new();
+                groups.of(by_service).for_each(|group| all.entry(service_of(group)).or_default().add(group));
+                all
+            };
+            scope.read(aggregate, read).await
+        };
+
+        // The range starts within a step, whose rate needs the rest of it.
+        let before_range = axis.time(axis.earlier)..scope.range.start.0;
+        let before_range = (!before_range.is_empty())
+            .then(|| scope.during(UnixNanos(before_range.start)..scope.range.start));
+        let (mut requests, earlier) = tokio::try_join!(
+            count(Some(scope.clone()), series::quantiles()),
+            count(before_range, series::means())
+        )?;
+
+        Series::prepend(&mut requests, earlier);
+        Ok(Self { axis, requests })
+    }
+
+    pub(super) fn overview(&self, report: &Report<'_>) -> Overview {
+        let changes = report.changes();
+        let history = &report.findings.survey.frame;
+        let has_baseline =
+            history.active.len() > BASELINE_STEPS_MIN && history.steps.nanos(&history.active) > MINUTE;
+
+        Overview {
+            timeline: self.axis.timeline(),
+            services: self.services(report, &changes),
+            changes,
+            compared_since_ms: has_baseline.then(|| millis(history.steps.time(history.active.start + 1))),
+            message: None,
+        }
+    }
+
+    /// When each service last had spans, if that was in the range or in the day before its end, or if it has changed.
+    fn last_seen(&self, report: &Report<'_>) -> BTreeMap<Name, u64> {
+        let survey = &report.findings.survey;
+        let steps = &survey.frame.steps;
+        let since = survey.frame.range.start.min(steps.end().saturating_sub(DAY));
+
+        let mut last_seen = BTreeMap::new();
+        for (service, requests) in &self.requests {
+            last_seen.insert(service.clone(), self.axis.time(requests.active().end));
+        }
+        for (service, spans) in &survey.counts.spans {
+            let time = steps.time(spans.active().end);
+            if time > since || report.findings.symptoms.iter().any(|symptom| symptom.service == *service) {
+                last_seen.insert(service.clone(), time);
+            }
+        }
+        last_seen
+    }
+
+    /// The sources of trouble, then the services with other symptoms, then the rest by their requests.
+    fn services(&self, report: &Report<'_>, changes: &[Change]) -> Vec<Service> {
+        let symptoms = &report.findings.symptoms;
+        let mut ranked: Vec<_> = self.last_seen(report).into_iter().collect();
+        ranked.sort_by_cached_key(|(name, _)| {
+            let as_source = changes.iter().position(|change| change.trouble && change.service == name.text);
+            let as_affected =
+                symptoms.iter().position(|symptom| symptom.shift.is_open() && symptom.service == *name);
+            let requests = self.requests.get(name).map_or(0, |series| series.total.count);
+            (as_source.unwrap_or(usize::MAX), as_affected.unwrap_or(usize::MAX), Reverse(requests))
+        });
+        if ranked.len() > SERVICES_MAX {
+            ranked.truncate(SERVICES_MAX);
+            report.scope.note_truncated();
+        }
+
+        // The history knows whether there was data before the range.
+        let history = &report.findings.survey.frame;
+        let mut frame = Frame::new(report.scope, Steps::of(&[self.axis]), self.requests.values());
+        let first_data = history.steps.times(&(history.active.start..history.active.start + 1));
+        if !history.active.is_empty() && first_data.end <= frame.steps.time(frame.active.start) {
+            frame.active.start = frame.steps.step_of(first_data.end.saturating_sub(1));
+        }
+
+        let mut names = UniqueNames::default();
+        ranked
+            .iter()
+            .map(|(name, last_seen)| self.service(report, &frame, name, *last_seen, &mut names))
+            .collect()
+    }
+
+    fn service(
+        &self,
+        report: &Report<'_>,
+        frame: &Frame,
+        name: &Name,
+        last_seen: u64,
+        names: &mut UniqueNames,
+    ) -> Service {
+        let survey = &report.findings.survey;
+        let trends = report.trends_of(name);
+        let is_silent = trends.iter().any(|trend| trend.kind == ChangeKind::Silent);
+
+        let requests = report.requests_among(name, name.is_in(&Attribute::service()));
+        let mut numbers = self.requests.get(name).unwrap_or(&Series::default()).numbers(frame, &requests);
+        // The history knows better when young data began.
+        numbers.rate = survey.frame.mean_rate(numbers.requests);
+
+        let mut versions = Vec::new();
+        for release in survey.releases(name) {
+            let start_ms_of = |step: usize| millis(survey.frame.steps.time(step));
+            if release.spans.count(survey.frame.shown()) > 0 {
+                versions.push(Version {
+                    name: release.name.text.clone(),
+                    since_ms: release.arrival.map(start_ms_of),
+                    last_seen_ms: start_ms_of(release.spans.active().end),
+                });
+            }
+        }
+
+        Service {
+            name: names.give(&name.text, "service"),
+            last_seen_ms: (is_silent || last_seen <= frame.range.start).then_some(millis(last_seen)),
+            numbers,
+            trends,
+            versions,
+        }
+    }
+}

@@ -1,0 +1,273 @@
+//! How often faults are found in noisy systems, how soon, and how often a healthy one would send a message.
+//! Run it with `--nocapture` for the figures.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use vivace_api::changes::ChangeKind;
+use vivace_model::time_units::{DAY, MINUTE, SECOND};
+use vivace_query::Stats;
+use vivace_sample::noisy::{Fault, FaultKind, Operation, Outcome, Schedule, Service, system};
+use vivace_traceql::LabelKey;
+
+use super::counts::Counts;
+use super::history::tiers;
+use super::series::{Frame, Series};
+use super::shifts::{Shape, Shift, State};
+use super::steps::Steps;
+use super::survey::Survey;
+use crate::name::Name;
+
+const MINUTES_PER_DAY: u64 = 1440;
+/// The first minute of all data.
+const BEGIN: u64 = 100 * MINUTES_PER_DAY;
+const SERVICES: usize = 50;
+/// Spans arrive so long after their end.
+const EXPORT_DELAY: u64 = 5 * SECOND;
+
+/// The requests of an operation in one step, and the refused ones among them.
+type Cell = (Stats, u64);
+
+/// The requests of a service, by operation. Steps are made when they are first asked for.
+struct Recording<'a> {
+    service: &'a Service,
+    /// It holds for the operations at these positions.
+    fault: Option<(Fault, Range<usize>)>,
+    cells: BTreeMap<(usize, u64, u64), Cell>,
+}
+
+impl<'a> Recording<'a> {
+    fn new(service: &'a Service, fault: Option<(Fault, Range<usize>)>) -> Self {
+        Self { service, fault, cells: BTreeMap::new() }
+    }
+
+    /// The requests of some minutes that have arrived by now.
+    fn count(&self, position: usize, minutes: Range<u64>, now: u64) -> Cell {
+        let operation: &Operation = &self.service.operations[position];
+        let fault = self.fault.as_ref().filter(|(_, positions)| positions.contains(&position));
+
+        let mut nanos = Vec::new();
+        let mut outcomes = Vec::new();
+        for minute in minutes {
+            for request in operation.requests(minute, fault.map(|(fault, _)| fault)) {
+                let end = minute * MINUTE + (request.second * 1e9 + request.millis * 1e6) as u64;
+                if end + EXPORT_DELAY <= now {
+                    nanos.push(request.millis * 1e6);
+                    outcomes.push(request.outcome);
+                }
+            }
+        }
+
+        let with = |wanted: Outcome| outcomes.iter().filter(|outcome| **outcome == wanted).count() as u64;
+        let mut stats = Stats::of_durations(&nanos);
+        stats.errors = with(Outcome::Failure);
+        (stats, with(Outcome::Refusal))
+    }
+
+    fn series(&mut self, position: usize, steps: &Steps) -> Series {
+        let now = steps.end();
+        let mut series = Series::default();
+        let mut refused = BTreeMap::new();
+
+        for step in 0..steps.len() {
+            let time = steps.times(&(step..step + 1));
+            let minutes = (time.start / MINUTE).max(BEGIN)..time.end.div_ceil(MINUTE);
+            let key = (position, minutes.start, minutes.end);
+            let cell = self.cells.get(&key).cloned().unwrap_or_else(|| self.count(position, minutes, now));
+            if time.end + 2 * MINUTE < now {
+                self.cells.entry(key).or_insert_with(|| cell.clone());
+            }
+
+            if cell.0.count > 0 {
+                series.steps.insert(step, cell.0);
+                refused.insert(step, cell.1);
+            }
+        }
+
+        series.refusals.counted.push(0..steps.len());
+        series.refusals.add("429", &refused);
+        series
+    }
+
+    /// The shifts that a look at this time finds, as one of [`SERVICES`] services of which the others go on sending.
+    fn look(&mut self, now: u64) -> Vec<Shift> {
+        let name = |text: &str| Name::of(&LabelKey::Text(text.into()));
+        let service = name(&self.service.name);
+        let steps = Steps::of(&tiers(&(now - 10 * DAY..now)));
+
+        let mut counts = Counts::default();
+        let mut requests = Series::default();
+        for position in 0..self.service.operations.len() {
+            let series = self.series(position, &steps);
+            for (step, stats) in &series.steps {
+                let sum = requests.steps.entry(*step).or_default();
+                sum.count += stats.count;
+                sum.errors += stats.errors;
+                sum.sum += stats.sum;
+                sum.max = Some(sum.max().max(stats.max()));
+            }
+
+            let operation = name(&self.service.operations[position].name);
+            counts.operations.entry(service.clone()).or_default().insert(operation, series);
+        }
+        counts.spans.insert(service.clone(), Series::sum_of([&requests].into_iter()));
+        counts.requests.insert(service, requests);
+
+        let active = steps.step_of(BEGIN * MINUTE)..steps.len();
+        let frame =
+            Frame { active, series: SERVICES, ..Frame::at(now, now - MINUTE..now, steps, [].into_iter()) };
+        let symptoms = Survey::new(frame, counts).symptoms().into_iter().map(|symptom| symptom.shift);
+        symptoms.filter(|shift| shift.kind != ChangeKind::MoreTraffic).collect()
+    }
+}
+
+/// The messages that a service sends in its first week, and the share of the looks at which it has an open incident.
+fn healthy_week(service: &Service) -> (usize, f64) {
+    // A look sees the last hour by the minute, also what has ended. This interval meets each minute of an hour.
+    let looks: Vec<_> = (BEGIN + 53..BEGIN + 7 * MINUTES_PER_DAY).step_by(59).collect();
+    let mut recording = Recording::new(service, None);
+    let mut urgent_hours = BTreeSet::new();
+    let mut open_looks = 0;
+
+    for minute in &looks {
+        let now = minute * MINUTE + 20 * SECOND;
+        let shifts = recording.look(now);
+        open_looks += usize::from(shifts.iter().any(Shift::is_open));
+
+        for shift in shifts.iter().filter(|shift| shift.is_urgent && shift.time.end + 60 * MINUTE > now) {
+            if urgent_hours.insert(shift.time.start / (120 * MINUTE)) {
+                println!("{} at minute {}: {shift:?}", service.name, minute - BEGIN);
+            }
+        }
+    }
+    (urgent_hours.len(), open_looks as f64 / looks.len() as f64)
+}
+
+#[test]
+fn a_healthy_week_of_fifty_services_sends_at_most_one_message() {
+    let seed = std::env::var("SEED").map_or(1, |seed| seed.parse().unwrap());
+    let weeks: Vec<_> = system(seed, SERVICES).iter().map(healthy_week).collect();
+
+    let messages: usize = weeks.iter().map(|(messages, _)| messages).sum();
+    let open_incidents: f64 = weeks.iter().map(|(_, share)| share).sum();
+    println!("{messages} messages; {open_incidents:.2} incidents are open on average");
+    assert!(messages <= 1 && open_incidents < 0.5, "{messages} messages, {open_incidents} open");
+}
+
+/// A fault, and what a look should find so many minutes after it began.
+struct Case {
+    fault: FaultKind,
+    minutes: f64,
+    kind: ChangeKind,
+    /// The share of the seeds in which it must be found, and be urgent.
+    hits_min: f64,
+}
+
+/// Services with at least about a request in two seconds, each with an age of its data.
+fn busy_services() -> impl Iterator<Item = (Service, u64)> {
+    let is_busy = |service: &Service| matches!(service.operations[0].schedule, Schedule::Users(0.5..));
+    let services = system(7, 150).into_iter().filter(is_busy).take(30);
+    // They are past the night, in which traffic is a fifth.
+    services.zip((0..).map(|number| number % 2 * MINUTES_PER_DAY + 660 + number * 17))
+}
+
+/// The share of the services in which a look finds a shift that passes a test.
+fn hit_rate(fault: FaultKind, minutes: f64, is_hit: impl Fn(&Shift, u64) -> bool) -> f64 {
+    let hits = busy_services().filter(|(service, age)| {
+        let start = (BEGIN + age) as f64 + (age % 60) as f64 / 60.0;
+        let positions = if fault == FaultKind::Absence { 0..usize::MAX } else { 0..1 };
+        let fault = Fault { kind: fault, minutes: start..start + minutes };
+
+        let nanos = |minutes: f64| (minutes * MINUTE as f64) as u64;
+        let shifts = Recording::new(service, Some((fault, positions))).look(nanos(start + minutes));
+        let is_found = shifts.iter().any(|shift| shift.is_open() && is_hit(shift, nanos(start)));
+        if !is_found {
+            println!("  missed in {} from {}: {shifts:?}", service.name, nanos(start));
+        }
+        is_found
+    });
+    hits.count() as f64 / busy_services().count() as f64
+}
+
+#[test]
+fn faults_are_found_with_their_start_and_are_urgent_in_time() {
+    let case = |fault, minutes, kind, hits_min| Case { fault, minutes, kind, hits_min };
+    let cases = [
+        // The watcher looks twice a minute, so this keeps a sudden outage within three.
+        case(FaultKind::Errors(0.9), 2.4, ChangeKind::Errors, 0.95),
+        case(FaultKind::Errors(0.1), 12.0, ChangeKind::Errors, 0.9),
+        case(FaultKind::Refusals(0.4), 8.0, ChangeKind::Refusals, 0.95),
+        case(FaultKind::Slower(4.0), 13.0, ChangeKind::Slower, 0.9),
+        case(FaultKind::Absence, 7.0, ChangeKind::Silent, 0.95),
+        case(FaultKind::Errors(0.6), 75.0, ChangeKind::Errors, 0.95),
+        case(FaultKind::Errors(0.6), 5.0 * 1440.0, ChangeKind::Errors, 0.95),
+        case(FaultKind::Slower(4.0), 2.0 * 1440.0, ChangeKind::Slower, 0.9),
+    ];
+
+    let mut misses = Vec::new();
+    for Case { fault, minutes, kind, hits_min } in cases {
+        let slack = (2 * MINUTE).max((minutes / 20.0) as u64 * MINUTE);
+        let is_hit = |shift: &Shift, start: u64| {
+            shift.kind == kind && shift.is_urgent && shift.time.start.abs_diff(start) <= slack
+        };
+
+        let hits = hit_rate(fault, minutes, is_hit);
+        println!("{fault:?} for {minutes} minutes: {hits:.2}");
+        misses.extend((hits < hits_min).then_some((fault, minutes, hits)));
+    }
+    assert!(misses.is_empty(), "{misses:?}");
+}
+
+#[test]
+fn ramps_and_pauses_are_found_as_what_they_are() {
+    let of_ramps = [90.0, 360.0].map(|minutes| {
+        hit_rate(FaultKind::Ramp(4.0), minutes, |shift, _| {
+            shift.shape == Shape::Ramp && shift.after > 2.0 * shift.before
+        })
+    });
+    let of_pauses = hit_rate(FaultKind::Pauses(15), 30.0, |shift, _| shift.kind == ChangeKind::Slower);
+
+    println!("ramps: {of_ramps:.2?}, pauses: {of_pauses:.2}");
+    // A second's pause hardly shows in operations whose slow requests take that long anyway.
+    assert!(of_ramps.iter().all(|hits| *hits >= 0.8) && of_pauses >= 0.6, "{of_ramps:?} {of_pauses}");
+}
+
+#[test]
+fn a_job_has_stopped_after_three_missed_runs() {
+    for service in system(3, 100) {
+        let Some(&Operation { schedule: Schedule::Every(period), .. }) = service.operations.get(1) else {
+            continue;
+        };
+        let start = BEGIN + 2 * MINUTES_PER_DAY + 600;
+        let fault = Fault { kind: FaultKind::Absence, minutes: start as f64..f64::MAX };
+        let mut recording = Recording::new(&service, Some((fault, 1..2)));
+
+        let mut has_stopped = |minutes: u64| {
+            recording.look((start + minutes) * MINUTE).iter().any(|shift| shift.kind == ChangeKind::Stopped)
+        };
+        assert!(!has_stopped(period + 1) && has_stopped(3 * period + 6), "every {period} minutes");
+    }
+}
+
+#[test]
+fn an_incident_ends_at_its_recovery_and_a_lasting_level_becomes_the_norm_without_one() {
+    let start = BEGIN + MINUTES_PER_DAY + 700;
+    let states_after = |service: &Service, lasting: u64, minutes: u64| {
+        let fault = Fault { kind: FaultKind::Slower(4.0), minutes: start as f64..(start + lasting) as f64 };
+        let shifts = Recording::new(service, Some((fault, 0..1))).look((start + minutes) * MINUTE);
+
+        let is_fault = |shift: &&Shift| shift.kind == ChangeKind::Slower && shift.after > 2.5 * shift.before;
+        shifts.iter().filter(is_fault).map(|shift| shift.state).collect::<Vec<_>>()
+    };
+
+    for (service, _) in busy_services().take(8) {
+        assert_eq!(states_after(&service, 200, 205), [State::Ended], "{}", service.name);
+        assert_eq!(states_after(&service, 20, 600), [State::Ended], "{}", service.name);
+        assert_eq!(
+            states_after(&service, 99_999, 3 * MINUTES_PER_DAY + 300),
+            [State::Norm],
+            "{}",
+            service.name
+        );
+    }
+}

@@ -1,0 +1,157 @@
+//! Whether the spans of some steps prove a difference: it is large, it lasts, and it is no chance.
+//! Does not own: whether the same has happened before (`patterns`).
+
+use std::ops::Range;
+
+use vivace_model::time_units::MINUTE;
+use vivace_query::Stats;
+
+use super::levels::{Baseline, Levels, SLOWER_FACTOR, Signal};
+use super::shift::without_onset;
+use super::{BASELINE_SPANS_MIN, BASELINE_STEPS_MIN, DURATION_MIN, tail};
+use crate::changes::series::{Frame, Series};
+
+/// Scores are squares of standard deviations.
+const SCORE_MIN: f64 = 24.0;
+/// Chance has many more tries at windows that are over.
+const ENDED_SCORE_MIN: f64 = 40.0;
+/// The score for the errors of a single series. Errors are few, so a higher one would delay the news by minutes.
+const ERRORS_SCORE_MIN: f64 = 14.0;
+
+/// So many stored spans must be slow, or have failed.
+const AFFECTED_SPANS_MIN: f64 = 5.0;
+/// A single pause delays all requests that are running, so the tail needs more of them, in more steps.
+const TAIL_SPANS_MIN: f64 = 10.0;
+const TAIL_STEPS_MIN: usize = 5;
+/// The 99th percentile must grow by this factor and by this time.
+const TAIL_FACTOR: f64 = 2.0;
+const TAIL_NANOS: f64 = 50e6;
+/// The lowest of many levels is low by chance, unless each has so many stored spans.
+const FLOOR_SPANS_MIN: f64 = 100.0;
+
+const STEPS_MIN: usize = 2;
+/// What is over must have lasted longer.
+const ENDED_DURATION_MIN: u64 = 2 * DURATION_MIN;
+const ENDED_STEPS_MIN: usize = 3;
+/// This is long enough in any number of steps.
+const AMPLE_DURATION: u64 = 5 * MINUTE;
+
+/// A ramp is divided into so many parts. None may rise above the one before by more than this share of the whole.
+const RAMP_PARTS: usize = 4;
+const RAMP_JUMP_MAX: f64 = 0.55;
+
+/// One signal of a series.
+pub(super) struct Evidence<'a> {
+    pub(super) series: &'a Series,
+    pub(super) frame: &'a Frame,
+    pub(super) levels: Levels,
+}
+
+impl Evidence<'_> {
+    pub(super) fn spans_in(&self, steps: impl IntoIterator<Item = usize>) -> Stats {
+        steps.into_iter().filter_map(|step| self.series.steps.get(&step)).sum()
+    }
+
+    /// Their number and durations, without the sketch, which is costly to add.
+    pub(super) fn totals_in(&self, steps: impl IntoIterator<Item = usize>) -> Stats {
+        let mut totals = Stats::default();
+        for stats in steps.into_iter().filter_map(|step| self.series.steps.get(&step)) {
+            totals.count += stats.count;
+            totals.sum += stats.sum;
+            totals.max = Some(totals.max().max(stats.max()));
+        }
+        totals
+    }
+
+    /// Whether enough is known about a usual time.
+    pub(super) fn is_ample(&self, baseline: &Baseline) -> bool {
+        baseline.steps.len() >= BASELINE_STEPS_MIN
+            && self.totals_in(baseline.steps.iter().copied()).count >= BASELINE_SPANS_MIN
+    }
+
+    pub(super) fn is_ample_floor(&self, floor: &Baseline) -> bool {
+        self.series.stored(self.totals_in(floor.steps.iter().copied()).count) >= FLOOR_SPANS_MIN
+    }
+
+    /// Whether the first steps of an episode prove it.
+    pub(super) fn is_clear(&self, window: &Range<usize>, baseline: &Baseline) -> bool {
+        self.levels.score(self.levels.mean(window.clone()), baseline) >= self.score_min()
+            && self.lasts(window, baseline, STEPS_MIN, DURATION_MIN)
+            && self.is_substantial(window, baseline)
+    }
+
+    /// Whether an episode that is over is still worth telling.
+    pub(super) fn is_clear_in_hindsight(&self, steps: &Range<usize>, baseline: &Baseline) -> bool {
+        self.levels.score(self.levels.mean(steps.clone()), baseline) >= ENDED_SCORE_MIN
+            && self.lasts(steps, baseline, ENDED_STEPS_MIN, ENDED_DURATION_MIN)
+    }
+
+    fn score_min(&self) -> f64 {
+        if self.levels.signal != Signal::Errors {
+            return SCORE_MIN;
+        }
+
+        // Each further series gives chance another try, which Bonferroni's correction makes up for.
+        let correction = 2.0 * (self.frame.series.max(1) as f64).ln();
+        ERRORS_SCORE_MIN + correction
+    }
+
+    /// Whether it is more than a pause of a process, which may touch two steps. Errors count however short they are.
+    fn lasts(&self, window: &Range<usize>, baseline: &Baseline, steps_min: usize, nanos_min: u64) -> bool {
+        let levels = &self.levels;
+        let exceeding = window.clone().filter(|step| levels.exceeds(levels.at(*step), baseline.level));
+        let steps = exceeding.clone().count();
+        let nanos: u64 = exceeding.map(|step| self.frame.steps.nanos(&(step..step + 1))).sum();
+
+        match levels.signal {
+            Signal::Errors => true,
+            Signal::Tail => steps >= TAIL_STEPS_MIN,
+            _ => nanos >= AMPLE_DURATION || (steps >= steps_min && nanos >= nanos_min),
+        }
+    }
+
+    /// Whether enough requests have suffered.
+    fn is_substantial(&self, window: &Range<usize>, baseline: &Baseline) -> bool {
+        let level = self.levels.mean(window.clone());
+        let affected_spans = level.value * level.weight;
+        let steps_before = baseline.steps.iter().copied();
+
+        match self.levels.signal {
+            Signal::Errors | Signal::Refusals => affected_spans >= AFFECTED_SPANS_MIN,
+            Signal::Tail => {
+                let slow_p99 = || TAIL_FACTOR * tail::p99(&self.spans_in(steps_before)) + TAIL_NANOS;
+                affected_spans >= TAIL_SPANS_MIN && tail::p99(&self.spans_in(window.clone())) > slow_p99()
+            }
+            Signal::Mean => {
+                let before = self.totals_in(steps_before);
+                let during = self.totals_in(without_onset(window));
+
+                // One outlier must not make the difference.
+                let mean_of_others = (during.sum - during.max()) / (during.count.max(2) - 1) as f64;
+                self.series.stored(during.count) >= AFFECTED_SPANS_MIN
+                    && mean_of_others > SLOWER_FACTOR * before.sum / before.count as f64
+            }
+            Signal::LessTraffic | Signal::MoreTraffic => true,
+        }
+    }
+
+    /// Whether the durations of some steps climb to their peak without a jump.
+    pub(super) fn rises_gradually(&self, steps: &Range<usize>, baseline: &Baseline) -> bool {
+        let nanos = |steps: &[usize]| self.levels.mean(steps.iter().copied()).value.exp();
+        let all: Vec<_> = self.levels.with_data(steps.clone()).collect();
+        let Some(peak) = all.windows(BASELINE_STEPS_MIN).map(nanos).reduce(f64::max) else { return false };
+
+        // It may have stayed at its peak for long.
+        let before = baseline.level.value.exp();
+        let rise = peak - before;
+        let is_near_peak = |steps: &[usize]| nanos(steps) - before >= 0.8 * rise;
+        let climb = all.windows(BASELINE_STEPS_MIN).position(is_near_peak).unwrap_or(0) + BASELINE_STEPS_MIN;
+        if climb < RAMP_PARTS * BASELINE_STEPS_MIN {
+            return false;
+        }
+
+        let parts = all[..climb].chunks(climb.div_ceil(RAMP_PARTS)).map(nanos);
+        let heights: Vec<_> = [before].into_iter().chain(parts).chain([peak]).collect();
+        heights.windows(2).all(|pair| (0.0..RAMP_JUMP_MAX * rise).contains(&(pair[1] - pair[0])))
+    }
+}

@@ -1,0 +1,192 @@
+//! Tells news from what a series does anyway: its daily cycle, its bursts, and the jobs that run beside it.
+
+use std::ops::Range;
+
+use vivace_model::time_units::{DAY, MINUTE};
+
+use super::BASELINE_STEPS_MIN;
+use super::episodes::Episode;
+use super::evidence::Evidence;
+use super::levels::{Baseline, Level, Signal};
+use super::shift::without_onset;
+
+/// Another time is like a window if it has this share of its difference.
+const ALIKE_SHARE_MIN: f64 = 0.6;
+/// A window is compared with the same time of up to so many other days.
+const SEASONAL_DAYS_MAX: u64 = 7;
+/// Steps that are longer than this, and than so many windows, would dilute what happened in them.
+const COMPARABLE_STEP_MIN: u64 = 5 * MINUTE;
+const COMPARABLE_WINDOWS_MAX: u64 = 3;
+/// Errors are usual at a time of the day only after so many days.
+const SEASONAL_ERROR_DAYS_MIN: usize = 3;
+
+/// Traffic drifts in the course of a day, and durations with it. A change must jump by these factors within a few steps.
+const ABRUPT_TRAFFIC_FACTOR: f64 = 1.6;
+const ABRUPT_DURATION_FACTOR: f64 = 1.2;
+/// A level is new if at most one in so many usual steps reached it.
+const NEW_LEVEL_ONE_IN: usize = 30;
+
+/// Episodes are a habit if a day has so many like ones at equal intervals, or so many at any.
+const PERIODIC_MIN: usize = 4;
+const FREQUENT_MIN: usize = 6;
+
+/// What is known at one step of a walk.
+pub(super) struct Patterns<'a> {
+    pub(super) evidence: &'a Evidence<'a>,
+    /// The steps before it that belong to no episode, ascending.
+    pub(super) usual: &'a [usize],
+    pub(super) baseline: &'a Baseline,
+}
+
+impl Patterns<'_> {
+    /// Whether a window that differs from its baseline is news. A large slowdown is, however it came about.
+    pub(super) fn is_news(&self, window: &Range<usize>, is_large: bool) -> bool {
+        let Evidence { levels, series, frame } = self.evidence;
+        let is_unusual = match levels.signal {
+            Signal::Errors | Signal::Refusals => true,
+            Signal::Tail => self.is_new_level(window),
+            Signal::Mean => {
+                is_large || (self.is_abrupt(window, ABRUPT_DURATION_FACTOR) && self.is_new_level(window))
+            }
+            Signal::LessTraffic | Signal::MoreTraffic => {
+                self.is_abrupt(window, ABRUPT_TRAFFIC_FACTOR)
+                    && self.is_new_level(window)
+                    && frame.was_steady(series.active().start..window.start)
+            }
+        };
+        is_unusual && !self.is_seasonal(window)
+    }
+
+    /// Whether a window far above the lowest level of the last days is more than their daily peak.
+    pub(super) fn is_new_peak(&self, window: &Range<usize>) -> bool {
+        self.is_new_level(window) && !self.is_seasonal(window)
+    }
+
+    /// The value that tells a calm step from one of an episode. What was usual at this time of yesterday is calm, too.
+    pub(super) fn calm_boundary(&self, step: usize, episode_level: f64) -> f64 {
+        let Evidence { levels, frame, .. } = self.evidence;
+        let boundary_from = |usual: f64| {
+            let threshold = levels.threshold(usual);
+            let halfway = levels.boundary(usual, episode_level);
+            if levels.lead(halfway, threshold) < 0.0 { halfway } else { threshold }
+        };
+        let boundary = boundary_from(self.baseline.level.value);
+
+        let has_daily_cycle = !matches!(levels.signal, Signal::Errors | Signal::Refusals);
+        let yesterday = frame.steps.time(step).checked_sub(DAY).filter(|_| has_daily_cycle);
+        let Some(position) =
+            yesterday.and_then(|time| self.usual.binary_search(&frame.steps.step_of(time)).ok())
+        else {
+            return boundary;
+        };
+
+        let steps = self.usual[position..].iter().copied().take(BASELINE_STEPS_MIN);
+        let of_yesterday = boundary_from(levels.mean(steps).value);
+        if levels.lead(of_yesterday, boundary) > 0.0 { of_yesterday } else { boundary }
+    }
+
+    /// Whether the level has jumped between the last usual steps and the first ones of a window.
+    fn is_abrupt(&self, window: &Range<usize>, factor: f64) -> bool {
+        let levels = &self.evidence.levels;
+        let before = levels.mean(self.usual.iter().copied().rev().take(BASELINE_STEPS_MIN)).value;
+        let after = levels.mean(without_onset(window).take(BASELINE_STEPS_MIN)).value;
+        levels.lead(after, levels.beyond(before, factor)) >= 0.0
+    }
+
+    /// Whether the series has not just gone back to a level that it often had.
+    fn is_new_level(&self, window: &Range<usize>) -> bool {
+        let levels = &self.evidence.levels;
+        let level = levels.mean(window.clone()).value;
+
+        // A single step of few spans reaches any level by chance.
+        let runs = self.usual.chunks(window.len().clamp(1, BASELINE_STEPS_MIN));
+        let allowed = runs.len() / NEW_LEVEL_ONE_IN;
+        runs.filter(|run| levels.lead(levels.mean(run.iter().copied()).value, level) >= 0.0).count()
+            <= allowed
+    }
+
+    /// Whether the same happened at this time of the earlier days; on the first day, of the later ones.
+    fn is_seasonal(&self, window: &Range<usize>) -> bool {
+        let Evidence { levels, frame, .. } = self.evidence;
+        let time = frame.steps.times(window);
+        let offsets = (1..=SEASONAL_DAYS_MAX).map(|days| days * DAY);
+        let level_from = |start: u64| self.comparable_level(start..start + (time.end - time.start));
+
+        let earlier = offsets.clone().filter_map(|offset| level_from(time.start.checked_sub(offset)?));
+        let mut other_days: Vec<_> = earlier.collect();
+        if other_days.is_empty() && levels.signal != Signal::Errors {
+            // The later days may belong to the same episode, unless it was over half a day before them.
+            let was_calm = |offset: &u64| {
+                let between = level_from(time.start + offset - DAY / 2);
+                between.is_some_and(|level| !levels.exceeds(level, self.baseline.level))
+            };
+            other_days =
+                offsets.filter(was_calm).filter_map(|offset| level_from(time.start + offset)).collect();
+        }
+
+        // Traffic also has a weekly pattern, so one like day is enough.
+        let half_of_days = other_days.len().div_ceil(2).max(1);
+        let days_min = match levels.signal {
+            Signal::LessTraffic | Signal::MoreTraffic => 1,
+            Signal::Errors => half_of_days.max(SEASONAL_ERROR_DAYS_MIN),
+            _ => half_of_days,
+        };
+        let level = levels.mean(window.clone());
+        let alike =
+            other_days.into_iter().filter(|other| is_alike(self.evidence, *other, level, self.baseline));
+        alike.count() >= days_min
+    }
+
+    /// The most extreme level around a time, since a job starts a little earlier or later each day. None without data,
+    /// or if the steps are too long to tell.
+    fn comparable_level(&self, time: Range<u64>) -> Option<Level> {
+        let Evidence { levels, frame, .. } = self.evidence;
+        let steps = frame.steps.during(&time);
+        let step_max = COMPARABLE_STEP_MIN.max(COMPARABLE_WINDOWS_MAX * (time.end - time.start));
+        if time.start < frame.steps.time(frame.active.start) || frame.steps.length(steps.start) > step_max {
+            return None;
+        }
+
+        let shifted = [steps.start.saturating_sub(1), steps.start, steps.start + 1];
+        let around = shifted.map(|start| levels.mean(start..(start + steps.len()).min(levels.len())));
+        let with_data = around.into_iter().filter(|level| level.weight > 0.0);
+        with_data.reduce(|best, level| if levels.lead(level.value, best.value) > 0.0 { level } else { best })
+    }
+}
+
+/// Whether another level has most of the difference between a level and its baseline.
+fn is_alike(evidence: &Evidence<'_>, other: Level, level: Level, baseline: &Baseline) -> bool {
+    let usual = baseline.level.value;
+    (other.value - usual) / (level.value - usual) >= ALIKE_SHARE_MIN || !evidence.levels.exceeds(level, other)
+}
+
+/// The episodes within a day of one that are about as long and as large, with itself.
+pub(super) fn like_episodes<'a>(
+    evidence: &Evidence<'_>,
+    episode: &Episode,
+    all: &'a [Episode],
+) -> Vec<&'a Episode> {
+    let Evidence { levels, frame, .. } = evidence;
+    let level = levels.mean(episode.steps.clone());
+    let start = frame.steps.time(episode.steps.start);
+
+    let is_like = |other: &&Episode| {
+        let is_near = frame.steps.time(other.steps.start).abs_diff(start) <= DAY;
+        let is_as_long = 2 * frame.steps.nanos(&other.steps) >= frame.steps.nanos(&episode.steps);
+        is_near
+            && is_as_long
+            && is_alike(evidence, levels.mean(other.steps.clone()), level, &episode.baseline)
+    };
+    all.iter().filter(is_like).collect()
+}
+
+/// Whether like episodes come so often or so regularly that they belong to the series. Errors never do.
+pub(super) fn are_habit(evidence: &Evidence<'_>, episodes: &[&Episode]) -> bool {
+    let steps = &evidence.frame.steps;
+    let starts: Vec<_> = episodes.iter().map(|episode| episode.steps.start).collect();
+    let intervals = || starts.windows(2).map(|pair| steps.nanos(&(pair[0]..pair[1])));
+
+    let spread = intervals().max().zip(intervals().min()).map(|(longest, shortest)| longest - shortest);
+    let is_periodic = starts.len() >= PERIODIC_MIN && spread <= Some(2 * steps.length(starts[0]));
+    evidence.levels.signal != Signal::Errors && (is_periodic || starts.len() >= FREQUENT_MIN)
+}

@@ -1,0 +1,133 @@
+//! Samples the traces of the services that are not known yet, and keeps their exceptions for some minutes.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use vivace_model::UnixNanos;
+use vivace_model::time_units::{DAY, HOUR, MINUTE};
+use vivace_query::{Groups, QueryError, Sample, compute};
+use vivace_traceql::LabelKey;
+use vivace_traceql::ast::{Attribute, Field, FieldExpr, Pipeline};
+
+use super::Requests;
+use super::exceptions::{Exception, observe};
+use crate::Scope;
+
+/// Services are learned from this last part of a range, and again after this time.
+const LEARNED_TIME_MAX: u64 = DAY;
+const KEPT: u64 = 10 * MINUTE;
+/// The first traces of a service show few of its operations, so it is learned again whenever its spans have grown by
+/// this factor, up to this number.
+const GROWTH_FACTOR: u64 = 4;
+const AMPLE_SPANS: u64 = 4096;
+
+/// A sample has so many spans, of so many services.
+const SAMPLE_SPANS_MAX: usize = 8000;
+const SAMPLE_SERVICES_MAX: usize = 500;
+/// A service with fewer traces in a sample is asked for again, in up to so many rounds.
+const TRACES_MIN: usize = 10;
+const ROUNDS_MAX: usize = 3;
+/// All services together have at most so many exceptions, which keeps the condition within the limits of a query.
+const EXCEPTIONS_MAX: usize = 400;
+
+/// The exceptions of each service.
+type Learned = BTreeMap<String, Vec<Exception>>;
+
+/// Learns what the requests of all services are, or of one.
+pub(crate) async fn learn(scope: &Scope, only: Option<&str>) -> Result<Requests, QueryError> {
+    let Range { start, end } = scope.range;
+    let now = scope.engine.now();
+    let end = if start < now { end.min(now) } else { end };
+    let scope = scope.apart(UnixNanos(start.0.max(end.0.saturating_sub(LEARNED_TIME_MAX)))..end);
+
+    let mut exceptions = Learned::new();
+    let mut unknown = BTreeMap::new();
+    for (service, spans) in spans_by_service(&scope, only).await? {
+        let size = spans.clamp(1, AMPLE_SPANS).ilog(GROWTH_FACTOR);
+        let name = format!("requests {} {} {size} {service}", now.0 / KEPT, end.0 / HOUR);
+
+        let memo = scope.engine.memo(&scope.caller, &name).await?;
+        match memo.and_then(|memo| serde_json::from_slice(&memo).ok()) {
+            Some(known) => drop(exceptions.insert(service, known)),
+            None => drop(unknown.insert(service, name)),
+        }
+    }
+
+    let mut learned = sample_services(&scope, unknown.keys().cloned().collect()).await?;
+    for (service, name) in unknown {
+        let found = learned.remove(&service).unwrap_or_default();
+        let memo = serde_json::json!(found).to_string();
+        scope.engine.keep_memo(&scope.caller, &name, memo.into()).await?;
+        exceptions.insert(service, found);
+    }
+    Ok(Requests { exceptions: most_frequent(exceptions) })
+}
+
+/// Services whose name is no string have no exceptions.
+async fn spans_by_service(scope: &Scope, only: Option<&str>) -> Result<BTreeMap<String, u64>, QueryError> {
+    let service = Attribute::service();
+    let mut aggregate = scope.aggregate();
+    let spans = Pipeline::filter(only.map(|name| service.equals(name)));
+    let by_service = aggregate.count(spans, std::slice::from_ref(&service));
+
+    let read = move |groups: &Groups| {
+        let counts = groups.of(by_service).filter_map(|group| match group.label(&service) {
+            LabelKey::Text(name) => Some((name.to_string(), group.total().count)),
+            _ => None,
+        });
+        counts.collect()
+    };
+    scope.read(aggregate, read).await
+}
+
+/// Busy services fill a sample, so the others get further ones.
+async fn sample_services(scope: &Scope, mut services: Vec<String>) -> Result<Learned, QueryError> {
+    let mut learned = Learned::new();
+    for _ in 0..ROUNDS_MAX {
+        if services.is_empty() {
+            break;
+        }
+
+        let asked: Vec<_> = services.drain(..services.len().min(SAMPLE_SERVICES_MAX)).collect();
+        let spans = FieldExpr::any(asked.iter().map(|name| Attribute::service().equals(name.as_str())));
+        let sample = scope.sample(spans, scope.range.start.0..scope.range.end.0, SAMPLE_SPANS_MAX).await?;
+
+        let (found, too_rare) = compute(move || Ok(exceptions_in(&sample, asked))).await?;
+        learned.extend(found);
+        services.extend(too_rare);
+    }
+    Ok(learned)
+}
+
+/// The exceptions of some services, and the services of which the sample has too few traces.
+fn exceptions_in(sample: &Sample, services: Vec<String>) -> (Learned, Vec<String>) {
+    let mut observed = BTreeMap::new();
+    for trace in &sample.traces {
+        observe(&trace.spans, &trace.hidden, &mut observed);
+    }
+
+    let mut learned = Learned::new();
+    let mut too_rare = Vec::new();
+    for service in services {
+        let observed = observed.get(service.as_str());
+        if let Some(observed) = observed {
+            learned.insert(service.clone(), observed.exceptions());
+        }
+        if !sample.complete && observed.is_none_or(|observed| observed.traces < TRACES_MIN) {
+            too_rare.push(service);
+        }
+    }
+    (learned, too_rare)
+}
+
+/// Leaves out the services without exceptions, and shares the limit among the others.
+fn most_frequent(mut exceptions: Learned) -> Learned {
+    exceptions.retain(|_, of_service| !of_service.is_empty());
+
+    let total = |each: usize| exceptions.values().map(|of_service| of_service.len().min(each)).sum::<usize>();
+    let longest = exceptions.values().map(Vec::len).max().unwrap_or(0);
+    let each = (1..=longest).rev().find(|each| total(*each) <= EXCEPTIONS_MAX).unwrap_or(1);
+
+    exceptions.values_mut().for_each(|of_service| of_service.truncate(each));
+    exceptions.into_iter().take(EXCEPTIONS_MAX).collect()
+}

@@ -1,0 +1,125 @@
+//! `vivace incidents`: those that are open, and those that have ended.
+
+use std::ops::Range;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use anyhow::Result;
+use clap::Args;
+use vivace_api::changes::{Change, Incidents};
+use vivace_model::{Clock, SystemClock, UnixNanos, counted};
+
+use super::api::{Api, QUERY_API};
+use super::period::{Period, parameters};
+use super::series::partial;
+use super::terminal::{Line, Style, Terminal};
+use super::{Options, changes, response};
+use crate::times::during;
+
+/// The server has short steps only for the last day of a range, so a longer one is asked for day by day.
+const DAY: Duration = Duration::from_hours(24);
+const WEEK: Duration = Duration::from_hours(7 * 24);
+/// The oldest day of a longer range has all that remains.
+const DAYS_MAX: usize = 31;
+/// Steps of other days move the start of an incident by up to so much.
+const START_SLACK_MS: u64 = 2 * 3_600_000;
+
+/// Arguments of `vivace incidents`.
+#[derive(Args, Clone, Debug)]
+pub struct IncidentsOptions {
+    /// Only those that last and matter enough for a message.
+    #[arg(long)]
+    urgent: bool,
+    /// Only spans of this deployment environment.
+    #[arg(long, value_name = "NAME")]
+    environment: Option<String>,
+    #[command(flatten)]
+    period: Period,
+}
+
+pub(super) async fn run(api: &Api, options: &IncidentsOptions, terminal: Terminal) -> Result<String> {
+    let range = options.period.or_last(Some(DAY)).range_or_hour(SystemClock.now())?;
+    let mut found = find(api, &range, options.environment.as_deref()).await?;
+    found.incidents.retain(|incident| incident.urgent || !options.urgent);
+    if api.json {
+        return Ok(response::json(
+            &serde_json::json!({"incidents": found.incidents, "message": found.message}),
+        ));
+    }
+
+    let mut out = list(&found, terminal);
+    if found.incidents.is_empty() {
+        let which = if options.urgent { "urgent incident" } else { "incident" };
+        let sentence = format!("No {which} is open, and none has ended {}.", during(&range));
+        Line::styled(Style::Bold, &sentence).wrap(0, terminal, &mut out);
+    }
+    Ok(out)
+}
+
+/// Prints the incidents for which messages would have been sent in the last week, of each environment or of all spans.
+///
+/// # Errors
+/// If the server does not answer.
+pub async fn show_urgent_week(options: &Options, environments: &[String]) -> Result<ExitCode> {
+    let api = Api::new(QUERY_API, options)?;
+    let now = SystemClock.now();
+    let terminal = Terminal::of_stdout();
+
+    let mut week = Incidents::default();
+    let names = environments.iter().map(|name| Some(name.trim()));
+    for environment in names.chain(environments.is_empty().then_some(None)) {
+        let found = find(&api, &(now.before(WEEK)..now), environment).await?;
+        week.incidents.extend(found.incidents.into_iter().filter(|incident| incident.urgent));
+        week.message = week.message.or(found.message);
+    }
+    if api.json {
+        return api.output(response::json(&serde_json::to_value(&week)?), None).print();
+    }
+
+    let mut out = String::new();
+    let sentence = format!("The last week would have sent {}.", counted(week.incidents.len(), "incident"));
+    Line::styled(Style::Bold, &sentence).wrap(0, terminal, &mut out);
+    api.output(out + &list(&week, terminal), None).print()
+}
+
+/// The incidents of a range, each once.
+async fn find(api: &Api, range: &Range<UnixNanos>, environment: Option<&str>) -> Result<Incidents> {
+    let mut all = Incidents::default();
+    let mut end = range.end;
+    for days in 1..=DAYS_MAX {
+        let start = if days == DAYS_MAX { range.start } else { end.before(DAY).max(range.start) };
+        let mut question = parameters(Some(&(start..end)));
+        question.extend(environment.map(|name| ("environment", name.to_owned())));
+        let day: Incidents = api.json(&["api", "incidents"], &question).await?;
+
+        // What was open at the end of an earlier day is known better from the later one.
+        let is_known = |incident: &Change| {
+            let is_same = |known: &Change| {
+                known.service == incident.service
+                    && known.since_ms.abs_diff(incident.since_ms) <= START_SLACK_MS
+            };
+            days > 1 && incident.until_ms.is_none() && all.incidents.iter().any(is_same)
+        };
+        let new: Vec<_> = day.incidents.into_iter().filter(|incident| !is_known(incident)).collect();
+        all.incidents.extend(new);
+        all.message = all.message.or(day.message);
+
+        if start == range.start {
+            break;
+        }
+        end = start;
+    }
+    Ok(all)
+}
+
+fn list(found: &Incidents, terminal: Terminal) -> String {
+    let mut out = String::new();
+    for incident in &found.incidents {
+        changes::headline(incident, terminal).wrap(2, terminal, &mut out);
+        Line::new("  ").add(Style::Plain, &changes::facts(incident)).wrap(2, terminal, &mut out);
+        Line::new("  ")
+            .add(Style::Dim, incident.id.as_deref().unwrap_or_default())
+            .wrap(2, terminal, &mut out);
+    }
+    out + &partial(found.message.as_deref().unwrap_or_default(), terminal)
+}

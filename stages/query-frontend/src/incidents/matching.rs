@@ -1,0 +1,62 @@
+//! Which of the incidents that a look has found is the one of a record. Between looks, the start of an incident may
+//! move a little, and its source may turn out to be another service.
+
+use vivace_api::changes::{Change, ChangeKind, IncidentState};
+
+use super::records::Record;
+
+/// Longer steps move the start of an incident by up to so much.
+pub(super) const START_SLACK_MS: u64 = 2 * 3_600_000;
+/// What began this close to an incident and affects its service is the same one.
+const TOGETHER_MS: u64 = 15 * 60_000;
+
+/// How well an incident fits a record, the best first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Fit {
+    /// The same kind in the same service, which goes on.
+    Continues,
+    /// Its service sends no spans, so nothing shows that it has recovered.
+    Silenced,
+    /// The same kind in the same service, which is over or has become the norm.
+    Ends,
+    /// It began together with another that affects its service.
+    Absorbed,
+}
+
+/// The position of the incident of each record. Several records may have one incident, the first of which names it.
+pub(super) fn incidents_of(records: &[&Record], incidents: &[Change]) -> Vec<Option<usize>> {
+    let best_for = |record: &&Record| {
+        let candidates = incidents.iter().enumerate().filter_map(|(position, incident)| {
+            let is_other_id = incident.id.as_ref() != Some(&record.id);
+            Some((fit(record, incident)?, is_other_id, incident.since_ms.abs_diff(record.since_ms), position))
+        });
+        candidates.min().map(|(.., position)| position)
+    };
+    records.iter().map(best_for).collect()
+}
+
+/// Whether an incident only keeps a record open, and is another one.
+pub(super) fn only_silences(record: &Record, incident: &Change) -> bool {
+    fit(record, incident) == Some(Fit::Silenced)
+}
+
+fn fit(record: &Record, incident: &Change) -> Option<Fit> {
+    let is_open = incident.state == Some(IncidentState::Open);
+    let overlaps = incident.until_ms.is_none_or(|until_ms| until_ms > record.since_ms)
+        && record.ending.is_none_or(|ending| incident.since_ms < ending.at_ms);
+    if !overlaps {
+        return None;
+    }
+
+    let is_same_service = incident.service == record.service;
+    let is_affected = is_same_service || incident.affected.contains(&record.service);
+    let is_silent = incident.kind == ChangeKind::Silent && (is_same_service || incident.service.is_empty());
+
+    if is_same_service && incident.kind == record.kind {
+        Some(if is_open { Fit::Continues } else { Fit::Ends })
+    } else if is_affected && incident.since_ms.abs_diff(record.since_ms) <= TOGETHER_MS {
+        Some(Fit::Absorbed)
+    } else {
+        (is_silent && is_open && record.ending.is_none()).then_some(Fit::Silenced)
+    }
+}

@@ -1,0 +1,248 @@
+//! What is remembered of incidents: their ids, whether they have ended, and who was told. Pure.
+//! Guarantee: of the spans, a record has only the name of a service, so a redaction leaves no message or value here.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use vivace_api::changes::{Change, ChangeKind, IncidentState};
+use vivace_model::TenantId;
+
+use super::matching::{START_SLACK_MS, incidents_of, only_silences};
+
+const MINUTE_MS: u64 = 60_000;
+/// An incident has ended once it has been over for this long, so one that comes and goes stays open.
+const CALM_MS: u64 = 5 * MINUTE_MS;
+/// It has also ended if looks have not found it for that long. But partial ones must have missed it for this long.
+const PARTIAL_CALM_MS: u64 = 60 * MINUTE_MS;
+/// The start page shows what has ended for a day.
+const KEPT_MS: u64 = 25 * 60 * MINUTE_MS;
+/// Who has claimed a message has sent it within this time, or has failed.
+const CLAIM_MS: u64 = 90_000;
+/// Further incidents get no record, and so no message, until others are gone.
+const RECORDS_MAX: usize = 5000;
+
+/// The incidents of all tenants.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Records {
+    /// When the watch began. What had ended by then is not told.
+    pub(super) watched_since_ms: u64,
+    /// Oldest first.
+    pub(super) incidents: Vec<Record>,
+}
+
+/// The spans that are watched together.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct Subject {
+    pub(super) tenant: TenantId,
+    pub(super) environment: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Record {
+    pub(super) id: String,
+    #[serde(flatten)]
+    pub(super) subject: Subject,
+    pub(super) service: String,
+    pub(super) kind: ChangeKind,
+    pub(super) since_ms: u64,
+    pub(super) is_urgent: bool,
+    /// Since when looks have not found it.
+    missing_since_ms: Option<u64>,
+    pub(super) ending: Option<Ending>,
+    /// By the name of each destination that gets a message only once.
+    deliveries: BTreeMap<String, Delivery>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Ending {
+    pub(super) at_ms: u64,
+    pub(super) state: IncidentState,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Delivery {
+    /// The last state that the destination has taken.
+    told: Option<IncidentState>,
+    /// When a process last began to send.
+    claimed_ms: u64,
+}
+
+/// What one look has found of a subject.
+pub(super) struct Look {
+    pub(super) subject: Subject,
+    pub(super) incidents: Vec<Change>,
+    pub(super) is_partial: bool,
+}
+
+/// A message that this process has to send.
+#[derive(Clone, Debug)]
+pub(super) struct Claim {
+    pub(super) record: Record,
+    pub(super) destination: &'static str,
+}
+
+impl Records {
+    /// Brings the records of a subject up to date. `destinations` are those that get a message only once.
+    pub(super) fn update(&mut self, look: &Look, destinations: &[&str], now_ms: u64) {
+        if self.watched_since_ms == 0 {
+            self.watched_since_ms = now_ms;
+        }
+
+        let mut own: Vec<_> =
+            self.incidents.iter_mut().filter(|record| record.subject == look.subject).collect();
+        let positions = incidents_of(&Vec::from_iter(own.iter().map(|record| &**record)), &look.incidents);
+        let mut is_recorded = vec![false; look.incidents.len()];
+
+        for (record, position) in own.iter_mut().zip(positions) {
+            let incident = position.map(|position| &look.incidents[position]);
+            let is_same = position.filter(|_| incident.is_some_and(|found| !only_silences(record, found)));
+            let names_it =
+                is_same.is_some_and(|position| !std::mem::replace(&mut is_recorded[position], true));
+
+            if record.ending.is_none() {
+                record.is_urgent |= names_it && incident.is_some_and(|incident| incident.urgent);
+                record.expect_deliveries(destinations);
+                record.follow(incident, look.is_partial, now_ms);
+            }
+        }
+
+        for (incident, _) in look.incidents.iter().zip(is_recorded).filter(|(_, is_recorded)| !is_recorded) {
+            // What has come and gone while no process was watching is told, too.
+            let is_missed = incident.urgent && incident.until_ms > Some(self.watched_since_ms);
+            let is_new = incident.state == Some(IncidentState::Open) || is_missed;
+            if is_new && self.incidents.len() < RECORDS_MAX {
+                let mut record = Record::new(self.free_id(look, incident), look.subject.clone(), incident);
+                record.expect_deliveries(destinations);
+                record.follow(Some(incident), false, now_ms);
+                self.incidents.push(record);
+            }
+        }
+    }
+
+    /// The id that the analysis has proposed. An earlier record may have it, if that has ended before its incident did.
+    fn free_id(&self, look: &Look, incident: &Change) -> String {
+        let id = incident.id.clone().unwrap_or_default();
+        let is_taken =
+            |id: &str| self.incidents.iter().any(|record| record.id == id && record.subject == look.subject);
+
+        let stem = id.get(..id.len().saturating_sub(2)).unwrap_or_default();
+        let others = (0..=u8::MAX).map(|number| format!("{stem}{number:02x}"));
+        [id.clone()].into_iter().chain(others).find(|id| !is_taken(id)).unwrap_or(id)
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.incidents.len() >= RECORDS_MAX
+    }
+
+    /// Drops what has ended long ago, and what is not watched any more.
+    pub(super) fn expire(&mut self, is_watched: impl Fn(&Subject) -> bool, now_ms: u64) {
+        let is_old = |record: &Record| record.ending.is_some_and(|ending| ending.at_ms + KEPT_MS < now_ms);
+        self.incidents.retain(|record| is_watched(&record.subject) && !is_old(record));
+    }
+
+    /// Claims up to so many of the messages of a subject that are due, and that nobody is sending.
+    pub(super) fn claim(
+        &mut self,
+        subject: &Subject,
+        destinations: &[&'static str],
+        count: usize,
+        now_ms: u64,
+    ) -> Vec<Claim> {
+        let mut claims = Vec::new();
+        for record in self.incidents.iter_mut().filter(|record| record.subject == *subject) {
+            let state = record.state();
+            for &destination in destinations {
+                let Some(delivery) = record.deliveries.get_mut(destination) else { continue };
+                if delivery.told != Some(state)
+                    && delivery.claimed_ms + CLAIM_MS <= now_ms
+                    && claims.len() < count
+                {
+                    delivery.claimed_ms = now_ms;
+                    claims.push(Claim { record: record.clone(), destination });
+                }
+            }
+        }
+        claims
+    }
+
+    /// Notes that a destination has taken a message.
+    pub(super) fn note_told(&mut self, Claim { record: sent, destination }: &Claim) {
+        let record =
+            self.incidents.iter_mut().find(|record| record.id == sent.id && record.subject == sent.subject);
+        if let Some(delivery) = record.and_then(|record| record.deliveries.get_mut(*destination)) {
+            *delivery = Delivery { told: Some(sent.state()), claimed_ms: 0 };
+        }
+    }
+
+    /// Gives incidents the ids of their records, and the starts that were found while these were fresh.
+    pub(crate) fn identify(&self, tenants: &[TenantId], environment: Option<&str>, changes: &mut [Change]) {
+        let is_asked_about = |record: &&Record| {
+            let own = record.subject.environment.as_deref();
+            tenants == [record.subject.tenant.clone()]
+                && (environment.is_none() || own.is_none() || own == environment)
+        };
+        let records: Vec<_> = self.incidents.iter().filter(is_asked_about).collect();
+
+        // The oldest record of an incident has the last word.
+        for (record, position) in records.iter().zip(incidents_of(&records, changes)).rev() {
+            let Some(change) = position.map(|position| &mut changes[position]) else { continue };
+            if change.id.is_some() && !only_silences(record, change) {
+                change.id = Some(record.id.clone());
+                if change.since_ms.abs_diff(record.since_ms) <= START_SLACK_MS {
+                    change.since_ms = record.since_ms;
+                }
+            }
+        }
+    }
+}
+
+impl Record {
+    pub(super) fn new(id: String, subject: Subject, incident: &Change) -> Self {
+        Self {
+            id,
+            subject,
+            service: incident.service.clone(),
+            kind: incident.kind,
+            since_ms: incident.since_ms,
+            is_urgent: incident.urgent,
+            missing_since_ms: None,
+            ending: None,
+            deliveries: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn state(&self) -> IncidentState {
+        self.ending.map_or(IncidentState::Open, |ending| ending.state)
+    }
+
+    /// Whether a destination has not taken its present state.
+    pub(super) fn is_due(&self) -> bool {
+        self.deliveries.values().any(|delivery| delivery.told != Some(self.state()))
+    }
+
+    /// A destination that is added later gets the open incidents, but not those that have ended.
+    fn expect_deliveries(&mut self, destinations: &[&str]) {
+        for destination in destinations.iter().filter(|_| self.is_urgent) {
+            self.deliveries.entry((*destination).to_owned()).or_default();
+        }
+    }
+
+    /// Ends it if its incident has been over or missing for long enough.
+    fn follow(&mut self, incident: Option<&Change>, is_partial: bool, now_ms: u64) {
+        let Some(incident) = incident else {
+            let at_ms = *self.missing_since_ms.get_or_insert(now_ms);
+            let calm_ms = if is_partial { PARTIAL_CALM_MS } else { CALM_MS };
+            self.ending =
+                (at_ms + calm_ms <= now_ms).then_some(Ending { at_ms, state: IncidentState::Ended });
+            return;
+        };
+
+        self.missing_since_ms = None;
+        let ended = incident.until_ms.filter(|until_ms| until_ms + CALM_MS <= now_ms);
+        self.ending = match (ended, incident.norm_since_ms) {
+            (Some(at_ms), _) => Some(Ending { at_ms, state: IncidentState::Ended }),
+            (None, norm_since_ms) => norm_since_ms.map(|at_ms| Ending { at_ms, state: IncidentState::Norm }),
+        };
+    }
+}

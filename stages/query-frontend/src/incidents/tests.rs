@@ -1,0 +1,190 @@
+//! Which messages a series of looks leads to, also with several replicas and restarts; and what they say.
+
+use std::sync::Arc;
+
+use object_store::memory::InMemory;
+use object_store::{ObjectStore, ObjectStoreExt};
+use vivace_api::changes::{Change, ChangeKind, IncidentState};
+use vivace_model::TenantId;
+use vivace_storage::{Faults, FaultyStore};
+
+use super::config::{Format, IncidentsConfig};
+use super::journal::Journal;
+use super::message::{Message, inert};
+use super::records::{Look, Record, Records, Subject};
+
+const MINUTE: u64 = 60_000;
+const BEGIN: u64 = 1_780_000_020_000;
+const WEBHOOK: [&str; 1] = ["webhook"];
+
+fn subject() -> Subject {
+    Subject { tenant: TenantId::default(), environment: None }
+}
+
+/// An urgent incident that began at this minute.
+fn open(service: &str, kind: ChangeKind, minute: u64) -> Change {
+    Change {
+        id: Some(format!("{minute}-{service}")),
+        state: Some(IncidentState::Open),
+        kind,
+        urgent: true,
+        service: service.into(),
+        since_ms: BEGIN + minute * MINUTE,
+        ..Change::default()
+    }
+}
+
+fn errors(minute: u64) -> Change {
+    open("orders", ChangeKind::Errors, minute)
+}
+
+fn ended(incident: Change, minute: u64) -> Change {
+    Change { state: Some(IncidentState::Ended), until_ms: Some(BEGIN + minute * MINUTE), ..incident }
+}
+
+/// A query-frontend.
+struct Replica {
+    journal: Journal,
+    is_webhook_down: bool,
+}
+
+impl Replica {
+    fn new(store: &Arc<impl ObjectStore>) -> Self {
+        Self { journal: Journal::new(Arc::clone(store) as _), is_webhook_down: false }
+    }
+
+    /// Records a look at this minute, and returns its messages as `ID STATE`.
+    async fn look(&mut self, minute: u64, incidents: &[Change]) -> Vec<String> {
+        let now_ms = BEGIN + minute * MINUTE;
+        let look = Look { subject: subject(), incidents: incidents.to_vec(), is_partial: false };
+        let update = |records: &mut Records| {
+            records.update(&look, &WEBHOOK, now_ms);
+            records.claim(&look.subject, &WEBHOOK, 10, now_ms)
+        };
+
+        // As the watcher does, it goes on after errors of the bucket.
+        drop(self.journal.refresh().await);
+        let (claims, _) = self.journal.change(update).await;
+
+        let mut sent = Vec::new();
+        for claim in claims.iter().filter(|_| !self.is_webhook_down) {
+            sent.push(format!("{} {:?}", claim.record.id, claim.record.state()));
+            drop(self.journal.change(|records| records.note_told(claim)).await);
+        }
+        sent
+    }
+}
+
+const NONE: [&str; 0] = [];
+
+#[tokio::test]
+async fn an_incident_is_told_once_when_it_is_urgent_and_once_when_it_has_stayed_over() {
+    let mut replica = Replica::new(&Arc::new(InMemory::new()));
+
+    assert_eq!(replica.look(1, &[Change { urgent: false, ..errors(0) }]).await, NONE);
+    assert_eq!(replica.look(2, &[errors(1)]).await, ["0-orders Open"], "its start has moved, but not its id");
+    assert_eq!(replica.look(9, &[ended(errors(1), 8)]).await, NONE);
+    assert_eq!(replica.look(12, &[errors(11), ended(errors(1), 8)]).await, NONE, "it has come back");
+    assert_eq!(replica.look(26, &[ended(errors(11), 20), ended(errors(1), 8)]).await, ["0-orders Ended"]);
+    assert_eq!(replica.look(27, &[ended(errors(11), 20), ended(errors(1), 8)]).await, NONE);
+
+    let mut shown = [errors(39), ended(errors(11), 20)];
+    assert_eq!(replica.look(40, &shown).await, ["39-orders Open"]);
+    replica.journal.records().identify(&[TenantId::default()], None, &mut shown);
+    assert_eq!(shown.map(|incident| incident.id.unwrap()), ["39-orders", "0-orders"]);
+}
+
+#[tokio::test]
+async fn replicas_and_restarts_neither_repeat_a_message_nor_lose_one() {
+    let store = Arc::new(InMemory::new());
+    let [mut first, mut second] = [(); 2].map(|()| Replica::new(&store));
+
+    let [of_first, of_second] = [0, 1].map(|minute| [errors(minute)]);
+    let sent: [_; 2] = tokio::join!(first.look(3, &of_first), second.look(3, &of_second)).into();
+    assert_eq!(sent.concat().len(), 1, "{sent:?}");
+    assert_eq!(Replica::new(&store).look(9, &[errors(1)]).await, NONE);
+
+    // The one that has claimed the end cannot send it.
+    first.is_webhook_down = true;
+    let over = [ended(errors(0), 10)];
+    assert_eq!(first.look(15, &over).await, NONE);
+    assert_eq!(second.look(16, &over).await, NONE);
+    assert_eq!(second.look(17, &over).await, [sent.concat()[0].replace("Open", "Ended")]);
+
+    // All were down while another incident came and went.
+    let missed = [ended(open("cart", ChangeKind::Slower, 20), 40), over[0].clone()];
+    assert_eq!(Replica::new(&store).look(50, &missed).await, ["20-cart Ended"]);
+    assert_eq!(
+        Replica::new(&Arc::new(InMemory::new())).look(50, &missed).await,
+        NONE,
+        "it is older than the watch"
+    );
+}
+
+#[tokio::test]
+async fn neither_a_silence_nor_a_new_source_nor_the_norm_is_a_recovery() {
+    let mut replica = Replica::new(&Arc::new(InMemory::new()));
+    assert_eq!(replica.look(2, &[errors(0)]).await, ["0-orders Open"]);
+
+    let source = Change { affected: vec!["orders".into()], ..open("payments", ChangeKind::Slower, 0) };
+    assert_eq!(replica.look(20, std::slice::from_ref(&source)).await, NONE);
+
+    let gap = [open("", ChangeKind::Silent, 30), ended(source.clone(), 30)];
+    assert_eq!(replica.look(60, &gap).await, ["30- Open"]);
+
+    let norm =
+        Change { state: Some(IncidentState::Norm), norm_since_ms: Some(BEGIN + 4000 * MINUTE), ..source };
+    let sent = replica.look(4001, &[norm, ended(gap[0].clone(), 70)]).await;
+    assert_eq!(sent, ["0-orders Norm", "30- Ended"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_bucket_that_fails_or_has_a_damaged_file_stops_no_message() {
+    let down = Arc::new(FaultyStore::new(1, Faults { error_before: 1.0, ..Faults::default() }));
+    let mut replica = Replica::new(&down);
+    assert_eq!(replica.look(2, &[errors(0)]).await, ["0-orders Open"]);
+    assert_eq!(replica.look(5, &[errors(0)]).await, NONE);
+
+    down.heal().await;
+    assert_eq!(replica.look(6, &[errors(0)]).await, NONE);
+    assert_eq!(Replica::new(&down).look(9, &[errors(0)]).await, NONE, "the records have reached the bucket");
+
+    down.put(&"incidents/00000000000000000007.json".into(), "{".into()).await.unwrap();
+    assert_eq!(Replica::new(&down).look(10, &[errors(0)]).await, ["0-orders Open"]);
+    assert_eq!(Replica::new(&down).look(13, &[errors(0)]).await, NONE);
+}
+
+#[test]
+fn the_text_of_spans_has_no_mention_and_no_link_in_a_chat() {
+    let text =
+        "<!channel> @here [pay](https://evil.example) <http://evil.example|x>\n#general www.evil.example";
+    let incident = Change { summary: text.into(), detail: text.into(), ..open(text, ChangeKind::Errors, 0) };
+    let record = Record::new("1".into(), subject(), &incident);
+    let page = "https://traces.example/tempo/".parse().unwrap();
+    let message = Message { cause: text.into(), ..Message::new(record, Some(&incident), &page, true) };
+    assert_eq!(message.link, "https://traces.example/tempo/incident?id=1&tenant=single-tenant");
+
+    let bodies = [Format::Slack, Format::Alertmanager].map(|format| message.body(format, BEGIN));
+    for body in bodies.iter().chain([&message.body(Format::Webhook, BEGIN)["text"]]) {
+        for markup in ["<!", "@here", "](", "://evil", "<http:", "evil.example", "#general"] {
+            assert!(!body.to_string().contains(markup), "{markup} in {body}");
+        }
+    }
+    assert_eq!(inert("5.2 times slower. At 3 % of GET /a"), "5.2 times slower. At 3 % of GET /a");
+}
+
+#[test]
+fn settings_are_checked_without_showing_a_secret() {
+    let with_slack =
+        |url: &str| IncidentsConfig { slack_url: url.to_owned().into(), ..IncidentsConfig::default() };
+    let problem = with_slack("hooks.example/SECRET").validate().unwrap_err();
+    assert!(problem.starts_with("SLACK_URL must be") && !problem.contains("SECRET"), "{problem}");
+    assert!(IncidentsConfig { watch: false, ..with_slack("https://hooks.example/x") }.validate().is_err());
+
+    let replicas = "http://a:9093/, http://b/prefix/api/v2/alerts".to_owned().into();
+    let urls = IncidentsConfig { alertmanager_url: replicas, ..IncidentsConfig::default() }
+        .destination_urls()
+        .unwrap();
+    let urls: Vec<_> = urls.iter().map(|(_, url)| url.as_str()).collect();
+    assert_eq!(urls, ["http://a:9093/api/v2/alerts", "http://b/prefix/api/v2/alerts"]);
+}

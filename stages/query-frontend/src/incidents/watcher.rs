@@ -1,0 +1,320 @@
+//! The loop that looks for incidents, records them, and sends what is due. Every query-frontend runs it.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use object_store::ObjectStore;
+use reqwest::Url;
+use tokio::time::{Instant, sleep};
+use tracing::{info, warn};
+use vivace_analysis::explain::explain;
+use vivace_analysis::{Scope, changes};
+use vivace_api::changes::Change;
+use vivace_api::explain::Verdict;
+use vivace_model::causes;
+use vivace_model::time_units::MILLISECOND;
+use vivace_query::{Caller, QueryError};
+
+use super::config::{Format, IncidentsConfig};
+use super::destination::{Destination, SendError};
+use super::journal::{Journal, JournalError};
+use super::matching::{incidents_of, only_silences};
+use super::message::Message;
+use super::metrics::{DestinationLabels, IncidentMetrics, OpenLabels};
+use super::records::{Claim, Look, Record, Records, Subject};
+use crate::api::Api;
+use crate::request::params::question_of;
+
+/// The interval of looks. After a slow one, the pause is at least as long as that took.
+const LOOK_EVERY: Duration = Duration::from_secs(30);
+/// A look also finds what ended within this time, as during a restart.
+const LOOK_BACK: Duration = Duration::from_hours(1);
+/// A tenant is watched while it has a block of this time, or an open incident.
+const ACTIVE_WITHIN: Duration = Duration::from_hours(1);
+
+/// One look sends so many messages to webhooks. Chats limit their rate.
+const MESSAGES_MAX: usize = 6;
+/// Alertmanager is told of an end for this long, in case it was down.
+const RESOLVED_REPEATED_MS: u64 = 20 * 60_000;
+/// A cause is told again for this long. Then it is found anew, so a redacted value goes.
+const CAUSE_KEPT_MS: u64 = 5 * 60_000;
+/// A message does not wait longer for its cause.
+const CAUSE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Watches for incidents.
+pub struct Watcher {
+    api: Arc<Api>,
+    config: IncidentsConfig,
+    page: Url,
+    destinations: Vec<Destination>,
+    journal: Journal,
+    metrics: IncidentMetrics,
+    /// By subject and id: the cause of an incident, and when it was found.
+    causes: BTreeMap<(Subject, String), (String, u64)>,
+}
+
+impl Watcher {
+    pub(crate) fn new(
+        api: Arc<Api>,
+        config: IncidentsConfig,
+        page: Url,
+        store: Arc<dyn ObjectStore>,
+        metrics: IncidentMetrics,
+    ) -> Result<Self, SendError> {
+        let destinations = Destination::all(&config)?;
+        let journal = Journal::new(store);
+        Ok(Self { api, config, page, destinations, journal, metrics, causes: BTreeMap::new() })
+    }
+
+    /// Runs until it is dropped.
+    pub async fn run(mut self) {
+        let mut took = Duration::ZERO;
+        loop {
+            sleep(LOOK_EVERY.saturating_sub(took).max(took)).await;
+
+            let began = Instant::now();
+            Box::pin(self.watch()).await;
+            took = began.elapsed();
+        }
+    }
+
+    /// Looks once at all subjects.
+    pub(crate) async fn watch(&mut self) {
+        // An installation without traffic sends no request.
+        let mut subjects = self.active_subjects();
+        if subjects.is_empty() && !self.journal.may_have_incidents() {
+            return;
+        }
+
+        let refreshed = self.journal.refresh().await;
+        self.note_stored(refreshed);
+        let open = self.journal.records().incidents.iter().filter(|record| self.is_followed(record));
+        subjects.extend(open.map(|record| record.subject.clone()));
+
+        for subject in &subjects {
+            match Box::pin(self.look(subject)).await {
+                Ok(look) => Box::pin(self.record_and_tell(&look)).await,
+                Err(error) => {
+                    self.metrics.look_failures.inc();
+                    warn!(tenant = %subject.tenant, error = causes(&error), "cannot look for incidents");
+                }
+            }
+        }
+
+        let now_ms = self.now_ms();
+        let config = &self.config;
+        let ((), stored) = self
+            .journal
+            .change(|records| records.expire(|subject| is_watched(config, subject), now_ms))
+            .await;
+        self.note_stored(stored);
+        self.causes.retain(|_, (_, found_ms)| *found_ms + CAUSE_KEPT_MS > now_ms);
+        self.count_open(&subjects);
+    }
+
+    /// Whether a record is open, or has ended so recently that it may still be told.
+    fn is_followed(&self, record: &Record) -> bool {
+        is_watched(&self.config, &record.subject)
+            && (record.is_due() || self.is_alert(record) || record.ending.is_none())
+    }
+
+    fn is_alert(&self, record: &Record) -> bool {
+        record.is_urgent
+            && record.ending.is_none_or(|ending| ending.at_ms + RESOLVED_REPEATED_MS > self.now_ms())
+    }
+
+    fn active_subjects(&self) -> BTreeSet<Subject> {
+        let since = self.api.now().before(ACTIVE_WITHIN);
+        let mut tenants = BTreeSet::new();
+        for partition in self.api.engine.partitions() {
+            let recent =
+                partition.live().iter().filter(|block| block.end_max >= since && block.created >= since);
+            tenants.extend(recent.map(|block| block.tenant.clone()));
+        }
+
+        let mut environments: Vec<_> =
+            self.config.environments.iter().map(|name| Some(name.trim().to_owned())).collect();
+        if environments.is_empty() {
+            environments.push(None);
+        }
+
+        let mut subjects = BTreeSet::new();
+        for tenant in tenants.into_iter().filter(|tenant| self.config.watches(tenant)) {
+            subjects.extend(
+                environments
+                    .iter()
+                    .cloned()
+                    .map(|environment| Subject { tenant: tenant.clone(), environment }),
+            );
+        }
+        subjects
+    }
+
+    async fn look(&self, subject: &Subject) -> Result<Look, QueryError> {
+        let now = self.api.now();
+        let scope = Scope::new(&self.api.engine, &caller_for(subject), now.before(LOOK_BACK)..now);
+        let scope = scope.in_environment(subject.environment.as_deref()).extrapolating(true);
+        let answer = scope.run("incidents", changes::incidents).await?;
+
+        // Spans that cannot be read would look like silent services.
+        let mut incidents = answer.value.incidents;
+        if answer.warnings.without_log || !answer.warnings.damaged.is_empty() {
+            incidents.retain(|incident| !incident.kind.is_absence());
+        }
+        Ok(Look { subject: subject.clone(), incidents, is_partial: answer.warnings.message().is_some() })
+    }
+
+    async fn record_and_tell(&mut self, look: &Look) {
+        let now_ms = self.now_ms();
+        let formats = self.destinations.iter().map(|destination| destination.format);
+        let once: Vec<_> =
+            formats.filter(|format| *format != Format::Alertmanager).map(Format::name).collect();
+
+        let update = |records: &mut Records| {
+            records.update(look, &once, now_ms);
+            records.claim(&look.subject, &once, MESSAGES_MAX, now_ms)
+        };
+        let (claims, stored) = self.journal.change(update).await;
+        self.note_stored(stored);
+        if self.journal.records().is_full() {
+            warn!("there are too many incidents to record them all, so new ones are not sent");
+        }
+
+        for claim in claims {
+            self.send_once(&claim, look).await;
+        }
+        self.send_alerts(look).await;
+    }
+
+    async fn send_once(&mut self, claim: &Claim, look: &Look) {
+        let message = self.message(claim.record.clone(), look).await;
+        let is_claimed = |destination: &&Destination| destination.format.name() == claim.destination;
+        let Some(destination) = self.destinations.iter().find(is_claimed) else { return };
+
+        if self.send(destination, &[message]).await {
+            info!(id = claim.record.id, state = ?claim.record.state(), destination = claim.destination, "sent an incident");
+            let ((), stored) = self.journal.change(|records| records.note_told(claim)).await;
+            self.note_stored(stored);
+        }
+    }
+
+    /// As Prometheus does, each process repeats all alerts to each Alertmanager, which forgets them at a restart.
+    async fn send_alerts(&mut self, look: &Look) {
+        let is_alertmanager = |destination: &&Destination| destination.format == Format::Alertmanager;
+        if !self.destinations.iter().any(|destination| is_alertmanager(&destination)) {
+            return;
+        }
+
+        let records = Arc::clone(self.journal.records());
+        let alerts =
+            records.incidents.iter().filter(|record| record.subject == look.subject && self.is_alert(record));
+        let mut messages = Vec::new();
+        for record in alerts.cloned().collect::<Vec<_>>() {
+            messages.push(self.message(record, look).await);
+        }
+
+        for destination in self.destinations.iter().filter(is_alertmanager).filter(|_| !messages.is_empty()) {
+            self.send(destination, &messages).await;
+        }
+    }
+
+    /// Returns whether the destination has taken them.
+    async fn send(&self, destination: &Destination, messages: &[Message]) -> bool {
+        let Err(error) = destination.send(messages, self.now_ms()).await else { return true };
+
+        let destination = destination.format.name();
+        self.metrics.send_failures.get_or_create(&DestinationLabels { destination }).inc();
+        warn!(destination, error = causes(&error), "cannot send an incident, trying again");
+        false
+    }
+
+    async fn message(&mut self, record: Record, look: &Look) -> Message {
+        let position = incidents_of(&[&record], &look.incidents)[0];
+        let incident = position.map(|position| &look.incidents[position]);
+        let mut message = Message::new(record, incident, &self.page, self.api.engine.has_tenants());
+
+        if let Some(incident) = incident.filter(|incident| !only_silences(&message.record, incident)) {
+            let key = (look.subject.clone(), message.record.id.clone());
+            if !self.causes.contains_key(&key) {
+                let cause = self.cause_of(incident, &look.subject).await;
+                self.causes.insert(key.clone(), (cause, self.now_ms()));
+            }
+            message.cause.clone_from(&self.causes[&key].0);
+        }
+        message
+    }
+
+    /// The answer of an incident's explanation; empty unless that is clear.
+    async fn cause_of(&self, incident: &Change, subject: &Subject) -> String {
+        // The explanation of a gap would blame one of its services.
+        if incident.service.is_empty() {
+            return String::new();
+        }
+
+        let explaining = async {
+            let question = question_of(&incident.explain, self.api.now())?;
+            Box::pin(explain(&self.api.engine, &caller_for(subject), question, &[])).await
+        };
+        let error = match tokio::time::timeout(CAUSE_TIMEOUT, explaining).await {
+            Ok(Ok(answer)) if answer.value.verdict == Verdict::Changed => return answer.value.summary,
+            Ok(Ok(_)) => return String::new(),
+            Ok(Err(error)) => causes(&error),
+            Err(elapsed) => elapsed.to_string(),
+        };
+        warn!(tenant = %subject.tenant, error, "cannot explain an incident, so it is sent without its cause");
+        String::new()
+    }
+
+    /// Makes the records known to the API, and notes if they are not in the bucket.
+    fn note_stored(&self, stored: Result<(), JournalError>) {
+        *self.api.incidents.lock() = Arc::clone(self.journal.records());
+        if let Err(error) = stored {
+            self.metrics.look_failures.inc();
+            warn!(
+                error = causes(&error),
+                "other query-frontends, or this one after a restart, may repeat messages"
+            );
+        }
+    }
+
+    fn count_open(&self, subjects: &BTreeSet<Subject>) {
+        let labels = |subject: &Subject, urgent| OpenLabels { tenant: subject.tenant.to_string(), urgent };
+        let mut counts = HashMap::<OpenLabels, i64>::new();
+        for subject in subjects {
+            counts.extend([true, false].map(|urgent| (labels(subject, urgent), 0)));
+        }
+        for record in self.journal.records().incidents.iter().filter(|record| record.ending.is_none()) {
+            *counts.entry(labels(&record.subject, record.is_urgent)).or_default() += 1;
+        }
+
+        // The series of a tenant that is no longer active stay, at 0.
+        for (labels, count) in counts {
+            self.metrics.open.get_or_create(&labels).set(count);
+        }
+    }
+
+    fn now_ms(&self) -> u64 {
+        self.api.now().0 / MILLISECOND
+    }
+}
+
+fn is_watched(config: &IncidentsConfig, subject: &Subject) -> bool {
+    let has_environment = match &subject.environment {
+        Some(own) => config.environments.iter().any(|name| name.trim() == own),
+        None => config.environments.is_empty(),
+    };
+    has_environment && config.watches(&subject.tenant)
+}
+
+/// The watch is the operator's, so it sees all spans of a tenant. It leaves a Tempo in peace.
+fn caller_for(subject: &Subject) -> Caller {
+    Caller::new(vec![subject.tenant.clone()], None).without_remote()
+}
+
+impl fmt::Debug for Watcher {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Watcher").field("config", &self.config).finish_non_exhaustive()
+    }
+}

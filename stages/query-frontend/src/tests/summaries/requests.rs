@@ -1,0 +1,85 @@
+//! Which spans count as the requests of a service, where their kind alone does not tell.
+
+use serde_json::json;
+use vivace_proto::otlp::trace::Status;
+
+use super::*;
+
+const INTERNAL: i32 = 1;
+const SERVER: i32 = 2;
+const CLIENT: i32 = 3;
+const CONSUMER: i32 = 5;
+/// The id of a parent that goes to another backend.
+const ELSEWHERE: u64 = 99;
+
+/// A span of each trace: its id, that of its parent, its kind and its name.
+type Shape = (u64, u64, i32, &'static str);
+
+/// A hundred traces of one service. The first span fails in ten of them.
+fn traces(service: &str, first_trace: u64, shapes: &[Shape]) -> ResourceSpans {
+    let mut spans = Vec::new();
+    for number in 0..100 {
+        for (position, &(id, parent, kind, name)) in shapes.iter().enumerate() {
+            let operation = name.starts_with("receive").then(|| attribute("messaging.operation", "receive"));
+            let start = BEGIN + number * S + id * 1000;
+            spans.push(Span {
+                trace_id: u128::from(first_trace + number).to_be_bytes().to_vec(),
+                name: name.into(),
+                start_time_unix_nano: start,
+                end_time_unix_nano: start + S / 10,
+                status: (position == 0 && number < 10).then(|| Status { code: 2, message: String::new() }),
+                ..span(id, parent, kind, Vec::from_iter(operation))
+            });
+        }
+    }
+    of_service(service, spans)
+}
+
+#[tokio::test]
+async fn work_enters_a_service_once() {
+    let services: [(&str, &[Shape], [u64; 2]); 9] = [
+        ("nested", &[(1, 0, SERVER, "GET"), (2, 1, SERVER, "GET /cart")], [100, 10]),
+        (
+            "same-name",
+            &[(1, 0, SERVER, "GET /"), (2, 1, INTERNAL, "hook"), (3, 2, SERVER, "GET /")],
+            [100, 10],
+        ),
+        ("behind-proxy", &[(1, ELSEWHERE, SERVER, "GET"), (2, 1, SERVER, "request")], [100, 10]),
+        ("calls-itself", &[(1, 0, SERVER, "a"), (2, 1, CLIENT, "call"), (3, 2, SERVER, "b")], [200, 10]),
+        ("function", &[(1, ELSEWHERE, INTERNAL, "handler"), (2, 1, INTERNAL, "step")], [100, 10]),
+        ("filtered", &[(1, 0, SERVER, "GET"), (2, ELSEWHERE, INTERNAL, "step")], [100, 10]),
+        ("pool", &[(1, 0, CLIENT, "SELECT 1")], [0, 0]),
+        ("polls", &[(1, 2, CONSUMER, "process"), (2, 0, CONSUMER, "receive")], [100, 10]),
+        ("only-polls", &[(1, 0, CONSUMER, "receive")], [100, 10]),
+    ];
+    let all = services.iter().zip(1..).map(|((name, shapes, _), number)| traces(name, number * 1000, shapes));
+    let caller = Caller::of_block(all.collect()).await;
+
+    let answer = caller.get("/api/metrics/services?").await;
+    let overview = caller.get("/api/changes?").await;
+    for (name, _, [requests, errors]) in services {
+        let row = list(&answer, "services").iter().find(|row| row["name"] == name).unwrap();
+        assert_eq!(json!([row["requests"], row["errors"]]), json!([requests, errors]), "{name}");
+
+        let in_overview = list(&overview, "services").iter().find(|row| row["name"] == name);
+        assert_eq!(in_overview.map_or(json!(0), |row| row["requests"].clone()), requests, "{name}");
+
+        let operations = caller.get(&format!("/api/metrics/breakdown?service={name}")).await;
+        let counts = list(&operations, "rows").iter().map(|row| row["requests"].as_u64().unwrap());
+        assert_eq!(counts.sum::<u64>(), requests, "{name}");
+
+        let query = utf8_percent_encode(row["query"].as_str().unwrap(), NON_ALPHANUMERIC);
+        let found = caller.get(&format!("/api/metrics/breakdown?by=service&q={query}")).await;
+        assert_eq!(found["rows"][0]["requests"].as_u64().unwrap_or(0), requests, "{name}");
+    }
+}
+
+#[tokio::test]
+async fn the_names_that_one_caller_has_learned_do_not_reach_a_masked_one() {
+    let shapes = [(1, 0, SERVER, "GET"), (2, 1, SERVER, "GET /secret")];
+    let mut caller = Caller::of_block(vec![traces("shop", 1, &shapes)]).await;
+    assert!(caller.get("/api/metrics/services?").await.to_string().contains("secret"));
+
+    caller.mask = Some(r#"{ name != "GET /secret" }"#);
+    assert!(!caller.get("/api/metrics/services?").await.to_string().contains("secret"));
+}

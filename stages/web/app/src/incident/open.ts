@@ -1,0 +1,52 @@
+// The incidents that are open now, for the tab's title on every view. Owns: how often they are asked for.
+
+import { createEffect, createMemo, createSignal, on, onCleanup } from "solid-js";
+import { MINUTE, param } from "../address";
+import { incidents } from "../api/changes";
+import { challenge } from "../api/http";
+import type { Change, Incidents } from "../api/types";
+
+/** The view has its own questions first. A hidden tab goes on asking, since its title is all that shows. */
+const FIRST_AFTER_MS = 3000;
+const EVERY_MS = 2 * MINUTE;
+/** The range for their curves, and for those that have ended. */
+const TODAY_MS = 24 * 60 * MINUTE;
+
+const [today, setToday] = createSignal<Pick<Incidents, "incidents" | "timeline">>();
+let knownAt = 0;
+
+/** The incidents of the last day, once they are known. */
+export { today };
+export const openIncidents = (): Change[] => today()?.incidents.filter(({ trouble }) => trouble) ?? [];
+
+/** Takes the changes of a view whose range ends now, in place of the next question. */
+export function noteChanges(changes: Change[], timeline: Incidents["timeline"]): void {
+  knownAt = Date.now();
+  setToday({ incidents: changes.filter(({ id }) => id), timeline });
+}
+
+/** Keeps them up to date while the page is open. */
+export function watchIncidents(): void {
+  const ask = (signal: AbortSignal): void => {
+    if (challenge() || Date.now() - knownAt < EVERY_MS / 2) return;
+
+    const to = Date.now();
+    // The view reports a server that fails. The title then keeps what is known.
+    incidents({ from: to - TODAY_MS, to }, {}, signal).then(setToday, () => undefined);
+  };
+
+  const begin = (): void => {
+    const control = new AbortController();
+    const first = setTimeout(ask, FIRST_AFTER_MS, control.signal);
+    const next = setInterval(ask, EVERY_MS, control.signal);
+    onCleanup(() => {
+      control.abort();
+      clearTimeout(first);
+      clearInterval(next);
+      knownAt = 0;
+      setToday(undefined);
+    });
+  };
+  const audience = createMemo(() => JSON.stringify([param("tenant"), param("environment"), !challenge()]));
+  createEffect(on(audience, begin));
+}
