@@ -1,6 +1,7 @@
 //! The routes of summaries: their parameters, and the JSON around their results.
 //! Does not own: what is counted (vivace-analysis).
 
+mod dependencies;
 mod explain;
 mod incidents;
 mod resolve;
@@ -68,6 +69,8 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
         Endpoint::json(PEERS, peers),
         Endpoint::json(SERVICES, services),
         Endpoint::json(SERVICE_MAP, service_map),
+        Endpoint::json(dependencies::DEPENDENCIES, dependencies::dependencies),
+        Endpoint::json(dependencies::STATEMENTS, dependencies::statements),
         Endpoint::json(ERRORS, errors),
         Endpoint::json(incidents::CHANGES, incidents::changes),
         Endpoint::json(incidents::INCIDENTS, incidents::incidents),
@@ -303,6 +306,7 @@ pub(crate) const ERRORS: Operation = Operation {
         END,
         SINCE_OR_HOUR,
         ENVIRONMENT,
+        EXTRAPOLATE,
         SAMPLE,
         Parameter::text("service", "Only the errors that began in this service."),
         Parameter::count("limit", ROWS_DEFAULT, ERRORS_MAX, "The number of groups."),
@@ -313,9 +317,12 @@ pub(crate) const ERRORS: Operation = Operation {
 pub(crate) async fn errors(request: ApiRequest) -> Summary<errors::Errors> {
     let limit = request.params.count("limit", ROWS_DEFAULT, ERRORS_MAX)? as usize;
     let service = request.params.get("service");
+    let extrapolate = request.params.flag("extrapolate")?;
     let sample = request.params.flag("sample")?;
 
-    respond(&request, "errors", |scope| errors::errors(scope.estimating(sample), service, limit)).await
+    let run =
+        |scope: Scope| errors::errors(scope.extrapolating(extrapolate).estimating(sample), service, limit);
+    respond(&request, "errors", run).await
 }
 
 const BREAKDOWN: Operation = Operation {
@@ -334,7 +341,7 @@ const BREAKDOWN: Operation = Operation {
             "by",
             BREAKDOWN_COLUMNS_MAX,
             Some("operation"),
-            "`operation`, `service`, `version`, `pod`, `caller` or an attribute.",
+            "`operation`, `service`, `version`, `pod`, `caller` or an attribute. `none` makes one row of all spans.",
         ),
         Parameter::count("limit", ROWS_DEFAULT, BREAKDOWN_ROWS_MAX, "The number of rows."),
     ],
@@ -349,7 +356,7 @@ async fn breakdown(request: ApiRequest) -> Summary<Breakdown> {
     let sample = params.flag("sample")?;
 
     let default_name = params.get("by").is_none().then_some("operation");
-    let names = params.all("by").filter(|name| !name.is_empty()).chain(default_name);
+    let names = params.all("by").filter(|name| !matches!(*name, "" | "none")).chain(default_name);
     let by = names.map(By::parse).collect::<Result<Vec<_>, _>>()?;
     if by.len() > BREAKDOWN_COLUMNS_MAX as usize {
         return Err(invalid(format!("by may be given at most {BREAKDOWN_COLUMNS_MAX} times")));

@@ -219,7 +219,7 @@ fn pages() -> Vec<Question> {
 
     let start_page = Question {
         beside: vec![
-            get("/api/metrics/errors?limit=100&sample=true"),
+            get("/api/metrics/errors?extrapolate=true&limit=100&sample=true"),
             of_roots("/api/metrics/breakdown?extrapolate=true&by=service&by=operation&limit=8&sample=true"),
             of_roots("/api/explain"),
             environments.clone(),
@@ -229,7 +229,7 @@ fn pages() -> Vec<Question> {
     };
     let service_page = Question {
         beside: vec![
-            get("/api/metrics/errors?service=inventory&limit=100&sample=true"),
+            get("/api/metrics/errors?service=inventory&extrapolate=true&limit=100&sample=true"),
             get("/api/metrics/service-map?extrapolate=true&quiet=true&sample=true"),
             environments,
         ],

@@ -1,6 +1,7 @@
 //! Describes a span as a person would, by OpenTelemetry's semantic conventions, old and new.
 //! Owns: which attributes name a call, a queue and the reason of a failure. Does not own: reading attributes.
 
+mod message;
 mod statement;
 #[cfg(test)]
 mod tests;
@@ -8,7 +9,9 @@ mod url;
 
 use std::borrow::Cow;
 
-pub use self::url::host_of;
+use self::message::telling_line;
+pub use self::message::telling_part;
+pub use self::url::{host_of, path_of};
 
 /// OTLP's number of this span kind. Lower numbers are internal spans.
 pub const SERVER: u8 = 2;
@@ -28,8 +31,10 @@ const URL: Keys = &["url.full", "http.url", "url.path", "http.target", "http.pat
 const HOST: Keys = &["server.address", "net.peer.name", "http.host"];
 const QUEUE: Keys = &["messaging.destination.name", "messaging.destination", "message_bus.destination"];
 const ERROR: Keys = &["error.message", "error", "error.type"];
-const RPC_STATUS: Keys = &["rpc.response.status_code", "rpc.grpc.status_code"];
+const RPC_STATUS: Keys = &["rpc.status_code", "rpc.response.status_code", "rpc.grpc.status_code"];
 const HTTP_STATUS: Keys = &["http.response.status_code", "http.status_code"];
+/// Why Envoy has answered a request itself, or `-`.
+const PROXY_FLAGS: Keys = &["response_flags"];
 /// Attributes of events. The second of each is OpenTracing's.
 const EXCEPTION: [Keys; 2] = [&["exception.type", "error.kind"], &["exception.message", "error.object"]];
 
@@ -40,12 +45,29 @@ const KEY_VALUE_STORES: [&str; 3] = ["redis", "valkey", "memcached"];
 const GRPC_CODES: &str = "OK CANCELLED UNKNOWN INVALID_ARGUMENT DEADLINE_EXCEEDED NOT_FOUND ALREADY_EXISTS \
     PERMISSION_DENIED RESOURCE_EXHAUSTED FAILED_PRECONDITION ABORTED OUT_OF_RANGE UNIMPLEMENTED INTERNAL UNAVAILABLE \
     DATA_LOSS UNAUTHENTICATED";
+/// The meanings of Envoy's frequent response flags.
+const PROXY_REASONS: [(&str, &str); 14] = [
+    ("UH", "no healthy upstream"),
+    ("UF", "upstream connection failed"),
+    ("UO", "upstream overflow"),
+    ("UT", "upstream timed out"),
+    ("UC", "upstream closed the connection"),
+    ("UR", "upstream reset the connection"),
+    ("URX", "retry limit exceeded"),
+    ("NR", "no route"),
+    ("NC", "no cluster"),
+    ("DC", "downstream closed the connection"),
+    ("LR", "connection reset locally"),
+    ("RL", "rate limited"),
+    ("SI", "stream idle timeout"),
+    ("FI", "injected fault"),
+];
 /// Most characters of a string in a description.
 const CHARS_MAX: usize = 200;
 
 /// All span attributes that a description may read.
 pub fn attribute_keys() -> impl Iterator<Item = &'static str> {
-    [STATEMENT, DATABASE, ROUTE, URL, HOST, QUEUE, ERROR, RPC_STATUS, HTTP_STATUS]
+    [STATEMENT, DATABASE, ROUTE, URL, HOST, QUEUE, ERROR, RPC_STATUS, HTTP_STATUS, PROXY_FLAGS]
         .into_iter()
         .flatten()
         .copied()
@@ -133,8 +155,9 @@ fn label(name: &str, kind: u8, span: &impl SpanFields) -> Option<String> {
 
 fn reason(span: &impl SpanFields) -> Option<String> {
     let parts = EXCEPTION.iter().filter_map(|keys| keys.iter().find_map(|key| span.event_attribute(key)));
-    let exception = parts.filter(|part| !part.is_empty()).collect::<Vec<_>>().join(": ");
-    let message = span.status_message().trim();
+    let parts = parts.map(|part| telling_line(&part)).filter(|part| !part.is_empty());
+    let exception = parts.collect::<Vec<_>>().join(": ");
+    let message = &*telling_line(span.status_message());
     let is_telling =
         |text: &str| !matches!(text, "" | "true" | "false" | "_OTHER") && text.parse::<i64>().is_err();
     if is_telling(message) && !exception.ends_with(message) {
@@ -143,9 +166,28 @@ fn reason(span: &impl SpanFields) -> Option<String> {
     if !exception.is_empty() {
         return Some(exception);
     }
-    let errors = || ERROR.iter().filter_map(|key| span.attribute(key)).map(Cow::into_owned);
+    let errors = || ERROR.iter().filter_map(|key| span.attribute(key)).map(|text| telling_line(&text));
     let number = || errors().chain([message.to_owned()]).find(|text| text.parse::<i64>().is_ok());
-    errors().find(|text| is_telling(text)).or_else(|| status_code(span)).or_else(number)
+    let told = errors().find(|text| is_telling(text)).or_else(|| status_code(span)).or_else(number);
+
+    match (told, proxy_reason(span)) {
+        (Some(told), Some(of_proxy)) => Some(format!("{told}: {of_proxy}")),
+        (told, of_proxy) => told.or(of_proxy),
+    }
+}
+
+/// Such as `no healthy upstream (UH)`.
+fn proxy_reason(span: &impl SpanFields) -> Option<String> {
+    let flags = first(span, PROXY_FLAGS).filter(|flags| flags != "-")?;
+    let meaning_of =
+        |flag: &str| PROXY_REASONS.iter().find(|(known, _)| *known == flag).map(|(_, meaning)| *meaning);
+
+    let meanings: Vec<_> = flags.split(',').filter_map(meaning_of).collect();
+    Some(if meanings.is_empty() {
+        format!("response flags {flags}")
+    } else {
+        format!("{} ({flags})", meanings.join(", "))
+    })
 }
 
 /// The status code of a protocol, unless it means success.

@@ -21,6 +21,7 @@ use arrow::array::{
 use arrow::datatypes::Int32Type;
 use vivace_model::WorkMeter;
 use vivace_model::scan::TraceRuns;
+use vivace_model::schema::TRACE_STATE;
 
 use crate::EvalError;
 use crate::ast::Attribute;
@@ -224,6 +225,15 @@ impl<'a> Spans<'a> {
             selector.keep_matching(attribute, &mut values);
         }
         Ok(values)
+    }
+
+    /// The trace states, which have the sampling thresholds. Queries cannot name them.
+    ///
+    /// # Errors
+    /// [`EvalError::Batch`] if the column has another type than the schema says.
+    pub fn trace_states(&self) -> Result<Values<'a>, EvalError> {
+        let vectors = self.texts(TRACE_STATE)?.map(ColumnVector::Text).into_iter().collect();
+        Ok(Values { vectors, default_value: None })
     }
 }
 

@@ -77,6 +77,7 @@ impl By {
             "service" => digested(Attribute::service()),
             "operation" => digested(Intrinsic::Name.into()),
             "version" => digested(Attribute::resource("service.version")),
+            "resource.service.namespace" => digested(Attribute::resource("service.namespace")),
             "caller" => digested(Attribute::parent_service()),
             "pod" => Self { attributes: POD_KEYS.map(Attribute::resource).into(), is_digested: false },
             _ => Self { attributes: vec![parse_attribute(text)?], is_digested: false },

@@ -11,8 +11,8 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use vivace_api::changes::Timeline;
 use vivace_digest::origins::{
-    GroupSummary, HOSTS, LABELS, REASONS, Template, Variables, choose_groups, failed, generalize,
-    healed_origins, is_rest, origins, template_of,
+    DISTINCTIONS, GroupSummary, HOSTS, LABELS, NAMESPACE, REASONS, Template, Variables, choose_groups,
+    failed, generalize, healed_origins, is_rest, origins, template_of,
 };
 use vivace_memory::{Part, Permit};
 use vivace_model::conventions::{Description, SpanFields};
@@ -55,9 +55,12 @@ pub struct Errors {
 struct ErrorGroup {
     /// The service in which they began.
     service: String,
+    /// Its `service.namespace`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    namespace: Option<String>,
     /// The name of their spans. Ids that differ among them are `*`.
     operation: String,
-    /// Their reason. Ids and numbers that differ among them are `*`.
+    /// Their reason. Ids, numbers, mail addresses and quoted values that differ among them are `*`.
     message: String,
     /// What `message` does not show, and tells them from other errors of the operation with the same message. An
     /// example is `rpc.grpc.status_code = 14`.
@@ -93,6 +96,7 @@ struct Collector {
     total: u64,
     /// Whether groups were left out, here or by a job.
     is_truncated: bool,
+    is_extrapolated: bool,
     memory: Permit,
 }
 
@@ -101,7 +105,7 @@ struct Collector {
 struct Key {
     service: Name,
     operation: Template,
-    /// One for each of [`REASONS`].
+    /// One for each of [`DISTINCTIONS`].
     templates: Vec<Template>,
 }
 
@@ -141,7 +145,7 @@ pub async fn errors(scope: Scope, service: Option<&str>, limit: usize) -> Result
 
     // Counted errors expect the healed ones first.
     let mut by = vec![Attribute::service(), Intrinsic::Name.into()];
-    by.extend_from_slice(&REASONS);
+    by.extend_from_slice(&DISTINCTIONS);
     let healed = aggregate.count(healed_origins(in_service.clone()), &by);
 
     let measures = Measures { exemplar: true, ..Measures::times() };
@@ -149,6 +153,7 @@ pub async fn errors(scope: Scope, service: Option<&str>, limit: usize) -> Result
 
     let collector = Collector::new(axis, scope.engine.memory().empty(Part::Groups));
     let collect = move |collector: &mut Collector, groups: &Groups| {
+        collector.is_extrapolated |= groups.is_extrapolated();
         for group in groups.of(all) {
             collector.add(group)?;
         }
@@ -163,6 +168,7 @@ pub async fn errors(scope: Scope, service: Option<&str>, limit: usize) -> Result
         .await?;
 
     let collector = scope.note(answer);
+    scope.note_extrapolation(collector.is_extrapolated);
     if collector.is_truncated {
         scope.note_truncated();
     }
@@ -173,7 +179,7 @@ impl Key {
     /// The key of one of the engine's groups.
     fn of(group: Group<'_>) -> (Self, KeyVariables) {
         let template = |label: &Attribute| template_of(label, group.label(label));
-        let (templates, reasons) = REASONS.iter().map(template).unzip();
+        let (templates, reasons) = DISTINCTIONS.iter().map(template).unzip();
         let (operation, ids) = template(&Intrinsic::Name.into());
 
         (Self { service: service_of(group), operation, templates }, KeyVariables { operation: ids, reasons })
@@ -182,7 +188,7 @@ impl Key {
 
 impl Collector {
     const fn new(axis: Axis, memory: Permit) -> Self {
-        Self { groups: BTreeMap::new(), axis, total: 0, is_truncated: false, memory }
+        Self { groups: BTreeMap::new(), axis, total: 0, is_truncated: false, is_extrapolated: false, memory }
     }
 
     /// Adds origins that have the same exact message.
@@ -291,6 +297,7 @@ impl Collector {
 
         ErrorGroup {
             service: key.service.text.clone(),
+            namespace: reasons.get(&NAMESPACE.target).map(str::to_owned),
             operation: key.operation.text(&variables.operation),
             message: reasons.message(),
             details: self.details_of(key, &reasons),
@@ -323,11 +330,11 @@ impl Collector {
         let alike: Vec<&Key> = alike.map(|(other, _)| other).collect();
 
         let mut details = Vec::new();
-        for (index, reason) in REASONS.iter().enumerate() {
+        for (index, reason) in DISTINCTIONS.iter().enumerate() {
             let differs = alike.iter().any(|other| other.templates[index] != key.templates[index]);
             let text = reasons.0[index].trim();
             if differs && !text.is_empty() {
-                let name = reason.written.trim_start_matches("span.").trim_start_matches("event.");
+                let name = reason.written.split_once('.').map_or(&*reason.written, |(_, key)| key);
                 details.push(format!("{name} = {text}"));
             }
         }
@@ -356,7 +363,7 @@ impl Collector {
 
             let rules_out_others = selected.len() < selected_before;
             if rules_out_others || first_reason == Some(index) {
-                conditions.push(template.condition(&REASONS[index], &variables.reasons[index]));
+                conditions.push(template.condition(&DISTINCTIONS[index], &variables.reasons[index]));
             }
         }
         conditions
@@ -378,10 +385,10 @@ impl Occurrences {
 /// The estimated memory of the strings of a new group.
 fn string_bytes(key: &Key, variables: &KeyVariables, group: Group<'_>) -> usize {
     let variable_count = variables.operation.len() + variables.reasons.iter().map(Vec::len).sum::<usize>();
-    let reason_bytes: usize = REASONS.iter().map(|reason| group.label(reason).bytes()).sum();
+    let reason_bytes: usize = DISTINCTIONS.iter().map(|reason| group.label(reason).bytes()).sum();
     // A service has both its value and its text.
     let name_bytes = 2 * key.service.text.len() + group.label(&Intrinsic::Name.into()).bytes();
-    STRING_BYTES * (REASONS.len() + variable_count) + reason_bytes + name_bytes
+    STRING_BYTES * (DISTINCTIONS.len() + variable_count) + reason_bytes + name_bytes
 }
 
 /// What these spans have called, if they are clients.
@@ -392,7 +399,7 @@ fn called_host(group: Group<'_>) -> Option<&LabelKey> {
     HOSTS.iter().map(|attribute| group.label(attribute)).find(|host| **host != LabelKey::Nil)
 }
 
-/// The values of [`REASONS`] as a span, so that a group gets the same message as its spans have in their traces.
+/// The values of [`DISTINCTIONS`] as a span, so that a group gets the same message as its spans have in their traces.
 struct ReasonTexts(Vec<String>);
 
 impl ReasonTexts {
@@ -403,7 +410,7 @@ impl ReasonTexts {
 
     /// The index of the first reason that has a value.
     fn first(&self) -> Option<usize> {
-        self.0.iter().position(|text| !text.is_empty())
+        self.0[..REASONS.len()].iter().position(|text| !text.is_empty())
     }
 
     /// Why a failed span with these values has failed. Its name and kind do not matter for that.
@@ -412,7 +419,7 @@ impl ReasonTexts {
     }
 
     fn get(&self, target: &Target) -> Option<&str> {
-        let index = REASONS.iter().position(|reason| reason.target == *target)?;
+        let index = DISTINCTIONS.iter().position(|reason| reason.target == *target)?;
         let text = &self.0[index];
         (!text.is_empty()).then_some(text)
     }

@@ -3,6 +3,7 @@
 //! Does not own: routes, parameters and encodings (the query-frontend); masks, limits and caches (the engine).
 pub mod breakdown;
 pub mod changes;
+pub mod dependencies;
 pub mod diff;
 pub mod differences;
 pub mod environments;

@@ -264,6 +264,11 @@ impl Scope {
         self.notes.lock().absorb(answer)
     }
 
+    /// Notes whether groups that were read in parts were extrapolated.
+    pub(crate) fn note_extrapolation(&self, is_extrapolated: bool) {
+        self.notes.lock().value |= is_extrapolated;
+    }
+
     /// Makes the answer say that there were too many values to count all.
     pub(crate) fn note_truncated(&self) {
         self.notes.lock().warnings.truncated = Some(TOO_MANY_GROUPS.into());

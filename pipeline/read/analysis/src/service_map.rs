@@ -1,28 +1,29 @@
 //! The service map: who calls whom.
-//! Owns: its nodes and edges.
-//! Does not own: finding calls between services (`children`), and what is called but sends no spans (`targets`).
+//! Owns: its nodes and edges, their names, and which dependencies it shows.
+//! Does not own: finding calls between services (`children`), services of one name (`namesakes`), and what is called
+//! but sends no spans ([`crate::dependencies`]).
 
 mod children;
-mod targets;
-mod url_hosts;
+mod namesakes;
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::Serialize;
-use vivace_query::{Groups, QueryError, Stats};
-use vivace_traceql::ast::{Attribute, Pipeline, Relation};
+use vivace_query::{Groups, Measures, QueryError, Stats};
+use vivace_traceql::ast::{FieldExpr, Pipeline, Relation};
 
 use self::children::{Children, ChildrenGroupings, ServicePair};
-use self::targets::Target;
-use self::url_hosts::HostGroupings;
-use crate::name::{Name, UniqueNames};
+use self::namesakes::{Namesakes, Of, ServiceKey};
+use crate::dependencies::{CallGroupings, Calls, DependencyType, Direction, Identity, find_hosts, sent};
+use crate::name::UniqueNames;
 use crate::services::{Service, ServiceGroupings};
 use crate::{Latency, Scope};
 
 /// A map has at most so many nodes that are no services: a crawler calls countless hosts.
-const TARGETS_MAX: usize = 200;
+const DEPENDENCIES_MAX: usize = 200;
+const SERVICE: &str = "service";
 
 /// The calls of a time range.
 #[derive(Debug, Serialize, JsonSchema)]
@@ -41,11 +42,23 @@ pub struct ServiceMap {
 #[derive(Debug, Serialize, JsonSchema)]
 #[schemars(rename = "MapNode")]
 pub struct Node {
-    /// No other node has this name.
+    /// No other node has this name. Where names would be equal, they are like `shop/api` and `redis at cache-2`.
     pub name: String,
     /// `service`, `database`, `queue` or `external`.
     #[serde(rename = "type")]
     pub kind: &'static str,
+    /// Its `service.name`, if services of several namespaces have that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub service: Option<String>,
+    /// The `service.namespace` of such a service.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    namespace: Option<String>,
+    /// The product of a database or queue, such as `postgresql`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub system: Option<String>,
+    /// What the callers of a dependency name as their peer or server.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub host: Option<String>,
     #[serde(flatten)]
     latency: Latency,
     /// TraceQL that finds its requests.
@@ -59,11 +72,11 @@ pub struct Node {
 #[derive(Debug, Serialize, JsonSchema)]
 #[schemars(rename = "MapEdge")]
 pub struct Edge {
-    /// The name of the caller.
+    /// The name of the caller, or of a queue from which a service fetches messages.
     pub from: String,
     /// The name of the callee.
     pub to: String,
-    /// Whether it goes through a queue: most of its spans are consumers.
+    /// Whether it goes through a queue: most of its spans are consumers, or fetch messages.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub queued: bool,
     /// Its calls.
@@ -85,32 +98,35 @@ pub enum Unjoined {
 /// Adds nodes and edges to a map, and gives each node a name of its own.
 struct MapBuilder<'a> {
     scope: &'a Scope,
-    groupings: &'a ServiceGroupings,
     nodes: Vec<Node>,
     edges: Vec<Edge>,
     names: UniqueNames,
     /// The name of each service's node.
-    service_nodes: BTreeMap<Name, String>,
+    service_nodes: BTreeMap<ServiceKey, String>,
 }
 
 /// The map of services, and of what they call.
 pub async fn service_map(scope: Scope, unjoined: Unjoined) -> Result<ServiceMap, QueryError> {
     let scope = scope.knowing_requests(None).await;
-    let hosts = url_hosts::find_hosts(&scope).await?;
+    let (hosts, namesakes) = tokio::try_join!(find_hosts(&scope), Namesakes::find(&scope))?;
+    let by_service = namesakes.attributes(Of::Span);
 
     // All groupings share one pass over the full traces.
     let mut aggregate = scope.aggregate();
-    let children_groupings = ChildrenGroupings::new(&mut aggregate);
+    let children_groupings = ChildrenGroupings::new(&mut aggregate, namesakes.clone(), &hosts);
     let service_groupings = ServiceGroupings::new(&scope, &mut aggregate);
-    let calls = targets::group_calls(&mut aggregate);
-    let hosts: Vec<_> = hosts.into_iter().map(|host| HostGroupings::new(&mut aggregate, host)).collect();
+    let call_groupings = CallGroupings::new(&mut aggregate, None, hosts, &by_service);
+    let requests = Pipeline::filter([scope.requests.condition()]);
+    let requests_by_namespace =
+        (!namesakes.is_empty()).then(|| aggregate.group(requests, &by_service, Measures::latency()));
     let answer = scope.engine.aggregate(&scope.caller, aggregate).await?;
 
     let map_scope = scope.clone();
     let read = move |groups: &Groups| {
         let children = children_groupings.read(groups);
-        let mut targets = targets::targets(groups, calls, &children.answered);
-        targets.extend(hosts.into_iter().filter_map(|host| host.into_target(groups)));
+        let calls = call_groupings.read(groups, |group| namesakes.service(Of::Span, group));
+        let requests = requests_by_namespace
+            .map(|grouping| groups.totals_by(grouping, |group| Some(namesakes.service(Of::Span, group))));
 
         if unjoined == Unjoined::WarnedOf
             && let Some(cause) = children.why_callers_are_unknown()
@@ -118,20 +134,21 @@ pub async fn service_map(scope: Scope, unjoined: Unjoined) -> Result<ServiceMap,
             map_scope.note_unsent(format!("the map may lack some calls: {cause}"));
         }
 
-        let mut map = MapBuilder::new(&map_scope, &service_groupings);
-        map.add_services(groups);
+        let mut map = MapBuilder::new(&map_scope);
+        let services = service_groupings.services(groups, &mut UniqueNames::default());
+        map.add_services(services, &namesakes, &requests.unwrap_or_default());
         map.add_calls_between_services(&children);
         map.add_unjoined(&children);
-        map.add_targets(targets);
+        map.add_dependencies(&calls, &children);
         map.finish(&children)
     };
     scope.read_answer(answer, read).await
 }
 
-/// Only the edges between services, those with most requests first.
+/// Only the edges between services, those with most requests first. Services are known by their names alone.
 pub async fn dependencies(scope: Scope) -> Result<Vec<Edge>, QueryError> {
     let mut aggregate = scope.aggregate();
-    let groupings = ChildrenGroupings::new(&mut aggregate);
+    let groupings = ChildrenGroupings::new(&mut aggregate, Namesakes::default(), &[]);
     let answer = scope.engine.aggregate(&scope.caller, aggregate).await?;
     let children = scope.read_answer(answer, move |groups| groupings.read(groups)).await?;
 
@@ -144,10 +161,9 @@ pub async fn dependencies(scope: Scope) -> Result<Vec<Edge>, QueryError> {
 }
 
 impl<'a> MapBuilder<'a> {
-    fn new(scope: &'a Scope, groupings: &'a ServiceGroupings) -> Self {
+    fn new(scope: &'a Scope) -> Self {
         Self {
             scope,
-            groupings,
             nodes: Vec::new(),
             edges: Vec::new(),
             names: UniqueNames::default(),
@@ -155,16 +171,39 @@ impl<'a> MapBuilder<'a> {
         }
     }
 
-    fn add_services(&mut self, groups: &Groups) {
-        for service in self.groupings.services(groups, &mut self.names) {
-            self.add_service(service);
+    /// Namesakes take the place of the service that has their name, each with its own `requests`.
+    fn add_services(
+        &mut self,
+        services: Vec<Service>,
+        namesakes: &Namesakes,
+        requests: &BTreeMap<ServiceKey, Stats>,
+    ) {
+        for Service { latency, value, .. } in services {
+            let mut own = BTreeSet::from_iter(namesakes.named(&value));
+            if own.is_empty() {
+                self.add_service(ServiceKey { name: value, namespace: None }, latency);
+                continue;
+            }
+
+            own.extend(requests.keys().filter(|service| service.name == value).cloned());
+            for service in own {
+                let latency = Latency::of(requests.get(&service).unwrap_or(&Stats::default()));
+                self.add_service(service, latency);
+            }
         }
     }
 
-    fn add_service(&mut self, service: Service) {
-        let Service { name, latency, query, value, .. } = service;
-        self.service_nodes.insert(value, name.clone());
-        self.nodes.push(Node { name, kind: "service", latency, query, unjoined: None });
+    fn add_service(&mut self, service: ServiceKey, latency: Latency) {
+        let name = self.names.give(&service.text(), SERVICE);
+        let mut conditions = service.conditions(Of::Span);
+        conditions.push(self.scope.requests.condition_within(&service.name.text));
+
+        self.nodes.push(Node {
+            service: service.namespace.is_some().then(|| service.name.text.clone()),
+            namespace: service.namespace_text(),
+            ..Node::new(name.clone(), SERVICE, latency, self.query(conditions))
+        });
+        self.service_nodes.insert(service, name);
     }
 
     fn add_calls_between_services(&mut self, children: &Children) {
@@ -176,10 +215,9 @@ impl<'a> MapBuilder<'a> {
     }
 
     /// The name of a service's node. It may have to be added: the spans of a caller may have started before the range.
-    fn node_of(&mut self, service: &Name) -> String {
+    fn node_of(&mut self, service: &ServiceKey) -> String {
         if !self.service_nodes.contains_key(service) {
-            let without_requests = self.groupings.service(service.clone(), &[], &mut self.names);
-            self.add_service(without_requests);
+            self.add_service(service.clone(), Latency::of(&Stats::default()));
         }
         self.service_nodes[service].clone()
     }
@@ -195,46 +233,86 @@ impl<'a> MapBuilder<'a> {
         }
     }
 
-    /// Adds the targets with most calls.
-    fn add_targets(&mut self, mut targets: Vec<Target>) {
-        targets.sort_by_key(|target| Reverse(target.calls.count));
-        if targets.len() > TARGETS_MAX {
-            self.scope.note_truncated();
+    /// Adds the databases, and what else leaves most of its calls without a child. Those with most calls come first.
+    fn add_dependencies(&mut self, calls: &Calls<ServiceKey>, children: &Children) {
+        let mut shown = Vec::new();
+        for (dependency, own) in &calls.by_dependency {
+            let sent = sent(own);
+            let answered = children.answered.get(dependency).copied().unwrap_or_default();
+            if dependency.kind == DependencyType::Database || answered == 0 || answered * 2 < sent.count {
+                shown.push((dependency, sent));
+            }
         }
 
-        for target in targets.into_iter().take(TARGETS_MAX) {
-            self.add_target(target);
+        shown.sort_by_key(|(_, sent)| Reverse(sent.count));
+        if shown.len() > DEPENDENCIES_MAX {
+            self.scope.note_truncated();
+            shown.truncate(DEPENDENCIES_MAX);
+        }
+
+        for (dependency, sent) in &shown {
+            let namesakes = shown.iter().filter(|(other, _)| other.short_name() == dependency.short_name());
+            let name = if namesakes.count() > 1 {
+                dependency.full_name()
+            } else {
+                dependency.short_name().to_owned()
+            };
+            self.add_dependency(&name, dependency, sent, calls);
         }
     }
 
-    fn add_target(&mut self, mut target: Target) {
-        let name = self.names.give(&target.name, target.kind);
-        target.conditions.extend(self.scope.environment.clone());
+    fn add_dependency(&mut self, name: &str, dependency: &Identity, sent: &Stats, calls: &Calls<ServiceKey>) {
+        let kind = dependency.kind.name();
+        let name = self.names.give(name, kind);
+        let [of_sent, of_received] =
+            [Direction::Sent, Direction::Received].map(|direction| calls.conditions(dependency, direction));
 
-        for (caller, calls) in &target.callers {
-            // A caller is missing only if groups were dropped, which the answer says.
-            let Some(from) = self.service_nodes.get(caller) else { continue };
+        for ((direction, service), stats) in &calls.by_dependency[dependency] {
+            let service_node = self.node_of(service);
+            let (from, to, of_calls) = match direction {
+                Direction::Sent => (service_node, name.clone(), &of_sent),
+                Direction::Received => (name.clone(), service_node, &of_received),
+            };
 
-            let mut conditions = vec![caller.is_in(&Attribute::service())];
-            conditions.extend_from_slice(&target.conditions);
-            self.edges.push(Edge {
-                from: from.clone(),
-                to: name.clone(),
-                queued: false,
-                latency: Latency::of(calls),
-                query: Pipeline::filter(conditions).to_string(),
-            });
+            let query = self.query([&service.conditions(Of::Span)[..], of_calls].concat());
+            let queued = *direction == Direction::Received;
+            self.edges.push(Edge { from, to, queued, latency: Latency::of(stats), query });
         }
 
-        let query = Pipeline::filter(target.conditions).to_string();
-        let latency = Latency::of(&target.calls);
-        self.nodes.push(Node { name, kind: target.kind, latency, query, unjoined: None });
+        self.nodes.push(Node {
+            system: dependency.system.clone(),
+            host: dependency.host.clone(),
+            ..Node::new(name, kind, Latency::of(sent), self.query(of_sent))
+        });
+    }
+
+    /// TraceQL for the spans of the environment that meet these conditions.
+    fn query(&self, conditions: Vec<FieldExpr>) -> String {
+        self.scope.narrow(Pipeline::filter(conditions)).to_string()
     }
 
     fn finish(mut self, children: &Children) -> ServiceMap {
+        self.nodes.sort_by_key(|node| (node.kind != SERVICE, Reverse(node.latency.requests)));
         self.edges.sort_by_key(|edge| Reverse(edge.latency.requests));
+
         let unjoined = children.arrivals.values().map(|arrivals| arrivals.unjoined).sum();
         ServiceMap { seconds: self.scope.seconds(), nodes: self.nodes, edges: self.edges, unjoined }
+    }
+}
+
+impl Node {
+    const fn new(name: String, kind: &'static str, latency: Latency, query: String) -> Self {
+        Self {
+            name,
+            kind,
+            service: None,
+            namespace: None,
+            system: None,
+            host: None,
+            latency,
+            query,
+            unjoined: None,
+        }
     }
 }
 
@@ -242,20 +320,20 @@ impl Edge {
     /// The edge for the calls from one service to another. Its ends have the plain names of the services.
     fn between(scope: &Scope, services: &ServicePair, calls: &Stats, children: &Children) -> Self {
         let ServicePair { caller, callee } = services;
-        let is_callee = callee.is_in(&Attribute::service());
+        let of_callee = callee.conditions(Of::Span);
 
         // The queries of a caller with a mask may not use `parent.`.
         let spans = if scope.caller.is_masked() {
-            let callers = Pipeline::filter([caller.is_in(&Attribute::service())]);
-            Pipeline::filter([is_callee]).that_are(Relation::Child, &callers)
+            let callers = Pipeline::filter(caller.conditions(Of::Span));
+            Pipeline::filter(of_callee).that_are(Relation::Child, &callers)
         } else {
-            Pipeline::filter([is_callee, caller.is_in(&Attribute::parent_service())])
+            Pipeline::filter([of_callee, caller.conditions(Of::Parent)].concat())
         };
 
         let consumers = children.consumers.get(services).map_or(0, |consumers| consumers.count);
         Self {
-            from: caller.text.clone(),
-            to: callee.text.clone(),
+            from: caller.text(),
+            to: callee.text(),
             queued: consumers * 2 > calls.count,
             latency: Latency::of(calls),
             query: scope.narrow(spans).to_string(),

@@ -1,13 +1,14 @@
 //! The origins of errors, and what they are grouped by. Scans and the hourly count both use this definition.
 //! Owns: which spans are origins, and which attributes say why they failed. An origin is a failed span without a failed
-//! span below it, so callers that pass an error on do not count.
-//! Does not own: which messages and names are the same (`template`), which spans are below which
+//! span below it, so callers that pass an error on do not count. Nor does a span that only writes the response.
+//! Does not own: which messages and names are the same (`template`, `variables`), which spans are below which
 //! ([`vivace_traceql::joins`]).
 //!
 //! Digests store the result, so a change here or in `template` needs a new version of the section of calls.
 
 mod selection;
 mod template;
+mod variables;
 
 use std::sync::LazyLock;
 
@@ -34,20 +35,32 @@ pub static REASONS: LazyLock<Vec<Attribute>> = LazyLock::new(|| {
         event("error.kind"),
         Attribute::span("http.response.status_code"),
         Attribute::span("http.status_code"),
+        Attribute::span("rpc.status_code"),
         Attribute::span("rpc.response.status_code"),
         Attribute::span("rpc.grpc.status_code"),
+        Attribute::span("response_flags"),
     ]
 });
 /// How many of the [`REASONS`] are messages.
 const MESSAGES: usize = 5;
 
+/// It tells services of one name apart.
+pub static NAMESPACE: LazyLock<Attribute> = LazyLock::new(|| Attribute::resource("service.namespace"));
+
+/// What tells the errors of one operation apart: the [`REASONS`], and then the [`NAMESPACE`].
+pub static DISTINCTIONS: LazyLock<Vec<Attribute>> =
+    LazyLock::new(|| REASONS.iter().chain([&*NAMESPACE]).cloned().collect());
+
+/// Matches the names of the spans in which servers like FastAPI write a response. They fail with its status.
+const RESPONSE_WRITERS: &str = ".* http send";
+
 /// The attributes that name what a client has called.
 pub static HOSTS: LazyLock<[Attribute; 2]> =
     LazyLock::new(|| [Attribute::span("server.address"), Attribute::span("net.peer.name")]);
 
-/// All that origins are grouped by. The [`REASONS`] come first.
+/// All that origins are grouped by. The [`DISTINCTIONS`] come first.
 pub static LABELS: LazyLock<Vec<Attribute>> = LazyLock::new(|| {
-    let mut labels = REASONS.clone();
+    let mut labels = DISTINCTIONS.clone();
     labels.extend([Attribute::service(), Intrinsic::Name.into(), Intrinsic::Kind.into()]);
     labels.extend_from_slice(&*HOSTS);
     labels
@@ -82,10 +95,11 @@ pub fn failed(mut conditions: Vec<FieldExpr>) -> Pipeline {
     Pipeline::filter(conditions)
 }
 
-/// Those of them that have no failed span below them.
+/// Those of them that have no failed span below them. Spans that only write a response count on neither side.
 #[must_use]
 pub fn origins(conditions: Vec<FieldExpr>) -> Pipeline {
-    failed(conditions).that_are_not(Relation::Ancestor, &failed(Vec::new()))
+    let does_work = Intrinsic::Name.op(BinaryOp::NotMatches, RESPONSE_WRITERS);
+    failed(conditions).and(does_work.clone()).that_are_not(Relation::Ancestor, &failed(vec![does_work]))
 }
 
 /// The origins below a request that succeeded, and below no failed root or consumer. Nobody waits for a consumer, so

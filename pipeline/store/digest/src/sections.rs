@@ -36,10 +36,10 @@ impl SectionKind {
             Self::TraceIds => "trace_ids/1",
             Self::Values => "values/1",
             Self::Names => "names/1",
-            Self::Rollups => "rollups/2",
+            Self::Rollups => "rollups/3",
             Self::RollupsV1 => "rollups/1",
             Self::Samples => "samples/1",
-            Self::Calls => "calls/2",
+            Self::Calls => "calls/3",
         }
     }
 

@@ -2,6 +2,7 @@
 
 mod calls;
 mod changes;
+mod dependencies;
 mod errors;
 mod explain;
 mod facets;
@@ -63,7 +64,8 @@ pub(super) fn examples(path: &str) -> Option<(bool, Vec<String>)> {
         "/api/metrics/differences" => (false, &["q=%7B%7D%7Ccompare(%7Bfalse%7D)"]),
         "/api/metrics/peers" => (false, &["service=shop&name=&duration=1s", "service=&name=&duration=1s"]),
         "/api/metrics/services" | "/api/metrics/service-map" => (false, &[""]),
-        "/api/metrics/errors" => (true, &[""]),
+        "/api/metrics/errors" | "/api/metrics/statements" => (true, &[""]),
+        "/api/metrics/dependencies" => (false, &["name=postgresql"]),
         "/api/incidents" => (false, &["", "id=20260528-2016-1f3a9c"]),
         "/api/changes" | "/api/metrics/heatmap" | "/api/metrics/environments" | "/api/status/page" => {
             (false, &[""])

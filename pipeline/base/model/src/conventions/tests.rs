@@ -59,6 +59,27 @@ fn calls_are_named_by_statement_or_by_host_and_route() {
 }
 
 #[test]
+fn the_telling_part_of_a_message_is_no_heading_and_no_frame() {
+    for (message, part) in [
+        (" \n", ""),
+        ("\npanic\nat a", "panic"),
+        ("failed:", "failed:"),
+        ("failed:\n\tat a.b(C.java:7)", "failed:"),
+        ("failed:\n\tat a\nCaused by: Io\n\tat b\n\t... 3 more", "Caused by: Io"),
+        ("Validation failed:\n  - no name\n  - no age", "- no name"),
+        (
+            "Traceback (most recent call last):\n  File \"a\"\n    f()\nKeyError: 7\nSee the manual",
+            "KeyError: 7",
+        ),
+        ("\nInvalid `a.b()` invocation in\n/a.ts:9\n\n  8 f()\n→ 9 g(\nIt is taken", "It is taken"),
+        (r#"{"error":{"type":"message","message":"no \"a\" \\"},"n":1}"#, r#"no \"a\" \\"#),
+        (r#"400: {"message":"no"}"#, r#"400: {"message":"no"}"#),
+    ] {
+        assert_eq!(&message[telling_part(message)], part);
+    }
+}
+
+#[test]
 fn the_reason_of_a_failure_is_found_wherever_it_stands() {
     for (fields, reason) in [
         ("message=declined\n  at pay()|exception.type=Io", "declined"),
@@ -70,6 +91,12 @@ fn the_reason_of_a_failure_is_found_wherever_it_stands() {
         ("message=503|http.status_code=503", "HTTP 503"),
         ("rpc.grpc.status_code=14|http.status_code=200", "RPC UNAVAILABLE"),
         ("rpc.response.status_code=DEADLINE_EXCEEDED", "RPC DEADLINE_EXCEEDED"),
+        ("rpc.status_code=INTERNAL", "RPC INTERNAL"),
+        ("error=true|http.status_code=503|response_flags=UH", "HTTP 503: no healthy upstream (UH)"),
+        ("http.status_code=503|response_flags=-", "HTTP 503"),
+        ("response_flags=XY", "response flags XY"),
+        ("exception.type=ZodError|exception.message=[\n {\n \"message\": \"too big\"}]", "ZodError: too big"),
+        ("message={\n  \"code\": 7\n}", "{ \"code\": 7 }"),
         ("error.type=1213", "1213"),
         ("http.status_code=200", ""),
     ] {

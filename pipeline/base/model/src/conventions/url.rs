@@ -21,6 +21,13 @@ pub fn host_of(url: &str) -> &str {
     with_port.map_or(authority, |(host, _)| host)
 }
 
+/// The path of a URL, without its query and fragment.
+#[must_use]
+pub fn path_of(url: &str) -> &str {
+    let (_, path) = split(url);
+    path
+}
+
 /// `/v3/orders/{id}` for `/v3/orders/17`.
 pub(super) fn without_ids(path: &str) -> String {
     let is_id = |segment: &str| match segment.bytes().filter(u8::is_ascii_digit).count() {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use arrow::array::FixedSizeBinaryArray;
 use vivace_model::Weight;
 use vivace_model::scan::TraceRuns;
-use vivace_model::schema::{DURATION_NANOS, LARGE_VALUE_BYTES, SPAN_ID, TRACE_STATE};
+use vivace_model::schema::{DURATION_NANOS, LARGE_VALUE_BYTES, SPAN_ID};
 use vivace_model::time_units::HOUR;
 use vivace_otlp::value::AnyValue;
 
@@ -295,10 +295,9 @@ fn encode_threshold(numbers: &Values<'_>, rows: &[u32], threshold: i64) -> Colum
 
 /// The weight of each span, in millionths.
 fn weights(spans: &Spans<'_>, rows: &[u32]) -> Result<Column, EvalError> {
-    let vectors = spans.texts(TRACE_STATE)?.map(ColumnVector::Text).into_iter().collect();
     let mut states = ValueDictionary::new(usize::MAX, usize::MAX);
     let mut codes = Vec::new();
-    DictionaryEncoder::new(Values { vectors, default_value: None })?.fill(&mut states, rows, &mut codes);
+    DictionaryEncoder::new(spans.trace_states()?)?.fill(&mut states, rows, &mut codes);
 
     // Many trace states have the same weight.
     let mut weights = ValueDictionary::new(usize::MAX, usize::MAX);

@@ -10,9 +10,8 @@ use vivace_traceql::LabelKey;
 use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Kind, Pipeline};
 use vivace_traceql::joins::PARENT_REACH;
 
-use super::targets::{PARENT_ATTRIBUTES, TargetKey, count_answered, target_of, target_of_parent};
-use crate::name::Name;
-use crate::services::service_of;
+use super::namesakes::{Namesakes, Of, ServiceKey};
+use crate::dependencies::{ATTRIBUTES, Direction, Identity, PARENT_ATTRIBUTES, Spelling, UrlHost, is_call};
 
 /// The map warns if one in this many calls to a service lack their parent. A few always do: parents end last.
 const UNJOINED_ONE_IN: u64 = 10;
@@ -23,10 +22,10 @@ pub(super) struct Children {
     pub(super) calls: BTreeMap<ServicePair, Stats>,
     /// Those of them that are consumers.
     pub(super) consumers: BTreeMap<ServicePair, Stats>,
-    /// The number of calls that have a child, by their target.
-    pub(super) answered: BTreeMap<TargetKey, u64>,
+    /// The number of calls that have a child, by their dependency.
+    pub(super) answered: BTreeMap<Identity, u64>,
     /// By their service.
-    pub(super) arrivals: BTreeMap<Name, Arrivals>,
+    pub(super) arrivals: BTreeMap<ServiceKey, Arrivals>,
 }
 
 /// The numbers of server and consumer spans that name a parent.
@@ -40,19 +39,20 @@ pub(super) struct Arrivals {
 /// The services of a parent and of its child.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ServicePair {
-    pub(super) caller: Name,
-    pub(super) callee: Name,
+    pub(super) caller: ServiceKey,
+    pub(super) callee: ServiceKey,
 }
 
 /// The groupings that find [`Children`].
 pub(super) struct ChildrenGroupings {
-    /// All spans, by the following three attributes.
+    namesakes: Namesakes,
+    /// All spans, by their kind, their service and that of their parent.
     spans: GroupingId,
-    parent_service: Attribute,
-    service: Attribute,
-    kind: Attribute,
+    /// The calls that have children, by the dependency that they name.
     answered: GroupingId,
-    /// The spans of [`Arrivals`], by both services and by the target that their parent names.
+    /// Those that name it in their URL only.
+    answered_by_url: Vec<(Identity, GroupingId)>,
+    /// The spans of [`Arrivals`], by both services and by the dependency that their parent names.
     arrivals: GroupingId,
 }
 
@@ -66,32 +66,39 @@ impl Children {
 
         let requests = counted(arrivals.unjoined, "request");
         let hours = PARENT_REACH.as_secs() / (HOUR / SECOND);
-        Some(format!("for {requests} of {}, no parent span was found within {hours} hours", service.text))
+        Some(format!("for {requests} of {}, no parent span was found within {hours} hours", service.text()))
     }
 }
 
 impl ChildrenGroupings {
     /// Adds the groupings to an aggregate.
-    pub(super) fn new(aggregate: &mut Aggregate) -> Self {
+    pub(super) fn new(aggregate: &mut Aggregate, namesakes: Namesakes, url_hosts: &[UrlHost]) -> Self {
         aggregate.accepts_calls = true;
+        let both_services = [Of::Parent, Of::Span].map(|of| namesakes.attributes(of)).concat();
 
-        let by = [Attribute::parent_service(), Attribute::service(), Intrinsic::Kind.into()];
-        let spans = aggregate.group(Pipeline::filter([]), &by, Measures::latency());
-        let answered = count_answered(aggregate);
+        let by_kind = [&both_services[..], &[Intrinsic::Kind.into()]].concat();
+        let spans = aggregate.group(Pipeline::filter([]), &by_kind, Measures::latency());
+
+        let has_children = Intrinsic::ChildCount.op(BinaryOp::Greater, 0);
+        let answered = aggregate.count(Pipeline::filter([is_call(), has_children.clone()]), &*ATTRIBUTES);
+        let mut answered_by_url = Vec::new();
+        for host in url_hosts {
+            let calls = Pipeline::filter(host.conditions()).and(has_children.clone());
+            answered_by_url.push((host.identity(), aggregate.count(calls, &[])));
+        }
 
         let is_called =
             FieldExpr::any([Kind::Server, Kind::Consumer].map(|kind| Intrinsic::Kind.equals(kind)));
         let has_parent = Intrinsic::NestedSetParent.op(BinaryOp::GreaterOrEqual, 0);
-        let mut by_target = vec![Attribute::parent_service(), Attribute::service()];
-        by_target.extend_from_slice(&PARENT_ATTRIBUTES);
-        let arrivals = aggregate.count(Pipeline::filter([is_called, has_parent]), &by_target);
+        let by_dependency = [&both_services[..], &PARENT_ATTRIBUTES].concat();
+        let arrivals = aggregate.count(Pipeline::filter([is_called, has_parent]), &by_dependency);
 
-        let [parent_service, service, kind] = by;
-        Self { spans, parent_service, service, kind, answered, arrivals }
+        Self { namesakes, spans, answered, answered_by_url, arrivals }
     }
 
     pub(super) fn read(&self, groups: &Groups) -> Children {
-        let is_consumer = |group: Group<'_>| *group.label(&self.kind) == LabelKey::Kind(Kind::Consumer);
+        let is_consumer =
+            |group: Group<'_>| *group.label(&Intrinsic::Kind.into()) == LabelKey::Kind(Kind::Consumer);
         Children {
             calls: groups.totals_by(self.spans, |group| self.services_of(group)),
             consumers: groups
@@ -103,27 +110,34 @@ impl ChildrenGroupings {
 
     /// A call knows only of children that start while it runs. A later child in another service knows of the call, so
     /// no call is drawn both to that service and to a queue.
-    fn answered(&self, groups: &Groups) -> BTreeMap<TargetKey, u64> {
-        let by_parents = groups.totals_by(self.answered, target_of);
-        let by_children = groups
-            .totals_by(self.arrivals, |group| self.services_of(group).and_then(|_| target_of_parent(group)));
+    fn answered(&self, groups: &Groups) -> BTreeMap<Identity, u64> {
+        let by_parents = groups.totals_by(self.answered, |group| {
+            let spelling = Spelling::of(group);
+            spelling.identity().filter(|_| spelling.direction() == Direction::Sent)
+        });
+        let by_children = groups.totals_by(self.arrivals, |group| {
+            self.services_of(group).and_then(|_| Spelling::of_parent(group).identity())
+        });
 
-        let mut answered = BTreeMap::<TargetKey, u64>::new();
-        for (target, stats) in by_parents.into_iter().chain(by_children) {
-            let count = answered.entry(target).or_default();
+        let mut answered = BTreeMap::<Identity, u64>::new();
+        for (dependency, stats) in by_parents.into_iter().chain(by_children) {
+            let count = answered.entry(dependency).or_default();
             *count = stats.count.max(*count);
+        }
+        for (dependency, grouping) in &self.answered_by_url {
+            *answered.entry(dependency.clone()).or_default() += groups.total(*grouping).count;
         }
         answered
     }
 
-    fn arrivals(&self, groups: &Groups) -> BTreeMap<Name, Arrivals> {
-        let mut by_service = BTreeMap::<Name, Arrivals>::new();
+    fn arrivals(&self, groups: &Groups) -> BTreeMap<ServiceKey, Arrivals> {
+        let mut by_service = BTreeMap::<ServiceKey, Arrivals>::new();
         for group in groups.of(self.arrivals) {
-            let arrivals = by_service.entry(service_of(group)).or_default();
+            let arrivals = by_service.entry(self.namesakes.service(Of::Span, group)).or_default();
             let count = group.total().count;
 
             arrivals.all += count;
-            if *group.label(&self.parent_service) == LabelKey::Nil {
+            if !has_parent(group) {
                 arrivals.unjoined += count;
             }
         }
@@ -132,11 +146,13 @@ impl ChildrenGroupings {
 
     /// None if the spans have no parent, or one of their own service.
     fn services_of(&self, group: Group<'_>) -> Option<ServicePair> {
-        let caller = group.label(&self.parent_service);
-        let callee = group.label(&self.service);
-        if caller == callee || *caller == LabelKey::Nil {
-            return None;
-        }
-        Some(ServicePair { caller: Name::of(caller), callee: Name::of(callee) })
+        let caller = self.namesakes.service(Of::Parent, group);
+        let callee = self.namesakes.service(Of::Span, group);
+        (has_parent(group) && caller != callee).then_some(ServicePair { caller, callee })
     }
+}
+
+/// Whether the parent of these spans was found.
+fn has_parent(group: Group<'_>) -> bool {
+    *group.label(&Attribute::parent_service()) != LabelKey::Nil
 }

@@ -33,7 +33,7 @@ pub struct Aggregate {
     /// results of the row groups that they cut are never used again.
     pub expects_few_groups: bool,
     /// Whether the counted calls of digests may answer, as for the service map. They know only whether a span is a root
-    /// and whether it has children, and of `http.url` only the origin, for client spans. With this or
+    /// and whether it has children, and of a URL only the origin, for client spans. With this or
     /// [`Self::origins`], spans are joined by the rule of [`vivace_traceql::joins`].
     pub accepts_calls: bool,
     /// Set if the groupings are these origins of errors, so that the counted errors of digests may answer.

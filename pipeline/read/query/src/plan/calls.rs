@@ -75,9 +75,18 @@ impl SearchQuery {
     pub(crate) fn accept_errors(&mut self, filter: OriginFilter) {
         self.limit_joins();
 
-        // Unlike a later refusal, this one leaves the query to a sample.
-        self.suits.calls =
-            if self.caller.is_masked() { Err(Reason::Mask) } else { Ok(Counted::Errors(filter)) };
+        // Counted errors have the weights of trace states only.
+        let extrapolation = series_kind(&self.search).and_then(|kind| kind.extrapolation.as_ref());
+        let has_ratios = extrapolation.is_some_and(|weights| !weights.ratio_keys.is_empty());
+
+        // Unlike a later refusal, these leave the query to a sample.
+        self.suits.calls = if self.caller.is_masked() {
+            Err(Reason::Mask)
+        } else if has_ratios {
+            Err(Reason::OtherKind)
+        } else {
+            Ok(Counted::Errors(filter))
+        };
         self.require_steps_of_calls();
     }
 

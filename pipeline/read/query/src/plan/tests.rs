@@ -382,7 +382,7 @@ fn during_an_upgrade_each_block_counts_once_by_the_rollups_that_have_the_attribu
     assert_eq!(blocks_by_source("{ } | rate() by (name)"), [("rollups/1".into(), 9), ("scan".into(), 1)]);
     assert_eq!(
         blocks_by_source("{ } | rate() by (.http.route)"),
-        [("rollups/2".into(), 4), ("scan".into(), 6)]
+        [("rollups/3".into(), 4), ("scan".into(), 6)]
     );
 }
 

@@ -11,10 +11,10 @@ use std::sync::LazyLock;
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::{Int64Type, TimestampNanosecondType};
-use vivace_model::WorkBudget;
 use vivace_model::scan::{Projection, TraceRuns};
-use vivace_model::schema::{DURATION_NANOS, SPAN_ID, START_TIME};
+use vivace_model::schema::{DURATION_NANOS, SPAN_ID, START_TIME, TRACE_STATE};
 use vivace_model::time_units::MINUTE;
+use vivace_model::{Weight, WorkBudget};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{Exemplar, SeriesKind};
 use vivace_spans::numbers;
@@ -24,7 +24,7 @@ use vivace_traceql::ast::{
 use vivace_traceql::{CompiledQuery, LabelKey, Lists, ScanPlan, Spans, Value, Values};
 
 pub use self::collector::ErrorCollector;
-use self::page::{Cell, Group, Key, StoredPage, templates_of};
+use self::page::{Amount, Cell, Group, Key, StoredPage, templates_of};
 use super::error::CountError;
 use super::message_page;
 use crate::origins::{LABELS, Variables, healed_origins, origins};
@@ -54,7 +54,7 @@ static PLAN: LazyLock<ScanPlan> = LazyLock::new(|| {
 /// The columns that [`for_each_origin`] reads.
 pub(super) static COLUMNS: LazyLock<Projection> = LazyLock::new(|| {
     let mut columns = PLAN.columns();
-    columns.fixed.extend([SPAN_ID, START_TIME, DURATION_NANOS]);
+    columns.fixed.extend([SPAN_ID, START_TIME, DURATION_NANOS, TRACE_STATE]);
     columns
 });
 
@@ -72,6 +72,7 @@ pub(super) struct Origin {
     /// The variables of all its templates.
     variables: Variables,
     is_healed: bool,
+    weight: Weight,
     /// Unix nanoseconds.
     pub(super) start: u64,
     end: u64,
@@ -92,6 +93,7 @@ pub(super) fn for_each_origin(
     let starts = numbers::<TimestampNanosecondType>(batch, START_TIME)?;
     let durations = numbers::<Int64Type>(batch, DURATION_NANOS)?;
     let span_ids = spans.values(&Intrinsic::SpanId.into())?;
+    let trace_states = spans.trace_states()?;
     let labels = LABELS.iter().map(|label| spans.with_lists(Lists::Whole).values(label));
     let labels = labels.collect::<Result<Vec<_>, _>>()?;
     let environments = ENVIRONMENT_KEYS.iter().map(|key| spans.values(&Attribute::resource(key)));
@@ -117,7 +119,12 @@ pub(super) fn for_each_origin(
             Some(Value::Id(id)) => id.to_vec(),
             _ => Vec::new(),
         };
+        let weight = match trace_states.first(row) {
+            Some(Value::Text(state)) => Weight::of_span(state, || None),
+            _ => Weight::ONE,
+        };
         visit(Origin {
+            weight,
             key,
             variables,
             is_healed: healed_rows.binary_search(&origin_row).is_ok(),
@@ -142,7 +149,7 @@ fn strings_of(values: &Values<'_>, row: usize) -> Vec<String> {
 
 impl Errors {
     pub(super) fn add(&mut self, origin: Origin) {
-        let Origin { key, variables, is_healed, start, end, exemplar } = origin;
+        let Origin { key, variables, is_healed, weight, start, end, exemplar } = origin;
 
         let group = self.groups.entry(key).or_insert_with_key(|key| {
             self.bytes += key.bytes();
@@ -154,7 +161,9 @@ impl Errors {
             group.last = exemplar;
         }
 
-        let cell = Cell { count: 1, healed: is_healed.into(), first_start: start, last_end: end, variables };
+        let all = Amount { stored: 1, millionths: weight.millionths() };
+        let healed = if is_healed { all } else { Amount::default() };
+        let cell = Cell { all, healed, first_start: start, last_end: end, variables };
         match group.cells.entry(start / MINUTE) {
             Entry::Occupied(known) => known.into_mut().merge(&cell),
             Entry::Vacant(place) => self.bytes += place.insert(cell).bytes(),

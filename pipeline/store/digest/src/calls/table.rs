@@ -26,21 +26,26 @@ use super::period::PERIOD;
 use crate::rollups::page::{self, Reading};
 
 /// The attributes of the resource that are dimensions, beside the service.
-const RESOURCE_KEYS: [&str; 3] = ["service.version", "deployment.environment.name", "deployment.environment"];
-/// The attributes by which the service map names the target of a call.
-const TARGET_KEYS: [&str; 6] = [
+const RESOURCE_KEYS: [&str; 4] =
+    [NAMESPACE_KEY, "service.version", "deployment.environment.name", "deployment.environment"];
+const NAMESPACE_KEY: &str = "service.namespace";
+/// The attributes by which the service map names the dependency of a call.
+const DEPENDENCY_KEYS: [&str; 7] = [
     "db.system.name",
     "db.system",
     "messaging.system",
     "service.peer.name",
     "peer.service",
     "server.address",
+    "net.peer.name",
 ];
 /// The first of these name databases. A database is on the map even if it sends spans, so no child is asked for it.
 const DATABASE_KEYS: usize = 2;
-const URL_KEY: &str = "http.url";
-/// The attribute that has the origin of the URL while a batch is counted.
-const ORIGIN_KEY: &str = "\0origin";
+/// These say whether a call sends messages or receives them.
+const MESSAGING_KEYS: [&str; 2] = ["messaging.operation.type", "messaging.operation"];
+const URL_KEYS: [&str; 2] = ["url.full", "http.url"];
+/// The attributes that have the origins of these URLs while a batch is counted.
+const ORIGIN_KEYS: [&str; 2] = ["\0origin of url.full", "\0origin of http.url"];
 
 /// The rollups of batches are merged when they have this many cells.
 const UNMERGED_CELLS_MAX: usize = 20_000;
@@ -51,12 +56,12 @@ const SPANS_PER_BYTE_MIN: u64 = 12;
 const SMALL_PAGE_BYTES: usize = 1024;
 
 /// The dimensions of calls, as queries name them. The name of the span is the last.
-pub static DIMENSIONS: LazyLock<Vec<Attribute>> = LazyLock::new(|| dimensions(URL_KEY));
+pub static DIMENSIONS: LazyLock<Vec<Attribute>> = LazyLock::new(|| dimensions(URL_KEYS));
 /// The positions of the dimensions that keep only what the service map needs: whether a span is a root, whether it has
-/// children, and the origin of its URL. Other queries would get wrong answers from them.
-const LOSSY_DIMENSIONS: Range<usize> = 17..20;
+/// children, and the origins of its URLs. Other queries would get wrong answers from them.
+const LOSSY_DIMENSIONS: Range<usize> = 23..27;
 
-const BY_SERVICE: Shape = Shape { dimensions: 20, period: HOUR, durations: true };
+const BY_SERVICE: Shape = Shape { dimensions: LOSSY_DIMENSIONS.end, period: HOUR, durations: true };
 /// The pages of calls. An hour that lacks memory gives up the last one first.
 const LAYERS: [(Page, Shape); 3] = [
     (Page::Services, BY_SERVICE),
@@ -64,23 +69,21 @@ const LAYERS: [(Page, Shape); 3] = [
     (Page::Operations, Shape { dimensions: BY_SERVICE.dimensions + 1, ..BY_SERVICE }),
 ];
 
-/// The dimensions in the order in which they are stored. The URL is read from the attribute `url_key`.
-fn dimensions(url_key: &str) -> Vec<Attribute> {
-    let of_resource = |key: &str| Attribute::new(Target::Scoped(AttributeScope::Resource, key.into()));
-
+/// The dimensions in the order in which they are stored. URLs are read from the attributes `url_keys`.
+fn dimensions(url_keys: [&str; 2]) -> Vec<Attribute> {
     let mut dimensions = vec![Attribute::service(), Attribute::parent_service()];
-    dimensions.extend(RESOURCE_KEYS.map(of_resource));
-    dimensions.extend(TARGET_KEYS.map(Attribute::span));
-    dimensions.extend(TARGET_KEYS[DATABASE_KEYS..].iter().map(|key| Attribute::span(key).of_parent()));
-    dimensions.extend([
-        Attribute::from(Intrinsic::Kind),
-        Attribute::from(Intrinsic::Status),
-        // The next three are the `LOSSY_DIMENSIONS`.
-        Attribute::from(Intrinsic::NestedSetParent),
-        Attribute::from(Intrinsic::ChildCount),
-        Attribute::span(url_key),
-        Attribute::from(Intrinsic::Name),
-    ]);
+    dimensions.extend(RESOURCE_KEYS.map(Attribute::resource));
+    dimensions.push(Attribute::resource(NAMESPACE_KEY).of_parent());
+    dimensions.extend(DEPENDENCY_KEYS.map(Attribute::span));
+    dimensions.extend(DEPENDENCY_KEYS[DATABASE_KEYS..].iter().map(|key| Attribute::span(key).of_parent()));
+    dimensions.extend(MESSAGING_KEYS.map(Attribute::span));
+    dimensions.extend([Intrinsic::Kind, Intrinsic::Status].map(Attribute::from));
+
+    // These four are the `LOSSY_DIMENSIONS`.
+    dimensions.extend([Intrinsic::NestedSetParent, Intrinsic::ChildCount].map(Attribute::from));
+    dimensions.extend(url_keys.map(Attribute::span));
+
+    dimensions.push(Intrinsic::Name.into());
     dimensions
 }
 
@@ -152,11 +155,15 @@ pub(super) fn roll_up(
     rows: &[u32],
     with_operations: bool,
 ) -> Result<Vec<Rollup>, CountError> {
-    let dimensions = dimensions(ORIGIN_KEY);
+    let dimensions = dimensions(ORIGIN_KEYS);
     let kept = if with_operations { dimensions.len() } else { BY_SERVICE.dimensions };
     let shape = Shape { dimensions: kept, period: PERIOD, durations: true };
 
-    let batch = with_origins(batch)?;
+    let mut batch = batch.clone();
+    for (url_key, origin_key) in URL_KEYS.into_iter().zip(ORIGIN_KEYS) {
+        batch = with_origins(&batch, url_key, origin_key)?;
+    }
+
     let spans = Spans::new(&batch, runs).with_limited_joins(true);
     Ok(EncodedSpans::new(&spans, rows)?.roll_up(&dimensions, shape)?)
 }
@@ -265,9 +272,9 @@ impl Table {
     }
 }
 
-/// Adds the column [`ORIGIN_KEY`] with the origin of each client span's URL. Whole URLs would make too many cells.
-fn with_origins(batch: &RecordBatch) -> Result<RecordBatch, CountError> {
-    let urls = Spans::without_traces(batch).with_lists(Lists::Whole).values(&Attribute::span(URL_KEY))?;
+/// Adds the column `origin_key` with the origin of each client span's URL. Whole URLs would make too many cells.
+fn with_origins(batch: &RecordBatch, url_key: &str, origin_key: &str) -> Result<RecordBatch, CountError> {
+    let urls = Spans::without_traces(batch).with_lists(Lists::Whole).values(&Attribute::span(url_key))?;
     if urls.vectors.is_empty() {
         return Ok(batch.clone());
     }
@@ -278,13 +285,13 @@ fn with_origins(batch: &RecordBatch) -> Result<RecordBatch, CountError> {
         if kinds[row] != Kind::Client as i32 {
             return None;
         }
-        origins.key_of(urls.first(row)?)
+        Some(origins.key_of(urls.first(row)?))
     };
     let keys: Int32Array = (0..kinds.len()).map(key_of_row).collect();
     let column: ArrayRef = Arc::new(DictionaryArray::new(keys, Arc::new(StringArray::from(origins.values))));
 
     let mut fields = batch.schema_ref().fields().to_vec();
-    fields.push(Arc::new(Field::new(AttributeScope::Span.column(ORIGIN_KEY), schema::dictionary(), true)));
+    fields.push(Arc::new(Field::new(AttributeScope::Span.column(origin_key), schema::dictionary(), true)));
     let mut columns = batch.columns().to_vec();
     columns.push(column);
 
@@ -302,28 +309,30 @@ struct OriginDictionary<'a> {
 impl<'a> OriginDictionary<'a> {
     /// The key of an origin that cannot stand for its URL.
     const UNKNOWN: i32 = 0;
+    /// The key of a value that has no origin. The attribute is still present.
+    const RELATIVE: i32 = 1;
 
     fn new() -> Self {
         // Rollups take a string of this length for an unknown value, so a query that depends on it scans the hour.
         let unknown = " ".repeat(schema::LARGE_VALUE_BYTES);
-        Self { values: vec![unknown], keys: HashMap::new() }
+        Self { values: vec![unknown, "/".to_owned()], keys: HashMap::new() }
     }
 
-    /// The key of a URL's origin; none if the URL has no origin.
-    fn key_of(&mut self, url: Value<'a>) -> Option<i32> {
+    /// The key of a URL's origin.
+    fn key_of(&mut self, url: Value<'a>) -> i32 {
         let url = match url {
             Value::Text(url) => url,
             // A pattern may match any element of a list.
-            Value::Nested(_) => return Some(Self::UNKNOWN),
-            _ => return None,
+            Value::Nested(_) => return Self::UNKNOWN,
+            _ => return Self::RELATIVE,
         };
 
-        let (scheme, host) = origin_of(url)?;
+        let Some((scheme, host)) = origin_of(url) else { return Self::RELATIVE };
         let key = self.keys.entry((scheme, host)).or_insert_with(|| {
             self.values.push(format!("{scheme}://{host}"));
             self.values.len() as i32 - 1
         });
-        Some(*key)
+        *key
     }
 }
 
@@ -355,9 +364,8 @@ mod tests {
 
     #[test]
     fn only_the_map_may_use_lossy_dimensions() {
-        let lossy =
-            [Intrinsic::NestedSetParent.into(), Intrinsic::ChildCount.into(), Attribute::span(URL_KEY)];
-        for attribute in lossy {
+        let lossy = [Intrinsic::NestedSetParent, Intrinsic::ChildCount].map(Attribute::from);
+        for attribute in lossy.into_iter().chain(URL_KEYS.map(Attribute::span)) {
             assert_eq!(page_with(attribute.clone(), true), Some(Page::Services));
             assert_eq!(page_with(attribute, false), None);
         }

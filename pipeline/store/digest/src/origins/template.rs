@@ -1,23 +1,21 @@
 //! What the messages and the span names of one error have in common.
-//! Owns: which messages are the same. They are if they differ only in words that contain a digit. Names are if they
+//! Owns: which messages are the same. They are if their telling parts differ only in their variables. Names are if they
 //! differ only in ids: `/v1/orders` and `/v2/orders` are two operations.
+//! Does not own: what the telling part is ([`telling_part`]), and what a variable is (`variables`).
 
 use std::sync::LazyLock;
 
 use regex::Regex;
+use vivace_model::conventions::telling_part;
 use vivace_traceql::LabelKey;
 use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr};
 
-/// Messages are compared up to this many bytes of their first line, ids and numbers aside.
-const MESSAGE_BYTES_MAX: usize = 200;
-/// Matches an id or a number.
-const VARIABLE: &str = r"[\w-]*\d(?:[\w-]|\.\d)*";
-static VARIABLES: LazyLock<Regex> =
-    LazyLock::new(|| Regex::new(&format!("(?-u){VARIABLE}")).expect("tests use the pattern"));
+use super::variables::{pattern_between, variables_of};
 
-/// In a message, a status code follows one of these words.
-const STATUS_CODE_PREFIXES: [&str; 5] = ["HTTP", "status", "Status", "code", "Code"];
-const STATUS_CODE_DIGITS_MAX: usize = 3;
+/// Messages are compared up to this many bytes of their telling part, variables aside.
+const MESSAGE_BYTES_MAX: usize = 200;
+/// It begins the stand-in of a message, and separates its parts. Unicode reserves it for the internal use of programs.
+const SEPARATOR: char = '\u{10fffe}';
 
 /// The ids in a name: a UUID, a long hexadecimal number, or a word with four digits. In a path, any number is one, too.
 const UUID: &str = "[[:xdigit:]]{8}(?:-[[:xdigit:]]{4}){4}[[:xdigit:]]{8}";
@@ -39,8 +37,8 @@ pub enum Template {
     Message {
         /// The strings before, between and after the variables.
         fixed: Vec<String>,
-        /// Whether the messages go on after the last of these strings.
-        is_cut: bool,
+        /// What the messages have besides.
+        omitted: Omitted,
     },
     /// All are names of spans that differ only in their ids.
     Name {
@@ -49,27 +47,32 @@ pub enum Template {
     },
 }
 
-/// The ids and numbers of a template; none where the messages of a group differ.
+/// The parts of a message that its template leaves out.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct Omitted {
+    /// Something precedes the telling part.
+    before: bool,
+    /// Something follows it.
+    after: bool,
+    /// The telling part itself is too long.
+    is_cut: bool,
+}
+
+/// The values that a template's messages or names have in its variables; none where they differ.
 pub type Variables = Vec<Option<String>>;
 
 /// How a template is written.
 struct Notation {
     escape: fn(&str) -> String,
-    /// What stands for a variable in which the values differ, given the template and the string before the variable.
-    wildcard: fn(&Template, &str) -> String,
-    /// It stands for the rest of a message that is cut.
-    ellipsis: &'static str,
+    /// What stands for a variable in which the values differ, given the template and the strings around the variable.
+    wildcard: fn(&Template, &str, &str) -> String,
 }
 
-const PLAIN_TEXT: Notation =
-    Notation { escape: str::to_owned, wildcard: |_, _| "*".to_owned(), ellipsis: "…" };
-const PATTERN: Notation = Notation { escape: regex::escape, wildcard: pattern_of_variable, ellipsis: ".+" };
-/// A variable of this length is read as an unknown one. The last character fits into no message that was cut.
-const STAND_IN: Notation = Notation {
-    escape: str::to_owned,
-    wildcard: |_, _| format!("x{}", "0".repeat(MESSAGE_BYTES_MAX)),
-    ellipsis: "\u{10ffff}",
-};
+const PLAIN_TEXT: Notation = Notation { escape: str::to_owned, wildcard: |_, _, _| "*".to_owned() };
+const PATTERN: Notation = Notation { escape: regex::escape, wildcard: pattern_of_variable };
+/// An id of this length is read as an unknown one.
+const NAME_STAND_IN: Notation =
+    Notation { escape: str::to_owned, wildcard: |_, _, _| format!("x{}", "0".repeat(MESSAGE_BYTES_MAX)) };
 
 /// Forgets those of the `known` variables in which another message with the same template differs.
 pub fn generalize(known: &mut [Option<String>], other: &[Option<String>]) {
@@ -97,7 +100,7 @@ impl Template {
         let mut end = 0;
         for id in ids_of(name) {
             fixed.push(name[end..id.start()].to_owned());
-            variables.push(known_value(id));
+            variables.push(known_value(id.as_str()));
             end = id.end();
         }
         fixed.push(name[end..].to_owned());
@@ -111,29 +114,60 @@ impl Template {
             _ => return Self::exact(value),
         };
 
-        let later_lines = message.trim_start().split_once('\n').map_or("", |(_, later)| later);
-        let mut rest = &message[..message.len() - later_lines.len()];
+        if let Some(template) = Self::of_stand_in(message) {
+            return template;
+        }
+
+        let part = telling_part(message);
+        let text = message[part.clone()].split(SEPARATOR).next().unwrap_or_default();
 
         let mut fixed = Vec::new();
         let mut variables = Vec::new();
+        let mut end = 0;
         let mut bytes_left = MESSAGE_BYTES_MAX;
-        while let Some(variable) = next_variable(rest).filter(|variable| variable.start() < bytes_left) {
-            fixed.push(rest[..variable.start()].to_owned());
-            variables.push(known_value(variable));
+        for variable in variables_of(text) {
+            let before = &text[end..variable.start];
+            if before.len() >= bytes_left {
+                break;
+            }
 
-            bytes_left -= variable.start();
-            rest = &rest[variable.end()..];
+            fixed.push(before.to_owned());
+            bytes_left -= before.len();
+            end = variable.end;
+            variables.push(known_value(&text[variable]));
         }
+        let rest = &text[end..];
         fixed.push(rest[..rest.floor_char_boundary(bytes_left)].to_owned());
 
-        let is_cut = !later_lines.is_empty() || rest.len() > bytes_left;
-        (Self::Message { fixed, is_cut }, variables)
+        let is_cut = rest.len() > bytes_left || text.len() < part.len();
+        let omitted = Omitted { before: part.start > 0, after: is_cut || part.end < message.len(), is_cut };
+        (Self::Message { fixed, omitted }, variables)
+    }
+
+    /// The inverse of [`Self::stand_in`] for a message; none for any other string.
+    fn of_stand_in(message: &str) -> Option<(Self, Variables)> {
+        let mut parts = message.strip_prefix(SEPARATOR)?.split(SEPARATOR);
+        let [before, after, is_cut] =
+            <[u8; 3]>::try_from(parts.next()?.as_bytes()).ok()?.map(|flag| flag == b'1');
+
+        let mut fixed = vec![parts.next()?.to_owned()];
+        let mut variables = Vec::new();
+        while let Some(variable) = parts.next() {
+            variables.push(Some(variable.to_owned()).filter(|variable| !variable.is_empty()));
+            fixed.push(parts.next()?.to_owned());
+        }
+        Some((Self::Message { fixed, omitted: Omitted { before, after, is_cut } }, variables))
     }
 
     /// The value, with `*` where the messages differ.
     #[must_use]
     pub fn text(&self, variables: &Variables) -> String {
-        self.write(variables, &PLAIN_TEXT)
+        let ellipsis = if self.omitted().is_cut { "…" } else { "" };
+        self.write(variables, &PLAIN_TEXT) + ellipsis
+    }
+
+    fn omitted(&self) -> Omitted {
+        if let Self::Message { omitted, .. } = self { *omitted } else { Omitted::default() }
     }
 
     /// How many variables it has.
@@ -147,45 +181,56 @@ impl Template {
     /// The inverse of [`super::template_of`]: one value that stands for all of a group. So a digest answers with
     /// labels, as a scan does.
     pub(crate) fn stand_in(&self, variables: &[Option<String>]) -> LabelKey {
-        if let Self::Exact(value) = self {
-            return value.clone();
-        }
-        LabelKey::Text(self.write(variables, &STAND_IN).into())
+        let text = match self {
+            Self::Exact(value) => return value.clone(),
+            Self::Name { .. } => self.write(variables, &NAME_STAND_IN),
+            Self::Message { fixed, omitted: Omitted { before, after, is_cut } } => {
+                let mut text = String::from(SEPARATOR);
+                text.extend([before, after, is_cut].map(|flag| if *flag { '1' } else { '0' }));
+
+                for (index, part) in fixed.iter().enumerate() {
+                    text.push(SEPARATOR);
+                    text.push_str(part);
+                    if let Some(variable) = variables.get(index) {
+                        text.push(SEPARATOR);
+                        text.push_str(variable.as_deref().unwrap_or_default());
+                    }
+                }
+                text
+            }
+        };
+        LabelKey::Text(text.into())
     }
 
     /// The condition that an attribute has one of the values.
     #[must_use]
     pub fn condition(&self, attribute: &Attribute, variables: &Variables) -> FieldExpr {
-        match self {
-            Self::Exact(value) => attribute.equals(value.literal()),
-            Self::Message { is_cut: false, .. } | Self::Name { .. } if !variables.contains(&None) => {
-                attribute.equals(&*self.text(variables))
-            }
-            Self::Message { .. } | Self::Name { .. } => {
-                attribute.op(BinaryOp::Matches, &*self.write(variables, &PATTERN))
-            }
+        if let Self::Exact(value) = self {
+            return attribute.equals(value.literal());
         }
+
+        let Omitted { before, after, .. } = self.omitted();
+        if !before && !after && !variables.contains(&None) {
+            return attribute.equals(&*self.text(variables));
+        }
+
+        let [before, after] = [before, after].map(|is_omitted| if is_omitted { ".+" } else { "" });
+        attribute.op(BinaryOp::Matches, &*format!("{before}{}{after}", self.write(variables, &PATTERN)))
     }
 
     fn write(&self, variables: &[Option<String>], notation: &Notation) -> String {
-        let Notation { escape, wildcard, ellipsis } = notation;
+        let Notation { escape, wildcard } = notation;
         match self {
             Self::Exact(LabelKey::Nil) => String::new(),
             Self::Exact(value) => escape(&value.literal().plain()),
             Self::Message { fixed, .. } | Self::Name { fixed } => {
-                let mut text = String::new();
-                for (index, part) in fixed.iter().enumerate() {
-                    text.push_str(&escape(part));
-                    match variables.get(index) {
-                        Some(Some(variable)) => text.push_str(&escape(variable)),
-                        Some(None) => text.push_str(&wildcard(self, part)),
-                        // No variable follows the last part.
-                        None => {}
+                let mut text = escape(&fixed[0]);
+                for (variable, around) in variables.iter().zip(fixed.windows(2)) {
+                    match variable {
+                        Some(variable) => text.push_str(&escape(variable)),
+                        None => text.push_str(&wildcard(self, &around[0], &around[1])),
                     }
-                }
-
-                if matches!(self, Self::Message { is_cut: true, .. }) {
-                    text.push_str(ellipsis);
+                    text.push_str(&escape(&around[1]));
                 }
                 text
             }
@@ -194,8 +239,8 @@ impl Template {
 }
 
 /// None if the variable is too long to keep.
-fn known_value(variable: regex::Match<'_>) -> Option<String> {
-    (variable.len() <= MESSAGE_BYTES_MAX).then(|| variable.as_str().to_owned())
+fn known_value(variable: &str) -> Option<String> {
+    (variable.len() <= MESSAGE_BYTES_MAX).then(|| variable.to_owned())
 }
 
 /// The words of a name that are ids.
@@ -211,27 +256,17 @@ fn is_in_path(before: &str) -> bool {
 }
 
 /// Matches the words that would be a variable in this place, so that a group's query finds no other group.
-fn pattern_of_variable(template: &Template, before: &str) -> String {
+fn pattern_of_variable(template: &Template, before: &str, after: &str) -> String {
     match template {
         Template::Name { .. } if is_in_path(before) => format!(r"(?:\d+|{UUID}|{ID})"),
         Template::Name { .. } => format!("(?:{UUID}|{ID})"),
-        Template::Message { .. } | Template::Exact(_) => VARIABLE.to_owned(),
+        Template::Message { .. } | Template::Exact(_) => pattern_between(before, after),
     }
 }
 
 /// A number below 1000 that is the whole message is a status code.
 fn is_bare_status_code(message: &str) -> bool {
     matches!(message.parse(), Ok(0..1000_u16))
-}
-
-/// The first id or number that is no status code: `HTTP 404` and `HTTP 503` are different errors.
-fn next_variable(text: &str) -> Option<regex::Match<'_>> {
-    VARIABLES.find_iter(text).find(|variable| {
-        let before = text[..variable.start()].trim_end_matches([' ', ':', '=']);
-        let is_status_code = variable.len() <= STATUS_CODE_DIGITS_MAX
-            && STATUS_CODE_PREFIXES.iter().any(|prefix| before.ends_with(prefix));
-        !is_status_code
-    })
 }
 
 #[cfg(test)]
@@ -250,6 +285,10 @@ mod tests {
             "v1.a2222 got HTTP 404 after 1.5s",
             "\npanic 7\nat 8",
             "/1/2.x",
+            "failed:\nno user 'ada' at a@b.example",
+            "{\n \"code\": 7\n}",
+            "a 7\u{10fffe} 8",
+            "\u{10fffe}111",
             &wide,
             &long,
         ];

@@ -26,7 +26,7 @@ const SHARED_BYTES_PER_SPAN: u64 = 1;
 const CELL_BYTES: usize = 2;
 const DURATIONS_BYTES: usize = 12;
 
-/// The layers of `rollups/2` in the order of the file. Each comes before those that can be made from it. Headers name
+/// The layers of `rollups/3` in the order of the file. Each comes before those that can be made from it. Headers name
 /// them by position, so changing the list changes the format.
 pub(super) const LAYERS: [Layer; 19] = [
     Layer::durations(Table::Operations, MINUTE),

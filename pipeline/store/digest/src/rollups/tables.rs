@@ -31,16 +31,19 @@ const SERVICE_KEYS_V1: usize = 4;
 const SERVICE_INTRINSICS: [Intrinsic; 3] = [Intrinsic::Kind, Intrinsic::Status, Intrinsic::NestedSetParent];
 
 /// Attributes of the span that nearly follow from its name, in the current and the earlier conventions.
-const OPERATION_KEYS: [&str; 23] = [
+const OPERATION_KEYS: [&str; 26] = [
     // What was asked.
     "http.route",
     "http.request.method",
     "http.method",
     "rpc.service",
     "rpc.method",
+    "messaging.operation.type",
+    "messaging.operation",
     // How it ended.
     "http.response.status_code",
     "http.status_code",
+    "rpc.status_code",
     "rpc.response.status_code",
     "rpc.grpc.status_code",
     "error.type",

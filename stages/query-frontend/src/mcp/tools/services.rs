@@ -1,7 +1,7 @@
 //! The tools `services` and `service_map`.
 
 use vivace_analysis::changes::changes;
-use vivace_analysis::service_map::{self, Edge, ServiceMap, Unjoined};
+use vivace_analysis::service_map::{self, Edge, Node, ServiceMap, Unjoined};
 use vivace_analysis::suggestions::Outcome;
 use vivace_analysis::{Latency, Scope, services};
 use vivace_model::{UnixNanos, counted};
@@ -16,7 +16,7 @@ use crate::mcp::measure::{duration, during, percent, time};
 use crate::mcp::tool::Tool;
 
 const SERVICE: Parameter = Parameter::text("service", "List the operations of this service");
-const AROUND: Parameter = Parameter::text("service", "Only calls from and to this service");
+const AROUND: Parameter = Parameter::text("service", "Only calls from and to this service or host");
 const OFFSET: Parameter = Parameter::position("offset", "Skip this many rows");
 const ESTIMATES: &str = "p50 and p95 are within 2 %";
 /// So many silent services are named.
@@ -90,21 +90,37 @@ async fn service_map(call: Call) -> Result<ToolOutput, QueryError> {
     let scope = call.scope()?.extrapolating(true);
     let found = scope.run("service map", |scope| service_map::service_map(scope, Unjoined::WarnedOf)).await?;
     let ServiceMap { nodes, edges, .. } = &found.value;
-    let around = |edge: &&Edge| call.arguments.text(AROUND).is_none_or(|it| edge.from == it || edge.to == it);
-    let edges: Vec<_> = edges.iter().filter(around).collect();
+    let node_of = |name: &str| nodes.iter().find(|node| node.name == name);
+
+    let is_around = |edge: &&Edge| {
+        let mut ends = [&edge.from, &edge.to].into_iter().filter_map(|name| node_of(name));
+        call.arguments.text(AROUND).is_none_or(|name| ends.any(|node| has_name(node, name)))
+    };
+    let edges: Vec<_> = edges.iter().filter(is_around).collect();
+
     let line = |edge: &&Edge| {
-        let target = nodes.iter().find(|node| node.name == edge.to && node.kind != "service");
-        let kind = target.map(|node| format!(" ({})", data(node.kind))).unwrap_or_default();
+        let [from, to] =
+            [&edge.from, &edge.to].map(|name| node_of(name).map_or_else(|| data(name), described));
         let queued = if edge.queued { " through a queue" } else { "" };
-        format!(
-            "{} -> {}{kind}{queued}: {}",
-            data(&edge.from),
-            data(&edge.to),
-            numbers(&edge.latency, "call")
-        )
+        format!("{from} -> {to}{queued}: {}", numbers(&edge.latency, "call"))
     };
     let title = format!("{} {}; {ESTIMATES}.", counted(edges.len(), "edge"), during(&call.range()?));
     Ok(page(&call, begin(&title, &scope, &found.warnings), &edges, line))
+}
+
+fn has_name(node: &Node, name: &str) -> bool {
+    let other_names = [&node.service, &node.system, &node.host].into_iter().flatten();
+    other_names.chain([&node.name]).any(|own| own == name)
+}
+
+/// The name of a node. A dependency also has its type, and its host unless the name has that.
+fn described(node: &Node) -> String {
+    let name = data(&node.name);
+    match &node.host {
+        _ if node.kind == "service" => name,
+        Some(host) if !node.name.contains(host) => format!("{name} ({} at {})", data(node.kind), data(host)),
+        _ => format!("{name} ({})", data(node.kind)),
+    }
 }
 
 /// An answer that says whether the summary is partial or extrapolated.

@@ -54,7 +54,7 @@ fn checked(path: &str, body: &[u8]) -> bool {
         }
         // They have no protobuf.
         "/api/traces/{id}/outline" | "/api/traces/{id}/events" | "/api/search/facets" => true,
-        "/api/explain" | "/api/metrics/breakdown" => true,
+        "/api/explain" | "/api/metrics/breakdown" | "/api/metrics/statements" => true,
         "/api/llm/sessions" | "/api/llm/usage" | "/api/metrics/errors" => true,
         "/api/v2/traces/{id}" | "/api/traces/{id}/spans/{spanId}" => {
             let answer = TraceByIdResponse::decode(body).unwrap();

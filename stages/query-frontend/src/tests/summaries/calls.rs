@@ -173,12 +173,21 @@ impl Pair {
 
     /// The answer of both, and how many spans were read for it in spite of digests.
     async fn same_answer(&self, path: &str) -> (Json, u64) {
+        if path.contains("service-map") {
+            self.learn_requests().await;
+        }
+
         let inspected = &self.0[1].fixture.metrics.spans_inspected;
         let before = inspected.get();
 
         let [without, with] = [self.0[0].get(path).await, self.0[1].get(path).await].map(without_examples);
         assert_eq!(without, with, "{path}");
         (with, inspected.get() - before)
+    }
+
+    /// Which spans are requests is learned from a sample, once in some minutes.
+    async fn learn_requests(&self) {
+        self.0[1].get("/api/metrics/services?").await;
     }
 
     fn set_range(&mut self, minutes: Range<u64>) {
@@ -247,6 +256,56 @@ async fn counted_errors_need_no_spans_and_have_the_variables_of_their_range() {
     let (answer, inspected) = pair.same_answer(ERRORS).await;
     assert_eq!(messages(&answer), json!([["timeout", 1, 0], ["order 1 was declined", 1, 0]]));
     assert_eq!(inspected, 0);
+}
+
+#[tokio::test]
+async fn counted_errors_have_their_weights_and_their_telling_parts() {
+    let error = |trace, message: &str| {
+        let mut spans = at(10, trace, "job", failed(message, span(1, 0, SERVER, vec![])));
+        spans.scope_spans[0].spans[0].trace_state = "ot=th:c".into();
+        spans
+    };
+    let pair =
+        Pair::with(vec![error(200, "failed:\nno user 'ada'"), error(201, "lost:\nno user 'bob'")]).await;
+
+    let (answer, inspected) = pair.same_answer(&format!("{ERRORS}service=job&extrapolate=true")).await;
+    let group = &answer["groups"][0];
+    assert_eq!(
+        json!([group["message"], group["count"], answer["extrapolated"]]),
+        json!(["no user '*'", 8, true])
+    );
+    assert_eq!(inspected, 0);
+}
+
+#[tokio::test]
+async fn dependencies_and_namespaces_need_no_spans() {
+    let of_api = |namespace: &str, span: Span| {
+        let mut spans = at(10, 200, "api", span);
+        spans.resource.as_mut().unwrap().attributes.push(attribute("service.namespace", namespace));
+        spans
+    };
+    let call = |id, attributes: &[(&str, &str)]| {
+        of_api(
+            "shop",
+            span(id, 1, CLIENT, attributes.iter().map(|(key, value)| attribute(key, value)).collect()),
+        )
+    };
+    let pair = Pair::with(vec![
+        of_api("shop", span(1, 0, SERVER, vec![])),
+        of_api("billing", span(2, 1, SERVER, vec![])),
+        call(3, &[("db.system", "redis"), ("net.peer.name", "cache")]),
+        call(4, &[("url.full", "https://mail.test/7")]),
+        call(5, &[("url.full", "/7"), ("http.url", "https://mail.test/7")]),
+        call(6, &[("messaging.system", "sqs"), ("messaging.operation.type", "receive")]),
+    ])
+    .await;
+
+    let (map, inspected) = pair.same_answer(MAP).await;
+    let callees = ["billing/api", "redis at cache", "mail.test"].map(|to| requests(&map, "shop/api", to));
+    assert_eq!((callees, requests(&map, "sqs", "shop/api"), inspected), ([Some(1); 3], Some(1), 0));
+
+    let (found, inspected) = pair.same_answer("/api/metrics/dependencies?name=mail.test").await;
+    assert_eq!((&found["dependencies"][0]["requests"], inspected), (&json!(1), 0));
 }
 
 #[tokio::test]

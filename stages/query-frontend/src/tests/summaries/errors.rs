@@ -99,6 +99,82 @@ async fn status_codes_and_lines_after_an_empty_one_tell_messages_apart() {
     }
 }
 
+/// The groups of root spans with these messages, the most frequent first.
+async fn groups_of(messages: &[&str]) -> Json {
+    let spans = (1..).zip(messages).map(|(id, message)| failed(id, 0, message)).collect();
+    checked(&Caller::of_block(vec![of_service("a", spans)]).await).await
+}
+
+#[tokio::test]
+async fn addresses_and_quoted_values_make_no_groups_but_status_codes_do() {
+    let messages = [
+        "user 'ada@example.com' exists",
+        "user 'Bob Low' exists",
+        "user 'eve' exists",
+        "no mail to ada@example.com.",
+        "no mail to bob@example.org.",
+        "upstream returned 404",
+        "upstream returned 503",
+    ];
+    let expected = json!([
+        ["a", "user '*' exists", 3],
+        ["a", "no mail to *.", 2],
+        ["a", messages[5], 1],
+        ["a", messages[6], 1]
+    ]);
+    assert_eq!(groups_of(&messages).await, expected);
+}
+
+#[tokio::test]
+async fn a_message_is_known_by_its_telling_part() {
+    let messages = [
+        "Traceback (most recent call last):\n  File \"a.py\"\nValueError: no seat 7",
+        "Traceback (most recent call last):\n  File \"b.py\"\n    book()\nValueError: no seat 8",
+        "[\n  {\n    \"message\": \"email is missing\"\n  }\n]",
+        "[\n  {\n    \"message\": \"too large\"\n  }\n]",
+    ];
+    let expected =
+        json!([["a", "ValueError: no seat *", 2], ["a", "email is missing", 1], ["a", "too large", 1]]);
+    assert_eq!(groups_of(&messages).await, expected);
+}
+
+#[tokio::test]
+async fn the_codes_of_rpcs_and_the_flags_of_a_proxy_are_reasons() {
+    let with = |id, attributes| Span { attributes, ..failed(id, 0, "") };
+    let of_proxy =
+        |id, flags| with(id, vec![attribute("http.status_code", "503"), attribute("response_flags", flags)]);
+    let of_rpc = |id, code| with(id, vec![attribute("rpc.status_code", code)]);
+    let spans = vec![of_proxy(1, "UH"), of_proxy(2, "UO"), of_rpc(3, "INTERNAL"), of_rpc(4, "UNAVAILABLE")];
+
+    let found = checked(&Caller::of_block(vec![of_service("a", spans)]).await).await;
+    let mut messages: Vec<_> =
+        found.as_array().unwrap().iter().filter_map(|group| group[1].as_str()).collect();
+    messages.sort_unstable();
+    let of_proxy = ["HTTP 503: no healthy upstream (UH)", "HTTP 503: upstream overflow (UO)"];
+    assert_eq!(messages, [of_proxy, ["RPC INTERNAL", "RPC UNAVAILABLE"]].concat());
+}
+
+#[tokio::test]
+async fn a_span_that_only_writes_the_response_is_no_origin() {
+    let response = |id, parent| Span { name: "GET / http send".into(), kind: 1, ..failed(id, parent, "") };
+    let own_fault = [failed(1, 0, "no template"), response(2, 1)];
+    let passed_on = [failed(3, 0, "no stock"), failed(4, 3, "refused"), response(5, 3)];
+
+    let caller = Caller::of_block(vec![of_service("a", [&own_fault[..], &passed_on].concat())]).await;
+    assert_eq!(checked(&caller).await, json!([["a", "no template", 1], ["a", "refused", 1]]));
+}
+
+#[tokio::test]
+async fn sampled_errors_count_by_their_weight() {
+    let sampled = Span { trace_state: "ot=th:f".into(), ..failed(1, 0, "lost") };
+    let caller = Caller::of_block(vec![of_service("a", vec![sampled, failed(2, 0, "lost")])]).await;
+
+    for (path, expected) in [("?", json!([2, 2, null])), ("?extrapolate=true", json!([17, 17, true]))] {
+        let answer = caller.get(&format!("/api/metrics/errors{path}")).await;
+        assert_eq!(json!([answer["total"], answer["groups"][0]["count"], answer["extrapolated"]]), expected);
+    }
+}
+
 #[tokio::test]
 async fn more_messages_than_a_job_returns_hide_no_rare_error() {
     let flood = (1..200).map(|id| failed(id, 0, &format!("order {id} is lost")));

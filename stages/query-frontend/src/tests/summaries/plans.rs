@@ -189,7 +189,7 @@ async fn several_passes_over_the_same_spans_count_them_once() {
     let caller = Caller { range: FIRST..FIRST + 6 * HOUR, ..without_digests };
 
     let plan = caller.plan("metrics/service-map?").await;
-    assert!(plan.summary.starts_with("Scans up to 1,800 spans in 2 passes, because "), "{plan:?}");
+    assert!(plan.summary.starts_with("Scans up to 1,800 spans in 3 passes, because "), "{plan:?}");
     assert_eq!(spans_of(&plan, AccessPath::Scan), SPANS);
     assert!(plan.obstacles.iter().all(|obstacle| obstacle.spans <= Some(SPANS)), "{plan:?}");
 

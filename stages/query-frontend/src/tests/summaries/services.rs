@@ -31,14 +31,14 @@ async fn check_quantiles(caller: &Caller, item: &Json) {
 }
 
 /// The map, after checking its counts.
-async fn checked_map(caller: &Caller) -> Json {
+pub(super) async fn checked_map(caller: &Caller) -> Json {
     let map = caller.get("/api/metrics/service-map?").await;
     check_counts(caller, list(&map, "nodes")).await;
     check_counts(caller, list(&map, "edges")).await;
     map
 }
 
-fn columns(items: &[Json], names: &[&str]) -> Json {
+pub(super) fn columns(items: &[Json], names: &[&str]) -> Json {
     items.iter().map(|item| names.iter().map(|name| item[name].clone()).collect::<Json>()).collect()
 }
 
@@ -102,16 +102,25 @@ async fn odd_names_are_unique_and_their_queries_work() {
     let mut caller = odd_system().await;
     let map = checked_map(&caller).await;
     let external = format!("{ODD} (external)");
+    let with_host = format!("redis at {ODD}");
     let nodes = json!([
         ["", "service", 1, 1],
         [ODD, "service", 1, 0],
         ["redis", "service", 0, 0],
-        ["redis (database)", "database", 2, 1],
         [external, "external", 1, 0],
         ["kafka", "queue", 1, 0],
+        ["redis (database)", "database", 1, 1],
+        [with_host, "database", 1, 0],
     ]);
     assert_eq!(columns(list(&map, "nodes"), &["name", "type", "requests", "errors"]), nodes);
-    let edges = json!([[ODD, "redis (database)"], ["", "redis"], [ODD, ""], [ODD, external], [ODD, "kafka"]]);
+    let edges = json!([
+        ["", "redis"],
+        [ODD, ""],
+        [ODD, external],
+        [ODD, "kafka"],
+        [ODD, "redis (database)"],
+        [ODD, with_host]
+    ]);
     assert_eq!(columns(list(&map, "edges"), &["from", "to"]), edges);
     let services = caller.get("/api/metrics/services?points=2").await;
     let expected = json!([["", 20_000_000, [1, 0]], [ODD, 1_000_000, [1, 0]], ["redis", 0, [0, 0]]]);

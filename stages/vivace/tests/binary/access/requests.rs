@@ -93,6 +93,10 @@ fn examples(route: &str, tenants: [&Words; 2], now: u64) -> Vec<Request> {
             let queries = filters.map(|filter| ("q", format!("{{ }} | compare({filter})")));
             queries.map(|query| with([&range[..], &[query]].concat())).into()
         }
+        "/api/metrics/statements" => vec![with(range.to_vec())],
+        "/api/metrics/dependencies" => {
+            tenants.map(|words| with([&range[..], &[("name", words.word.clone())]].concat())).into()
+        }
         "/api/metrics/peers" => {
             let of =
                 |word: &str| [("service", word.into()), ("name", word.into()), ("duration", "1s".into())];

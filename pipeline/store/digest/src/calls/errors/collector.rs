@@ -11,7 +11,7 @@ use ahash::RandomState;
 use hashbrown::HashMap;
 use vivace_block::merge_ranges;
 use vivace_model::time_units::MINUTE;
-use vivace_proto::internal::{Exemplar, FoundSeries, Label, OriginFilter, PartialSeries};
+use vivace_proto::internal::{Exemplar, FoundSeries, Label, OriginFilter, PartialSeries, Weighting};
 use vivace_traceql::ast::{Attribute, Intrinsic, MetricsFunction};
 use vivace_traceql::{Grid, LabelKey, PlanKind, ScanPlan};
 
@@ -31,6 +31,8 @@ pub struct ErrorCollector {
     filter: OriginFilter,
     grid: Grid,
     range: Range<u64>,
+    /// Whether it counts millionths of spans, by their sampling weights.
+    extrapolates: bool,
     /// What each pipeline measures, and the positions of its labels in [`LABELS`].
     pipelines: Vec<(Measure, Vec<usize>)>,
     groups: HashMap<Vec<Template>, Sum, RandomState>,
@@ -62,7 +64,11 @@ impl ErrorCollector {
     /// None if pages of errors cannot answer the search.
     #[must_use]
     pub fn new(plan: &ScanPlan, filter: OriginFilter) -> Option<Self> {
-        let PlanKind::Series { pipelines, grid, ratios: None, .. } = plan.kind() else { return None };
+        let PlanKind::Series { pipelines, grid, ratios, .. } = plan.kind() else { return None };
+        // Pages have the weights of trace states only.
+        if ratios.as_ref().is_some_and(|attributes| !attributes.is_empty()) {
+            return None;
+        }
 
         let mut measures = Vec::new();
         for (number, (function, by)) in pipelines.iter().enumerate() {
@@ -76,6 +82,7 @@ impl ErrorCollector {
             grid: *grid,
             end: range.start,
             range,
+            extrapolates: ratios.is_some(),
             pipelines: measures,
             groups: HashMap::default(),
             rest: None,
@@ -241,7 +248,7 @@ impl ErrorCollector {
                 let partial = PartialSeries {
                     pipeline,
                     labels: positions.iter().map(label).collect(),
-                    ..sum.series(*measure)
+                    ..sum.series(*measure, self.extrapolates)
                 };
                 if !partial.intervals.is_empty() {
                     series.push(partial);
@@ -283,26 +290,30 @@ impl Sum {
     }
 
     fn count(&self) -> u64 {
-        self.steps.values().map(|cell| cell.count).sum()
+        self.steps.values().map(|cell| cell.all.stored).sum()
     }
 
     /// Its series, still without labels.
-    fn series(&self, measure: Measure) -> PartialSeries {
+    fn series(&self, measure: Measure, extrapolates: bool) -> PartialSeries {
         let mut series = PartialSeries::default();
         for (interval, cell) in &self.steps {
-            let (count, value) = match measure {
+            let (amount, value) = match measure {
                 Measure::Healed => (cell.healed, None),
-                Measure::FirstStart => (cell.count, Some(cell.first_start as f64)),
-                Measure::LastEnd => (cell.count, Some(cell.last_end as f64)),
+                Measure::FirstStart => (cell.all, Some(cell.first_start as f64)),
+                Measure::LastEnd => (cell.all, Some(cell.last_end as f64)),
             };
 
-            if count > 0 {
+            if amount.stored > 0 {
                 series.intervals.push(*interval);
-                series.counts.push(count);
+                series.counts.push(if extrapolates { amount.millionths } else { amount.stored });
                 series.values.extend(value);
             }
         }
 
+        if extrapolates {
+            let is_sampled = self.steps.values().any(|cell| cell.all.is_sampled());
+            series.set_weighting(if is_sampled { Weighting::Sampled } else { Weighting::Unsampled });
+        }
         if measure != Measure::Healed {
             series.exemplars.extend(self.exemplar.clone());
         }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use prost::Message;
+use vivace_model::Weight;
 use vivace_model::time_units::MINUTE;
 use vivace_proto::internal::{Exemplar, LabelValue};
 use vivace_traceql::LabelKey;
@@ -36,12 +37,20 @@ pub(super) struct Group {
 /// Some origins of a group. Times are Unix nanoseconds.
 #[derive(Clone, Debug)]
 pub(super) struct Cell {
-    pub(super) count: u64,
-    pub(super) healed: u64,
+    pub(super) all: Amount,
+    pub(super) healed: Amount,
     pub(super) first_start: u64,
     pub(super) last_end: u64,
     /// Those of all templates.
     pub(super) variables: Variables,
+}
+
+/// A number of origins.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Amount {
+    pub(super) stored: u64,
+    /// The sum of their sampling weights.
+    pub(super) millionths: u64,
 }
 
 #[derive(Message)]
@@ -77,6 +86,11 @@ pub(super) struct StoredGroup {
     variables: Vec<String>,
     #[prost(string, repeated, tag = "10")]
     pub(super) listed_services: Vec<String>,
+    /// The weights of `counts` and of `healed`, in millionths of spans.
+    #[prost(uint64, repeated, tag = "11")]
+    weights: Vec<u64>,
+    #[prost(uint64, repeated, tag = "12")]
+    healed_weights: Vec<u64>,
 }
 
 /// The template of each of the [`LABELS`], and the variables of all.
@@ -121,10 +135,22 @@ impl Key {
     }
 }
 
+impl Amount {
+    const fn add(&mut self, other: Self) {
+        self.stored = self.stored.saturating_add(other.stored);
+        self.millionths = self.millionths.saturating_add(other.millionths);
+    }
+
+    /// Whether some of them stand for others, too.
+    pub(super) const fn is_sampled(self) -> bool {
+        self.millionths != self.stored.saturating_mul(Weight::ONE.millionths())
+    }
+}
+
 impl Cell {
     pub(super) fn merge(&mut self, other: &Self) {
-        self.count = self.count.saturating_add(other.count);
-        self.healed = self.healed.saturating_add(other.healed);
+        self.all.add(other.all);
+        self.healed.add(other.healed);
         self.first_start = self.first_start.min(other.first_start);
         self.last_end = self.last_end.max(other.last_end);
         generalize(&mut self.variables, &other.variables);
@@ -156,8 +182,10 @@ impl Group {
 
         let mut previous_start = 0;
         for cell in self.cells.values() {
-            stored.counts.push(cell.count);
-            stored.healed.push(cell.healed);
+            stored.counts.push(cell.all.stored);
+            stored.weights.push(cell.all.millionths);
+            stored.healed.push(cell.healed.stored);
+            stored.healed_weights.push(cell.healed.millionths);
             stored.starts.push(cell.first_start - previous_start);
             stored.lengths.push(cell.last_end.wrapping_sub(cell.first_start));
             previous_start = cell.first_start;
@@ -179,13 +207,15 @@ impl StoredGroup {
     /// Its minutes, ascending, without their variables.
     pub(super) fn cells(&self) -> impl Iterator<Item = Cell> {
         let mut first_start = 0_u64;
-        let counts = self.counts.iter().zip(&self.healed);
+        let amount = |(&stored, &millionths): (&u64, &u64)| Amount { stored, millionths };
+        let all = self.counts.iter().zip(&self.weights).map(amount);
+        let counts = all.zip(self.healed.iter().zip(&self.healed_weights).map(amount));
         let times = self.starts.iter().zip(&self.lengths);
 
-        counts.zip(times).map(move |((&count, &healed), (&delay, &length))| {
+        counts.zip(times).map(move |((all, healed), (&delay, &length))| {
             first_start = first_start.saturating_add(delay);
             Cell {
-                count,
+                all,
                 healed,
                 first_start,
                 last_end: first_start.wrapping_add(length),

@@ -1,0 +1,286 @@
+//! Calls by what they ask for, a statement or a route, with the time that they take in all.
+//! Owns: joining the engine's groups, which have literals and ids. Does not own: what a call is named
+//! ([`Description`]).
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::sync::LazyLock;
+
+use schemars::JsonSchema;
+use serde::Serialize;
+use vivace_digest::origins::template_of;
+use vivace_memory::{Part, Permit};
+use vivace_model::conventions::{CLIENT, Description, SpanFields, path_of};
+use vivace_query::{Group, Groups, Measures, QueryError, Stats, compute};
+use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Pipeline};
+use vivace_traceql::{Accuracy, LabelKey};
+
+use crate::Scope;
+use crate::pattern::escaped;
+
+/// With more statements, the half that takes least time counts only in the total.
+const STATEMENTS_MAX: usize = 4000;
+/// A query names at most so many bytes at each end of a text.
+const END_BYTES_MAX: usize = 400;
+/// About the memory of a statement: its text, and both ends of its name and its request.
+const STATEMENT_BYTES: usize = 8 * END_BYTES_MAX;
+
+/// The first of these that a call has says what it asks for.
+const REQUEST_KEYS: [&str; 5] = ["db.query.text", "db.statement", "url.template", "url.full", "http.url"];
+const URL_KEYS: [&str; 2] = ["url.full", "http.url"];
+/// The commands of caches are named differently from statements.
+const SYSTEM_KEYS: [&str; 2] = ["db.system.name", "db.system"];
+static ATTRIBUTES: LazyLock<Vec<Attribute>> = LazyLock::new(|| {
+    let keys = REQUEST_KEYS.into_iter().chain(SYSTEM_KEYS);
+    keys.map(Attribute::span).chain([Intrinsic::Name.into()]).collect()
+});
+
+/// Some calls, by their statement or route.
+#[derive(Debug, Serialize, JsonSchema)]
+pub struct Statements {
+    /// The sum of the durations of all calls, listed or not, in nanoseconds.
+    nanos: f64,
+    /// Those that take most time in all come first.
+    statements: Vec<Statement>,
+    /// Whether there are more than the limit.
+    more: bool,
+}
+
+/// The calls that ask for the same.
+#[derive(Debug, Serialize, JsonSchema)]
+struct Statement {
+    /// SQL without its literals, a cache's command, a method with its route, or else the name of the spans.
+    text: String,
+    /// Marks calls that have neither a statement nor a URL.
+    #[serde(rename = "byName", skip_serializing_if = "std::ops::Not::not")]
+    by_name: bool,
+    /// The number of calls.
+    requests: u64,
+    /// The number of failed calls.
+    errors: u64,
+    /// The sum of their durations, in nanoseconds.
+    nanos: f64,
+    /// TraceQL that finds them. Where their literals or ids differ, it also finds calls that begin and end alike.
+    query: String,
+}
+
+/// Joins the engine's groups by their text.
+struct Collector {
+    statements: BTreeMap<String, Executions>,
+    nanos: f64,
+    is_truncated: bool,
+    is_extrapolated: bool,
+    memory: Permit,
+}
+
+/// The calls of one statement.
+struct Executions {
+    stats: Stats,
+    names: SharedEnds,
+    /// By the one of [`REQUEST_KEYS`] that they have first.
+    requests: BTreeMap<Option<&'static str>, SharedEnds>,
+}
+
+/// How some strings all begin and end.
+struct SharedEnds {
+    start: String,
+    end: String,
+    /// Whether all are equal to `start`.
+    is_whole: bool,
+    /// The bytes of the shortest. In it, start and end may overlap.
+    bytes_min: usize,
+}
+
+/// Spans that were grouped by [`ATTRIBUTES`].
+struct GroupFields<'a>(Group<'a>);
+
+/// The `limit` statements of these calls that take most time.
+pub async fn statements(scope: Scope, calls: Pipeline, limit: usize) -> Result<Statements, QueryError> {
+    let mut aggregate = scope.aggregate();
+    // Jobs group by the exact statement or URL, so each call may be a group. Prepared statements repeat.
+    aggregate.expects_few_groups = true;
+    let measures = Measures { errors: true, sum: Some(Intrinsic::Duration.into()), ..Measures::COUNT };
+    let all = aggregate.group(calls.clone(), &ATTRIBUTES, measures);
+
+    let collector = Collector::new(scope.engine.memory().empty(Part::Groups));
+    let collect = move |collector: &mut Collector, groups: &Groups| {
+        collector.is_extrapolated |= groups.is_extrapolated();
+        groups.of(all).try_for_each(|group| collector.add(group))
+    };
+    let answer =
+        scope.engine.aggregate_in_parts(&scope.caller, aggregate, calls.clone(), collector, collect).await?;
+
+    let collector = scope.note(answer);
+    scope.note_extrapolation(collector.is_extrapolated);
+    if collector.is_truncated {
+        scope.note_truncated();
+    }
+    compute(move || Ok(collector.finish(&scope, &calls, limit))).await
+}
+
+impl Collector {
+    const fn new(memory: Permit) -> Self {
+        Self { statements: BTreeMap::new(), nanos: 0.0, is_truncated: false, is_extrapolated: false, memory }
+    }
+
+    fn add(&mut self, group: Group<'_>) -> Result<(), QueryError> {
+        let fields = GroupFields(group);
+        let name = group.value(&Intrinsic::Name.into()).plain().into_owned();
+        let text = fields.text(&name);
+        let stats = group.total();
+        self.nanos += stats.sum;
+
+        if self.statements.len() >= STATEMENTS_MAX && !self.statements.contains_key(&text) {
+            self.drop_half()?;
+        }
+
+        let executions = match self.statements.entry(text) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => {
+                self.memory.grow(STATEMENT_BYTES)?;
+                let names = SharedEnds::of(&name);
+                entry.insert(Executions { stats: Stats::default(), names, requests: BTreeMap::new() })
+            }
+        };
+        executions.stats.add(&stats);
+        executions.names.add(&name);
+
+        let first_request = REQUEST_KEYS.into_iter().find_map(|key| Some((key, fields.string(key)?)));
+        let (key, request) = first_request.unzip();
+        let request = request.unwrap_or_default();
+        executions.requests.entry(key).or_insert_with(|| SharedEnds::of(request)).add(request);
+        Ok(())
+    }
+
+    /// Makes room, so that a costly statement which begins late is still listed.
+    fn drop_half(&mut self) -> Result<(), QueryError> {
+        let mut ranked = by_time(std::mem::take(&mut self.statements));
+        ranked.truncate(STATEMENTS_MAX / 2);
+        self.statements.extend(ranked);
+
+        self.is_truncated = true;
+        Ok(self.memory.resize(self.statements.len() * STATEMENT_BYTES)?)
+    }
+
+    fn finish(self, scope: &Scope, calls: &Pipeline, limit: usize) -> Statements {
+        let mut ranked = by_time(self.statements);
+        let more = ranked.len() > limit;
+        ranked.truncate(limit);
+
+        let totals = ranked.iter().map(|(_, executions)| (executions.stats.count, executions.stats.variance));
+        scope.note_accuracy(|one_in| Accuracy::of_totals(totals, one_in));
+
+        let describe = |(text, executions): (String, Executions)| Statement {
+            text,
+            by_name: executions.requests.keys().all(Option::is_none),
+            requests: executions.stats.count,
+            errors: executions.stats.errors,
+            nanos: executions.stats.sum.round(),
+            query: executions
+                .conditions()
+                .into_iter()
+                .fold(scope.narrow(calls.clone()), Pipeline::and)
+                .to_string(),
+        };
+        Statements { nanos: self.nanos.round(), statements: ranked.into_iter().map(describe).collect(), more }
+    }
+}
+
+/// Those that take most time come first.
+fn by_time(statements: BTreeMap<String, Executions>) -> Vec<(String, Executions)> {
+    let mut ranked = Vec::from_iter(statements);
+    ranked.sort_by(|(_, one), (_, other)| other.stats.sum.total_cmp(&one.stats.sum));
+    ranked
+}
+
+impl Executions {
+    fn conditions(&self) -> Vec<FieldExpr> {
+        let mut conditions = vec![self.names.condition(&Intrinsic::Name.into())];
+
+        let requests =
+            self.requests.iter().map(|(key, ends)| Some(ends.condition(&Attribute::span((*key)?))));
+        if let Some(requests) = requests.collect::<Option<Vec<_>>>() {
+            conditions.push(FieldExpr::any(requests));
+        }
+        conditions
+    }
+}
+
+impl SharedEnds {
+    fn of(text: &str) -> Self {
+        Self {
+            start: text[..text.floor_char_boundary(END_BYTES_MAX)].to_owned(),
+            end: last_bytes(text, END_BYTES_MAX).to_owned(),
+            is_whole: text.len() <= END_BYTES_MAX,
+            bytes_min: text.len(),
+        }
+    }
+
+    fn add(&mut self, text: &str) {
+        self.is_whole &= text == self.start;
+        self.bytes_min = self.bytes_min.min(text.len());
+
+        let start_bytes = equal_bytes(self.start.chars(), text.chars());
+        self.start.truncate(start_bytes);
+        let end_bytes = equal_bytes(self.end.chars().rev(), text.chars().rev());
+        self.end.drain(..self.end.len() - end_bytes);
+    }
+
+    fn condition(&self, attribute: &Attribute) -> FieldExpr {
+        if self.is_whole {
+            return attribute.equals(self.start.as_str());
+        }
+
+        let end = last_bytes(&self.end, self.bytes_min - self.start.len());
+        attribute.op(BinaryOp::Matches, format!("{}.*{}", escaped(&self.start), escaped(end)).as_str())
+    }
+}
+
+/// The bytes of the characters before the first difference.
+fn equal_bytes(one: impl Iterator<Item = char>, other: impl Iterator<Item = char>) -> usize {
+    one.zip(other).take_while(|(one, other)| one == other).map(|(character, _)| character.len_utf8()).sum()
+}
+
+/// The whole characters among the last bytes of a text.
+fn last_bytes(text: &str, bytes_max: usize) -> &str {
+    &text[text.ceil_char_boundary(text.len().saturating_sub(bytes_max))..]
+}
+
+impl<'a> GroupFields<'a> {
+    fn string(&self, key: &str) -> Option<&'a str> {
+        let is_grouped = REQUEST_KEYS.contains(&key) || SYSTEM_KEYS.contains(&key);
+        match is_grouped.then(|| self.0.label(&Attribute::span(key)))? {
+            LabelKey::Text(text) if !text.is_empty() => Some(text),
+            _ => None,
+        }
+    }
+
+    /// What these calls ask for, without the dependency that they ask.
+    fn text(&self, name: &str) -> String {
+        let label = Description::of(name, CLIENT, false, self).label;
+        if label.is_empty() {
+            let (template, ids) = template_of(&Intrinsic::Name.into(), &LabelKey::Text(name.into()));
+            return template.text(&vec![None; ids.len()]);
+        }
+
+        let system = SYSTEM_KEYS.into_iter().find_map(|key| self.string(key));
+        let command = system.and_then(|system| label.strip_prefix(system)?.strip_prefix(' '));
+        command.unwrap_or(&label).to_owned()
+    }
+}
+
+impl SpanFields for GroupFields<'_> {
+    fn attribute(&self, key: &str) -> Option<Cow<'_, str>> {
+        let text = self.string(key)?;
+        Some(if URL_KEYS.contains(&key) { path_of(text) } else { text }.into())
+    }
+
+    fn event_attribute(&self, _: &str) -> Option<Cow<'_, str>> {
+        None
+    }
+
+    fn status_message(&self) -> &str {
+        ""
+    }
+}

@@ -1,0 +1,66 @@
+//! The routes for one dependency: which calls are its own, and what these ask for.
+
+use vivace_analysis::Scope;
+use vivace_analysis::dependencies::statements::{self, Statements};
+use vivace_analysis::dependencies::{self, Dependencies};
+use vivace_traceql::ast::Pipeline;
+
+use super::{ENVIRONMENT, EXTRAPOLATE, ROWS_DEFAULT, SPANS, Summary, invalid, respond, search};
+use crate::openapi::{Operation, Parameter};
+use crate::request::ApiRequest;
+use crate::request::params::{END, SINCE_OR_HOUR, START};
+use crate::request::sample::SAMPLE;
+
+const STATEMENTS_MAX: u32 = 500;
+
+pub(super) const DEPENDENCIES: Operation = Operation {
+    path: "/api/metrics/dependencies",
+    summary: "The databases, queues and hosts that have a name, with the queries for their calls",
+    parameters: &[
+        Parameter::text("name", "A host such as `db-1`, or a system such as `postgresql`.").required(),
+        START,
+        END,
+        SINCE_OR_HOUR,
+        ENVIRONMENT,
+        EXTRAPOLATE,
+        SAMPLE,
+    ],
+    ..Operation::GET
+};
+
+pub(super) async fn dependencies(request: ApiRequest) -> Summary<Dependencies> {
+    let name = request.params.get("name").ok_or_else(|| invalid("name is missing".into()))?;
+    let extrapolate = request.params.flag("extrapolate")?;
+    let sample = request.params.flag("sample")?;
+
+    let run = |scope: Scope| dependencies::named(scope.extrapolating(extrapolate).estimating(sample), name);
+    respond(&request, "dependencies", run).await
+}
+
+pub(super) const STATEMENTS: Operation = Operation {
+    path: "/api/metrics/statements",
+    summary: "The statements or routes of some calls, by their total time",
+    parameters: &[
+        SPANS,
+        START,
+        END,
+        SINCE_OR_HOUR,
+        ENVIRONMENT,
+        EXTRAPOLATE,
+        SAMPLE,
+        Parameter::count("limit", ROWS_DEFAULT, STATEMENTS_MAX, "The number of statements."),
+    ],
+    ..Operation::GET
+};
+
+pub(super) async fn statements(request: ApiRequest) -> Summary<Statements> {
+    let limit = request.params.count("limit", ROWS_DEFAULT, STATEMENTS_MAX)? as usize;
+    let extrapolate = request.params.flag("extrapolate")?;
+    let sample = request.params.flag("sample")?;
+    let calls = search(&request).await?.unwrap_or_else(|| Pipeline::filter([]));
+
+    let run = |scope: Scope| {
+        statements::statements(scope.extrapolating(extrapolate).estimating(sample), calls, limit)
+    };
+    respond(&request, "statements", run).await
+}
