@@ -13,8 +13,19 @@ use xxhash_rust::xxh3::xxh3_64;
 include!(concat!(env!("OUT_DIR"), "/files.rs"));
 
 /// The addresses of the views.
-const VIEWS: [&str; 9] =
-    ["/", "/service", "/explain", "/search", "/trace/{id}", "/compare", "/services", "/status", "/login"];
+const VIEWS: [&str; 11] = [
+    "/",
+    "/incident",
+    "/service",
+    "/dependency",
+    "/explain",
+    "/search",
+    "/trace/{id}",
+    "/compare",
+    "/services",
+    "/status",
+    "/login",
+];
 /// Nothing inline, nothing of another origin, and no frame around it.
 const POLICY: &str = "default-src 'none'; script-src 'self'; worker-src 'self'; style-src 'self'; img-src 'self'; \
                       connect-src 'self'; base-uri 'self'; form-action 'self'; frame-ancestors 'none'";

@@ -22,9 +22,11 @@ const LIMIT: Duration = Duration::from_secs(120);
 /// What anybody may ask: it tells no more than that the process is there.
 const OPEN: [&str; 3] = ["/live", "/ready", "/grpc.health.v1.Health/Check"];
 /// Nor do the views and files of the web page.
-const PAGE: [&str; 10] = [
+const PAGE: [&str; 12] = [
     "/",
+    "/incident",
     "/service",
+    "/dependency",
     "/explain",
     "/search",
     "/compare",

@@ -18,7 +18,7 @@ export const MINUTE = 60_000;
 const LAST_DEFAULT = 15 * MINUTE;
 const UNITS: Record<string, number> = { m: MINUTE, h: 60 * MINUTE, d: 1440 * MINUTE };
 /** Views whose URLs always have their times. */
-const TIMED = ["search", "explain", "compare", "service", "services"];
+const TIMED = ["search", "explain", "compare", "service", "dependency", "services"];
 /** The latest time that the API takes. */
 export const TIME_MAX = 2 ** 32 * 1000;
 

@@ -19,7 +19,9 @@ import { Empty, Failure, Waiting } from "./ui/states";
 
 const VIEWS: Record<string, Component> = {
   "": Home,
+  incident: lazy(() => import("./incident/Incident")),
   service: lazy(() => import("./service/ServicePage")),
+  dependency: lazy(() => import("./dependency/DependencyPage")),
   explain: lazy(() => import("./explain/Explain")),
   search: lazy(() => import("./search/Search")),
   trace: lazy(() => {
@@ -56,8 +58,10 @@ function Broken(props: { error: Error; reset: () => void }): JSX.Element {
 function Page(): JSX.Element {
   let main: HTMLElement | undefined;
   const name = createMemo(() => path().split("/")[0] ?? "");
-  // A view begins again for another trace, service, environment or tenant.
-  const place = createMemo(() => JSON.stringify([path(), ...["name", "environment", "tenant"].map(param)]));
+  // A view begins again for another trace, service, dependency, environment or tenant.
+  const place = createMemo(() =>
+    JSON.stringify([path(), ...["name", "system", "type", "environment", "tenant"].map(param)]),
+  );
   followScrolling(() => main, place);
   onKeys({ j: () => moveAmongRows(1), k: () => moveAmongRows(-1), Escape: () => path() !== "" && back() });
   return (

@@ -6,7 +6,7 @@ import { errors } from "../api/changes";
 import type { WithComplete } from "../api/summaries";
 import type { ErrorGroup, Errors, Overview } from "../api/types";
 import { withoutPartialCounts } from "../charts/steps";
-import { about, gapsOf } from "../estimate";
+import { about, gapsOf, OF_UNKNOWN_SAMPLE } from "../estimate";
 import { brief, shortName } from "../format";
 import { createListLength } from "../shell/scrolling";
 import { EstimateNote } from "../ui/EstimateNote";
@@ -59,7 +59,8 @@ function Times(props: { group: ErrorGroup; found: Found }): JSX.Element {
 }
 
 function Group(props: { group: ErrorGroup; found: Found }): JSX.Element {
-  const written = (errors: number): string => about(brief(errors), props.found.estimate);
+  const written = (errors: number): string =>
+    about(brief(errors), props.found.estimate ?? (props.found.extrapolated ? OF_UNKNOWN_SAMPLE : undefined));
   return (
     <tr>
       <td class="cut">
@@ -120,7 +121,7 @@ function Groups(props: { found: Found; healed: boolean }): JSX.Element {
         <thead>
           <tr>
             <th>{props.healed ? "Healed: the request succeeded" : "Origin and message"}</th>
-            <th class="number" title="Stored spans in which the error began" aria-sort="descending">
+            <th class="number" title="Spans in which the error began" aria-sort="descending">
               {props.healed ? "Errors" : "Not healed"}
             </th>
             <th class="wide">Over time</th>
@@ -150,9 +151,23 @@ function withDataStart(answer: WithComplete<Errors>, overview: Overview | undefi
   return { ...answer, beginsWith: overview ? "data" : "firstError", complete: { ...answer.complete, from } };
 }
 
+function inNamespace(answer: WithComplete<Errors>, namespace: string | undefined): WithComplete<Errors> {
+  return { ...answer, groups: answer.groups.filter((group) => !namespace || group.namespace === namespace) };
+}
+
 /** The overview tells when the data begins. */
-export function ErrorGroups(props: { service?: string; overview: Overview | undefined }): JSX.Element {
-  const load = createPacedRefinedLoad("traces", () => ({ service: props.service, limit: GROUPS_MAX }), errors);
+export function ErrorGroups(props: {
+  service?: string;
+  namespace?: string;
+  overview: Overview | undefined;
+}): JSX.Element {
+  const load = createPacedRefinedLoad(
+    "traces",
+    () => ({ service: props.service, limit: GROUPS_MAX, extrapolate: true }),
+    errors,
+  );
+  const shown = (answer: WithComplete<Errors>): Found =>
+    withDataStart(inNamespace(answer, props.namespace), props.overview);
   return (
     <section>
       <div class="heading">
@@ -164,11 +179,11 @@ export function ErrorGroups(props: { service?: string; overview: Overview | unde
           <>
             <Partial message={gapsOf(answer())} />
             <Show
-              when={answer().total}
+              when={shown(answer()).groups.length || answer().more}
               fallback={<p class="soft">No errors in {answer().estimate ? "the sample" : "this time"}.</p>}
             >
-              <Groups found={withDataStart(answer(), props.overview)} healed={false} />
-              <Groups found={withDataStart(answer(), props.overview)} healed={true} />
+              <Groups found={shown(answer())} healed={false} />
+              <Groups found={shown(answer())} healed={true} />
             </Show>
             <Show when={answer().more}>
               <p class="soft show-all">Only the {GROUPS_MAX} most frequent errors are listed.</p>

@@ -16,6 +16,8 @@ import { errorShare, FAILING, toneOf, tones } from "./trouble";
 
 interface Props<T> {
   label: string;
+  /** What the spans are called, unless they are requests. */
+  counted?: string;
   /** Of the names, the trends and the last column. */
   headings: [string, string, string];
   rows: T[];
@@ -97,7 +99,7 @@ export function HealthTable<T extends Numbers>(props: Props<T>): JSX.Element {
           <Index each={MEASURES}>
             {(measure) => (
               <th class="measure" title={measure().of === "latency" ? ESTIMATED : undefined}>
-                <span class="amount">{measure().heading}</span>
+                <span class="amount">{(measure().of === "rate" && props.counted) || measure().heading}</span>
               </th>
             )}
           </Index>

@@ -72,7 +72,11 @@ export function ByAttribute(props: { service: ServiceHealth }): JSX.Element {
   const [limit, setLimit] = createListLength("values", FIRST);
   const load = createPacedRefinedLoad(
     "counts",
-    () => ({ service: props.service.name, by: [by()], limit: limit() }),
+    () => ({
+      ...(param("namespace") ? { q: props.service.query } : { service: props.service.name }),
+      by: [by()],
+      limit: limit(),
+    }),
     breakdown,
   );
   const Explain = (it: { row: BreakdownRow }): JSX.Element => {

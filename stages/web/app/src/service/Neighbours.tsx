@@ -15,26 +15,23 @@ import {
   estimateOfCounts,
   figuresOf,
   type Graph,
+  type Node,
   remark,
   unknownCallers,
 } from "../services/calls";
 import { withDetails } from "../services/details";
+import { NodeName, nodeHref } from "../services/NodeName";
 import { EstimateNote } from "../ui/EstimateNote";
-import { Service } from "../ui/parts";
 import { Loaded, Partial } from "../ui/states";
 
-function Neighbour(props: { name: string; type: string | undefined; edge: Edge; map: Graph }): JSX.Element {
-  const isService = (): boolean => props.type === "service" && props.name !== "";
+function Neighbour(props: { name: string; node: Node | undefined; edge: Edge; map: Graph }): JSX.Element {
   const calls = (): string => href("search", { q: props.edge.query });
   const isTooFew = (statistic: Statistic): boolean => hasTooFew(statistic, props.edge, props.map.estimate);
   return (
     <tr>
       <td class="cut">
-        <a data-row href={isService() ? href("service", { name: props.name }) : calls()}>
-          <Show when={props.type !== "service"} fallback={<Service name={props.name} />}>
-            <i class="dot hollow" />
-            <bdi>{props.name}</bdi> <span class="soft">{props.type}</span>
-          </Show>
+        <a data-row href={props.node && props.name ? nodeHref(props.node) : calls()}>
+          <NodeName name={props.name} node={props.node} />
           <span class="soft">{remark(props.edge)}</span>
         </a>
       </td>
@@ -63,7 +60,7 @@ function Neighbour(props: { name: string; type: string | undefined; edge: Edge; 
 /** `end` is where the neighbours are on the edges. */
 function Side(props: { map: Graph; service: string; end: "from" | "to"; title: string; none: string }): JSX.Element {
   const edges = (): Edge[] => props.map.edges.filter((it) => it[props.end === "to" ? "from" : "to"] === props.service);
-  const typeOf = (name: string): string | undefined => props.map.nodes.find((node) => node.name === name)?.type;
+  const nodeOf = (name: string): Node | undefined => props.map.nodes.find((node) => node.name === name);
   return (
     <Show
       when={edges().length}
@@ -87,7 +84,7 @@ function Side(props: { map: Graph; service: string; end: "from" | "to"; title: s
         </thead>
         <tbody>
           <For each={edges()}>
-            {(it) => <Neighbour name={it[props.end]} type={typeOf(it[props.end])} edge={it} map={props.map} />}
+            {(it) => <Neighbour name={it[props.end]} node={nodeOf(it[props.end])} edge={it} map={props.map} />}
           </For>
         </tbody>
       </table>
@@ -95,15 +92,26 @@ function Side(props: { map: Graph; service: string; end: "from" | "to"; title: s
   );
 }
 
-export function Neighbours(props: { service: string; overview: Overview | undefined }): JSX.Element {
+export function Neighbours(props: {
+  service: string;
+  namespace?: string;
+  overview: Overview | undefined;
+}): JSX.Element {
   const calls = createPacedRefinedLoad("traces", () => ({}), serviceMap);
   const load = withDetails(calls, () => props.overview, props.service);
+  /** The names of its nodes. It has several if it has namesakes, and no namespace is chosen. */
+  const names = (): string[] => {
+    const isChosen = ({ service, namespace }: Node): boolean =>
+      service === props.service && (!props.namespace || namespace === props.namespace);
+    const namesakes = load.value()?.nodes.filter(isChosen) ?? [];
+    return namesakes.length ? namesakes.map(({ name }) => name).sort() : [props.service];
+  };
   return (
     <section class="neighbours">
       <div class="heading">
         <h2>Callers and callees</h2>
         <EstimateNote load={load} />
-        <a class="link" href={href("services", { around: props.service })}>
+        <a class="link" href={href("services", { around: names().length === 1 ? names()[0] : undefined })}>
           On the map
         </a>
       </div>
@@ -111,16 +119,25 @@ export function Neighbours(props: { service: string; overview: Overview | undefi
         {(map) => (
           <>
             <Partial message={map().message} />
-            <Side map={map()} service={props.service} end="from" title="Caller" none="No span shows a caller." />
-            <Show
-              when={unknownCallers(
-                map().nodes.filter(({ name }) => name === props.service),
-                map(),
+            <For each={names()}>
+              {(name) => (
+                <>
+                  <Show when={names().length > 1}>
+                    <h3>{name}</h3>
+                  </Show>
+                  <Side map={map()} service={name} end="from" title="Caller" none="No span shows a caller." />
+                  <Show
+                    when={unknownCallers(
+                      map().nodes.filter((node) => node.name === name),
+                      map(),
+                    )}
+                  >
+                    {(sentence) => <p class="soft unjoined">{sentence()}</p>}
+                  </Show>
+                  <Side map={map()} service={name} end="to" title="Callee" none="No span shows a callee." />
+                </>
               )}
-            >
-              {(sentence) => <p class="soft unjoined">{sentence()}</p>}
-            </Show>
-            <Side map={map()} service={props.service} end="to" title="Callee" none="No span shows a callee." />
+            </For>
           </>
         )}
       </Loaded>

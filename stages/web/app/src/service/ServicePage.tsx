@@ -1,107 +1,56 @@
 // The page of one service: what changed, its curves and durations, its requests by an attribute, errors and neighbours.
 
-import { type JSX, Show } from "solid-js";
-import { href, param, range } from "../address";
-import { changes } from "../api/changes";
+import { createMemo, type JSX, Show } from "solid-js";
+import { href, hrefWith, param, range } from "../address";
+import { breakdown, changes } from "../api/changes";
 import { explainHref } from "../api/explain";
-import { heatmap } from "../api/heatmap";
-import type { Change, Overview, ServiceHealth, Timeline } from "../api/types";
-import { Heatmap } from "../charts/Heatmap";
-import { TimeChart } from "../charts/TimeChart";
-import { gapsOf } from "../estimate";
-import { duration, ESTIMATED, percent, rate } from "../format";
+import type { Breakdown, Change, Overview, ServiceHealth } from "../api/types";
 import { Changes } from "../health/Changes";
 import { ErrorGroups } from "../health/ErrorGroups";
-import { Figure } from "../health/HealthTable";
 import { Meanwhile } from "../health/Meanwhile";
-import { createPacedLoad, createPacedRefinedLoad } from "../health/paced";
+import { createPacedLoad } from "../health/paced";
 import { Minute, Version } from "../health/parts";
 import { deploysOf } from "../health/trouble";
+import type { Load } from "../load";
 import { quote } from "../query/conditions";
 import { SERVICE } from "../query/known";
 import { createNewest, Earlier } from "../ui/Earlier";
-import { EstimateNote } from "../ui/EstimateNote";
 import { LogsLink } from "../ui/LogsLink";
-import { Service, useTitle } from "../ui/parts";
+import { Choices, Service, useTitle } from "../ui/parts";
 import { Empty, Extrapolated, Loaded, Partial } from "../ui/states";
 import { ByAttribute } from "./ByAttribute";
+import { Curves, Durations } from "./Curves";
 import { Neighbours } from "./Neighbours";
 import "./service.css";
 
-function Curves(props: { service: ServiceHealth; timeline: Timeline }): JSX.Element {
-  const shared = () => ({ timeline: props.timeline, marks: deploysOf(props.service), query: props.service.query });
+const BY_NAMESPACE = ["resource.service.namespace"];
+
+/** Shown only if services of several namespaces have this name, or if one of them is chosen. */
+function Namespaces(props: { all: Breakdown | undefined }): JSX.Element {
+  const names = (): string[] => {
+    const found = props.all?.rows.map(({ values }) => values[0]) ?? [];
+    return [...new Set([...found, param("namespace")])].flatMap((name) => name || []).sort();
+  };
+  const choiceOf = (namespace: string | undefined) => ({
+    label: namespace ?? "All namespaces",
+    href: hrefWith({ namespace }),
+    on: namespace === param("namespace"),
+  });
   return (
-    <div class="curves">
-      <section>
-        <h2>
-          Requests <Figure numbers={props.service} of="rate" />
-        </h2>
-        <TimeChart
-          {...shared()}
-          label="Requests over time"
-          format={rate}
-          lines={[{ label: "Requests", values: props.service.curves.rate, color: "--soft" }]}
-        />
-      </section>
-      <section>
-        <h2>
-          Errors <Figure numbers={props.service} of="errors" />
-        </h2>
-        <TimeChart
-          {...shared()}
-          label="Errors over time"
-          format={percent}
-          lines={[{ label: "Errors", values: props.service.curves.errorShare, color: "--error" }]}
-        />
-      </section>
-      <section>
-        <h2 title={ESTIMATED}>
-          Latency <i class="stroke p95" /> p95 <Figure numbers={props.service} of="latency" /> <i class="stroke" /> p50{" "}
-          <span class="amount">{props.service.requests ? duration(props.service.p50) : "–"}</span>
-        </h2>
-        <TimeChart
-          {...shared()}
-          label="Latency over time"
-          format={duration}
-          lines={[
-            { label: "p95", values: props.service.curves.p95, color: "--accent" },
-            { label: "p50", values: props.service.curves.p50, color: "--soft" },
-          ]}
-        />
-      </section>
-    </div>
+    <Show when={names().length > 1 || param("namespace")}>
+      <Choices label="Namespace" choices={[undefined, ...names()].map(choiceOf)} />
+    </Show>
   );
 }
 
-function Durations(props: { service: ServiceHealth }): JSX.Element {
-  const load = createPacedRefinedLoad("counts", () => ({ service: props.service.name }), heatmap);
-  return (
-    <section>
-      <div class="heading">
-        <h2>Durations</h2>
-        <EstimateNote load={load}>
-          <p class="soft">Draw a box to ask what is different about those requests.</p>
-        </EstimateNote>
-      </div>
-      <Loaded load={load} doing="Counting durations">
-        {(answer) => (
-          <>
-            <Partial message={gapsOf(answer())} />
-            <Heatmap heatmap={answer()} marks={deploysOf(props.service)} />
-          </>
-        )}
-      </Loaded>
-    </section>
-  );
-}
-
-function Title(props: { service: ServiceHealth }): JSX.Element {
+function Title(props: { service: ServiceHealth; namespaces: Breakdown | undefined }): JSX.Element {
   return (
     <div class="heading">
       <div class="identity">
         <h1>
           <Service name={props.service.name} />
         </h1>
+        <Namespaces all={props.namespaces} />
         <Version service={props.service} />
         <Show when={props.service.lastSeenMs}>
           {(seen) => (
@@ -125,23 +74,51 @@ function Title(props: { service: ServiceHealth }): JSX.Element {
 function Report(props: {
   service: ServiceHealth;
   overview: Overview;
+  namespaces: Load<Breakdown>;
   halves: JSX.Element;
   isStale: boolean;
 }): JSX.Element {
   const own = (): Change[] =>
     props.overview.changes.filter(({ service, affected }) => [service, ...affected].includes(props.service.name));
+  /** The service with the numbers of the chosen namespace; nothing while they are unknown. */
+  const chosen = createMemo(() => {
+    if (!param("namespace")) return { service: props.service, timeline: props.overview.timeline };
+
+    const all = props.namespaces.value();
+    const row = all?.rows.find(({ values }) => values[0] === param("namespace"));
+    return all && row && { service: { ...props.service, ...row }, timeline: all.timeline };
+  });
+  const noRequests = (
+    <Loaded load={props.namespaces} doing="Counting requests">
+      {() => <Empty title={`It has no requests in ${param("namespace")} in this time`} />}
+    </Loaded>
+  );
+
   return (
     <div class="overview service-page" classList={{ stale: props.isStale }}>
       <div>
-        <Title service={props.service} />
+        <Title service={chosen()?.service ?? props.service} namespaces={props.namespaces.value()} />
         <Show when={own().length}>
           <Changes changes={own()} timeline={props.overview.timeline} />
         </Show>
-        <Curves service={props.service} timeline={props.overview.timeline} />
+        <Show when={chosen()} fallback={noRequests}>
+          {(shown) => (
+            <Curves
+              counted="Requests"
+              numbers={shown().service}
+              timeline={shown().timeline}
+              marks={deploysOf(props.service)}
+            />
+          )}
+        </Show>
       </div>
-      <Show when={props.service.requests}>
-        <Durations service={props.service} />
-        <ByAttribute service={props.service} />
+      <Show when={chosen()?.service.requests ? chosen()?.service : undefined}>
+        {(service) => (
+          <>
+            <Durations counted="Requests" query={service().query} marks={deploysOf(service())} />
+            <ByAttribute service={service()} />
+          </>
+        )}
       </Show>
       {props.halves}
     </div>
@@ -165,11 +142,12 @@ export default function ServicePage(): JSX.Element {
   const name = param("name") ?? "";
   useTitle(() => name);
   const overview = createPacedLoad("counts", () => ({ service: name }), changes);
+  const namespaces = createPacedLoad("counts", () => ({ service: name, by: BY_NAMESPACE }), breakdown);
   // These are made before the overview is there, so that their requests do not wait for it.
   const halves = (
     <div class="halves">
-      <ErrorGroups service={name} overview={overview.value()} />
-      <Neighbours service={name} overview={overview.value()} />
+      <ErrorGroups service={name} namespace={param("namespace")} overview={overview.value()} />
+      <Neighbours service={name} namespace={param("namespace")} overview={overview.value()} />
     </div>
   );
   return (
@@ -190,7 +168,13 @@ export default function ServicePage(): JSX.Element {
             <Extrapolated when={answer().extrapolated} />
             <Show when={answer().services.find((it) => it.name === name)} fallback={<Absent name={name} />}>
               {(service) => (
-                <Report service={service()} overview={answer()} halves={halves} isStale={overview.isStale()} />
+                <Report
+                  service={service()}
+                  overview={answer()}
+                  namespaces={namespaces}
+                  halves={halves}
+                  isStale={overview.isStale()}
+                />
               )}
             </Show>
           </>

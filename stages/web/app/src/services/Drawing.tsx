@@ -6,7 +6,6 @@ import { serviceColor } from "../colors";
 import { about } from "../estimate";
 import { count } from "../format";
 import { hasTooFew } from "../health/evidence";
-import { serviceHref } from "../health/parts";
 import { isFailing } from "../health/trouble";
 import { createLoad } from "../load";
 import { createSize } from "../ui/parts";
@@ -23,8 +22,10 @@ import {
   REPEATED,
   type Requests,
   rateAndLatency,
+  shortHost,
 } from "./calls";
 import type { Layout, Point, Shape } from "./layout";
+import { nodeHref } from "./NodeName";
 import { NODE_HEIGHT, SCALE_MIN } from "./sizes";
 
 interface Drawn {
@@ -47,6 +48,11 @@ ruler.font = "600 13px system-ui, sans-serif";
 const indentOf = (node: Node): number => PADDING + (node.type === "service" ? DOT : 0);
 const nameOf = (name: string): string => name || "no service";
 
+/** What its box says in the first line. */
+function titleOf({ name, system, host }: Node): string {
+  return system && host && host !== system ? `${system} at ${shortHost(host)}` : nameOf(system ?? host ?? name);
+}
+
 /** Cuts out the middle, as names often differ only at one end. */
 function fitted(name: string, width: number): string {
   const letters = [...name];
@@ -58,7 +64,7 @@ function fitted(name: string, width: number): string {
 }
 
 async function draw({ map, room }: { map: Graph; room: number }, signal: AbortSignal): Promise<Drawn> {
-  const widths = map.nodes.map((node) => indentOf(node) + ruler.measureText(node.name).width + PADDING);
+  const widths = map.nodes.map((node) => indentOf(node) + ruler.measureText(titleOf(node)).width + PADDING);
   const nodeWidth = Math.ceil(Math.min(Math.max(WIDTH_MIN, ...widths), WIDTH_MAX) / 4) * 4;
   const number = (name: string): number => map.nodes.findIndex((node) => node.name === name);
   const edges = map.edges.map((edge) => ({
@@ -127,9 +133,7 @@ function Picture(props: { drawn: Drawn }): JSX.Element {
   const Link = (link: { to: Node | Edge; class: string; name: string; children: JSX.Element }): JSX.Element => (
     <g class={link.class} classList={{ near: near()?.has(link.to) }} data-tone={link.to.tone}>
       <a
-        href={
-          "name" in link.to && link.to.type === "service" ? serviceHref(link.to) : href("search", { q: link.to.query })
-        }
+        href={"name" in link.to ? nodeHref(link.to) : href("search", { q: link.to.query })}
         // The table leads the keyboard to the edges.
         tabindex={"name" in link.to ? 0 : -1}
         onPointerEnter={() => setHovered(link.to)}
@@ -178,8 +182,9 @@ function Picture(props: { drawn: Drawn }): JSX.Element {
 
 function Arrow(props: { edge: Edge; place: Layout["edges"][number]; map: Graph }): JSX.Element {
   const above = (): string | undefined => {
-    const { perRequest = 0, rise, queued, queue, isFormer, tone } = props.edge;
+    const { perRequest = 0, rise, queued, queue, isFetch, isFormer, tone } = props.edge;
     if (isFormer) return "no spans now";
+    if (isFetch) return "fetched";
     if (rise) return `${callsPerRequest(props.edge)} per request`;
     if (perRequest >= REPEATED) return `${about(perRequest.toFixed(1), props.map.estimate)} per request`;
     if (queued) return fitted(queue || "queue", LABEL_WIDTH);
@@ -235,10 +240,17 @@ function Box(props: { node: Node; place: Point; drawn: Drawn }): JSX.Element {
           </text>
         }
       >
-        <rect x={PADDING} y="10" width="8" height="8" rx="2" style={{ fill: serviceColor(props.node.name) }} />
+        <rect
+          x={PADDING}
+          y="10"
+          width="8"
+          height="8"
+          rx="2"
+          style={{ fill: serviceColor(props.node.service ?? props.node.name) }}
+        />
       </Show>
       <text class="name" x={indentOf(props.node)} y="18">
-        {fitted(nameOf(props.node.name), right() - indentOf(props.node))}
+        {fitted(titleOf(props.node), right() - indentOf(props.node))}
       </text>
       <text x={PADDING} y="38">
         {rateAndLatency(props.node, props.drawn.map)}

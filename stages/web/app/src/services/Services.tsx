@@ -10,7 +10,7 @@ import { hasTooFew } from "../health/evidence";
 import { isFailing } from "../health/trouble";
 import { createLoad, createRefinedLoad } from "../load";
 import { EstimateNote } from "../ui/EstimateNote";
-import { Failed, Service, useTitle } from "../ui/parts";
+import { Failed, useTitle } from "../ui/parts";
 import { Empty, Extrapolated, Loaded, Partial } from "../ui/states";
 import {
   around,
@@ -19,11 +19,13 @@ import {
   estimateOfCounts,
   figuresOf,
   type Graph,
+  nodeNamed,
   remark,
   unknownCallers,
 } from "./calls";
 import { Drawing } from "./Drawing";
 import { withDetails } from "./details";
+import { NodeName } from "./NodeName";
 import "./services.css";
 
 /** Rows that are shown at first. */
@@ -37,7 +39,7 @@ export default function Services(): JSX.Element {
   const names = createMemo(() =>
     (load.value()?.nodes ?? []).map(({ name }) => name).sort((a, b) => a.localeCompare(b)),
   );
-  const chosen = createMemo(() => names().find((name) => name === param("around")));
+  const chosen = createMemo(() => nodeNamed(load.value()?.nodes ?? [], param("around"))?.name);
   return (
     <section class="who-calls">
       <div class="heading">
@@ -118,7 +120,7 @@ function NoCalls(): JSX.Element {
 
 function Calls(props: { map: Graph }): JSX.Element {
   const [all, setAll] = createSignal(false);
-  const types = createMemo(() => new Map(props.map.nodes.map((node) => [node.name, node.type])));
+  const nodes = createMemo(() => new Map(props.map.nodes.map((node) => [node.name, node])));
   const calls = (requests: number): string => aboutCount(requests, estimateOfCounts(props.map));
   const fails = (edge: Edge): boolean => isFailing(edge, props.map.estimate);
   return (
@@ -148,15 +150,12 @@ function Calls(props: { map: Graph }): JSX.Element {
               <tr>
                 <td class="cut">
                   <a data-row href={href("search", { q: edge.query })} title={`${edge.from} calls ${edge.to}`}>
-                    <Service name={edge.from} />
+                    <NodeName name={edge.from} node={nodes().get(edge.from)} />
                     <span class="unseen"> calls {edge.to}</span>
                   </a>
                 </td>
                 <td class="cut">
-                  <Show when={types().get(edge.to) !== "service"} fallback={<Service name={edge.to} />}>
-                    <i class="dot hollow" />
-                    {edge.to} <span class="soft wide">{types().get(edge.to)}</span>
-                  </Show>
+                  <NodeName name={edge.to} node={nodes().get(edge.to)} />
                   <span class="soft wide">{remark(edge)}</span>
                 </td>
                 <td class="number wide">{calls(edge.requests)}</td>

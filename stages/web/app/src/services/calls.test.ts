@@ -1,7 +1,8 @@
 // What the map says about requests whose caller is unknown, or of which a sample has few.
 
 import { expect, test } from "vitest";
-import { annotated, failures, figuresOf, type Node, rateAndLatency, unknownCallers } from "./calls";
+import type { Overview } from "../api/types";
+import { annotated, failures, figuresOf, type Node, rateAndLatency, shortHost, unknownCallers } from "./calls";
 
 const MAP = { seconds: 60, nodes: [], edges: [] };
 
@@ -17,6 +18,26 @@ test("the services with most unknown callers are named, and an estimate is marke
   );
   expect(unknownCallers(nodes, { ...MAP, extrapolated: true })).toContain("≈ 1,200 requests of b");
   expect(unknownCallers([node("c")], MAP)).toBeUndefined();
+});
+
+test("a dependency that causes trouble is marked as its source, with the edges of those that suffer", () => {
+  const numbers = { query: "{ }", requests: 1, errors: 0, p50: 1, p95: 1 };
+  const nodes = [
+    { ...numbers, name: "shop", type: "service" },
+    ...["a", "b"].map((host) => ({ ...numbers, name: `redis at ${host}`, type: "database", system: "redis", host })),
+  ];
+  const edges = nodes.slice(1).map(({ name }) => ({ ...numbers, from: "shop", to: name }));
+  const change = { kind: "slower", trouble: true, service: "shop", dependency: "b", affected: [], figure: "slower" };
+  const overview = { services: [], changes: [change] } as unknown as Overview;
+
+  const map = annotated({ ...MAP, nodes, edges, unjoined: 0 }, overview);
+  expect(map.nodes.map(({ isSource }) => isSource)).toEqual([undefined, undefined, true]);
+  expect(map.edges.map(({ tone }) => tone)).toEqual([undefined, "changed"]);
+});
+
+test("a long host keeps the labels that tell it from others", () => {
+  const hosts = ["pg.shop.svc.cluster.local", "orders.c9akciq32.eu-west-1.rds.amazonaws.com", "192.168.100.200"];
+  expect(hosts.map(shortHost)).toEqual(["pg.shop", "orders.c9akciq32", "192.168.100.200"]);
 });
 
 test("a few sampled calls have no error share, no p95 and no colour", () => {

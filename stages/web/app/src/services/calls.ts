@@ -1,6 +1,6 @@
 // What the map and the table of calls share. Owns: what is noted on nodes and edges, and which part of a map is shown.
 
-import type { MapEdge, MapNode, Overview, ServiceMap } from "../api/types";
+import type { Change, MapEdge, MapNode, Overview, ServiceMap } from "../api/types";
 import { about, aboutCounted, type Estimate, OF_UNKNOWN_SAMPLE } from "../estimate";
 import { counted, digits, duration, percent, rate } from "../format";
 import { hasTooFew, type Statistic, TOO_FEW } from "../health/evidence";
@@ -24,6 +24,8 @@ export type Edge = MaybeSilent<MapEdge> & {
   /** The same before a change and now, if it has risen. */
   rise?: { before: number; now: number };
   queue?: string;
+  /** Whether its calls are those in which a consumer asks a queue for messages. */
+  isFetch?: boolean;
   /** Whether it is known only from before a service fell silent. */
   isFormer?: boolean;
   tone?: Tone;
@@ -39,6 +41,8 @@ export const NODES_MAX = 200;
 export const EDGES_MAX = 300;
 /** From this many calls per request, or this factor, an edge says so: it may be a loop or retries. */
 export const REPEATED = 1.5;
+/** An IP address has fewer. */
+const HOST_LETTERS_MAX = 18;
 /** A sentence names this many services. */
 const NAMED_MAX = 3;
 
@@ -48,16 +52,23 @@ export function callsPerRequest({ rise, perRequest, requests }: Edge, estimate?:
 }
 
 /** What follows the name of a caller or callee in a table. */
-export function remark({ isFormer, queued, queue = "" }: Edge): string {
+export function remark({ isFetch, isFormer, queued, queue = "" }: Edge): string {
   if (isFormer) return " before the silence";
+  if (isFetch) return " fetches from it";
   return queued ? ` by queue ${queue}` : "";
 }
 
-const timeOf = (nanos: number | null): string => (nanos === null ? "–" : duration(nanos));
+/** The first labels of a long host name: the later ones are those of its cluster or provider. */
+export function shortHost(host: string): string {
+  const labels = host.replace(/\.svc(\..*)?$/, "").split(".");
+  while (labels.length > 1 && labels.join(".").length > HOST_LETTERS_MAX) labels.pop();
+  return labels.join(".");
+}
 
 /** The numbers of a node or an edge, as they are shown. */
 export function figuresOf(calls: Requests, map: Graph): Record<"rate" | "errors" | "p50" | "p95", string> {
   const written = (text: string): string => about(text, map.estimate, calls.requests);
+  const timeOf = (nanos: number | null): string => (nanos === null || !calls.requests ? "–" : duration(nanos));
   const ifSupported = (statistic: Statistic, text: string): string =>
     calls.requests > 0 && hasTooFew(statistic, calls, map.estimate) ? TOO_FEW : written(text);
 
@@ -111,24 +122,56 @@ export function unknownCallers(nodes: Node[], map: Graph): string | undefined {
   return `No caller was found for ${counts.join(", ")}${others}. Browsers and load balancers often send no spans.`;
 }
 
+/** Whether a change has this dependency as its cause. */
+function blames({ dependency }: Change, node: Node | undefined): boolean {
+  return !!dependency && dependency === (node?.host ?? node?.system);
+}
+
+/** The node with a name. Links name a dependency by its host, which is the same in any range. */
+export function nodeNamed(nodes: Node[], name: string | undefined): Node | undefined {
+  if (name === undefined) return undefined;
+  return nodes.find((node) => node.name === name) ?? nodes.find(({ host, system }) => (host ?? system) === name);
+}
+
 /** The map with what changed. A service that fell silent stays on it. */
 export function annotated(map: ServiceMap, overview?: Overview): Graph {
   const nodes = new Map<string, Node>(map.nodes.map((node) => [node.name, node]));
   const troubles = overview?.changes.filter(({ trouble }) => trouble) ?? [];
   for (const { name, query, trends, lastSeenMs } of overview?.services ?? []) {
+    // Changes go by the name of a service, so they cannot say which of its namesakes is meant.
+    if (map.nodes.some(({ service }) => service === name)) continue;
+
     const [trend] = trends;
     const change = lastSeenMs ? "sends no spans" : trend?.figure;
     const node = nodes.get(name) ?? { name, query, type: "service", requests: 0, errors: 0, p50: null, p95: null };
-    const isSource = troubles.some(({ service }) => service === name);
+    const isSource = troubles.some(({ service, dependency }) => service === name && !dependency);
     if (change) nodes.set(name, { ...node, change, tone: trend && toneOf(trend), isSource, isSilent: !!lastSeenMs });
   }
+
+  for (const node of map.nodes) {
+    const trouble = troubles.find((change) => blames(change, node));
+    if (!trouble) continue;
+
+    // The figure of the change is that of the caller.
+    const change = trouble.kind === "slower" ? "slows its callers" : "harms its callers";
+    nodes.set(node.name, { ...node, change, tone: toneOf(trouble), isSource: true });
+  }
+
   const edges = map.edges.map((edge): Edge => {
-    const served = nodes.get(edge.from)?.requests;
-    const spread = troubles.find(
-      ({ service, affected }) => affected.includes(edge.from) && [service, ...affected].includes(edge.to),
-    );
+    const caller = nodes.get(edge.from);
+    const served = caller?.type === "service" && caller.requests;
+    const spread = troubles.find((change) => {
+      const services = [change.service, ...change.affected];
+      if (blames(change, nodes.get(edge.to))) return services.includes(edge.from);
+      return change.affected.includes(edge.from) && services.includes(edge.to);
+    });
     const tone = isFailing(edge, map.estimate) ? "failing" : spread && toneOf(spread);
-    return { ...edge, perRequest: served ? edge.requests / served : undefined, tone };
+    return {
+      ...edge,
+      perRequest: served ? edge.requests / served : undefined,
+      tone,
+      isFetch: caller?.type === "queue",
+    };
   });
   return { ...map, seconds: secondsWithData(map, overview), nodes: [...nodes.values()], edges };
 }

@@ -22,8 +22,11 @@ const VIEWS = [
   ["status", "Status"],
 ] as const;
 
+/** The entries under which views without one of their own are shown. */
+const PARENTS: Record<string, string> = { service: "", dependency: "services" };
+
 export function Header(props: { view: string; children: JSX.Element }): JSX.Element {
-  const current = (): string => (props.view === "service" ? "" : props.view);
+  const current = (): string => PARENTS[props.view] ?? props.view;
   const kept = (view: string) =>
     QUERY_VIEWS.includes(view) ? { q: param("q"), words: param("words"), order: param("order") } : {};
   watchIncidents();

@@ -1,0 +1,53 @@
+// How a node of the map is named in text, and which page it leads to.
+
+import { type JSX, Show } from "solid-js";
+import { href } from "../address";
+import type { MapNode } from "../api/types";
+import { Dot, Service } from "../ui/parts";
+
+type Named = Pick<MapNode, "name" | "type" | "query" | "service" | "namespace" | "system" | "host">;
+
+/** The name is the same in any range. The other parameters choose among all that runs on one host. */
+export function dependencyHref({ type, system, host }: Pick<MapNode, "type" | "system" | "host">): string {
+  if (!host) return href("dependency", { name: system });
+  return href("dependency", system ? { name: host, system } : { name: host, type });
+}
+
+/** Spans without a service have no page, so they are searched. */
+export function nodeHref(node: Named): string {
+  if (node.type !== "service") return dependencyHref(node);
+
+  const name = node.service ?? node.name;
+  return name ? href("service", { name, namespace: node.namespace }) : href("search", { q: node.query });
+}
+
+/** Namesakes share the colour that their spans have in traces. */
+function ServiceName(props: { name: string; node: Named | undefined }): JSX.Element {
+  return (
+    <Show when={props.node?.service} fallback={<Service name={props.name} />}>
+      {(service) => (
+        <>
+          <Dot service={service()} />
+          <bdi>{props.name}</bdi>
+        </>
+      )}
+    </Show>
+  );
+}
+
+/** A service with its colour, or a dependency with its system and its host. */
+export function NodeName(props: { name: string; node: Named | undefined }): JSX.Element {
+  return (
+    <Show when={props.node?.type !== "service" && props.node} fallback={<ServiceName {...props} />}>
+      {(node) => (
+        <>
+          <i class="dot hollow" />
+          <bdi>{node().system ?? node().host}</bdi>{" "}
+          <bdi class="soft" title={node().host}>
+            {node().system && node().host ? `at ${node().host}` : node().type}
+          </bdi>
+        </>
+      )}
+    </Show>
+  );
+}
