@@ -10,6 +10,7 @@
 mod builder;
 mod clocks;
 mod copies;
+mod echoes;
 mod failures;
 mod queues;
 mod rows;
@@ -157,6 +158,13 @@ impl Outline {
     /// The row in which the error of the trace began.
     #[must_use]
     pub fn origin(&self) -> Option<usize> {
-        failures::origin(&self.tree)
+        failures::origin(&self.tree, &self.echoes())
+    }
+
+    /// For each row, whether it has failed only because another did: it writes the response, handles the error, or was
+    /// cancelled beside it.
+    #[must_use]
+    pub fn echoes(&self) -> Vec<bool> {
+        echoes::echoes(&self.tree, &self.texts)
     }
 }

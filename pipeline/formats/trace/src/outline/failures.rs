@@ -30,9 +30,11 @@ pub(super) fn attempts(tree: &SpanTree<Labels>) -> Vec<Vec<usize>> {
 
 /// Follows failures down from the roots. Of steps in a row the last one counts, as the parent survived the others; of
 /// parallel ones that which ended first, as the others may have been cancelled.
-pub(super) fn origin(tree: &SpanTree<Labels>) -> Option<usize> {
+pub(super) fn origin(tree: &SpanTree<Labels>, is_echo: &[bool]) -> Option<usize> {
     let spans = tree.spans();
-    let mut has_error: Vec<bool> = spans.iter().map(|span| span.data.failed()).collect();
+    let has_failed = |row: usize| spans[row].data.failed() && !is_echo[row];
+
+    let mut has_error: Vec<bool> = (0..spans.len()).map(has_failed).collect();
     for row in (0..spans.len()).rev() {
         if let Some(parent) = tree.parent(row) {
             has_error[parent] |= has_error[row];
@@ -40,10 +42,10 @@ pub(super) fn origin(tree: &SpanTree<Labels>) -> Option<usize> {
     }
     let (mut origin, mut rows) = (None, tree.roots().collect::<Vec<_>>());
     loop {
-        let any_failed = rows.iter().any(|row| spans[*row].data.failed());
+        let any_failed = rows.iter().any(|row| has_failed(*row));
         // Middleware often passes an error on without a status. A call that succeeded has passed on none.
         let may_pass_on = |row: usize| has_error[row] && (origin.is_none() || spans[row].kind < CLIENT);
-        rows.retain(|row| if any_failed { spans[*row].data.failed() } else { may_pass_on(*row) });
+        rows.retain(|row| if any_failed { has_failed(*row) } else { may_pass_on(*row) });
         let Some(&last) = rows.iter().max_by_key(|row| spans[**row].end) else { return origin };
         let parallel = rows.iter().copied().filter(|row| !precedes(&spans[*row], &spans[last]));
         let next = parallel.min_by_key(|row| spans[*row].end).unwrap_or(last);

@@ -190,6 +190,24 @@ fn the_origin_is_neither_a_survived_nor_a_cancelled_call() {
 }
 
 #[test]
+fn a_step_that_writes_the_response_or_handles_the_error_is_no_origin() {
+    let origin_with = |steps: &[OutlineColumns]| {
+        let server = failed(span("web", SERVER, (1, 0), (0, 220)), "KeyError");
+        let outline = limited(&[&[server], steps].concat(), usize::MAX);
+        outline.tree.spans()[outline.origin().unwrap()].id
+    };
+    let step = |name, id, time, reason| failed(span(name, 1, (id, 1), time), reason);
+    let call = || failed(span("web", CLIENT, (2, 1), (10, 200)), "timeout");
+
+    assert_eq!(origin_with(&[step("send", 3, (215, 1), "HTTP 500")]), 1);
+    assert_eq!(origin_with(&[call(), step("send", 3, (215, 1), "HTTP 500")]), 2);
+    assert_eq!(origin_with(&[call(), step("handler", 3, (215, 1), "timeout")]), 2);
+
+    assert_eq!(origin_with(&[call(), step("render", 3, (215, 1), "no template")]), 3);
+    assert_eq!(origin_with(&[step("fetch", 3, (10, 200), "HTTP 500")]), 3, "a call without a kind");
+}
+
+#[test]
 fn the_limit_keeps_the_first_spans_and_counts_no_duplicates() {
     let spans = [3, 1, 2, 1].map(|id| span("a", 0, (id, 0), (u64::cast_signed(id), 1)));
     for (spans_max, expected) in [(3, (vec![1, 2, 3], false)), (2, (vec![1, 2], true))] {
