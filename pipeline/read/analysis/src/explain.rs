@@ -1,8 +1,8 @@
 //! How requests differ from a baseline, and why:
 //!
 //! ```text
-//! two samples ─► requests ─► time, calls, errors, silence, traffic ─► candidates ─► ranking ─► who, tree, headline
-//!                                                                                            ─► wording ─► report
+//! two samples ─► requests ─► time, dependencies, instances, calls, errors, refusals, silence, traffic ─► candidates
+//!             ─► causes, ranking ─► who, tree, headline ─► wording ─► report
 //! ```
 //!
 //! Owns: which samples a question needs. Does not own: drawing them, masks and limits (the engine).
@@ -13,18 +13,27 @@ mod baseline;
 mod call_site;
 mod calls;
 mod candidate;
+mod causes;
+mod dependencies;
+mod dependency;
 mod errors;
 mod fact;
+mod features;
+mod gaps;
 mod headline;
+mod instances;
 mod outlined_trace;
 mod overlap;
 mod queries;
 mod question;
 mod ranking;
+mod refusal;
+mod refusals;
 mod report;
 mod request_query;
 mod requests;
 mod row_changes;
+mod sampling;
 mod silence;
 mod statistics;
 #[cfg(test)]
@@ -37,6 +46,7 @@ mod wording;
 
 use std::sync::Arc;
 
+use vivace_api::changes::ChangeKind;
 use vivace_api::explain::{Baseline, Explanation};
 use vivace_model::time_units::MILLISECOND;
 use vivace_query::{Answer, Caller, Engine, QueryError, SampleRequest, compute};
@@ -55,14 +65,25 @@ const SPANS_MAX: usize = 15_000;
 pub async fn explain(
     engine: &Arc<Engine>,
     caller: &Caller,
+    question: Question,
+    baselines: &[Baseline],
+) -> Result<Answer<Explanation>, QueryError> {
+    explain_about(engine, caller, question, baselines, None).await
+}
+
+/// The same for somebody who has seen a change of some kind. Findings that can be its reason come first.
+pub async fn explain_about(
+    engine: &Arc<Engine>,
+    caller: &Caller,
     mut question: Question,
     baselines: &[Baseline],
+    about: Option<ChangeKind>,
 ) -> Result<Answer<Explanation>, QueryError> {
     let work = |caller: Caller| async move {
         let query = (!question.requests.is_all()).then(|| question.requests.text());
         let service = baseline::service_with_versions(&question.requests);
 
-        let scope = Scope::new(engine, &caller, question.range.clone());
+        let scope = Scope::new(engine, &caller, question.range.clone()).extrapolating(true);
         let asked = &mut question;
         let apply = |scope: Scope| async move { baseline::apply(&scope, asked, baselines).await };
 
@@ -80,7 +101,7 @@ pub async fn explain(
 
         compute(move || {
             let message = answer.warnings.message();
-            let explanation = report::report(&question, &samples, caller.is_masked());
+            let explanation = report::report(&question, about, &samples, caller.is_masked());
 
             let min_duration = question.durations.map(|durations| durations.start).filter(|nanos| *nanos > 0);
             let min_duration_ms = min_duration.map(|nanos| nanos as f64 / MILLISECOND as f64);

@@ -68,6 +68,10 @@ pub struct Sample {
     pub link_weight: f64,
     /// The followed links whose producer was not found, so that the waits of their messages are unknown.
     pub unfound_producers: usize,
+    /// Whether the range begins in the time of which only Tempo has traces. No sample has those.
+    pub reaches_into_history: bool,
+    /// The attributes in which the senders of the tenants record their sampling ratio.
+    pub ratio_keys: Vec<String>,
 }
 
 /// A whole trace.
@@ -75,7 +79,7 @@ pub struct Sample {
 pub struct SampledTrace {
     /// The id that all its spans have.
     pub id: TraceId,
-    /// The traces that it stands for. Rare durations, outcomes and operations have lower weights than common ones.
+    /// The stored traces that it stands for. Rare durations, outcomes and operations have lower weights.
     pub weight: f64,
     /// The ids of the spans that match and start in the range, as big-endian numbers.
     pub matched: Vec<u64>,
@@ -148,7 +152,9 @@ impl Engine {
 
         // It collects the warnings, costs and memory of all steps.
         let mut answer = Answer::new(());
-        if self.remote.as_ref().is_some_and(|remote| remote.covers(caller, range.start)) {
+        let reaches_into_history =
+            self.remote.as_ref().is_some_and(|remote| remote.covers(caller, range.start));
+        if reaches_into_history {
             answer.warnings.remote = Some("traces that only Tempo has are not in the sample".into());
         }
 
@@ -179,8 +185,15 @@ impl Engine {
         let is_unweighted = traces.iter().all(|trace| trace.weight <= 1.0);
         let complete = !drawn.skips_row_groups() && has_all_drawn && is_unweighted;
 
-        let sample =
-            Sample { traces, complete, time_share: drawn.time_share, covers_rare, ..Sample::default() };
+        let sample = Sample {
+            traces,
+            complete,
+            time_share: drawn.time_share,
+            covers_rare,
+            reaches_into_history,
+            ratio_keys: self.extrapolation(caller).ratio_keys,
+            ..Sample::default()
+        };
         Ok(answer.map(|()| sample))
     }
 

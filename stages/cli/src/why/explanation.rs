@@ -186,7 +186,7 @@ impl Layout {
 }
 
 fn style_of_figure(finding: &Finding, is_compared: bool) -> Style {
-    if matches!(finding.kind, FindingKind::Errors | FindingKind::Silent) {
+    if matches!(finding.kind, FindingKind::Errors | FindingKind::Refusals | FindingKind::Silent) {
         Style::Red
     } else if !is_compared || finding.change_ms < 0.0 {
         Style::Plain

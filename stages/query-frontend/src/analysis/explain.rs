@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use vivace_analysis::environments;
 use vivace_analysis::explain::{self, Question, RequestQuery, with_any_outcome};
+use vivace_api::changes::ChangeKind;
 use vivace_api::explain::{Baseline, Explanation};
 use vivace_model::nanos;
 use vivace_query::QueryError;
@@ -28,6 +29,10 @@ pub(super) const EXPLAIN: Operation = Operation {
         Parameter::flag(
             "anyOutcome",
             "Leaves `status = error` and `duration > …` out of the filters of `q` that only select its spans.",
+        ),
+        Parameter::text(
+            "about",
+            "The `kind` of the change that is asked about, such as `slower`. Findings that answer it come first.",
         ),
         START,
         END,
@@ -106,7 +111,9 @@ pub(super) async fn explain(request: ApiRequest) -> Result<Reply<Explanation>, A
         question.requests = within(question.requests);
     }
 
-    let answer = explain::explain(&api.engine, caller, question, &baselines).await?;
+    // A link may come from a later release, so an unknown kind is no error.
+    let about = params.get("about").and_then(|name| serde_json::from_value::<ChangeKind>(name.into()).ok());
+    let answer = explain::explain_about(&api.engine, caller, question, &baselines, about).await?;
 
     let headers = describe(&answer);
     Ok(Reply::new(answer.value, api).await?.with_headers(headers))

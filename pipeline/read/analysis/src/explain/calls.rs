@@ -4,19 +4,19 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use vivace_api::explain::{FindingKind, NodeKind};
+use vivace_api::explain::FindingKind;
 use vivace_trace::span_tree::{CLOCK_RESOLUTION, CONSUMER};
 
 use super::call_site::CallSite;
 use super::candidate::{Candidate, Cohorts, MINOR, NEGLIGIBLE};
 use super::errors::commonest_reason;
 use super::fact::{CallCount, CallPattern, EarlyEnd, Fact};
-use super::overlap;
 use super::requests::Requests;
 use super::statistics::{
     BASELINE, Delta, MAJORITY, Observation, Observations, ROUNDING_ERROR, WINDOW, has_enough_requests,
     is_yes, mean, mean_value, quantile, ratio, share_where, total_weight,
 };
+use super::{overlap, silence};
 
 /// The most frequent callees of an operation that are tested. Names with ids in them would make the work quadratic.
 const CALLEES_MAX: usize = 40;
@@ -35,6 +35,9 @@ const LOOP_REPEATS_MIN: f64 = 1.5;
 const RETRY_IMPACT: f64 = 2.0;
 /// Runs that end early make at least so many calls fewer on average.
 const SKIPPED_CALLS_MIN: f64 = 0.5;
+/// An operation is a router if it has so many services or routes to call, and this share of its runs call at most one.
+const ROUTES_MIN: usize = 4;
+const ROUTED_SHARE_MIN: f64 = 0.9;
 
 /// The runs of one operation, and their calls to one call site.
 struct Edge<'a, 'r> {
@@ -48,7 +51,7 @@ struct Edge<'a, 'r> {
 }
 
 pub(super) fn changes<'a>(requests: &Requests<'a>) -> Vec<Candidate<'a>> {
-    let children = children_by_call(requests);
+    let children = &requests.children;
 
     let mut candidates = Vec::new();
     for (site, runs) in requests.sites.iter().zip(&requests.calls_by_site) {
@@ -56,23 +59,10 @@ pub(super) fn changes<'a>(requests: &Requests<'a>) -> Vec<Candidate<'a>> {
         if site.is_between_services() {
             continue;
         }
-        candidates.extend(changes_of_operation(&edges(requests, &children, runs)));
-        candidates.extend(overlap::change(requests, runs, &children));
+        candidates.extend(changes_of_operation(&edges(requests, children, runs)));
+        candidates.extend(overlap::change(requests, runs, children));
     }
     candidates
-}
-
-/// For each call, the calls that it makes. Waits in queues are none.
-fn children_by_call(requests: &Requests<'_>) -> Vec<Vec<usize>> {
-    let mut children = vec![Vec::new(); requests.calls.len()];
-    for (position, call) in requests.calls.iter().enumerate() {
-        if let Some(parent) = call.parent
-            && requests.sites[call.site].kind != NodeKind::Queue
-        {
-            children[parent].push(position);
-        }
-    }
-    children
 }
 
 /// The edges from the runs of an operation to its most frequent callees.
@@ -99,6 +89,15 @@ fn edges<'a, 'r>(
 fn changes_of_operation<'a>(edges: &[Edge<'a, '_>]) -> Vec<Candidate<'a>> {
     let mut candidates: Vec<_> = edges.iter().filter_map(Edge::count_change).collect();
 
+    // Where a proxy sends its requests tells what users ask for, and not what the proxy does.
+    if is_router(edges) {
+        for candidate in &mut candidates {
+            let Fact::CallCount(count) = &candidate.fact else { continue };
+            candidate.is_significant &=
+                matches!(count.pattern, CallPattern::Retries { .. } | CallPattern::Loop { .. });
+        }
+    }
+
     let early_ends = edges.iter().filter_map(Edge::early_end);
     if let Some(mut early_end) = early_ends.max_by(|left, right| left.evidence().total_cmp(&right.evidence()))
     {
@@ -110,6 +109,20 @@ fn changes_of_operation<'a>(edges: &[Edge<'a, '_>]) -> Vec<Candidate<'a>> {
         candidates.push(early_end);
     }
     candidates
+}
+
+/// Whether the operation of these edges passes each request on to one of many others.
+fn is_router(edges: &[Edge<'_, '_>]) -> bool {
+    let routes: Vec<_> = edges.iter().filter(|edge| edge.callee().is_between_services()).collect();
+    if routes.len() < ROUTES_MIN {
+        return false;
+    }
+
+    let runs = routes[0].runs;
+    let routes_taken =
+        |run: usize| routes.iter().filter(|route| route.calls_of(run).next().is_some()).count();
+    let routed_runs = runs.iter().filter(|run| routes_taken(**run) <= 1).count();
+    routed_runs as f64 >= ROUTED_SHARE_MIN * runs.len() as f64
 }
 
 impl<'a> Edge<'a, '_> {
@@ -126,9 +139,14 @@ impl<'a> Edge<'a, '_> {
         self.children[run].iter().copied().filter(|call| self.requests.calls[*call].target == self.target)
     }
 
-    /// A run that fails leaves out calls, which is no news.
+    /// A run that fails or is refused leaves out calls, which is no news.
     fn successful_runs(&self) -> Vec<usize> {
-        self.runs.iter().copied().filter(|run| !self.requests.calls[*run].failed).collect()
+        self.runs.iter().copied().filter(|run| !self.requests.calls[*run].has_not_succeeded()).collect()
+    }
+
+    /// The calls that a run makes itself. Its consumers come when they like.
+    fn own_calls(&self, run: usize) -> impl DoubleEndedIterator<Item = usize> {
+        self.children[run].iter().copied().filter(|call| self.requests.site_of(*call).span_kind != CONSUMER)
     }
 
     /// The number of calls of each run that counts, and how its mean has changed. None if it has not.
@@ -175,12 +193,21 @@ impl<'a> Edge<'a, '_> {
         let reach = requests.calls_per_request(&sides[WINDOW]).min(1.0) * means.change().abs().min(1.0);
         let mut impact = NEGLIGIBLE * reach + if is_more { cost } else { MINOR * cost };
 
-        let pattern =
-            if is_more { self.pattern_of_more(means, &cohorts) } else { self.pattern_of_fewer(means) };
-        if matches!(pattern, CallPattern::Retries { .. }) {
+        let pattern = if is_more {
+            self.pattern_of_more(means, &cohorts)
+        } else {
+            self.pattern_of_fewer(means, &cohorts)
+        };
+        match pattern {
             // Retries tell of the failures, too, so they come before the finding of those.
-            impact += RETRY_IMPACT * requests.share_with(&cohorts.affected);
+            CallPattern::Retries { .. } => impact += RETRY_IMPACT * requests.share_with(&cohorts.affected),
+            CallPattern::Unconsumed { since: Some(_) } => impact += requests.share_with(&cohorts.affected),
+            _ => {}
         }
+
+        // What a silent consumer leaves in the window are the spans that send to it.
+        let is_silence = matches!(pattern, CallPattern::Unconsumed { since: Some(_) });
+        let calls = if is_silence { cohorts.affected_calls() } else { self.calls.clone() };
 
         let count = CallCount { caller: self.caller(), callee: self.callee(), calls_per_run: means, pattern };
         Some(Candidate {
@@ -190,7 +217,7 @@ impl<'a> Edge<'a, '_> {
             change_ms,
             score: means.score.max(unusual_share.score),
             impact,
-            calls: self.calls.clone(),
+            calls,
             conditions: Vec::new(),
             cohorts,
         })
@@ -254,9 +281,13 @@ impl<'a> Edge<'a, '_> {
         }
     }
 
-    fn pattern_of_fewer(&self, means: Delta) -> CallPattern<'a> {
+    fn pattern_of_fewer(&self, means: Delta, cohorts: &Cohorts) -> CallPattern<'a> {
         if self.callee().span_kind == CONSUMER {
-            CallPattern::Unconsumed
+            // A consumer that is far behind still reports messages, but those of an earlier time.
+            let calls = &self.requests.calls;
+            let reported = self.calls.iter().map(|consumer| calls[*consumer].time.end);
+            let unreported = cohorts.affected.iter().map(|sender| calls[sender.call].time.start);
+            CallPattern::Unconsumed { since: silence::onset(reported, unreported) }
         } else if means.now == 0.0 {
             CallPattern::Gone
         } else {
@@ -269,7 +300,7 @@ impl<'a> Edge<'a, '_> {
         let callee = self.callee();
         match pattern {
             CallPattern::Retries { .. } if callee.is_between_services() => callee.peer,
-            CallPattern::Unconsumed => callee.service,
+            CallPattern::Unconsumed { .. } => callee.service,
             _ => self.caller().service,
         }
     }
@@ -292,13 +323,13 @@ impl<'a> Edge<'a, '_> {
 
         let mut runs = self.successful_runs();
         runs.retain(|run| self.calls_of(*run).next().is_some());
-        let ends_with_call = |run: usize| self.calls_of(run).last() == self.children[run].last().copied();
+        let ends_with_call = |run: usize| self.calls_of(run).last() == self.own_calls(run).next_back();
         let sides = requests.observe_whether(&runs, ends_with_call);
         let share_of_runs = Delta::of_shares(&sides, is_yes);
         let cohorts = Cohorts::new(&sides, is_yes);
 
         // The same calls in another order are no early end, nor is the lack of a trivial last step.
-        let mean_calls = |runs: &[Observation]| mean(runs, |run| self.children[run.call].len() as f64);
+        let mean_calls = |runs: &[Observation]| mean(runs, |run| self.own_calls(run.call).count() as f64);
         let has_same_calls =
             mean_calls(&cohorts.affected) > mean_calls(&cohorts.baseline) - SKIPPED_CALLS_MIN;
         let skipped_share = mean(&cohorts.baseline, |run| self.share_after_last_call(run.call));
@@ -322,7 +353,7 @@ impl<'a> Edge<'a, '_> {
 
     /// The share of a run's duration that its calls take which follow the last one to the callee.
     fn share_after_last_call(&self, run: usize) -> f64 {
-        let last_first = self.children[run].iter().rev().map(|call| &self.requests.calls[*call]);
+        let last_first = self.own_calls(run).rev().map(|call| &self.requests.calls[call]);
         let later_calls = last_first.take_while(|call| call.target != self.target);
         ratio(later_calls.map(|call| call.ms()).sum(), self.requests.calls[run].ms())
     }

@@ -7,21 +7,26 @@ use std::collections::{BTreeMap, HashSet};
 use vivace_traceql::ast::{Field, Intrinsic, Status};
 
 use super::candidate::{Candidate, Cohorts, MINOR};
-use super::fact::{ErrorIncrease, Errors, Fact, FailureReason};
+use super::dependency::{self, Dependency};
+use super::fact::{DependencyCalls, ErrorIncrease, ErrorOrigin, Errors, Fact, FailureReason};
+use super::instances;
 use super::queries::shared_error_message;
 use super::requests::{Request, Requests};
 use super::statistics::{
-    BASELINE, Delta, Observation, Observations, SIGNIFICANT_SCORE, WINDOW, first_per_request, indicator,
-    is_yes, mean, ratio, share_where, total_weight,
+    BASELINE, Delta, MAJORITY, Observation, Observations, SIGNIFICANT_SCORE, WINDOW, first_per_request,
+    indicator, is_yes, mean, ratio, share_where, total_weight,
 };
 
 /// The call sites with the most errors that are tested.
 const SITES_MAX: usize = 30;
 /// The impact of a request that fails, and of one that survives an error. One that is only slow has less than 1.
 const FAILED_IMPACT: f64 = 2.0;
-const SURVIVED_IMPACT: f64 = 0.3;
+pub(super) const SURVIVED_IMPACT: f64 = 0.3;
 /// One message accounts for a change of errors if it has this share of it.
 const MESSAGE_SHARE_MIN: f64 = 0.7;
+
+/// The first errors may be everyday ones, or those of an instance that shuts down. So many percent are skipped.
+const EARLY_PERCENT: usize = 10;
 
 /// The errors of one call site that have the same message.
 #[derive(Default)]
@@ -33,24 +38,80 @@ struct MessageGroup {
 
 /// Without a baseline, these are all errors. `is_of_selection`: the question picks out the window's requests.
 pub(super) fn changes<'a>(requests: &Requests<'a>, is_of_selection: bool) -> Vec<Candidate<'a>> {
-    let mut origins_by_site: Vec<Vec<usize>> = Vec::new();
-    for calls in &requests.calls_by_site {
-        origins_by_site.push(origins_among(requests, calls).collect());
-    }
-    origins_by_site.sort_by_key(|origins| Reverse(origins.len()));
-    origins_by_site.truncate(SITES_MAX);
-
+    // Unanswered calls count for their callee, whichever of its instances their names have.
+    let mut origins_by_target = BTreeMap::<_, Vec<usize>>::new();
     let mut calls_by_target = vec![Vec::new(); requests.sites.len()];
     for (position, call) in requests.calls.iter().enumerate() {
         calls_by_target[call.target].push(position);
+        if call.is_error_origin() {
+            origins_by_target.entry((call.target, call.lacks_server())).or_default().push(position);
+        }
     }
 
+    let mut groups: Vec<_> = origins_by_target.into_iter().collect();
+    groups.sort_by_key(|(_, origins)| Reverse(origins.len()));
+    groups.truncate(SITES_MAX);
+
     let mut candidates = Vec::new();
-    for origins in origins_by_site {
+    for ((target, _), origins) in groups {
         let origins = with_main_message(requests, origins);
-        candidates.extend(change(requests, &calls_by_target, origins, is_of_selection));
+        candidates.extend(change(requests, &calls_by_target[target], origins, is_of_selection));
     }
+
+    join_by_dependency(requests, &mut candidates, is_of_selection);
     candidates
+}
+
+/// If several statements or routes of a dependency fail in the same way, the dependency fails. That is one finding.
+fn join_by_dependency<'a>(
+    requests: &Requests<'a>,
+    candidates: &mut Vec<Candidate<'a>>,
+    is_of_selection: bool,
+) {
+    let failing_dependency = |candidate: &Candidate<'a>| match &candidate.fact {
+        Fact::Errors(errors) if errors.increase.is_some() && candidate.is_significant => errors.dependency,
+        _ => None,
+    };
+
+    let mut reasons = BTreeMap::<Dependency<'a>, Vec<(&str, Vec<&str>)>>::new();
+    for candidate in &*candidates {
+        if let (Some(dependency), Fact::Errors(errors)) = (failing_dependency(candidate), &candidate.fact) {
+            reasons
+                .entry(dependency)
+                .or_default()
+                .push((errors.site.service, pattern(errors.reason.unwrap_or(""))));
+        }
+    }
+
+    for (dependency, mut parts) in reasons {
+        // Each service has its own driver, with its own messages.
+        let sites = parts.len();
+        parts.sort_unstable();
+        parts.dedup();
+        let callers: Vec<_> = parts.into_iter().map(|(service, _)| service).collect();
+        if sites < 2 || callers.windows(2).any(|pair| pair[0] == pair[1]) {
+            continue;
+        }
+
+        let is_part = |candidate: &Candidate<'a>| failing_dependency(candidate) == Some(dependency);
+        let mut origins: Vec<_> =
+            candidates.iter().filter(|part| is_part(part)).flat_map(|part| part.calls.clone()).collect();
+        origins.sort_unstable();
+        let mut calls: Vec<_> = (0..requests.calls.len()).collect();
+        calls.retain(|call| requests.dependency_of(*call) == Some(dependency));
+
+        let Some(mut joined) = change(requests, &calls, origins, is_of_selection) else { continue };
+        if let Fact::Errors(errors) = &mut joined.fact {
+            errors.statement = None;
+            errors.all_calls = Some(DependencyCalls { dependency, callers });
+        }
+        joined
+            .conditions
+            .push(dependency::condition(calls.iter().filter_map(|call| requests.calls[*call].source)));
+
+        candidates.retain(|candidate| !is_part(candidate));
+        candidates.push(joined);
+    }
 }
 
 fn origins_among(requests: &Requests<'_>, calls: &[usize]) -> impl Iterator<Item = usize> {
@@ -59,11 +120,11 @@ fn origins_among(requests: &Requests<'_>, calls: &[usize]) -> impl Iterator<Item
 
 /// The errors of an operation that the baseline lacks count, too.
 fn weight_of(request: &Request<'_>) -> f64 {
-    if request.side == WINDOW { request.trace.weight } else { request.weight }
+    if request.side == WINDOW { request.sampling_weight } else { request.weight }
 }
 
 /// The answer of each call to a question, with the weights that errors have.
-fn observe_whether(
+pub(super) fn observe_whether(
     requests: &Requests<'_>,
     calls: &[usize],
     condition: impl Fn(usize) -> bool,
@@ -128,7 +189,7 @@ fn fail_as_before(requests: &Requests<'_>, clients: &[usize]) -> bool {
 }
 
 /// Whether each request has one of these errors.
-fn observe_requests_with(requests: &Requests<'_>, origins: &[usize]) -> Observations {
+pub(super) fn observe_requests_with(requests: &Requests<'_>, origins: &[usize]) -> Observations {
     let with_error: HashSet<_> = origins.iter().map(|call| requests.calls[*call].request).collect();
     observe_whether(requests, &requests.root_calls(), |root| {
         with_error.contains(&requests.calls[root].request)
@@ -142,17 +203,33 @@ fn change_ms(requests: &Requests<'_>, calls: &Observations) -> f64 {
     ratio(change_per_call * total_weight(&calls[WINDOW]), requests.population[WINDOW])
 }
 
-/// The change of the errors at one call site. `origins` are sorted.
+/// What the failed calls of the window, which are in time order, show of their callee.
+fn origin_of<'a>(requests: &Requests<'a>, failures: &[Observation]) -> ErrorOrigin<'a> {
+    let Some(early) = failures.get(failures.len() * EARLY_PERCENT / 100) else { return ErrorOrigin::Here };
+
+    let early = &requests.calls[early.call];
+    if early.lacks_server() {
+        let callee = requests.sites[early.target].peer;
+        return ErrorOrigin::Unanswered { vanished: instances::vanished(requests, callee, early.time.start) };
+    }
+
+    let gave_up = |client: &Observation| {
+        let server = requests.server_of(client.call);
+        server.is_some_and(|server| requests.calls[server].ms() > requests.calls[client.call].ms())
+    };
+    if share_where(failures, gave_up) > MAJORITY { ErrorOrigin::AnsweredTooLate } else { ErrorOrigin::Here }
+}
+
+/// The change of the errors among some calls. Those and `origins` are sorted.
 fn change<'a>(
     requests: &Requests<'a>,
-    calls_by_target: &[Vec<usize>],
+    calls: &[usize],
     origins: Vec<usize>,
     is_of_selection: bool,
 ) -> Option<Candidate<'a>> {
     let first_origin = &requests.calls[*origins.first()?];
     let is_unanswered = first_origin.lacks_server();
     let site = requests.sites[first_origin.target];
-    let calls = &calls_by_target[first_origin.target];
 
     // Requests are tested, not calls, as the baseline may not have the call site.
     let by_request = observe_requests_with(requests, &origins);
@@ -179,11 +256,13 @@ fn change<'a>(
 
     let increase = is_more.then(|| {
         let reason = failure_reason(requests, &cohorts.affected);
-        ErrorIncrease { fatal_share, is_unanswered, reason }
+        ErrorIncrease { fatal_share, origin: origin_of(requests, &cohorts.affected), reason }
     });
     let errors = Errors {
         site,
         statement: requests.sites[first_origin.site].statement(),
+        dependency: requests.shared_dependency(&origins),
+        all_calls: None,
         failed_share: share_of_calls,
         has_baseline: !by_call[BASELINE].is_empty(),
         is_of_selection,

@@ -4,16 +4,21 @@
 use vivace_api::explain::{FindingKind, NodeKind};
 
 use super::call_site::CallSite;
+use super::dependency::Dependency;
+use super::refusal::Refusal;
 use super::statistics::Delta;
 
 /// What a finding says.
 pub(super) enum Fact<'a> {
     TimeSpent(TimeSpent<'a>),
     TimeChange(TimeChange<'a>),
+    SlowDependency(SlowDependency<'a>),
+    SlowInstance(SlowInstance<'a>),
     LostOverlap(LostOverlap<'a>),
     CallCount(CallCount<'a>),
     EarlyEnd(EarlyEnd<'a>),
     Errors(Errors<'a>),
+    Refusals(Refusals<'a>),
     Silence(Silence<'a>),
     RequestsStopped(RequestsStopped<'a>),
     RequestRate(RequestRate),
@@ -40,22 +45,65 @@ pub(super) struct TimeChange<'a> {
     pub(super) delays_requests: bool,
     /// The calls that account for a slowdown, if the others are as fast as before.
     pub(super) slow_calls: Option<SlowCalls>,
+    /// What the calls go to, if that is always the same.
+    pub(super) dependency: Option<Dependency<'a>>,
+    /// Where in the operation a slowdown lies.
+    pub(super) place: Option<Place<'a>>,
+    /// The commonest error of the slow calls, if many fail. It may say what they have waited for.
+    pub(super) reason: Option<&'a str>,
     pub(super) cause: Option<DelayCause<'a>>,
 }
 
+/// A part of an operation's self time.
+#[derive(Clone, Copy)]
+pub(super) enum Place<'a> {
+    BeforeFirstStatement,
+    Before(CallSite<'a>),
+    AfterLastCall,
+}
+
+/// The calls of several call sites to one dependency.
+pub(super) struct DependencyCalls<'a> {
+    pub(super) dependency: Dependency<'a>,
+    /// The services that make them, sorted.
+    pub(super) callers: Vec<&'a str>,
+}
+
+/// All statements or routes of a dependency take longer.
+pub(super) struct SlowDependency<'a> {
+    pub(super) calls: DependencyCalls<'a>,
+    /// The number of call sites that show it.
+    pub(super) sites: usize,
+    pub(super) ms_per_call: Delta,
+    pub(super) slow_calls: Option<SlowCalls>,
+}
+
+/// One instance of a service has more slow requests than the others, and than before.
+pub(super) struct SlowInstance<'a> {
+    pub(super) service: &'a str,
+    pub(super) name: &'a str,
+    /// The share of slow requests: `now` on this instance, `before` on the others.
+    pub(super) slow_share: Delta,
+    /// How much longer than usual they take.
+    pub(super) delay_ms: f64,
+}
+
+#[derive(Clone, Copy)]
 pub(super) struct SlowCalls {
     /// Their share of all calls.
     pub(super) share: f64,
     pub(super) ms_per_call: f64,
 }
 
-/// What other findings tell about a delay between two services, or in a queue.
+/// What other findings tell about a delay.
 #[derive(Clone, Copy)]
 pub(super) enum DelayCause<'a> {
     /// Other links of the caller are slow, too.
     Caller,
     /// The delay is on the way to the service that is called.
     Callee,
+    /// So many operations of the service lose their time before their first statement, and none elsewhere.
+    ConnectionPool { operations: usize },
     /// The consumer of the queue has become slower at this call site.
     SlowConsumer { site: CallSite<'a>, ms_per_call: Delta },
 }
@@ -100,7 +148,10 @@ pub(super) enum CallPattern<'a> {
     /// The window has no such call.
     Gone,
     /// Fewer of the messages that the operation sends have the span of a consumer.
-    Unconsumed,
+    /// `since` is known if none of them has any more.
+    Unconsumed {
+        since: Option<Onset>,
+    },
 }
 
 /// Runs of an operation stop after a call, but went on before.
@@ -116,6 +167,10 @@ pub(super) struct Errors<'a> {
     pub(super) site: CallSite<'a>,
     /// The statement that fails, if it is one.
     pub(super) statement: Option<&'a str>,
+    /// What the calls go to, if that is always the same.
+    pub(super) dependency: Option<Dependency<'a>>,
+    /// Set if the fact is about all call sites of the dependency, and not only about `site`.
+    pub(super) all_calls: Option<DependencyCalls<'a>>,
     pub(super) failed_share: Delta,
     /// Whether the baseline has such calls, failed or not.
     pub(super) has_baseline: bool,
@@ -133,10 +188,29 @@ pub(super) struct Errors<'a> {
 pub(super) struct ErrorIncrease<'a> {
     /// The share of the requests with such an error that fail.
     pub(super) fatal_share: f64,
-    /// Whether the calls have no span of their server.
-    pub(super) is_unanswered: bool,
+    pub(super) origin: ErrorOrigin<'a>,
     /// The commonest message of the affected calls.
     pub(super) reason: Option<FailureReason<'a>>,
+}
+
+/// What the failed calls show of where their errors begin.
+pub(super) enum ErrorOrigin<'a> {
+    /// They begin in the calls themselves.
+    Here,
+    /// The calls have no span of their server. These of its instances have none at all, while others have.
+    Unanswered { vanished: Vec<&'a str> },
+    /// The clients give up while their server is still at work.
+    AnsweredTooLate,
+}
+
+/// A service refuses more requests with one code.
+pub(super) struct Refusals<'a> {
+    /// The call site with most of them. It is a client if what refuses has no span of it.
+    pub(super) site: CallSite<'a>,
+    /// Whether nearly all are at that call site. Otherwise the share is one of all requests of the service.
+    pub(super) is_of_one_operation: bool,
+    pub(super) code: Refusal,
+    pub(super) refused_share: Delta,
 }
 
 pub(super) struct FailureReason<'a> {
@@ -158,8 +232,12 @@ pub(super) struct Silence<'a> {
 /// The requests end long before the window does.
 pub(super) struct RequestsStopped<'a> {
     pub(super) service: &'a str,
+    /// Their operation, if all have the same.
+    pub(super) operation: Option<CallSite<'a>>,
     pub(super) since: Onset,
     pub(super) per_second_before: f64,
+    /// The nanoseconds from one run to the next, if they are the runs of a regular job.
+    pub(super) period: Option<u64>,
 }
 
 /// When a silence began.
@@ -174,12 +252,29 @@ pub(super) struct Onset {
 pub(super) struct RequestRate {
     pub(super) per_second_now: f64,
     pub(super) per_second_before: f64,
+    pub(super) sampling: Option<SamplingSign>,
+}
+
+/// Why a change of traffic may only be one of the traces that a sampler keeps. Notable requests are slow or failed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum SamplingSign {
+    OnlyNotableMultiplied,
+    OnlyOrdinaryMissing,
 }
 
 /// An operation has another share of the requests.
 pub(super) struct Mix<'a> {
     pub(super) operation: CallSite<'a>,
     pub(super) share: Delta,
+    /// Set if the baseline lacks the operation, and it takes much time.
+    pub(super) new: Option<NewOperation>,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct NewOperation {
+    /// Its share of the time of all requests.
+    pub(super) time_share: f64,
+    pub(super) ms_per_request: f64,
 }
 
 impl Fact<'_> {
@@ -187,10 +282,11 @@ impl Fact<'_> {
         match self {
             Self::TimeSpent(_) => FindingKind::Time,
             Self::TimeChange(change) => change.kind(),
-            Self::LostOverlap(_) => FindingKind::Slower,
+            Self::SlowDependency(_) | Self::SlowInstance(_) | Self::LostOverlap(_) => FindingKind::Slower,
             Self::CallCount(count) => count.pattern.kind(),
             Self::EarlyEnd(_) => FindingKind::MissingCall,
             Self::Errors(_) => FindingKind::Errors,
+            Self::Refusals(_) => FindingKind::Refusals,
             Self::Silence(_) | Self::RequestsStopped(_) => FindingKind::Silent,
             Self::RequestRate(_) => FindingKind::Traffic,
             Self::Mix(_) => FindingKind::Mix,
@@ -202,8 +298,33 @@ impl Fact<'_> {
         match self {
             Self::Silence(silence) => silence.since,
             Self::RequestsStopped(stop) => Some(stop.since),
+            Self::CallCount(CallCount { pattern: CallPattern::Unconsumed { since }, .. }) => *since,
             _ => None,
         }
+    }
+
+    /// Whether it is known to lie outside the service of its calls, so that a new version of that is a coincidence.
+    pub(super) fn lies_beyond_its_calls(&self) -> bool {
+        match self {
+            Self::SlowDependency(slow) => slow.calls.callers.len() > 1,
+            Self::Errors(errors) => {
+                let is_unanswered = matches!(
+                    errors.increase,
+                    Some(ErrorIncrease { origin: ErrorOrigin::Unanswered { .. }, .. })
+                );
+                is_unanswered || errors.all_calls.as_ref().is_some_and(|calls| calls.callers.len() > 1)
+            }
+            Self::CallCount(count) => matches!(count.pattern, CallPattern::Unconsumed { .. }),
+            Self::Silence(_) | Self::RequestRate(_) | Self::Mix(_) => true,
+            _ => false,
+        }
+    }
+
+    pub(super) const fn is_change_of_sampler(&self) -> bool {
+        matches!(
+            self,
+            Self::RequestRate(RequestRate { sampling: Some(SamplingSign::OnlyOrdinaryMissing), .. })
+        )
     }
 }
 
@@ -225,11 +346,12 @@ impl TimeChange<'_> {
 }
 
 impl CallPattern<'_> {
-    const fn kind(&self) -> FindingKind {
+    pub(super) const fn kind(&self) -> FindingKind {
         match self {
             Self::Retries { .. } | Self::Loop { .. } | Self::MoreOften => FindingKind::MoreCalls,
             Self::New { .. } => FindingKind::NewCall,
-            Self::LessOften | Self::Gone | Self::Unconsumed => FindingKind::MissingCall,
+            Self::Unconsumed { since: Some(_) } => FindingKind::Silent,
+            Self::LessOften | Self::Gone | Self::Unconsumed { since: None } => FindingKind::MissingCall,
         }
     }
 }

@@ -1,8 +1,12 @@
 //! Decides what the one sentence of an explanation says. Does not own: its words (`wording`).
 
+use vivace_api::changes::ChangeKind;
 use vivace_api::explain::{FindingKind, Side, Verdict};
+use vivace_query::Sample;
 
 use super::candidate::Candidate;
+use super::causes::answers;
+use super::fact::Fact;
 use super::requests::Requests;
 use super::statistics::{Delta, REQUESTS_MIN, has_enough_requests, is_yes};
 use super::who::Attribution;
@@ -16,11 +20,17 @@ pub(super) enum Headline<'a> {
     /// The first finding is significant.
     Cause {
         cause: &'a Candidate<'a>,
-        who: Option<&'a Attribution>,
+        who: Option<&'a Attribution<'a>>,
         effect: Option<Effect<'a>>,
     },
+    /// This side has too few requests, as only Tempo has the traces of its time.
+    OnlyInTempo {
+        side: usize,
+    },
     /// The window has no requests.
-    NoRequests,
+    NoRequests {
+        in_baseline: u64,
+    },
     /// There is no baseline.
     Description {
         mean_ms: f64,
@@ -38,10 +48,23 @@ pub(super) enum Headline<'a> {
         mean_ms: f64,
         baseline_mean_ms: f64,
     },
+    /// The question is about a change that the sampled requests do not show. That does not disprove it.
+    NoCauseFound {
+        mean_ms: f64,
+        baseline_mean_ms: f64,
+    },
     Unchanged {
         mean_ms: f64,
         baseline_mean_ms: f64,
     },
+}
+
+/// What was asked, and what was there to answer it.
+pub(super) struct Circumstances<'a> {
+    pub(super) window: &'a Side,
+    pub(super) baseline: Option<&'a Side>,
+    pub(super) samples: &'a [Sample],
+    pub(super) about: Option<ChangeKind>,
 }
 
 /// What users notice of a cause, in the operation that it affects most.
@@ -57,16 +80,29 @@ impl<'a> Headline<'a> {
     /// `first` is the first finding, and `who` the value that accounts for it.
     pub(super) fn new(
         requests: &Requests<'a>,
-        window: &Side,
-        baseline: Option<&Side>,
+        circumstances: &Circumstances<'_>,
         first: Option<&'a Candidate<'a>>,
-        who: Option<&'a Attribution>,
+        who: Option<&'a Attribution<'a>>,
     ) -> Self {
+        let Circumstances { window, baseline, samples, about } = *circumstances;
+
+        // More requests are no answer to why they are slower, or fail.
+        let is_beside_the_point = |first: &Candidate<'_>| {
+            matches!(first.kind(), FindingKind::Traffic | FindingKind::Faster)
+                && about.is_some_and(|about| !about.is_absence() && !answers(first, about))
+        };
+        let first = first.filter(|first| !is_beside_the_point(first));
+
+        let lacks_history =
+            |(side, sample): (&Side, &Sample)| sample.reaches_into_history && side.sampled == 0;
+        if let Some(side) = [window].into_iter().chain(baseline).zip(samples).position(lacks_history) {
+            return Self::OnlyInTempo { side };
+        }
         if let Some(cause) = first.filter(|first| first.is_significant) {
             return Self::Cause { cause, who, effect: Effect::of(requests, cause) };
         }
         if window.sampled == 0 {
-            return Self::NoRequests;
+            return Self::NoRequests { in_baseline: baseline.map_or(0, |baseline| baseline.requests) };
         }
 
         let mean_ms = window.mean_ms;
@@ -81,6 +117,8 @@ impl<'a> Headline<'a> {
         let baseline_mean_ms = baseline.mean_ms;
         if requests.duration_delta().is_clear {
             Self::NoSingleCause { mean_ms, baseline_mean_ms }
+        } else if about.is_some_and(|about| about != ChangeKind::Version) {
+            Self::NoCauseFound { mean_ms, baseline_mean_ms }
         } else {
             Self::Unchanged { mean_ms, baseline_mean_ms }
         }
@@ -89,10 +127,28 @@ impl<'a> Headline<'a> {
     pub(super) const fn verdict(&self) -> Verdict {
         match self {
             Self::Cause { .. } | Self::NoSingleCause { .. } => Verdict::Changed,
-            Self::NoRequests | Self::TooFewRequests { .. } | Self::LikelyCause(_) => Verdict::TooFew,
+            Self::OnlyInTempo { .. }
+            | Self::NoRequests { .. }
+            | Self::TooFewRequests { .. }
+            | Self::LikelyCause(_) => Verdict::TooFew,
             Self::Description { .. } => Verdict::Described,
-            Self::Unchanged { .. } => Verdict::Unchanged,
+            Self::NoCauseFound { .. } | Self::Unchanged { .. } => Verdict::Unchanged,
         }
+    }
+}
+
+/// The position of a finding of more traffic that the headline is not about. It may be what has caused the rest.
+pub(super) fn surge(headline: &Headline<'_>, findings: &[Candidate<'_>]) -> Option<usize> {
+    let is_surge = |finding: &Candidate<'_>| {
+        finding.is_significant && matches!(&finding.fact, Fact::RequestRate(rate) if rate.factor() > 1.0)
+    };
+
+    match headline {
+        Headline::Cause { cause, .. } if is_surge(cause) => None,
+        Headline::Cause { .. } | Headline::NoSingleCause { .. } | Headline::NoCauseFound { .. } => {
+            findings.iter().position(is_surge)
+        }
+        _ => None,
     }
 }
 
@@ -106,7 +162,10 @@ fn lacks_only_requests(candidate: &Candidate<'_>) -> bool {
 impl<'a> Effect<'a> {
     /// None if the finding says itself what users notice, or if the operation has not changed in its direction.
     fn of(requests: &Requests<'a>, cause: &Candidate<'_>) -> Option<Self> {
-        if matches!(cause.kind(), FindingKind::Errors | FindingKind::Mix | FindingKind::Queue) {
+        if matches!(
+            cause.kind(),
+            FindingKind::Errors | FindingKind::Refusals | FindingKind::Mix | FindingKind::Queue
+        ) {
             return None;
         }
 

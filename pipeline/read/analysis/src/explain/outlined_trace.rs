@@ -4,7 +4,9 @@
 use std::collections::{HashMap, HashSet};
 
 use vivace_api::explain::NodeKind;
+use vivace_model::Weight;
 use vivace_proto::otlp::common::KeyValue;
+use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::trace::Span;
 use vivace_query::{Sample, SampledTrace};
 use vivace_trace::OutlineFlags;
@@ -12,8 +14,12 @@ use vivace_trace::outline::Outline;
 use vivace_trace::span_tree::{CLIENT, CONSUMER, SERVER};
 
 use super::call_site::CallSite;
-use crate::plain::{attributes_of, spans_of};
+use super::refusal::Refusal;
+use crate::plain::{attributes_of, spans_of, text};
 use crate::samples::outline;
+
+/// The outline cuts its reasons at the same length.
+const REASON_CHARS_MAX: usize = 200;
 
 /// A sampled trace as a tree. Besides its spans, the tree has a row for each wait of a message.
 pub(super) struct OutlinedTrace<'a> {
@@ -27,6 +33,7 @@ pub(super) struct OutlinedTrace<'a> {
     /// The rows of consumers and of their waits, by id.
     message_rows: HashMap<u64, usize>,
     retried_rows: HashSet<usize>,
+    echoes: Vec<bool>,
 }
 
 /// A span and the attributes of its resource.
@@ -34,6 +41,28 @@ pub(super) struct OutlinedTrace<'a> {
 pub(super) struct Source<'a> {
     pub(super) span: &'a Span,
     pub(super) resource: &'a [KeyValue],
+}
+
+impl<'a> Source<'a> {
+    /// The first line of the message of the span's last exception, or else its type.
+    fn exception(self) -> Option<&'a str> {
+        let event = self.span.events.iter().rfind(|event| event.name == "exception")?;
+        let first_line = |key| text(&event.attributes, key)?.trim().lines().next();
+
+        let line = first_line("exception.message").or_else(|| first_line("exception.type"))?;
+        Some(line.char_indices().nth(REASON_CHARS_MAX).map_or(line, |(end, _)| &line[..end]))
+    }
+
+    /// The number in an attribute of the span, or else of its resource.
+    fn number(self, key: &str) -> Option<f64> {
+        let attribute =
+            self.span.attributes.iter().chain(self.resource).find(|attribute| attribute.key == key)?;
+        match attribute.value.as_ref()?.value.as_ref()? {
+            Value::DoubleValue(number) => Some(*number),
+            Value::IntValue(number) => Some(*number as f64),
+            _ => None,
+        }
+    }
 }
 
 impl<'a> OutlinedTrace<'a> {
@@ -54,7 +83,8 @@ impl<'a> OutlinedTrace<'a> {
         }
 
         let retried_rows = outline.attempts.iter().flatten().copied().collect();
-        Self { sampled, side, outline, sample, sources, message_rows, retried_rows }
+        let echoes = outline.echoes();
+        Self { sampled, side, outline, sample, sources, message_rows, retried_rows, echoes }
     }
 
     /// The rows at which requests begin: those that match, and are not below another that does.
@@ -81,6 +111,40 @@ impl<'a> OutlinedTrace<'a> {
 
     pub(super) fn is_retried(&self, row: usize) -> bool {
         self.retried_rows.contains(&row)
+    }
+
+    /// Whether the row has failed only because another did.
+    pub(super) fn is_echo(&self, row: usize) -> bool {
+        self.echoes[row]
+    }
+
+    /// The code with which a server has refused its request, or a client's call was refused.
+    pub(super) fn refusal(&self, row: usize) -> Option<Refusal> {
+        let has_response = matches!(self.outline.kind(row), SERVER | CLIENT);
+        self.source(row).filter(|_| has_response).and_then(|source| Refusal::of(source.span))
+    }
+
+    /// Why the row has failed. A server may record an exception but no status, which says more than its client does.
+    pub(super) fn reason(&self, row: usize) -> &str {
+        let is_failed_client = self.outline.kind(row) == CLIENT && self.outline.labels(row).failed();
+        let server = is_failed_client.then(|| self.server_of(row)).flatten();
+        let server = server.filter(|server| !self.outline.labels(*server).failed());
+
+        let exception = server.and_then(|server| self.source(server)?.exception());
+        exception.unwrap_or_else(|| self.outline.reason(row))
+    }
+
+    /// How many spans the row's span stands for, because a sampler has dropped the others.
+    pub(super) fn sender_weight(&self, row: usize) -> f64 {
+        let Some(source) = self.source(row) else { return 1.0 };
+        let ratio = || self.sample.ratio_keys.iter().find_map(|key| source.number(key));
+        Weight::of_span(&source.span.trace_state, ratio).as_f64()
+    }
+
+    /// The rows above a row, the nearest first.
+    pub(super) fn ancestors(&self, row: usize) -> impl Iterator<Item = usize> {
+        let tree = &self.outline.tree;
+        std::iter::successors(tree.parent(row), |row| tree.parent(*row))
     }
 
     /// The wait of a consumer, or the consumer of a wait.

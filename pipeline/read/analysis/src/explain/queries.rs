@@ -10,8 +10,10 @@ use vivace_traceql::ast::{
 };
 
 use super::candidate::Candidate;
+use super::features::Scalar;
 use super::request_query::RequestQuery;
 use super::requests::Requests;
+use crate::outcome::{GRPC_NUMBER_KEY, HTTP_KEYS, RPC_NAME_KEY};
 use crate::pattern::escaped;
 use crate::plain::{status_of, text};
 
@@ -118,6 +120,25 @@ pub(super) fn shared_error_message(requests: &Requests<'_>, calls: &[usize]) -> 
         .iter()
         .map(|span| span.events.iter().rev().find_map(|event| text(&event.attributes, EXCEPTION_MESSAGE)));
     shared_value(Attribute::new(Target::Event(EXCEPTION_MESSAGE.into())), exception_messages)
+}
+
+/// A condition for the status codes of these calls, in whichever attribute and type each has its code.
+pub(super) fn shared_status_code(requests: &Requests<'_>, calls: &[usize]) -> Option<FieldExpr> {
+    let keys = [RPC_NAME_KEY, GRPC_NUMBER_KEY].into_iter().chain(HTTP_KEYS);
+    let code_of = |span: &'_ Span| {
+        let attribute =
+            keys.clone().find_map(|key| span.attributes.iter().find(|attribute| attribute.key == key))?;
+        Some(Attribute::span(&attribute.key).equals(Scalar::of(attribute)?.literal()))
+    };
+
+    let mut conditions = Vec::new();
+    for span in visible_spans(requests, calls) {
+        let condition = code_of(span)?;
+        if !conditions.contains(&condition) {
+            conditions.push(condition);
+        }
+    }
+    (!conditions.is_empty()).then(|| FieldExpr::any(conditions))
 }
 
 fn visible_spans<'a>(requests: &Requests<'a>, calls: &[usize]) -> Vec<&'a Span> {

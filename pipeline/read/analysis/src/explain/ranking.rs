@@ -2,23 +2,37 @@
 
 use std::collections::{BTreeMap, HashSet};
 
+use vivace_api::changes::ChangeKind;
 use vivace_api::explain::{FindingKind, Suspect};
+use vivace_model::time_units::MINUTE;
 
-use super::candidate::Candidate;
+use super::candidate::{Candidate, Cohorts};
+use super::fact::Fact;
 use super::question::Question;
 use super::requests::Requests;
-use super::statistics::{BASELINE, SIGNIFICANT_SCORE, WINDOW, ratio};
-use super::{calls, errors, silence, time, traffic};
+use super::statistics::{BASELINE, Observation, SIGNIFICANT_SCORE, WINDOW, has_enough_requests, ratio};
+use super::{calls, causes, dependencies, errors, instances, refusals, silence, time, traffic};
 
 const SUSPECTS_MAX: usize = 10;
+/// A few requests show what is usual if they are spread over this time. In less, they may be those of one user.
+const SPREAD_MIN: u64 = 3 * MINUTE;
 
 /// All candidates: the significant ones first, and the likeliest cause first among them.
-pub(super) fn candidates<'a>(question: &Question, requests: &Requests<'a>) -> Vec<Candidate<'a>> {
-    let mut candidates = search(question, requests);
+pub(super) fn candidates<'a>(
+    question: &Question,
+    about: Option<ChangeKind>,
+    requests: &Requests<'a>,
+) -> Vec<Candidate<'a>> {
+    let mut candidates = search(question, about, requests);
     if !candidates.iter().any(|candidate| candidate.is_significant) {
         accept_small_slowdowns(requests, &mut candidates);
     }
     drop_speedups_of_failing_services(&mut candidates);
+
+    if let Some(about) = about {
+        causes::prefer_answers(&mut candidates, about);
+    }
+    causes::raise_causes(requests, &mut candidates);
 
     candidates.sort_by(|left, right| {
         let by_significance = right.is_significant.cmp(&left.is_significant);
@@ -27,20 +41,24 @@ pub(super) fn candidates<'a>(question: &Question, requests: &Requests<'a>) -> Ve
     candidates
 }
 
-fn search<'a>(question: &Question, requests: &Requests<'a>) -> Vec<Candidate<'a>> {
+fn search<'a>(question: &Question, about: Option<ChangeKind>, requests: &Requests<'a>) -> Vec<Candidate<'a>> {
     let mut candidates = errors::changes(requests, question.compares_groups());
 
     if requests.population[BASELINE] == 0.0 {
         candidates.extend(time::parts(requests));
     } else if requests.population[WINDOW] > 0.0 {
         candidates.extend(time::changes(requests));
+        dependencies::join_slowdowns(requests, &mut candidates);
         candidates.extend(calls::changes(requests));
+        candidates.extend(instances::slowdowns(requests, &candidates));
+        candidates.extend(refusals::changes(requests));
         candidates.extend(silence::changes(requests));
         candidates.extend(traffic::mix(requests));
     }
 
     if question.compares_times() {
-        candidates.extend(traffic::rate(requests));
+        let is_asked = matches!(about, Some(ChangeKind::MoreTraffic | ChangeKind::LessTraffic));
+        candidates.extend(traffic::rate(requests, is_asked));
         candidates.extend(traffic::stop(requests, &question.range));
     }
     candidates
@@ -58,11 +76,32 @@ fn accept_small_slowdowns(requests: &Requests<'_>, candidates: &mut [Candidate<'
     }
 }
 
-/// A service that fails fast has not become faster.
+/// Times and calls depend on what users ask for, so a few requests of one moment prove no change of them.
+/// Such candidates keep their order, but are no longer significant.
+pub(super) fn doubt_brief_evidence(requests: &Requests<'_>, candidates: &mut [Candidate<'_>]) {
+    let shows_what_is_usual = |calls: &[Observation]| {
+        let starts = || calls.iter().map(|call| requests.all[call.request].start);
+        let spread = starts().max().zip(starts().min()).map_or(0, |(last, first)| last - first);
+        has_enough_requests(calls) || spread >= SPREAD_MIN
+    };
+
+    for candidate in candidates.iter_mut().filter(|candidate| candidate.is_significant) {
+        if matches!(candidate.fact, Fact::TimeChange(_) | Fact::CallCount(_) | Fact::EarlyEnd(_)) {
+            let Cohorts { affected, unaffected, baseline } = &candidate.cohorts;
+            let mut window = [affected.as_slice(), unaffected].concat();
+            window.sort_by_key(|call| call.request);
+            candidate.is_significant = shows_what_is_usual(&window) && shows_what_is_usual(baseline);
+        }
+    }
+    candidates.sort_by_key(|candidate| !candidate.is_significant);
+}
+
+/// A service that fails or refuses fast has not become faster.
 fn drop_speedups_of_failing_services(candidates: &mut Vec<Candidate<'_>>) {
     let failing: HashSet<&str> = candidates
         .iter()
-        .filter(|candidate| candidate.is_significant && candidate.kind() == FindingKind::Errors)
+        .filter(|candidate| candidate.is_significant)
+        .filter(|candidate| matches!(candidate.kind(), FindingKind::Errors | FindingKind::Refusals))
         .map(|candidate| candidate.service)
         .collect();
     candidates

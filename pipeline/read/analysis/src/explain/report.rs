@@ -1,5 +1,6 @@
 //! Makes the answer from the samples: which candidates are reported, and the query, examples and who of each.
 
+use vivace_api::changes::ChangeKind;
 use vivace_api::differences::Comparison;
 use vivace_api::explain::{Example, Explanation, Finding, Side};
 use vivace_model::UnixNanos;
@@ -7,7 +8,7 @@ use vivace_query::Sample;
 use vivace_traceql::ast::Query;
 
 use super::candidate::{Candidate, Cohorts};
-use super::headline::Headline;
+use super::headline::{Circumstances, Headline, surge};
 use super::outlined_trace::OutlinedTrace;
 use super::question::{Question, Selection};
 use super::requests::Requests;
@@ -24,11 +25,11 @@ const DOUBTFUL_SCORE_MIN: f64 = 2.0;
 const DOUBTFUL_IMPACT_MIN: f64 = 0.02;
 
 /// What all findings of an answer are made from.
-struct Report<'a> {
+struct Report<'a, 't> {
     question: &'a Question,
     selections: &'a [Selection],
     requests: &'a Requests<'a>,
-    tree: &'a Tree,
+    tree: &'t Tree,
     totals: TotalChanges,
     precision: Precision,
 }
@@ -41,7 +42,12 @@ struct TotalChanges {
 }
 
 /// `samples` are those of the question's selections.
-pub(super) fn report(question: &Question, samples: &[Sample], is_masked: bool) -> Explanation {
+pub(super) fn report(
+    question: &Question,
+    about: Option<ChangeKind>,
+    samples: &[Sample],
+    is_masked: bool,
+) -> Explanation {
     let mut traces = Vec::new();
     for (side, sample) in samples.iter().enumerate() {
         traces.extend(sample.traces.iter().map(|trace| OutlinedTrace::new(sample, trace, side)));
@@ -52,9 +58,13 @@ pub(super) fn report(question: &Question, samples: &[Sample], is_masked: bool) -
     let baseline = selections.get(BASELINE).map(|selection| describe_side(&requests, BASELINE, selection));
 
     // Suspects and shares count all candidates, also those that are not reported.
-    let mut candidates = ranking::candidates(question, &requests);
+    let mut candidates = ranking::candidates(question, about, &requests);
     let suspects = ranking::suspects(&candidates);
     let totals = TotalChanges::of(&candidates);
+
+    if question.compares_times() {
+        ranking::doubt_brief_evidence(&requests, &mut candidates);
+    }
     let significant = candidates.iter().filter(|candidate| candidate.is_significant).count();
     candidates.retain(is_worth_reporting);
     let is_compared = requests.population[BASELINE] > 0.0;
@@ -67,7 +77,7 @@ pub(super) fn report(question: &Question, samples: &[Sample], is_masked: bool) -
     let marked_calls = candidates.iter().filter_map(|candidate| candidate.calls.first().copied());
     let mut tree = Tree::new(&requests, baseline.is_some(), marked_calls);
 
-    let precision = Precision::of(samples);
+    let precision = Precision::of(samples, requests.is_sampled_by_senders);
     let report =
         Report { question, selections: &selections, requests: &requests, tree: &tree, totals, precision };
     let (attributions, attributes) = report.attributions(&candidates);
@@ -80,8 +90,13 @@ pub(super) fn report(question: &Question, samples: &[Sample], is_masked: bool) -
     row_changes::mark_findings(&mut tree.nodes, &findings);
 
     let who_of_first = attributions.first().and_then(Option::as_ref);
-    let headline = Headline::new(&requests, &window, baseline.as_ref(), candidates.first(), who_of_first);
-    let summary = wording::headline(&headline, precision);
+    let circumstances = Circumstances { window: &window, baseline: baseline.as_ref(), samples, about };
+    let headline = Headline::new(&requests, &circumstances, candidates.first(), who_of_first);
+    let surge = surge(&headline, &candidates).map(|surge| (&candidates[surge], attributions[surge].as_ref()));
+    let summary = wording::headline(&headline, surge, precision);
+
+    let omitted = significant.saturating_sub(FINDINGS_MAX);
+    let notes = wording::notes(samples, requests.is_sampled_by_senders, omitted);
     Explanation {
         summary: summary.text(),
         summary_parts: summary.into_parts(),
@@ -93,7 +108,7 @@ pub(super) fn report(question: &Question, samples: &[Sample], is_masked: bool) -
         suspects,
         tree: tree.nodes,
         attributes,
-        notes: wording::notes(samples, significant.saturating_sub(FINDINGS_MAX)),
+        notes,
         ..Explanation::default()
     }
 }
@@ -105,18 +120,14 @@ fn is_worth_reporting(candidate: &Candidate<'_>) -> bool {
 
 fn describe_side(requests: &Requests<'_>, side: usize, selection: &Selection) -> Side {
     let failed = requests.of_side(side).filter(|request| request.failed);
-    let failed_weight = failed.map(|request| request.trace.weight).sum();
-    let durations = requests.observe_weighted(
-        &requests.root_calls(),
-        |request| request.trace.weight,
-        |root| requests.calls[root].ms(),
-    );
+    let failed_weight = failed.map(|request| request.sampling_weight).sum();
+    let durations = requests.observe_roots(|root| requests.calls[root].ms());
 
     Side {
         query: selection.query.text(),
         start_ms: selection.range.start.as_millis(),
         end_ms: selection.range.end.as_millis(),
-        requests: requests.population[side].round() as u64,
+        requests: (requests.population[side] * requests.requests_per_weight[side]).round() as u64,
         sampled: requests.of_side(side).count() as u64,
         mean_ms: requests.mean_ms[side],
         margin: margin_of_mean(&durations[side]),
@@ -124,14 +135,14 @@ fn describe_side(requests: &Requests<'_>, side: usize, selection: &Selection) ->
     }
 }
 
-impl Report<'_> {
+impl<'a> Report<'a, '_> {
     /// The value that accounts for each candidate, and the ranking of attributes for the first one.
-    fn attributions(&self, candidates: &[Candidate<'_>]) -> (Vec<Option<Attribution>>, Comparison) {
+    fn attributions(&self, candidates: &[Candidate<'_>]) -> (Vec<Option<Attribution<'a>>>, Comparison) {
         let mut attributions = Vec::new();
         let mut attributes_of_first = Comparison::default();
         for candidate in candidates {
             let (who, attributes) =
-                who::who(self.requests, &candidate.cohorts, &self.selections[WINDOW].query.filter());
+                who::who(self.requests, candidate, &self.selections[WINDOW].query.filter());
             if attributions.is_empty() {
                 attributes_of_first = attributes;
             }
@@ -140,10 +151,12 @@ impl Report<'_> {
             let is_of_whole_service = candidate.fact.onset().is_some();
             attributions.push(if is_of_whole_service { None } else { who });
         }
+
+        who::prefer_shared(candidates, &mut attributions);
         (attributions, attributes_of_first)
     }
 
-    fn finding(&self, candidate: &Candidate<'_>, who: Option<&Attribution>) -> Finding {
+    fn finding(&self, candidate: &Candidate<'_>, who: Option<&Attribution<'_>>) -> Finding {
         let operation = self.requests.main_operation(&candidate.cohorts.affected);
         let words = wording::finding(candidate, self.precision);
         Finding {
@@ -198,7 +211,7 @@ impl Report<'_> {
 
         let median = quantile(&of_operation, MEDIAN).or_else(|| quantile(calls, MEDIAN))?;
         Some(Example {
-            trace_id: hex::encode(request_of(&median).trace.id.as_bytes()),
+            trace_id: hex::encode(request_of(&median).trace.sampled.id.as_bytes()),
             span_id: format!("{:016x}", self.requests.calls[median.call].span_id),
         })
     }

@@ -4,16 +4,18 @@
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 
+use vivace_api::explain::NodeKind;
 use vivace_model::time_units::{MILLISECOND, SECOND};
-use vivace_query::SampledTrace;
-use vivace_trace::span_tree::CLIENT;
+use vivace_trace::span_tree::{CLIENT, CONSUMER, SERVER};
 
 use super::call_site::CallSite;
+use super::dependency::Dependency;
 use super::outlined_trace::{OutlinedTrace, Source};
 use super::question::Question;
+use super::refusal::Refusal;
 use super::statistics::{
-    BASELINE, Delta, MAJORITY, Observation, Observations, WINDOW, first_per_request, indicator, ratio,
-    total_weight,
+    BASELINE, Delta, MAJORITY, Observation, Observations, WINDOW, first_per_request, heaviest, indicator,
+    ratio, total_weight,
 };
 
 /// A cluster has the requests of one second, or of less time if a side would have fewer clusters than this.
@@ -30,8 +32,15 @@ pub(super) struct Requests<'a> {
     pub(super) sites: Vec<CallSite<'a>>,
     /// For each call site, its calls.
     pub(super) calls_by_site: Vec<Vec<usize>>,
-    /// The number of requests that each side stands for.
+    /// For each call, the calls that it makes, by start. Waits in queues are none.
+    pub(super) children: Vec<Vec<usize>>,
+    /// The sum of the sampling weights of each side.
     pub(super) population: [f64; 2],
+    /// The requests that a weight of 1 stands for on each side: the least weight that a sender has given.
+    /// What senders drop of all requests alike is no evidence, so the weights leave it out.
+    pub(super) requests_per_weight: [f64; 2],
+    /// Whether a sender has dropped requests, and said so.
+    pub(super) is_sampled_by_senders: bool,
     /// The mean duration of each side.
     pub(super) mean_ms: [f64; 2],
     /// Whether the caller has a mask, and so may not search by self time.
@@ -41,7 +50,11 @@ pub(super) struct Requests<'a> {
 
 /// A span that the question selects, with all below it.
 pub(super) struct Request<'a> {
-    pub(super) trace: &'a SampledTrace,
+    pub(super) trace: &'a OutlinedTrace<'a>,
+    /// The row of its root call in that trace.
+    row: usize,
+    /// The service and the operation with which its trace begins.
+    pub(super) entry: (&'a str, &'a str),
     pub(super) side: usize,
     /// The call site of its root call.
     pub(super) operation: usize,
@@ -52,6 +65,8 @@ pub(super) struct Request<'a> {
     pub(super) failed: bool,
     /// Requests that start together are not independent: one pause of a process delays them all.
     pub(super) cluster: u64,
+    /// What it stands for: the weight of its trace in the sample, times that which its sender has given it.
+    pub(super) sampling_weight: f64,
     /// Its weight if both sides had the window's mix of operations; 0 if the other side lacks its operation.
     pub(super) weight: f64,
 }
@@ -80,8 +95,14 @@ pub(super) struct Call<'a> {
     /// Whether the request does not wait for it.
     pub(super) is_background: bool,
     pub(super) failed: bool,
+    /// Whether it has failed only because a call beside or above it did.
+    is_echo: bool,
+    /// The code with which it was refused. Clients take that for a failure, and most servers do not.
+    pub(super) refusal: Option<Refusal>,
     /// Whether one of its children has passed an error on to it.
-    pub(super) failed_below: bool,
+    failed_below: bool,
+    /// The same for a refusal.
+    refused_below: bool,
     pub(super) is_retried: bool,
     /// Why it failed, or else why the nearest call above it did.
     pub(super) reason: &'a str,
@@ -100,6 +121,10 @@ impl<'a> Requests<'a> {
 
         let roots = request_roots(question, traces);
         for side in roots.chunk_by(|left, right| left.trace.side == right.trace.side) {
+            let sender_weights = || side.iter().map(|root| root.trace.sender_weight(root.row));
+            requests.requests_per_weight[side[0].trace.side] = sender_weights().fold(f64::INFINITY, f64::min);
+            requests.is_sampled_by_senders |= sender_weights().any(|weight| weight > 1.0);
+
             let covered_nanos = side[side.len() - 1].start - side[0].start;
             let cluster_nanos = SECOND.min(covered_nanos / CLUSTERS_MIN);
             for (position, root) in side.iter().enumerate() {
@@ -129,9 +154,15 @@ impl<'a> Requests<'a> {
         let calls = root_call..self.calls.len();
         self.pass_times_and_errors_up(calls.clone());
 
+        let entry_row = trace.ancestors(root_row).take(NEIGHBOURS_MAX).last().unwrap_or(root_row);
+        let sender_weight = trace.sender_weight(root_row) / self.requests_per_weight[trace.side];
+        let sampling_weight = trace.sampled.weight * sender_weight;
+
         let root = &self.calls[root_call];
         self.all.push(Request {
-            trace: trace.sampled,
+            trace,
+            row: root_row,
+            entry: (trace.outline.service(entry_row), trace.outline.label(entry_row)),
             side: trace.side,
             operation: root.site,
             calls,
@@ -139,7 +170,8 @@ impl<'a> Requests<'a> {
             ms: root.ms(),
             failed: root.failed,
             cluster,
-            weight: trace.sampled.weight,
+            sampling_weight,
+            weight: sampling_weight,
         });
     }
 
@@ -189,7 +221,12 @@ impl<'a> Requests<'a> {
         let site = self.position_of_site(trace.call_site(row));
         self.calls_by_site[site].push(position);
 
-        let reason = match outline.reason(row) {
+        self.children.push(Vec::new());
+        if let Some(parent) = parent.filter(|_| self.sites[site].kind != NodeKind::Queue) {
+            self.children[parent].push(position);
+        }
+
+        let reason = match trace.reason(row) {
             "" => parent.map_or("", |parent| self.calls[parent].reason),
             reason => reason,
         };
@@ -208,7 +245,10 @@ impl<'a> Requests<'a> {
             total_ms: 0.0,
             is_background,
             failed: span.data.failed(),
+            is_echo: trace.is_echo(row),
+            refusal: trace.refusal(row),
             failed_below: false,
+            refused_below: false,
             is_retried: trace.is_retried(row),
             reason,
         });
@@ -224,7 +264,7 @@ impl<'a> Requests<'a> {
         })
     }
 
-    /// Sets `total_ms` and `failed_below` of the calls of one request, children first.
+    /// Sets `total_ms`, `failed_below` and `refused_below` of the calls of one request, children first.
     fn pass_times_and_errors_up(&mut self, calls: Range<usize>) {
         for position in calls.rev() {
             let call = &mut self.calls[position];
@@ -233,11 +273,15 @@ impl<'a> Requests<'a> {
             }
 
             // A call that succeeded has passed on no error, but middleware often does so without a status.
-            let passes_error_on = call.failed || (call.failed_below && self.sites[call.site].is_internal());
+            let is_internal = self.sites[call.site].is_internal();
+            let passes_error_on = (call.failed && !call.is_echo) || (call.failed_below && is_internal);
+            let passes_refusal_on = call.refusal.is_some() || (call.refused_below && is_internal);
+
             let total_ms = call.total_ms;
             if let Some(parent) = call.parent {
                 self.calls[parent].total_ms += total_ms;
                 self.calls[parent].failed_below |= passes_error_on;
+                self.calls[parent].refused_below |= passes_refusal_on;
             }
         }
     }
@@ -317,7 +361,7 @@ impl<'a> Requests<'a> {
     pub(super) fn operation_shares(&self) -> BTreeMap<usize, [f64; 2]> {
         let mut shares = BTreeMap::<usize, [f64; 2]>::new();
         for request in &self.all {
-            let share = request.trace.weight / self.population[request.side];
+            let share = request.sampling_weight / self.population[request.side];
             shares.entry(request.operation).or_default()[request.side] += share;
         }
         shares
@@ -325,13 +369,7 @@ impl<'a> Requests<'a> {
 
     /// The operation whose requests have most of these calls.
     pub(super) fn main_operation(&self, calls: &[Observation]) -> Option<usize> {
-        let mut weights = BTreeMap::<usize, f64>::new();
-        for observation in calls {
-            *weights.entry(self.all[observation.request].operation).or_default() += observation.weight;
-        }
-
-        let heaviest = weights.into_iter().max_by(|(_, left), (_, right)| left.total_cmp(right));
-        heaviest.map(|(operation, _)| operation)
+        heaviest(calls, |observation| Some(self.all[observation.request].operation))
     }
 
     pub(super) fn request_of(&self, call: usize) -> &Request<'a> {
@@ -351,6 +389,67 @@ impl<'a> Requests<'a> {
     pub(super) fn first_children(&self, call: usize) -> impl Iterator<Item = usize> {
         let later_calls = (call + 1..self.request_of(call).calls.end).take(NEIGHBOURS_MAX);
         later_calls.filter(move |later| self.calls[*later].parent == Some(call))
+    }
+
+    /// The calls that a call makes and waits for, by start.
+    pub(super) fn awaited_children(&self, call: usize) -> impl Iterator<Item = &Call<'a>> {
+        let is_background = self.calls[call].is_background;
+        let children = self.children[call].iter().map(|child| &self.calls[*child]);
+        children.filter(move |child| {
+            child.is_background == is_background && self.sites[child.site].span_kind != CONSUMER
+        })
+    }
+
+    /// The call that answers a client in another service.
+    pub(super) fn server_of(&self, client: usize) -> Option<usize> {
+        let site = self.site_of(client);
+        let mut children = self.first_children(client).filter(|_| site.is_between_services());
+        children.find(|child| self.site_of(*child).service == site.peer)
+    }
+
+    /// Whether a request enters its service with this call. A server below another one of its service is a part of it.
+    pub(super) fn is_entry(&self, call: usize) -> bool {
+        let site = self.site_of(call);
+        let is_nested = self.calls[call]
+            .parent
+            .map(|parent| self.site_of(parent))
+            .is_some_and(|parent| parent.service == site.service && parent.span_kind != CLIENT);
+        site.span_kind == SERVER && !is_nested
+    }
+
+    /// The calls with which requests enter a service.
+    pub(super) fn entries_of(&self, service: &str) -> Vec<usize> {
+        let calls = (0..self.calls.len()).filter(|call| self.site_of(*call).service == service);
+        calls.filter(|call| self.is_entry(*call)).collect()
+    }
+
+    /// How long a server took as its client saw it, even if that client is above the request.
+    pub(super) fn ms_for_caller(&self, server: usize) -> f64 {
+        let call = &self.calls[server];
+        let client_ms = match call.parent {
+            Some(parent) => self.site_of(parent).is_between_services().then(|| self.calls[parent].ms()),
+            None => self.all[call.request].client_ms(),
+        };
+        client_ms.unwrap_or(0.0).max(call.ms())
+    }
+
+    /// The database or host that a call goes to, unless that is a service with spans.
+    pub(super) fn dependency_of(&self, call: usize) -> Option<Dependency<'a>> {
+        let site = self.site_of(call);
+        let is_external = site.is_external() && !self.calls[call].lacks_server() && !self.wraps_client(call);
+        let is_dependency = is_external || site.kind == NodeKind::Statement;
+        self.calls[call].source.filter(|_| is_dependency).and_then(Dependency::of)
+    }
+
+    /// The dependency of these calls, if all have the same.
+    pub(super) fn shared_dependency(&self, calls: &[usize]) -> Option<Dependency<'a>> {
+        let first = self.dependency_of(*calls.first()?)?;
+        calls.iter().all(|call| self.dependency_of(*call) == Some(first)).then_some(first)
+    }
+
+    /// A value of the root call of each request. Each side keeps its own mix of operations.
+    pub(super) fn observe_roots(&self, value: impl Fn(usize) -> f64) -> Observations {
+        self.observe_weighted(&self.root_calls(), |request| request.sampling_weight, value)
     }
 
     /// A value of each of these sorted calls, weighted to compare like with like.
@@ -414,15 +513,42 @@ impl<'a> Requests<'a> {
     }
 }
 
+impl<'a> Request<'a> {
+    /// The visible spans above it with their services, the nearest first.
+    pub(super) fn callers(&self) -> impl Iterator<Item = (&'a str, Source<'a>)> + use<'a> {
+        let trace = self.trace;
+        let rows = trace.ancestors(self.row).take(NEIGHBOURS_MAX);
+        rows.filter_map(move |row| Some((trace.outline.service(row), trace.source(row)?)))
+    }
+
+    /// The duration of the client that has sent it, if the trace has that.
+    fn client_ms(&self) -> Option<f64> {
+        let outline = &self.trace.outline;
+        let client = outline.tree.parent(self.row).filter(|parent| outline.kind(*parent) == CLIENT)?;
+        Some(millis(outline.tree.spans()[client].duration()))
+    }
+}
+
 impl Call<'_> {
     /// Its duration.
     pub(super) fn ms(&self) -> f64 {
         millis(self.time.end - self.time.start)
     }
 
-    /// Whether an error began here.
+    /// Whether an error began here. A client that fails with the refusal of its server only passes that on.
     pub(super) const fn is_error_origin(&self) -> bool {
-        self.failed && !self.failed_below
+        let passes_refusal_on = self.refusal.is_some() && self.refused_below;
+        self.failed && !self.failed_below && !self.is_echo && !passes_refusal_on
+    }
+
+    /// Whether a refusal began here. One that has the status of an error counts as an error.
+    pub(super) const fn is_refusal_origin(&self) -> bool {
+        self.refusal.is_some() && !self.refused_below && !self.failed
+    }
+
+    /// Whether it has failed or was refused.
+    pub(super) const fn has_not_succeeded(&self) -> bool {
+        self.failed || self.refusal.is_some()
     }
 
     /// Whether it is a client that lacks the server span that others like it have.
@@ -447,6 +573,6 @@ fn request_roots<'a>(question: &Question, traces: &'a [OutlinedTrace<'a>]) -> Ve
     roots
 }
 
-fn millis(nanos: u64) -> f64 {
+pub(super) fn millis(nanos: u64) -> f64 {
     nanos as f64 / MILLISECOND as f64
 }

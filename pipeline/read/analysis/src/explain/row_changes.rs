@@ -33,7 +33,7 @@ pub(super) fn test_rows(requests: &Requests<'_>, nodes: &[Node], row_of_call: &[
             // The tree shows each side with its own mix of operations.
             let sides = requests.observe_weighted(
                 &roots_of_operation,
-                |request| request.trace.weight,
+                |request| request.sampling_weight,
                 |root| value(&sums[requests.calls[root].request]),
             );
             Delta::of_means(&sides).is_more_than_chance()

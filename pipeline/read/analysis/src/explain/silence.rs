@@ -47,7 +47,11 @@ fn silence<'a>(requests: &Requests<'a>, service: &'a str, calls: &[usize]) -> Op
 
     let cohorts = Cohorts::new(&sides, is_yes);
     let caller = requests.site_of(cohorts.affected.first()?.call).service;
-    let since = onset(requests, calls);
+    let starts = |lacks_server: bool| {
+        let calls = calls.iter().map(|call| &requests.calls[*call]);
+        calls.filter(move |call| call.lacks_server() == lacks_server).map(|call| call.time.start)
+    };
+    let since = onset(starts(false), starts(true));
     Some(Candidate {
         fact: Fact::Silence(Silence { service, caller, silent_share, since }),
         service,
@@ -62,12 +66,11 @@ fn silence<'a>(requests: &Requests<'a>, service: &'a str, calls: &[usize]) -> Op
 }
 
 /// The first call after the last span of the service, if most calls without its span come after that one.
-fn onset(requests: &Requests<'_>, calls: &[usize]) -> Option<Onset> {
-    let calls = calls.iter().map(|call| &requests.calls[*call]);
-    let starts_with_span = calls.clone().filter(|call| !call.lacks_server()).map(|call| call.time.start);
-    let starts_without_span = calls.filter(|call| call.lacks_server()).map(|call| call.time.start);
-
-    let last_span = starts_with_span.max().unwrap_or(0);
+pub(super) fn onset(
+    times_of_spans: impl Iterator<Item = u64>,
+    starts_without_span: impl Iterator<Item = u64> + Clone,
+) -> Option<Onset> {
+    let last_span = times_of_spans.max().unwrap_or(0);
     let later_starts = starts_without_span.clone().filter(|start| *start > last_span);
     let are_most_later = 2 * later_starts.clone().count() > starts_without_span.count();
     if !are_most_later {

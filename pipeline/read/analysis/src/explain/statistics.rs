@@ -1,6 +1,8 @@
 //! Tells a change from chance, in two weighted samples.
 //! Guarantee: the calls of one request, and requests of the same cluster, do not count as independent evidence.
 
+use std::collections::BTreeMap;
+
 /// The position of the window in a pair of sides.
 pub(super) const WINDOW: usize = 0;
 /// The position of the baseline in a pair of sides.
@@ -12,6 +14,9 @@ pub(super) const SIGNIFICANT_SCORE: f64 = 4.0;
 pub(super) const REQUESTS_MIN: usize = 20;
 /// The quantile that is the median.
 pub(super) const MEDIAN: f64 = 0.5;
+/// A call is slow if it takes [`SLOW_FACTOR`] times this quantile of the faster side.
+pub(super) const USUAL_QUANTILE: f64 = 0.9;
+pub(super) const SLOW_FACTOR: f64 = 2.0;
 /// "Most" means more than this share.
 pub(super) const MAJORITY: f64 = 0.5;
 /// Smaller differences are errors of rounding.
@@ -19,9 +24,9 @@ pub(super) const ROUNDING_ERROR: f64 = 1e-9;
 /// The standard score of a 95 % margin.
 const MARGIN_SCORE: f64 = 1.96;
 /// The means of healthy systems drift with load and caches, so a change must have this factor.
-const MEAN_FACTOR_MIN: f64 = 1.3;
+pub(super) const MEAN_FACTOR_MIN: f64 = 1.3;
 /// The same for the share of unusual values.
-const SHARE_FACTOR_MIN: f64 = 2.0;
+pub(super) const SHARE_FACTOR_MIN: f64 = 2.0;
 /// Below this share, the sample may have more hits than its size suggests: it prefers slow and failed traces.
 const RARE_SHARE: f64 = 0.1;
 
@@ -229,6 +234,21 @@ pub(super) fn mean_value(side: &[Observation]) -> f64 {
 /// The weighted share of the observed calls that meet a condition.
 pub(super) fn share_where(side: &[Observation], condition: impl Fn(&Observation) -> bool) -> f64 {
     mean(side, |observation| indicator(condition(observation)))
+}
+
+/// The key that has the most weight. Observations without a key do not count.
+pub(super) fn heaviest<K: Ord>(
+    side: &[Observation],
+    key_of: impl Fn(&Observation) -> Option<K>,
+) -> Option<K> {
+    let mut weights = BTreeMap::<K, f64>::new();
+    for observation in side {
+        if let Some(key) = key_of(observation) {
+            *weights.entry(key).or_default() += observation.weight;
+        }
+    }
+
+    weights.into_iter().max_by(|(_, left), (_, right)| left.total_cmp(right)).map(|(key, _)| key)
 }
 
 /// The observation that this share of the weight does not exceed.

@@ -1,10 +1,15 @@
 //! Tests of explanations, on samples of a small system with one fault at a time.
 
+mod delays;
+mod outcomes;
+mod rates;
+
 use vivace_api::explain::{Explanation, FindingKind, NodeChanges, NodeKind, PartKind, SentencePart, Verdict};
 use vivace_model::time_units::SECOND;
 use vivace_model::{TraceId, UnixNanos};
 use vivace_proto::otlp::common::KeyValue;
 use vivace_proto::otlp::resource::Resource;
+use vivace_proto::otlp::trace::span::Event;
 use vivace_proto::otlp::trace::status::StatusCode;
 use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, Status, TracesData};
 use vivace_query::{Sample, SampledTrace};
@@ -44,6 +49,10 @@ struct Step {
     error: &'static str,
     version: Option<&'static str>,
     attribute: Option<KeyValue>,
+    more_attributes: Vec<KeyValue>,
+    resource: Vec<KeyValue>,
+    event: Option<Event>,
+    trace_state: &'static str,
     calls: Vec<Self>,
 }
 
@@ -75,6 +84,7 @@ fn healthy() -> Step {
 fn run(step: &Step, parent: u64, called_at: u64, spans: &mut Vec<ResourceSpans>) -> u64 {
     let mut attributes = vec![attribute("service.name", step.service), attribute("host.name", step.service)];
     attributes.extend(step.version.map(|version| attribute("service.version", version)));
+    attributes.extend(step.resource.iter().cloned());
     let resource = Resource { attributes, ..Resource::default() };
     let position = spans.len();
     spans.push(ResourceSpans { resource: Some(resource), ..ResourceSpans::default() });
@@ -94,7 +104,9 @@ fn run(step: &Step, parent: u64, called_at: u64, spans: &mut Vec<ResourceSpans>)
         kind: step.kind.into(),
         start_time_unix_nano: start,
         end_time_unix_nano: end,
-        attributes: step.attribute.iter().cloned().collect(),
+        attributes: step.attribute.iter().chain(&step.more_attributes).cloned().collect(),
+        events: step.event.iter().cloned().collect(),
+        trace_state: step.trace_state.into(),
         status: (!step.error.is_empty()).then_some(failure),
         ..Span::default()
     };
@@ -132,18 +144,21 @@ fn healthy_baseline() -> Sample {
     sample(BASELINE_START, |_, _| {})
 }
 
+fn question() -> Question {
+    Question {
+        requests: RequestQuery::default(),
+        range: UnixNanos(WINDOW_START)..UnixNanos(WINDOW_START + SECONDS * SECOND),
+        baseline_requests: None,
+        baseline_range: Some(UnixNanos(BASELINE_START)..UnixNanos(WINDOW_START)),
+        durations: None,
+    }
+}
+
 /// Also checks that the rows add up, and that the parts of each sentence are that sentence.
 fn explain(samples: &[Sample]) -> Explanation {
-    let range = UnixNanos(WINDOW_START)..UnixNanos(WINDOW_START + SECONDS * SECOND);
-    let baseline_range = (samples.len() > 1).then_some(UnixNanos(BASELINE_START)..range.start);
-    let question = Question {
-        requests: RequestQuery::default(),
-        range,
-        baseline_requests: None,
-        baseline_range,
-        durations: None,
-    };
-    let answer = report(&question, samples, false);
+    let mut question = question();
+    question.baseline_range.take_if(|_| samples.len() == 1);
+    let answer = report(&question, None, samples, false);
 
     let rows = || answer.tree.iter().filter(|node| !node.background);
     let window_ms: f64 = rows().map(|node| node.window.ms).sum();
@@ -324,7 +339,7 @@ fn clients_get_the_times_and_operations_of_a_sentence_as_parts() {
     assert_eq!(operations.map(|part| part.text.as_str()).collect::<Vec<_>>(), ["checkout", "charge"]);
 
     let stop = &answer.findings[1];
-    let [_, time, _] = stop.summary_parts.as_slice() else { panic!("{stop:?}") };
+    let [_, _, _, time, _] = stop.summary_parts.as_slice() else { panic!("{stop:?}") };
     assert_eq!(time.kind, PartKind::Time);
     assert_eq!(time.text, "08:01:39 UTC");
     assert_eq!(time.time_ms, Some(UnixNanos(WINDOW_START + 99 * SECOND).as_millis()));

@@ -8,16 +8,17 @@ use vivace_model::time_units::MILLISECOND;
 use vivace_traceql::ast::{BinaryOp, Field, FieldExpr, Intrinsic, Literal};
 
 use super::candidate::{Candidate, Cohorts, MINOR, NEGLIGIBLE};
-use super::fact::{DelayCause, Fact, SlowCalls, TimeChange, TimeSpent};
+use super::errors::commonest_reason;
+use super::fact::{DelayCause, Fact, Place, SlowCalls, TimeChange, TimeSpent};
+use super::gaps;
 use super::requests::Requests;
 use super::statistics::{
-    BASELINE, Delta, MAJORITY, Observation, Observations, SIGNIFICANT_SCORE, WINDOW, mean, mean_value,
-    quantile, ratio, share_where,
+    BASELINE, Delta, MAJORITY, Observation, Observations, SIGNIFICANT_SCORE, SLOW_FACTOR, USUAL_QUANTILE,
+    WINDOW, mean, mean_value, quantile, ratio, share_where, total_weight,
 };
 
-/// A call is slow if it takes [`SLOW_FACTOR`] times this quantile of the faster side.
-const USUAL_QUANTILE: f64 = 0.9;
-const SLOW_FACTOR: f64 = 2.0;
+/// The error of slow calls is named if this share of them have one.
+const FAILED_SHARE_MIN: f64 = 0.1;
 /// From this share on, the slow calls are too many to be told apart from the mean.
 const SLOW_SHARE_MAX: f64 = 0.6;
 /// A change matters from this share of the duration of the requests that have the call.
@@ -32,6 +33,7 @@ pub(super) fn changes<'a>(requests: &Requests<'a>) -> Vec<Candidate<'a>> {
     let groups = comparable_calls(requests);
     let mut candidates: Vec<_> = groups.iter().filter_map(|calls| change(requests, calls)).collect();
     blame_links(&mut candidates);
+    suspect_pools(&mut candidates);
     explain_queues(&mut candidates);
     candidates
 }
@@ -171,7 +173,8 @@ impl Cost {
     }
 }
 
-fn change<'a>(requests: &Requests<'a>, calls: &[usize]) -> Option<Candidate<'a>> {
+/// The change of the self time of some sorted calls.
+pub(super) fn change<'a>(requests: &Requests<'a>, calls: &[usize]) -> Option<Candidate<'a>> {
     let site = requests.site_of(calls[0]);
     let sides = requests.observe(calls, |call| requests.calls[call].self_ms);
     let means = Delta::of_means(&sides);
@@ -190,18 +193,28 @@ fn change<'a>(requests: &Requests<'a>, calls: &[usize]) -> Option<Candidate<'a>>
 
     let share = tail.slow_share.now;
     let are_few_slow = tail.explains_slowdown && share < SLOW_SHARE_MAX;
+    let is_significant = cost.matters && (means.is_clear || tail.confirms_mean);
+    let is_own_slowdown = is_slower && site.kind == NodeKind::Operation && !site.is_external();
+
+    let origins: Vec<_> =
+        cohorts.affected.iter().copied().filter(|slow| requests.calls[slow.call].is_error_origin()).collect();
+    let do_many_fail = total_weight(&origins) >= FAILED_SHARE_MIN * total_weight(&cohorts.affected);
+
     let change = TimeChange {
         site,
         ms_per_call: means,
         is_background: cost.is_background,
         delays_requests: cost.change_ms > NEGLIGIBLE * means.change(),
         slow_calls: are_few_slow.then(|| SlowCalls { share, ms_per_call: mean_value(&cohorts.affected) }),
+        dependency: requests.shared_dependency(calls),
+        place: (is_own_slowdown && is_significant).then(|| gaps::place(requests, &sides)).flatten(),
+        reason: commonest_reason(requests, &origins).filter(|_| is_own_slowdown && do_many_fail),
         cause: None,
     };
     Some(Candidate {
         fact: Fact::TimeChange(change),
         service: site.service,
-        is_significant: cost.matters && (means.is_clear || tail.confirms_mean),
+        is_significant,
         change_ms: cost.change_ms,
         score: means.score.max(tail.slow_share.score),
         impact: if is_slower { cost.impact } else { cost.impact * MINOR * MINOR },
@@ -259,6 +272,32 @@ fn blame_links(candidates: &mut [Candidate<'_>]) {
         } else {
             candidate.service = callee;
             change.cause = Some(DelayCause::Callee);
+        }
+    }
+}
+
+/// What several operations have in common before their first statement is the wait for a connection.
+fn suspect_pools(candidates: &mut [Candidate<'_>]) {
+    // For each service, whether each of its slow operations loses its time there.
+    let mut places = BTreeMap::<&str, Vec<bool>>::new();
+    for candidate in candidates.iter().filter(|candidate| candidate.is_significant) {
+        if let Fact::TimeChange(change) = &candidate.fact
+            && change.kind() == FindingKind::Slower
+        {
+            let is_before_statement = matches!(change.place, Some(Place::BeforeFirstStatement));
+            places.entry(change.site.service).or_default().push(is_before_statement);
+        }
+    }
+    places.retain(|_, places| {
+        places.len() > 1 && places.iter().all(|is_before_statement| *is_before_statement)
+    });
+
+    for candidate in candidates {
+        if let Fact::TimeChange(change @ TimeChange { place: Some(Place::BeforeFirstStatement), .. }) =
+            &mut candidate.fact
+            && let Some(places) = places.get(change.site.service)
+        {
+            change.cause = Some(DelayCause::ConnectionPool { operations: places.len() });
         }
     }
 }

@@ -6,11 +6,12 @@ use vivace_model::UnixNanos;
 use vivace_model::time_units::SECOND;
 
 use super::candidate::{Candidate, Cohorts, MINOR, NEGLIGIBLE};
-use super::fact::{Fact, Mix, Onset, RequestRate, RequestsStopped};
+use super::fact::{Fact, Mix, NewOperation, Onset, RequestRate, RequestsStopped, SamplingSign};
 use super::requests::Requests;
+use super::sampling;
 use super::statistics::{
-    BASELINE, Delta, MEDIAN, Observation, Observations, SIGNIFICANT_SCORE, WINDOW, by_cluster, quantile,
-    ratio, total_weight,
+    BASELINE, Delta, MEAN_FACTOR_MIN, MEDIAN, Observation, Observations, SIGNIFICANT_SCORE, WINDOW,
+    by_cluster, heaviest, mean_value, quantile, ratio, total_weight,
 };
 
 /// Traffic always varies, so a change must have this factor.
@@ -22,6 +23,16 @@ const LARGE_SHARE_CHANGE_MIN: f64 = 2.0 * SHARE_CHANGE_MIN;
 /// Requests have stopped after this time, and after this many times their longest pause.
 const SILENCE_MIN: u64 = 45 * SECOND;
 const PAUSES_MIN: u64 = 3;
+/// Requests are the runs of a job if they keep such a period, to a fifth of it, in four of five times.
+const PERIOD_MIN: u64 = 20 * SECOND;
+const PERIODS_MIN: usize = 3;
+const PUNCTUAL_ONE_IN: u64 = 5;
+/// A job has stopped after so many periods. Half of the third is left for a run that is still under way.
+const MISSED_PERIODS_MIN: f64 = 2.5;
+/// A new operation is a finding from this share of the time of all requests.
+const NEW_TIME_SHARE_MIN: f64 = 0.2;
+/// A sampler that has changed accounts for all other findings, so it has more than their impact.
+const SAMPLER_IMPACT: f64 = 4.0;
 
 /// How fast the requests of one side arrive.
 struct ArrivalRate {
@@ -42,38 +53,44 @@ impl ArrivalRate {
         let seconds = (last_start - first_start) as f64 / SECOND as f64;
         let count = total_weight(arrivals);
         let squared_bursts: f64 = by_cluster(arrivals).map(|cluster| total_weight(cluster).powi(2)).sum();
-        Some(Self { per_second: count / seconds, log_variance: squared_bursts / count.powi(2) })
+        let per_weight = requests.requests_per_weight[requests.all[arrivals[0].request].side];
+        Some(Self { per_second: count * per_weight / seconds, log_variance: squared_bursts / count.powi(2) })
     }
 }
 
 /// The requests with the weights of their sample. The value of each is the position of its operation's call site.
 fn arrivals(requests: &Requests<'_>) -> Observations {
-    requests.observe_weighted(
-        &requests.root_calls(),
-        |request| request.trace.weight,
-        |root| requests.calls[root].site as f64,
-    )
+    requests.observe_roots(|root| requests.calls[root].site as f64)
 }
 
-/// The change in the number of requests per second.
-pub(super) fn rate<'a>(requests: &Requests<'a>) -> Option<Candidate<'a>> {
+/// The change in the number of requests per second. If that `is_asked` about, a smaller one matters.
+pub(super) fn rate<'a>(requests: &Requests<'a>, is_asked: bool) -> Option<Candidate<'a>> {
     let sides = arrivals(requests);
     let now = ArrivalRate::of(requests, &sides[WINDOW])?;
     let before = ArrivalRate::of(requests, &sides[BASELINE])?;
 
-    let rate = RequestRate { per_second_now: now.per_second, per_second_before: before.per_second };
-    let factor = rate.factor();
+    let factor = now.per_second / before.per_second;
     let score = factor.ln().abs() / (now.log_variance + before.log_variance).sqrt();
+    let has_factor = |factor_min: f64| score >= SIGNIFICANT_SCORE && factor.max(1.0 / factor) >= factor_min;
+    let is_significant = has_factor(if is_asked { MEAN_FACTOR_MIN } else { FACTOR_MIN });
+
+    let sampling = has_factor(FACTOR_MIN).then(|| sampling::sign(requests, factor)).flatten();
+    let rate = RequestRate { per_second_now: now.per_second, per_second_before: before.per_second, sampling };
 
     // More traffic may cause the other findings; less is rather their effect.
-    let impact = if factor >= FACTOR_MIN { 1.0 - 1.0 / factor } else { NEGLIGIBLE * (1.0 - factor).abs() };
+    let impact = match sampling {
+        Some(SamplingSign::OnlyOrdinaryMissing) => SAMPLER_IMPACT,
+        Some(SamplingSign::OnlyNotableMultiplied) => MINOR,
+        None if factor >= FACTOR_MIN => 1.0 - 1.0 / factor,
+        None => NEGLIGIBLE * (1.0 - factor).abs(),
+    };
 
     // An operation that has most of the requests is their median.
     let typical_request = quantile(&sides[WINDOW], MEDIAN)?;
     Some(Candidate {
         fact: Fact::RequestRate(rate),
         service: requests.site_of(typical_request.call).service,
-        is_significant: score >= SIGNIFICANT_SCORE && factor.max(1.0 / factor) >= FACTOR_MIN,
+        is_significant,
         change_ms: 0.0,
         score,
         impact,
@@ -91,30 +108,39 @@ pub(super) fn stop<'a>(requests: &Requests<'a>, window: &Range<UnixNanos>) -> Op
 
     let start_of = |arrival: &Observation| requests.all[arrival.request].start;
     let neighbours = sides.iter().flat_map(|side| side.windows(2));
-    let longest_pause = neighbours.map(|pair| start_of(&pair[1]) - start_of(&pair[0])).max()?;
-
-    let last_request = sides[WINDOW].last().or(sides[BASELINE].last())?;
-    let last_start = start_of(last_request);
-    let silence = window.end.saturating_sub(last_start.max(window.start));
-    if silence < SILENCE_MIN.max(longest_pause.saturating_mul(PAUSES_MIN)) {
-        return None;
-    }
-
-    // The standard score of no arrivals at all is the root of the expected number. It rests on the sampled ones.
-    let expected_requests = per_second_before * (silence / SECOND) as f64;
-    let score = expected_requests.min(sides[BASELINE].len() as f64).sqrt();
+    let mut pauses: Vec<_> = neighbours.map(|pair| start_of(&pair[1]) - start_of(&pair[0])).collect();
+    pauses.sort_unstable();
+    let longest_pause = *pauses.last()?;
+    let period = period(&pauses);
 
     // A last request that lies in a distant baseline tells nothing of the time since then.
-    let is_last_near_window = (window.start.saturating_sub(longest_pause)..window.end).contains(&last_start);
-    let since = if is_last_near_window {
+    let last_request = sides[WINDOW].last().or(sides[BASELINE].last())?;
+    let last_start = start_of(last_request);
+    let nearness = longest_pause.max(2 * period.unwrap_or(0));
+    let since = if (window.start.saturating_sub(nearness)..window.end).contains(&last_start) {
         Onset { nanos: last_start, may_be_earlier: false }
     } else {
         Onset { nanos: window.start, may_be_earlier: true }
     };
 
-    let service = requests.site_of(last_request.call).service;
+    let has_missed_runs =
+        period.is_some_and(|period| (window.end - since.nanos) as f64 >= MISSED_PERIODS_MIN * period as f64);
+    let silence = window.end.saturating_sub(last_start.max(window.start));
+    if !has_missed_runs && silence < SILENCE_MIN.max(longest_pause.saturating_mul(PAUSES_MIN)) {
+        return None;
+    }
+
+    // The standard score of no arrivals at all is the root of the expected number. It rests on the sampled ones.
+    let expected_requests = per_second_before * (silence / SECOND) as f64;
+    let score_by_chance = expected_requests.min(sides[BASELINE].len() as f64).sqrt();
+    let score = if has_missed_runs { score_by_chance.max(SIGNIFICANT_SCORE) } else { score_by_chance };
+
+    let site = requests.site_of(last_request.call);
+    let is_one_operation = sides.iter().flatten().all(|arrival| arrival.value == last_request.value);
+    let service = site.service;
+    let operation = is_one_operation.then_some(site);
     Some(Candidate {
-        fact: Fact::RequestsStopped(RequestsStopped { service, since, per_second_before }),
+        fact: Fact::RequestsStopped(RequestsStopped { service, operation, since, per_second_before, period }),
         service,
         is_significant: score >= SIGNIFICANT_SCORE,
         change_ms: 0.0,
@@ -127,9 +153,40 @@ pub(super) fn stop<'a>(requests: &Requests<'a>, window: &Range<UnixNanos>) -> Op
     })
 }
 
-/// The operation whose share has changed most, and what the whole new mix does to the mean duration.
+/// The period of a regular job, from the sorted pauses between its runs.
+fn period(pauses: &[u64]) -> Option<u64> {
+    let median = *pauses.get(pauses.len() / 2)?;
+    let unpunctual = pauses.iter().filter(|pause| pause.abs_diff(median) > median / PUNCTUAL_ONE_IN).count();
+
+    let is_regular =
+        pauses.len() >= PERIODS_MIN && unpunctual as u64 * PUNCTUAL_ONE_IN <= pauses.len() as u64;
+    (is_regular && median >= PERIOD_MIN).then_some(median)
+}
+
+/// The operation that takes the most time among those that the baseline lacks, if that is much and more than chance.
+fn heavy_new_operation(requests: &Requests<'_>) -> Option<(usize, NewOperation)> {
+    // A request has no weight if the other side lacks its operation.
+    let [window, _] = requests.observe_roots(|root| requests.calls[root].ms());
+    let new_requests = window.into_iter().filter(|root| requests.all[root.request].weight == 0.0);
+    let by_time: Vec<_> =
+        new_requests.map(|root| Observation { weight: root.weight * root.value, ..root }).collect();
+    let operation = heaviest(&by_time, |root| Some(requests.all[root.request].operation))?;
+
+    let ms_in_operation = |root: usize| {
+        if requests.calls[root].site == operation { requests.calls[root].ms() } else { 0.0 }
+    };
+    let sides = requests.observe_roots(ms_in_operation);
+    let time_share = ratio(mean_value(&sides[WINDOW]), requests.mean_ms[WINDOW]);
+    let share = Delta::of_shares(&sides, |ms| ms > 0.0);
+
+    let new = NewOperation { time_share, ms_per_request: ratio(mean_value(&sides[WINDOW]), share.now) };
+    (share.is_clear && time_share >= NEW_TIME_SHARE_MIN).then_some((operation, new))
+}
+
+/// A heavy new operation, or else the one whose share has changed most; and what the new mix does to the mean duration.
 pub(super) fn mix<'a>(requests: &Requests<'a>) -> Option<Candidate<'a>> {
-    let operation = most_changed_operation(requests)?;
+    let (new_operation, new) = heavy_new_operation(requests).unzip();
+    let operation = new_operation.or_else(|| most_changed_operation(requests))?;
     let is_operation = |value: f64| value == operation as f64;
     let sides = arrivals(requests);
     let share = Delta::of_shares(&sides, is_operation);
@@ -142,12 +199,13 @@ pub(super) fn mix<'a>(requests: &Requests<'a>) -> Option<Candidate<'a>> {
 
     let site = requests.sites[operation];
     Some(Candidate {
-        fact: Fact::Mix(Mix { operation: site, share }),
+        fact: Fact::Mix(Mix { operation: site, share, new }),
         service: site.service,
-        is_significant: share.score >= SIGNIFICANT_SCORE && share.change().abs() >= change_min,
+        is_significant: new.is_some()
+            || (share.score >= SIGNIFICANT_SCORE && share.change().abs() >= change_min),
         change_ms: ms_due_to_mix(requests, WINDOW) - ms_due_to_mix(requests, BASELINE),
         score: share.score,
-        impact: MINOR * share.change().abs(),
+        impact: new.map_or(MINOR * share.change().abs(), |new| new.time_share),
         calls: requests.calls_by_site[operation].clone(),
         conditions: Vec::new(),
         cohorts,
@@ -165,6 +223,7 @@ fn most_changed_operation(requests: &Requests<'_>) -> Option<usize> {
 
 /// The part of a side's mean duration that comparing like with like leaves out.
 fn ms_due_to_mix(requests: &Requests<'_>, side: usize) -> f64 {
-    let left_out = requests.of_side(side).map(|request| (request.trace.weight - request.weight) * request.ms);
+    let left_out =
+        requests.of_side(side).map(|request| (request.sampling_weight - request.weight) * request.ms);
     ratio(left_out.sum(), requests.population[side])
 }

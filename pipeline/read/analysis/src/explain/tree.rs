@@ -137,7 +137,7 @@ fn merge(requests: &Requests<'_>) -> (Vec<Branch>, Vec<usize>) {
 
         let branch = &mut branches[position];
         let request = &requests.all[call.request];
-        let calls_per_request = call.weight * request.trace.weight / requests.population[request.side];
+        let calls_per_request = call.weight * request.sampling_weight / requests.population[request.side];
         let ms_per_request = calls_per_request * call.critical_ms;
         branch.size += ms_per_request;
 

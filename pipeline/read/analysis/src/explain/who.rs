@@ -1,64 +1,77 @@
-//! Finds the value of an attribute that accounts for a finding.
-//! Owns: which calls are compared, and which attributes a call has. Does not own: their ranking (`differences`).
+//! Finds the value of an attribute that accounts for a finding, and those that fit as well.
+//! Owns: which calls are compared. Does not own: what a call has (`features`), and its ranking (`differences`).
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap};
 
-use vivace_api::differences::{Comparison, Sides, ValueCount};
-use vivace_model::schema::AttributeScope;
-use vivace_proto::otlp::common::KeyValue;
-use vivace_proto::otlp::common::any_value::Value;
-use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Literal, Status, Target};
+use vivace_api::differences::{Comparison, Difference, Sides, ValueCount};
+use vivace_api::explain::FindingKind;
+use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Status};
 
-use super::candidate::Cohorts;
+use super::candidate::Candidate;
+use super::fact::Fact;
+use super::features::{Feature, Key, Owner, Reach, features};
 use super::requests::Requests;
-use super::statistics::{Observation, first_per_request, ratio, total_weight};
+use super::statistics::{Observation, first_per_request, ratio, share_where, total_weight};
 use crate::differences::{AttributeCounts, SpanWeights, rank};
 
 /// The requests of a cohort whose attributes are counted.
 const REQUESTS_MAX: usize = 300;
-/// Fewer unaffected calls of the window are no cohort to compare with.
-const UNAFFECTED_MIN: usize = 10;
-/// A longer value is a payload, not a name.
-const VALUE_BYTES_MAX: usize = 200;
+/// Fewer calls are no cohort to compare with.
+const CONTROL_MIN: usize = 10;
+/// Calls are compared within the first operations of their traces, if this share of the affected ones can be.
+const MATCHED_SHARE_MIN: f64 = 0.8;
 /// A value is ranked if its weighted number of calls rounds to two or more.
 const VALUE_CALLS_MIN: f64 = 1.5;
 /// A value accounts for a finding if this share of the affected calls have it, and fewer of the others by this gap.
 const SHARE_MIN: f64 = 0.6;
 const GAP_MIN: f64 = 0.45;
+/// Another value fits as well if its gap is smaller by at most this.
+const ALIKE_GAP_MAX: f64 = 0.05;
 /// The multiplier of Fibonacci hashing: 2 to the power of 64, divided by the golden ratio.
 const FIBONACCI_MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
-/// Attributes that begin so say how a call ended, which is never the cause.
-const OUTCOME_PREFIXES: [&str; 5] = ["error", "exception.", "otel.status", "http.status", "http.error"];
+/// Keys with one of these words only say in another way what a better known key says.
+const TECHNICAL_WORDS: [&str; 14] = [
+    "address",
+    "container",
+    "http",
+    "instance",
+    "ip",
+    "net",
+    "network",
+    "os",
+    "process",
+    "telemetry",
+    "thread",
+    "uid",
+    "url",
+    "replicaset",
+];
 
 /// The value of an attribute that accounts for a finding.
-pub(super) struct Attribution {
-    /// The name, with its scope.
-    pub(super) attribute: String,
-    /// The value for display.
-    pub(super) value: String,
-    /// The value in TraceQL.
-    pub(super) literal: String,
+pub(super) struct Attribution<'a> {
+    pub(super) best: Fit<'a>,
+    /// Other values that fit as well. The traces cannot tell which of them is the cause.
+    pub(super) alike: Vec<Fit<'a>>,
+    pub(super) control: Control,
+}
+
+/// How well a feature tells the affected calls from the control group.
+#[derive(Clone, Copy)]
+pub(super) struct Fit<'a> {
+    pub(super) feature: Feature<'a>,
     /// The share of the affected calls that have it.
     pub(super) affected_share: f64,
     /// The share of the control group that has it.
     pub(super) control_share: f64,
-    pub(super) control: Control,
 }
 
 /// The calls that the affected ones are compared with.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Control {
     Unaffected,
     Baseline,
-}
-
-type Key<'a> = (AttributeScope, &'a str);
-
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Scalar<'a> {
-    Text(&'a str),
-    Int(i64),
-    Bool(bool),
+    /// Requests are missing, so those of the baseline are compared with those that still come.
+    Remaining,
 }
 
 /// Weighted numbers of calls.
@@ -68,81 +81,126 @@ struct Tally {
     control: f64,
 }
 
+/// How many calls have a key, and each of its features.
+#[derive(Default)]
+struct KeyTallies<'a> {
+    total: Tally,
+    features: BTreeMap<Feature<'a>, Tally>,
+}
+
 /// Compares the affected calls with the others of the window, and if that names nobody, with the baseline.
-pub(super) fn who(
-    requests: &Requests<'_>,
-    cohorts: &Cohorts,
+pub(super) fn who<'a>(
+    requests: &Requests<'a>,
+    candidate: &Candidate<'_>,
     selected_by: &FieldExpr,
-) -> (Option<Attribution>, Comparison) {
-    if cohorts.unaffected.len() >= UNAFFECTED_MIN {
-        let comparison = compare(requests, &cohorts.affected, &cohorts.unaffected, selected_by);
-        let attribution = attribution(&comparison, Control::Unaffected);
-        if attribution.is_some() || cohorts.baseline.is_empty() {
+) -> (Option<Attribution<'a>>, Comparison) {
+    if matches!(&candidate.fact, Fact::RequestRate(rate) if rate.factor() < 1.0) {
+        return compare(requests, candidate, Control::Remaining, selected_by);
+    }
+
+    if candidate.cohorts.unaffected.len() >= CONTROL_MIN {
+        let (attribution, comparison) = compare(requests, candidate, Control::Unaffected, selected_by);
+        if attribution.is_some() || candidate.cohorts.baseline.is_empty() {
             return (attribution, comparison);
         }
     }
-
-    let comparison = compare(requests, &cohorts.affected, &cohorts.baseline, selected_by);
-    (attribution(&comparison, Control::Baseline), comparison)
+    compare(requests, candidate, Control::Baseline, selected_by)
 }
 
-/// The highest value in the ranking that most affected calls have, and few others.
-fn attribution(comparison: &Comparison, control: Control) -> Option<Attribution> {
-    comparison.differences.iter().find_map(|difference| {
-        let value = difference.values.first()?;
-        let affected_share = ratio(value.spans.selected as f64, comparison.spans.selected as f64);
-        let control_share = ratio(value.spans.others as f64, comparison.spans.others as f64);
-        if affected_share < SHARE_MIN || affected_share - control_share < GAP_MIN {
-            return None;
+/// A node or a zone that findings in several services have in common is a better cause than a pod of each.
+pub(super) fn prefer_shared<'a>(candidates: &[Candidate<'_>], attributions: &mut [Option<Attribution<'a>>]) {
+    let mut services_by_value = HashMap::<_, Vec<&str>>::new();
+    for (candidate, attribution) in candidates.iter().zip(&*attributions) {
+        let Some(attribution) = attribution.as_ref().filter(|_| candidate.is_significant) else { continue };
+        for Fit { feature, .. } in attribution.alike.iter().chain([&attribution.best]) {
+            let services = services_by_value.entry((feature.key, feature.value)).or_default();
+            if feature.owner == Owner::Call && !services.contains(&candidate.service) {
+                services.push(candidate.service);
+            }
         }
+    }
 
-        Some(Attribution {
-            attribute: difference.attribute.clone(),
-            value: value.text.clone(),
-            literal: value.literal.clone()?,
-            affected_share,
-            control_share,
-            control,
-        })
-    })
+    let services_of =
+        |fit: &Fit<'a>| services_by_value.get(&(fit.feature.key, fit.feature.value)).map_or(0, Vec::len);
+    for Attribution { best, alike, .. } in attributions.iter_mut().flatten() {
+        for other in alike {
+            if services_of(other) > services_of(best).max(1) {
+                std::mem::swap(best, other);
+            }
+        }
+    }
 }
 
-/// Ranks the attributes by how well they tell the affected calls from the control group.
-fn compare(
-    requests: &Requests<'_>,
-    affected: &[Observation],
-    control: &[Observation],
+/// Ranks the attributes by how well they tell the affected calls from a control group.
+fn compare<'a>(
+    requests: &Requests<'a>,
+    candidate: &Candidate<'_>,
+    control: Control,
     selected_by: &FieldExpr,
-) -> Comparison {
-    // Servers count only if all calls have one, or else a caller's pod would be set against a callee's.
-    let with_servers =
-        affected.iter().chain(control).all(|observed| requests.site_of(observed.call).is_between_services());
+) -> (Option<Attribution<'a>>, Comparison) {
+    let cohorts = &candidate.cohorts;
+    let (affected, others) = match control {
+        Control::Unaffected => (&cohorts.affected, &cohorts.unaffected),
+        Control::Baseline => (&cohorts.affected, &cohorts.baseline),
+        Control::Remaining => (&cohorts.baseline, &cohorts.affected),
+    };
+
+    // For a change of traffic, the operation may be the answer.
+    let is_about_traffic = matches!(candidate.kind(), FindingKind::Traffic | FindingKind::Mix);
+    let matched = with_same_entries(requests, affected, others).filter(|_| !is_about_traffic);
+
+    // All that was deployed since then differs from the baseline, so only the suspect's own resource counts there.
+    let is_within_window = control == Control::Unaffected;
+    let reach = Reach {
+        // Servers count only if all calls have one, or else a caller's pod would be set against a callee's.
+        server: affected.iter().chain(others).all(|call| requests.site_of(call.call).is_between_services()),
+        whole_trace: matched.is_some() || is_about_traffic,
+        own_resource: is_within_window || !candidate.fact.lies_beyond_its_calls(),
+        resources_of_callers: is_within_window && matched.is_some(),
+    };
+
     let affected = subsample(affected);
-    let control = subsample(control);
-
-    let mut tallies = BTreeMap::<Key<'_>, BTreeMap<Scalar<'_>, Tally>>::new();
-    for observation in &affected {
-        for (key, value) in attributes(requests, observation.call, with_servers) {
-            tallies.entry(key).or_default().entry(value).or_default().affected += observation.weight;
-        }
-    }
-    for observation in &control {
-        for (key, value) in attributes(requests, observation.call, with_servers) {
-            tallies.entry(key).or_default().entry(value).or_default().control += observation.weight;
-        }
-    }
-
-    let mut counts = BTreeMap::new();
-    for ((scope, key), values) in tallies {
-        counts.insert(Target::Scoped(scope, key.into()).to_string(), attribute_counts(values));
-    }
+    let others = subsample(matched.as_deref().unwrap_or(others));
+    let tallies = tallies(requests, &affected, &others, reach);
+    let counts = tallies.iter().map(|(key, tallies)| (key.name(), tallies.counts())).collect();
 
     // The ranking leaves out what these conditions name: the finding has the service, and a status is no cause.
     let known =
         [selected_by.clone(), Intrinsic::Status.equals(Status::Error), Attribute::service().is_present()];
-    let spans = Sides { selected: affected.len() as u64, others: control.len() as u64 };
+    let spans = Sides { selected: affected.len() as u64, others: others.len() as u64 };
     let differences = rank(counts, spans, SpanWeights::EXACT, FieldExpr::all(known));
-    Comparison { spans, differences, ..Comparison::default() }
+
+    let ranked = differences.iter().flat_map(|first| std::iter::once(first).chain(&first.alike));
+    let fits = ranked.filter_map(|difference| fit(difference, spans, &tallies));
+    (attribution(fits, control), Comparison { spans, differences, ..Comparison::default() })
+}
+
+/// The control group, weighted so that its traces begin with the same operations as those of the affected calls.
+/// Otherwise all that sets one route apart from another would seem a cause. None if it lacks these operations.
+fn with_same_entries(
+    requests: &Requests<'_>,
+    affected: &[Observation],
+    control: &[Observation],
+) -> Option<Vec<Observation>> {
+    let entry_of = |observation: &Observation| requests.all[observation.request].entry;
+
+    let mut weights = HashMap::<_, Tally>::new();
+    for observation in affected {
+        weights.entry(entry_of(observation)).or_default().affected += observation.weight;
+    }
+    for observation in control {
+        weights.entry(entry_of(observation)).or_default().control += observation.weight;
+    }
+
+    let mut matched = control.to_vec();
+    for observation in &mut matched {
+        let tally = weights[&entry_of(observation)];
+        observation.weight *= ratio(tally.affected, tally.control);
+    }
+    matched.retain(|observation| observation.weight > 0.0);
+
+    let matched_share = share_where(affected, |observation| weights[&entry_of(observation)].control > 0.0);
+    (matched_share >= MATCHED_SHARE_MIN && matched.len() >= CONTROL_MIN).then_some(matched)
 }
 
 /// One call each of a bounded number of requests. Their weights add up to their number.
@@ -159,92 +217,98 @@ fn subsample(cohort: &[Observation]) -> Vec<Observation> {
     chosen
 }
 
-fn attribute_counts(tallies: BTreeMap<Scalar<'_>, Tally>) -> AttributeCounts {
-    let total = Tally {
-        affected: tallies.values().map(|tally| tally.affected).sum(),
-        control: tallies.values().map(|tally| tally.control).sum(),
-    };
+fn tallies<'a>(
+    requests: &Requests<'a>,
+    affected: &[Observation],
+    control: &[Observation],
+    reach: Reach,
+) -> BTreeMap<Key<'a>, KeyTallies<'a>> {
+    let of_affected = affected.iter().map(|call| (call.call, Tally { affected: call.weight, control: 0.0 }));
+    let of_control = control.iter().map(|call| (call.call, Tally { affected: 0.0, control: call.weight }));
 
-    let mut values = Vec::new();
-    for (value, tally) in tallies {
-        if tally.affected + tally.control >= VALUE_CALLS_MIN {
-            let literal = value.literal();
-            values.push(ValueCount {
-                text: literal.plain().into_owned(),
-                literal: Some(literal.to_string()),
-                spans: tally.rounded(),
-            });
-        }
-    }
-    AttributeCounts { total: total.rounded(), values, truncated: false }
-}
-
-/// The attributes of a call, of its server, and of the calls above it: often only the first span knows the customer.
-/// Of each key, the nearest value counts.
-fn attributes<'a>(requests: &Requests<'a>, call: usize, with_server: bool) -> Vec<(Key<'a>, Scalar<'a>)> {
-    let mut seen = HashSet::new();
-    let mut found = Vec::new();
-
-    let peer = requests.site_of(call).peer;
-    let server = if with_server {
-        requests.first_children(call).find(|child| requests.site_of(*child).service == peer)
-    } else {
-        None
-    };
-    let nearest_first = server.into_iter().chain(requests.with_ancestors(call));
-    for source in nearest_first.filter_map(|call| requests.calls[call].source) {
-        let of_span = source.span.attributes.iter().map(|attribute| (AttributeScope::Span, attribute));
-        let of_resource = source.resource.iter().map(|attribute| (AttributeScope::Resource, attribute));
-        for (scope, attribute) in of_span.chain(of_resource) {
-            let key = (scope, attribute.key.as_str());
-            if !is_outcome(&attribute.key)
-                && seen.insert(key)
-                && let Some(value) = Scalar::of(attribute)
-            {
-                found.push((key, value));
+    let mut tallies = BTreeMap::<Key<'_>, KeyTallies<'_>>::new();
+    for (call, weight) in of_affected.chain(of_control) {
+        for of_key in features(requests, call, reach).chunk_by(|left, right| left.key == right.key) {
+            let tallies = tallies.entry(of_key[0].key).or_default();
+            tallies.total.add(weight);
+            for feature in of_key {
+                tallies.features.entry(*feature).or_default().add(weight);
             }
         }
     }
-
-    // The outcome of a lookup in a cache decides what its caller does next. Other attributes below are only effects.
-    let children = requests.first_children(call).filter_map(|child| requests.calls[child].source);
-    for attribute in children.flat_map(|child| &child.span.attributes) {
-        let key = (AttributeScope::Span, attribute.key.as_str());
-        if attribute.key.contains("cache")
-            && let Some(value) = Scalar::of(attribute)
-            && seen.insert(key)
-        {
-            found.push((key, value));
-        }
-    }
-    found
+    tallies
 }
 
-fn is_outcome(key: &str) -> bool {
-    OUTCOME_PREFIXES.iter().any(|prefix| key.starts_with(prefix))
-}
-
-impl<'a> Scalar<'a> {
-    /// The value of an attribute, if it can name somebody.
-    fn of(attribute: &'a KeyValue) -> Option<Self> {
-        match attribute.value.as_ref()?.value.as_ref()? {
-            Value::StringValue(text) if text.len() <= VALUE_BYTES_MAX => Some(Self::Text(text)),
-            Value::IntValue(number) => Some(Self::Int(*number)),
-            Value::BoolValue(value) => Some(Self::Bool(*value)),
-            _ => None,
-        }
+/// The first value of a difference, if most affected calls have it, and few others.
+fn fit<'a>(
+    difference: &Difference,
+    all: Sides,
+    tallies: &BTreeMap<Key<'a>, KeyTallies<'a>>,
+) -> Option<Fit<'a>> {
+    let value = difference.values.first().filter(|value| value.literal.is_some())?;
+    let affected_share = ratio(value.spans.selected as f64, all.selected as f64);
+    let control_share = ratio(value.spans.others as f64, all.others as f64);
+    if affected_share < SHARE_MIN || affected_share - control_share < GAP_MIN {
+        return None;
     }
 
-    fn literal(self) -> Literal {
-        match self {
-            Self::Text(text) => Literal::Text(text.into()),
-            Self::Int(number) => Literal::Int(number),
-            Self::Bool(value) => Literal::Bool(value),
+    let (_, of_key) = tallies.iter().find(|(key, _)| key.name() == difference.attribute)?;
+    let feature = *of_key.features.keys().find(|feature| feature.text() == value.text)?;
+    Some(Fit { feature, affected_share, control_share })
+}
+
+/// The highest fit in the ranking, with those that are as good and tell something else.
+fn attribution<'a>(mut fits: impl Iterator<Item = Fit<'a>>, control: Control) -> Option<Attribution<'a>> {
+    let best = fits.next()?;
+
+    let mut alike: Vec<Fit<'_>> = Vec::new();
+    for fit in fits.filter(|fit| fit.gap() >= best.gap() - ALIKE_GAP_MAX && !is_technical(fit.feature.key)) {
+        // The host of a pod has the pod's name.
+        if alike.iter().chain([&best]).all(|known| !known.names_the_same_as(&fit)) {
+            alike.push(fit);
         }
+    }
+    Some(Attribution { best, alike, control })
+}
+
+fn is_technical(key: Key<'_>) -> bool {
+    match key {
+        Key::Span(key) | Key::Resource(key) => key.split('.').any(|word| TECHNICAL_WORDS.contains(&word)),
+        Key::Event(_) | Key::EventName => false,
+    }
+}
+
+impl Fit<'_> {
+    fn gap(&self) -> f64 {
+        self.affected_share - self.control_share
+    }
+
+    fn names_the_same_as(&self, other: &Self) -> bool {
+        let are_of_resources =
+            matches!((self.feature.key, other.feature.key), (Key::Resource(_), Key::Resource(_)));
+        are_of_resources && self.feature.value == other.feature.value
+    }
+}
+
+impl KeyTallies<'_> {
+    fn counts(&self) -> AttributeCounts {
+        let frequent =
+            self.features.iter().filter(|(_, tally)| tally.affected + tally.control >= VALUE_CALLS_MIN);
+        let values = frequent.map(|(feature, tally)| ValueCount {
+            text: feature.text(),
+            literal: Some(feature.value.literal().to_string()),
+            spans: tally.rounded(),
+        });
+        AttributeCounts { total: self.total.rounded(), values: values.collect(), truncated: false }
     }
 }
 
 impl Tally {
+    fn add(&mut self, other: Self) {
+        self.affected += other.affected;
+        self.control += other.control;
+    }
+
     fn rounded(self) -> Sides {
         Sides { selected: self.affected.round() as u64, others: self.control.round() as u64 }
     }

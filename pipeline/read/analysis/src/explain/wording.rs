@@ -1,6 +1,7 @@
 //! Puts an explanation into words: its headline, its findings, who is affected, its notes and the names of its rows.
 //! Guarantee: no other file of `explain` writes a sentence, and each sentence is made once, from typed values.
 
+mod failures;
 mod findings;
 mod phrases;
 
@@ -13,25 +14,53 @@ use vivace_query::Sample;
 
 pub(super) use self::findings::finding;
 pub(super) use self::phrases::Precision;
+use self::phrases::listed;
 use super::call_site::CallSite;
 use super::candidate::Candidate;
+use super::fact::{Fact, RequestRate};
+use super::features::{Feature, Key, Owner};
 use super::headline::{Effect, Headline};
+use super::statistics::WINDOW;
 use super::who::{Attribution, Control};
 use crate::changes::phrase::{Phrase, phrase};
 
-const VERSION_ATTRIBUTE: &str = "resource.service.version";
+const VERSION: Key<'_> = Key::Resource("service.version");
+/// The other values that fit as well, and are named.
+const ALIKE_MAX: usize = 3;
 /// From this share of the affected calls on, a value is the only one that they have.
 const ONLY_SHARE_MIN: f64 = 0.98;
 
-/// The answer in one sentence, without a full stop.
-pub(super) fn headline(headline: &Headline<'_>, precision: Precision) -> Phrase {
+/// The answer in one sentence, without a full stop. `surge` is a finding of more traffic that comes with it.
+pub(super) fn headline(
+    headline: &Headline<'_>,
+    surge: Option<(&Candidate<'_>, Option<&Attribution<'_>>)>,
+    precision: Precision,
+) -> Phrase {
+    let surge = surge.and_then(|(surge, who)| match &surge.fact {
+        // Requests that a sampler has let through are no load, unless they are all of somebody.
+        Fact::RequestRate(rate @ RequestRate { sampling, .. }) if sampling.is_none() || who.is_some() => {
+            Some(phrase![", while there are ", findings::how_many_requests(rate), who.map(in_brackets)])
+        }
+        _ => None,
+    });
+    phrase![main_clause(headline, precision), surge]
+}
+
+fn main_clause(headline: &Headline<'_>, precision: Precision) -> Phrase {
     match *headline {
         Headline::Cause { cause, who, ref effect } => {
             let effect =
                 effect.as_ref().map(|effect| phrase![what_users_notice(effect, precision), ", because "]);
             phrase![effect, cause_and_who(cause, who, precision)]
         }
-        Headline::NoRequests => phrase!["There are no such requests in this time range"],
+        Headline::OnlyInTempo { side } => {
+            let time = if side == WINDOW { "this time range" } else { "the baseline" };
+            phrase!["Only Tempo has the traces of ", time, ", and explanations cannot read them"]
+        }
+        Headline::NoRequests { in_baseline } => {
+            let before = (in_baseline > 0).then(|| format!("; the baseline has {in_baseline}"));
+            phrase!["There are no such requests in this time range", before]
+        }
         Headline::Description { mean_ms, largest } => {
             let largest = largest.map(|largest| phrase!["; ", finding(largest, precision).clause]);
             phrase!["The mean request takes ", precision.time(mean_ms), largest]
@@ -48,6 +77,9 @@ pub(super) fn headline(headline: &Headline<'_>, precision: Precision) -> Phrase 
         }
         Headline::NoSingleCause { mean_ms, baseline_mean_ms } => {
             phrase!["No single cause was found, but ", both_means(mean_ms, baseline_mean_ms, precision)]
+        }
+        Headline::NoCauseFound { mean_ms, baseline_mean_ms } => {
+            phrase!["These traces show no cause: ", both_means(mean_ms, baseline_mean_ms, precision)]
         }
         Headline::Unchanged { mean_ms, baseline_mean_ms } => {
             phrase!["Nothing has clearly changed: ", both_means(mean_ms, baseline_mean_ms, precision)]
@@ -77,43 +109,58 @@ fn what_users_notice(effect: &Effect<'_>, precision: Precision) -> Phrase {
 }
 
 /// A version stands right after its service: `orders 1.5.0 runs …`. Any other value follows in brackets.
-fn cause_and_who(cause: &Candidate<'_>, who: Option<&Attribution>, precision: Precision) -> Phrase {
+fn cause_and_who(cause: &Candidate<'_>, who: Option<&Attribution<'_>>, precision: Precision) -> Phrase {
     let clause = finding(cause, precision).clause;
-    match who {
-        Some(who) if who.attribute == VERSION_ATTRIBUTE && clause.service == Some(cause.service) => {
-            phrase![cause.service, " ", who.value.as_str(), " ", clause.rest]
+    match who.map(|who| who.best.feature) {
+        Some(version @ Feature { key: VERSION, owner: Owner::Call, .. })
+            if clause.service == Some(cause.service) =>
+        {
+            phrase![cause.service, " ", version.text(), " ", clause.rest]
         }
-        Some(who) => phrase![clause, " (", key_and_value(who), ")"],
-        None => phrase![clause],
+        _ => phrase![clause, who.map(in_brackets)],
     }
 }
 
+fn in_brackets(who: &Attribution<'_>) -> String {
+    format!(" ({})", key_and_value(who.best.feature))
+}
+
 /// `Only with service.version = 1.5.0: 100 % of these, 0 % of the others.`
-pub(super) fn who(who: &Attribution) -> Who {
-    let how_often = if who.affected_share >= ONLY_SHARE_MIN { "Only" } else { "Mostly" };
-    let control = match who.control {
-        Control::Unaffected => "of the others",
-        Control::Baseline => "in the baseline",
+pub(super) fn who(who: &Attribution<'_>) -> Who {
+    let best = who.best;
+    let how_often = if best.affected_share >= ONLY_SHARE_MIN { "Only" } else { "Mostly" };
+    let (how_often, affected, control) = match who.control {
+        Control::Unaffected => (how_often, "of these", "of the others"),
+        Control::Baseline => (how_often, "of these", "in the baseline"),
+        Control::Remaining => ("Missing are those", "in the baseline", "now"),
     };
     let shares =
-        format!("{} of these, {} {control}", percent(who.affected_share), percent(who.control_share));
+        format!("{} {affected}, {} {control}", percent(best.affected_share), percent(best.control_share));
+
+    let alike: Vec<_> = who.alike.iter().take(ALIKE_MAX).map(|fit| key_and_value(fit.feature)).collect();
+    let alike =
+        if alike.is_empty() { String::new() } else { format!(" The same holds for {}.", listed(&alike)) };
 
     Who {
-        attribute: who.attribute.clone(),
-        value: who.value.clone(),
-        condition: format!("{} = {}", who.attribute, who.literal),
-        summary: format!("{how_often} with {}: {shares}.", key_and_value(who)),
+        attribute: best.feature.key.name(),
+        value: best.feature.text(),
+        condition: best.feature.condition().to_string(),
+        summary: format!("{how_often} with {}: {shares}.{alike}", key_and_value(best.feature)),
     }
 }
 
 /// `service.version = 1.5.0`: a sentence names an attribute without its scope.
-fn key_and_value(who: &Attribution) -> String {
-    let key = who.attribute.split_once('.').map_or(who.attribute.as_str(), |(_scope, key)| key);
-    format!("{key} = {}", who.value)
+fn key_and_value(feature: Feature<'_>) -> String {
+    let value = feature.text();
+    match (feature.key, feature.owner) {
+        (_, Owner::Flag(_)) => format!("the flag {value}"),
+        (Key::EventName, _) => format!("the event {value}"),
+        (Key::Span(key) | Key::Resource(key) | Key::Event(key), _) => format!("{key} = {value}"),
+    }
 }
 
 /// What the answer cannot know. `omitted` is the number of significant findings that it has no room for.
-pub(super) fn notes(samples: &[Sample], omitted: usize) -> Vec<String> {
+pub(super) fn notes(samples: &[Sample], is_sampled_by_senders: bool, omitted: usize) -> Vec<String> {
     let mut notes = Vec::new();
     for (sample, side) in samples.iter().zip(["Window", "Baseline"]) {
         if !sample.complete {
@@ -124,6 +171,11 @@ pub(super) fn notes(samples: &[Sample], omitted: usize) -> Vec<String> {
         }
     }
 
+    if is_sampled_by_senders {
+        notes.push(
+            "A sampler has dropped requests. Each one that it kept counts for those it stands for.".into(),
+        );
+    }
     if samples.iter().any(|sample| sample.link_weight > 1.0) {
         notes.push("Waits in queues are estimated from a part of the span links.".into());
     }

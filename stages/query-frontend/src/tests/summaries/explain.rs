@@ -120,6 +120,38 @@ async fn names_of_baselines_choose_both_sides() {
 }
 
 #[tokio::test]
+async fn a_link_says_which_kind_of_change_it_asks_about() {
+    let mut caller = Caller::of_block((0..120).map(versioned_request).collect()).await;
+    caller.range = BEGIN + 80 * S..BEGIN + 120 * S;
+
+    for (about, starts) in
+        [("", "Nothing has clearly changed"), ("later", "These traces"), ("slower", "These traces")]
+    {
+        let baseline = format!("baselineStart={}&baselineEnd={}", BEGIN + 60 * S, BEGIN + 80 * S);
+        let about = if about.is_empty() { String::new() } else { format!("&about={about}") };
+
+        let answer = caller.get(&format!("/api/explain?{baseline}{about}")).await;
+        assert!(answer["summary"].as_str().unwrap().starts_with(starts), "{about}: {answer}");
+    }
+}
+
+#[tokio::test]
+async fn stored_spans_count_with_the_weight_of_their_sampler() {
+    let sampled_request = |second: u64| {
+        let mut request = versioned_request(second);
+        for span in &mut request.scope_spans[0].spans {
+            span.trace_state = if second.is_multiple_of(5) { "ot=th:0" } else { "ot=th:c" }.into();
+        }
+        request
+    };
+    let mut caller = Caller::of_block((60..120).map(sampled_request).collect()).await;
+    caller.range = BEGIN + 60 * S..BEGIN + 120 * S;
+
+    let window = &caller.get("/api/explain?").await["window"];
+    assert!(window["sampled"] == 60 && window["requests"] == 12 + 4 * 48, "{window}");
+}
+
+#[tokio::test]
 async fn groups_divide_the_requests_of_any_query() {
     let caller = Caller::of_block((0..120).map(versioned_request).collect()).await;
     let route = |query: &str, parameters: &str| {

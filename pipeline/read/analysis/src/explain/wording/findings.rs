@@ -1,36 +1,24 @@
 //! The words for each kind of fact: a sentence with numbers, a clause for the headline, a figure and a detail.
 
 use vivace_api::explain::FindingKind;
-use vivace_model::quantity::percent;
+use vivace_model::quantity::{estimated_duration, percent};
 
+use super::failures::{errors, refusals};
 use super::phrases::Position::{StartOfSentence, WithinSentence};
 use super::phrases::{
-    Clause, Precision, calls_of, from_before, operation, reaches, since, spends, up_or_down_from,
+    Clause, FindingWords, NEARLY_ALL, Precision, calls_to, from_before, on_host, operation, query, reaches,
+    since, spends, up_or_down_from,
 };
 use crate::changes::phrase::{Phrase, phrase};
 use crate::changes::wording::number;
 use crate::explain::candidate::Candidate;
 use crate::explain::fact::{
-    CallCount, CallPattern, DelayCause, EarlyEnd, ErrorIncrease, Errors, Fact, LostOverlap, Mix, RequestRate,
-    RequestsStopped, Silence, TimeChange, TimeSpent,
+    CallCount, CallPattern, DelayCause, EarlyEnd, Fact, LostOverlap, Mix, Place, RequestRate,
+    RequestsStopped, SamplingSign, Silence, SlowCalls, SlowDependency, SlowInstance, TimeChange, TimeSpent,
 };
 
 /// A sentence says how often a request makes a call if that rounds to twice or more.
 const REPEATS_MIN: f64 = 1.5;
-/// A sentence speaks of all runs or requests from about this share on.
-const NEARLY_ALL: f64 = 0.95;
-
-/// A finding in words.
-pub(in crate::explain) struct FindingWords<'a> {
-    /// One sentence with numbers.
-    pub(in crate::explain) summary: Phrase,
-    /// Its size in a few characters.
-    pub(in crate::explain) figure: String,
-    /// A statement or an error message, which is too long for a sentence.
-    pub(in crate::explain) detail: Option<String>,
-    /// The same in short, for the headline.
-    pub(super) clause: Clause<'a>,
-}
 
 pub(in crate::explain) fn finding<'a>(candidate: &Candidate<'a>, precision: Precision) -> FindingWords<'a> {
     let change_ms = candidate.change_ms;
@@ -38,10 +26,13 @@ pub(in crate::explain) fn finding<'a>(candidate: &Candidate<'a>, precision: Prec
         Fact::TimeSpent(fact) => time_spent(fact, change_ms, precision),
         Fact::TimeChange(fact) if fact.kind() == FindingKind::Queue => backlog(fact, change_ms, precision),
         Fact::TimeChange(fact) => time_change(fact, change_ms, precision),
+        Fact::SlowDependency(fact) => slow_dependency(fact, change_ms, precision),
+        Fact::SlowInstance(fact) => slow_instance(fact, precision),
         Fact::LostOverlap(fact) => lost_overlap(fact, change_ms, precision),
         Fact::CallCount(fact) => call_count(fact, change_ms, precision),
         Fact::EarlyEnd(fact) => early_end(fact),
         Fact::Errors(fact) => errors(fact),
+        Fact::Refusals(fact) => refusals(fact),
         Fact::Silence(fact) => silence(fact),
         Fact::RequestsStopped(fact) => requests_stopped(fact),
         Fact::RequestRate(fact) => request_rate(fact),
@@ -49,7 +40,7 @@ pub(in crate::explain) fn finding<'a>(candidate: &Candidate<'a>, precision: Prec
     }
 }
 
-/// `orders waits 4.7 ms for a query, 25 times in a request: 60 % of all time.`
+/// `orders waits 4.7 ms for the query SELECT … FROM items, 25 times in a request: 60 % of all time.`
 fn time_spent<'a>(fact: &TimeSpent<'a>, ms_per_request: f64, precision: Precision) -> FindingWords<'a> {
     let repeats =
         (fact.repeats >= REPEATS_MIN).then(|| format!(", {} times in a request", number(fact.repeats)));
@@ -80,9 +71,16 @@ fn time_change<'a>(fact: &TimeChange<'a>, change_ms: f64, precision: Precision) 
         format!("{} {}", precision.time(means.change()), if fact.is_slower() { "more" } else { "less" });
 
     let numbers = format!("{}, {}", precision.time(means.now), precision.time_before(means));
-    let slow_calls = fact.slow_calls.as_ref().map(|slow| {
-        format!("; {} of the calls take {}", percent(slow.share), precision.time(slow.ms_per_call))
+    let slow_calls = slow_calls(fact.slow_calls, precision);
+    let place = fact.place.map(|place| match place {
+        Place::BeforeFirstStatement => phrase![", before its first statement"],
+        Place::Before(callee) => phrase![", before it ", reaches(site, callee)],
+        Place::AfterLastCall => phrase![", after its last call"],
     });
+    let clause = |position| spends(site, &amount, position).and(on_host(fact.dependency)).and(place.clone());
+
+    let pool = matches!(fact.cause, Some(DelayCause::ConnectionPool { .. }));
+    let failures = fact.reason.map(|_| " Some of the slow calls fail.");
     let advice = match fact.cause {
         Some(DelayCause::Caller) => Some(format!(
             " Other links are slow, too, so look at the network or the CPU of {}.",
@@ -91,14 +89,61 @@ fn time_change<'a>(fact: &TimeChange<'a>, change_ms: f64, precision: Precision) 
         Some(DelayCause::Callee) => {
             Some(format!(" That is the network, or a queue in front of {}.", site.peer))
         }
+        Some(DelayCause::ConnectionPool { operations }) => Some(format!(
+            " That is so in {operations} operations, so it probably waits for a connection from its pool."
+        )),
         Some(DelayCause::SlowConsumer { .. }) | None => None,
     };
 
     FindingWords {
-        summary: phrase![spends(site, &amount, StartOfSentence), ": ", numbers, slow_calls, ".", advice],
+        summary: phrase![clause(StartOfSentence), ": ", numbers, slow_calls, ".", advice, failures],
         figure: figure_of_time_change(fact, change_ms, precision),
-        detail: site.statement().map(str::to_owned),
-        clause: spends(site, &amount, WithinSentence),
+        detail: site.statement().or(fact.reason).map(str::to_owned),
+        clause: clause(WithinSentence).and(pool.then_some(", probably waiting for a connection")),
+    }
+}
+
+fn slow_calls(slow: Option<SlowCalls>, precision: Precision) -> Option<String> {
+    slow.map(|slow| {
+        format!("; {} of the calls take {}", percent(slow.share), precision.time(slow.ms_per_call))
+    })
+}
+
+/// `All statements to pg.test from booking and pricing take 150 ms more: 190 ms, up from 40 ms.`
+fn slow_dependency<'a>(fact: &SlowDependency<'a>, change_ms: f64, precision: Precision) -> FindingWords<'a> {
+    let means = fact.ms_per_call;
+    let delay = format!("{} take {} more", calls_to(&fact.calls), precision.time(means.change()));
+    let numbers = format!("{}, {}", precision.time(means.now), precision.time_before(means));
+    let evidence = format!(" These requests have {} kinds of them, and each is slower.", fact.sites);
+
+    FindingWords {
+        summary: phrase![
+            "All ",
+            delay.as_str(),
+            ": ",
+            numbers,
+            slow_calls(fact.slow_calls, precision),
+            ".",
+            evidence
+        ],
+        figure: precision.signed_time(if change_ms > 0.0 { change_ms } else { means.change() }),
+        detail: None,
+        clause: Clause::without_service(phrase!["all ", delay]),
+    }
+}
+
+/// `booking is slow on the instance b-1: 7 % of its requests there take 700 ms longer than usual, and 0 % elsewhere.`
+fn slow_instance<'a>(fact: &SlowInstance<'a>, precision: Precision) -> FindingWords<'a> {
+    let share = fact.slow_share;
+    let delay =
+        format!("{} of its requests there take {} longer", percent(share.now), precision.time(fact.delay_ms));
+    let others = format!(" than usual, while {} are slow on the other instances.", percent(share.before));
+
+    FindingWords {
+        summary: phrase![fact.service, " is slow on the instance ", fact.name, ": ", delay.as_str(), others],
+        figure: format!("{} slow", percent(share.now)),
+        detail: None,
+        clause: Clause::of_service(fact.service, phrase!["is slow on one instance: ", delay]),
     }
 }
 
@@ -158,10 +203,12 @@ fn lost_overlap<'a>(fact: &LostOverlap<'a>, change_ms: f64, precision: Precision
     }
 }
 
-/// `orders runs one query 25 times in a row in each GET /orders, up from 1; each call takes 4.7 ms.`
+/// `orders runs the query SELECT 1 25 times in a row in each GET /orders, up from 1; each call takes 4.7 ms.`
 fn call_count<'a>(fact: &CallCount<'a>, change_ms: f64, precision: Precision) -> FindingWords<'a> {
     let counts = fact.calls_per_run;
-    let figure = if change_ms == 0.0 {
+    let figure = if fact.pattern.kind() == FindingKind::Silent {
+        "silent".to_owned()
+    } else if change_ms == 0.0 {
         format!("{} → {}", number(counts.before), number(counts.now))
     } else {
         precision.signed_time(change_ms)
@@ -188,13 +235,22 @@ fn call_count_clause<'a>(fact: &CallCount<'a>) -> Clause<'a> {
     let predicate = match pattern {
         CallPattern::Retries { .. } => phrase!["retries: it ", calls, " ", times_for_each_run(fact)],
         CallPattern::Loop { repeats, .. } => phrase![calls, " ", number(repeats), " times"],
-        CallPattern::New { .. } if is_query => phrase!["now runs a new query"],
+        CallPattern::New { .. } if is_query => phrase!["now runs the new query ", query(callee)],
         CallPattern::New { .. } => phrase!["now ", calls],
         CallPattern::MoreOften => phrase![calls, " more often"],
         CallPattern::LessOften => phrase![calls, " less often"],
-        CallPattern::Gone if is_query => phrase!["no longer runs a query"],
         CallPattern::Gone => phrase!["no longer ", calls],
-        CallPattern::Unconsumed => {
+        CallPattern::Unconsumed { since: Some(onset) } => {
+            let sender = phrase![caller.service, " still sends messages with ", operation(caller)];
+            return Clause::without_service(phrase![
+                sender,
+                ", but ",
+                callee.service,
+                " has reported none of them ",
+                since(onset)
+            ]);
+        }
+        CallPattern::Unconsumed { since: None } => {
             let share = percent(1.0 - calls_per_run.now / calls_per_run.before);
             let messages = phrase![" of the messages of ", caller.service, " ", operation(caller)];
             return Clause::of_service(callee.service, phrase!["has no span for ", share, messages]);
@@ -236,7 +292,7 @@ fn call_count_numbers(fact: &CallCount<'_>, precision: Precision) -> Phrase {
         }
         CallPattern::MoreOften | CallPattern::LessOften => phrase![": ", times_for_each_run(fact)],
         CallPattern::Gone => phrase![" in ", operation(fact.caller)],
-        CallPattern::Unconsumed => phrase![": they still wait, or their spans are missing"],
+        CallPattern::Unconsumed { .. } => phrase![": they still wait, or their spans are missing"],
     }
 }
 
@@ -262,45 +318,6 @@ fn early_end<'a>(fact: &EarlyEnd<'a>) -> FindingWords<'a> {
     }
 }
 
-/// `8 % of payments POST /charge fail, up from 0 %; the errors begin there.`
-fn errors<'a>(fact: &Errors<'a>) -> FindingWords<'a> {
-    let share = percent(fact.failed_share.now);
-    let selection = fact.is_of_selection.then_some("In the selected requests, ");
-    let some_fail = phrase![selection, share.as_str(), " of ", calls_of(fact.site), " fail"];
-    let before = fact.has_baseline.then(|| format!(", {}", from_before(fact.failed_share, percent)));
-
-    let which_error = fact.has_other_errors.then_some(" with this error");
-    let outcome =
-        fact.increase.as_ref().map(|increase| outcome_of_errors(increase, fact.site.serving_service()));
-    let summary = phrase![some_fail.clone(), which_error, before.as_deref(), outcome, "."];
-
-    // The headline has no detail, so it names the message itself.
-    let clause = match fact.increase.as_ref().and_then(|increase| increase.reason.as_ref()) {
-        Some(reason) if reason.is_only_one => phrase![some_fail, " with ", reason.message],
-        Some(reason) => phrase![some_fail, ", most often with ", reason.message],
-        None => phrase![some_fail, before],
-    };
-    let detail = match (fact.reason, fact.statement) {
-        (Some(reason), Some(statement)) => Some(format!("{reason}, in {statement}")),
-        (reason, statement) => reason.or(statement).map(str::to_owned),
-    };
-    FindingWords { summary, figure: format!("{share} fail"), detail, clause: Clause::without_service(clause) }
-}
-
-/// Where new errors begin, and whether requests survive them. `service` is the one that should have answered.
-fn outcome_of_errors(increase: &ErrorIncrease<'_>, service: &str) -> Phrase {
-    let origin = if increase.is_unanswered {
-        phrase!["; ", service, " has no span of them"]
-    } else {
-        phrase!["; the errors begin there"]
-    };
-    if increase.fatal_share >= NEARLY_ALL {
-        return origin;
-    }
-
-    phrase![origin, ", and ", percent(1.0 - increase.fatal_share), " of these requests succeed all the same"]
-}
-
 /// `payments has sent no spans since 14:40:02 UTC; checkout still calls it, and gets answers.`
 fn silence<'a>(fact: &Silence<'a>) -> FindingWords<'a> {
     let share = fact.silent_share;
@@ -322,10 +339,17 @@ fn silence<'a>(fact: &Silence<'a>) -> FindingWords<'a> {
 
 /// `web has sent no spans of these requests since 14:40:02 UTC; the baseline has 12 a second.`
 fn requests_stopped<'a>(fact: &RequestsStopped<'a>) -> FindingWords<'a> {
-    let clause =
-        Clause::of_service(fact.service, phrase!["has sent no spans of these requests ", since(fact.since)]);
+    let requests = fact.operation.map_or_else(|| phrase!["these requests"], operation);
+    let (predicate, before) = match fact.period {
+        Some(period) => ("has not run ", format!("it ran every {}", estimated_duration(period))),
+        None => {
+            ("has sent no spans of ", format!("the baseline has {} a second", number(fact.per_second_before)))
+        }
+    };
+
+    let clause = Clause::of_service(fact.service, phrase![predicate, requests, " ", since(fact.since)]);
     FindingWords {
-        summary: phrase![clause.clone(), "; the baseline has ", number(fact.per_second_before), " a second."],
+        summary: phrase![clause.clone(), "; ", before, "."],
         figure: "silent".to_owned(),
         detail: None,
         clause,
@@ -334,24 +358,66 @@ fn requests_stopped<'a>(fact: &RequestsStopped<'a>) -> FindingWords<'a> {
 
 /// `There are 3 times as many requests: 36 a second, up from 12.`
 fn request_rate<'a>(fact: &RequestRate) -> FindingWords<'a> {
-    let factor = fact.factor();
-    let how_many = if factor > 1.0 {
-        phrase!["There are ", number(factor), " times as many requests"]
-    } else {
-        phrase!["There are ", percent(1.0 - factor), " fewer requests"]
+    let how_many = phrase!["There are ", how_many_requests(fact)];
+    let before = up_or_down_from(fact.per_second_now, fact.per_second_before, number);
+
+    let (short_doubt, doubt) = match fact.sampling {
+        Some(SamplingSign::OnlyNotableMultiplied) => (
+            ", but only slow or failed ones have multiplied",
+            " Only slow or failed ones have multiplied: either the load slows them, or a sampler keeps just these.",
+        ),
+        Some(SamplingSign::OnlyOrdinaryMissing) => (
+            ", but as many slow or failed ones as before, so probably a sampler drops the others",
+            " Slow or failed ones come as often as before, so probably a sampler drops the others. \
+             The rest then only seem worse.",
+        ),
+        None => ("", ""),
     };
 
-    let before = up_or_down_from(fact.per_second_now, fact.per_second_before, number);
     FindingWords {
-        summary: phrase![how_many.clone(), ": ", number(fact.per_second_now), " a second, ", before, "."],
-        figure: format!("× {}", number(factor)),
+        summary: phrase![
+            how_many.clone(),
+            ": ",
+            number(fact.per_second_now),
+            " a second, ",
+            before,
+            ".",
+            doubt
+        ],
+        figure: format!("× {}", number(fact.factor())),
         detail: None,
-        clause: Clause::without_service(how_many),
+        clause: Clause::without_service(how_many.and(short_doubt)),
+    }
+}
+
+/// `3 times as many requests`.
+pub(super) fn how_many_requests(fact: &RequestRate) -> String {
+    let factor = fact.factor();
+    if factor > 1.0 {
+        format!("{} times as many requests", number(factor))
+    } else {
+        format!("{} fewer requests", percent(1.0 - factor))
     }
 }
 
 /// `The mix of operations differs: web export is 50 % of the requests, up from 5 %.`
 fn mix<'a>(fact: &Mix<'a>, change_ms: f64, precision: Precision) -> FindingWords<'a> {
+    if let Some(new) = fact.new {
+        let time = format!(", which takes {} of the time of all requests", percent(new.time_share));
+        let clause = Clause::of_service(
+            fact.operation.service,
+            phrase!["has the new operation ", operation(fact.operation), time],
+        );
+        let numbers =
+            format!("{} of them, of {} each", percent(fact.share.now), precision.time(new.ms_per_request));
+        return FindingWords {
+            summary: phrase![clause.clone(), ": it is ", numbers, "."],
+            figure: precision.signed_time(change_ms),
+            detail: None,
+            clause,
+        };
+    }
+
     let share = format!("{} of the requests, {}", percent(fact.share.now), from_before(fact.share, percent));
     let clause =
         Clause::of_service(fact.operation.service, phrase![operation(fact.operation), " is ", share]);

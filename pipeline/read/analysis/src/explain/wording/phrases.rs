@@ -8,8 +8,28 @@ use vivace_query::Sample;
 
 use crate::changes::phrase::{Phrase, phrase};
 use crate::explain::call_site::CallSite;
-use crate::explain::fact::Onset;
+use crate::explain::dependency::Dependency;
+use crate::explain::fact::{DependencyCalls, Onset};
 use crate::explain::statistics::Delta;
+
+/// A sentence speaks of all runs or requests from about this share on.
+pub(super) const NEARLY_ALL: f64 = 0.95;
+/// A statement of at most so many characters is its own name.
+const STATEMENT_CHARS_MAX: usize = 32;
+/// A sentence names at most so many services or instances.
+const NAMES_MAX: usize = 3;
+
+/// A finding in words.
+pub(in crate::explain) struct FindingWords<'a> {
+    /// One sentence with numbers.
+    pub(in crate::explain) summary: Phrase,
+    /// Its size in a few characters.
+    pub(in crate::explain) figure: String,
+    /// A statement or an error message, which is too long for a sentence.
+    pub(in crate::explain) detail: Option<String>,
+    /// The same in short, for the headline.
+    pub(super) clause: Clause<'a>,
+}
 
 /// A statement without a full stop. If it begins with a service, the headline can put a version after that.
 #[derive(Clone)]
@@ -60,8 +80,9 @@ pub(in crate::explain) enum Precision {
 }
 
 impl Precision {
-    pub(in crate::explain) fn of(samples: &[Sample]) -> Self {
-        if samples.iter().all(|sample| sample.complete) { Self::Exact } else { Self::Estimated }
+    pub(in crate::explain) fn of(samples: &[Sample], is_sampled_by_senders: bool) -> Self {
+        let has_all = !is_sampled_by_senders && samples.iter().all(|sample| sample.complete);
+        if has_all { Self::Exact } else { Self::Estimated }
     }
 
     /// Milliseconds, without their sign.
@@ -108,6 +129,49 @@ pub(super) fn operation(site: CallSite<'_>) -> Phrase {
     Phrase::operation(site.name)
 }
 
+/// `a, b and c`, or `a, b, c and 2 more`.
+pub(super) fn listed(names: &[impl AsRef<str>]) -> String {
+    let mut items: Vec<_> = names.iter().take(NAMES_MAX).map(|name| name.as_ref().to_owned()).collect();
+    if names.len() > NAMES_MAX {
+        items.push(format!("{} more", names.len() - NAMES_MAX));
+    }
+
+    let last = items.pop().unwrap_or_default();
+    if items.is_empty() { last } else { format!("{} and {last}", items.join(", ")) }
+}
+
+/// A statement as people call it: `SELECT … FROM fares`. The detail of a finding has all of it.
+pub(super) fn query(site: CallSite<'_>) -> String {
+    let statement = site.name;
+    let Some((end, _)) = statement.char_indices().nth(STATEMENT_CHARS_MAX) else {
+        return statement.to_owned();
+    };
+
+    let words: Vec<_> = statement.split([' ', '(']).collect();
+    let is_keyword =
+        |word: &str| ["FROM", "INTO", "UPDATE"].iter().any(|keyword| keyword.eq_ignore_ascii_case(word));
+    let table_position = words.windows(2).position(|pair| is_keyword(pair[0]) && !pair[1].is_empty());
+
+    match table_position {
+        Some(keyword @ (0 | 1)) => words[..keyword + 2].join(" "),
+        Some(keyword) => format!("{} … {}", words[0], words[keyword..keyword + 2].join(" ")),
+        None => format!("{}…", &statement[..end]),
+    }
+}
+
+/// ` on pg.test`, after the name of a statement. The name of any other call has its host.
+pub(super) fn on_host(dependency: Option<Dependency<'_>>) -> Option<String> {
+    let database =
+        dependency.filter(|dependency| dependency.system.is_some_and(|system| system != dependency.name));
+    database.map(|database| format!(" on {}", database.name))
+}
+
+/// `statements to pg.test from booking and pricing`.
+pub(super) fn calls_to(calls: &DependencyCalls<'_>) -> String {
+    let what = if calls.dependency.system.is_some() { "statements" } else { "calls" };
+    format!("{what} to {} from {}", calls.dependency.name, listed(&calls.callers))
+}
+
 /// That an amount of time is spent at a call site: `payments spends 310 ms more in POST /charge itself`.
 pub(super) fn spends<'a>(site: CallSite<'a>, amount: &str, position: Position) -> Clause<'a> {
     let is_capital = position == Position::StartOfSentence;
@@ -129,7 +193,9 @@ pub(super) fn spends<'a>(site: CallSite<'a>, amount: &str, position: Position) -
             let name = site.queue.map(|name| format!(" {name}"));
             Clause::without_service(phrase![messages, " wait ", amount, " in the queue", name])
         }
-        NodeKind::Statement => Clause::of_service(site.service, phrase!["waits ", amount, " for a query"]),
+        NodeKind::Statement => {
+            Clause::of_service(site.service, phrase!["waits ", amount, " for the query ", query(site)])
+        }
         _ if site.is_external() => {
             Clause::of_service(site.service, phrase!["waits ", amount, " for ", operation(site)])
         }
@@ -141,7 +207,7 @@ pub(super) fn spends<'a>(site: CallSite<'a>, amount: &str, position: Position) -
 pub(super) fn reaches(caller: CallSite<'_>, callee: CallSite<'_>) -> Phrase {
     match callee.kind {
         NodeKind::Between => phrase!["calls ", callee.peer, " ", operation(callee)],
-        NodeKind::Statement => phrase!["runs one query"],
+        NodeKind::Statement => phrase!["runs the query ", query(callee)],
         _ if callee.is_external() => phrase!["calls ", operation(callee)],
         _ if callee.service != caller.service => phrase!["reaches ", callee.service, " ", operation(callee)],
         _ => phrase!["runs ", operation(callee)],
@@ -154,7 +220,7 @@ pub(super) fn calls_of(site: CallSite<'_>) -> Phrase {
         NodeKind::Between => {
             phrase!["the calls from ", site.service, " to ", site.peer, " ", operation(site)]
         }
-        NodeKind::Statement => phrase!["the runs of a query in ", site.service],
+        NodeKind::Statement => phrase!["the runs of the query ", query(site), " in ", site.service],
         _ if site.is_external() => phrase!["the calls from ", site.service, " to ", operation(site)],
         _ => phrase![site.service, " ", operation(site)],
     }
