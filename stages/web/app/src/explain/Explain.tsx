@@ -53,7 +53,7 @@ const ADVICE: Record<string, string> = {
 };
 
 const linked = (): Question => ({
-  ...Object.fromEntries(["q", "anyOutcome", ...BASELINE_PARAMETERS].map((name) => [name, param(name)])),
+  ...Object.fromEntries(["q", "anyOutcome", "about", ...BASELINE_PARAMETERS].map((name) => [name, param(name)])),
   // `slow` among words is in the URL as an order.
   slowest: param("words") && param("order") === "slowest" ? "true" : undefined,
 });
@@ -171,12 +171,16 @@ function Compared(props: { answer: Answered }): JSX.Element {
   );
 }
 
-/** For a chat or a ticket. */
-function asText({ summary, findings, notes, message }: Explanation): string {
+/** For a chat or a ticket: the answer, when and how many requests, and the findings. The link has the limits. */
+function asText({ summary, window, findings, message }: Explanation): string {
+  const requests = `${aboutCount(window.requests, estimateOf(window))} requests`;
+  const failed = window.errorShare > 0 ? `, of which ${percent(window.errorShare)} failed` : "";
+  const extent = `${period({ from: window.startMs, to: window.endMs })}: ${requests}${failed}`;
+
   const lines = findings
     .filter((it) => it.significant)
     .map((it) => ["-", it.summary, it.detail, it.who?.summary].filter(Boolean).join(" "));
-  return [summary, ...lines, ...notes, message, location.href].filter(Boolean).join("\n");
+  return [summary, extent, ...lines, message, location.href].filter(Boolean).join("\n");
 }
 
 function Answer(props: { answer: Answered }): JSX.Element {
@@ -225,7 +229,7 @@ export default function Explain(): JSX.Element {
   useTitle(() => headline() || "Explain");
   return (
     <section class="explain">
-      <h1 classList={{ stale: load.loading() }} aria-live="polite">
+      <h1 aria-busy={load.loading()} aria-live="polite">
         {headline() || "What changed, and why?"}
       </h1>
       <div class="heading">

@@ -71,5 +71,5 @@ export const isWait = ({ node }: Call): boolean => node.kind === "between" || no
 /** The CSS class of a finding: red for errors, amber for other harm. */
 export function toneOf(finding: Finding | undefined): "failing" | "worse" | "plain" {
   if (!finding?.significant || ["faster", "time", "missingCall"].includes(finding.kind)) return "plain";
-  return finding.kind === "errors" ? "failing" : "worse";
+  return finding.kind === "errors" || finding.kind === "refusals" ? "failing" : "worse";
 }
