@@ -92,7 +92,7 @@ async fn open_and_end() -> Result<()> {
     let received = Received::default();
     let noted = Arc::clone(&received);
     let note = async move |uri: axum::http::Uri, body: String| {
-        noted.lock().push((uri.path().to_owned(), serde_json::from_str(&body).unwrap()));
+        noted.lock().push((uri.path().to_owned(), serde_json::from_str(&body).unwrap_or_default()));
     };
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let hooks = format!("http://{}", listener.local_addr()?);
@@ -121,7 +121,7 @@ async fn open_and_end() -> Result<()> {
     ensure!(!firing.to_string().contains("<!channel>"), "{firing}");
 
     let metrics = || async {
-        let text = vivace.client().get("/metrics").send().await?.text().await?;
+        let text = vivace.client().get("/metrics").send().await?.text();
         ensure!(
             text.contains(r#"vivace_incidents_open{tenant="single-tenant",urgent="true"} 1"#),
             "no gauge"

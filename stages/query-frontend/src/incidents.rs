@@ -5,7 +5,8 @@
 //!                                                     └─► message ─► destination: Alertmanager, webhook, Slack
 //! ```
 //!
-//! Does not own: what an incident is, and which are urgent (vivace-analysis); routing, silences and paging (Alertmanager).
+//! Does not own: what an incident is, and which are urgent (vivace-analysis); routing, silences and paging
+//! (Alertmanager).
 //! Guarantee: restarts and replicas neither lose a message nor repeat it, but for a retry with the same id.
 
 mod config;
@@ -14,6 +15,7 @@ mod journal;
 mod matching;
 mod message;
 mod metrics;
+mod record;
 mod records;
 #[cfg(test)]
 mod tests;

@@ -275,7 +275,7 @@ mod tests {
         assert!(help.lines().all(|line| line.len() <= 80), "{help}");
         let names = help.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
         let mut listed: Vec<_> = names.filter(|name| name.starts_with(char::is_alphabetic)).collect();
-        assert_eq!(listed[..3], ["why", "services", "query"]);
+        assert_eq!(listed[..3], ["why", "incidents", "services"]);
         let mut all: Vec<_> = command.get_subcommands().map(Command::get_name).collect();
         listed.sort_unstable();
         all.sort_unstable();
@@ -296,7 +296,19 @@ mod tests {
         found.sort();
         assert_eq!(
             found,
-            ["compare-with-tempo", "export", "import", "probe", "query", "services", "tags", "trace", "why"]
+            [
+                "compare-with-tempo",
+                "export",
+                "import",
+                "incidents",
+                "notify",
+                "probe",
+                "query",
+                "services",
+                "tags",
+                "trace",
+                "why"
+            ]
         );
     }
 }

@@ -38,7 +38,7 @@ const UNKNOWN: &str = "?";
 const METRIC_GROUPS: [(&str, &[&str]); 9] = [
     ("Distributor", &["vivace_distributor_"]),
     ("Ingester", &["vivace_ingester_"]),
-    ("Querier and query-frontend", &["vivace_querier_", "vivace_query_"]),
+    ("Querier and query-frontend", &["vivace_incidents_", "vivace_querier_", "vivace_query_"]),
     ("Compactor", &["vivace_compactor_"]),
     ("Metrics-generator", &["vivace_metrics_generator_"]),
     ("Prober", &["vivace_probe_"]),

@@ -16,7 +16,9 @@ use vivace_traceql::ast::{Attribute, FieldExpr, Pipeline};
 
 pub use self::identity::DependencyType;
 use self::identity::Spellings;
-pub(crate) use self::identity::{ATTRIBUTES, Direction, Identity, PARENT_ATTRIBUTES, Spelling, is_call};
+pub(crate) use self::identity::{
+    ATTRIBUTES, Direction, Identity, PARENT_ATTRIBUTES, Spelling, URL_KEYS, is_call, name_in,
+};
 pub(crate) use self::url_hosts::{UrlHost, find_hosts};
 use crate::{Latency, Scope};
 

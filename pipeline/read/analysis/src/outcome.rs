@@ -8,12 +8,12 @@ use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Stat
 use crate::name::Name;
 
 /// The keys of today's semantic conventions come first. Some senders write HTTP's codes as strings.
-const HTTP_KEYS: [&str; 2] = ["http.response.status_code", "http.status_code"];
-const RPC_NAME_KEY: &str = "rpc.response.status_code";
-const GRPC_NUMBER_KEY: &str = "rpc.grpc.status_code";
+pub(crate) const HTTP_KEYS: [&str; 2] = ["http.response.status_code", "http.status_code"];
+pub(crate) const RPC_NAME_KEYS: [&str; 2] = ["rpc.status_code", "rpc.response.status_code"];
+pub(crate) const GRPC_NUMBER_KEY: &str = "rpc.grpc.status_code";
 
 /// The codes of gRPC that put the blame on the caller.
-const GRPC_REFUSALS: [(i64, &str); 8] = [
+pub(crate) const GRPC_REFUSALS: [(i64, &str); 8] = [
     (3, "INVALID_ARGUMENT"),
     (5, "NOT_FOUND"),
     (6, "ALREADY_EXISTS"),
@@ -33,7 +33,7 @@ pub(crate) fn is_refusal() -> FieldExpr {
     }
     for (number, name) in GRPC_REFUSALS {
         codes.push(Attribute::span(GRPC_NUMBER_KEY).equals(number));
-        codes.push(Attribute::span(RPC_NAME_KEY).equals(name));
+        codes.extend(RPC_NAME_KEYS.map(|key| Attribute::span(key).equals(name)));
     }
 
     FieldExpr::all([FieldExpr::any(codes), Intrinsic::Status.op(BinaryOp::NotEqual, Status::Error)])
@@ -41,7 +41,7 @@ pub(crate) fn is_refusal() -> FieldExpr {
 
 /// The attributes that have the code of a refusal. An RPC may also have the 200 of its transport, so its code is first.
 pub(crate) fn code_attributes() -> impl Iterator<Item = Attribute> {
-    [RPC_NAME_KEY, GRPC_NUMBER_KEY].into_iter().chain(HTTP_KEYS).map(Attribute::span)
+    RPC_NAME_KEYS.into_iter().chain([GRPC_NUMBER_KEY]).chain(HTTP_KEYS).map(Attribute::span)
 }
 
 /// The code of refusals that were grouped by [`code_attributes`], such as `429` or `RESOURCE_EXHAUSTED`.
@@ -54,6 +54,6 @@ pub(crate) fn code_of(group: Group<'_>) -> String {
     let http_code = |label: &LabelKey| Some(Name::of(label).text).filter(|code| code.starts_with('4'));
 
     let label = |key: &str| group.label(&Attribute::span(key));
-    let of_rpc = [RPC_NAME_KEY, GRPC_NUMBER_KEY].into_iter().map(label).find_map(grpc_name);
+    let of_rpc = RPC_NAME_KEYS.into_iter().chain([GRPC_NUMBER_KEY]).map(label).find_map(grpc_name);
     of_rpc.or_else(|| HTTP_KEYS.into_iter().map(label).find_map(http_code)).unwrap_or_default()
 }

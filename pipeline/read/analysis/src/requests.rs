@@ -1,8 +1,8 @@
 //! Which spans are requests: those with which work enters a service, once.
 //!
 //! Servers, consumers and roots usually are. Only a whole trace shows that one is nested in another, or that a span is
-//! the top of a trace whose root never arrives. Rollups have no traces, so these exceptions are learned from a sample of
-//! each service, and become conditions on the name and the kind of a span.
+//! the top of a trace whose root never arrives. Rollups have no traces, so these exceptions are learned from a sample
+//! of each service, and become conditions on the name and the kind of a span.
 //!
 //! Guarantee: all aggregates of an answer use the same conditions, so a new exception never looks like a change.
 
@@ -36,6 +36,11 @@ impl Requests {
             (!conditions.is_empty()).then(|| FieldExpr::any(conditions))
         };
         usual_with(of_services(true), of_services(false))
+    }
+
+    /// Whether that condition has the names of operations.
+    pub(crate) fn have_exceptions(&self) -> bool {
+        !self.exceptions.is_empty()
     }
 
     /// The condition for the requests among the spans of one service.

@@ -45,6 +45,13 @@ pub struct Scope {
     notes: Arc<Mutex<Answer<bool>>>,
 }
 
+/// What the ledger says of the blocks of a time.
+#[derive(Clone, Copy)]
+pub(crate) struct StoredSpans {
+    pub(crate) count: u64,
+    pub(crate) start: u64,
+}
+
 impl Scope {
     /// A scope in which each span counts once.
     pub fn new(engine: &Arc<Engine>, caller: &Caller, range: Range<UnixNanos>) -> Self {
@@ -81,6 +88,11 @@ impl Scope {
 
     /// Learns which spans are the requests of all services, or of one.
     pub(crate) async fn knowing_requests(self, only: Option<&str>) -> Self {
+        // A plan is about the question, and this is asked only once in some minutes.
+        if self.caller.is_dry_run() {
+            return self;
+        }
+
         let learned = self.optional(ONLY_USUAL_REQUESTS, Box::pin(requests::learn(&self, only))).await;
         Self { requests: Arc::new(learned.unwrap_or_default()), ..self }
     }
@@ -124,6 +136,20 @@ impl Scope {
         warnings.accuracy = warnings.sampled.map(accuracy_of);
     }
 
+    /// The number of spans in the blocks that overlap a time, and the start of the first.
+    pub(crate) fn stored_spans(&self, time: &Range<u64>) -> StoredSpans {
+        let mut stored = StoredSpans { count: 0, start: u64::MAX };
+        for partition in self.engine.partitions() {
+            for tenant in self.caller.tenants() {
+                for block in partition.blocks(tenant, Some(UnixNanos(time.start)..UnixNanos(time.end))) {
+                    stored.count += block.rows;
+                    stored.start = stored.start.min(block.start_min.0);
+                }
+            }
+        }
+        stored
+    }
+
     /// The length of the range, in seconds.
     pub(crate) fn seconds(&self) -> f64 {
         self.range.end.since(self.range.start).as_secs_f64()
@@ -152,7 +178,7 @@ impl Scope {
 
     /// Vivace's own spans of a time, in all environments, for a look that leaves no notes in the answer.
     pub(crate) fn apart(&self, range: Range<UnixNanos>) -> Self {
-        Self::new(&self.engine, &self.caller.without_remote(), range).estimating(self.estimate)
+        Self::new(&self.engine, &self.caller.without_remote(), range).estimating(true)
     }
 
     /// The same answer, from Vivace's own spans alone.

@@ -9,9 +9,10 @@ mod namesakes;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use futures::future::Either;
 use schemars::JsonSchema;
 use serde::Serialize;
-use vivace_query::{Groups, Measures, QueryError, Stats};
+use vivace_query::{Aggregate, Groups, Measures, QueryError, Stats};
 use vivace_traceql::ast::{FieldExpr, Pipeline, Relation};
 
 use self::children::{Children, ChildrenGroupings, ServicePair};
@@ -114,19 +115,26 @@ pub async fn service_map(scope: Scope, unjoined: Unjoined) -> Result<ServiceMap,
     // All groupings share one pass over the full traces.
     let mut aggregate = scope.aggregate();
     let children_groupings = ChildrenGroupings::new(&mut aggregate, namesakes.clone(), &hosts);
-    let service_groupings = ServiceGroupings::new(&scope, &mut aggregate);
     let call_groupings = CallGroupings::new(&mut aggregate, None, hosts, &by_service);
-    let requests = Pipeline::filter([scope.requests.condition()]);
-    let requests_by_namespace =
-        (!namesakes.is_empty()).then(|| aggregate.group(requests, &by_service, Measures::latency()));
+
+    // Counted calls may lack the names of operations, but rollups have them.
+    let requests = if scope.requests.have_exceptions() {
+        let mut apart = scope.aggregate();
+        let read = group_requests(&scope, &mut apart, &namesakes);
+        Either::Left(scope.read(apart, read).await?)
+    } else {
+        Either::Right(group_requests(&scope, &mut aggregate, &namesakes))
+    };
     let answer = scope.engine.aggregate(&scope.caller, aggregate).await?;
 
     let map_scope = scope.clone();
     let read = move |groups: &Groups| {
         let children = children_groupings.read(groups);
         let calls = call_groupings.read(groups, |group| namesakes.service(Of::Span, group));
-        let requests = requests_by_namespace
-            .map(|grouping| groups.totals_by(grouping, |group| Some(namesakes.service(Of::Span, group))));
+        let (services, requests) = match requests {
+            Either::Left(counted) => counted,
+            Either::Right(read) => read(groups),
+        };
 
         if unjoined == Unjoined::WarnedOf
             && let Some(cause) = children.why_callers_are_unknown()
@@ -135,14 +143,32 @@ pub async fn service_map(scope: Scope, unjoined: Unjoined) -> Result<ServiceMap,
         }
 
         let mut map = MapBuilder::new(&map_scope);
-        let services = service_groupings.services(groups, &mut UniqueNames::default());
-        map.add_services(services, &namesakes, &requests.unwrap_or_default());
+        map.add_services(services, &namesakes, &requests);
         map.add_calls_between_services(&children);
         map.add_unjoined(&children);
         map.add_dependencies(&calls, &children);
         map.finish(&children)
     };
     scope.read_answer(answer, read).await
+}
+
+/// Adds the groupings of requests. Returns what reads the services from them, and the requests of each namesake.
+fn group_requests(
+    scope: &Scope,
+    aggregate: &mut Aggregate,
+    namesakes: &Namesakes,
+) -> impl FnOnce(&Groups) -> (Vec<Service>, BTreeMap<ServiceKey, Stats>) + Send + use<> {
+    let services = ServiceGroupings::new(scope, aggregate);
+    let requests = Pipeline::filter([scope.requests.condition()]);
+    let by_namespace = (!namesakes.is_empty())
+        .then(|| aggregate.group(requests, &namesakes.attributes(Of::Span), Measures::latency()));
+
+    let namesakes = namesakes.clone();
+    move |groups| {
+        let of_namesakes = by_namespace
+            .map(|grouping| groups.totals_by(grouping, |group| Some(namesakes.service(Of::Span, group))));
+        (services.services(groups, &mut UniqueNames::default()), of_namesakes.unwrap_or_default())
+    }
 }
 
 /// Only the edges between services, those with most requests first. Services are known by their names alone.

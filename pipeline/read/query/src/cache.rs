@@ -44,13 +44,6 @@ struct Entry {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct CacheKey(Vec<u8>);
 
-impl CacheKey {
-    /// No UTF-8 and no protobuf message begins like it, so it is not the key of a result.
-    pub(crate) fn of_memo(name: &str) -> Self {
-        Self([&[0xff; 16], name.as_bytes()].concat())
-    }
-}
-
 impl ResultCache {
     pub(crate) fn new(config: &Config, memory: &Arc<Governor>, metrics: Metrics) -> Self {
         let bytes_max = config.result_cache_bytes.as_u64();
@@ -120,14 +113,6 @@ impl ResultCache {
             encoded.extend(part.encode_length_delimited_to_vec());
         }
         self.insert_entry(key, Entry { encoded: encoded.into(), start: start_of(&job.search) }).await;
-    }
-
-    pub(crate) async fn memo(&self, key: &CacheKey) -> Option<Bytes> {
-        Some(self.answers.as_ref()?.get(&key.0).await?.encoded)
-    }
-
-    pub(crate) async fn insert_memo(&self, key: &CacheKey, encoded: Bytes) {
-        self.insert_entry(key, Entry { encoded, start: 0 }).await;
     }
 
     async fn entry(&self, key: &CacheKey) -> Option<Entry> {

@@ -64,7 +64,7 @@ impl Caller {
     }
 
     /// Whether its queries are only planned, so that their answers are empty.
-    pub(crate) const fn is_dry_run(&self) -> bool {
+    pub const fn is_dry_run(&self) -> bool {
         self.dry_run.is_some()
     }
 

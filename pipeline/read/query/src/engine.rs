@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 use vivace_compute::FairSemaphore;
 use vivace_ledger::{PartitionState, ViewKeeper};
 use vivace_log::SharedLog;
-use vivace_memory::Governor;
+use vivace_memory::{CountedCache, Governor};
 use vivace_model::{Clock, Limits, UnixNanos};
 use vivace_proto::internal::QuerierService;
 use vivace_runtime::{GrpcClient, ReadinessCheck, Watched};
@@ -24,6 +24,8 @@ use crate::view::damage::Damage;
 use crate::view::{Catalogs, Views};
 use crate::{Caller, Config, Metrics};
 
+const MEMO_BYTES_MAX: u64 = 8 << 20;
+
 /// Runs queries.
 #[derive(Debug)]
 pub struct Engine {
@@ -34,6 +36,7 @@ pub struct Engine {
     pub(crate) dispatcher: Dispatcher,
     pub(crate) damage: Damage,
     pub(crate) cache: ResultCache,
+    pub(crate) memos: CountedCache<String, Arc<str>>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) memory: Arc<Governor>,
     pub(crate) remote: Option<RemoteSource>,
@@ -92,6 +95,7 @@ impl Engine {
             damage: Damage::new(config.damaged_blocks, metrics.clone()),
             remote: RemoteSource::new(&config, dependencies.multitenancy_enabled, &views, &memory, &metrics),
             cache: ResultCache::new(&config, &memory, metrics),
+            memos: CountedCache::new(&memory, MEMO_BYTES_MAX, |key, memo| key.len() + memo.len()),
             running: FairSemaphore::new(running_max, queued_max),
             multitenancy: dependencies.multitenancy_enabled,
             clock: dependencies.clock,

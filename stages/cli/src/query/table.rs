@@ -110,7 +110,7 @@ impl<'a> Row<'a> {
         // Earlier servers send only whole milliseconds.
         let nanos = trace.duration_nanos.map_or(u64::from(trace.duration_ms) * 1_000_000, |nanos| nanos.0);
         let (service, name) = match trace.root_service_name.as_str() {
-            NO_ROOT => ("?", "(no root span)"),
+            NO_ROOT => stand_in_for_root(trace),
             service => (service, trace.root_trace_name.as_str()),
         };
         Self {
@@ -160,6 +160,15 @@ impl<'a> Row<'a> {
     }
 }
 
+/// The parent of a function or a gateway may go to another backend, so the longest matching span names the request.
+fn stand_in_for_root(trace: &Trace) -> (&str, &str) {
+    let matches = trace.span_sets.iter().flat_map(|spanset| &spanset.spans);
+    let longest = matches.filter(|span| !span.name.is_empty()).max_by_key(|span| span.duration_nanos.0);
+
+    let only_service = trace.service_stats.keys().next().filter(|_| trace.service_stats.len() == 1);
+    (only_service.map_or("?", String::as_str), longest.map_or("(no root span)", |span| &span.name))
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -182,6 +191,15 @@ mod tests {
         Table { terminal, spans: 3, attributes: true, now, ..Table::default() }
             .draw(&[message(trace)], &mut out);
         out
+    }
+
+    #[test]
+    fn the_longest_match_stands_in_for_a_missing_root() {
+        let spans =
+            json!([{"name": "step", "durationNanos": "1"}, {"name": "handler", "durationNanos": "2"}]);
+        let trace =
+            json!({"rootServiceName": NO_ROOT, "serviceStats": {"shop": {}}, "spanSets": [{"spans": spans}]});
+        assert_eq!(stand_in_for_root(&message(trace)), ("shop", "handler"));
     }
 
     #[test]

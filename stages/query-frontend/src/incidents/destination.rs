@@ -11,7 +11,7 @@ use vivace_model::{TenantId, UnixNanos};
 
 use super::config::{Format, IncidentsConfig};
 use super::message::{Message, inert};
-use super::records::{Ending, Record, Subject};
+use super::record::{Ending, Record, Subject};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// An error has so much of the destination's answer.

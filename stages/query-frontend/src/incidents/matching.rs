@@ -1,9 +1,11 @@
 //! Which of the incidents that a look has found is the one of a record. Between looks, the start of an incident may
 //! move a little, and its source may turn out to be another service.
 
+use std::cmp::Reverse;
+
 use vivace_api::changes::{Change, ChangeKind, IncidentState};
 
-use super::records::Record;
+use super::record::Record;
 
 /// Longer steps move the start of an incident by up to so much.
 pub(super) const START_SLACK_MS: u64 = 2 * 3_600_000;
@@ -28,7 +30,16 @@ pub(super) fn incidents_of(records: &[&Record], incidents: &[Change]) -> Vec<Opt
     let best_for = |record: &&Record| {
         let candidates = incidents.iter().enumerate().filter_map(|(position, incident)| {
             let is_other_id = incident.id.as_ref() != Some(&record.id);
-            Some((fit(record, incident)?, is_other_id, incident.since_ms.abs_diff(record.since_ms), position))
+
+            // An incident that came and went has ended with its last part.
+            let last_first = Reverse(incident.until_ms.filter(|_| record.ending.is_none()));
+            Some((
+                fit(record, incident)?,
+                last_first,
+                is_other_id,
+                incident.since_ms.abs_diff(record.since_ms),
+                position,
+            ))
         });
         candidates.min().map(|(.., position)| position)
     };
@@ -38,6 +49,11 @@ pub(super) fn incidents_of(records: &[&Record], incidents: &[Change]) -> Vec<Opt
 /// Whether an incident only keeps a record open, and is another one.
 pub(super) fn only_silences(record: &Record, incident: &Change) -> bool {
     fit(record, incident) == Some(Fit::Silenced)
+}
+
+/// Whether an incident that is over was a part of a record's.
+pub(super) fn was_part_of(record: &Record, incident: &Change) -> bool {
+    incident.state != Some(IncidentState::Open) && fit(record, incident).is_some()
 }
 
 fn fit(record: &Record, incident: &Change) -> Option<Fit> {

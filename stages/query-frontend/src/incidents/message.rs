@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use vivace_api::changes::{Change, ChangeKind, IncidentState};
 
 use super::config::Format;
-use super::records::Record;
+use super::record::Record;
 
 /// Alertmanager resolves an alert by itself if no process has repeated it for this long.
 const ALERT_LIFETIME_MS: u64 = 4 * 3_600_000;

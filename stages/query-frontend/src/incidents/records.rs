@@ -1,19 +1,12 @@
-//! What is remembered of incidents: their ids, whether they have ended, and who was told. Pure.
-//! Guarantee: of the spans, a record has only the name of a service, so a redaction leaves no message or value here.
-
-use std::collections::BTreeMap;
+//! The records of all incidents: how a look changes them, and which messages are due. Pure.
 
 use serde::{Deserialize, Serialize};
-use vivace_api::changes::{Change, ChangeKind, IncidentState};
+use vivace_api::changes::{Change, IncidentState};
 use vivace_model::TenantId;
 
-use super::matching::{START_SLACK_MS, incidents_of, only_silences};
+use super::matching::{START_SLACK_MS, incidents_of, only_silences, was_part_of};
+use super::record::{Delivery, MINUTE_MS, Record, Subject};
 
-const MINUTE_MS: u64 = 60_000;
-/// An incident has ended once it has been over for this long, so one that comes and goes stays open.
-const CALM_MS: u64 = 5 * MINUTE_MS;
-/// It has also ended if looks have not found it for that long. But partial ones must have missed it for this long.
-const PARTIAL_CALM_MS: u64 = 60 * MINUTE_MS;
 /// The start page shows what has ended for a day.
 const KEPT_MS: u64 = 25 * 60 * MINUTE_MS;
 /// Who has claimed a message has sent it within this time, or has failed.
@@ -29,43 +22,6 @@ pub(crate) struct Records {
     pub(super) watched_since_ms: u64,
     /// Oldest first.
     pub(super) incidents: Vec<Record>,
-}
-
-/// The spans that are watched together.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct Subject {
-    pub(super) tenant: TenantId,
-    pub(super) environment: Option<String>,
-}
-
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct Record {
-    pub(super) id: String,
-    #[serde(flatten)]
-    pub(super) subject: Subject,
-    pub(super) service: String,
-    pub(super) kind: ChangeKind,
-    pub(super) since_ms: u64,
-    pub(super) is_urgent: bool,
-    /// Since when looks have not found it.
-    missing_since_ms: Option<u64>,
-    pub(super) ending: Option<Ending>,
-    /// By the name of each destination that gets a message only once.
-    deliveries: BTreeMap<String, Delivery>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Ending {
-    pub(super) at_ms: u64,
-    pub(super) state: IncidentState,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Delivery {
-    /// The last state that the destination has taken.
-    told: Option<IncidentState>,
-    /// When a process last began to send.
-    claimed_ms: u64,
 }
 
 /// What one look has found of a subject.
@@ -93,6 +49,8 @@ impl Records {
             self.incidents.iter_mut().filter(|record| record.subject == look.subject).collect();
         let positions = incidents_of(&Vec::from_iter(own.iter().map(|record| &**record)), &look.incidents);
         let mut is_recorded = vec![false; look.incidents.len()];
+        let is_earlier_part = |incident: &Change| own.iter().any(|record| was_part_of(record, incident));
+        let earlier_parts: Vec<_> = look.incidents.iter().map(is_earlier_part).collect();
 
         for (record, position) in own.iter_mut().zip(positions) {
             let incident = position.map(|position| &look.incidents[position]);
@@ -107,7 +65,9 @@ impl Records {
             }
         }
 
-        for (incident, _) in look.incidents.iter().zip(is_recorded).filter(|(_, is_recorded)| !is_recorded) {
+        let unknown =
+            (0..look.incidents.len()).filter(|position| !is_recorded[*position] && !earlier_parts[*position]);
+        for incident in unknown.map(|position| &look.incidents[position]) {
             // What has come and gone while no process was watching is told, too.
             let is_missed = incident.urgent && incident.until_ms > Some(self.watched_since_ms);
             let is_new = incident.state == Some(IncidentState::Open) || is_missed;
@@ -194,55 +154,5 @@ impl Records {
                 }
             }
         }
-    }
-}
-
-impl Record {
-    pub(super) fn new(id: String, subject: Subject, incident: &Change) -> Self {
-        Self {
-            id,
-            subject,
-            service: incident.service.clone(),
-            kind: incident.kind,
-            since_ms: incident.since_ms,
-            is_urgent: incident.urgent,
-            missing_since_ms: None,
-            ending: None,
-            deliveries: BTreeMap::new(),
-        }
-    }
-
-    pub(super) fn state(&self) -> IncidentState {
-        self.ending.map_or(IncidentState::Open, |ending| ending.state)
-    }
-
-    /// Whether a destination has not taken its present state.
-    pub(super) fn is_due(&self) -> bool {
-        self.deliveries.values().any(|delivery| delivery.told != Some(self.state()))
-    }
-
-    /// A destination that is added later gets the open incidents, but not those that have ended.
-    fn expect_deliveries(&mut self, destinations: &[&str]) {
-        for destination in destinations.iter().filter(|_| self.is_urgent) {
-            self.deliveries.entry((*destination).to_owned()).or_default();
-        }
-    }
-
-    /// Ends it if its incident has been over or missing for long enough.
-    fn follow(&mut self, incident: Option<&Change>, is_partial: bool, now_ms: u64) {
-        let Some(incident) = incident else {
-            let at_ms = *self.missing_since_ms.get_or_insert(now_ms);
-            let calm_ms = if is_partial { PARTIAL_CALM_MS } else { CALM_MS };
-            self.ending =
-                (at_ms + calm_ms <= now_ms).then_some(Ending { at_ms, state: IncidentState::Ended });
-            return;
-        };
-
-        self.missing_since_ms = None;
-        let ended = incident.until_ms.filter(|until_ms| until_ms + CALM_MS <= now_ms);
-        self.ending = match (ended, incident.norm_since_ms) {
-            (Some(at_ms), _) => Some(Ending { at_ms, state: IncidentState::Ended }),
-            (None, norm_since_ms) => norm_since_ms.map(|at_ms| Ending { at_ms, state: IncidentState::Norm }),
-        };
     }
 }

@@ -11,7 +11,8 @@ use vivace_storage::{Faults, FaultyStore};
 use super::config::{Format, IncidentsConfig};
 use super::journal::Journal;
 use super::message::{Message, inert};
-use super::records::{Look, Record, Records, Subject};
+use super::record::{Record, Subject};
+use super::records::{Look, Records};
 
 const MINUTE: u64 = 60_000;
 const BEGIN: u64 = 1_780_000_020_000;
@@ -140,7 +141,7 @@ async fn neither_a_silence_nor_a_new_source_nor_the_norm_is_a_recovery() {
 
 #[tokio::test(start_paused = true)]
 async fn a_bucket_that_fails_or_has_a_damaged_file_stops_no_message() {
-    let down = Arc::new(FaultyStore::new(1, Faults { error_before: 1.0, ..Faults::default() }));
+    let down = Arc::new(FaultyStore::new(1, Faults { error_before: 1.0, ..Faults::NONE }));
     let mut replica = Replica::new(&down);
     assert_eq!(replica.look(2, &[errors(0)]).await, ["0-orders Open"]);
     assert_eq!(replica.look(5, &[errors(0)]).await, NONE);

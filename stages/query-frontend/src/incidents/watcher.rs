@@ -9,7 +9,7 @@ use object_store::ObjectStore;
 use reqwest::Url;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
-use vivace_analysis::explain::explain;
+use vivace_analysis::explain::explain_about;
 use vivace_analysis::{Scope, changes};
 use vivace_api::changes::Change;
 use vivace_api::explain::Verdict;
@@ -23,7 +23,8 @@ use super::journal::{Journal, JournalError};
 use super::matching::{incidents_of, only_silences};
 use super::message::Message;
 use super::metrics::{DestinationLabels, IncidentMetrics, OpenLabels};
-use super::records::{Claim, Look, Record, Records, Subject};
+use super::record::{Record, Subject};
+use super::records::{Claim, Look, Records};
 use crate::api::Api;
 use crate::request::params::question_of;
 
@@ -38,7 +39,7 @@ const ACTIVE_WITHIN: Duration = Duration::from_hours(1);
 const MESSAGES_MAX: usize = 6;
 /// Alertmanager is told of an end for this long, in case it was down.
 const RESOLVED_REPEATED_MS: u64 = 20 * 60_000;
-/// A cause is told again for this long. Then it is found anew, so a redacted value goes.
+/// A cause is told again for this long. Then it is found again, so a redacted value goes.
 const CAUSE_KEPT_MS: u64 = 5 * 60_000;
 /// A message does not wait longer for its cause.
 const CAUSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -255,7 +256,14 @@ impl Watcher {
 
         let explaining = async {
             let question = question_of(&incident.explain, self.api.now())?;
-            Box::pin(explain(&self.api.engine, &caller_for(subject), question, &[])).await
+            Box::pin(explain_about(
+                &self.api.engine,
+                &caller_for(subject),
+                question,
+                &[],
+                Some(incident.kind),
+            ))
+            .await
         };
         let error = match tokio::time::timeout(CAUSE_TIMEOUT, explaining).await {
             Ok(Ok(answer)) if answer.value.verdict == Verdict::Changed => return answer.value.summary,

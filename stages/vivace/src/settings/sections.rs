@@ -63,15 +63,7 @@ const MAIN: &[(&str, &[&str])] = &[
         ],
     ),
     ("Tenants", &["MULTITENANCY_ENABLED", "ACCESS_TENANT_HEADER_TRUSTED", "OVERRIDES_FILE"]),
-    (
-        "Queries",
-        &[
-            "QUERY_FRONTEND_QUERY_TIMEOUT",
-            "QUERY_FRONTEND_SEARCH_RANGE_MAX",
-            "QUERY_FRONTEND_METRICS_RANGE_MAX",
-            "QUERY_FRONTEND_HTTP_API_PREFIX",
-        ],
-    ),
+    ("Queries", &["QUERY_FRONTEND_QUERY_TIMEOUT", "QUERY_FRONTEND_HTTP_API_PREFIX"]),
     (
         "Messages about incidents",
         &["INCIDENTS_ALERTMANAGER_URL", "INCIDENTS_WEBHOOK_URL", "INCIDENTS_SLACK_URL", "INCIDENTS_PAGE_URL"],

@@ -7,12 +7,12 @@ use futures::{StreamExt, TryStreamExt, stream};
 use vivace_proto::otlp::trace::span::SpanKind;
 use vivace_proto::otlp::trace::{Span, TracesData};
 use vivace_query::{QueryError, compute};
-use vivace_traceql::ast::{FieldExpr, Status};
+use vivace_traceql::ast::FieldExpr;
 
-use super::culprits::{Culprit, OutgoingCall, Period, Suspects};
+use super::culprits::{Culprit, OutgoingCall, Period, Suspects, has_failed};
 use super::survey::Symptom;
 use crate::Scope;
-use crate::plain::{attributes_of, spans_of, status_of, text};
+use crate::plain::{attributes_of, spans_of, text};
 use crate::requests::Requests;
 
 /// The size of the samples of one time and of its baseline.
@@ -145,7 +145,7 @@ impl Calls {
 
         for sampled in spans.values() {
             let span = sampled.span;
-            suspects.add_request(period, &sampled.symptoms, has_failed(span), weight);
+            suspects.add_request(period, &sampled.symptoms, span, weight);
             if span.kind() != SpanKind::Client {
                 continue;
             }
@@ -162,6 +162,9 @@ impl Calls {
                     service: sampled.service,
                     span,
                     callee: child.map(|child| child.service),
+                    answer_nanos: child.and_then(|child| {
+                        child.span.end_time_unix_nano.checked_sub(span.start_time_unix_nano)
+                    }),
                     has_own_error: has_failed(span) && child.is_none_or(|child| !has_failed(child.span)),
                 };
                 suspects.add_call(period, &call, &awaiting_symptoms(spans, span), weight);
@@ -264,11 +267,6 @@ fn requests_above<'a>(spans: &'a SpansById<'a>, span: &Span) -> impl Iterator<It
     let parent_of = |child: &Span| spans.get(&*child.parent_span_id);
     let ancestors = std::iter::successors(parent_of(span), move |ancestor| parent_of(ancestor.span));
     ancestors.take(DEPTH_MAX).filter(|ancestor| ancestor.is_request)
-}
-
-fn has_failed(span: &Span) -> bool {
-    let (status, _) = status_of(span);
-    status == Status::Error
 }
 
 fn is_consumer(span: &Span) -> bool {

@@ -4,16 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use vivace_api::changes::ChangeKind;
-use vivace_model::conventions::host_of;
 use vivace_proto::otlp::trace::Span;
+use vivace_traceql::ast::Status;
 
 use super::shifts::{Shape, Shift};
-use crate::plain::text;
+use crate::dependencies::name_in;
+use crate::plain::{status_of, text};
 
-/// The first of these that a call has names what it calls.
-const HOST_KEYS: [&str; 4] = ["service.peer.name", "peer.service", "server.address", "net.peer.name"];
-const URL_KEYS: [&str; 2] = ["url.full", "http.url"];
-const SYSTEM_KEYS: [&str; 3] = ["db.system.name", "db.system", "messaging.system"];
 const STATEMENT_KEYS: [&str; 2] = ["db.query.text", "db.statement"];
 /// So many letters of a statement tell it from others.
 const STATEMENT_LETTERS: usize = 60;
@@ -23,6 +20,8 @@ const SHARE_MIN: f64 = 0.5;
 /// This share of the calls of a slow dependency are of a kind that takes this factor longer.
 const SLOW_CALLS_SHARE_MIN: f64 = 0.6;
 const SLOW_CALL_FACTOR: f64 = 1.5;
+/// A request is among the slowest from this factor on the usual mean.
+const SLOWEST_MEAN_FACTOR: f64 = 5.0;
 /// So many sampled calls must show the harm.
 const CALLS_MIN: usize = 5;
 
@@ -49,6 +48,8 @@ pub(super) enum Harm {
     NoAnswer,
     /// Calls fail, although the spans of their callee do not.
     HiddenErrors,
+    /// The slowest requests wait for it. The time passes before its spans begin, as when its process pauses.
+    LateAnswers,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,6 +64,8 @@ pub(super) struct OutgoingCall<'a> {
     pub(super) span: &'a Span,
     /// The service of its child.
     pub(super) callee: Option<&'a str>,
+    /// The time from its start to the end of its child. A pause of the caller does not lengthen that.
+    pub(super) answer_nanos: Option<u64>,
     /// Whether it has failed, and no child has.
     pub(super) has_own_error: bool,
 }
@@ -94,6 +97,9 @@ pub(super) struct Suspects {
     before: HashMap<CallKind, Tally>,
     during: HashMap<usize, HashMap<CallKind, Tally>>,
     requests: HashMap<usize, Tally>,
+    /// The nanoseconds of each request, and of each answer of a callee, with their weights.
+    request_nanos: HashMap<usize, Vec<(f64, f64)>>,
+    answer_nanos: HashMap<(usize, CallKind), Vec<(f64, f64)>>,
 }
 
 impl Culprit {
@@ -113,9 +119,11 @@ impl Culprit {
 }
 
 impl Suspects {
-    pub(super) fn add_request(&mut self, period: Period, symptoms: &[usize], has_failed: bool, weight: f64) {
+    pub(super) fn add_request(&mut self, period: Period, symptoms: &[usize], span: &Span, weight: f64) {
         for symptom in symptoms.iter().filter(|_| period == Period::During) {
-            let failed = if has_failed { weight } else { 0.0 };
+            self.request_nanos.entry(*symptom).or_default().push((nanos_of(span), weight));
+
+            let failed = if has_failed(span) { weight } else { 0.0 };
             self.requests.entry(*symptom).or_default().add(Tally {
                 count: weight,
                 failed,
@@ -143,14 +151,16 @@ impl Suspects {
             count: weight,
             failed,
             unanswered: if call.callee.is_none() { failed } else { 0.0 },
-            nanos: weight
-                * call.span.end_time_unix_nano.saturating_sub(call.span.start_time_unix_nano) as f64,
+            nanos: weight * nanos_of(call.span),
         };
         match period {
             Period::Before => self.before.entry(kind).or_default().add(tally),
             Period::During => {
                 for symptom in symptoms {
                     self.during.entry(*symptom).or_default().entry(kind.clone()).or_default().add(tally);
+
+                    let answers = self.answer_nanos.entry((*symptom, kind.clone())).or_default();
+                    answers.extend(call.answer_nanos.map(|nanos| (nanos as f64, weight)));
                 }
             }
         }
@@ -171,6 +181,7 @@ impl Suspects {
                 (ChangeKind::Slower, Target::Dependency(_)) if shift.shape != Shape::Tail => {
                     self.delay(&calls, (shift.after - shift.before) * requests.count)
                 }
+                (ChangeKind::Slower, Target::Service(_)) => self.late_answers(symptom, &calls, shift),
                 _ => None,
             };
             Some(Culprit { target, harm: harm? })
@@ -182,6 +193,28 @@ impl Suspects {
             Some(callee) => (*callee != kind.service).then(|| Target::Service(callee.clone())),
             None => kind.host.clone().map(Target::Dependency),
         }
+    }
+
+    /// Whether the slowest requests account for a slowdown, and most have a call whose answer takes so long.
+    fn late_answers(&self, symptom: usize, calls: &[(&CallKind, Tally)], shift: &Shift) -> Option<Harm> {
+        let is_tail = shift.shape == Shape::Tail;
+        let usual_max = if is_tail { shift.before } else { SLOWEST_MEAN_FACTOR * shift.before };
+
+        let requests = self.request_nanos.get(&symptom)?.iter();
+        let slowest = requests.filter(|(nanos, _)| *nanos > SLOW_CALL_FACTOR * usual_max);
+        let slow: f64 = slowest.clone().map(|(_, weight)| weight).sum();
+        let slow_nanos: f64 = slowest.map(|(nanos, weight)| nanos * weight).sum();
+
+        let additional_nanos = (shift.after - shift.before) * self.requests.get(&symptom)?.count;
+        if slow == 0.0 || (!is_tail && slow_nanos < SHARE_MIN * additional_nanos) {
+            return None;
+        }
+
+        let answers = calls.iter().filter_map(|(kind, _)| self.answer_nanos.get(&(symptom, (*kind).clone())));
+        let late: Vec<_> =
+            answers.flatten().filter(|(nanos, _)| *nanos > usual_max).map(|(_, weight)| *weight).collect();
+        (late.len() >= CALLS_MIN && late.iter().sum::<f64>() >= SLOW_CALLS_SHARE_MIN * slow)
+            .then_some(Harm::LateAnswers)
     }
 
     /// The delay of most calls, if it accounts for the additional nanoseconds of all requests.
@@ -202,6 +235,15 @@ impl Suspects {
     }
 }
 
+pub(super) fn has_failed(span: &Span) -> bool {
+    let (status, _) = status_of(span);
+    status == Status::Error
+}
+
+const fn nanos_of(span: &Span) -> f64 {
+    span.end_time_unix_nano.saturating_sub(span.start_time_unix_nano) as f64
+}
+
 /// How the calls fail, if that accounts for the failed requests.
 fn failure(calls: &[(&CallKind, Tally)], requests: &Tally) -> Option<Harm> {
     let mut all = Tally::default();
@@ -215,15 +257,13 @@ fn failure(calls: &[(&CallKind, Tally)], requests: &Tally) -> Option<Harm> {
 impl CallKind {
     fn of(OutgoingCall { service, span, .. }: &OutgoingCall<'_>) -> Self {
         let first = |keys: &[&str]| keys.iter().find_map(|key| text(&span.attributes, key));
-        let host =
-            first(&HOST_KEYS).or_else(|| first(&URL_KEYS).map(host_of)).or_else(|| first(&SYSTEM_KEYS));
         let letters =
             first(&STATEMENT_KEYS).unwrap_or_default().chars().filter(|letter| letter.is_alphabetic());
 
         Self {
             service: (*service).to_owned(),
             name: span.name.clone(),
-            host: host.map(str::to_owned),
+            host: name_in(span).map(|(_, name)| name.to_owned()),
             statement: letters.take(STATEMENT_LETTERS).collect(),
         }
     }

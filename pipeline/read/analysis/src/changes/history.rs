@@ -17,6 +17,7 @@ use vivace_traceql::ast::{Attribute, Intrinsic, Pipeline};
 use super::series::{self, Frame};
 use super::shifts::NORM_AFTER_MAX;
 use crate::Scope;
+use crate::scope::StoredSpans;
 use crate::timeline::Axis;
 
 /// The oldest incident that is still listed has a baseline of two days.
@@ -45,13 +46,6 @@ pub(super) struct History {
     blocks: StoredSpans,
 }
 
-/// What the ledger says of the blocks of a time.
-#[derive(Clone, Copy)]
-struct StoredSpans {
-    count: u64,
-    start: u64,
-}
-
 impl History {
     /// As much history as the caller can get without long scans, and without asking a remote source for days.
     pub(super) async fn of(scope: &Scope) -> Result<Self, QueryError> {
@@ -76,16 +70,7 @@ impl History {
     }
 
     fn during(scope: &Scope, time: Range<u64>) -> Self {
-        let mut blocks = StoredSpans { count: 0, start: u64::MAX };
-        for partition in scope.engine.partitions() {
-            for tenant in scope.caller.tenants() {
-                for block in partition.blocks(tenant, Some(UnixNanos(time.start)..UnixNanos(time.end))) {
-                    blocks.count += block.rows;
-                    blocks.start = blocks.start.min(block.start_min.0);
-                }
-            }
-        }
-        Self { tiers: tiers(&time), scope: scope.clone(), blocks }
+        Self { tiers: tiers(&time), scope: scope.clone(), blocks: scope.stored_spans(&time) }
     }
 
     /// The time since the first data in shorter steps, if the data is young.

@@ -1,4 +1,5 @@
-//! The id of an incident: `20261230-0825-1f3a9c`. It has the minute of its start in UTC, and a hash of its service and kind.
+//! The id of an incident: `20261230-0825-1f3a9c`.
+//! It has the minute of its start in UTC, and a hash of its service and kind.
 //! So an incident can be found again without any record, also if a later look puts its start a little earlier.
 
 use vivace_api::changes::{Change, ChangeKind};

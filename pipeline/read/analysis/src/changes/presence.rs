@@ -1,4 +1,5 @@
-//! When a service fell silent, when a job stopped, and when a version or another value arrived. Pure functions of counts.
+//! When a service fell silent, when a job stopped, and when a version or another value arrived.
+//! Pure functions of counts.
 
 use std::ops::Range;
 
@@ -22,6 +23,8 @@ const RATE_STEPS: usize = 45;
 const JOB_PERIOD_MIN: u64 = 50 * SECOND;
 /// Of so many last steps with runs, the regularity is judged.
 const JOB_STEPS_MAX: usize = 40;
+/// Longer steps blur the runs, so they count only if the shorter ones show no schedule.
+const JOB_STEP_MAX: u64 = 5 * MINUTE;
 /// Random requests are regular by chance in fewer runs. But if a period has many steps, a few exact ones prove it.
 const JOB_RUNS_MIN: usize = 20;
 const RARE_JOB_RUNS_MIN: usize = 5;
@@ -89,7 +92,7 @@ pub(super) fn stopped_job(runs: &Series, frame: &Frame) -> Option<Shift> {
         return None;
     }
 
-    let period = period_of(runs, frame)?;
+    let period = period_of(runs, JOB_STEP_MAX, frame).or_else(|| period_of(runs, u64::MAX, frame))?;
     let missed_runs = quiet_nanos / period;
     let usual_pause = longest_usual_pause(runs, frame)?;
     if period < JOB_PERIOD_MIN || missed_runs < PAUSES_MIN || quiet_nanos < 2 * usual_pause {
@@ -114,8 +117,10 @@ pub(super) fn stopped_job(runs: &Series, frame: &Frame) -> Option<Shift> {
 }
 
 /// The nanoseconds between the last runs, if they kept to a schedule. A run has the same number of requests each time.
-fn period_of(series: &Series, frame: &Frame) -> Option<u64> {
-    let mut latest: Vec<_> = series.steps.iter().rev().take(JOB_STEPS_MAX).collect();
+fn period_of(series: &Series, step_max: u64, frame: &Frame) -> Option<u64> {
+    let short_steps =
+        series.steps.iter().rev().take_while(|(step, _)| frame.steps.length(**step) <= step_max);
+    let mut latest: Vec<_> = short_steps.take(JOB_STEPS_MAX).collect();
     latest.reverse();
     let (first, last) = latest.first().zip(latest.last())?;
     let covered = *first.0..*last.0 + 1;

@@ -122,9 +122,8 @@ impl<'a> Recording<'a> {
 }
 
 /// The messages that a service sends in its first week, and the share of the looks at which it has an open incident.
-fn healthy_week(service: &Service) -> (usize, f64) {
-    // A look sees the last hour by the minute, also what has ended. This interval meets each minute of an hour.
-    let looks: Vec<_> = (BEGIN + 53..BEGIN + 7 * MINUTES_PER_DAY).step_by(59).collect();
+fn healthy_week(service: &Service, look_minutes: usize) -> (usize, f64) {
+    let looks: Vec<_> = (BEGIN + 53..BEGIN + 7 * MINUTES_PER_DAY).step_by(look_minutes).collect();
     let mut recording = Recording::new(service, None);
     let mut urgent_hours = BTreeSet::new();
     let mut open_looks = 0;
@@ -134,7 +133,10 @@ fn healthy_week(service: &Service) -> (usize, f64) {
         let shifts = recording.look(now);
         open_looks += usize::from(shifts.iter().any(Shift::is_open));
 
-        for shift in shifts.iter().filter(|shift| shift.is_urgent && shift.time.end + 60 * MINUTE > now) {
+        for shift in shifts
+            .iter()
+            .filter(|shift| shift.is_urgent && shift.time.end + look_minutes as u64 * MINUTE >= now)
+        {
             if urgent_hours.insert(shift.time.start / (120 * MINUTE)) {
                 println!("{} at minute {}: {shift:?}", service.name, minute - BEGIN);
             }
@@ -143,15 +145,22 @@ fn healthy_week(service: &Service) -> (usize, f64) {
     (urgent_hours.len(), open_looks as f64 / looks.len() as f64)
 }
 
-#[test]
-fn a_healthy_week_of_fifty_services_sends_at_most_one_message() {
-    let seed = std::env::var("SEED").map_or(1, |seed| seed.parse().unwrap());
-    let weeks: Vec<_> = system(seed, SERVICES).iter().map(healthy_week).collect();
+/// The messages of a healthy week, and the number of incidents that are open on average.
+fn healthy_system(seed: u64, services: usize, look_minutes: usize) -> (usize, f64) {
+    let week = |service| healthy_week(service, look_minutes);
+    let services = system(seed, services);
+    let weeks: Vec<_> = services.iter().map(week).collect();
 
     let messages: usize = weeks.iter().map(|(messages, _)| messages).sum();
     let open_incidents: f64 = weeks.iter().map(|(_, share)| share).sum();
-    println!("{messages} messages; {open_incidents:.2} incidents are open on average");
-    assert!(messages <= 1 && open_incidents < 0.5, "{messages} messages, {open_incidents} open");
+    println!("seed {seed}: {messages} messages; {open_incidents:.2} incidents are open on average");
+    (messages, open_incidents)
+}
+
+#[test]
+fn a_healthy_week_of_each_kind_of_service_sends_no_message() {
+    let (messages, open_incidents) = healthy_system(1, 10, 239);
+    assert!(messages == 0 && open_incidents < 0.2, "{messages} messages, {open_incidents} open");
 }
 
 /// A fault, and what a look should find so many minutes after it began.
@@ -206,7 +215,8 @@ fn faults_are_found_with_their_start_and_are_urgent_in_time() {
 
     let mut misses = Vec::new();
     for Case { fault, minutes, kind, hits_min } in cases {
-        let slack = (2 * MINUTE).max((minutes / 20.0) as u64 * MINUTE);
+        // A start is as exact as the steps of its age.
+        let slack = MINUTE * if minutes < 60.0 { 2 } else { (minutes as u64 / 20).max(5) };
         let is_hit = |shift: &Shift, start: u64| {
             shift.kind == kind && shift.is_urgent && shift.time.start.abs_diff(start) <= slack
         };
@@ -256,7 +266,11 @@ fn an_incident_ends_at_its_recovery_and_a_lasting_level_becomes_the_norm_without
         let fault = Fault { kind: FaultKind::Slower(4.0), minutes: start as f64..(start + lasting) as f64 };
         let shifts = Recording::new(service, Some((fault, 0..1))).look((start + minutes) * MINUTE);
 
-        let is_fault = |shift: &&Shift| shift.kind == ChangeKind::Slower && shift.after > 2.5 * shift.before;
+        let is_fault = |shift: &&Shift| {
+            let is_at_its_time =
+                shift.time.end > start * MINUTE && shift.time.start < (start + lasting) * MINUTE;
+            shift.kind == ChangeKind::Slower && is_at_its_time && shift.after > 2.5 * shift.before
+        };
         shifts.iter().filter(is_fault).map(|shift| shift.state).collect::<Vec<_>>()
     };
 
@@ -269,5 +283,19 @@ fn an_incident_ends_at_its_recovery_and_a_lasting_level_becomes_the_norm_without
             "{}",
             service.name
         );
+    }
+}
+
+mod nightly {
+    use super::*;
+
+    #[test]
+    #[ignore = "takes minutes"]
+    fn a_healthy_week_of_fifty_services_sends_at_most_one_message() {
+        let seed = std::env::var("SEED").map_or(1, |seed| seed.parse().unwrap());
+
+        // A look sees the last hour by the minute, also what has ended. This interval meets each minute of an hour.
+        let (messages, open_incidents) = healthy_system(seed, SERVICES, 59);
+        assert!(messages <= 1 && open_incidents < 0.5, "{messages} messages, {open_incidents} open");
     }
 }

@@ -140,7 +140,12 @@ impl Report<'_> {
             affected: affected.into_iter().map(str::to_owned).collect(),
             curve: self.curve_of(source),
             query: self.requests_among(&source.service, source.condition()).to_string(),
-            explain: question(&self.requests_to_explain(position), &shift.window, &shift.baseline),
+            explain: question(
+                shift.kind,
+                &self.requests_to_explain(position),
+                &shift.window,
+                &shift.baseline,
+            ),
         }
     }
 
@@ -206,7 +211,7 @@ impl Report<'_> {
             version: Some(version.clone()),
             curve: self.curve(self.findings.survey.counts.requests.get(service), ChangeKind::Slower),
             query: self.requests_among(service, of_service.clone()).to_string(),
-            explain: question(&self.filter([of_service]), &window, &baseline),
+            explain: question(ChangeKind::Version, &self.filter([of_service]), &window, &baseline),
             ..Change::default()
         })
     }

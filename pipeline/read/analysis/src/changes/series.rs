@@ -291,7 +291,8 @@ impl Frame {
         Self { settled: arrived.min(steps.end()), steps: Arc::new(steps), active, arrived, range, series }
     }
 
-    /// The same for a series whose spans may be long, like streams and builds: the last steps lack those that still run.
+    /// The same for a series whose spans may be long, like streams and builds. The last steps lack those that
+    /// still run.
     pub(crate) fn for_series(&self, series: &Series) -> Self {
         let mut longest: Vec<_> = series.steps.values().rev().take(ARRIVAL_STEPS).map(Stats::max).collect();
         longest.sort_by(f64::total_cmp);

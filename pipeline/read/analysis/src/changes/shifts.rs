@@ -1,13 +1,14 @@
 //! Finds the times in which a series is at another level than before. A pure function.
 //!
 //! ```text
-//! levels of a signal ─► episodes: a walk through time ─► shifts, with their figures and their urgency
+//! levels of a signal ─► episodes: a walk through time ─► no habits ─► shifts, with their figures and their urgency
 //!                         ├─ evidence: large, lasting, no chance
 //!                         └─ patterns: not what the series does anyway
 //! ```
 
 mod episodes;
 mod evidence;
+mod habits;
 mod levels;
 mod patterns;
 mod shift;
@@ -20,8 +21,8 @@ use vivace_model::time_units::{MINUTE, SECOND};
 
 use self::episodes::{Episode, episodes};
 use self::evidence::Evidence;
+use self::habits::{are_habit, is_usually_absent, like_episodes};
 use self::levels::{Levels, Signal};
-use self::patterns::{are_habit, like_episodes};
 use self::shift::without_onset;
 pub(crate) use self::shift::{
     BASELINE_NANOS_MIN, NORM_AFTER_MAX, Shape, Shift, State, is_traffic, norm_after,
@@ -69,7 +70,7 @@ fn shifts_of(evidence: &Evidence<'_>) -> Vec<Shift> {
         let like = like_episodes(evidence, episode, &all);
         let is_clear = episode.state != State::Ended
             || evidence.is_clear_in_hindsight(&episode.steps, &episode.baseline);
-        if is_clear && !are_habit(evidence, &like) {
+        if is_clear && !are_habit(evidence, &like) && !is_usually_absent(evidence, episode, &all) {
             let recurrences = like.iter().filter(|other| other.steps.start < episode.steps.start).count();
             shifts.push(Shift { recurrences, ..shift_of(evidence, episode) });
         }
@@ -89,7 +90,7 @@ fn shift_of(evidence: &Evidence<'_>, episode: &Episode) -> Shift {
             let totals = evidence.totals_in(steps.iter().copied());
             totals.sum / totals.count.max(1) as f64
         }
-        Signal::Tail => tail::p99(&evidence.spans_in(steps.iter().copied())),
+        Signal::Tail => evidence.p99_in(steps.iter().copied()),
         _ => levels.mean(steps.iter().copied()).value,
     };
     let before = figure(&episode.baseline.steps);

@@ -165,7 +165,8 @@ impl Survey {
             shift.kind == ChangeKind::LessTraffic && shift.after <= GAP_SHARE_MAX * shift.before
         };
         let silence = silence(&self.all_spans, self.frame.settled, &self.frame);
-        silence.into_iter().chain(shifts(&self.all_spans, &self.frame).into_iter().filter(is_gap))
+        let losses = shifts(&self.all_spans, &self.frame).into_iter().filter(is_gap);
+        silence.into_iter().chain(losses.map(|loss| self.as_silence(&loss, &self.all_spans).unwrap_or(loss)))
     }
 
     fn symptoms_of(&self, service: &Name, spans: &Series) -> Vec<Symptom> {

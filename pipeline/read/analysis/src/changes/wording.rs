@@ -32,7 +32,7 @@ impl Shift {
             kind: self.kind,
             figure: figure(self),
             since_ms: millis(self.time.start),
-            explain: question(requests, &self.window, &self.baseline),
+            explain: question(self.kind, requests, &self.window, &self.baseline),
         }
     }
 }
@@ -48,8 +48,12 @@ pub(super) fn summary(incident: &Incident<'_>) -> Phrase {
         return phrase!["Vivace ", if is_over { "received " } else { "has received " }, figure];
     }
     if let Some(callee) = incident.culprit.and_then(Culprit::service) {
-        let causes = if is_over { " caused " } else { " causes " };
-        return phrase![Phrase::of(PartKind::Subject, callee), causes, figure, " in ", subject(source)];
+        let callee = Phrase::of(PartKind::Subject, callee);
+        return if shift.kind == ChangeKind::Slower {
+            phrase![callee, if is_over { " made " } else { " makes " }, subject(source), " ", figure]
+        } else {
+            phrase![callee, if is_over { " caused " } else { " causes " }, figure, " in ", subject(source)]
+        };
     }
     phrase![Phrase::of(PartKind::Subject, subject(source).text()), " ", verb(shift), " ", figure]
 }
@@ -102,6 +106,7 @@ fn origin(Culprit { target, harm }: &Culprit) -> String {
             format!("Calls to {name} take about {} more. ", estimated_duration(*nanos))
         }
         (Target::Dependency(name), _) => format!("The errors begin in calls to {name}. "),
+        (Target::Service(name), Harm::LateAnswers) => format!("The slowest requests wait for {name}. "),
         (Target::Service(name), Harm::NoAnswer) => {
             format!("Calls to {name} fail, and it has no spans of them. ")
         }

@@ -7,11 +7,14 @@ use std::sync::LazyLock;
 
 use schemars::JsonSchema;
 use serde::Serialize;
+use vivace_model::conventions::host_of;
+use vivace_proto::otlp::trace::Span;
 use vivace_query::Group;
 use vivace_traceql::LabelKey;
 use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Kind};
 
 use crate::name::Name;
+use crate::plain::text;
 
 /// Within each of the following ranges, the first attribute that a call has counts.
 const KEYS: [&str; 9] = [
@@ -25,6 +28,7 @@ const KEYS: [&str; 9] = [
     "messaging.operation.type",
     "messaging.operation",
 ];
+pub(crate) const URL_KEYS: [&str; 2] = ["url.full", "http.url"];
 const SYSTEMS: Range<usize> = 0..3;
 const HOSTS: Range<usize> = 3..7;
 const OPERATIONS: Range<usize> = 7..9;
@@ -80,6 +84,16 @@ type Naming<'a> = (usize, &'a Name);
 /// The spellings of all calls of a range, by their dependency. Those of none can still meet a condition.
 #[derive(Default)]
 pub(super) struct Spellings(BTreeMap<Option<Identity>, BTreeSet<Spelling>>);
+
+/// What a client span calls: its host, or without one its system. It comes with the key of the attribute that has it.
+pub(crate) fn name_in(call: &Span) -> Option<(&'static str, &str)> {
+    let naming = |key: &'static str| {
+        let value = text(&call.attributes, key)?;
+        let name = if URL_KEYS.contains(&key) { host_of(value) } else { value };
+        (!name.is_empty()).then_some((key, name))
+    };
+    KEYS[HOSTS].iter().chain(&URL_KEYS).chain(&KEYS[SYSTEMS]).copied().find_map(naming)
+}
 
 /// The condition that a span is a call.
 pub(crate) fn is_call() -> FieldExpr {

@@ -1,14 +1,12 @@
 //! The identity of a dependency: a database, a cache or a host that is called and sends no spans.
 
-use vivace_model::conventions::host_of;
 use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr};
 
 use super::outlined_trace::Source;
+use crate::dependencies::{URL_KEYS, name_in};
 use crate::pattern::escaped;
 use crate::plain::text;
 
-const HOST_KEYS: [&str; 4] = ["server.address", "net.peer.name", "service.peer.name", "peer.service"];
-const URL_KEYS: [&str; 2] = ["url.full", "http.url"];
 const SYSTEM_KEYS: [&str; 2] = ["db.system.name", "db.system"];
 
 /// One host may run a database and a cache, and two hosts may run the same system.
@@ -23,7 +21,7 @@ pub(super) struct Dependency<'a> {
 impl<'a> Dependency<'a> {
     /// What a client span calls, if it says so.
     pub(super) fn of(client: Source<'a>) -> Option<Self> {
-        let (_, name) = naming_attribute(client)?;
+        let (_, name) = name_in(client.span)?;
         let system = SYSTEM_KEYS.into_iter().find_map(|key| text(&client.span.attributes, key));
         Some(Self { name, system })
     }
@@ -31,7 +29,7 @@ impl<'a> Dependency<'a> {
 
 /// The condition that finds the calls of these clients to their dependencies. Each service may name them otherwise.
 pub(super) fn condition<'a>(clients: impl Iterator<Item = Source<'a>>) -> FieldExpr {
-    let mut namings: Vec<_> = clients.filter_map(naming_attribute).collect();
+    let mut namings: Vec<_> = clients.filter_map(|client| name_in(client.span)).collect();
     namings.sort_unstable();
     namings.dedup();
 
@@ -42,14 +40,4 @@ pub(super) fn condition<'a>(clients: impl Iterator<Item = Source<'a>>) -> FieldE
             Attribute::span(key).equals(name)
         }
     }))
-}
-
-/// The key of the attribute that names the dependency, and that name.
-fn naming_attribute(client: Source<'_>) -> Option<(&'static str, &str)> {
-    let naming = |key: &'static str| {
-        let value = text(&client.span.attributes, key)?;
-        let name = if URL_KEYS.contains(&key) { host_of(value) } else { value };
-        (!name.is_empty()).then_some((key, name))
-    };
-    HOST_KEYS.into_iter().chain(URL_KEYS).chain(SYSTEM_KEYS).find_map(naming)
 }

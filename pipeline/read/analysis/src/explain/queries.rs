@@ -13,7 +13,7 @@ use super::candidate::Candidate;
 use super::features::Scalar;
 use super::request_query::RequestQuery;
 use super::requests::Requests;
-use crate::outcome::{GRPC_NUMBER_KEY, HTTP_KEYS, RPC_NAME_KEY};
+use crate::outcome::{GRPC_NUMBER_KEY, HTTP_KEYS, RPC_NAME_KEYS};
 use crate::pattern::escaped;
 use crate::plain::{status_of, text};
 
@@ -124,7 +124,7 @@ pub(super) fn shared_error_message(requests: &Requests<'_>, calls: &[usize]) -> 
 
 /// A condition for the status codes of these calls, in whichever attribute and type each has its code.
 pub(super) fn shared_status_code(requests: &Requests<'_>, calls: &[usize]) -> Option<FieldExpr> {
-    let keys = [RPC_NAME_KEY, GRPC_NUMBER_KEY].into_iter().chain(HTTP_KEYS);
+    let keys = RPC_NAME_KEYS.into_iter().chain([GRPC_NUMBER_KEY]).chain(HTTP_KEYS);
     let code_of = |span: &'_ Span| {
         let attribute =
             keys.clone().find_map(|key| span.attributes.iter().find(|attribute| attribute.key == key))?;

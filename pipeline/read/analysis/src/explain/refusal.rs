@@ -3,7 +3,7 @@
 use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::trace::Span;
 
-use crate::outcome::{GRPC_NUMBER_KEY, GRPC_REFUSALS, HTTP_KEYS, RPC_NAME_KEY};
+use crate::outcome::{GRPC_NUMBER_KEY, GRPC_REFUSALS, HTTP_KEYS, RPC_NAME_KEYS};
 
 /// A status code that puts the blame on the caller.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -20,7 +20,8 @@ impl Refusal {
             attribute.value.as_ref()?.value.as_ref()
         };
 
-        let of_rpc = [RPC_NAME_KEY, GRPC_NUMBER_KEY].into_iter().filter_map(value).find_map(Self::of_rpc);
+        let of_rpc =
+            RPC_NAME_KEYS.into_iter().chain([GRPC_NUMBER_KEY]).filter_map(value).find_map(Self::of_rpc);
         of_rpc.or_else(|| HTTP_KEYS.into_iter().filter_map(value).find_map(Self::of_http))
     }
 

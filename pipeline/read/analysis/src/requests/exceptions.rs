@@ -58,8 +58,10 @@ struct Tally {
     tops: usize,
 }
 
+/// A name and a namespace.
+type Service<'a> = (&'a str, Option<&'a str>);
 /// The spans of a trace by their ids, each with its service.
-type SpansById<'a> = HashMap<&'a [u8], (&'a str, &'a Span)>;
+type SpansById<'a> = HashMap<&'a [u8], (Service<'a>, &'a Span)>;
 
 impl<'a> Operation<'a> {
     pub(super) fn of(span: &'a Span) -> Self {
@@ -143,12 +145,12 @@ pub(super) fn observe<'a>(
     let by_id: SpansById<'_> = all.map(|(service, span)| (&*span.span_id, (service, span))).collect();
 
     let mut has_request = BTreeMap::<&str, bool>::new();
-    for (service, span) in spans_with_services(trace) {
+    for ((service, _), span) in spans_with_services(trace) {
         *has_request.entry(service).or_default() |= Operation::of(span).is_usually_request();
     }
     has_request.keys().for_each(|service| services.entry(service).or_default().traces += 1);
 
-    for (service, span) in spans_with_services(trace) {
+    for ((service, namespace), span) in spans_with_services(trace) {
         let is_consumer = span.kind() == SpanKind::Consumer;
         let is_top = !has_request[service]
             && span.kind() != SpanKind::Client
@@ -159,22 +161,24 @@ pub(super) fn observe<'a>(
 
         let tally = observed.operations.entry(Operation::of(span)).or_default();
         tally.all += 1;
-        tally.nested += usize::from(is_nested(service, span, &by_id));
+        tally.nested += usize::from(is_nested((service, namespace), span, &by_id));
         tally.polls += usize::from(is_consumer && is_poll(span));
         tally.tops += usize::from(is_top);
     }
 }
 
-fn spans_with_services(trace: &TracesData) -> impl Iterator<Item = (&str, &Span)> {
+fn spans_with_services(trace: &TracesData) -> impl Iterator<Item = (Service<'_>, &Span)> {
     trace.resource_spans.iter().flat_map(|resource| {
-        let service = text(attributes_of(resource), "service.name").unwrap_or_default();
+        let attributes = attributes_of(resource);
+        let service =
+            (text(attributes, "service.name").unwrap_or_default(), text(attributes, "service.namespace"));
         spans_of(resource).map(move |span| (service, span))
     })
 }
 
 /// Whether a server or a consumer runs within another one of its service, with only internal spans between them. An
 /// HTTP library and the framework on top of it each open one.
-fn is_nested(service: &str, span: &Span, by_id: &SpansById<'_>) -> bool {
+fn is_nested(service: Service<'_>, span: &Span, by_id: &SpansById<'_>) -> bool {
     if !matches!(span.kind(), SpanKind::Server | SpanKind::Consumer) {
         return false;
     }

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use vivace_model::UnixNanos;
 use vivace_model::time_units::{DAY, HOUR, MINUTE};
 use vivace_query::{Groups, QueryError, Sample, compute};
@@ -46,8 +48,7 @@ pub(crate) async fn learn(scope: &Scope, only: Option<&str>) -> Result<Requests,
         let size = spans.clamp(1, AMPLE_SPANS).ilog(GROWTH_FACTOR);
         let name = format!("requests {} {} {size} {service}", now.0 / KEPT, end.0 / HOUR);
 
-        let memo = scope.engine.memo(&scope.caller, &name).await?;
-        match memo.and_then(|memo| serde_json::from_slice(&memo).ok()) {
+        match recall(&scope, &name).await? {
             Some(known) => drop(exceptions.insert(service, known)),
             None => drop(unknown.insert(service, name)),
         }
@@ -56,15 +57,39 @@ pub(crate) async fn learn(scope: &Scope, only: Option<&str>) -> Result<Requests,
     let mut learned = sample_services(&scope, unknown.keys().cloned().collect()).await?;
     for (service, name) in unknown {
         let found = learned.remove(&service).unwrap_or_default();
-        let memo = serde_json::json!(found).to_string();
-        scope.engine.keep_memo(&scope.caller, &name, memo.into()).await?;
+        remember(&scope, &name, &found).await?;
         exceptions.insert(service, found);
     }
     Ok(Requests { exceptions: most_frequent(exceptions) })
 }
 
-/// Services whose name is no string have no exceptions.
+async fn recall<T: DeserializeOwned>(scope: &Scope, name: &str) -> Result<Option<T>, QueryError> {
+    let memo = scope.engine.memo(&scope.caller, name).await?;
+    Ok(memo.and_then(|memo| serde_json::from_str(&memo).ok()))
+}
+
+async fn remember(scope: &Scope, name: &str, value: &(impl Serialize + Sync)) -> Result<(), QueryError> {
+    scope.engine.keep_memo(&scope.caller, name, &serde_json::json!(value).to_string()).await
+}
+
+/// A time that is over gets new services only with new blocks.
 async fn spans_by_service(scope: &Scope, only: Option<&str>) -> Result<BTreeMap<String, u64>, QueryError> {
+    let time = scope.range.start.0..scope.range.end.0;
+    if time.end.saturating_add(KEPT) > scope.engine.now().0 {
+        return count_spans(scope, only).await;
+    }
+
+    let name = format!("services {time:?} {} {only:?}", scope.stored_spans(&time).count);
+    if let Some(known) = recall(scope, &name).await? {
+        return Ok(known);
+    }
+    let counts = count_spans(scope, only).await?;
+    remember(scope, &name, &counts).await?;
+    Ok(counts)
+}
+
+/// Services whose name is no string have no exceptions.
+async fn count_spans(scope: &Scope, only: Option<&str>) -> Result<BTreeMap<String, u64>, QueryError> {
     let service = Attribute::service();
     let mut aggregate = scope.aggregate();
     let spans = Pipeline::filter(only.map(|name| service.equals(name)));

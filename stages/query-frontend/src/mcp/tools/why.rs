@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use vivace_analysis::changes::changes;
 use vivace_analysis::environments;
-use vivace_analysis::explain::{Question, RequestQuery, explain};
+use vivace_analysis::explain::{Question, RequestQuery, explain, explain_about};
 use vivace_analysis::suggestions::Outcome;
 use vivace_api::changes::Change;
 use vivace_api::explain::{Baseline, Explanation, Finding, Side};
@@ -77,7 +77,8 @@ async fn what_changed(call: Call) -> Result<ToolOutput, QueryError> {
             // Each change that follows keeps its share of the room.
             let room = answer.room() / (all.len().min(explained + 1) - shown);
             let question = params::question_of(&all[shown].explain, call.now)?;
-            match Box::pin(explain(&call.api.engine, &call.caller, question, &[])).await {
+            let about = Some(all[shown].kind);
+            match Box::pin(explain_about(&call.api.engine, &call.caller, question, &[], about)).await {
                 Ok(found) => add_explanation(&mut answer, &found.value, room),
                 Err(error) => {
                     answer.note_partial(format!("a change is not explained: {}", refusal(&error).1))

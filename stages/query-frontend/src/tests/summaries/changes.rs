@@ -131,7 +131,11 @@ async fn a_table_gets_longer_steps_if_its_many_rows_end_before_the_range_does() 
 
 #[tokio::test]
 async fn among_too_many_operations_those_of_a_changed_service_are_compared() {
-    let mut caller = deployed_beside(420, wide_services()).await;
+    // With an old span, the operations are taken to have days of data.
+    let start = NOW.0 - 5 * 1440 * 60 * S;
+    let old = Span { start_time_unix_nano: start, end_time_unix_nano: start + S, ..span(1, 0, 2, vec![]) };
+    let mut caller =
+        deployed_beside(420, [wide_services(), vec![of_service("orders", vec![old])]].concat()).await;
     caller.range.start = NOW.0 - 7 * 1440 * 60 * S;
 
     let answer = caller.get("/api/changes?").await;

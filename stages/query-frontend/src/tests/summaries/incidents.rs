@@ -19,6 +19,8 @@ enum Fault {
     Unanswered,
     /// No span arrives.
     Lost,
+    /// The request waits a second before the span of the service begins.
+    Paused,
 }
 
 /// A request every six seconds. `fault` gets the minutes before now, and the number of the request.
@@ -30,10 +32,12 @@ async fn shop(minutes: u64, fault: impl Fn(u64, u64) -> Fault) -> Caller {
         let fault = fault(number / 10, number);
         let statement_millis = if fault == Fault::SlowDatabase { 155 } else { 5 } + number % 3;
 
+        let pause = if fault == Fault::Paused { S } else { 0 };
+
         let at = |id: u64, kind: i32, millis: u64, has_failed: bool, attributes| Span {
             trace_id: u128::from(number).to_be_bytes().to_vec(),
-            start_time_unix_nano: start + id * 1000,
-            end_time_unix_nano: start + (statement_millis + millis) * MILLISECOND,
+            start_time_unix_nano: start + id * 1000 + if id > 2 { pause } else { 0 },
+            end_time_unix_nano: start + pause + (statement_millis + millis) * MILLISECOND,
             status: has_failed.then(|| Status { code: 2, message: "no".into() }),
             ..span(id, id - 1, kind, attributes)
         };
@@ -132,6 +136,13 @@ async fn calls_that_fail_without_a_span_count_for_their_callee() {
     let change = only_change(&shop(60, during(0..10, Fault::Unanswered)).await).await;
     assert_eq!(change["summary"], "orders causes 60 % errors in gateway work");
     assert_eq!(change["affected"], json!(["gateway"]));
+}
+
+#[tokio::test]
+async fn pauses_count_for_the_callee_that_answers_late() {
+    let paused = |ago, number| if ago < 50 && number % 25 == 0 { Fault::Paused } else { Fault::None };
+    let change = only_change(&shop(600, paused).await).await;
+    assert_eq!(json!([change["service"], change["affected"]]), json!(["orders", ["gateway"]]), "{change}");
 }
 
 #[tokio::test]

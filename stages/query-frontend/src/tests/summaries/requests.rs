@@ -57,9 +57,13 @@ async fn work_enters_a_service_once() {
 
     let answer = caller.get("/api/metrics/services?").await;
     let overview = caller.get("/api/changes?").await;
+    let map = caller.get("/api/metrics/service-map?").await;
     for (name, _, [requests, errors]) in services {
         let row = list(&answer, "services").iter().find(|row| row["name"] == name).unwrap();
         assert_eq!(json!([row["requests"], row["errors"]]), json!([requests, errors]), "{name}");
+
+        let node = list(&map, "nodes").iter().find(|node| node["name"] == name).unwrap();
+        assert_eq!(node["requests"], requests, "{name}");
 
         let in_overview = list(&overview, "services").iter().find(|row| row["name"] == name);
         assert_eq!(in_overview.map_or(json!(0), |row| row["requests"].clone()), requests, "{name}");

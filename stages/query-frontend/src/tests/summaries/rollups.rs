@@ -99,6 +99,9 @@ impl Pair {
 
     /// Compares the answers, and returns how many spans were read in spite of rollups.
     async fn compare(&self, path: &str) -> u64 {
+        // What the requests are is learned from a sample, once in some minutes.
+        self.0[1].get("/api/metrics/services?points=1").await;
+
         let inspected = &self.0[1].fixture.metrics.spans_inspected;
         let before = inspected.get();
         let mut answers = [self.0[0].get(path).await, self.0[1].get(path).await];

@@ -149,16 +149,26 @@ export function Heatmap(props: Look & { heatmap: Cells }): JSX.Element {
   );
 }
 
+const ROOTS = "{ nestedSetParent < 0 }";
+/** Spans whose parent is missing, too. Rollups do not count them. */
+const TOP_SPANS = "{ nestedSetParent <= 0 }";
+
 /** The query, or that of all roots if it has no condition. */
 function requestsOf(query: string | undefined): string {
-  return !query || conditionsOf(query)?.length === 0 ? "{ nestedSetParent < 0 }" : query;
+  return !query || conditionsOf(query)?.length === 0 ? ROOTS : query;
 }
 
 /** The heatmap of a query with its caption; without a condition, that of all requests. */
 export function Durations(props: Look & { query: string | undefined; range: Range }): JSX.Element {
   const load = createRefinedLoad(
     () => ({ q: requestsOf(props.query), range: props.range }),
-    ({ q, range }, sample, signal) => heatmap(range, { q, sample }, signal),
+    async ({ q, range }, sample, signal) => {
+      const cells = await heatmap(range, { q, sample }, signal);
+
+      // The parents of functions and gateways may all go to another backend.
+      const lacksRoots = q !== props.query && cells.bounds.length === 0;
+      return lacksRoots ? heatmap(range, { q: TOP_SPANS, sample }, signal) : cells;
+    },
   );
   return (
     <figure class="captioned heatmap">

@@ -55,14 +55,14 @@ function Facts(props: { change: Change }): JSX.Element {
       {props.change.impact} {sentence(props.change.detail, props.change.detailParts)}
       <Show when={props.change.dependency}>
         {(name) => (
-          <a class="link more" href={href("dependency", { name: name() })}>
+          <a class="link onward" href={href("dependency", { name: name() })}>
             Calls to <bdi>{name()}</bdi>
           </a>
         )}
       </Show>
       <Show when={path() !== "incident" && props.change.id}>
         {(id) => (
-          <a class="link more" href={href("incident", { id: id(), from: undefined, to: undefined })}>
+          <a class="link onward" href={href("incident", { id: id(), from: undefined, to: undefined })}>
             Link
           </a>
         )}

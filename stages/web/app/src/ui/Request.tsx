@@ -11,6 +11,12 @@ import { Failed } from "./parts";
 
 const hasRoot = (trace: FoundTrace): boolean => trace.rootServiceName !== "<root span not yet received>";
 
+/** The parent of a function or a gateway may go to another backend, so this span names the request. */
+function longestMatchOf(trace: FoundTrace): string | undefined {
+  const matches = trace.spanSets.flatMap((spanset) => spanset.spans).filter((span) => span.name);
+  return matches.sort((one, other) => Number(other.durationNanos ?? 0) - Number(one.durationNanos ?? 0))[0]?.name;
+}
+
 /** With `atMatch`, the trace opens at what the search matched. */
 export function traceHref(trace: FoundTrace, atMatch: boolean): string {
   const match = atMatch ? trace.spanSets[0]?.spans[0]?.spanID : undefined;
@@ -41,7 +47,7 @@ function Reason(props: { trace: FoundTrace }): JSX.Element {
 
 /** The link of a row, with the reason of an error, or the duration of a request that its trace outlasted. */
 export function Request(props: { trace: FoundTrace; atMatch?: boolean }): JSX.Element {
-  const name = (): string | undefined => props.trace.rootTraceName;
+  const name = (): string | undefined => (hasRoot(props.trace) ? props.trace.rootTraceName : longestMatchOf(props.trace));
   return (
     <a data-row href={traceHref(props.trace, props.atMatch ?? false)} title={name()}>
       <bdi classList={{ soft: !name() }}>

@@ -36,6 +36,8 @@ const FLOOR_AGE_MAX: u64 = 3 * DAY;
 /// A ramp must reach this factor. It began where it left the floor by the other.
 const RAMP_FACTOR: f64 = 1.8;
 const RAMP_FOOT_FACTOR: f64 = 1.1;
+/// It must stay there for so many steps, since chance lifts a single one far above the lowest level.
+const RAMP_STEPS_MIN: usize = 4;
 
 /// A time in which a series was at another level.
 #[derive(Clone, Debug)]
@@ -120,9 +122,12 @@ impl Walk<'_> {
         let level = levels.at(step);
         let recent = last_of(&self.usual, BASELINE_STEPS);
 
-        if levels.exceeds(level, levels.mean(recent.iter().copied())) {
+        // Most steps have no error and no slow request, and the mean of the others takes time.
+        let is_zero_share = level.value == 0.0 && !levels.signal.is_traffic();
+        if !is_zero_share && levels.exceeds(level, levels.mean(recent.iter().copied())) {
             let baseline = levels.baseline(recent);
-            if let Some(window) = self.clear_window(step, &baseline, levels.threshold(baseline.level.value))
+            if let Some(window) =
+                self.clear_window(step, 1, &baseline, levels.threshold(baseline.level.value))
                 && self.patterns(&baseline).is_news(&window, self.is_far_beyond(&window, &baseline))
             {
                 return Some((window, baseline));
@@ -132,7 +137,8 @@ impl Walk<'_> {
         let floor = self.floor.as_ref()?;
         let threshold =
             levels.beyond(floor.level.value, RAMP_FACTOR).max(levels.threshold(floor.level.value));
-        let window = (level.value > threshold).then(|| self.clear_window(step, floor, threshold))??;
+        let window = (level.value > threshold)
+            .then(|| self.clear_window(step, RAMP_STEPS_MIN, floor, threshold))??;
         self.patterns(floor).is_new_peak(&window).then(|| (window, floor.clone()))
     }
 
@@ -145,8 +151,14 @@ impl Walk<'_> {
         levels.lead(levels.mean(window.clone()).value, levels.beyond(baseline.level.value, RAMP_FACTOR)) > 0.0
     }
 
-    /// The first window from a step on that lies beyond a threshold, and is no chance.
-    fn clear_window(&self, first: usize, baseline: &Baseline, threshold: f64) -> Option<Range<usize>> {
+    /// The first window of enough steps, from one on, that lies beyond a threshold, and is no chance.
+    fn clear_window(
+        &self,
+        first: usize,
+        steps_min: usize,
+        baseline: &Baseline,
+        threshold: f64,
+    ) -> Option<Range<usize>> {
         let levels = &self.evidence.levels;
         if !self.evidence.is_ample(baseline) {
             return None;
@@ -165,7 +177,10 @@ impl Walk<'_> {
                 let boundary = levels.boundary(baseline.level.value, levels.mean(window).value);
                 window = levels.best_run_beyond(boundary, first..last + 1)?;
             }
-            if is_beyond(window.clone()) && self.evidence.is_clear(&window, baseline) {
+            if window.len() >= steps_min
+                && is_beyond(window.clone())
+                && self.evidence.is_clear(&window, baseline)
+            {
                 return Some(window);
             }
         }
@@ -200,13 +215,24 @@ impl Walk<'_> {
                 calm_start = step + 1;
                 calm_sum = 0.0;
             } else if self.has_recovered(start..calm_start, calm_start..step + 1) {
-                ending = Some((calm_start, State::Ended));
+                ending = Some((self.end_without_noise(start..calm_start, &baseline), State::Ended));
                 break;
             }
         }
 
         let (end, state) = ending.unwrap_or_else(|| self.ending_without_recovery(start, norm_step));
         Episode { steps: start..end, baseline, state, is_gradual: false }
+    }
+
+    /// A recovery must reach the usual level, so noise delays it. Last steps that prove nothing are left out.
+    fn end_without_noise(&self, steps: Range<usize>, baseline: &Baseline) -> usize {
+        let levels = &self.evidence.levels;
+        let boundary = levels.boundary(baseline.level.value, levels.mean(steps.clone()).value);
+        let is_high = |step: &usize| levels.lead(levels.at(*step).value, boundary) > 0.0;
+
+        let core_end = levels.with_data(steps.clone()).rfind(is_high).map_or(steps.end, |last| last + 1);
+        let rest = core_end..steps.end;
+        if rest.is_empty() || self.evidence.is_clear(&rest, baseline) { steps.end } else { core_end }
     }
 
     /// Whether calm steps are enough to tell that an episode is over.

@@ -1,6 +1,7 @@
 //! Whether the spans of some steps prove a difference: it is large, it lasts, and it is no chance.
 //! Does not own: whether the same has happened before (`patterns`).
 
+use std::iter::repeat_n;
 use std::ops::Range;
 
 use vivace_model::time_units::MINUTE;
@@ -20,6 +21,8 @@ const ERRORS_SCORE_MIN: f64 = 14.0;
 
 /// So many stored spans must be slow, or have failed.
 const AFFECTED_SPANS_MIN: f64 = 5.0;
+/// Heavy tails bring up to so many very long spans into a few steps by chance.
+const OUTLIERS: u64 = 3;
 /// A single pause delays all requests that are running, so the tail needs more of them, in more steps.
 const TAIL_SPANS_MIN: f64 = 10.0;
 const TAIL_STEPS_MIN: usize = 5;
@@ -48,17 +51,41 @@ pub(super) struct Evidence<'a> {
 }
 
 impl Evidence<'_> {
-    pub(super) fn spans_in(&self, steps: impl IntoIterator<Item = usize>) -> Stats {
-        steps.into_iter().filter_map(|step| self.series.steps.get(&step)).sum()
+    fn stats_in(&self, steps: impl IntoIterator<Item = usize>) -> impl Iterator<Item = &Stats> {
+        steps.into_iter().filter_map(|step| self.series.steps.get(&step))
     }
 
-    /// Their number and durations, without the sketch, which is costly to add.
+    /// The mean duration without the few longest spans, which must not make the difference.
+    pub(super) fn mean_without_outliers(&self, steps: Range<usize>) -> f64 {
+        let totals = self.totals_in(steps.clone());
+        let mut longest = Vec::new();
+        for stats in self.stats_in(steps) {
+            let sketched = stats
+                .sketch()
+                .flat_map(|(nanos, count)| repeat_n(nanos as f64, count.min(OUTLIERS) as usize));
+            let mut of_step: Vec<_> = sketched.collect();
+
+            // The maximum is exact, and known also without a sketch.
+            of_step.pop();
+            longest.extend(of_step.into_iter().chain([stats.max()]).rev().take(OUTLIERS as usize));
+        }
+
+        longest.sort_by(|left, right| right.total_cmp(left));
+        longest.truncate(OUTLIERS.min(totals.count / 4).max(1) as usize);
+        (totals.sum - longest.iter().sum::<f64>())
+            / totals.count.saturating_sub(longest.len() as u64).max(1) as f64
+    }
+
+    pub(super) fn p99_in(&self, steps: impl IntoIterator<Item = usize>) -> f64 {
+        tail::p99(self.stats_in(steps))
+    }
+
+    /// The number and the durations of the spans of some steps, without the sketch, which is costly to add.
     pub(super) fn totals_in(&self, steps: impl IntoIterator<Item = usize>) -> Stats {
         let mut totals = Stats::default();
-        for stats in steps.into_iter().filter_map(|step| self.series.steps.get(&step)) {
+        for stats in self.stats_in(steps) {
             totals.count += stats.count;
             totals.sum += stats.sum;
-            totals.max = Some(totals.max().max(stats.max()));
         }
         totals
     }
@@ -119,17 +146,17 @@ impl Evidence<'_> {
         match self.levels.signal {
             Signal::Errors | Signal::Refusals => affected_spans >= AFFECTED_SPANS_MIN,
             Signal::Tail => {
-                let slow_p99 = || TAIL_FACTOR * tail::p99(&self.spans_in(steps_before)) + TAIL_NANOS;
-                affected_spans >= TAIL_SPANS_MIN && tail::p99(&self.spans_in(window.clone())) > slow_p99()
+                let has_grown = || {
+                    let usual_p99 = baseline.p99.get_or_init(|| self.p99_in(steps_before));
+                    tail::p99_exceeds(self.stats_in(window.clone()), TAIL_FACTOR * usual_p99 + TAIL_NANOS)
+                };
+                affected_spans >= TAIL_SPANS_MIN && has_grown()
             }
             Signal::Mean => {
                 let before = self.totals_in(steps_before);
-                let during = self.totals_in(without_onset(window));
-
-                // One outlier must not make the difference.
-                let mean_of_others = (during.sum - during.max()) / (during.count.max(2) - 1) as f64;
-                self.series.stored(during.count) >= AFFECTED_SPANS_MIN
-                    && mean_of_others > SLOWER_FACTOR * before.sum / before.count as f64
+                let during = without_onset(window);
+                self.series.stored(self.series.count(during.clone())) >= AFFECTED_SPANS_MIN
+                    && self.mean_without_outliers(during) > SLOWER_FACTOR * before.sum / before.count as f64
             }
             Signal::LessTraffic | Signal::MoreTraffic => true,
         }

@@ -1,6 +1,7 @@
 //! The level of a series in each step, for one signal, and the statistical tests that compare levels.
 //! Does not own: which steps are compared.
 
+use std::cell::OnceCell;
 use std::ops::Range;
 
 use vivace_api::changes::ChangeKind;
@@ -64,6 +65,8 @@ pub(super) struct Baseline {
     pub(super) level: Level,
     /// The usual distance between neighbours. Real traffic comes in bursts, so it varies more than the tests assume.
     noise: f64,
+    /// The 99th percentile of their durations, once it was needed.
+    pub(super) p99: OnceCell<f64>,
 }
 
 impl Signal {
@@ -152,7 +155,12 @@ impl Levels {
         } else {
             (total_distance / pairs).max(COUNT_NOISE_MIN)
         };
-        Baseline { steps: steps.to_vec(), level: self.mean(steps.iter().copied()), noise }
+        Baseline {
+            steps: steps.to_vec(),
+            level: self.mean(steps.iter().copied()),
+            noise,
+            p99: OnceCell::new(),
+        }
     }
 
     /// How far one value lies beyond another, in the direction of the change.

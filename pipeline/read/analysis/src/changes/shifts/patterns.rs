@@ -5,7 +5,6 @@ use std::ops::Range;
 use vivace_model::time_units::{DAY, MINUTE};
 
 use super::BASELINE_STEPS_MIN;
-use super::episodes::Episode;
 use super::evidence::Evidence;
 use super::levels::{Baseline, Level, Signal};
 use super::shift::without_onset;
@@ -20,15 +19,14 @@ const COMPARABLE_WINDOWS_MAX: u64 = 3;
 /// Errors are usual at a time of the day only after so many days.
 const SEASONAL_ERROR_DAYS_MIN: usize = 3;
 
-/// Traffic drifts in the course of a day, and durations with it. A change must jump by these factors within a few steps.
+/// Traffic drifts in the course of a day, and durations with it.
+/// A change must jump by these factors within a few steps.
 const ABRUPT_TRAFFIC_FACTOR: f64 = 1.6;
 const ABRUPT_DURATION_FACTOR: f64 = 1.2;
 /// A level is new if at most one in so many usual steps reached it.
 const NEW_LEVEL_ONE_IN: usize = 30;
-
-/// Episodes are a habit if a day has so many like ones at equal intervals, or so many at any.
-const PERIODIC_MIN: usize = 4;
-const FREQUENT_MIN: usize = 6;
+/// A window was chosen for being extreme, so this share of its difference counts as the same level.
+const SAME_LEVEL_SHARE: f64 = 0.85;
 
 /// What is known at one step of a walk.
 pub(super) struct Patterns<'a> {
@@ -96,7 +94,8 @@ impl Patterns<'_> {
     /// Whether the series has not just gone back to a level that it often had.
     fn is_new_level(&self, window: &Range<usize>) -> bool {
         let levels = &self.evidence.levels;
-        let level = levels.mean(window.clone()).value;
+        let usual = self.baseline.level.value;
+        let level = usual + SAME_LEVEL_SHARE * (levels.mean(window.clone()).value - usual);
 
         // A single step of few spans reaches any level by chance.
         let runs = self.usual.chunks(window.len().clamp(1, BASELINE_STEPS_MIN));
@@ -115,10 +114,12 @@ impl Patterns<'_> {
         let earlier = offsets.clone().filter_map(|offset| level_from(time.start.checked_sub(offset)?));
         let mut other_days: Vec<_> = earlier.collect();
         if other_days.is_empty() && levels.signal != Signal::Errors {
-            // The later days may belong to the same episode, unless it was over half a day before them.
+            // The later days may belong to the same episode, unless it was over some hours before them.
             let was_calm = |offset: &u64| {
-                let between = level_from(time.start + offset - DAY / 2);
-                between.is_some_and(|level| !levels.exceeds(level, self.baseline.level))
+                let between = [DAY / 2, DAY / 4].map(|back| frame.steps.step_of(time.start + offset - back));
+                let mut between =
+                    between.into_iter().flat_map(|step| levels.with_data(step..levels.len().min(step + 1)));
+                between.any(|step| !levels.exceeds(levels.at(step), self.baseline.level))
             };
             other_days =
                 offsets.filter(was_calm).filter_map(|offset| level_from(time.start + offset)).collect();
@@ -155,38 +156,7 @@ impl Patterns<'_> {
 }
 
 /// Whether another level has most of the difference between a level and its baseline.
-fn is_alike(evidence: &Evidence<'_>, other: Level, level: Level, baseline: &Baseline) -> bool {
+pub(super) fn is_alike(evidence: &Evidence<'_>, other: Level, level: Level, baseline: &Baseline) -> bool {
     let usual = baseline.level.value;
     (other.value - usual) / (level.value - usual) >= ALIKE_SHARE_MIN || !evidence.levels.exceeds(level, other)
-}
-
-/// The episodes within a day of one that are about as long and as large, with itself.
-pub(super) fn like_episodes<'a>(
-    evidence: &Evidence<'_>,
-    episode: &Episode,
-    all: &'a [Episode],
-) -> Vec<&'a Episode> {
-    let Evidence { levels, frame, .. } = evidence;
-    let level = levels.mean(episode.steps.clone());
-    let start = frame.steps.time(episode.steps.start);
-
-    let is_like = |other: &&Episode| {
-        let is_near = frame.steps.time(other.steps.start).abs_diff(start) <= DAY;
-        let is_as_long = 2 * frame.steps.nanos(&other.steps) >= frame.steps.nanos(&episode.steps);
-        is_near
-            && is_as_long
-            && is_alike(evidence, levels.mean(other.steps.clone()), level, &episode.baseline)
-    };
-    all.iter().filter(is_like).collect()
-}
-
-/// Whether like episodes come so often or so regularly that they belong to the series. Errors never do.
-pub(super) fn are_habit(evidence: &Evidence<'_>, episodes: &[&Episode]) -> bool {
-    let steps = &evidence.frame.steps;
-    let starts: Vec<_> = episodes.iter().map(|episode| episode.steps.start).collect();
-    let intervals = || starts.windows(2).map(|pair| steps.nanos(&(pair[0]..pair[1])));
-
-    let spread = intervals().max().zip(intervals().min()).map(|(longest, shortest)| longest - shortest);
-    let is_periodic = starts.len() >= PERIODIC_MIN && spread <= Some(2 * steps.length(starts[0]));
-    evidence.levels.signal != Signal::Errors && (is_periodic || starts.len() >= FREQUENT_MIN)
 }

@@ -67,7 +67,11 @@ fn holds(evidence: &Evidence<'_>, run: &Range<usize>, level: f64) -> bool {
         Signal::Mean => evidence.series.stored(evidence.series.count(run.clone())),
         Signal::LessTraffic | Signal::MoreTraffic => f64::INFINITY,
     };
-    reaching.count() as f64 >= STEPS_SHARE_MIN * steps.count() as f64 && affected_spans >= AFFECTED_SPANS_MIN
+    let is_by_outliers =
+        levels.signal == Signal::Mean && evidence.mean_without_outliers(run.clone()) < level.exp();
+    !is_by_outliers
+        && reaching.count() as f64 >= STEPS_SHARE_MIN * steps.count() as f64
+        && affected_spans >= AFFECTED_SPANS_MIN
 }
 
 /// How long a run has lasted at least. It may have begun at the end of its first minute, and ended early in its last.

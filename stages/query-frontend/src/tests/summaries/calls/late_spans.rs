@@ -266,6 +266,7 @@ async fn a_leaked_trace_id_costs_no_scan_but_a_warning() {
     let pair = Pair::with(leaked(10)).await;
     pair.add_block(leaked(200)).await;
     pair.count_calls(NOW).await;
+    pair.learn_requests().await;
 
     let inspected = &pair.0[1].fixture.metrics.spans_inspected;
     let before = inspected.get();

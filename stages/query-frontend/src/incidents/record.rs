@@ -1,0 +1,101 @@
+//! What is remembered of one incident: its id, whether it has ended, and who was told.
+//! Guarantee: of the spans, it has only the name of a service, so a redaction leaves no message or value here.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use vivace_api::changes::{Change, ChangeKind, IncidentState};
+use vivace_model::TenantId;
+
+pub(super) const MINUTE_MS: u64 = 60_000;
+/// An incident has ended once it has been over for this long, so one that comes and goes stays open.
+const CALM_MS: u64 = 5 * MINUTE_MS;
+/// It has also ended if looks have not found it for that long. But partial ones must have missed it for this long.
+const PARTIAL_CALM_MS: u64 = 60 * MINUTE_MS;
+
+/// The spans that are watched together.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct Subject {
+    pub(super) tenant: TenantId,
+    pub(super) environment: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Record {
+    pub(super) id: String,
+    #[serde(flatten)]
+    pub(super) subject: Subject,
+    pub(super) service: String,
+    pub(super) kind: ChangeKind,
+    pub(super) since_ms: u64,
+    pub(super) is_urgent: bool,
+    /// Since when looks have not found it.
+    missing_since_ms: Option<u64>,
+    pub(super) ending: Option<Ending>,
+    /// By the name of each destination that gets a message only once.
+    pub(super) deliveries: BTreeMap<String, Delivery>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Ending {
+    pub(super) at_ms: u64,
+    pub(super) state: IncidentState,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Delivery {
+    /// The last state that the destination has taken.
+    pub(super) told: Option<IncidentState>,
+    /// When a process last began to send.
+    pub(super) claimed_ms: u64,
+}
+
+impl Record {
+    pub(super) fn new(id: String, subject: Subject, incident: &Change) -> Self {
+        Self {
+            id,
+            subject,
+            service: incident.service.clone(),
+            kind: incident.kind,
+            since_ms: incident.since_ms,
+            is_urgent: incident.urgent,
+            missing_since_ms: None,
+            ending: None,
+            deliveries: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn state(&self) -> IncidentState {
+        self.ending.map_or(IncidentState::Open, |ending| ending.state)
+    }
+
+    /// Whether a destination has not taken its present state.
+    pub(super) fn is_due(&self) -> bool {
+        self.deliveries.values().any(|delivery| delivery.told != Some(self.state()))
+    }
+
+    /// A destination that is added later gets the open incidents, but not those that have ended.
+    pub(super) fn expect_deliveries(&mut self, destinations: &[&str]) {
+        for destination in destinations.iter().filter(|_| self.is_urgent) {
+            self.deliveries.entry((*destination).to_owned()).or_default();
+        }
+    }
+
+    /// Ends it if its incident has been over or missing for long enough.
+    pub(super) fn follow(&mut self, incident: Option<&Change>, is_partial: bool, now_ms: u64) {
+        let Some(incident) = incident else {
+            let at_ms = *self.missing_since_ms.get_or_insert(now_ms);
+            let calm_ms = if is_partial { PARTIAL_CALM_MS } else { CALM_MS };
+            self.ending =
+                (at_ms + calm_ms <= now_ms).then_some(Ending { at_ms, state: IncidentState::Ended });
+            return;
+        };
+
+        self.missing_since_ms = None;
+        let ended = incident.until_ms.filter(|until_ms| until_ms + CALM_MS <= now_ms);
+        self.ending = match (ended, incident.norm_since_ms) {
+            (Some(at_ms), _) => Some(Ending { at_ms, state: IncidentState::Ended }),
+            (None, norm_since_ms) => norm_since_ms.map(|at_ms| Ending { at_ms, state: IncidentState::Norm }),
+        };
+    }
+}
