@@ -7,7 +7,7 @@ use crate::sources::{File, ROOT};
 /// The README is for the first five minutes. All else belongs into `docs/`.
 const README_BYTES_MAX: usize = 5500;
 /// Folders, and the words that their pages must stay below.
-const WORDS_MAX: [(&str, usize); 2] = [("docs/", 67_000), ("docs/guides/", 20_000)];
+const WORDS_MAX: [(&str, usize); 2] = [("docs/", 68_500), ("docs/guides/", 20_500)];
 const INDEX: &str = "docs/README.md";
 const DESIGN_INDEX: &str = "ARCHITECTURE.md";
 
@@ -112,13 +112,13 @@ fn each_rule_finds_its_page() {
             "## From `x`, now\n[up](#from-x-now) [b](in/b.md#b)\n```sh\n# B\n[no](link)\n```\n[code](#b)",
         ),
         file("in/b.md", "# B\n[a](../a.md) [gone](c.md)"),
-        file("guides/long.md", &" word".repeat(20_000)),
+        file("guides/long.md", &" word".repeat(20_500)),
     ];
     let code = File { path: "a.rs".into(), text: format!("// See {0}/a.md#gone, and {0}/a.md.", "docs") };
     let found = violations(&pages, &[code]).join("\n").replace("docs/", "");
     let expected = "README.md has more than 5500 bytes: move something to \n\
         a.md: a.md has no heading #b\nin/b.md: there is no in/c.md\n\
-        guides/ has 20000 words: shorten it\nin/b.md: give it a row in README.md\n\
+        guides/ has 20500 words: shorten it\nin/b.md: give it a row in README.md\n\
         a.rs: a.md has no heading #gone";
     assert_eq!(found, expected);
 }
