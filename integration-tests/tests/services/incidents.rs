@@ -72,7 +72,10 @@ fn start_alertmanager(folder: &std::path::Path, port: u16, receiver: &str) -> Re
     });
     std::fs::write(folder.join("alertmanager.yml"), config.to_string())?;
 
-    let mut command = Command::new(tool("prometheus/usr/bin/prometheus-alertmanager")?);
+    // Debian's build reads its templates from `/usr/share`, so it gets mounts of its own.
+    let mut command = Command::new("unshare");
+    command.args(["--map-root-user", "--mount", "sh", "-c", r#"mount --bind "$0" /usr/share && exec "$@""#]);
+    command.arg(tool("prometheus/usr/share")?).arg(tool("prometheus/usr/bin/prometheus-alertmanager")?);
     command.current_dir(folder).args([
         "--config.file=alertmanager.yml",
         "--storage.path=data",

@@ -11,6 +11,8 @@ const CODE_WORSE: u8 = 4;
 const CODE_TOO_FEW: u8 = 5;
 /// Fewer requests on a side would hide even a large difference, so they prove nothing good.
 const REQUESTS_MIN: u64 = 30;
+/// The first few requests of a version may only be warming it up.
+const WORSE_REQUESTS_MIN: u64 = 10;
 /// Time may only have moved between calls. Requests are worse if they take this share longer in all.
 const SLOWDOWN_MIN: f64 = 0.05;
 
@@ -37,13 +39,18 @@ impl Judgement {
             _ => false,
         };
 
-        Ok(if findings.iter().any(|finding| finding.significant && is_harm(finding)) {
-            Self::Worse
-        } else if *verdict == Verdict::TooFew || window.sampled.min(baseline.sampled) < REQUESTS_MIN {
-            Self::TooFew
-        } else {
-            Self::NotWorse
-        })
+        let requests = window.sampled.min(baseline.sampled);
+        Ok(
+            if requests >= WORSE_REQUESTS_MIN
+                && findings.iter().any(|finding| finding.significant && is_harm(finding))
+            {
+                Self::Worse
+            } else if *verdict == Verdict::TooFew || requests < REQUESTS_MIN {
+                Self::TooFew
+            } else {
+                Self::NotWorse
+            },
+        )
     }
 
     /// Says why the command fails, and returns its exit code. `otherwise` tells whether the answer was complete.

@@ -1,10 +1,10 @@
 // From the start page to the cause of each kind of fault. The API, the terminal and agents get the same answer.
 // No request is told when the fault began, or where.
 
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import type { Locator, Page } from "@playwright/test";
 import type { Explanation, Overview } from "../src/api/types";
-import { expect, test } from "./fixtures";
+import { expect, expectAccessible, test } from "./fixtures";
 import { type Fault, MARKUP, Shop } from "./incidents";
 import { BINARY, type Server } from "./server";
 
@@ -166,6 +166,45 @@ test("a silence is dated in the user's zone", async ({ page, start }) => {
   await page.goto(startPage(server, await fill(server, "silent", 15)));
   await items(page, "What changed").getByRole("link", { name: "Why?" }).click();
   await expect(page.locator("h1")).toContainText(/no spans since Jan 5, 17:2\d:\d\d/);
+});
+
+test("an old incident is open in a short range, and has a page and a place in the title", async ({ page, start }) => {
+  const server = await start([], SETTINGS);
+  const end = Date.now();
+  const shop = new Shop({ fault: "deploy", seed: 1, start: end - 30 * 60_000, onset: end - 20 * 60_000, end });
+  for (const request of shop.exports()) await server.send(request);
+
+  await page.goto(`${server.url}/?last=5m`);
+  const incident = items(page, "What changed").first();
+  await expect(incident).toContainText(CASES.deploy.change);
+  await expect(incident).toContainText(/About [\d,]+ requests were affected/);
+  await expect(page).toHaveTitle("● 1 incident · Vivace");
+
+  await incident.getByRole("link", { name: "Incident page" }).click();
+  await expect(page.locator("h1")).toHaveText("Open incident");
+  await expect(items(page, "Findings").first()).toContainText("25 times");
+  await expectAccessible(page);
+
+  const listed = execFileSync(BINARY, ["incidents", "--endpoint", server.url], { encoding: "utf8" });
+  expect(listed).toContain(String(new URL(page.url()).searchParams.get("id")));
+
+  await page.goto(`${server.url}/incident?id=20200101-0000-abcdef`);
+  await expect(page.getByText("This incident is not found")).toBeVisible();
+});
+
+test("a pipeline learns by the exit code whether a version is worse", async ({ start }) => {
+  const server = await start([], SETTINGS);
+  const range = await fill(server, "deploy", 15);
+  const codeOf = (version: string, baseline: string, start = range.start, end = range.end): number | null => {
+    const versions = [`service.version=${version}`, "--baseline", `version:${baseline}`];
+    const options = ["--endpoint", server.url, "--start", start, "--end", end, "--fail-if-worse"];
+    return spawnSync(BINARY, ["why", "--service", "orders", ...versions, ...options]).status;
+  };
+
+  expect(codeOf("1.5.0", "1.4.0")).toBe(4);
+  expect(codeOf("1.4.0", "1.5.0")).toBe(0);
+  expect(codeOf("1.5.0", "1.4.0", range.start, new Date(ONSET + 1000).toISOString())).toBe(5);
+  expect(codeOf("9.9.9", "1.4.0")).toBe(5);
 });
 
 test("twenty healthy minutes show no change", async ({ page, start }) => {

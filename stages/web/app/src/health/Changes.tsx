@@ -63,7 +63,7 @@ function Facts(props: { change: Change }): JSX.Element {
       <Show when={path() !== "incident" && props.change.id}>
         {(id) => (
           <a class="link onward" href={href("incident", { id: id(), from: undefined, to: undefined })}>
-            Link
+            Incident page
           </a>
         )}
       </Show>

@@ -149,7 +149,10 @@ export default function Home(): JSX.Element {
                   <div class="heading">
                     <h2>What changed</h2>
                   </div>
-                  <Show when={answer().changes.length} fallback={<Quiet since={answer().comparedSinceMs ?? undefined} />}>
+                  <Show
+                    when={answer().changes.length}
+                    fallback={<Quiet since={answer().comparedSinceMs ?? undefined} />}
+                  >
                     <Changes changes={answer().changes} timeline={answer().timeline} />
                   </Show>
                 </section>

@@ -32,7 +32,11 @@ function Cause(props: { incident: Change }): JSX.Element {
             <Partial message={answer().message} />
             <p class="answer">{sentence(answer().summary, answer().summaryParts)}.</p>
             <ul aria-label="Findings">
-              <For each={answer().findings.filter(({ significant }) => significant).slice(0, FINDINGS)}>
+              <For
+                each={answer()
+                  .findings.filter(({ significant }) => significant)
+                  .slice(0, FINDINGS)}
+              >
                 {(finding) => (
                   <li>
                     {sentence(finding.summary, finding.summaryParts)} {finding.who?.summary}

@@ -47,7 +47,8 @@ function Reason(props: { trace: FoundTrace }): JSX.Element {
 
 /** The link of a row, with the reason of an error, or the duration of a request that its trace outlasted. */
 export function Request(props: { trace: FoundTrace; atMatch?: boolean }): JSX.Element {
-  const name = (): string | undefined => (hasRoot(props.trace) ? props.trace.rootTraceName : longestMatchOf(props.trace));
+  const name = (): string | undefined =>
+    hasRoot(props.trace) ? props.trace.rootTraceName : longestMatchOf(props.trace);
   return (
     <a data-row href={traceHref(props.trace, props.atMatch ?? false)} title={name()}>
       <bdi classList={{ soft: !name() }}>
