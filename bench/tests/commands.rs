@@ -139,6 +139,8 @@ fn stack_counts_at_the_store_what_server_timing_claims() {
         "stack",
         parts,
         by_ranges,
+        // The reads of a look for incidents would count as those of a query.
+        "--set=VIVACE_INCIDENTS_WATCH=false",
         "--spans=4000",
         "--day-spans=20000",
         "--partitions=2",

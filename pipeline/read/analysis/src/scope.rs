@@ -176,7 +176,7 @@ impl Scope {
         Self { range, ..self.clone() }
     }
 
-    /// Vivace's own spans of a time, in all environments, for a look that leaves no notes in the answer.
+    /// Vivace's own spans of a time, in all environments, for a look whose warnings are not those of the answer.
     pub(crate) fn apart(&self, range: Range<UnixNanos>) -> Self {
         Self::new(&self.engine, &self.caller.without_remote(), range).estimating(true)
     }
@@ -293,6 +293,12 @@ impl Scope {
     /// Notes whether groups that were read in parts were extrapolated.
     pub(crate) fn note_extrapolation(&self, is_extrapolated: bool) {
         self.notes.lock().value |= is_extrapolated;
+    }
+
+    /// Takes over what a scope that is [apart](Self::apart) has cost.
+    pub(crate) fn note_costs_of(&self, apart: &Self) {
+        let totals = std::mem::take(&mut apart.notes.lock().totals);
+        self.note(Answer { totals, ..Answer::new(()) });
     }
 
     /// Makes the answer say that there were too many values to count all.

@@ -15,12 +15,15 @@ const TOGETHER_MS: u64 = 15 * 60_000;
 /// How well an incident fits a record, the best first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Fit {
-    /// The same kind in the same service, which goes on.
+    /// The same kind in the same operation, which goes on.
     Continues,
     /// Its service sends no spans, so nothing shows that it has recovered.
     Silenced,
-    /// The same kind in the same service, which is over or has become the norm.
+    /// The same kind in the same operation, which is over or has become the norm.
     Ends,
+    /// The same two in another operation of its service, which may have become the worst one.
+    ContinuesElsewhere,
+    EndsElsewhere,
     /// It began together with another that affects its service.
     Absorbed,
 }
@@ -69,10 +72,23 @@ fn fit(record: &Record, incident: &Change) -> Option<Fit> {
     let is_silent = incident.kind == ChangeKind::Silent && (is_same_service || incident.service.is_empty());
 
     if is_same_service && incident.kind == record.kind {
-        Some(if is_open { Fit::Continues } else { Fit::Ends })
+        // An id ends with a hash of service, kind and operation.
+        let is_same_operation = incident.id.as_deref().map(last_part) == Some(last_part(&record.id));
+        Some(match (is_same_operation, is_open) {
+            (true, true) => Fit::Continues,
+            (true, false) => Fit::Ends,
+            (false, true) => Fit::ContinuesElsewhere,
+            (false, false) => Fit::EndsElsewhere,
+        })
+    } else if is_silent && is_open && record.ending.is_none() && !record.kind.is_absence() {
+        Some(Fit::Silenced)
     } else if is_affected && incident.since_ms.abs_diff(record.since_ms) <= TOGETHER_MS {
         Some(Fit::Absorbed)
     } else {
         (is_silent && is_open && record.ending.is_none()).then_some(Fit::Silenced)
     }
+}
+
+fn last_part(id: &str) -> &str {
+    id.rsplit_once('-').map_or(id, |(_, last)| last)
 }

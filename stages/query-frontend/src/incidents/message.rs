@@ -40,8 +40,10 @@ impl Message {
             .extend_pairs(has_tenants.then(|| ("tenant", record.subject.tenant.as_str())));
 
         let service = if record.service.is_empty() { "all services" } else { &record.service };
-        let unseen =
-            Change { summary: format!("The incident of {service} is no longer seen"), ..Change::default() };
+        let unseen = Change {
+            summary: format!("The incident of {service} is no longer seen, but may not have recovered"),
+            ..Change::default()
+        };
         let Change { summary, detail, impact, affected, .. } = incident.cloned().unwrap_or(unseen);
         Self {
             record,
@@ -141,6 +143,7 @@ impl Message {
 
         let since = minute(*since_ms);
         let (state, time) = match ending {
+            Some(_) if self.record.is_lost() => ("No longer followed", format!("since {since}")),
             Some(ending) if ending.state == IncidentState::Ended => {
                 ("Ended", format!("from {since} to {}", minute(ending.at_ms)))
             }

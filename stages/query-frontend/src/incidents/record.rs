@@ -69,6 +69,11 @@ impl Record {
         self.ending.map_or(IncidentState::Open, |ending| ending.state)
     }
 
+    /// Whether it has ended because looks no longer find it, as when the time before it has expired.
+    pub(super) const fn is_lost(&self) -> bool {
+        self.ending.is_some() && self.missing_since_ms.is_some()
+    }
+
     /// Whether a destination has not taken its present state.
     pub(super) fn is_due(&self) -> bool {
         self.deliveries.values().any(|delivery| delivery.told != Some(self.state()))

@@ -101,7 +101,8 @@ impl Records {
         self.incidents.retain(|record| is_watched(&record.subject) && !is_old(record));
     }
 
-    /// Claims up to so many of the messages of a subject that are due, and that nobody is sending.
+    /// Claims up to so many messages of a subject for each destination, of those that are due and that nobody is
+    /// sending. Those that were tried least recently come first, so one that is always refused holds up no other.
     pub(super) fn claim(
         &mut self,
         subject: &Subject,
@@ -110,17 +111,20 @@ impl Records {
         now_ms: u64,
     ) -> Vec<Claim> {
         let mut claims = Vec::new();
-        for record in self.incidents.iter_mut().filter(|record| record.subject == *subject) {
-            let state = record.state();
-            for &destination in destinations {
-                let Some(delivery) = record.deliveries.get_mut(destination) else { continue };
-                if delivery.told != Some(state)
-                    && delivery.claimed_ms + CLAIM_MS <= now_ms
-                    && claims.len() < count
-                {
-                    delivery.claimed_ms = now_ms;
-                    claims.push(Claim { record: record.clone(), destination });
-                }
+        for &destination in destinations {
+            let last_try = |record: &Record| {
+                let delivery = record.deliveries.get(destination).filter(|_| record.subject == *subject)?;
+                let is_due =
+                    delivery.told != Some(record.state()) && delivery.claimed_ms + CLAIM_MS <= now_ms;
+                is_due.then_some(delivery.claimed_ms)
+            };
+            let mut due: Vec<_> =
+                self.incidents.iter_mut().filter(|record| last_try(record).is_some()).collect();
+            due.sort_by_key(|record| last_try(record));
+
+            for record in due.into_iter().take(count) {
+                record.deliveries.entry(destination.to_owned()).or_default().claimed_ms = now_ms;
+                claims.push(Claim { record: record.clone(), destination });
             }
         }
         claims

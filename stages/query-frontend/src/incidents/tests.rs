@@ -96,6 +96,47 @@ async fn an_incident_is_told_once_when_it_is_urgent_and_once_when_it_has_stayed_
 }
 
 #[tokio::test]
+async fn two_operations_of_a_service_keep_their_own_incidents() {
+    let mut replica = Replica::new(&Arc::new(InMemory::new()));
+    let list = Change { id: Some("0-list".into()), ..errors(0) };
+    let pay = Change { id: Some("20-pay".into()), ..errors(20) };
+
+    assert_eq!(replica.look(5, std::slice::from_ref(&list)).await, ["0-list Open"]);
+    assert_eq!(replica.look(22, &[pay.clone(), list.clone()]).await, ["20-pay Open"]);
+
+    let mut shown = [list, ended(pay, 29)];
+    assert_eq!(replica.look(35, &shown).await, ["20-pay Ended"]);
+    replica.journal.records().identify(&[TenantId::default()], None, &mut shown);
+    assert_eq!(shown.map(|incident| incident.id.unwrap()), ["0-list", "20-pay"]);
+}
+
+#[tokio::test]
+async fn a_slow_service_that_dies_has_not_recovered() {
+    let mut replica = Replica::new(&Arc::new(InMemory::new()));
+    let slower = open("orders", ChangeKind::Slower, 0);
+    assert_eq!(replica.look(5, std::slice::from_ref(&slower)).await, ["0-orders Open"]);
+
+    let dead = [open("orders", ChangeKind::Silent, 8), ended(slower, 8)];
+    assert_eq!(replica.look(15, &dead).await, ["8-orders Open"]);
+}
+
+#[test]
+fn messages_that_are_never_taken_hold_up_no_others() {
+    let destinations = ["webhook", "slack"];
+    let incidents = ["a", "b", "c"].map(|service| open(service, ChangeKind::Errors, 0)).into();
+    let look = Look { subject: subject(), incidents, is_partial: false };
+    let mut records = Records::default();
+    records.update(&look, &destinations, BEGIN);
+
+    let mut claimed_at = |minute: u64| {
+        let claims = records.claim(&look.subject, &destinations, 2, BEGIN + minute * MINUTE);
+        Vec::from_iter(claims.iter().map(|claim| format!("{} {}", claim.destination, claim.record.service)))
+    };
+    assert_eq!(claimed_at(0), ["webhook a", "webhook b", "slack a", "slack b"]);
+    assert_eq!(claimed_at(2), ["webhook c", "webhook a", "slack c", "slack a"]);
+}
+
+#[tokio::test]
 async fn replicas_and_restarts_neither_repeat_a_message_nor_lose_one() {
     let store = Arc::new(InMemory::new());
     let [mut first, mut second] = [(); 2].map(|()| Replica::new(&store));

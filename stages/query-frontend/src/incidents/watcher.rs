@@ -35,7 +35,7 @@ const LOOK_BACK: Duration = Duration::from_hours(1);
 /// A tenant is watched while it has a block of this time, or an open incident.
 const ACTIVE_WITHIN: Duration = Duration::from_hours(1);
 
-/// One look sends so many messages to webhooks. Chats limit their rate.
+/// One look sends so many messages to each webhook. Chats limit their rate.
 const MESSAGES_MAX: usize = 6;
 /// Alertmanager is told of an end for this long, in case it was down.
 const RESOLVED_REPEATED_MS: u64 = 20 * 60_000;
@@ -54,6 +54,8 @@ pub struct Watcher {
     metrics: IncidentMetrics,
     /// By subject and id: the cause of an incident, and when it was found.
     causes: BTreeMap<(Subject, String), (String, u64)>,
+    /// The positions of the destinations that have not answered in this round. They hold up no further message.
+    unanswering: BTreeSet<usize>,
 }
 
 impl Watcher {
@@ -66,7 +68,16 @@ impl Watcher {
     ) -> Result<Self, SendError> {
         let destinations = Destination::all(&config)?;
         let journal = Journal::new(store);
-        Ok(Self { api, config, page, destinations, journal, metrics, causes: BTreeMap::new() })
+        Ok(Self {
+            api,
+            config,
+            page,
+            destinations,
+            journal,
+            metrics,
+            causes: BTreeMap::new(),
+            unanswering: BTreeSet::new(),
+        })
     }
 
     /// Runs until it is dropped.
@@ -89,6 +100,7 @@ impl Watcher {
             return;
         }
 
+        self.unanswering.clear();
         let refreshed = self.journal.refresh().await;
         self.note_stored(refreshed);
         let open = self.journal.records().incidents.iter().filter(|record| self.is_followed(record));
@@ -190,10 +202,13 @@ impl Watcher {
     }
 
     async fn send_once(&mut self, claim: &Claim, look: &Look) {
-        let message = self.message(claim.record.clone(), look).await;
-        let is_claimed = |destination: &&Destination| destination.format.name() == claim.destination;
-        let Some(destination) = self.destinations.iter().find(is_claimed) else { return };
+        let is_claimed = |destination: &Destination| destination.format.name() == claim.destination;
+        let destination = self.destinations.iter().position(is_claimed);
+        let Some(destination) = destination.filter(|position| !self.unanswering.contains(position)) else {
+            return;
+        };
 
+        let message = self.message(claim.record.clone(), look).await;
         if self.send(destination, &[message]).await {
             info!(id = claim.record.id, state = ?claim.record.state(), destination = claim.destination, "sent an incident");
             let ((), stored) = self.journal.change(|records| records.note_told(claim)).await;
@@ -203,8 +218,12 @@ impl Watcher {
 
     /// As Prometheus does, each process repeats all alerts to each Alertmanager, which forgets them at a restart.
     async fn send_alerts(&mut self, look: &Look) {
-        let is_alertmanager = |destination: &&Destination| destination.format == Format::Alertmanager;
-        if !self.destinations.iter().any(|destination| is_alertmanager(&destination)) {
+        let is_asked = |position: &usize| {
+            self.destinations[*position].format == Format::Alertmanager
+                && !self.unanswering.contains(position)
+        };
+        let alertmanagers: Vec<_> = (0..self.destinations.len()).filter(is_asked).collect();
+        if alertmanagers.is_empty() {
             return;
         }
 
@@ -216,14 +235,18 @@ impl Watcher {
             messages.push(self.message(record, look).await);
         }
 
-        for destination in self.destinations.iter().filter(is_alertmanager).filter(|_| !messages.is_empty()) {
+        for destination in alertmanagers.into_iter().filter(|_| !messages.is_empty()) {
             self.send(destination, &messages).await;
         }
     }
 
-    /// Returns whether the destination has taken them.
-    async fn send(&self, destination: &Destination, messages: &[Message]) -> bool {
+    /// Returns whether the destination at this position has taken them.
+    async fn send(&mut self, position: usize, messages: &[Message]) -> bool {
+        let destination = &self.destinations[position];
         let Err(error) = destination.send(messages, self.now_ms()).await else { return true };
+        if matches!(error, SendError::Unanswered(_)) {
+            self.unanswering.insert(position);
+        }
 
         let destination = destination.format.name();
         self.metrics.send_failures.get_or_create(&DestinationLabels { destination }).inc();

@@ -243,6 +243,30 @@ fn ramps_and_pauses_are_found_as_what_they_are() {
 }
 
 #[test]
+fn an_incident_of_yesterday_does_not_excuse_that_of_today() {
+    let start = BEGIN + 8 * MINUTES_PER_DAY + 700;
+    for (service, _) in busy_services().take(2) {
+        let fault = |start: u64, minutes: u64| {
+            Some((
+                Fault { kind: FaultKind::Slower(60.0), minutes: start as f64..(start + minutes) as f64 },
+                0..1,
+            ))
+        };
+
+        // The recording keeps the steps of a look, so the second one has both faults.
+        let mut recording = Recording::new(&service, fault(start - MINUTES_PER_DAY, 35));
+        recording.look((start - 5) * MINUTE);
+        recording.fault = fault(start, 20);
+
+        let shifts = recording.look((start + 20) * MINUTE);
+        let is_slower =
+            |shift: &&Shift| shift.kind == ChangeKind::Slower && shift.after > 20.0 * shift.before;
+        let states: Vec<_> = shifts.iter().filter(is_slower).map(|shift| shift.state).collect();
+        assert_eq!(states, [State::Ended, State::Open], "{shifts:?}");
+    }
+}
+
+#[test]
 fn a_job_has_stopped_after_three_missed_runs() {
     for service in system(3, 100) {
         let Some(&Operation { schedule: Schedule::Every(period), .. }) = service.operations.get(1) else {

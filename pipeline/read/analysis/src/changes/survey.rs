@@ -25,6 +25,8 @@ const TOO_MANY_TO_SCAN: &str = "they are too many to count in so long a range, s
 
 /// If at most this share of all spans arrives, the way of the spans has failed, and not each service.
 const GAP_SHARE_MAX: f64 = 0.1;
+/// Fewer spans of a service may be stragglers.
+const GOING_ON_SPANS_MIN: u64 = 5;
 
 /// The series of all services.
 pub(super) struct Survey {
@@ -162,11 +164,25 @@ impl Survey {
     /// The times in which hardly any spans have arrived.
     fn gaps(&self) -> impl Iterator<Item = Shift> {
         let is_gap = |shift: &Shift| {
-            shift.kind == ChangeKind::LessTraffic && shift.after <= GAP_SHARE_MAX * shift.before
+            shift.kind == ChangeKind::LessTraffic
+                && shift.after <= GAP_SHARE_MAX * shift.before
+                && !self.any_goes_on(shift)
         };
         let silence = silence(&self.all_spans, self.frame.settled, &self.frame);
         let losses = shifts(&self.all_spans, &self.frame).into_iter().filter(is_gap);
         silence.into_iter().chain(losses.map(|loss| self.as_silence(&loss, &self.all_spans).unwrap_or(loss)))
+    }
+
+    /// Whether a service sends about as much as before during a loss of spans, which shows that their way works.
+    fn any_goes_on(&self, loss: &Shift) -> bool {
+        let steps = self.frame.steps.during(&loss.time);
+        let inner = steps.start + 1..steps.end.saturating_sub(1).max(steps.start + 1);
+
+        self.counts.spans.values().any(|spans| {
+            let rate = self.rate_during(spans, &self.frame.steps.times(&inner));
+            spans.count(inner.clone()) >= GOING_ON_SPANS_MIN
+                && 2.0 * rate >= self.rate_during(spans, &loss.baseline)
+        })
     }
 
     fn symptoms_of(&self, service: &Name, spans: &Series) -> Vec<Symptom> {

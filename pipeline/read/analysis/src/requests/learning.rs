@@ -40,24 +40,33 @@ pub(crate) async fn learn(scope: &Scope, only: Option<&str>) -> Result<Requests,
     let Range { start, end } = scope.range;
     let now = scope.engine.now();
     let end = if start < now { end.min(now) } else { end };
-    let scope = scope.apart(UnixNanos(start.0.max(end.0.saturating_sub(LEARNED_TIME_MAX)))..end);
+    let apart = scope.apart(UnixNanos(start.0.max(end.0.saturating_sub(LEARNED_TIME_MAX)))..end);
+
+    let learned = learn_from(&apart, only).await;
+    scope.note_costs_of(&apart);
+    learned
+}
+
+async fn learn_from(scope: &Scope, only: Option<&str>) -> Result<Requests, QueryError> {
+    let now = scope.engine.now();
+    let end = scope.range.end;
 
     let mut exceptions = Learned::new();
     let mut unknown = BTreeMap::new();
-    for (service, spans) in spans_by_service(&scope, only).await? {
+    for (service, spans) in spans_by_service(scope, only).await? {
         let size = spans.clamp(1, AMPLE_SPANS).ilog(GROWTH_FACTOR);
         let name = format!("requests {} {} {size} {service}", now.0 / KEPT, end.0 / HOUR);
 
-        match recall(&scope, &name).await? {
+        match recall(scope, &name).await? {
             Some(known) => drop(exceptions.insert(service, known)),
             None => drop(unknown.insert(service, name)),
         }
     }
 
-    let mut learned = sample_services(&scope, unknown.keys().cloned().collect()).await?;
+    let mut learned = sample_services(scope, unknown.keys().cloned().collect()).await?;
     for (service, name) in unknown {
         let found = learned.remove(&service).unwrap_or_default();
-        remember(&scope, &name, &found).await?;
+        remember(scope, &name, &found).await?;
         exceptions.insert(service, found);
     }
     Ok(Requests { exceptions: most_frequent(exceptions) })

@@ -156,6 +156,24 @@ async fn a_gap_in_all_spans_is_one_incident_of_no_service() {
 }
 
 #[tokio::test]
+async fn an_outage_is_no_gap_while_a_small_service_goes_on() {
+    let of = |service: &str, first_trace: u64, seconds: u64, since_minutes: u64| {
+        let request = |number: u64| Span {
+            trace_id: u128::from(first_trace + number).to_be_bytes().to_vec(),
+            start_time_unix_nano: NOW.0 - number * seconds * S,
+            end_time_unix_nano: NOW.0 - number * seconds * S + MILLISECOND,
+            ..span(1, 0, 2, vec![])
+        };
+        of_service(service, (1 + since_minutes * 60 / seconds..3600 / seconds).map(request).collect())
+    };
+    let services =
+        vec![of("gateway", 10_000, 1, 15), of("auth", 20_000, 10, 15), of("billing", 30_000, 15, 0)];
+    let caller = Caller { range: NOW.0 - 15 * MINUTE..NOW.0, ..Caller::of_block(services).await };
+
+    assert_eq!(only_change(&caller).await["summary"], "gateway has sent no spans");
+}
+
+#[tokio::test]
 async fn long_spans_that_still_run_are_no_silence_and_a_poll_is_no_request() {
     let ending = |number: u64, kind: i32, nanos: u64| Span {
         trace_id: u128::from(number << 8 | kind as u64).to_be_bytes().to_vec(),

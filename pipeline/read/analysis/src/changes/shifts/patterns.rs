@@ -16,6 +16,11 @@ const SEASONAL_DAYS_MAX: u64 = 7;
 /// Steps that are longer than this, and than so many windows, would dilute what happened in them.
 const COMPARABLE_STEP_MIN: u64 = 5 * MINUTE;
 const COMPARABLE_WINDOWS_MAX: u64 = 3;
+/// A slowdown is severe from this factor on, and refusals from this additional share.
+const SEVERE_FACTOR: f64 = 3.0;
+const SEVERE_REFUSALS_SHARE: f64 = 0.2;
+/// A daily pattern is taken to last at least so long.
+const PATTERN_MIN: u64 = 10 * MINUTE;
 /// Errors are usual at a time of the day only after so many days.
 const SEASONAL_ERROR_DAYS_MIN: usize = 3;
 
@@ -135,7 +140,41 @@ impl Patterns<'_> {
         let level = levels.mean(window.clone());
         let alike =
             other_days.into_iter().filter(|other| is_alike(self.evidence, *other, level, self.baseline));
-        alike.count() >= days_min
+        alike.count() >= days_min && !self.lacks_older_days(window)
+    }
+
+    /// Yesterday alone may have had an incident, too. So a severe one is a pattern only if most days before that show
+    /// it as well, although their long steps dilute it.
+    fn lacks_older_days(&self, window: &Range<usize>) -> bool {
+        let Evidence { levels, frame, .. } = self.evidence;
+        let linear = |value: f64| if levels.signal == Signal::Mean { value.exp() } else { value };
+        let usual = linear(self.baseline.level.value);
+        let rise = linear(levels.mean(window.clone()).value) - usual;
+
+        let is_severe = match levels.signal {
+            Signal::Mean => rise >= (SEVERE_FACTOR - 1.0) * usual,
+            Signal::Refusals => rise >= SEVERE_REFUSALS_SHARE,
+            _ => false,
+        };
+        if !is_severe {
+            return false;
+        }
+
+        let shows_it = |step: usize| {
+            let length = frame.steps.length(step).max(PATTERN_MIN);
+            linear(levels.at(step).value)
+                >= usual + ALIKE_SHARE_MIN * rise * PATTERN_MIN as f64 / length as f64
+        };
+        let times =
+            (2..=SEASONAL_DAYS_MAX).filter_map(|days| frame.steps.time(window.start).checked_sub(days * DAY));
+        let steps = times
+            .filter(|time| *time >= frame.steps.time(frame.active.start))
+            .map(|time| frame.steps.step_of(time));
+
+        let days: Vec<_> =
+            steps.map(|step| levels.with_data(step..levels.len().min(step + 2)).any(shows_it)).collect();
+        let showing = days.iter().filter(|shows_it| **shows_it).count();
+        showing == 0 || 2 * showing < days.len()
     }
 
     /// The most extreme level around a time, since a job starts a little earlier or later each day. None without data,
