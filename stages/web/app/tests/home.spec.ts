@@ -154,7 +154,8 @@ test("the page returns to where the user was when the slow answer for another ra
     history.pushState(null, "", `/?${params}`);
     dispatchEvent(new PopStateEvent("popstate"));
   });
-  await expect(page.getByText("Looking for changes")).toBeInViewport();
+  await expect(page.getByText("Looking for changes")).toBeVisible();
+  await expect(page.getByRole("table", { name: "Services" })).not.toBeAttached();
   await page.locator(".range").click();
   await page.locator(".range").click();
 
