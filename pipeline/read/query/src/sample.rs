@@ -152,8 +152,7 @@ impl Engine {
 
         // It collects the warnings, costs and memory of all steps.
         let mut answer = Answer::new(());
-        let reaches_into_history =
-            self.remote.as_ref().is_some_and(|remote| remote.covers(caller, range.start));
+        let reaches_into_history = self.asks_remote(caller, range.start);
         if reaches_into_history {
             answer.warnings.remote = Some("traces that only Tempo has are not in the sample".into());
         }

@@ -20,7 +20,8 @@ pub(super) fn echoes(tree: &SpanTree<Labels>, texts: &[String]) -> Vec<bool> {
         let first_failure = own_failures.min_by_key(|row| spans[*row].end);
 
         for row in tree.children(parent) {
-            let (span, reason) = (&spans[row], reason_of(row));
+            let span = &spans[row];
+            let reason = reason_of(row);
             let sibling = first_failure.filter(|sibling| *sibling != row);
 
             let was_running = sibling.is_some_and(|sibling| runs_at(span, spans[sibling].end));

@@ -28,6 +28,7 @@ const KEYS: [&str; 9] = [
     "messaging.operation.type",
     "messaging.operation",
 ];
+/// The first of these that a call has is its URL.
 pub(crate) const URL_KEYS: [&str; 2] = ["url.full", "http.url"];
 const SYSTEMS: Range<usize> = 0..3;
 const HOSTS: Range<usize> = 3..7;

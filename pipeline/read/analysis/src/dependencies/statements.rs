@@ -16,6 +16,7 @@ use vivace_query::{Group, Groups, Measures, QueryError, Stats, compute};
 use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Pipeline};
 use vivace_traceql::{Accuracy, LabelKey};
 
+use super::identity::URL_KEYS;
 use crate::Scope;
 use crate::pattern::escaped;
 
@@ -28,7 +29,6 @@ const STATEMENT_BYTES: usize = 8 * END_BYTES_MAX;
 
 /// The first of these that a call has says what it asks for.
 const REQUEST_KEYS: [&str; 5] = ["db.query.text", "db.statement", "url.template", "url.full", "http.url"];
-const URL_KEYS: [&str; 2] = ["url.full", "http.url"];
 /// The commands of caches are named differently from statements.
 const SYSTEM_KEYS: [&str; 2] = ["db.system.name", "db.system"];
 static ATTRIBUTES: LazyLock<Vec<Attribute>> = LazyLock::new(|| {

@@ -7,11 +7,9 @@ use vivace_model::conventions::host_of;
 use vivace_query::{Groups, QueryError};
 use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Literal, Pipeline};
 
-use super::identity::{DependencyType, Identity, unnamed_calls};
+use super::identity::{DependencyType, Identity, URL_KEYS, unnamed_calls};
 use crate::Scope;
 
-/// The first of these that a call has is its URL.
-const URL_KEYS: [&str; 2] = ["url.full", "http.url"];
 /// At most so many samples are taken.
 const ROUNDS_MAX: usize = 6;
 /// Each job returns so many URLs for a sample.
