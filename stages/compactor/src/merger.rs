@@ -24,7 +24,7 @@ use crate::error::{JobError, causes};
 use crate::fail_points;
 use crate::memory::{self, Fitted};
 use crate::metrics::Metrics;
-use crate::retention::RetentionFilter;
+use crate::retention::{Retention, RetentionFilter};
 use crate::shared::Shared;
 use crate::split_traces::SplitTraces;
 
@@ -66,10 +66,12 @@ impl<'a> Merger<'a> {
         let fitted =
             memory::fit(&dependencies.memory, blocks, block.row_group_rows_max, config.input_rows_max);
         let (inputs, now, started) = (&blocks[..fitted.inputs], dependencies.clock.now(), Instant::now());
+        let retention = self.shared.retention.in_force(&inputs[0].tenant);
+        let kept_hours = retention.kept_hours();
         let mut named = Vec::new();
         let work = Box::pin(async {
             fail_points::MERGING.pass().await?;
-            let merged = Box::pin(self.write(inputs, fitted, now, &mut named)).await;
+            let merged = Box::pin(self.write(inputs, fitted, retention, now, &mut named)).await;
             let merged = merged.map_err(|source| JobError::Merge { inputs: inputs.len(), source })?;
             fail_points::MERGED.pass().await?;
             Ok(Some(merged))
@@ -85,7 +87,7 @@ impl<'a> Merger<'a> {
             return ended.map(|_| None);
         };
         let inputs = &inputs[..copies.inputs];
-        let (outputs, took) = (outputs(inputs, now, &named, &outcome.outputs), started.elapsed());
+        let (outputs, took) = (outputs(inputs, now, kept_hours, &named, &outcome.outputs), started.elapsed());
         self.shared.metrics().merge_seconds.observe(took.as_secs_f64());
         Ok(Some(Merged { inputs: inputs.to_vec(), outputs, outcome, originals: copies.originals, took }))
     }
@@ -96,6 +98,7 @@ impl<'a> Merger<'a> {
         &self,
         inputs: &[Arc<BlockMeta>],
         fitted: Fitted,
+        retention: Retention,
         now: UnixNanos,
         named: &mut Vec<BlockId>,
     ) -> Result<(MergeOutcome, Copies), BlockError> {
@@ -105,7 +108,7 @@ impl<'a> Merger<'a> {
         let layout = shared.dependencies.layout.current(&shared.dependencies.store).await;
         let governor = &shared.dependencies.memory;
         let mut permits = fitted.reserve(governor).await;
-        let keep = self.retention_filter(inputs, fitted, now).await?;
+        let keep = self.retention_filter(inputs, fitted, retention, now).await?;
         let input = |block: &Arc<BlockMeta>| MergeInput { path: block.path(), file_bytes: block.bytes };
         let mut files: Vec<_> = inputs.iter().map(input).collect();
 
@@ -145,10 +148,10 @@ impl<'a> Merger<'a> {
         &self,
         inputs: &[Arc<BlockMeta>],
         fitted: Fitted,
+        retention: Retention,
         now: UnixNanos,
     ) -> Result<Option<Arc<dyn KeepTraces>>, BlockError> {
         let (shared, tenant) = (self.shared, &inputs[0].tenant);
-        let retention = shared.retention.in_force(tenant);
         let Some(mut filter) = RetentionFilter::of(retention, inputs, now) else { return Ok(None) };
         if filter.retention.has_classes() {
             let _alone = self.classifying.lock().await;
@@ -218,6 +221,7 @@ fn description(inputs: &[Arc<BlockMeta>], created: UnixNanos) -> Description {
 fn outputs(
     inputs: &[Arc<BlockMeta>],
     now: UnixNanos,
+    kept_hours: u32,
     named: &[BlockId],
     files: &[MergedBlock],
 ) -> Vec<BlockMeta> {
@@ -225,6 +229,7 @@ fn outputs(
     let description = description(inputs, now);
     let block = |(id, file): (&BlockId, &MergedBlock)| BlockMeta {
         date: first.date.clone(),
+        kept_hours,
         ..BlockMeta::new(*id, first.incarnation, description.clone(), file.stats, file.bytes)
     };
     named.iter().zip(files).map(block).collect()

@@ -168,6 +168,12 @@ impl Retention {
         Ok(lifetimes.collect())
     }
 
+    /// The whole hours for which every trace is kept, up to a limit that fits two bytes in the list of blocks.
+    pub(crate) fn kept_hours(&self) -> u32 {
+        let hours = self.keep.and_then(|keep| u16::try_from(keep.as_secs() / 3600).ok());
+        hours.unwrap_or(u16::MAX).into()
+    }
+
     /// Whether the whole block is expired.
     pub(crate) fn is_over(&self, block: &BlockMeta, now: UnixNanos) -> bool {
         self.times().last().is_some_and(|longest| now.since(end_of(block)) > *longest)

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{debug, info};
 use vivace_block_builder::{BuildError, FrozenSet, ListedSet, RecentBuffer, notify};
 use vivace_ledger::{Chain, LedgerError, PartitionState};
@@ -17,6 +17,8 @@ use crate::shared::Shared;
 
 /// Shortest interval between checks of the chain that readers trigger.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
+/// Shortest interval between checks of the originals of dropped copies. Answers wait for them.
+const ORIGINALS_CHECK_EVERY: Duration = Duration::from_millis(200);
 /// Interval of checks while nothing is stored: an emptied bucket is filled again only while the topic has the records.
 const IDLE_CHECK_EVERY: Duration = Duration::from_mins(5);
 
@@ -101,9 +103,17 @@ impl Storer {
 
     /// Checks that dropped spans are still stored. Listing does that, too, but answers would lack them until then.
     async fn check_originals(&mut self) -> Result<(), BuildError> {
-        self.checked = None;
+        if let Some(checked) = self.checked.take() {
+            sleep_until(checked + ORIGINALS_CHECK_EVERY).await;
+        }
+
+        let last_copy = self.buffer.last_copy();
         self.check_chain().await?;
-        if self.buffer.has_originals_in(&self.state) { Ok(()) } else { Err(BuildError::OriginalsGone) }
+        if self.buffer.check_originals(&self.state, last_copy) {
+            Ok(())
+        } else {
+            Err(BuildError::OriginalsGone)
+        }
     }
 
     /// Checks whether another ingester has listed our offsets, or the bucket has another chain.

@@ -200,13 +200,17 @@ impl DuplicateFilter {
 }
 
 impl Originals {
-    /// Adds others. Returns whether any of them are in a further block.
-    pub fn merge(&mut self, others: Self) -> bool {
-        let blocks = self.0.len();
+    /// Adds others.
+    pub fn merge(&mut self, others: Self) {
         for ((tenant, _), original) in others.0 {
             self.add(tenant, original);
         }
-        self.0.len() > blocks
+    }
+
+    /// Whether no span was dropped.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
     }
 
     /// Those of each block, with its tenant.

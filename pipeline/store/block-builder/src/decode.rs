@@ -82,9 +82,14 @@ fn decode_locked<'a>(
         let work = || decode_record(builder, &mut content, record, seen, poison);
         vivace_runtime::caught_here(work)
             .map_err(|source| BuildError::Record { offset: record.offset, source })?;
+
+        let originals = seen.take_originals();
+        if !originals.is_empty() {
+            content.originals.merge(originals);
+            *segment.last_copy.lock() = Some(Instant::now());
+        }
         between(&mut content);
     }
-    *content.has_new_originals.get_mut() |= content.originals.merge(seen.take_originals());
     if let Some(last) = records.last() {
         content.last = Some((last.offset, fingerprint(last)));
     }

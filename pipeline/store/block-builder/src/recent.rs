@@ -64,11 +64,23 @@ impl RecentData {
     fn respond<P: Send + 'static>(
         &self,
         tenant: TenantContext,
+        partition: u32,
         cancel: Option<CancelOnDrop>,
         answer: impl Future<Output = Result<RecentStream<P>, RecentError>> + Send + 'static,
     ) -> Response<PartStream<P>> {
         let RecentCounters { requests, refused, panics } = self.counters.clone();
         requests.inc();
+
+        // By the end of `answer` it is fixed which records the answer covers.
+        let buffer = self.store.buffer(partition);
+        let answer = async move {
+            let parts = answer.await?;
+            if let Some(buffer) = buffer {
+                buffer.originals_checked().await?;
+            }
+            Ok(parts)
+        };
+
         let begin = async move {
             let parts = catch_panic(&panics, answer).await.inspect_err(|_| {
                 refused.inc();
@@ -98,7 +110,13 @@ impl Recent for RecentData {
     ) -> Result<Response<Self::ColumnsStream>, Status> {
         let (request, (budget, cancel)) = (request.into_inner(), self.store.budget());
         let tenant = TenantContext::of(request.search.as_ref().map_or("", |search| &search.tenant));
-        Ok(self.respond(tenant, cancel, columns_answer::answer(self.store.clone(), request, budget)))
+        let partition = request.partition;
+        Ok(self.respond(
+            tenant,
+            partition,
+            cancel,
+            columns_answer::answer(self.store.clone(), request, budget),
+        ))
     }
 
     async fn trace(
@@ -107,7 +125,8 @@ impl Recent for RecentData {
     ) -> Result<Response<Self::TraceStream>, Status> {
         let (request, (budget, cancel)) = (request.into_inner(), self.store.budget());
         let tenant = TenantContext::of(&request.tenant);
-        Ok(self.respond(tenant, cancel, trace_answer::answer(self.store.clone(), request, budget)))
+        let partition = request.partition;
+        Ok(self.respond(tenant, partition, cancel, trace_answer::answer(self.store.clone(), request, budget)))
     }
 }
 

@@ -5,9 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use tokio::time::Instant;
 use vivace_ledger::Fingerprint;
 use vivace_log::Record;
@@ -77,8 +77,6 @@ pub struct Content {
     pub(crate) shardings: BTreeMap<TenantId, BTreeSet<Sharding>>,
     /// The earlier blocks that have the originals of the spans that were dropped as duplicates.
     pub(crate) originals: Originals,
-    /// Whether one of these blocks was added since [`Segment::take_new_originals`].
-    pub(crate) has_new_originals: AtomicBool,
     /// Rejected records, or spans of them, until they are on their topic.
     pub(crate) rejected: Vec<RejectedRecord>,
     /// The last record of the last decoded batch.
@@ -100,6 +98,8 @@ pub struct Segment {
     start: Offset,
     /// The content. Writers lock it for one block or a few records, so that readers can get in between.
     pub content: RwLock<Content>,
+    /// When it last dropped a span as the copy of one in an earlier block.
+    pub(crate) last_copy: Mutex<Option<Instant>>,
     /// Memory of the content, updated after each change.
     bytes: AtomicUsize,
 }
@@ -172,12 +172,12 @@ impl Segment {
             tenants: BTreeMap::new(),
             shardings: BTreeMap::new(),
             originals: Originals::default(),
-            has_new_originals: AtomicBool::new(false),
             rejected: Vec::new(),
             last: None,
             opened: None,
         };
-        Arc::new(Self { start, content: RwLock::new(content), bytes: AtomicUsize::new(0) })
+        let (content, last_copy) = (RwLock::new(content), Mutex::default());
+        Arc::new(Self { start, content, last_copy, bytes: AtomicUsize::new(0) })
     }
 
     /// The first offset.
@@ -201,11 +201,6 @@ impl Segment {
             content.end = position;
             content.opened.get_or_insert_with(Instant::now);
         }
-    }
-
-    /// Whether spans were dropped as duplicates of a further earlier block since the last call.
-    pub fn take_new_originals(&self) -> bool {
-        self.content.read().has_new_originals.swap(false, Ordering::Relaxed)
     }
 
     /// Memory of spans and rejected records.

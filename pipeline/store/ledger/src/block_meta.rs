@@ -42,6 +42,9 @@ pub struct BlockMeta {
     pub end_max: UnixNanos,
     /// When the block was made.
     pub created: UnixNanos,
+    /// Its merge has let no trace expire that was younger than so many hours; 0 if that is unknown.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub kept_hours: u32,
 }
 
 impl BlockMeta {
@@ -71,6 +74,7 @@ impl BlockMeta {
             start_min,
             end_max,
             created,
+            kept_hours: 0,
         }
     }
 

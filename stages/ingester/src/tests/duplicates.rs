@@ -140,8 +140,38 @@ async fn spans_that_come_again_after_a_redaction_or_their_expiry_are_stored() {
         }
 
         rig.append(vec![record(&[5, 10])]).await;
-        tokio::time::sleep(Duration::from_secs(30)).await;
         assert_eq!(rig.consumed(10, 11).await, [5, 10], "case {case}, restart: {restarts}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_answer_lacks_a_redacted_span_that_comes_after_another_copy_of_its_block() {
+    let (rig, block) = with_a_block().await;
+    rig.append(vec![record(&[1, 10])]).await;
+    assert_eq!(rig.consumed(10, 11).await, [10]);
+
+    let (inputs, outputs) = (vec![block.id], vec![rewritten(&rig, &block, 1)]);
+    list(&rig, EntryBody::Redacted { inputs, outputs, removed: 1, duplicates: 0, reason: "test".into() })
+        .await;
+    tokio::time::sleep(Duration::from_millis(10)).await;
+    rig.append(vec![record(&[5])]).await;
+
+    assert!(rig.consumed(10, 12).await.contains(&5));
+}
+
+#[tokio::test(start_paused = true)]
+async fn old_spans_outlast_a_merge_that_drops_others_unless_they_are_about_to_expire() {
+    for (kept_hours, expected) in [(100, vec![10]), (72, vec![5, 10])] {
+        let rig = Rig::start(config()).await;
+        rig.clock.advance(Duration::from_hours(72));
+        rig.append_spans(0..10).await;
+        let block = rig.listed(10).await.live().to_vec().remove(0);
+
+        let outputs = vec![BlockMeta { kept_hours, ..rewritten(&rig, &block, 1) }];
+        list(&rig, EntryBody::Compacted { inputs: vec![block.id], outputs, duplicates: 1, expired: 0 }).await;
+
+        rig.append(vec![record(&[5, 10])]).await;
+        assert_eq!(rig.consumed(10, 11).await, expected, "{kept_hours}");
     }
 }
 

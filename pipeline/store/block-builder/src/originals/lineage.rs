@@ -3,9 +3,12 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use vivace_ledger::{BlockMeta, PartitionState, Retired};
 use vivace_model::{OffsetRange, TOO_YOUNG_TO_EXPIRE, TenantId, UnixNanos};
+
+use super::REMEMBERED_FOR;
 
 /// The live and retired blocks of one state of a ledger.
 pub(super) struct Lineages<'a> {
@@ -47,8 +50,21 @@ impl<'a> Lineages<'a> {
         }
         let live = family.iter().filter(|(_, retired)| retired.is_none());
         let first_start = live.map(|(block, _)| block.start_min).min()?;
-        let last_merge = family.iter().filter_map(|(_, retired)| *retired).max()?;
-        Some(first_start.max(last_merge.before(TOO_YOUNG_TO_EXPIRE)))
+        let merges = family.iter().filter_map(|(input, retired)| Some((input, (*retired)?)));
+        let kept_from = merges.map(|(input, time)| time.before(self.age_kept(input, time, &family))).max()?;
+        Some(first_start.max(kept_from))
+    }
+
+    /// Up to which age spans have outlasted the merge of a block.
+    fn age_kept(&self, input: &BlockMeta, merged_at: UnixNanos, family: &Family) -> Duration {
+        let is_output = |block: &BlockMeta| {
+            block.level > input.level && self.rows_merged_into(block, merged_at).is_some()
+        };
+        let outputs = family.iter().map(|(block, _)| block).filter(|block| is_output(block));
+        let hours = outputs.map(|block| block.kept_hours).min().unwrap_or_default();
+
+        // The original of a copy that the merge has dropped may expire while the fingerprints are remembered.
+        Duration::from_hours(hours.into()).saturating_sub(REMEMBERED_FOR).max(TOO_YOUNG_TO_EXPIRE)
     }
 
     fn family(&self, tenant: &TenantId, offsets: OffsetRange) -> Family {

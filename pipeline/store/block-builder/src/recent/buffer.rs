@@ -9,13 +9,17 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::RwLock;
-use tokio::sync::Notify;
-use tokio::time::Instant;
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, timeout_at};
 use vivace_ledger::{Fingerprint, PartitionState};
 use vivace_model::{Offset, Partition};
 
 use crate::originals::are_stored;
 use crate::segment::Segment;
+
+/// How long after a copy was dropped answers wait for the check of its original. If the ledger cannot be read, it
+/// hardly has a new redaction.
+const CHECK_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// Why a request for recent data is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -26,6 +30,16 @@ pub(super) enum NotBuffered {
     NoBoundary { requested: Offset, consumed: Offset },
     #[error("the recent data is of incarnation {held} of the topic, not of {requested}")]
     OtherIncarnation { requested: u32, held: u32 },
+    #[error("the recent data lacks resent spans whose originals are gone, and is being ingested again")]
+    OriginalsGone,
+}
+
+/// What the ledger last said about the originals of dropped copies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum OriginalsCheck {
+    /// It has those of the copies up to this time.
+    Stored(Option<Instant>),
+    Gone,
 }
 
 /// A segment in a buffer.
@@ -54,8 +68,9 @@ pub struct RecentBuffer {
     maybe_stale: Notify,
     /// A segment was sealed or listed.
     stored: Notify,
-    /// Spans were dropped as duplicates of a further block.
+    /// Spans were dropped as copies of those in earlier blocks.
     new_originals: Notify,
+    originals_check: watch::Sender<OriginalsCheck>,
 }
 
 impl RecentBuffer {
@@ -67,6 +82,7 @@ impl RecentBuffer {
             maybe_stale: Notify::new(),
             stored: Notify::new(),
             new_originals: Notify::new(),
+            originals_check: watch::Sender::new(OriginalsCheck::Stored(None)),
         })
     }
 
@@ -113,21 +129,48 @@ impl RecentBuffer {
 
     /// Notes that records were added to the open segment.
     pub fn decoded(&self) {
-        if self.open().take_new_originals() {
+        let last_copy = *self.open().last_copy.lock();
+        if matches!(*self.originals_check.borrow(), OriginalsCheck::Stored(checked) if checked < last_copy) {
             self.new_originals.notify_one();
         }
     }
 
-    /// Waits until spans were dropped as duplicates of a further block. Cancel-safe.
+    /// Waits until spans were dropped as copies of those in earlier blocks. Cancel-safe.
     pub async fn new_originals(&self) {
         self.new_originals.notified().await;
     }
 
-    /// Whether the ledger has the originals of the spans that unlisted segments have dropped as duplicates.
+    /// When a span was last dropped as the copy of one in an earlier block.
     #[must_use]
-    pub fn has_originals_in(&self, state: &PartitionState) -> bool {
+    pub fn last_copy(&self) -> Option<Instant> {
+        self.segments.read().iter().filter_map(|buffered| *buffered.segment.last_copy.lock()).max()
+    }
+
+    /// Whether the ledger has the originals of the spans that unlisted segments have dropped as duplicates. The state
+    /// must have been read after `last_copy`. Answers that wait for this check go on, or fail.
+    #[must_use]
+    pub fn check_originals(&self, state: &PartitionState, last_copy: Option<Instant>) -> bool {
         let mut unlisted = self.segments().into_iter().filter(|segment| segment.start() >= state.end());
-        unlisted.all(|segment| are_stored(&segment.content.read().originals, state))
+        let has_all = unlisted.all(|segment| are_stored(&segment.content.read().originals, state));
+
+        let check = if has_all { OriginalsCheck::Stored(last_copy) } else { OriginalsCheck::Gone };
+        self.originals_check.send_replace(check);
+        has_all
+    }
+
+    /// Waits until the originals of all copies so far were checked: a redaction may have removed one just before.
+    pub(super) async fn originals_checked(&self) -> Result<(), NotBuffered> {
+        let Some(last_copy) = self.last_copy() else { return Ok(()) };
+
+        let mut checks = self.originals_check.subscribe();
+        let is_done = |check: &OriginalsCheck| match check {
+            OriginalsCheck::Stored(checked) => *checked >= Some(last_copy),
+            OriginalsCheck::Gone => true,
+        };
+        match timeout_at(last_copy + CHECK_WAIT_MAX, checks.wait_for(is_done)).await {
+            Ok(Ok(check)) if *check == OriginalsCheck::Gone => Err(NotBuffered::OriginalsGone),
+            _ => Ok(()),
+        }
     }
 
     /// The open segment.

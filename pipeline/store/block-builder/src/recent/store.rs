@@ -7,7 +7,7 @@ use vivace_compute::{CancelOnDrop, WorkBudget};
 use vivace_memory::Governor;
 use vivace_model::{Offset, OffsetRange, Partition};
 
-use super::buffer::RecentBuffers;
+use super::buffer::{RecentBuffer, RecentBuffers};
 use super::error::{RecentError, RecentStream};
 use super::follower::Follower;
 use super::segment_range::SegmentRange;
@@ -72,6 +72,14 @@ impl RecentStore {
                     follower.read((partition, incarnation), from.min(*start), offsets, traces).await?;
                 Ok(Segments::Followed { ranges, through })
             }
+        }
+    }
+
+    /// The buffer of a partition that an ingester owns.
+    pub(super) fn buffer(&self, partition: u32) -> Option<Arc<RecentBuffer>> {
+        match self {
+            Self::Owned { buffers, .. } => buffers.get(Partition(partition)),
+            Self::Followed { .. } => None,
         }
     }
 

@@ -9,7 +9,7 @@ use vivace_model::{BlockId, Offset, OffsetRange, Partition, Sharding, TenantId, 
 use crate::BlockMeta;
 use crate::account::{Account, Charge};
 
-const COLUMNS: usize = 13;
+const COLUMNS: usize = 14;
 const START_MIN: usize = 0;
 const END_MAX: usize = 1;
 const RETIRED: usize = 2;
@@ -120,13 +120,14 @@ impl Row {
             block.rows,
             block.traces,
             block.bytes,
+            block.kept_hours.into(),
         ];
         Self { id: block.id, owner, numbers }
     }
 
     pub(super) fn block(&self, tenant: TenantId, sharding: Sharding) -> BlockMeta {
         let [start_min, end_max, _, created, date, partition, incarnation, level, rest @ ..] = self.numbers;
-        let [start, end, rows, traces, bytes] = rest;
+        let [start, end, rows, traces, bytes, kept_hours] = rest;
         BlockMeta {
             id: self.id,
             tenant,
@@ -142,6 +143,7 @@ impl Row {
             start_min: UnixNanos(start_min),
             end_max: UnixNanos(end_max),
             created: UnixNanos(created),
+            kept_hours: kept_hours as u32,
         }
     }
 
