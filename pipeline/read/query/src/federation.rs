@@ -103,7 +103,7 @@ impl Engine {
             return (Answer::default(), query.clone());
         }
 
-        let answer = series_by_runs(remote, series, body, time.start.0..end.0).await;
+        let answer = series_by_runs(remote, series, body, time.start.0..end.0, self.clock.now()).await;
         let rest = if answer.is_ok() { search_since(query, end) } else { query.clone() };
         (remote.or_warning(answer), rest)
     }
@@ -134,8 +134,9 @@ async fn series_by_runs(
     series: &SeriesQuery,
     body: &MetricsExpr,
     time: Range<u64>,
+    now: UnixNanos,
 ) -> Result<Answer<Vec<FoundSeries>>, RemoteError> {
-    let Some(days) = &series.search.days else { return remote.series(series, body, time).await };
+    let Some(days) = &series.search.days else { return remote.series(series, body, time, now).await };
     let mut all = Answer::new(Vec::new());
 
     for run in days.runs() {
@@ -145,7 +146,7 @@ async fn series_by_runs(
         }
 
         let of_run = SeriesQuery { grid: run.grid, ..series.clone() };
-        for mut found in all.absorb(remote.series(&of_run, body, run_time).await?) {
+        for mut found in all.absorb(remote.series(&of_run, body, run_time, now).await?) {
             run.renumber(&mut found);
             all.value.push(found);
         }

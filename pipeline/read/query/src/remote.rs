@@ -11,6 +11,7 @@ mod dialect;
 mod error;
 mod messages;
 mod ranges;
+mod responses;
 mod search;
 mod series;
 mod tags;
@@ -33,6 +34,7 @@ use self::call::Call;
 pub use self::connection::check_history_files;
 use self::connection::{Connection, keeps_tenants_apart};
 pub(crate) use self::error::{Cause, RemoteError};
+use self::responses::Responses;
 use crate::caller::Deadline;
 use crate::metrics::GapLabels;
 use crate::plan::SearchQuery;
@@ -53,6 +55,7 @@ pub(crate) struct RemoteSource {
     config: Config,
     multitenancy: bool,
     connection: Connection,
+    responses: Responses,
     /// Queries in a row that Tempo has left unanswered.
     unanswered: AtomicU32,
     /// The permit of the one query that finds out whether an unresponsive Tempo is back.
@@ -80,6 +83,7 @@ impl RemoteSource {
             config: config.clone(),
             multitenancy,
             connection: Connection::new(url, config, needs_separate_tenants),
+            responses: Responses::new(memory),
             unanswered: AtomicU32::new(0),
             probe: Semaphore::new(1),
             views: Arc::clone(views),

@@ -179,6 +179,21 @@ async fn metrics_count_each_span_once_wherever_the_switch_is() {
 }
 
 #[tokio::test]
+async fn a_view_that_refreshes_asks_tempo_only_for_its_first_step() {
+    let (all, old) = (filled(ALL, Options::default()).await, filled(OLD, Options::default()).await);
+    let server = Old::serve(old.router.clone()).await;
+    let new = server.successor(UNTIL).await;
+
+    let mut requests = Vec::new();
+    for start in [5, 5, 15] {
+        let path = path("/api/metrics/query_range?step=60s", "{ } | rate() by(name)", start..start + 6000);
+        assert_eq!(answer(&new, &path).await, answer(&all, &path).await);
+        requests.push(server.requests.lock().drain(..).count());
+    }
+    assert!(requests[0] > 3 && requests[1] == 0 && requests[2] <= 1, "{requests:?}");
+}
+
+#[tokio::test]
 async fn searches_traces_and_tags_are_those_of_all_spans() {
     let (all, old) = (filled(ALL, Options::default()).await, filled(OLD, Options::default()).await);
     let server = Old::serve(old.router.clone()).await;

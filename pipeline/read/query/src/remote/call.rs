@@ -14,6 +14,7 @@ use vivace_memory::{MemoryExhausted, Permit};
 use vivace_model::{ByteSize, TenantId, causes};
 
 use super::error::{Cause, RemoteError, clipped};
+use super::responses::KeptResponses;
 use super::version::Version;
 use crate::Metrics;
 use crate::compute::compute_over;
@@ -72,6 +73,8 @@ pub(super) struct Call {
     tenants: String,
     bytes_max: ByteSize,
     received: Arc<Mutex<Received>>,
+    /// Only if the responses will not change.
+    kept: Option<KeptResponses>,
     metrics: Metrics,
 }
 
@@ -92,11 +95,15 @@ impl Call {
         metrics: Metrics,
     ) -> Self {
         let received = Arc::new(Mutex::new(Received { memory, partial: None }));
-        Self { version: Version::Vivace, client, url, tenants, bytes_max, received, metrics }
+        Self { version: Version::Vivace, client, url, tenants, bytes_max, received, kept: None, metrics }
     }
 
     pub(super) fn with_version(self, version: Version) -> Self {
         Self { version, ..self }
+    }
+
+    pub(super) fn keeping(self, kept: Option<KeptResponses>) -> Self {
+        Self { kept, ..self }
     }
 
     pub(super) fn without_tenants(&self) -> Self {
@@ -133,16 +140,31 @@ impl Call {
         parameters: &Parameters,
         convert: impl FnOnce(M) -> Result<T, RemoteError> + Send + 'static,
     ) -> Result<T, RemoteError> {
-        let (status, body) = self.get(kind, path, parameters).await?;
-        if status != StatusCode::OK {
-            return Err(refusal(status, &body));
-        }
+        let request = format!("{:?} {path:?} {parameters:?}", self.tenants);
+        let known = match &self.kept {
+            Some(kept) => kept.get(&request).await,
+            None => None,
+        };
 
-        decode(body.len(), move || {
-            let message = serde_json::from_slice(&body).map_err(RemoteError::unreadable)?;
-            convert(message)
-        })
-        .await
+        let is_new = known.is_none();
+        let body = match known {
+            Some(body) => self.reserve(body.len()).map(|()| body)?,
+            None => match self.get(kind, path, parameters).await? {
+                (StatusCode::OK, body) => Arc::from(body),
+                (status, body) => return Err(refusal(status, &body)),
+            },
+        };
+
+        let json = Arc::clone(&body);
+        let read = move || convert(serde_json::from_slice(&json).map_err(RemoteError::unreadable)?);
+        let converted = decode(body.len(), read).await?;
+
+        // A part that is missing now may come at the next try.
+        let is_complete = self.received.lock().partial.is_none();
+        if let Some(kept) = self.kept.as_ref().filter(|_| is_new && is_complete) {
+            kept.insert(&request, body).await;
+        }
+        Ok(converted)
     }
 
     /// Sends a request, and returns its response whatever the status is. `path` has the segments below `/api`.

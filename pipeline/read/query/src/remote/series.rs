@@ -15,6 +15,7 @@ mod subquery;
 use std::ops::Range;
 use std::time::Duration;
 
+use vivace_model::UnixNanos;
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{FoundSeries, Weighting};
 use vivace_traceql::ast::{Attribute, MetricsExpr, MetricsFunction, Target};
@@ -41,6 +42,7 @@ impl RemoteSource {
         query: &SeriesQuery,
         body: &MetricsExpr,
         time: Range<u64>,
+        now: UnixNanos,
     ) -> Result<Answer<Vec<FoundSeries>>, RemoteError> {
         check_search(&query.search)?;
 
@@ -58,6 +60,8 @@ impl RemoteSource {
         };
 
         self.ask(&query.search.caller, self.config.answer_bytes_max, |call| async move {
+            let call = call.keeping(self.responses.about(UnixNanos(time.end), now));
+
             // An older Tempo counts each span once. The merger warns of that.
             let extrapolation = extrapolation.filter(|_| call.version.can_extrapolate());
             if extrapolation.is_some_and(|extrapolation| !extrapolation.ratio_keys.is_empty()) {
