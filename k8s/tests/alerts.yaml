@@ -133,6 +133,7 @@ VivaceMetricsGeneratorSeriesLimited:
   at: 40
   series: {'vivace_metrics_generator_overflowed_spans{slot="0",target="prometheus"}': 0+5x200}
 VivaceBadOverrides: {at: 10, series: {vivace_overrides_wrong: 1x80}}
+VivaceIncidentsNotSent: {at: 15, series: {'vivace_incidents_send_failures_total{destination="slack"}': 0+1x80}}
 VivaceBadCredentials: {at: 10, series: {vivace_access_credentials_wrong: 1x80}}
 VivaceCertificateExpires: {at: 10, series: {vivace_tls_expiry_timestamp_seconds: 5000x80}}
 VivaceBadCertificate: {at: 10, series: {vivace_tls_wrong: 1x80}}

@@ -91,6 +91,18 @@ def test_the_status_reads_all_pods_of_all_stages_and_the_prober():
     assert len(scraped) == len(set(scraped)), "a ServiceMonitor would read a pod twice"
 
 
+@pytest.mark.parametrize(
+    ("config", "url"),
+    [
+        ({}, None),
+        ({"VIVACE_INCIDENTS_WEBHOOK_URL": "http://hook"}, "http://traces.example.com/"),
+        ({"VIVACE_INCIDENTS_WEBHOOK_URL": "http://hook", "VIVACE_INCIDENTS_PAGE_URL": "http://own"}, "http://own"),
+    ],
+)
+def test_messages_about_incidents_link_to_the_ingress(config: dict[str, str], url: str | None) -> None:
+    assert frontend(render(minimal(ingress=INGRESS, config=config))).get("VIVACE_INCIDENTS_PAGE_URL") == url
+
+
 def test_notes_say_how_to_open_the_page():
     def notes(**values):
         return helm("install", "x", CHART, "--dry-run=client", values=minimal(**values)).stdout.split("NOTES:")[1]

@@ -543,6 +543,17 @@ groups:
           runbook_url: docs/reference/alerts.md#vivacebadoverrides
           summary: "{{ $labels.instance }} cannot use new overrides of tenants."
           description: The previous ones still hold. The log, and `/ready?detail`, say what is wrong with the file or the bucket.
+      - alert: VivaceIncidentsNotSent
+        # A message is retried after 90 seconds.
+        expr: |
+          increase(vivace_incidents_send_failures_total[5m]) > 0
+          or increase(vivace_incidents_look_failures_total[5m]) > 5
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: docs/reference/alerts.md#vivaceincidentsnotsent
+          summary: "{{ $labels.instance }} cannot look for incidents, or cannot send them."
+          description: Nobody may be told of an outage. The log has the reason.
       - alert: VivaceBadCredentials
         expr: vivace_access_credentials_wrong == 1
         for: 5m

@@ -7,8 +7,8 @@
 {{- $api := print $scheme "://" $frontend (ternary "" ":3200" $gateway) -}}
 Vivace {{ .Values.image.tag | default .Chart.AppVersion }} is being started.
 
-{{ if and .Values.ingress.enabled .Values.ingress.hosts .Values.ingress.page -}}
-The web page:                  http{{ if .Values.ingress.tls }}s{{ end }}://{{ tpl (first .Values.ingress.hosts) . }}/
+{{ if include "vivace.pageUrl" . -}}
+The web page:                  {{ include "vivace.pageUrl" . }}
 {{ else -}}
 The web page:                  {{ $scheme }}://localhost:3200/ while this runs:
   kubectl port-forward --namespace {{ .Release.Namespace }} service/{{ include "vivace.nameOf" (list . "query-frontend") }} 3200

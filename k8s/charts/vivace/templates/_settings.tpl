@@ -21,6 +21,10 @@ Usage: include "vivace.settings" (list $ COMPONENT) | fromYaml
 {{- $_ := set $settings $variable $value }}
 {{- end }}
 {{- end }}
+{{- $destination := "VIVACE_INCIDENTS_(ALERTMANAGER|WEBHOOK|SLACK)_URL" }}
+{{- if and (regexMatch $destination (keys $settings | join " ")) (not (hasKey $settings "VIVACE_INCIDENTS_PAGE_URL")) }}
+{{- $_ := set $settings "VIVACE_INCIDENTS_PAGE_URL" (include "vivace.pageUrl" $root) }}
+{{- end }}
 {{- $texts := dict }}
 {{- range $variable, $value := $settings }}
 {{- if kindIs "map" $value }}
@@ -40,6 +44,13 @@ Usage: include "vivace.settings" (list $ COMPONENT) | fromYaml
 {{- define "vivace.settingsOf" -}}
 {{- $host := list (index . 0) (include "vivace.component" . | fromYaml).runsIn }}
 {{- include "vivace.settings" (list (index . 0) (include "vivace.component" $host | fromYaml)) }}
+{{- end }}
+
+{{- /* The URL of the web page behind the Ingress; empty without one. */}}
+{{- define "vivace.pageUrl" -}}
+{{- with .Values.ingress }}
+{{- if and .enabled .hosts .page }}http{{ if .tls }}s{{ end }}://{{ tpl (first .hosts) $ }}/{{ end }}
+{{- end }}
 {{- end }}
 
 {{- /* A map as `NAME=VALUE`, in a JSON list. */}}
