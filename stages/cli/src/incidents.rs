@@ -4,12 +4,12 @@ use std::ops::Range;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, bail, ensure};
 use clap::Args;
-use vivace_api::changes::{Change, Incidents};
+use vivace_api::changes::{Change, Incidents, NOTHING_COMPARED, START_SLACK_MS};
 use vivace_model::{Clock, SystemClock, UnixNanos, counted};
 
-use super::api::{Api, QUERY_API};
+use super::api::{Api, QUERY_API, UnknownRoute};
 use super::period::{Period, parameters};
 use super::series::partial;
 use super::terminal::{Line, Style, Terminal};
@@ -21,8 +21,6 @@ const DAY: Duration = Duration::from_hours(24);
 const WEEK: Duration = Duration::from_hours(7 * 24);
 /// The oldest day of a longer range has all that remains.
 const DAYS_MAX: usize = 31;
-/// Steps of other days move the start of an incident by up to so much.
-const START_SLACK_MS: u64 = 2 * 3_600_000;
 
 /// Arguments of `vivace incidents`.
 #[derive(Args, Clone, Debug)]
@@ -57,10 +55,39 @@ pub(super) async fn run(api: &Api, options: &IncidentsOptions, terminal: Termina
 }
 
 /// Prints the incidents for which messages would have been sent in the last week, of each environment or of all spans.
+/// Unless the options name a tenant, it asks for each of the watched `tenants`.
 ///
 /// # Errors
 /// If the server does not answer.
-pub async fn show_urgent_week(options: &Options, environments: &[String]) -> Result<ExitCode> {
+pub async fn show_urgent_week(
+    options: &Options,
+    tenants: &[String],
+    environments: &[String],
+) -> Result<ExitCode> {
+    let tenants: Vec<_> = tenants.iter().map(|name| name.trim()).collect();
+    if let Some(asked) = options.tenant.as_deref().filter(|_| !tenants.is_empty()) {
+        ensure!(
+            tenants.contains(&asked),
+            "the tenant {asked} gets no messages: VIVACE_INCIDENTS_TENANTS lacks it"
+        );
+    }
+    if options.tenant.is_some() || tenants.is_empty() {
+        return show_week_of(options, environments).await;
+    }
+
+    let mut code = ExitCode::SUCCESS;
+    for tenant in tenants {
+        let shown =
+            show_week_of(&Options { tenant: Some(tenant.to_owned()), ..options.clone() }, environments)
+                .await?;
+        if shown != ExitCode::SUCCESS {
+            code = shown;
+        }
+    }
+    Ok(code)
+}
+
+async fn show_week_of(options: &Options, environments: &[String]) -> Result<ExitCode> {
     let api = Api::new(QUERY_API, options)?;
     let now = SystemClock.now();
     let terminal = Terminal::of_stdout();
@@ -77,7 +104,9 @@ pub async fn show_urgent_week(options: &Options, environments: &[String]) -> Res
     }
 
     let mut out = String::new();
-    let sentence = format!("The last week would have sent {}.", counted(week.incidents.len(), "incident"));
+    let of_tenant = options.tenant.as_ref().map(|name| format!(" of the tenant {name}")).unwrap_or_default();
+    let incidents = counted(week.incidents.len(), "incident");
+    let sentence = format!("The last week would have sent {incidents}{of_tenant}.");
     Line::styled(Style::Bold, &sentence).wrap(0, terminal, &mut out);
     api.output(out + &list(&week, terminal), None).print()
 }
@@ -90,7 +119,12 @@ async fn find(api: &Api, range: &Range<UnixNanos>, environment: Option<&str>) ->
         let start = if days == DAYS_MAX { range.start } else { end.before(DAY).max(range.start) };
         let mut question = parameters(Some(&(start..end)));
         question.extend(environment.map(|name| ("environment", name.to_owned())));
-        let day: Incidents = api.json(&["api", "incidents"], &question).await?;
+        let day: Incidents = match api.json(&["api", "incidents"], &question).await {
+            Err(error) if error.is::<UnknownRoute>() => {
+                bail!("{error} Servers before 0.5 have no incidents.")
+            }
+            day => day?,
+        };
 
         // What was open at the end of an earlier day is known better from the later one.
         let is_known = |incident: &Change| {
@@ -102,7 +136,8 @@ async fn find(api: &Api, range: &Range<UnixNanos>, environment: Option<&str>) ->
         };
         let new: Vec<_> = day.incidents.into_iter().filter(|incident| !is_known(incident)).collect();
         all.incidents.extend(new);
-        all.message = all.message.or(day.message);
+        all.message =
+            all.message.or(day.message.filter(|message| days == 1 || !message.contains(NOTHING_COMPARED)));
 
         if start == range.start {
             break;

@@ -9,6 +9,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::explain::SentencePart;
 
+/// A later look has longer steps, which move the start of an incident by up to so much.
+pub const START_SLACK_MS: u64 = 2 * 3_600_000;
+/// What the message about incidents says if no span has their environment.
+pub const NOTHING_COMPARED: &str = "no incident can be found";
+
 /// Query parameters of `/api/explain`.
 pub type ExplainParameters = BTreeMap<String, String>;
 
@@ -94,6 +99,8 @@ pub struct Change {
     pub operation: Option<String>,
     /// The database or host whose calls account for it.
     pub dependency: Option<String>,
+    /// Its `db.system.name`, if it is a database.
+    pub dependency_system: Option<String>,
     /// Such as "orders GET /orders is 5.2 times slower". It begins with the service and the operation.
     pub summary: String,
     /// The summary in parts. Earlier releases send none.

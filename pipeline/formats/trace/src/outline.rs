@@ -22,6 +22,7 @@ use std::ops::Range;
 
 pub use self::builder::{InvalidColumns, OutlineBuilder};
 use self::clocks::Adjustments;
+pub use self::echoes::tells_of_cancellation;
 use self::queues::Wait;
 pub use self::queues::WaitRows;
 pub use self::rows::Labels;

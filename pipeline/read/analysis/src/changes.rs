@@ -25,6 +25,7 @@ mod queues;
 #[cfg(test)]
 mod rates;
 mod refusals;
+mod renames;
 mod report;
 pub(crate) mod series;
 pub(crate) mod shifts;
@@ -37,7 +38,7 @@ pub(crate) mod wording;
 
 use std::time::Duration;
 
-use vivace_api::changes::{Change, IncidentState, Incidents, Overview};
+use vivace_api::changes::{Change, IncidentState, Incidents, NOTHING_COMPARED, Overview};
 use vivace_model::time_units::DAY;
 use vivace_query::{QueryError, compute};
 
@@ -66,6 +67,9 @@ pub async fn incidents(scope: Scope) -> Result<Incidents, QueryError> {
     let scope = scope.knowing_requests(None).await;
     let findings = Box::pin(Findings::of(&scope, None, 0)).await?;
     let axis = Axis::new(&scope.range, 0);
+    if let Some(name) = scope.environment_name.as_ref().filter(|_| findings.survey.counts.spans.is_empty()) {
+        scope.note_omission(NOTHING_COMPARED, format!("no span has the environment {name:?}"));
+    }
 
     compute(move || {
         let mut incidents = Report { scope: &scope, findings: &findings, axis }.changes();

@@ -17,9 +17,9 @@ use vivace_traceql::ast::{Attribute, FieldExpr, Pipeline};
 pub use self::identity::DependencyType;
 use self::identity::Spellings;
 pub(crate) use self::identity::{
-    ATTRIBUTES, Direction, Identity, PARENT_ATTRIBUTES, Spelling, URL_KEYS, is_call, name_in,
+    ATTRIBUTES, Direction, Identity, PARENT_ATTRIBUTES, Spelling, URL_KEYS, database_in, is_call, name_in,
 };
-pub(crate) use self::url_hosts::{UrlHost, find_hosts};
+pub(crate) use self::url_hosts::{UrlHost, find_hosts, url_pattern};
 use crate::{Latency, Scope};
 
 /// A name may be that of a system with countless servers.

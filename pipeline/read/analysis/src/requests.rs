@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 use vivace_proto::otlp::trace::Span;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr};
 
+pub(crate) use self::exceptions::is_poll;
 use self::exceptions::{Exception, Operation};
 pub(crate) use self::learning::learn;
 
@@ -22,6 +23,8 @@ pub(crate) use self::learning::learn;
 pub(crate) struct Requests {
     /// Only the services that have any.
     exceptions: BTreeMap<String, Vec<Exception>>,
+    /// The services with nested servers that no condition can tell from their requests.
+    pub(crate) counted_twice: Vec<String>,
 }
 
 impl Requests {

@@ -14,6 +14,7 @@ use vivace_query::{
 use vivace_traceql::Accuracy;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Pipeline, Query};
 
+use crate::changes::wording::listed;
 use crate::requests::{self, Requests};
 use crate::timeline::Axis;
 
@@ -94,7 +95,15 @@ impl Scope {
         }
 
         let learned = self.optional(ONLY_USUAL_REQUESTS, Box::pin(requests::learn(&self, only))).await;
-        Self { requests: Arc::new(learned.unwrap_or_default()), ..self }
+        let requests = learned.unwrap_or_default();
+        if !requests.counted_twice.is_empty() {
+            let services = listed(&requests.counted_twice);
+            self.note_omission(
+                ONLY_USUAL_REQUESTS,
+                format!("in {services}, some have the name of a request"),
+            );
+        }
+        Self { requests: Arc::new(requests), ..self }
     }
 
     /// The requests of a service.

@@ -51,7 +51,8 @@ pub static NAMESPACE: LazyLock<Attribute> = LazyLock::new(|| Attribute::resource
 pub static DISTINCTIONS: LazyLock<Vec<Attribute>> =
     LazyLock::new(|| REASONS.iter().chain([&*NAMESPACE]).cloned().collect());
 
-/// Matches the names of the spans in which servers like FastAPI write a response. They fail with its status.
+/// Matches the names of the spans in which servers like FastAPI write a response. They fail with its status, but
+/// without a message.
 const RESPONSE_WRITERS: &str = ".* http send";
 
 /// The attributes that name what a client has called.
@@ -98,7 +99,9 @@ pub fn failed(mut conditions: Vec<FieldExpr>) -> Pipeline {
 /// Those of them that have no failed span below them. Spans that only write a response count on neither side.
 #[must_use]
 pub fn origins(conditions: Vec<FieldExpr>) -> Pipeline {
-    let does_work = Intrinsic::Name.op(BinaryOp::NotMatches, RESPONSE_WRITERS);
+    let has_own_error = Intrinsic::StatusMessage.op(BinaryOp::Matches, ".+");
+    let does_work =
+        FieldExpr::any([Intrinsic::Name.op(BinaryOp::NotMatches, RESPONSE_WRITERS), has_own_error]);
     failed(conditions).and(does_work.clone()).that_are_not(Relation::Ancestor, &failed(vec![does_work]))
 }
 

@@ -2,8 +2,8 @@
 
 use std::process::ExitCode;
 
-use anyhow::{Context, Result};
-use vivace_api::explain::{Explanation, Finding, FindingKind, Verdict};
+use anyhow::{Context, Result, ensure};
+use vivace_api::explain::{Explanation, Finding, FindingKind, Node, NodeValues, Side, Verdict};
 
 use crate::output::print_error;
 
@@ -15,6 +15,16 @@ const REQUESTS_MIN: u64 = 30;
 const WORSE_REQUESTS_MIN: u64 = 10;
 /// Time may only have moved between calls. Requests are worse if they take this share longer in all.
 const SLOWDOWN_MIN: f64 = 0.05;
+/// One operation is worse by itself if it takes this factor and this time longer.
+const OPERATION_FACTOR_MIN: f64 = 1.3;
+const OPERATION_MS_MIN: f64 = 5.0;
+/// The standard score that chance reaches for one equal version in 1,000, and the factor on the share that fails.
+const FAILURES_SCORE_MIN: f64 = 3.1;
+const FAILURES_FACTOR_MIN: f64 = 1.2;
+/// A rare error that the server has found counts if it doubles that share.
+const RARE_FAILURES_FACTOR_MIN: f64 = 2.0;
+/// Baselines that choose requests for being bad.
+const CHOSEN_BY_OUTCOME: [&str; 3] = ["succeeded", "usual", "box"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Judgement {
@@ -23,34 +33,41 @@ pub(crate) enum Judgement {
     TooFew,
 }
 
+/// The requests of some operations on one side: their share of all, and what they add to the mean duration.
+#[derive(Clone, Copy, Default)]
+struct Requests {
+    share: f64,
+    ms: f64,
+}
+
+/// An operation of the mean request.
+struct Operation {
+    window: Requests,
+    baseline: Requests,
+    has_changed: bool,
+}
+
 impl Judgement {
     pub(super) fn of(explanation: &Explanation) -> Result<Self> {
-        let Explanation { window, baseline, findings, verdict, .. } = explanation;
+        let Explanation { window, baseline, verdict, baseline_name, .. } = explanation;
         let baseline = baseline.as_ref().context("--fail-if-worse needs a baseline")?;
+        ensure!(
+            !CHOSEN_BY_OUTCOME.contains(&baseline_name.as_str()),
+            "failed or slow requests are always worse than the others: leave that condition out for --fail-if-worse"
+        );
 
-        // Findings compare like with like, so another mix of operations neither fails nor passes a version.
-        let of_operations = findings.iter().filter(|finding| finding.kind != FindingKind::Mix);
-        let added_ms = of_operations.map(|finding| finding.change_ms).sum::<f64>() + explanation.rest_ms;
-        let is_harm = |finding: &Finding| match finding.kind {
-            FindingKind::Errors | FindingKind::Refusals | FindingKind::Queue => true,
-            FindingKind::Slower | FindingKind::Waiting | FindingKind::MoreCalls | FindingKind::NewCall => {
-                added_ms > SLOWDOWN_MIN * baseline.mean_ms
-            }
-            _ => false,
-        };
+        let is_worse = fail_more_often(explanation, baseline)
+            || are_slower(explanation, baseline)
+            || has_finding(explanation, &[FindingKind::Refusals, FindingKind::Queue]);
 
         let requests = window.sampled.min(baseline.sampled);
-        Ok(
-            if requests >= WORSE_REQUESTS_MIN
-                && findings.iter().any(|finding| finding.significant && is_harm(finding))
-            {
-                Self::Worse
-            } else if *verdict == Verdict::TooFew || requests < REQUESTS_MIN {
-                Self::TooFew
-            } else {
-                Self::NotWorse
-            },
-        )
+        Ok(if is_worse && requests >= WORSE_REQUESTS_MIN {
+            Self::Worse
+        } else if *verdict == Verdict::TooFew || requests < REQUESTS_MIN {
+            Self::TooFew
+        } else {
+            Self::NotWorse
+        })
     }
 
     /// Says why the command fails, and returns its exit code. `otherwise` tells whether the answer was complete.
@@ -62,5 +79,151 @@ impl Judgement {
         };
         print_error(&format!("vivace: {reason}"));
         code.into()
+    }
+}
+
+fn has_finding(explanation: &Explanation, kinds: &[FindingKind]) -> bool {
+    explanation.findings.iter().any(|finding| finding.significant && kinds.contains(&finding.kind))
+}
+
+/// Findings are also about errors that have gone, have another message, or are survived. So the requests decide.
+fn fail_more_often(explanation: &Explanation, baseline: &Side) -> bool {
+    let window = &explanation.window;
+    let (now, before) = (window.error_share, baseline.error_share);
+    let (of_window, of_baseline) = (window.sampled as f64, baseline.sampled as f64);
+
+    let pooled = (now * of_window + before * of_baseline) / (of_window + of_baseline);
+    let deviation = (pooled * (1.0 - pooled) * (1.0 / of_window + 1.0 / of_baseline)).sqrt();
+    let is_clear = now - before > FAILURES_SCORE_MIN * deviation && now > FAILURES_FACTOR_MIN * before;
+
+    is_clear || (now > RARE_FAILURES_FACTOR_MIN * before && has_finding(explanation, &[FindingKind::Errors]))
+}
+
+fn are_slower(explanation: &Explanation, baseline: &Side) -> bool {
+    // Findings compare like with like, so another mix of operations neither fails nor passes a version.
+    let of_operations = explanation.findings.iter().filter(|finding| finding.kind != FindingKind::Mix);
+    let added_ms =
+        of_operations.map(|finding: &Finding| finding.change_ms).sum::<f64>() + explanation.rest_ms;
+    let slowdowns = [FindingKind::Slower, FindingKind::Waiting, FindingKind::MoreCalls, FindingKind::NewCall];
+
+    let operations = operations(&explanation.tree);
+    let is_slower =
+        |operation: &Operation| operation.has_changed && operation.window.exceed(operation.baseline);
+    let has_slowdown = has_finding(explanation, &slowdowns)
+        && (added_ms > SLOWDOWN_MIN * baseline.mean_ms || operations.iter().any(is_slower));
+
+    has_slowdown || are_successors_slower(&explanation.window, baseline, &operations)
+}
+
+/// Whether new operations have taken the place of faster ones, as after a new name, and that shows in the mean.
+fn are_successors_slower(window: &Side, baseline: &Side, operations: &[Operation]) -> bool {
+    let mut new = Requests::default();
+    let mut gone = Requests::default();
+    for operation in operations {
+        if operation.baseline.share == 0.0 {
+            new.add(operation.window);
+        } else if operation.window.share == 0.0 {
+            gone.add(operation.baseline);
+        }
+    }
+
+    let has_risen = window.mean_ms * (1.0 - window.margin) > baseline.mean_ms * (1.0 + baseline.margin);
+    has_risen && 2.0 * gone.share >= new.share && new.exceed(gone)
+}
+
+fn operations(tree: &[Node]) -> Vec<Operation> {
+    let operation = |rows: &[Node]| {
+        let requests = |values_of: fn(&Node) -> NodeValues| Requests {
+            share: values_of(&rows[0]).calls,
+            ms: rows.iter().filter(|row| !row.background).map(|row| values_of(row).ms).sum(),
+        };
+        Operation {
+            window: requests(|row| row.window),
+            baseline: requests(|row| row.baseline.unwrap_or_default()),
+            has_changed: rows[0].changed.total_ms,
+        }
+    };
+    tree.chunk_by(|_, next| next.depth > 0).map(operation).collect()
+}
+
+impl Requests {
+    fn add(&mut self, other: Self) {
+        self.share += other.share;
+        self.ms += other.ms;
+    }
+
+    /// Whether each takes much longer than one of the others. False if either has none.
+    fn exceed(self, others: Self) -> bool {
+        let (ms, other_ms) = (self.ms / self.share, others.ms / others.share);
+        ms > OPERATION_FACTOR_MIN * other_ms && ms > other_ms + OPERATION_MS_MIN
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use vivace_api::explain::NodeChanges;
+
+    use super::*;
+
+    /// 300 requests a side, of which these shares fail, and one significant finding.
+    fn explanation(now: f64, before: f64, kind: FindingKind) -> Explanation {
+        let side =
+            |error_share| Side { sampled: 300, mean_ms: 100.0, margin: 0.02, error_share, ..Side::default() };
+        Explanation {
+            window: side(now),
+            baseline: Some(side(before)),
+            findings: vec![Finding { kind, significant: true, ..Finding::default() }],
+            ..Explanation::default()
+        }
+    }
+
+    /// An operation with its share and its milliseconds in the window, and in the baseline.
+    fn root([share, ms]: [f64; 2], [share_before, ms_before]: [f64; 2]) -> Node {
+        let values = |calls: f64, ms: f64| NodeValues { calls, ms: calls * ms, errors: 0.0 };
+        Node {
+            window: values(share, ms),
+            baseline: Some(values(share_before, ms_before)),
+            changed: NodeChanges { total_ms: true, ..NodeChanges::default() },
+            ..Node::default()
+        }
+    }
+
+    fn is_worse(explanation: &Explanation) -> bool {
+        Judgement::of(explanation).unwrap() == Judgement::Worse
+    }
+
+    #[test]
+    fn only_requests_that_fail_more_often_are_worse_whatever_the_findings_are() {
+        for (now, before) in [(0.0, 0.27), (0.22, 0.2), (0.0, 0.0)] {
+            assert!(!is_worse(&explanation(now, before, FindingKind::Errors)), "{now} after {before}");
+        }
+        for (now, before) in [(0.21, 0.0), (0.86, 0.52)] {
+            assert!(is_worse(&explanation(now, before, FindingKind::Mix)), "{now} after {before}");
+        }
+        assert!(is_worse(&explanation(0.004, 0.0, FindingKind::Errors)));
+    }
+
+    #[test]
+    fn a_slower_operation_is_worse_also_beside_a_faster_one_or_under_a_new_name() {
+        let tree = vec![root([0.5, 150.0], [0.5, 20.0]), root([0.5, 500.0], [0.5, 1000.0])];
+        assert!(is_worse(&Explanation { tree, ..explanation(0.0, 0.0, FindingKind::Slower) }));
+
+        let with_mean = |mean_ms, tree| {
+            let others = explanation(0.0, 0.0, FindingKind::Mix);
+            Explanation { tree, window: Side { mean_ms, ..others.window.clone() }, ..others }
+        };
+        let renamed = |ms| vec![root([1.0, ms], [0.0, 0.0]), root([0.0, 0.0], [1.0, 100.0])];
+        assert!(is_worse(&with_mean(600.0, renamed(600.0))));
+        assert!(!is_worse(&with_mean(101.0, renamed(101.0))));
+
+        let added = vec![root([0.5, 100.0], [1.0, 100.0]), root([0.5, 900.0], [0.0, 0.0])];
+        assert!(!is_worse(&with_mean(500.0, added)));
+    }
+
+    #[test]
+    fn failed_requests_are_not_judged_against_the_others() {
+        let failed =
+            Explanation { baseline_name: "succeeded".into(), ..explanation(1.0, 0.0, FindingKind::Errors) };
+        assert!(Judgement::of(&failed).unwrap_err().to_string().contains("leave that condition out"));
     }
 }

@@ -7,8 +7,6 @@ use vivace_api::changes::{Change, ChangeKind, IncidentState};
 
 use super::record::Record;
 
-/// Longer steps move the start of an incident by up to so much.
-pub(super) const START_SLACK_MS: u64 = 2 * 3_600_000;
 /// What began this close to an incident and affects its service is the same one.
 const TOGETHER_MS: u64 = 15 * 60_000;
 

@@ -66,6 +66,11 @@ impl Message {
         }
     }
 
+    /// An incident that looks no longer find has not ended.
+    fn state(&self) -> Value {
+        if self.record.is_lost() { json!("lost") } else { json!(self.record.state()) }
+    }
+
     /// An element of Alertmanager's list. Its labels come from the record alone, since they are its identity.
     fn alert(&self, now_ms: u64) -> Value {
         let Record { id, subject, service, kind, since_ms, ending, .. } = &self.record;
@@ -87,7 +92,7 @@ impl Message {
                 "description": self.paragraphs().join(" "),
                 "cause": inert(&self.cause),
                 "impact": self.impact,
-                "state": self.record.state(),
+                "state": self.state(),
                 "link": self.link,
             },
             "startsAt": rfc_3339(*since_ms),
@@ -101,7 +106,7 @@ impl Message {
         let Record { id, subject, service, kind, since_ms, ending, .. } = &self.record;
         json!({
             "id": id,
-            "state": self.record.state(),
+            "state": self.state(),
             "tenant": self.has_tenants.then_some(&subject.tenant),
             "environment": subject.environment,
             "service": service,

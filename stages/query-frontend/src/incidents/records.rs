@@ -1,10 +1,10 @@
 //! The records of all incidents: how a look changes them, and which messages are due. Pure.
 
 use serde::{Deserialize, Serialize};
-use vivace_api::changes::{Change, IncidentState};
+use vivace_api::changes::{Change, IncidentState, START_SLACK_MS};
 use vivace_model::TenantId;
 
-use super::matching::{START_SLACK_MS, incidents_of, only_silences, was_part_of};
+use super::matching::{incidents_of, only_silences, was_part_of};
 use super::record::{Delivery, MINUTE_MS, Record, Subject};
 
 /// The start page shows what has ended for a day.

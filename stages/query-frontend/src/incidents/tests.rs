@@ -216,6 +216,19 @@ fn the_text_of_spans_has_no_mention_and_no_link_in_a_chat() {
 }
 
 #[test]
+fn an_incident_that_is_no_longer_found_is_not_called_ended() {
+    let mut record = Record::new("1".into(), subject(), &errors(0));
+    for minute in [10, 20] {
+        record.follow(None, false, BEGIN + minute * MINUTE);
+    }
+
+    let message = Message::new(record, None, &"https://traces.example/".parse().unwrap(), false);
+    let event = message.body(Format::Webhook, BEGIN);
+    assert_eq!(event["state"], "lost");
+    assert!(event["text"].as_str().unwrap().starts_with("No longer followed"), "{event}");
+}
+
+#[test]
 fn settings_are_checked_without_showing_a_secret() {
     let with_slack =
         |url: &str| IncidentsConfig { slack_url: url.to_owned().into(), ..IncidentsConfig::default() };

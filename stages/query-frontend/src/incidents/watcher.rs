@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 use vivace_analysis::explain::explain_about;
 use vivace_analysis::{Scope, changes};
-use vivace_api::changes::Change;
+use vivace_api::changes::{Change, NOTHING_COMPARED};
 use vivace_api::explain::Verdict;
 use vivace_model::causes;
 use vivace_model::time_units::MILLISECOND;
@@ -56,6 +56,8 @@ pub struct Watcher {
     causes: BTreeMap<(Subject, String), (String, u64)>,
     /// The positions of the destinations that have not answered in this round. They hold up no further message.
     unanswering: BTreeSet<usize>,
+    /// The subjects whose environment no span has, of which the log has warned.
+    without_spans: BTreeSet<Subject>,
 }
 
 impl Watcher {
@@ -77,6 +79,7 @@ impl Watcher {
             metrics,
             causes: BTreeMap::new(),
             unanswering: BTreeSet::new(),
+            without_spans: BTreeSet::new(),
         })
     }
 
@@ -165,11 +168,18 @@ impl Watcher {
         subjects
     }
 
-    async fn look(&self, subject: &Subject) -> Result<Look, QueryError> {
+    async fn look(&mut self, subject: &Subject) -> Result<Look, QueryError> {
         let now = self.api.now();
         let scope = Scope::new(&self.api.engine, &caller_for(subject), now.before(LOOK_BACK)..now);
         let scope = scope.in_environment(subject.environment.as_deref()).extrapolating(true);
         let answer = scope.run("incidents", changes::incidents).await?;
+
+        if answer.warnings.omitted.iter().all(|omission| omission.loss != NOTHING_COMPARED) {
+            self.without_spans.remove(subject);
+        } else if self.without_spans.insert(subject.clone()) {
+            let Subject { tenant, environment } = subject;
+            warn!(%tenant, environment, "no span has this environment: check VIVACE_INCIDENTS_ENVIRONMENTS");
+        }
 
         // Spans that cannot be read would look like silent services.
         let mut incidents = answer.value.incidents;

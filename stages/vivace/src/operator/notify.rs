@@ -41,5 +41,6 @@ pub(super) async fn run(arguments: &Arguments, settings: &Settings) -> Result<Ex
         print("\n")?;
     }
 
-    vivace_cli::show_urgent_week(&arguments.server, &settings.incidents.environments).await
+    let watched = &settings.incidents;
+    vivace_cli::show_urgent_week(&arguments.server, &watched.tenants, &watched.environments).await
 }

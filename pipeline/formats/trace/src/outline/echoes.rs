@@ -40,8 +40,13 @@ pub(super) fn echoes(tree: &SpanTree<Labels>, texts: &[String]) -> Vec<bool> {
     is_echo
 }
 
-fn tells_of_cancellation(reason: &str) -> bool {
-    reason.to_ascii_lowercase().contains("cancel")
+/// Whether the reason of a failure says that the work was cancelled. "Cannot cancel the order" does not.
+#[must_use]
+pub fn tells_of_cancellation(reason: &str) -> bool {
+    let reason = reason.to_ascii_lowercase();
+    ["canceled", "cancelled", "cancellation", "canceling", "cancelling"]
+        .iter()
+        .any(|word| reason.contains(word))
 }
 
 const fn runs_at(span: &Row, time: u64) -> bool {

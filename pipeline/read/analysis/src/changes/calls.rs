@@ -4,15 +4,18 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use futures::{StreamExt, TryStreamExt, stream};
+use vivace_api::changes::ChangeKind;
 use vivace_proto::otlp::trace::span::SpanKind;
 use vivace_proto::otlp::trace::{Span, TracesData};
 use vivace_query::{QueryError, compute};
-use vivace_traceql::ast::FieldExpr;
+use vivace_trace::outline::tells_of_cancellation;
+use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic};
 
 use super::culprits::{Culprit, OutgoingCall, Period, Suspects, has_failed};
+use super::shifts::Shape;
 use super::survey::Symptom;
 use crate::Scope;
-use crate::plain::{attributes_of, spans_of, text};
+use crate::plain::{attributes_of, spans_of, status_of, text};
 use crate::requests::Requests;
 
 /// The size of the samples of one time and of its baseline.
@@ -22,6 +25,9 @@ const TIMES_MAX: usize = 12;
 const TIMES_AT_ONCE: usize = 2;
 /// What an answer says if some have got none.
 pub(super) const NOT_TRACED: &str = "some changes are not traced to their source";
+/// The callers of so many silent services are sampled. So many of their traces must show that they do well.
+const SILENCES_MAX: usize = 4;
+const UNHARMED_TRACES_MIN: usize = 10;
 /// A span's ancestors are followed so far. Parent ids may form a cycle.
 const DEPTH_MAX: usize = 100;
 
@@ -38,6 +44,10 @@ pub(super) struct Calls {
     pub(super) consumers: BTreeSet<usize>,
     /// Requests with a failed call that no span has answered.
     pub(super) unanswered: BTreeSet<usize>,
+    /// Requests of which some have no caller with spans.
+    uncalled: BTreeSet<usize>,
+    /// Silent services whose callers do well without them, as after a removal.
+    pub(super) unmissed: BTreeSet<usize>,
     culprits: BTreeMap<usize, Culprit>,
 }
 
@@ -61,6 +71,13 @@ type SpansById<'a> = HashMap<&'a [u8], SampledSpan<'a>>;
 /// Some symptoms with their positions.
 type Numbered = Vec<(usize, Symptom)>;
 
+impl CallingOperation {
+    pub(super) fn condition(&self) -> FieldExpr {
+        let of_service = Attribute::service().equals(self.service.as_str());
+        FieldExpr::all([of_service, Intrinsic::Name.equals(self.operation.as_str())])
+    }
+}
+
 impl Calls {
     pub(super) async fn of(scope: &Scope, symptoms: &[Symptom]) -> Result<Self, QueryError> {
         let mut times = by_time(symptoms);
@@ -79,9 +96,39 @@ impl Calls {
             calls.callers.append(&mut part.callers);
             calls.consumers.append(&mut part.consumers);
             calls.unanswered.append(&mut part.unanswered);
+            calls.uncalled.append(&mut part.uncalled);
             calls.culprits.append(&mut part.culprits);
         }
+
+        let silences = symptoms.iter().enumerate().filter(|(position, Symptom { shift, .. })| {
+            let is_only_called = calls.callers.contains_key(position)
+                && !calls.uncalled.contains(position)
+                && !calls.consumers.contains(position);
+            shift.kind == ChangeKind::Silent && shift.shape != Shape::Gap && shift.is_urgent && is_only_called
+        });
+        for (position, silence) in silences.take(SILENCES_MAX).collect::<Vec<_>>() {
+            if calls.are_callers_unharmed(scope, position, silence).await? {
+                calls.unmissed.insert(position);
+            }
+        }
         Ok(calls)
+    }
+
+    /// Whether the former callers of a silent service go on, and none of their calls fails without an answer.
+    async fn are_callers_unharmed(
+        &self,
+        scope: &Scope,
+        position: usize,
+        silence: &Symptom,
+    ) -> Result<bool, QueryError> {
+        let callers = FieldExpr::any(self.callers_of(position).map(CallingOperation::condition));
+        let sample = scope.sample(callers, silence.shift.window.clone(), SPANS_MAX).await?;
+
+        compute(move || {
+            let is_harmed = sample.traces.iter().any(|trace| has_unanswered_failure(&trace.spans));
+            Ok(sample.traces.len() >= UNHARMED_TRACES_MIN && !is_harmed)
+        })
+        .await
     }
 
     /// Samples the window of the worst symptom. What has stopped is found only in its baseline.
@@ -165,7 +212,9 @@ impl Calls {
                     answer_nanos: child.and_then(|child| {
                         child.span.end_time_unix_nano.checked_sub(span.start_time_unix_nano)
                     }),
-                    has_own_error: has_failed(span) && child.is_none_or(|child| !has_failed(child.span)),
+                    has_own_error: has_failed(span)
+                        && !tells_of_cancellation(status_of(span).1)
+                        && child.is_none_or(|child| !has_failed(child.span)),
                 };
                 suspects.add_call(period, &call, &awaiting_symptoms(spans, span), weight);
             }
@@ -196,6 +245,8 @@ impl Calls {
             let caller =
                 CallingOperation { service: caller.service.to_owned(), operation: caller.span.name.clone() };
             self.callers.entry(symptom).or_default().insert(caller);
+        } else if !spans.contains_key(&*request.parent_span_id) {
+            self.uncalled.insert(symptom);
         }
 
         // Nothing above a consumer waits for it, or for what it calls.
@@ -267,6 +318,13 @@ fn requests_above<'a>(spans: &'a SpansById<'a>, span: &Span) -> impl Iterator<It
     let parent_of = |child: &Span| spans.get(&*child.parent_span_id);
     let ancestors = std::iter::successors(parent_of(span), move |ancestor| parent_of(ancestor.span));
     ancestors.take(DEPTH_MAX).filter(|ancestor| ancestor.is_request)
+}
+
+fn has_unanswered_failure(trace: &TracesData) -> bool {
+    let spans = || trace.resource_spans.iter().flat_map(spans_of);
+    let parents: BTreeSet<_> = spans().map(|span| &span.parent_span_id).collect();
+    spans()
+        .any(|span| span.kind() == SpanKind::Client && has_failed(span) && !parents.contains(&span.span_id))
 }
 
 fn is_consumer(span: &Span) -> bool {

@@ -8,7 +8,7 @@ use vivace_proto::otlp::trace::Span;
 use vivace_traceql::ast::Status;
 
 use super::shifts::{Shape, Shift};
-use crate::dependencies::name_in;
+use crate::dependencies::{database_in, name_in};
 use crate::plain::{status_of, text};
 
 const STATEMENT_KEYS: [&str; 2] = ["db.query.text", "db.statement"];
@@ -22,6 +22,8 @@ const SLOW_CALLS_SHARE_MIN: f64 = 0.6;
 const SLOW_CALL_FACTOR: f64 = 1.5;
 /// A request is among the slowest from this factor on the usual mean.
 const SLOWEST_MEAN_FACTOR: f64 = 5.0;
+/// Two that both account for a symptom are no culprits, unless one does by this factor better.
+const LEAD_FACTOR_MIN: f64 = 1.25;
 /// So many sampled calls must show the harm.
 const CALLS_MIN: usize = 5;
 
@@ -33,10 +35,13 @@ pub(super) struct Culprit {
 }
 
 /// What a client span calls.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(super) enum Target {
-    /// It never has spans.
-    Dependency(String),
+    /// It never has spans. One host may run several systems of databases.
+    Dependency {
+        name: String,
+        system: Option<String>,
+    },
     Service(String),
 }
 
@@ -66,7 +71,7 @@ pub(super) struct OutgoingCall<'a> {
     pub(super) callee: Option<&'a str>,
     /// The time from its start to the end of its child. A pause of the caller does not lengthen that.
     pub(super) answer_nanos: Option<u64>,
-    /// Whether it has failed, and no child has.
+    /// Whether it has failed, but neither with a child nor by being cancelled.
     pub(super) has_own_error: bool,
 }
 
@@ -75,7 +80,7 @@ pub(super) struct OutgoingCall<'a> {
 struct CallKind {
     service: String,
     name: String,
-    host: Option<String>,
+    dependency: Option<Target>,
     statement: String,
 }
 
@@ -106,13 +111,14 @@ impl Culprit {
     pub(super) fn service(&self) -> Option<&str> {
         match &self.target {
             Target::Service(name) => Some(name),
-            Target::Dependency(_) => None,
+            Target::Dependency { .. } => None,
         }
     }
 
-    pub(super) fn dependency(&self) -> Option<&str> {
+    /// Its name and its system.
+    pub(super) fn dependency(&self) -> Option<(&str, Option<&str>)> {
         match &self.target {
-            Target::Dependency(name) => Some(name),
+            Target::Dependency { name, system } => Some((name, system.as_deref())),
             Target::Service(_) => None,
         }
     }
@@ -175,28 +181,55 @@ impl Suspects {
             }
         }
 
-        by_target.into_iter().find_map(|(target, calls)| {
-            let harm = match (shift.kind, &target) {
-                (ChangeKind::Errors, _) => failure(&calls, requests),
-                (ChangeKind::Slower, Target::Dependency(_)) if shift.shape != Shape::Tail => {
+        let suspects = by_target.into_iter().filter_map(|(target, calls)| {
+            let (harm, evidence) = match (shift.kind, &target) {
+                (ChangeKind::Errors, _) => self.failure(&calls, requests),
+                (ChangeKind::Slower, Target::Dependency { .. }) if shift.shape != Shape::Tail => {
                     self.delay(&calls, (shift.after - shift.before) * requests.count)
                 }
                 (ChangeKind::Slower, Target::Service(_)) => self.late_answers(symptom, &calls, shift),
                 _ => None,
-            };
-            Some(Culprit { target, harm: harm? })
-        })
+            }?;
+            Some((evidence, Culprit { target, harm }))
+        });
+
+        let mut suspects: Vec<_> = suspects.collect();
+        suspects.sort_by(|(left, _), (right, _)| left.total_cmp(right));
+        let (evidence, culprit) = suspects.pop()?;
+        suspects.last().is_none_or(|(second, _)| evidence >= LEAD_FACTOR_MIN * second).then_some(culprit)
+    }
+
+    /// How the calls fail, if their additional failures account for the failed requests; and how many these are.
+    fn failure(&self, calls: &[(&CallKind, Tally)], requests: &Tally) -> Option<(Harm, f64)> {
+        let mut all = Tally::default();
+        let mut usual_failures = 0.0;
+        for (kind, during) in calls {
+            all.add(*during);
+            usual_failures +=
+                self.before.get(kind).map_or(0.0, |before| during.count * before.failed / before.count);
+        }
+
+        let additional = all.failed - usual_failures;
+        let harm = if 2.0 * all.unanswered > all.failed { Harm::NoAnswer } else { Harm::HiddenErrors };
+        (all.sampled >= CALLS_MIN && requests.failed > 0.0 && additional >= SHARE_MIN * requests.failed)
+            .then_some((harm, additional))
     }
 
     fn target_of(&self, kind: &CallKind) -> Option<Target> {
         match self.callees.get(kind) {
             Some(callee) => (*callee != kind.service).then(|| Target::Service(callee.clone())),
-            None => kind.host.clone().map(Target::Dependency),
+            None => kind.dependency.clone(),
         }
     }
 
-    /// Whether the slowest requests account for a slowdown, and most have a call whose answer takes so long.
-    fn late_answers(&self, symptom: usize, calls: &[(&CallKind, Tally)], shift: &Shift) -> Option<Harm> {
+    /// Whether the slowest requests account for a slowdown, and most have a call whose answer takes so long. It
+    /// comes with the nanoseconds of these answers.
+    fn late_answers(
+        &self,
+        symptom: usize,
+        calls: &[(&CallKind, Tally)],
+        shift: &Shift,
+    ) -> Option<(Harm, f64)> {
         let is_tail = shift.shape == Shape::Tail;
         let usual_max = if is_tail { shift.before } else { SLOWEST_MEAN_FACTOR * shift.before };
 
@@ -211,14 +244,14 @@ impl Suspects {
         }
 
         let answers = calls.iter().filter_map(|(kind, _)| self.answer_nanos.get(&(symptom, (*kind).clone())));
-        let late: Vec<_> =
-            answers.flatten().filter(|(nanos, _)| *nanos > usual_max).map(|(_, weight)| *weight).collect();
-        (late.len() >= CALLS_MIN && late.iter().sum::<f64>() >= SLOW_CALLS_SHARE_MIN * slow)
-            .then_some(Harm::LateAnswers)
+        let late: Vec<_> = answers.flatten().filter(|(nanos, _)| *nanos > usual_max).collect();
+        let late_calls: f64 = late.iter().map(|(_, weight)| weight).sum();
+        (late.len() >= CALLS_MIN && late_calls >= SLOW_CALLS_SHARE_MIN * slow)
+            .then(|| (Harm::LateAnswers, late.iter().map(|(nanos, weight)| nanos * weight).sum()))
     }
 
-    /// The delay of most calls, if it accounts for the additional nanoseconds of all requests.
-    fn delay(&self, calls: &[(&CallKind, Tally)], additional_nanos: f64) -> Option<Harm> {
+    /// The delay of most calls, if it accounts for the additional nanoseconds of all requests; and its sum.
+    fn delay(&self, calls: &[(&CallKind, Tally)], additional_nanos: f64) -> Option<(Harm, f64)> {
         let mut slow = Tally::default();
         for (kind, during) in calls {
             let Some(before) = self.before.get(kind) else { continue };
@@ -231,7 +264,7 @@ impl Suspects {
         let all_calls: f64 = calls.iter().map(|(_, tally)| tally.count).sum();
         let is_slow = slow.sampled >= CALLS_MIN && slow.count >= SLOW_CALLS_SHARE_MIN * all_calls;
         (is_slow && slow.nanos >= SHARE_MIN * additional_nanos)
-            .then(|| Harm::Delay((slow.nanos / slow.count) as u64))
+            .then(|| (Harm::Delay((slow.nanos / slow.count) as u64), slow.nanos))
     }
 }
 
@@ -244,16 +277,6 @@ const fn nanos_of(span: &Span) -> f64 {
     span.end_time_unix_nano.saturating_sub(span.start_time_unix_nano) as f64
 }
 
-/// How the calls fail, if that accounts for the failed requests.
-fn failure(calls: &[(&CallKind, Tally)], requests: &Tally) -> Option<Harm> {
-    let mut all = Tally::default();
-    calls.iter().for_each(|(_, tally)| all.add(*tally));
-
-    let harm = if 2.0 * all.unanswered > all.failed { Harm::NoAnswer } else { Harm::HiddenErrors };
-    (all.sampled >= CALLS_MIN && requests.failed > 0.0 && all.failed >= SHARE_MIN * requests.failed)
-        .then_some(harm)
-}
-
 impl CallKind {
     fn of(OutgoingCall { service, span, .. }: &OutgoingCall<'_>) -> Self {
         let first = |keys: &[&str]| keys.iter().find_map(|key| text(&span.attributes, key));
@@ -263,7 +286,10 @@ impl CallKind {
         Self {
             service: (*service).to_owned(),
             name: span.name.clone(),
-            host: name_in(span).map(|(_, name)| name.to_owned()),
+            dependency: name_in(span).map(|(_, name)| Target::Dependency {
+                name: name.to_owned(),
+                system: database_in(span).map(str::to_owned),
+            }),
             statement: letters.take(STATEMENT_LETTERS).collect(),
         }
     }

@@ -32,6 +32,8 @@ pub(super) struct Incident<'a> {
     pub(super) silent_services: BTreeSet<&'a str>,
     /// Of a silent service: those that called it, and show no symptom.
     pub(super) healthy_callers: BTreeSet<&'a str>,
+    /// Whether they do well without it.
+    pub(super) is_unmissed: bool,
 }
 
 impl<'a> Incident<'a> {
@@ -55,6 +57,7 @@ impl<'a> Incident<'a> {
             affected_services: BTreeSet::new(),
             silent_services: BTreeSet::new(),
             healthy_callers,
+            is_unmissed: false,
         };
 
         for effect in effects {

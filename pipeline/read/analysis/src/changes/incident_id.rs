@@ -2,14 +2,12 @@
 //! It has the minute of its start in UTC, and a hash of its service and kind.
 //! So an incident can be found again without any record, also if a later look puts its start a little earlier.
 
-use vivace_api::changes::{Change, ChangeKind};
+use vivace_api::changes::{Change, ChangeKind, START_SLACK_MS};
 use vivace_model::UnixNanos;
 use vivace_model::time_units::MILLISECOND;
 use xxhash_rust::xxh3::xxh3_64;
 
 const MINUTE_FORMAT: &str = "%Y%m%d-%H%M";
-/// Longer steps move the start of an old incident by up to so much.
-const START_SLACK_MS: u64 = 2 * 3_600_000;
 
 /// What an id says.
 #[derive(Clone, Debug)]

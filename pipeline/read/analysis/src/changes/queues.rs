@@ -75,7 +75,7 @@ pub(super) async fn backlogs(scope: &Scope, survey: &Survey) -> Result<Vec<Sympt
         if let Some(earlier_waits) = earlier.get(&consumer)
             && let Some(shift) = growth(earlier_waits, &recent_waits, frame)
         {
-            symptoms.push(Symptom { service: consumer.service, operation: Some(consumer.operation), shift });
+            symptoms.push(Symptom::new(consumer.service, Some(consumer.operation), shift));
         }
     }
     Ok(symptoms)

@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 
 use vivace_api::changes::{Change, ChangeKind, Trend};
 use vivace_model::time_units::MINUTE;
-use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Pipeline};
+use vivace_traceql::ast::{Attribute, FieldExpr, Pipeline};
 
+use super::calls::CallingOperation;
 use super::culprits::Culprit;
 use super::findings::{Findings, NOT_ALL_LISTED};
 use super::incident::Incident;
@@ -22,8 +23,9 @@ use crate::name::Name;
 use crate::timeline::{Axis, millis};
 
 const CHANGES_MAX: usize = 100;
-/// A question names at most so many calling operations.
+/// A question names at most so many calling operations, and so many others of the same service.
 const CALLERS_MAX: usize = 5;
+const SIBLINGS_MAX: usize = 5;
 /// A version may take so long to reach enough requests.
 const ROLLOUT: u64 = 5 * MINUTE;
 
@@ -48,10 +50,8 @@ impl Report<'_> {
             let shift = &symptoms[*position].shift;
             (!shift.is_open()).then_some(Reverse(shift.time.end))
         });
-        let mut changes: Vec<_> = positions
-            .into_iter()
-            .map(|source| self.change(source, &self.effects_of(source, &sources)))
-            .collect();
+        let mut changes: Vec<_> =
+            positions.into_iter().map(|source| self.change(source, &effects_of(source, &sources))).collect();
 
         let mut deploys = Vec::new();
         for service in survey.counts.spans.keys() {
@@ -79,7 +79,7 @@ impl Report<'_> {
         let mut trends = Vec::new();
         for (position, Symptom { service: own, shift, .. }) in self.findings.symptoms.iter().enumerate() {
             if own == service && shift.is_open() && shift.shape != Shape::Gap {
-                trends.push(shift.trend(&self.requests_to_explain(position)));
+                trends.push(shift.trend(&self.requests_to_explain(position, &[])));
             }
         }
 
@@ -87,14 +87,9 @@ impl Report<'_> {
         trends
     }
 
-    /// The other symptoms that have this source.
-    fn effects_of(&self, source: usize, sources: &[usize]) -> Vec<&Symptom> {
-        let effects = (0..sources.len()).filter(|effect| sources[*effect] == source && *effect != source);
-        effects.map(|effect| &self.findings.symptoms[effect]).collect()
-    }
-
-    /// The change for the symptom at this position.
-    fn change(&self, position: usize, effects: &[&Symptom]) -> Change {
+    /// The change for the symptom at this position, which is the source of those at the `others`.
+    fn change(&self, position: usize, others: &[usize]) -> Change {
+        let effects: &Vec<_> = &others.iter().map(|other| &self.findings.symptoms[*other]).collect();
         let source = &self.findings.symptoms[position];
         let shift = &source.shift;
         let culprit = self.findings.calls.culprit_of(position);
@@ -113,19 +108,24 @@ impl Report<'_> {
         let mut incident =
             Incident::new(source, effects, version, culprit, self.healthy_callers_if_silent(position));
         incident.affected_services.remove(service);
+        incident.affected_requests += self.requests_of_fellow_victims(position, others);
+        incident.is_unmissed = self.findings.calls.unmissed.contains(&position)
+            && effects.iter().all(|effect| effect.shift.kind.is_absence());
         let summary = wording::summary(&incident);
         let detail = wording::detail(&incident);
 
+        let dependency = culprit.and_then(Culprit::dependency);
         let is_incident = shift.kind != ChangeKind::MoreTraffic;
         Change {
             id: is_incident.then(|| incident_id(shift.time.start, service, shift.kind, operation)),
             state: is_incident.then_some(shift.state),
             kind: shift.kind,
             trouble: is_incident && shift.is_open(),
-            urgent: is_incident && incident.is_urgent,
+            urgent: is_incident && incident.is_urgent && !incident.is_unmissed,
             service: service.to_owned(),
             operation: operation.map(str::to_owned),
-            dependency: culprit.and_then(Culprit::dependency).map(str::to_owned),
+            dependency: dependency.map(|(name, _)| name.to_owned()),
+            dependency_system: dependency.and_then(|(_, system)| system).map(str::to_owned),
             summary: summary.text(),
             summary_parts: summary.into_parts(),
             figure: wording::figure(shift),
@@ -142,11 +142,25 @@ impl Report<'_> {
             query: self.requests_among(&source.service, source.condition()).to_string(),
             explain: question(
                 shift.kind,
-                &self.requests_to_explain(position),
+                &self.requests_to_explain(position, effects),
                 &shift.window,
                 &shift.baseline,
             ),
         }
+    }
+
+    /// The affected requests of the other services that call the culprit of a source themselves.
+    fn requests_of_fellow_victims(&self, position: usize, others: &[usize]) -> f64 {
+        let Findings { symptoms, calls, .. } = self.findings;
+        let target = |symptom: usize| calls.culprit_of(symptom).map(|culprit| &culprit.target);
+
+        let is_fellow = |other: &&usize| {
+            let (symptom, source) = (&symptoms[**other], &symptoms[position]);
+            let only_waits = others.iter().chain([&position]).any(|callee| calls.is_above(**other, *callee));
+            let is_alike = symptom.service != source.service && symptom.shift.kind == source.shift.kind;
+            is_alike && !only_waits && target(position).is_some() && target(**other) == target(position)
+        };
+        others.iter().filter(is_fellow).map(|other| symptoms[*other].shift.affected).sum()
     }
 
     /// The newest version of a service that arrived at about this time.
@@ -217,20 +231,25 @@ impl Report<'_> {
     }
 
     /// The requests that explain a symptom. Retries, unanswered calls and waits in a queue show only in the callers.
-    fn requests_to_explain(&self, position: usize) -> Pipeline {
+    /// What operations of a service have in common shows only if the `effects` among them are explained, too.
+    fn requests_to_explain(&self, position: usize, effects: &[&Symptom]) -> Pipeline {
         let Findings { symptoms, calls, .. } = self.findings;
         let symptom = &symptoms[position];
         let needs_callers = symptom.shift.kind != ChangeKind::Slower || calls.consumers.contains(&position);
 
         let mut alternatives = Vec::new();
         if needs_callers {
-            for caller in calls.callers_of(position).take(CALLERS_MAX) {
-                let of_service = Attribute::service().equals(caller.service.as_str());
-                let of_operation = Intrinsic::Name.equals(caller.operation.as_str());
-                alternatives.push(FieldExpr::all([of_service, of_operation]));
-            }
+            alternatives
+                .extend(calls.callers_of(position).take(CALLERS_MAX).map(CallingOperation::condition));
         }
         alternatives.push(symptom.condition());
+
+        let is_sibling = |effect: &&&Symptom| {
+            let is_alike = effect.service == symptom.service && effect.shift.kind == symptom.shift.kind;
+            is_alike && effect.operation.is_some() && symptom.operation.is_some()
+        };
+        alternatives
+            .extend(effects.iter().filter(is_sibling).take(SIBLINGS_MAX).map(|effect| effect.condition()));
         self.filter([FieldExpr::any(alternatives)])
     }
 
@@ -244,7 +263,7 @@ impl Report<'_> {
         self.filter([spans, self.scope.requests.condition_within(&service.text)])
     }
 
-    fn curve_of(&self, Symptom { service, operation, shift }: &Symptom) -> Vec<Option<f64>> {
+    fn curve_of(&self, Symptom { service, operation, shift, .. }: &Symptom) -> Vec<Option<f64>> {
         // The sample may lack a step, which then has the wait of the one before.
         if let Shape::Waits(waits) = &shift.shape {
             let latest_wait = |step: usize| waits.range(..self.axis.time(step + 1)).next_back();
@@ -282,4 +301,9 @@ impl Report<'_> {
         };
         self.axis.shown().map(value).collect()
     }
+}
+
+/// The positions of the other symptoms that have this source.
+fn effects_of(source: usize, sources: &[usize]) -> Vec<usize> {
+    (0..sources.len()).filter(|effect| sources[*effect] == source && *effect != source).collect()
 }

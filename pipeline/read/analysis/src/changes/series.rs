@@ -147,6 +147,14 @@ impl Series {
         sum
     }
 
+    /// Adds a series of the same history.
+    pub(crate) fn absorb(&mut self, other: Self) {
+        for (step, stats) in &other.steps {
+            self.steps.entry(*step).or_default().add(stats);
+        }
+        self.refusals.join(other.refusals);
+    }
+
     /// Adds series that have other steps.
     pub(crate) fn join<K: Ord>(all: &mut BTreeMap<K, Self>, others: BTreeMap<K, Self>) {
         for (key, mut other) in others {

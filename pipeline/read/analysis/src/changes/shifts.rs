@@ -6,6 +6,7 @@
 //!                         └─ patterns: not what the series does anyway
 //! ```
 
+mod beginning;
 mod episodes;
 mod evidence;
 mod habits;
@@ -19,6 +20,7 @@ use std::ops::Range;
 
 use vivace_model::time_units::{MINUTE, SECOND};
 
+use self::beginning::{first_failures, is_after_first_data};
 use self::episodes::{Episode, episodes};
 use self::evidence::Evidence;
 use self::habits::{are_habit, is_usually_absent, like_episodes};
@@ -75,6 +77,16 @@ fn shifts_of(evidence: &Evidence<'_>) -> Vec<Shift> {
             shifts.push(Shift { recurrences, ..shift_of(evidence, episode) });
         }
     }
+
+    if evidence.levels.signal == Signal::Errors
+        && let Some(episode) = first_failures(evidence)
+    {
+        let first = shift_of(evidence, &episode);
+        if !shifts.iter().any(|known| known.is_open() && first.is_open()) {
+            let is_urgent = first.is_urgent && is_after_first_data(evidence, &episode);
+            shifts.insert(0, Shift { shape: Shape::FromTheStart, is_urgent, ..first });
+        }
+    }
     shifts
 }
 
@@ -118,7 +130,8 @@ fn shift_of(evidence: &Evidence<'_>, episode: &Episode) -> Shift {
         _ if episode.is_gradual => Shape::Ramp,
         _ => Shape::Step,
     };
-    let mut shift = Shift::new(signal.kind(), &episode.steps, &last_usual_run(episode), frame);
+    let usual = last_usual_run(episode).unwrap_or(0..episode.steps.start);
+    let mut shift = Shift::new(signal.kind(), &episode.steps, &usual, frame);
     if episode.is_gradual {
         shift.window = frame.steps.times(&reported);
     }
@@ -136,23 +149,34 @@ fn reported_steps(evidence: &Evidence<'_>, episode: &Episode) -> Range<usize> {
     }
 
     // Few last steps may look calm without proving a recovery.
+    let threshold = levels.threshold(episode.baseline.level.value);
+    let is_high = |steps: Range<usize>| {
+        let level = levels.mean(steps);
+        level.weight > 0.0 && levels.lead(level.value, threshold) > 0.0
+    };
     let is_enough = |start: &usize| {
         let steps = *start..all.end;
         frame.steps.nanos(&steps) >= PRESENT
             && (levels.signal.is_traffic() || series.stored(series.count(steps.clone())) >= PRESENT_SPANS_MIN)
-            && levels.exceeds(levels.mean(steps), episode.baseline.level)
+            && is_high(steps)
     };
-    all.clone().rev().find(is_enough).unwrap_or(all.start)..all.end
+    let present = all.clone().rev().find(is_enough).unwrap_or(all.start)..all.end;
+
+    // A mean of two levels is neither of them.
+    let may_jump =
+        !episode.is_gradual && matches!(levels.signal, Signal::Errors | Signal::Refusals | Signal::Mean);
+    let jump = may_jump.then(|| evidence.last_jump(present.clone())).flatten();
+    jump.map(|step| without_onset(&(step..all.end))).filter(|steps| is_high(steps.clone())).unwrap_or(present)
 }
 
 /// The last run of baseline steps that no other episode interrupts, and that is long enough; else the longest.
-fn last_usual_run(episode: &Episode) -> Range<usize> {
+fn last_usual_run(episode: &Episode) -> Option<Range<usize>> {
     let steps = &episode.baseline.steps;
-    let covered = steps[0]..steps[steps.len() - 1] + 1;
+    let covered = *steps.first()?..steps.last()? + 1;
 
     // Steps without requests interrupt a sparse series, too.
     let usual_gap = covered.len().div_ceil(steps.len());
     let runs = steps.chunk_by(|step, next| next - step <= 3 * usual_gap - 2);
     let last_ample = runs.max_by_key(|run| run.len().min(AMPLE_BASELINE_STEPS));
-    last_ample.map_or(covered, |run| run[0]..run[run.len() - 1] + 1)
+    last_ample.map(|run| run[0]..run[run.len() - 1] + 1)
 }

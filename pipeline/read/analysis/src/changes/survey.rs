@@ -1,6 +1,6 @@
 //! Counts the history of all services, as finely as that is affordable, and lists the shifts of each.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use vivace_api::changes::ChangeKind;
@@ -12,6 +12,7 @@ use super::counts::{Counts, Wanted, unless_given_up};
 use super::history::History;
 use super::operations::Costs;
 use super::presence::{arrival, silence, stopped_job};
+use super::renames::{former_services, join_operations};
 use super::series::{Frame, Series};
 use super::shifts::{BASELINE_SPANS_MIN, Shape, Shift, State, URGENT_SILENCE, is_traffic, shifts};
 use super::steps::Steps;
@@ -25,6 +26,8 @@ const TOO_MANY_TO_SCAN: &str = "they are too many to count in so long a range, s
 
 /// If at most this share of all spans arrives, the way of the spans has failed, and not each service.
 const GAP_SHARE_MAX: f64 = 0.1;
+/// Some operations account for the failures of their service if they have this share of them.
+const PARTS_SHARE_MIN: f64 = 0.6;
 /// Fewer spans of a service may be stragglers.
 const GOING_ON_SPANS_MIN: u64 = 5;
 
@@ -36,6 +39,8 @@ pub(super) struct Survey {
     all_spans: Series,
     /// The services whose operations are counted; none: those of all are.
     by_operation: Option<Vec<Name>>,
+    /// By service and operation: the operation whose series it continues, and when that ended.
+    former_operations: BTreeMap<Name, BTreeMap<Name, (Name, u64)>>,
 }
 
 /// A shift of a service, or of one of its operations.
@@ -44,6 +49,8 @@ pub(super) struct Symptom {
     pub(super) service: Name,
     pub(super) operation: Option<Name>,
     pub(super) shift: Shift,
+    /// The name that the operation had in the baseline, if it was another.
+    pub(super) former_operation: Option<Name>,
 }
 
 /// A value of `service.version`.
@@ -55,11 +62,16 @@ pub(super) struct Release<'a> {
 }
 
 impl Symptom {
+    pub(super) const fn new(service: Name, operation: Option<Name>, shift: Shift) -> Self {
+        Self { service, operation, shift, former_operation: None }
+    }
+
     /// The condition for the spans of its service and operation.
     pub(super) fn condition(&self) -> FieldExpr {
         let mut conditions = vec![self.service.is_in(&Attribute::service())];
         if let Some(operation) = &self.operation {
-            conditions.push(operation.is_in(&Intrinsic::Name.into()));
+            let names = [operation].into_iter().chain(&self.former_operation);
+            conditions.push(FieldExpr::any(names.map(|name| name.is_in(&Intrinsic::Name.into()))));
         }
         FieldExpr::all(conditions)
     }
@@ -108,7 +120,10 @@ impl Survey {
         if !chosen.is_empty() {
             let counts = Box::pin(Counts::of(history, Wanted::OperationsOf(&chosen)));
             match scope.optional(NONE_BY_OPERATION, unless_given_up(counts)).await {
-                Some(Some(counts)) => survey.counts.operations = counts.operations,
+                Some(Some(counts)) => {
+                    survey.counts.operations = counts.operations;
+                    survey = compute(move || Ok(survey.with_renames())).await?;
+                }
                 Some(None) => {
                     scope.note_omission(NONE_BY_OPERATION, TOO_MANY_TO_SCAN.to_owned());
                     return Ok(survey);
@@ -146,14 +161,28 @@ impl Survey {
     }
 
     pub(super) fn new(frame: Frame, counts: Counts) -> Self {
-        Self { all_spans: Series::sum_of(counts.spans.values()), frame, counts, by_operation: None }
+        let all_spans = Series::sum_of(counts.spans.values());
+        Self { all_spans, frame, counts, by_operation: None, former_operations: BTreeMap::new() }
+            .with_renames()
+    }
+
+    fn with_renames(mut self) -> Self {
+        for (service, operations) in &mut self.counts.operations {
+            self.former_operations.insert(service.clone(), join_operations(operations, &self.frame));
+        }
+        self
     }
 
     /// All symptoms of its history.
     pub(super) fn symptoms(&self) -> Vec<Symptom> {
         let of_services =
             self.counts.spans.iter().flat_map(|(service, spans)| self.symptoms_of(service, spans));
-        let mut symptoms = of_services.collect();
+        let mut symptoms: Vec<_> = of_services.collect();
+
+        let renamed = former_services(&self.counts, &self.frame);
+        symptoms.retain(|Symptom { service, shift, .. }| {
+            !(shift.kind.is_absence() && shift.state != State::Ended && renamed.contains(service))
+        });
 
         for gap in self.gaps() {
             replace_by_gap(&mut symptoms, gap);
@@ -200,10 +229,13 @@ impl Survey {
             for mut shift in found {
                 // Releases rename and remove operations.
                 shift.is_urgent &= shift.kind != ChangeKind::LessTraffic;
+                let former_operation = self.former_operations.get(service).and_then(|all| all.get(operation));
+                let former_operation = former_operation
+                    .filter(|(_, renamed_at)| *renamed_at > shift.baseline.start)
+                    .map(|(name, _)| name.clone());
                 symptoms.push(Symptom {
-                    service: service.clone(),
-                    operation: Some(operation.clone()),
-                    shift,
+                    former_operation,
+                    ..Symptom::new(service.clone(), Some(operation.clone()), shift)
                 });
             }
         }
@@ -229,7 +261,13 @@ impl Survey {
         for shift in shifts(requests, &self.frame) {
             let is_part =
                 |symptom: &Symptom| symptom.shift.kind == shift.kind && symptom.shift.coincides_with(&shift);
-            let stands_for_service = match symptoms.iter().filter(|symptom| is_part(symptom)).count() {
+            let parts = symptoms.iter().filter(|symptom| is_part(symptom));
+            let in_parts: f64 = parts.clone().map(|part| part.shift.affected).sum();
+            let is_failure = matches!(shift.kind, ChangeKind::Errors | ChangeKind::Refusals);
+
+            let stands_for_service = match parts.count() {
+                // Failures that are spread thinly show in some operations by chance.
+                _ if is_failure && in_parts < PARTS_SHARE_MIN * shift.affected => true,
                 // The mean of a service moves with its mix of operations. It counts only if their names contain ids.
                 0 => shift.kind != ChangeKind::Slower || has_ids_in_names,
                 1 => false,
@@ -240,11 +278,7 @@ impl Survey {
                 let is_urgent =
                     shift.is_urgent || symptoms.iter().any(|part| is_part(part) && part.shift.is_urgent);
                 symptoms.retain(|symptom| !is_part(symptom));
-                symptoms.push(Symptom {
-                    service: service.clone(),
-                    operation: None,
-                    shift: Shift { is_urgent, ..shift },
-                });
+                symptoms.push(Symptom::new(service.clone(), None, Shift { is_urgent, ..shift }));
             }
         }
     }
@@ -308,7 +342,7 @@ impl Survey {
 
         let seconds = (silence.time.end - silence.time.start) as f64 / SECOND as f64;
         silence.affected = self.rate_during(requests, &silence.baseline) * seconds;
-        symptoms.push(Symptom { service: service.clone(), operation: None, shift: silence });
+        symptoms.push(Symptom::new(service.clone(), None, silence));
     }
 
     /// Spans per second in the steps of a time.
@@ -350,5 +384,5 @@ fn replace_by_gap(symptoms: &mut Vec<Symptom>, gap: Shift) {
 
     let is_urgent = gap.time.end - gap.time.start >= URGENT_SILENCE;
     let shift = Shift { kind: ChangeKind::Silent, shape: Shape::Gap, affected: 0.0, is_urgent, ..gap };
-    symptoms.push(Symptom { service: largest.service.clone(), operation: None, shift });
+    symptoms.push(Symptom::new(largest.service.clone(), None, shift));
 }

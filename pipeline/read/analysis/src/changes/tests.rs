@@ -280,10 +280,9 @@ fn one_sampled_error_counts_once_whatever_it_stands_for() {
 fn an_incident_is_worded_with_each_of_its_consequences_and_in_parts() {
     let frame = frame_of_an_hour();
     let name = |text: &str| Name::of(&LabelKey::Text(text.into()));
-    let symptom = |service, operation, kind, before, after| Symptom {
-        service: name(service),
-        operation: Some(name(operation)),
-        shift: Shift { before, after, ..Shift::new(kind, &(200..240), &(0..200), &frame) },
+    let symptom = |service, operation, kind, before, after| {
+        let shift = Shift { before, after, ..Shift::new(kind, &(200..240), &(0..200), &frame) };
+        Symptom::new(name(service), Some(name(operation)), shift)
     };
     let source = symptom("orders", "list", Slower, 20e6, 100e6);
     let effects = [

@@ -102,10 +102,10 @@ pub(super) fn detail(incident: &Incident<'_>) -> Phrase {
 /// Where it begins, with a space at its end.
 fn origin(Culprit { target, harm }: &Culprit) -> String {
     match (target, harm) {
-        (Target::Dependency(name), Harm::Delay(nanos)) => {
+        (Target::Dependency { name, .. }, Harm::Delay(nanos)) => {
             format!("Calls to {name} take about {} more. ", estimated_duration(*nanos))
         }
-        (Target::Dependency(name), _) => format!("The errors begin in calls to {name}. "),
+        (Target::Dependency { name, .. }, _) => format!("The errors begin in calls to {name}. "),
         (Target::Service(name), Harm::LateAnswers) => format!("The slowest requests wait for {name}. "),
         (Target::Service(name), Harm::NoAnswer) => {
             format!("Calls to {name} fail, and it has no spans of them. ")
@@ -117,6 +117,9 @@ fn origin(Culprit { target, harm }: &Culprit) -> String {
 /// A sentence for each kind of consequence that an incident has.
 fn consequences(incident: &Incident<'_>) -> Vec<Phrase> {
     let mut sentences = Vec::new();
+    if let Some(former) = &incident.source.former_operation {
+        sentences.push(phrase!["It has taken the place of ", Phrase::operation(&former.text), "."]);
+    }
     for shift in &incident.side_effects {
         sentences.push(phrase!["It ", predicate(shift), ", too."]);
     }
@@ -136,7 +139,8 @@ fn consequences(incident: &Incident<'_>) -> Vec<Phrase> {
         sentences.push(phrase![services, " fell silent with it."]);
     }
     if let Some(services) = list(&incident.healthy_callers) {
-        sentences.push(phrase!["It was called by ", services, "."]);
+        let unharmed = incident.is_unmissed.then_some(", where no call fails now");
+        sentences.push(phrase!["It was called by ", services, unharmed, "."]);
     }
 
     let source = &incident.source.shift;
@@ -207,6 +211,7 @@ fn level_before(shift: &Shift) -> String {
     let rise = || format!("from {} to {}", duration(before as u64), duration(after as u64));
     match &shift.shape {
         Shape::Ramp => return format!("The mean rose gradually {}.", rise()),
+        Shape::FromTheStart => return "Its earliest spans have failed, too.".into(),
         Shape::Tail => return format!("The 99th percentile rose {}, while the mean hardly moved.", rise()),
         Shape::Period(nanos) => return format!("It ran about every {} before.", estimated_duration(*nanos)),
         Shape::Gap => {
@@ -228,17 +233,20 @@ fn level_before(shift: &Shift) -> String {
     }
 }
 
-/// `a, b and c`, or `a, b, c and 2 more`; none without names.
+/// None without names.
 fn list(names: &BTreeSet<&str>) -> Option<String> {
-    let names: Vec<&str> = names.iter().copied().collect();
-    let (last, others) = names.split_last()?;
-    Some(if others.is_empty() {
-        (*last).to_owned()
-    } else if others.len() <= NAMES_MAX {
-        format!("{} and {last}", others.join(", "))
-    } else {
-        format!("{} and {} more", names[..NAMES_MAX].join(", "), names.len() - NAMES_MAX)
-    })
+    (!names.is_empty()).then(|| listed(&Vec::from_iter(names)))
+}
+
+/// `a, b and c`, or `a, b, c and 2 more`.
+pub(crate) fn listed(names: &[impl AsRef<str>]) -> String {
+    let names: Vec<&str> = names.iter().map(AsRef::as_ref).collect();
+    match names.split_last() {
+        None => String::new(),
+        Some((last, [])) => (*last).to_owned(),
+        Some((last, others)) if others.len() <= NAMES_MAX => format!("{} and {last}", others.join(", ")),
+        Some(_) => format!("{} and {} more", names[..NAMES_MAX].join(", "), names.len() - NAMES_MAX),
+    }
 }
 
 /// With two significant digits, or as a whole number.

@@ -30,6 +30,7 @@ const KEYS: [&str; 9] = [
 ];
 /// The first of these that a call has is its URL.
 pub(crate) const URL_KEYS: [&str; 2] = ["url.full", "http.url"];
+pub(super) const DATABASE_KEYS: [&str; 2] = [KEYS[0], KEYS[1]];
 const SYSTEMS: Range<usize> = 0..3;
 const HOSTS: Range<usize> = 3..7;
 const OPERATIONS: Range<usize> = 7..9;
@@ -94,6 +95,11 @@ pub(crate) fn name_in(call: &Span) -> Option<(&'static str, &str)> {
         (!name.is_empty()).then_some((key, name))
     };
     KEYS[HOSTS].iter().chain(&URL_KEYS).chain(&KEYS[SYSTEMS]).copied().find_map(naming)
+}
+
+/// The kind of database that a client span calls, if it calls one.
+pub(crate) fn database_in(call: &Span) -> Option<&str> {
+    DATABASE_KEYS.into_iter().find_map(|key| text(&call.attributes, key))
 }
 
 /// The condition that a span is a call.

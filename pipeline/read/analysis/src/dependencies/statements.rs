@@ -16,7 +16,7 @@ use vivace_query::{Group, Groups, Measures, QueryError, Stats, compute};
 use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Pipeline};
 use vivace_traceql::{Accuracy, LabelKey};
 
-use super::identity::URL_KEYS;
+use super::identity::{DATABASE_KEYS, URL_KEYS};
 use crate::Scope;
 use crate::pattern::escaped;
 
@@ -29,10 +29,8 @@ const STATEMENT_BYTES: usize = 8 * END_BYTES_MAX;
 
 /// The first of these that a call has says what it asks for.
 const REQUEST_KEYS: [&str; 5] = ["db.query.text", "db.statement", "url.template", "url.full", "http.url"];
-/// The commands of caches are named differently from statements.
-const SYSTEM_KEYS: [&str; 2] = ["db.system.name", "db.system"];
 static ATTRIBUTES: LazyLock<Vec<Attribute>> = LazyLock::new(|| {
-    let keys = REQUEST_KEYS.into_iter().chain(SYSTEM_KEYS);
+    let keys = REQUEST_KEYS.into_iter().chain(DATABASE_KEYS);
     keys.map(Attribute::span).chain([Intrinsic::Name.into()]).collect()
 });
 
@@ -249,7 +247,7 @@ fn last_bytes(text: &str, bytes_max: usize) -> &str {
 
 impl<'a> GroupFields<'a> {
     fn string(&self, key: &str) -> Option<&'a str> {
-        let is_grouped = REQUEST_KEYS.contains(&key) || SYSTEM_KEYS.contains(&key);
+        let is_grouped = REQUEST_KEYS.contains(&key) || DATABASE_KEYS.contains(&key);
         match is_grouped.then(|| self.0.label(&Attribute::span(key)))? {
             LabelKey::Text(text) if !text.is_empty() => Some(text),
             _ => None,
@@ -264,7 +262,7 @@ impl<'a> GroupFields<'a> {
             return template.text(&vec![None; ids.len()]);
         }
 
-        let system = SYSTEM_KEYS.into_iter().find_map(|key| self.string(key));
+        let system = DATABASE_KEYS.into_iter().find_map(|key| self.string(key));
         let command = system.and_then(|system| label.strip_prefix(system)?.strip_prefix(' '));
         command.unwrap_or(&label).to_owned()
     }

@@ -49,7 +49,8 @@ impl UrlHost {
 
     /// The conditions for the calls that name this host in their URL only.
     pub(crate) fn conditions(&self) -> Vec<FieldExpr> {
-        let mut conditions = vec![Attribute::span(self.key).op(BinaryOp::Matches, pattern([&*self.host]))];
+        let mut conditions =
+            vec![Attribute::span(self.key).op(BinaryOp::Matches, url_pattern([&*self.host]))];
         conditions.extend(named_only_by(self.key));
         conditions
     }
@@ -82,7 +83,7 @@ async fn sample_other_hosts(scope: &Scope, known: &BTreeSet<UrlHost>) -> Result<
 
     let by_url = URL_KEYS.map(|key| {
         let url = Attribute::span(key);
-        let known_urls = pattern(known.iter().filter(|known| known.key == key).map(|known| &*known.host));
+        let known_urls = url_pattern(known.iter().filter(|known| known.key == key).map(|known| &*known.host));
 
         let mut conditions =
             vec![url.op(BinaryOp::Matches, "[a-z]+://.*"), url.op(BinaryOp::NotMatches, known_urls)];
@@ -117,7 +118,7 @@ fn named_only_by(key: &str) -> Vec<FieldExpr> {
 }
 
 /// Matches the URLs of these hosts.
-fn pattern<'a>(hosts: impl IntoIterator<Item = &'a str>) -> Literal {
+pub(crate) fn url_pattern<'a>(hosts: impl IntoIterator<Item = &'a str>) -> Literal {
     let hosts = hosts.into_iter().map(regex::escape).collect::<Vec<_>>().join("|");
     Literal::Text(format!("[a-z]+://([^/?#]*@)?({hosts})(:[0-9]*)?([/?#].*)?").into())
 }

@@ -43,7 +43,7 @@ pub(super) async fn apply(
             Baseline::LastWeek => go_back(question, Duration::from_hours(7 * 24)),
             Baseline::Version(version) => divide_by_version(question, version)?,
             Baseline::Usual => divide_by_duration(scope, question).await?,
-            Baseline::Succeeded => divide_by_status(question)?,
+            Baseline::Succeeded => divide_by_status(scope, question).await?,
         }
         applied = Some(baseline);
     }
@@ -92,7 +92,10 @@ pub(super) fn service_with_versions(requests: &RequestQuery) -> Option<String> {
     if requests.conditions.iter().any(|condition| condition.is_only_about(&is_version)) {
         return None;
     }
+    service_of(requests)
+}
 
+fn service_of(requests: &RequestQuery) -> Option<String> {
     requests.conditions.iter().find_map(|condition| {
         let FieldExpr::Binary { op: BinaryOp::Equal, left, right } = condition else { return None };
         let FieldExpr::Literal(Literal::Text(name)) = &**right else { return None };
@@ -121,7 +124,8 @@ fn divide_by_version(question: &mut Question, version: &str) -> Result<(), Query
 async fn divide_by_duration(scope: &Scope, question: &mut Question) -> Result<(), QueryError> {
     let written = question.requests.droppable_conditions().iter().find_map(threshold);
     let requests = with_any_outcome(&question.requests);
-    let requests = as_requests(of_both_groups(&requests, &|condition| threshold(condition).is_some())?);
+    let requests = of_both_groups(&requests, &|condition| threshold(condition).is_some())?;
+    let requests = as_requests(scope, requests).await;
 
     if question.durations.is_none() {
         let slow_from = match written {
@@ -143,14 +147,14 @@ fn slow_from(latency: &Latency) -> u64 {
     rounded_down(below_p95.max(above_median), THRESHOLD_DIGITS)
 }
 
-fn divide_by_status(question: &mut Question) -> Result<(), QueryError> {
+async fn divide_by_status(scope: &Scope, question: &mut Question) -> Result<(), QueryError> {
     let is_status = |attribute: &Attribute| attribute.target == Target::Intrinsic(Intrinsic::Status);
     let requests = with_any_outcome(&question.requests);
     let requests = of_both_groups(&requests, &|condition| condition.is_only_about(&is_status))?;
 
     // Otherwise the calls that succeed within a failed request would be the topmost spans of the baseline.
-    let requests = as_requests(requests);
-    let requests = if names_its_requests(&requests) { requests } else { requests.topmost() };
+    let has_requests = breadth(&requests).is_some() || names_its_requests(&requests);
+    let requests = if has_requests { as_requests(scope, requests).await } else { requests.topmost() };
 
     let side = |op| requests.clone().and(Intrinsic::Status.op(op, Status::Error));
     question.requests = side(BinaryOp::Equal);
@@ -179,16 +183,36 @@ pub fn with_any_outcome(requests: &RequestQuery) -> RequestQuery {
 }
 
 /// Conditions on a service also match the calls within a request, which would count as requests of the other side.
-fn as_requests(mut query: RequestQuery) -> RequestQuery {
-    let is_of_resource =
-        |attribute: &Attribute| matches!(attribute.target, Target::Scoped(AttributeScope::Resource, _));
-
+async fn as_requests(scope: &Scope, mut query: RequestQuery) -> RequestQuery {
     if has_only(&query, &is_environment) {
         query.conditions.insert(0, FieldExpr::is_root());
     } else if has_only(&query, &is_of_resource) {
-        query.conditions.push(FieldExpr::is_request());
+        let scope = scope.clone().knowing_requests(service_of(&query).as_deref()).await;
+        query.conditions.extend(scope.requests.condition().conjuncts().cloned());
     }
     query
+}
+
+/// What a query selects that names no spans, but only where they are.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Breadth {
+    Traces,
+    Services,
+}
+
+pub(super) fn breadth(query: &RequestQuery) -> Option<Breadth> {
+    let is_root = |condition: &FieldExpr| *condition == FieldExpr::is_root();
+    let is_broad = |condition: &FieldExpr| is_root(condition) || condition.is_only_about(&is_of_resource);
+    if !query.is_filter() || !query.conditions.iter().all(is_broad) {
+        return None;
+    }
+
+    let is_of_traces = query.conditions.iter().any(is_root) || has_only(query, &is_environment);
+    Some(if is_of_traces { Breadth::Traces } else { Breadth::Services })
+}
+
+const fn is_of_resource(attribute: &Attribute) -> bool {
+    matches!(attribute.target, Target::Scoped(AttributeScope::Resource, _))
 }
 
 /// Whether a query is a filter for requests, or for spans of one kind, name or route. These seldom nest.

@@ -3,11 +3,7 @@
 use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr};
 
 use super::outlined_trace::Source;
-use crate::dependencies::{URL_KEYS, name_in};
-use crate::pattern::escaped;
-use crate::plain::text;
-
-const SYSTEM_KEYS: [&str; 2] = ["db.system.name", "db.system"];
+use crate::dependencies::{URL_KEYS, database_in, name_in, url_pattern};
 
 /// One host may run a database and a cache, and two hosts may run the same system.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,8 +18,7 @@ impl<'a> Dependency<'a> {
     /// What a client span calls, if it says so.
     pub(super) fn of(client: Source<'a>) -> Option<Self> {
         let (_, name) = name_in(client.span)?;
-        let system = SYSTEM_KEYS.into_iter().find_map(|key| text(&client.span.attributes, key));
-        Some(Self { name, system })
+        Some(Self { name, system: database_in(client.span) })
     }
 }
 
@@ -35,7 +30,7 @@ pub(super) fn condition<'a>(clients: impl Iterator<Item = Source<'a>>) -> FieldE
 
     FieldExpr::any(namings.into_iter().map(|(key, name)| {
         if URL_KEYS.contains(&key) {
-            Attribute::span(key).op(BinaryOp::Matches, format!(".*[/@]{}([:/?].*)?", escaped(name)).as_str())
+            Attribute::span(key).op(BinaryOp::Matches, url_pattern([name]))
         } else {
             Attribute::span(key).equals(name)
         }

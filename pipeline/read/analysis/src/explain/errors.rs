@@ -14,7 +14,7 @@ use super::queries::shared_error_message;
 use super::requests::{Request, Requests};
 use super::statistics::{
     BASELINE, Delta, MAJORITY, Observation, Observations, SIGNIFICANT_SCORE, WINDOW, first_per_request,
-    indicator, is_yes, mean, ratio, share_where, total_weight,
+    heaviest, indicator, is_yes, mean, ratio, share_where, total_weight,
 };
 
 /// The call sites with the most errors that are tested.
@@ -24,6 +24,11 @@ const FAILED_IMPACT: f64 = 2.0;
 pub(super) const SURVIVED_IMPACT: f64 = 0.3;
 /// One message accounts for a change of errors if it has this share of it.
 const MESSAGE_SHARE_MIN: f64 = 0.7;
+
+/// A share above one half cannot double, so a jump by this much is large enough, too.
+const SHARE_JUMP: f64 = 0.2;
+/// Errors are those of a whole service if so many of its operations have them.
+const SPREAD_OPERATIONS_MIN: usize = 3;
 
 /// The first errors may be everyday ones, or those of an instance that shuts down. So many percent are skipped.
 const EARLY_PERCENT: usize = 10;
@@ -59,7 +64,45 @@ pub(super) fn changes<'a>(requests: &Requests<'a>, is_of_selection: bool) -> Vec
     }
 
     join_by_dependency(requests, &mut candidates, is_of_selection);
+    join_by_service(requests, &mut candidates, is_of_selection);
     candidates
+}
+
+/// If many operations of a service fail in the same way, the service fails. Each alone may show too little.
+fn join_by_service<'a>(requests: &Requests<'a>, candidates: &mut Vec<Candidate<'a>>, is_of_selection: bool) {
+    let mut origins_by_service = BTreeMap::<_, Vec<usize>>::new();
+    for (position, call) in requests.calls.iter().enumerate() {
+        if call.is_error_origin() && requests.is_entry(position) {
+            origins_by_service.entry(requests.site_of(position).service).or_default().push(position);
+        }
+    }
+
+    for (service, origins) in origins_by_service {
+        let origins = with_main_message(requests, origins);
+        let [failures, _] = observe_whether(requests, &origins, |_| true);
+
+        let site_of = |failure: &Observation| requests.calls[failure.call].site;
+        let sites: HashSet<_> = failures.iter().map(site_of).collect();
+        let main_site = heaviest(&failures, |failure| Some(site_of(failure)));
+        let main_share = share_where(&failures, |failure| Some(site_of(failure)) == main_site);
+        let is_one_error = failure_reason(requests, &failures).is_none_or(|reason| reason.is_only_one);
+        if sites.len() < SPREAD_OPERATIONS_MIN || main_share > MAJORITY || !is_one_error {
+            continue;
+        }
+
+        let joined = change(requests, &requests.entries_of(service), origins, is_of_selection);
+        let Some(mut joined) = joined.filter(|joined| joined.is_significant) else { continue };
+        if let Fact::Errors(errors) = &mut joined.fact {
+            errors.is_of_whole_service = true;
+        }
+
+        let is_part = |candidate: &Candidate<'a>| {
+            let shared = candidate.calls.iter().filter(|call| joined.calls.binary_search(call).is_ok());
+            2 * shared.count() > candidate.calls.len()
+        };
+        candidates.retain(|candidate| !is_part(candidate));
+        candidates.push(joined);
+    }
 }
 
 /// If several statements or routes of a dependency fail in the same way, the dependency fails. That is one finding.
@@ -263,6 +306,7 @@ fn change<'a>(
         statement: requests.sites[first_origin.site].statement(),
         dependency: requests.shared_dependency(&origins),
         all_calls: None,
+        is_of_whole_service: false,
         failed_share: share_of_calls,
         has_baseline: !by_call[BASELINE].is_empty(),
         is_of_selection,
@@ -273,7 +317,8 @@ fn change<'a>(
     Some(Candidate {
         fact: Fact::Errors(errors),
         service: site.serving_service(),
-        is_significant: share_of_requests.is_clear,
+        is_significant: share_of_requests.is_clear
+            || (share_of_requests.is_more_than_chance() && share_of_requests.change().abs() >= SHARE_JUMP),
         // No other finding has the time of calls that got no answer.
         change_ms: if is_unanswered { change_ms(requests, &by_call) } else { 0.0 },
         score: if by_request[BASELINE].is_empty() { SIGNIFICANT_SCORE } else { share_of_requests.score },

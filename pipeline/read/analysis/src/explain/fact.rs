@@ -171,6 +171,8 @@ pub(super) struct Errors<'a> {
     pub(super) dependency: Option<Dependency<'a>>,
     /// Set if the fact is about all call sites of the dependency, and not only about `site`.
     pub(super) all_calls: Option<DependencyCalls<'a>>,
+    /// Whether it is about all requests of the service of `site` instead.
+    pub(super) is_of_whole_service: bool,
     pub(super) failed_share: Delta,
     /// Whether the baseline has such calls, failed or not.
     pub(super) has_baseline: bool,

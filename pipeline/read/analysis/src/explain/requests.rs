@@ -1,13 +1,14 @@
 //! The sampled requests of both sides as one table of calls. Requests, calls and call sites are named by position.
 //! Owns: what a request is, and the weights that compare like with like.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::Range;
 
 use vivace_api::explain::NodeKind;
 use vivace_model::time_units::{MILLISECOND, SECOND};
-use vivace_trace::span_tree::{CLIENT, CONSUMER, SERVER};
+use vivace_trace::span_tree::{CLIENT, CONSUMER, PRODUCER, SERVER};
 
+use super::baseline::{Breadth, breadth};
 use super::call_site::CallSite;
 use super::dependency::Dependency;
 use super::outlined_trace::{OutlinedTrace, Source};
@@ -17,6 +18,7 @@ use super::statistics::{
     BASELINE, Delta, MAJORITY, Observation, Observations, WINDOW, first_per_request, heaviest, indicator,
     ratio, total_weight,
 };
+use crate::requests::is_poll;
 
 /// A cluster has the requests of one second, or of less time if a side would have fewer clusters than this.
 const CLUSTERS_MIN: u64 = 30;
@@ -410,11 +412,12 @@ impl<'a> Requests<'a> {
     /// Whether a request enters its service with this call. A server below another one of its service is a part of it.
     pub(super) fn is_entry(&self, call: usize) -> bool {
         let site = self.site_of(call);
-        let is_nested = self.calls[call]
-            .parent
-            .map(|parent| self.site_of(parent))
-            .is_some_and(|parent| parent.service == site.service && parent.span_kind != CLIENT);
-        site.span_kind == SERVER && !is_nested
+        let Some(parent) = self.calls[call].parent.map(|parent| self.site_of(parent)) else {
+            return site.span_kind != CLIENT;
+        };
+
+        let is_nested = parent.service == site.service && !matches!(parent.span_kind, CLIENT | PRODUCER);
+        matches!(site.span_kind, SERVER | CONSUMER) && site.kind != NodeKind::Queue && !is_nested
     }
 
     /// The calls with which requests enter a service.
@@ -569,7 +572,31 @@ fn request_roots<'a>(question: &Question, traces: &'a [OutlinedTrace<'a>]) -> Ve
         }
     }
 
+    if let Some(breadth) = breadth(&question.requests) {
+        roots = without_housekeeping(roots, breadth);
+    }
     roots.sort_by_key(|root| (root.trace.side, root.start));
+    roots
+}
+
+/// Leaves out polls for messages and the pings of pools, unless there is nothing else.
+fn without_housekeeping(mut roots: Vec<RequestRoot<'_>>, breadth: Breadth) -> Vec<RequestRoot<'_>> {
+    let kind = |root: &RequestRoot<'_>| root.trace.outline.kind(root.row);
+    let polls =
+        |root: &RequestRoot<'_>| root.trace.source(root.row).is_some_and(|source| is_poll(source.span));
+
+    let working = roots.iter().filter(|root| kind(root) == CONSUMER && !polls(root));
+    let working: HashSet<_> = working.map(|root| root.trace.outline.service(root.row)).collect();
+
+    let is_housekeeping = |root: &RequestRoot<'_>| match kind(root) {
+        // A load generator or a browser begins its traces with a client.
+        CLIENT => breadth == Breadth::Services || root.trace.outline.tree.subtree(root.row).len() == 1,
+        CONSUMER => polls(root) && working.contains(root.trace.outline.service(root.row)),
+        _ => false,
+    };
+    if !roots.iter().all(is_housekeeping) {
+        roots.retain(|root| !is_housekeeping(root));
+    }
     roots
 }
 

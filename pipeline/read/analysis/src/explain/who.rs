@@ -74,6 +74,13 @@ pub(super) enum Control {
     Remaining,
 }
 
+/// Whether a control group is weighted to have the same first operations of traces.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Matching {
+    ByEntry,
+    None,
+}
+
 /// Weighted numbers of calls.
 #[derive(Clone, Copy, Default)]
 struct Tally {
@@ -95,16 +102,30 @@ pub(super) fn who<'a>(
     selected_by: &FieldExpr,
 ) -> (Option<Attribution<'a>>, Comparison) {
     if matches!(&candidate.fact, Fact::RequestRate(rate) if rate.factor() < 1.0) {
-        return compare(requests, candidate, Control::Remaining, selected_by);
+        return compare(requests, candidate, Control::Remaining, Matching::ByEntry, selected_by);
     }
 
     if candidate.cohorts.unaffected.len() >= CONTROL_MIN {
-        let (attribution, comparison) = compare(requests, candidate, Control::Unaffected, selected_by);
-        if attribution.is_some() || candidate.cohorts.baseline.is_empty() {
+        let within_window =
+            |matching| compare(requests, candidate, Control::Unaffected, matching, selected_by);
+        let (attribution, comparison) = within_window(Matching::ByEntry);
+        if attribution.is_some() {
             return (attribution, comparison);
         }
+
+        // Callers may stick to a zone or a namespace, so that no call of the same entry is anywhere else.
+        let (attribution, of_all) = within_window(Matching::None);
+        let is_own_resource = |who: &Attribution<'_>| {
+            who.best.feature.owner == Owner::Call && matches!(who.best.feature.key, Key::Resource(_))
+        };
+        if attribution.as_ref().is_some_and(is_own_resource) {
+            return (attribution, of_all);
+        }
+        if candidate.cohorts.baseline.is_empty() {
+            return (None, comparison);
+        }
     }
-    compare(requests, candidate, Control::Baseline, selected_by)
+    compare(requests, candidate, Control::Baseline, Matching::ByEntry, selected_by)
 }
 
 /// A node or a zone that findings in several services have in common is a better cause than a pod of each.
@@ -136,6 +157,7 @@ fn compare<'a>(
     requests: &Requests<'a>,
     candidate: &Candidate<'_>,
     control: Control,
+    matching: Matching,
     selected_by: &FieldExpr,
 ) -> (Option<Attribution<'a>>, Comparison) {
     let cohorts = &candidate.cohorts;
@@ -147,7 +169,8 @@ fn compare<'a>(
 
     // For a change of traffic, the operation may be the answer.
     let is_about_traffic = matches!(candidate.kind(), FindingKind::Traffic | FindingKind::Mix);
-    let matched = with_same_entries(requests, affected, others).filter(|_| !is_about_traffic);
+    let matched = with_same_entries(requests, affected, others)
+        .filter(|_| !is_about_traffic && matching == Matching::ByEntry);
 
     // All that was deployed since then differs from the baseline, so only the suspect's own resource counts there.
     let is_within_window = control == Control::Unaffected;

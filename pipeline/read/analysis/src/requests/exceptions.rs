@@ -13,6 +13,11 @@ use crate::plain::{attributes_of, spans_of, text};
 
 /// So many of an operation's spans must differ from the usual rule.
 const SHARE_MIN: f64 = 0.9;
+/// With fewer, but at least so many and this share, some requests count twice.
+const TWICE_SPANS_MIN: usize = 5;
+const TWICE_SHARE_MIN: f64 = 0.2;
+/// An operation is no longer nested if so many of its spans have come since the last nested one.
+const FREED_SPANS_MIN: usize = 3;
 /// A parent may be late or lost by chance, so an operation needs so many spans without one.
 const TOP_SPANS_MIN: usize = 3;
 /// A service has at most so many exceptions, with names of at most so many bytes. Names with ids would have no end.
@@ -38,6 +43,15 @@ pub(super) struct Exception {
     name: String,
 }
 
+/// What is known about the requests of one service.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Known {
+    /// The most frequent first.
+    pub(super) exceptions: Vec<Exception>,
+    /// Whether an operation has both requests and nested spans.
+    pub(super) counts_twice: bool,
+}
+
 /// What some traces show of the operations of one service.
 #[derive(Default)]
 pub(super) struct Observed<'a> {
@@ -48,11 +62,14 @@ pub(super) struct Observed<'a> {
 }
 
 /// The spans of an operation, and those among them that differ from the usual rule.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Default)]
 struct Tally {
     all: usize,
     /// Requests within a request of the same service.
     nested: usize,
+    last_nested_start: u64,
+    /// The starts of the others.
+    free_starts: Vec<u64>,
     polls: usize,
     /// Spans whose parent has not arrived, in a trace that has no other request of their service.
     tops: usize,
@@ -89,15 +106,26 @@ impl Exception {
     }
 }
 
+impl Tally {
+    /// A release may have removed the span around them.
+    fn still_nested(&self) -> usize {
+        let freed = self.free_starts.iter().filter(|start| **start > self.last_nested_start).count();
+        if freed >= FREED_SPANS_MIN { 0 } else { self.nested }
+    }
+}
+
 impl Observed<'_> {
-    /// The most frequent first.
-    pub(super) fn exceptions(&self) -> Vec<Exception> {
+    pub(super) fn known(&self) -> Known {
         let is_exception = |tally: &Tally| {
             // A poll stands for its messages if nothing else does.
             let polls = if self.processes_messages { tally.polls } else { 0 };
             let tops = if tally.tops >= TOP_SPANS_MIN { tally.tops } else { 0 };
-            tally.nested.max(polls).max(tops) as f64 >= SHARE_MIN * tally.all as f64
+            tally.still_nested().max(polls).max(tops) as f64 >= SHARE_MIN * tally.all as f64
         };
+        let counts_twice = self.operations.values().any(|tally| {
+            let is_often_nested = tally.nested as f64 >= TWICE_SHARE_MIN * tally.all as f64;
+            tally.nested >= TWICE_SPANS_MIN && is_often_nested && !is_exception(tally)
+        });
 
         let is_short = |operation: &Operation<'_>| operation.name.len() <= NAME_BYTES_MAX;
         let found =
@@ -110,7 +138,8 @@ impl Observed<'_> {
             is_root,
             name: name.to_owned(),
         };
-        found.into_iter().take(EXCEPTIONS_MAX).map(|(operation, _)| exception(*operation)).collect()
+        let exceptions = found.into_iter().take(EXCEPTIONS_MAX).map(|(operation, _)| exception(*operation));
+        Known { exceptions: exceptions.collect(), counts_twice }
     }
 }
 
@@ -161,7 +190,12 @@ pub(super) fn observe<'a>(
 
         let tally = observed.operations.entry(Operation::of(span)).or_default();
         tally.all += 1;
-        tally.nested += usize::from(is_nested((service, namespace), span, &by_id));
+        if is_nested((service, namespace), span, &by_id) {
+            tally.nested += 1;
+            tally.last_nested_start = tally.last_nested_start.max(span.start_time_unix_nano);
+        } else {
+            tally.free_starts.push(span.start_time_unix_nano);
+        }
         tally.polls += usize::from(is_consumer && is_poll(span));
         tally.tops += usize::from(is_top);
     }
@@ -197,7 +231,7 @@ fn is_nested(service: Service<'_>, span: &Span, by_id: &SpansById<'_>) -> bool {
 }
 
 /// Whether a span waits for messages. Older conventions make that a consumer span.
-fn is_poll(span: &Span) -> bool {
+pub(crate) fn is_poll(span: &Span) -> bool {
     let keys = ["messaging.operation.type", "messaging.operation"];
     keys.iter().any(|key| text(&span.attributes, key) == Some("receive"))
 }

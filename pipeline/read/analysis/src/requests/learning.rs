@@ -12,7 +12,7 @@ use vivace_traceql::LabelKey;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Pipeline};
 
 use super::Requests;
-use super::exceptions::{Exception, observe};
+use super::exceptions::{Exception, Known, observe};
 use crate::Scope;
 
 /// Services are learned from this last part of a range, and again after this time.
@@ -32,8 +32,8 @@ const ROUNDS_MAX: usize = 3;
 /// All services together have at most so many exceptions, which keeps the condition within the limits of a query.
 const EXCEPTIONS_MAX: usize = 400;
 
-/// The exceptions of each service.
-type Learned = BTreeMap<String, Vec<Exception>>;
+/// What is known of each service.
+type Learned = BTreeMap<String, Known>;
 
 /// Learns what the requests of all services are, or of one.
 pub(crate) async fn learn(scope: &Scope, only: Option<&str>) -> Result<Requests, QueryError> {
@@ -51,14 +51,14 @@ async fn learn_from(scope: &Scope, only: Option<&str>) -> Result<Requests, Query
     let now = scope.engine.now();
     let end = scope.range.end;
 
-    let mut exceptions = Learned::new();
+    let mut all = Learned::new();
     let mut unknown = BTreeMap::new();
     for (service, spans) in spans_by_service(scope, only).await? {
         let size = spans.clamp(1, AMPLE_SPANS).ilog(GROWTH_FACTOR);
         let name = format!("requests {} {} {size} {service}", now.0 / KEPT, end.0 / HOUR);
 
         match recall(scope, &name).await? {
-            Some(known) => drop(exceptions.insert(service, known)),
+            Some(known) => drop(all.insert(service, known)),
             None => drop(unknown.insert(service, name)),
         }
     }
@@ -67,9 +67,14 @@ async fn learn_from(scope: &Scope, only: Option<&str>) -> Result<Requests, Query
     for (service, name) in unknown {
         let found = learned.remove(&service).unwrap_or_default();
         remember(scope, &name, &found).await?;
-        exceptions.insert(service, found);
+        all.insert(service, found);
     }
-    Ok(Requests { exceptions: most_frequent(exceptions) })
+
+    let counted_twice =
+        all.iter().filter(|(_, known)| known.counts_twice).map(|(service, _)| service.clone());
+    let counted_twice = counted_twice.collect();
+    let exceptions = all.into_iter().map(|(service, known)| (service, known.exceptions)).collect();
+    Ok(Requests { exceptions: most_frequent(exceptions), counted_twice })
 }
 
 async fn recall<T: DeserializeOwned>(scope: &Scope, name: &str) -> Result<Option<T>, QueryError> {
@@ -145,7 +150,7 @@ fn exceptions_in(sample: &Sample, services: Vec<String>) -> (Learned, Vec<String
     for service in services {
         let observed = observed.get(service.as_str());
         if let Some(observed) = observed {
-            learned.insert(service.clone(), observed.exceptions());
+            learned.insert(service.clone(), observed.known());
         }
         if !sample.complete && observed.is_none_or(|observed| observed.traces < TRACES_MIN) {
             too_rare.push(service);
@@ -155,7 +160,7 @@ fn exceptions_in(sample: &Sample, services: Vec<String>) -> (Learned, Vec<String
 }
 
 /// Leaves out the services without exceptions, and shares the limit among the others.
-fn most_frequent(mut exceptions: Learned) -> Learned {
+fn most_frequent(mut exceptions: BTreeMap<String, Vec<Exception>>) -> BTreeMap<String, Vec<Exception>> {
     exceptions.retain(|_, of_service| !of_service.is_empty());
 
     let total = |each: usize| exceptions.values().map(|of_service| of_service.len().min(each)).sum::<usize>();

@@ -21,6 +21,10 @@ enum Fault {
     Lost,
     /// The request waits a second before the span of the service begins.
     Paused,
+    /// The gateway answers without its call.
+    Uncalled,
+    /// Its call fails, but it answers all the same.
+    FallenBack,
 }
 
 /// A request every six seconds. `fault` gets the minutes before now, and the number of the request.
@@ -48,9 +52,12 @@ async fn shop(minutes: u64, fault: impl Fn(u64, u64) -> Fault) -> Caller {
             vec![attribute("db.system.name", "postgresql"), attribute("server.address", "pg.example")];
 
         if fault != Fault::Lost {
-            gateway.extend([at(1, 2, 24, has_failed, code.clone()), at(2, 3, 22, has_failed, vec![])]);
+            gateway.push(at(1, 2, 24, has_failed, code.clone()));
         }
-        if !matches!(fault, Fault::Lost | Fault::Unanswered) {
+        if !matches!(fault, Fault::Lost | Fault::Uncalled) {
+            gateway.push(at(2, 3, 22, has_failed || fault == Fault::FallenBack, vec![]));
+        }
+        if !matches!(fault, Fault::Lost | Fault::Unanswered | Fault::Uncalled | Fault::FallenBack) {
             orders.extend([at(3, 2, 20, has_failed, code), at(4, 3, 0, false, database)]);
         }
     }
@@ -114,6 +121,168 @@ async fn what_ended_today_is_listed_after_what_is_open_and_each_outage_by_itself
 }
 
 #[tokio::test]
+async fn errors_from_the_first_span_on_are_an_incident_but_no_news() {
+    let change = only_change(&shop(120, during(0..120, Fault::Errors)).await).await;
+    assert_eq!(change["summary"], "orders work has 60 % errors");
+    assert_eq!(json!([change["state"], change["urgent"]]), json!(["open", false]));
+    assert!(
+        change["detail"].as_str().unwrap().starts_with("Its earliest spans have failed, too."),
+        "{change}"
+    );
+
+    let recovered = only_change(&shop(120, during(30..120, Fault::Errors)).await).await;
+    assert_eq!(recovered["state"], "ended");
+    let starting_up = shop(120, during(117..120, Fault::Errors)).await.get("/api/changes?").await;
+    assert_eq!(starting_up["changes"], json!([]));
+}
+
+#[tokio::test]
+async fn an_incident_that_gets_worse_has_its_present_level() {
+    let fault =
+        |ago, number| if ago < 5 || (ago < 40 && number % 10 == 0) { Fault::Errors } else { Fault::None };
+    assert_eq!(only_change(&shop(120, fault).await).await["summary"], "orders work has 100 % errors");
+}
+
+#[tokio::test]
+async fn a_silent_service_is_urgent_only_if_calls_to_it_fail() {
+    for (fault, is_urgent) in [(Fault::Uncalled, false), (Fault::FallenBack, true)] {
+        let change = only_change(&shop(120, |ago, _| if ago < 10 { fault } else { Fault::None }).await).await;
+        assert_eq!(
+            json!([change["summary"], change["urgent"]]),
+            json!(["orders has sent no spans", is_urgent])
+        );
+    }
+}
+
+/// A service's requests of one name, one in six seconds during these minutes before now.
+fn operation(name: &str, minutes: Range<u64>, millis: u64, status: i32) -> Vec<Span> {
+    let request = |number: u64| Span {
+        trace_id: (u128::from(number) << 8 | name.len() as u128).to_be_bytes().to_vec(),
+        name: name.into(),
+        start_time_unix_nano: NOW.0 - number * 6 * S,
+        end_time_unix_nano: NOW.0 - number * 6 * S + millis * MILLISECOND,
+        status: Some(Status { code: status, ..Status::default() }),
+        ..span(1, 0, 2, vec![])
+    };
+    (minutes.start * 10 + 1..=minutes.end * 10).map(request).collect()
+}
+
+#[tokio::test]
+async fn a_new_name_is_no_incident_and_hides_none() {
+    let changes_with = async |next_service: &str, next: Vec<Span>| {
+        let mut steady = operation("GET /health", 0..120, 1, 0);
+        let mut services = vec![of_service("orders", operation("GET /v1/orders", 15..120, 20, 0))];
+        if next_service == "orders" {
+            steady.extend(next);
+            services.push(of_service("orders", steady));
+        } else {
+            services.extend([of_service("web", steady), of_service(next_service, next)]);
+        }
+
+        let caller = Caller { range: NOW.0 - 15 * MINUTE..NOW.0, ..Caller::of_block(services).await };
+        let answer = caller.get("/api/changes?").await;
+        let told =
+            |change: &Json| format!("{} {}", change["summary"].as_str().unwrap(), change["urgent"] == true);
+        list(&answer, "changes").iter().map(told).collect::<Vec<_>>()
+    };
+
+    let none: [&str; 0] = [];
+    assert_eq!(changes_with("orders", operation("GET /v2/orders/", 0..15, 20, 0)).await, none);
+    assert_eq!(changes_with("shop-orders", operation("GET /v1/orders", 0..15, 20, 0)).await, none);
+    assert_eq!(
+        changes_with("orders", operation("GET /v2/orders/", 0..15, 200, 0)).await,
+        ["orders GET /v2/orders/ is 10 times slower true"]
+    );
+    assert_eq!(
+        changes_with("orders", operation("GET /coupons", 0..15, 200, 0)).await,
+        ["orders GET /v1/orders gets no requests false"]
+    );
+    assert_eq!(
+        changes_with("coupons", operation("GET /coupons", 0..15, 20, 2)).await,
+        ["coupons GET /coupons has 100 % errors true", "orders has sent no spans true"]
+    );
+}
+
+/// A request every two seconds for an hour. `spans` gets its number, and whether it is of the last ten minutes.
+async fn hour_of(spans: impl Fn(u64, bool) -> Vec<Span>) -> Caller {
+    let timed = |number: u64| {
+        spans(number, number < 300).into_iter().map(move |span| Span {
+            trace_id: u128::from(number).to_be_bytes().to_vec(),
+            start_time_unix_nano: NOW.0 - number * 2 * S,
+            end_time_unix_nano: NOW.0 - number * 2 * S + 10 * MILLISECOND,
+            ..span
+        })
+    };
+    let caller = Caller::of_block(vec![of_service("orders", (1..1800).flat_map(timed).collect())]).await;
+    Caller { range: NOW.0 - 10 * MINUTE..NOW.0, ..caller }
+}
+
+fn failing(span: Span, has_failed: bool, message: &str) -> Span {
+    Span { status: has_failed.then(|| Status { code: 2, message: message.into() }), ..span }
+}
+
+#[tokio::test]
+async fn errors_that_are_spread_over_many_operations_are_one_incident_of_their_service() {
+    let caller = hour_of(|number, is_late| {
+        let request =
+            Span { name: format!("GET /{}", "r".repeat(number as usize % 29)), ..span(1, 0, 2, vec![]) };
+        vec![failing(request, is_late && number % 4 == 0, "no key")]
+    });
+    let change = only_change(&caller.await).await;
+    assert_eq!(json!([change["service"], change["operation"]]), json!(["orders", null]), "{change}");
+}
+
+#[tokio::test]
+async fn neither_a_cancelled_call_nor_one_that_always_failed_is_the_culprit() {
+    let caller = hour_of(|number, is_late| {
+        let call = |id, host: &str| span(id, 1, 3, vec![attribute("server.address", host)]);
+        let has_failed = is_late && number % 2 == 0;
+        vec![
+            failing(span(1, 0, 2, vec![]), has_failed, "failed"),
+            failing(call(2, "ads"), has_failed, "context canceled"),
+            failing(call(3, "cache"), number % 2 == 0, "timeout"),
+            failing(call(4, "price"), has_failed, "no price"),
+        ]
+    });
+    assert_eq!(only_change(&caller.await).await["dependency"], "price");
+}
+
+#[tokio::test]
+async fn an_explanation_counts_neither_polls_nor_pings_as_requests() {
+    let caller = hour_of(|number, _| {
+        let messaging = |operation: &str| vec![attribute("messaging.operation", operation)];
+        vec![match number % 3 {
+            0 => Span { name: "receive".into(), ..span(1, 0, 5, messaging("receive")) },
+            1 => Span { name: "ping".into(), ..span(1, 0, 3, vec![attribute("db.system", "redis")]) },
+            _ => span(1, 0, 5, messaging("process")),
+        }]
+    });
+    let caller = caller.await;
+
+    for query in ["", "%7B%20resource.service.name%20%3D%20%22orders%22%20%7D"] {
+        let answer = caller.get(&format!("/api/explain?baseline=before&q={query}")).await;
+        assert_eq!(json!([answer["window"]["requests"], answer["baseline"]["requests"]]), json!([100, 100]));
+    }
+}
+
+#[tokio::test]
+async fn an_answer_says_if_nested_servers_have_the_name_of_their_request() {
+    let caller =
+        hour_of(|_, _| vec![span(1, 0, 3, vec![]), span(2, 1, 2, vec![]), span(3, 2, 2, vec![])]).await;
+    let answer = caller.get("/api/changes?").await;
+    assert!(answer["message"].as_str().unwrap().contains("in orders, some have the name of a request"));
+}
+
+#[tokio::test]
+async fn an_environment_without_spans_is_named() {
+    let answer = shop(60, during(0..10, Fault::Errors)).await.get("/api/incidents?environment=prod").await;
+    assert!(
+        answer["message"].as_str().unwrap().contains(r#"no span has the environment "prod""#),
+        "{answer}"
+    );
+}
+
+#[tokio::test]
 async fn refusals_are_an_incident_with_their_code() {
     let change = only_change(&shop(60, during(0..10, Fault::Refused)).await).await;
     assert_eq!(change["kind"], "refusals");
@@ -124,7 +293,10 @@ async fn refusals_are_an_incident_with_their_code() {
 async fn a_slow_database_is_the_culprit() {
     let change =
         only_change(&shop(60, |ago, _| if ago < 10 { Fault::SlowDatabase } else { Fault::None }).await).await;
-    assert_eq!(json!([change["service"], change["dependency"]]), json!(["orders", "pg.example"]));
+    assert_eq!(
+        json!([change["service"], change["dependency"], change["dependencySystem"]]),
+        json!(["orders", "pg.example", "postgresql"])
+    );
     assert!(
         change["detail"].as_str().unwrap().starts_with("Calls to pg.example take about 150 ms more."),
         "{change}"

@@ -8,6 +8,7 @@ import type { Change, Dependency } from "../api/types";
 import { gapsOf } from "../estimate";
 import { Changes } from "../health/Changes";
 import { createPacedLoad, createPacedRefinedLoad } from "../health/paced";
+import { blames } from "../health/trouble";
 import { Curves, Durations } from "../service/Curves";
 import { dependencyHref } from "../services/NodeName";
 import { EstimateNote } from "../ui/EstimateNote";
@@ -57,10 +58,7 @@ function Report(props: { dependency: Dependency; all: Dependency[] }): JSX.Eleme
   const query = createMemo(() => props.dependency.query);
   const totals = createPacedRefinedLoad("counts", () => ({ q: query(), by: ["none"] }), breakdown);
   const overview = createPacedLoad("counts", () => ({}), changes);
-  const own = (): Change[] =>
-    overview
-      .value()
-      ?.changes.filter(({ dependency }) => dependency === (props.dependency.host ?? props.dependency.system)) ?? [];
+  const own = (): Change[] => overview.value()?.changes.filter((change) => blames(change, props.dependency)) ?? [];
 
   return (
     <div class="overview service-page dependency-page">

@@ -29,3 +29,9 @@ export function tones(numbers: Numbers, estimate: Estimate | undefined): Record<
 export function deploysOf(service: ServiceHealth): { at: number; label: string }[] {
   return service.versions.flatMap(({ name, sinceMs }) => (sinceMs ? { at: sinceMs, label: name } : []));
 }
+
+/** Whether a change has this dependency as its cause. One host may run several systems. */
+export function blames(change: Change, target: { host?: string | null; system?: string | null } | undefined): boolean {
+  const isSystem = !change.dependencySystem || change.dependencySystem === target?.system;
+  return !!change.dependency && change.dependency === (target?.host ?? target?.system) && isSystem;
+}

@@ -99,6 +99,9 @@ function Report(props: {
       <div>
         <Title service={chosen()?.service ?? props.service} namespaces={props.namespaces.value()} />
         <Show when={own().length}>
+          <Show when={param("namespace")}>
+            <p class="soft">These changes are of all its namespaces together. Their explanations say which has them.</p>
+          </Show>
           <Changes changes={own()} timeline={props.overview.timeline} />
         </Show>
         <Show when={chosen()} fallback={noRequests}>

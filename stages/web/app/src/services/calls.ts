@@ -4,7 +4,7 @@ import type { Change, MapEdge, MapNode, Overview, ServiceMap } from "../api/type
 import { about, aboutCounted, type Estimate, OF_UNKNOWN_SAMPLE } from "../estimate";
 import { counted, digits, duration, percent, rate } from "../format";
 import { hasTooFew, type Statistic, TOO_FEW } from "../health/evidence";
-import { errorShare, isFailing, type Tone, toneOf } from "../health/trouble";
+import { blames, errorShare, isFailing, type Tone, toneOf } from "../health/trouble";
 
 /** The page adds nodes and edges that have fallen silent. They have no durations. */
 type MaybeSilent<T> = Omit<T, "p50" | "p95"> & Record<"p50" | "p95", number | null>;
@@ -120,11 +120,6 @@ export function unknownCallers(nodes: Node[], map: Graph): string | undefined {
   const others =
     affected.length > NAMED_MAX ? `, and some of ${counted(affected.length - NAMED_MAX, "other service")}` : "";
   return `No caller was found for ${counts.join(", ")}${others}. Browsers and load balancers often send no spans.`;
-}
-
-/** Whether a change has this dependency as its cause. */
-function blames({ dependency }: Change, node: Node | undefined): boolean {
-  return !!dependency && dependency === (node?.host ?? node?.system);
 }
 
 /** The node with a name. Links name a dependency by its host, which is the same in any range. */

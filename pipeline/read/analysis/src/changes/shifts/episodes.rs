@@ -220,7 +220,7 @@ impl Walk<'_> {
             }
         }
 
-        let (end, state) = ending.unwrap_or_else(|| self.ending_without_recovery(start, norm_step));
+        let (end, state) = ending.unwrap_or_else(|| ending_without_recovery(self.evidence, start, norm_step));
         Episode { steps: start..end, baseline, state, is_gradual: false }
     }
 
@@ -251,23 +251,6 @@ impl Walk<'_> {
         outlasts || levels.score(levels.mean(calm), &levels.baseline(&latest)) >= RECOVERY_SCORE_MIN
     }
 
-    /// The end and the state of an episode that had no calm steps before it would become the norm.
-    fn ending_without_recovery(&self, start: usize, norm_step: usize) -> (usize, State) {
-        let Evidence { levels, frame, series } = self.evidence;
-        let used = series.active();
-        let usual_pause = frame.steps.nanos(&used) / series.count(used.clone()).max(1);
-        let unused = frame.settled.saturating_sub(frame.steps.time(used.end));
-
-        let is_unused = unused > UNUSED_MIN.max(UNUSED_PAUSES_MIN * usual_pause) && used.end <= norm_step;
-        if is_unused && levels.signal != Signal::LessTraffic {
-            (used.end.max(start + 1), State::Ended)
-        } else if norm_step < levels.len() {
-            (norm_step, State::Norm)
-        } else {
-            (levels.len(), State::Open)
-        }
-    }
-
     /// If the durations of an episode rose little by little: the same from the foot of its ramp on.
     fn with_ramp(&self, episode: Episode, earliest: usize) -> Episode {
         let levels = &self.evidence.levels;
@@ -289,6 +272,27 @@ impl Walk<'_> {
         } else {
             episode
         }
+    }
+}
+
+/// The end and the state of an episode that had no calm steps before it would become the norm.
+pub(super) fn ending_without_recovery(
+    evidence: &Evidence<'_>,
+    start: usize,
+    norm_step: usize,
+) -> (usize, State) {
+    let Evidence { levels, frame, series } = evidence;
+    let used = series.active();
+    let usual_pause = frame.steps.nanos(&used) / series.count(used.clone()).max(1);
+    let unused = frame.settled.saturating_sub(frame.steps.time(used.end));
+
+    let is_unused = unused > UNUSED_MIN.max(UNUSED_PAUSES_MIN * usual_pause) && used.end <= norm_step;
+    if is_unused && levels.signal != Signal::LessTraffic {
+        (used.end.max(start + 1), State::Ended)
+    } else if norm_step < levels.len() {
+        (norm_step, State::Norm)
+    } else {
+        (levels.len(), State::Open)
     }
 }
 

@@ -113,6 +113,24 @@ impl Evidence<'_> {
             && self.lasts(steps, baseline, ENDED_STEPS_MIN, ENDED_DURATION_MIN)
     }
 
+    /// The step from which on the last ones are clearly at another level than the earlier ones.
+    pub(super) fn last_jump(&self, steps: Range<usize>) -> Option<usize> {
+        let levels = &self.levels;
+        let all: Vec<_> = levels.with_data(steps).collect();
+
+        let jump = |position: usize| {
+            let (before, after) =
+                (levels.baseline(&all[..position]), levels.mean(all[position..].iter().copied()));
+            // Slow requests arrive last, so the last steps may seem to have fallen.
+            let has_fallen = levels.signal != Signal::Mean && levels.exceeds(before.level, after);
+            (has_fallen || levels.exceeds(after, before.level))
+                .then(|| (levels.score(after, &before), all[position]))
+        };
+        let jumps = (1..=all.len().saturating_sub(STEPS_MIN)).filter_map(jump);
+        let (score, step) = jumps.max_by(|left, right| left.0.total_cmp(&right.0))?;
+        (score >= SCORE_MIN).then_some(step)
+    }
+
     fn score_min(&self) -> f64 {
         if self.levels.signal != Signal::Errors {
             return SCORE_MIN;

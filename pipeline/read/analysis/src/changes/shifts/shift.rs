@@ -52,6 +52,8 @@ pub(crate) enum Shape {
     Step,
     /// Durations rose little by little.
     Ramp,
+    /// The requests have failed from the first ones on, so there is no level before.
+    FromTheStart,
     /// Only the slowest requests are slower. The levels are 99th percentiles.
     Tail,
     /// Most refusals have this code.
@@ -74,7 +76,8 @@ impl Shift {
         // It may have begun late in the step before.
         let baseline_end = all.time(if usual.len() > 1 { usual.end - 1 } else { usual.end });
         let baseline_nanos = all.nanos(steps).clamp(BASELINE_NANOS_MIN, WINDOW_MAX);
-        let baseline_start = baseline_end.saturating_sub(baseline_nanos).max(all.time(usual.start));
+        let earliest = if usual.is_empty() { 0 } else { all.time(usual.start) };
+        let baseline_start = baseline_end.saturating_sub(baseline_nanos).max(earliest);
 
         Self::during(kind, all.times(steps), window, baseline_start..baseline_end)
     }

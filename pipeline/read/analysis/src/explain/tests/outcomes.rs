@@ -29,6 +29,34 @@ fn a_span_that_writes_the_response_is_no_second_origin() {
 }
 
 #[test]
+fn errors_that_are_spread_over_many_operations_are_those_of_their_service() {
+    let route = |request: &mut Step, number: u64| request.name = format!("GET /route-{}", number % 29);
+    let window = sample(WINDOW_START, |request, number| {
+        route(request, number);
+        request.error = if number % 4 == 0 { "no secret key" } else { "" };
+    });
+
+    let answer = explain(&[window, sample(BASELINE_START, route)]);
+    assert!(
+        answer.summary.contains("25 % of the requests of web fail with no secret key"),
+        "{}",
+        answer.summary
+    );
+    assert_eq!(significant(&answer), [FindingKind::Errors]);
+}
+
+#[test]
+fn errors_that_were_frequent_before_need_not_double() {
+    let failing = |of_ten: u64| {
+        move |request: &mut Step, number: u64| {
+            request.error = if number % 10 < of_ten { "no rate" } else { "" };
+        }
+    };
+    let answer = explain(&[sample(WINDOW_START, failing(9)), sample(BASELINE_START, failing(5))]);
+    assert_eq!(significant(&answer), [FindingKind::Errors]);
+}
+
+#[test]
 fn a_callee_with_an_exception_but_no_status_gives_the_reason() {
     check("pay", "100 % of the calls from web to pay charge fail with no rate", |request, _| {
         fail_payment(request, "");

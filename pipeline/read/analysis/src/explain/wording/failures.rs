@@ -16,6 +16,7 @@ pub(super) fn errors<'a>(fact: &Errors<'a>) -> FindingWords<'a> {
     let selection = fact.is_of_selection.then_some("In the selected requests, ");
     let calls = match &fact.all_calls {
         Some(calls) => phrase!["the ", calls_to(calls)],
+        None if fact.is_of_whole_service => phrase!["the requests of ", fact.site.service],
         None => phrase![calls_of(fact.site), on_host(fact.dependency)],
     };
     let some_fail = phrase![selection, share.as_str(), " of ", calls, " fail"];

@@ -7,6 +7,7 @@ use vivace_model::time_units::MILLISECOND;
 use vivace_query::Sample;
 
 use crate::changes::phrase::{Phrase, phrase};
+pub(super) use crate::changes::wording::listed;
 use crate::explain::call_site::CallSite;
 use crate::explain::dependency::Dependency;
 use crate::explain::fact::{DependencyCalls, Onset};
@@ -16,8 +17,6 @@ use crate::explain::statistics::Delta;
 pub(super) const NEARLY_ALL: f64 = 0.95;
 /// A statement of at most so many characters is its own name.
 const STATEMENT_CHARS_MAX: usize = 32;
-/// A sentence names at most so many services or instances.
-const NAMES_MAX: usize = 3;
 
 /// A finding in words.
 pub(in crate::explain) struct FindingWords<'a> {
@@ -127,17 +126,6 @@ pub(super) fn since(onset: Onset) -> Phrase {
 /// The name of a call site's operation.
 pub(super) fn operation(site: CallSite<'_>) -> Phrase {
     Phrase::operation(site.name)
-}
-
-/// `a, b and c`, or `a, b, c and 2 more`.
-pub(super) fn listed(names: &[impl AsRef<str>]) -> String {
-    let mut items: Vec<_> = names.iter().take(NAMES_MAX).map(|name| name.as_ref().to_owned()).collect();
-    if names.len() > NAMES_MAX {
-        items.push(format!("{} more", names.len() - NAMES_MAX));
-    }
-
-    let last = items.pop().unwrap_or_default();
-    if items.is_empty() { last } else { format!("{} and {last}", items.join(", ")) }
 }
 
 /// A statement as people call it: `SELECT … FROM fares`. The detail of a finding has all of it.
