@@ -70,7 +70,7 @@ impl Strays {
             start_min: made,
             end_max: made,
             created: made,
-            kept_hours: 0,
+            kept_minutes: vivace_ledger::KeptMinutes(0),
         };
         let body = EntryBody::Ingested {
             offsets: block.offsets,

@@ -10,7 +10,7 @@ use tokio::time::{Duration, Instant, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 use vivace_block::BlockError;
-use vivace_ledger::{BlockMeta, PartitionState, block_path, delete_files};
+use vivace_ledger::{BlockMeta, KeptMinutes, PartitionState, block_path, delete_files};
 use vivace_merge::{
     KeepTraces, Merge, MergeInput, MergeOutcome, MergedBlock, list_sizes, merge_opened, open_inputs,
 };
@@ -67,7 +67,7 @@ impl<'a> Merger<'a> {
             memory::fit(&dependencies.memory, blocks, block.row_group_rows_max, config.input_rows_max);
         let (inputs, now, started) = (&blocks[..fitted.inputs], dependencies.clock.now(), Instant::now());
         let retention = self.shared.retention.in_force(&inputs[0].tenant);
-        let kept_hours = retention.kept_hours();
+        let kept_minutes = retention.kept_minutes();
         let mut named = Vec::new();
         let work = Box::pin(async {
             fail_points::MERGING.pass().await?;
@@ -87,7 +87,8 @@ impl<'a> Merger<'a> {
             return ended.map(|_| None);
         };
         let inputs = &inputs[..copies.inputs];
-        let (outputs, took) = (outputs(inputs, now, kept_hours, &named, &outcome.outputs), started.elapsed());
+        let (outputs, took) =
+            (outputs(inputs, now, kept_minutes, &named, &outcome.outputs), started.elapsed());
         self.shared.metrics().merge_seconds.observe(took.as_secs_f64());
         Ok(Some(Merged { inputs: inputs.to_vec(), outputs, outcome, originals: copies.originals, took }))
     }
@@ -221,7 +222,7 @@ fn description(inputs: &[Arc<BlockMeta>], created: UnixNanos) -> Description {
 fn outputs(
     inputs: &[Arc<BlockMeta>],
     now: UnixNanos,
-    kept_hours: u32,
+    kept_minutes: KeptMinutes,
     named: &[BlockId],
     files: &[MergedBlock],
 ) -> Vec<BlockMeta> {
@@ -229,7 +230,7 @@ fn outputs(
     let description = description(inputs, now);
     let block = |(id, file): (&BlockId, &MergedBlock)| BlockMeta {
         date: first.date.clone(),
-        kept_hours,
+        kept_minutes,
         ..BlockMeta::new(*id, first.incarnation, description.clone(), file.stats, file.bytes)
     };
     named.iter().zip(files).map(block).collect()

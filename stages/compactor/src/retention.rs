@@ -12,7 +12,7 @@ use std::time::Duration;
 use arrow::array::{AsArray, RecordBatch};
 use arrow::datatypes::{Int32Type, Int64Type, TimestampNanosecondType};
 use tracing::error;
-use vivace_ledger::BlockMeta;
+use vivace_ledger::{BlockMeta, KeptMinutes};
 use vivace_merge::KeepTraces;
 use vivace_model::scan::{Projection, TraceRuns};
 use vivace_model::schema::{DURATION_NANOS, START_TIME, STATUS_CODE};
@@ -168,10 +168,9 @@ impl Retention {
         Ok(lifetimes.collect())
     }
 
-    /// The whole hours for which every trace is kept, up to a limit that fits two bytes in the list of blocks.
-    pub(crate) fn kept_hours(&self) -> u32 {
-        let hours = self.keep.and_then(|keep| u16::try_from(keep.as_secs() / 3600).ok());
-        hours.unwrap_or(u16::MAX).into()
+    /// For how long every trace is kept.
+    pub(crate) fn kept_minutes(&self) -> KeptMinutes {
+        KeptMinutes(self.keep.and_then(|keep| u32::try_from(keep.as_secs() / 60).ok()).unwrap_or(u32::MAX))
     }
 
     /// Whether the whole block is expired.

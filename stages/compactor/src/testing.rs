@@ -34,7 +34,7 @@ pub(crate) fn block(number: u64) -> BlockMeta {
         start_min: NOW,
         end_max: NOW,
         created: NOW,
-        kept_hours: 0,
+        kept_minutes: vivace_ledger::KeptMinutes(0),
     }
 }
 

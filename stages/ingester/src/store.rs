@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep};
 use tracing::{debug, info};
 use vivace_block_builder::{BuildError, FrozenSet, ListedSet, RecentBuffer, notify};
 use vivace_ledger::{Chain, LedgerError, PartitionState};
@@ -56,7 +56,16 @@ impl Storer {
     }
 
     /// Stores and lists sets until the channel is closed.
-    pub(crate) async fn run(mut self) -> Result<(), BuildError> {
+    pub(crate) async fn run(self) -> Result<(), BuildError> {
+        let checks = check_originals(Arc::clone(&self.buffer), self.chain.clone(), self.state.clone());
+        tokio::select! {
+            biased;
+            ended = self.store_all() => ended,
+            error = checks => Err(error),
+        }
+    }
+
+    async fn store_all(mut self) -> Result<(), BuildError> {
         loop {
             tokio::select! {
                 biased; // all are safe to drop
@@ -67,7 +76,6 @@ impl Storer {
                     self.finish(&listed).await;
                 }
                 () = self.buffer.suspected_stale() => self.check_chain().await?,
-                () = self.buffer.new_originals() => self.check_originals().await?,
                 () = sleep(IDLE_CHECK_EVERY) => self.check_chain().await?,
             }
         }
@@ -101,21 +109,6 @@ impl Storer {
         notify(&shared.builder, self.partition, listed.sequence).await;
     }
 
-    /// Checks that dropped spans are still stored. Listing does that, too, but answers would lack them until then.
-    async fn check_originals(&mut self) -> Result<(), BuildError> {
-        if let Some(checked) = self.checked.take() {
-            sleep_until(checked + ORIGINALS_CHECK_EVERY).await;
-        }
-
-        let last_copy = self.buffer.last_copy();
-        self.check_chain().await?;
-        if self.buffer.check_originals(&self.state, last_copy) {
-            Ok(())
-        } else {
-            Err(BuildError::OriginalsGone)
-        }
-    }
-
     /// Checks whether another ingester has listed our offsets, or the bucket has another chain.
     async fn check_chain(&mut self) -> Result<(), BuildError> {
         if self.checked.is_some_and(|checked| checked.elapsed() < CHECK_EVERY) {
@@ -137,5 +130,26 @@ impl Storer {
             }
             Err(error) => Err(error.into()),
         }
+    }
+}
+
+/// Checks that the originals of dropped copies are still stored, until one is not. Listing does that, too, but answers
+/// would lack them until then. It runs beside the uploads, as answers wait for it.
+async fn check_originals(buffer: Arc<RecentBuffer>, chain: Chain, mut state: PartitionState) -> BuildError {
+    loop {
+        buffer.new_originals().await;
+
+        let last_copy = buffer.last_copy();
+        match chain.refresh(&state).await {
+            Ok(newest) => state = newest,
+            // The health of the store is reported elsewhere, and listing finds out what else is wrong.
+            Err(error) => {
+                debug!(partition = %state.partition(), error = causes(&error), "cannot read the ledger")
+            }
+        }
+        if !buffer.check_originals(&state, last_copy) {
+            return BuildError::OriginalsGone;
+        }
+        sleep(ORIGINALS_CHECK_EVERY).await;
     }
 }

@@ -111,7 +111,7 @@ pub(crate) struct RecentAnswer<A> {
 enum OwnerFailure {
     /// Any other source would fail, too.
     Final(JobError),
-    /// The owner does not know this kind of request. The log has the same data.
+    /// The owner does not know this kind of request, or is starting over. The log has the same data.
     Unsupported,
     /// A new owner or the log may answer.
     NoAnswer(Status),
@@ -332,7 +332,7 @@ impl OwnerFailure {
             code @ (Code::InvalidArgument | Code::OutOfRange | Code::ResourceExhausted) => {
                 Self::Final(JobError::Owner { code, message: message() })
             }
-            Code::Unimplemented => Self::Unsupported,
+            Code::Unimplemented | Code::Aborted => Self::Unsupported,
             _ => Self::NoAnswer(status),
         }
     }

@@ -138,23 +138,25 @@ fn decode_record(
 }
 
 /// As [`decode`], for a segment that is only queried and never stored: what is rejected is just left out, and nothing
-/// is counted. The log has no further record below `end`. CPU-bound.
+/// is counted. The log has no further record below `end`. Returns whether it has left out copies. CPU-bound.
 pub(crate) fn decode_for_queries(
     segment: &Segment,
     records: &[Record],
     end: Offset,
     seen: &mut DuplicateFilter,
-) {
+) -> bool {
     let (mut content, config) = (segment.content.write(), BlockConfig::default());
+    let mut has_copies = false;
     content.changing = true;
     for record in records {
         if let Ok(tenant) = TenantId::of_record(record.header(TenantId::HEADER)) {
-            content.append(&tenant, record, &config, seen);
+            has_copies |= content.append(&tenant, record, &config, seen).duplicates > 0;
         }
     }
     content.changing = false;
     content.end = end;
     segment.measure(&content);
+    has_copies
 }
 
 fn rejected_whole(record: &Record, class: RejectReason, reason: String) -> RejectedRecord {

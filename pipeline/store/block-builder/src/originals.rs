@@ -15,7 +15,7 @@ use object_store::{ObjectStore, ObjectStoreExt};
 use tracing::warn;
 use vivace_block::PREAMBLE_START;
 use vivace_ledger::{BlockMeta, PartitionState};
-use vivace_model::{Backoff, Offset, RESEND_WINDOW, UnixNanos};
+use vivace_model::{Backoff, Offset, OffsetRange, RESEND_WINDOW, TenantId, UnixNanos};
 use vivace_spans::{BlockFingerprints, ClosedBlock, Originals};
 
 use self::lineage::Lineages;
@@ -119,6 +119,23 @@ async fn read_fingerprints(
         warn!(%path, "the fingerprints of a block are damaged, so resent spans count twice until they are merged");
     }
     Ok(fingerprints)
+}
+
+/// Whether the ledger still has the spans of these blocks, and all those of the blocks with records at `offsets`.
+pub(crate) fn are_whole(blocks: &[ClosedBlock], offsets: OffsetRange, state: &PartitionState) -> bool {
+    let lineages = Lineages::of(state);
+    let has_from = |tenant: &TenantId, offsets: OffsetRange, time: UnixNanos| {
+        lineages.stored_from(tenant, offsets).is_some_and(|stored_from| stored_from <= time)
+    };
+
+    let is_within = |block: &Arc<BlockMeta>| {
+        let overlaps = block.offsets.start < offsets.end && offsets.start < block.offsets.end;
+        block.level == 0 && block.incarnation == state.incarnation() && overlaps && !offsets.is_empty()
+    };
+    let mut retired = state.retired().iter().map(|retired| retired.block).filter(is_within);
+
+    blocks.iter().all(|block| has_from(&block.tenant, block.offsets, block.stored_from))
+        && retired.all(|block| has_from(&block.tenant, block.offsets, UnixNanos(0)))
 }
 
 /// Whether the ledger still has all those of the originals that it has listed.

@@ -26,6 +26,6 @@ pub(crate) fn block(hours: u32, bytes: u64) -> BlockMeta {
         start_min: made,
         end_max: made,
         created: made,
-        kept_hours: 0,
+        kept_minutes: vivace_ledger::KeptMinutes(0),
     }
 }

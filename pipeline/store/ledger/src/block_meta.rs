@@ -42,10 +42,29 @@ pub struct BlockMeta {
     pub end_max: UnixNanos,
     /// When the block was made.
     pub created: UnixNanos,
-    /// Its merge has let no trace expire that was younger than so many hours; 0 if that is unknown.
-    #[serde(default, skip_serializing_if = "is_zero")]
-    pub kept_hours: u32,
+    /// Its merge has let no younger trace expire.
+    #[serde(default, skip_serializing_if = "KeptMinutes::is_unknown")]
+    pub kept_minutes: KeptMinutes,
 }
+
+/// An age in minutes; 0 if it is unknown. Version 0.4 leaves it out of its snapshots, so blocks that differ only in it
+/// are equal.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct KeptMinutes(pub u32);
+
+impl KeptMinutes {
+    const fn is_unknown(&self) -> bool {
+        self.0 == 0
+    }
+}
+
+impl PartialEq for KeptMinutes {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl Eq for KeptMinutes {}
 
 impl BlockMeta {
     /// A block that was written now. `incarnation` is that of the topic, `bytes` the size of the file.
@@ -74,7 +93,7 @@ impl BlockMeta {
             start_min,
             end_max,
             created,
-            kept_hours: 0,
+            kept_minutes: KeptMinutes::default(),
         }
     }
 

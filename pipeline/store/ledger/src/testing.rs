@@ -39,7 +39,7 @@ pub(crate) fn block(number: u64, offsets: Range<u64>) -> BlockMeta {
         start_min: UnixNanos(100),
         end_max: UnixNanos(200),
         created: WRITTEN,
-        kept_hours: 0,
+        kept_minutes: crate::KeptMinutes(0),
     }
 }
 

@@ -65,6 +65,12 @@ fn a_merge_keeps_what_may_still_be_resent_however_short_the_retention_is() {
 }
 
 #[test]
+fn a_merge_notes_the_shortest_retention() {
+    let kept = |keep| Retention { keep, ..classes() }.kept_minutes().0;
+    assert_eq!([kept(Some(Duration::from_mins(50))), kept(None)], [50, u32::MAX]);
+}
+
+#[test]
 fn clocks_of_senders_do_not_keep_blocks_for_ever() {
     let future = BlockMeta { end_max: UnixNanos(u64::MAX), ..block(1).ending(ago(days(50))) };
     assert!(classes().is_over(&future, NOW));

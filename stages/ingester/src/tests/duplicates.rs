@@ -6,13 +6,14 @@ use std::time::Duration;
 use object_store::ObjectStoreExt;
 use prometheus_client::metrics::counter::Counter;
 use vivace_block_builder::{FollowedTopic, Follower, RecentCounters, RecentData, RecentStore};
-use vivace_ledger::{BlockMeta, EntryBody, Proposal};
+use vivace_ledger::{BlockMeta, EntryBody, KeptMinutes, Proposal};
 use vivace_log::NewRecord;
 use vivace_log::memory::MemoryLog;
 use vivace_model::{
     BlockId, ByteSize, Clock, ManualClock, Offset, OffsetRange, RESEND_WINDOW, Sharding, WorkBudget,
 };
 use vivace_proto::otlp::trace::Span;
+use vivace_storage::Faults;
 
 use crate::Config;
 use crate::testing::{Rig, config, record, record_of, span, value};
@@ -76,6 +77,32 @@ async fn a_querier_that_reads_the_log_drops_them_while_there_is_no_owner() {
     rig.stop().await;
     let end = Offset(rig.append(vec![record(&[0, 9, 10])]).await);
 
+    let follower = follower_of(&rig);
+    follow(&mut rig, &follower, end);
+
+    assert_eq!(rig.ask(10).await.unwrap(), (vec![10], 11));
+    assert_eq!(rig.ask(0).await.unwrap(), (Vec::from_iter(0..=10), 11), "a View without the block");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_querier_that_reads_the_log_has_the_spans_that_come_again_after_their_redaction() {
+    // It knows the original from the fingerprints of its block, or from the log.
+    for first_offset in [10, 0] {
+        let (mut rig, block) = with_a_block().await;
+        rig.stop().await;
+        let follower = follower_of(&rig);
+        let end = Offset(rig.append(vec![record(&[1, 10])]).await);
+        follow(&mut rig, &follower, end);
+        assert_eq!(rig.ask(first_offset).await.unwrap().0.last(), Some(&10));
+
+        list(&rig, redaction(&rig, &block)).await;
+        let end = Offset(rig.append(vec![record(&[5])]).await);
+        follow(&mut rig, &follower, end);
+        assert!(rig.ask(10).await.unwrap().0.contains(&5), "{first_offset}");
+    }
+}
+
+fn follower_of(rig: &Rig) -> Arc<Follower> {
     let topic = FollowedTopic {
         log: Arc::<MemoryLog>::clone(&rig.log),
         name: rig.topics.spans.clone(),
@@ -83,18 +110,25 @@ async fn a_querier_that_reads_the_log_drops_them_while_there_is_no_owner() {
         store: Arc::new(rig.store.clone()),
         clock: Arc::<ManualClock>::clone(&rig.clock),
     };
-    let follower = Arc::new(Follower::new(topic, 1 << 20, Arc::clone(&rig.memory)));
+    Arc::new(Follower::new(topic, 1 << 20, Arc::clone(&rig.memory)))
+}
+
+/// Makes a follower answer for the rig, up to an offset.
+fn follow(rig: &mut Rig, follower: &Arc<Follower>, end: Offset) {
     let store = RecentStore::Followed {
-        follower,
+        follower: Arc::clone(follower),
         start: end,
         end,
         budget: WorkBudget::unlimited(),
         trace_bytes_max: usize::MAX,
     };
     rig.recent = Arc::new(RecentData::new(store, RecentCounters::default()));
+}
 
-    assert_eq!(rig.ask(10).await.unwrap(), (vec![10], 11));
-    assert_eq!(rig.ask(0).await.unwrap(), (Vec::from_iter(0..=10), 11), "a View without the block");
+/// The redaction of one span of a block.
+fn redaction(rig: &Rig, block: &BlockMeta) -> EntryBody {
+    let (inputs, outputs) = (vec![block.id], vec![rewritten(rig, block, 1)]);
+    EntryBody::Redacted { inputs, outputs, removed: 1, duplicates: 0, reason: "test".into() }
 }
 
 #[tokio::test(start_paused = true)]
@@ -150,9 +184,7 @@ async fn no_answer_lacks_a_redacted_span_that_comes_after_another_copy_of_its_bl
     rig.append(vec![record(&[1, 10])]).await;
     assert_eq!(rig.consumed(10, 11).await, [10]);
 
-    let (inputs, outputs) = (vec![block.id], vec![rewritten(&rig, &block, 1)]);
-    list(&rig, EntryBody::Redacted { inputs, outputs, removed: 1, duplicates: 0, reason: "test".into() })
-        .await;
+    list(&rig, redaction(&rig, &block)).await;
     tokio::time::sleep(Duration::from_millis(10)).await;
     rig.append(vec![record(&[5])]).await;
 
@@ -160,18 +192,32 @@ async fn no_answer_lacks_a_redacted_span_that_comes_after_another_copy_of_its_bl
 }
 
 #[tokio::test(start_paused = true)]
+async fn no_answer_lacks_a_redacted_span_that_comes_while_a_block_is_being_stored() {
+    let (rig, block) = with_a_block().await;
+    list(&rig, redaction(&rig, &block)).await;
+
+    // Puts fail, and reads work.
+    rig.store.set_faults(Faults { late: 1.0, late_max: Duration::from_hours(1), ..Faults::NONE });
+    rig.append_spans(10..20).await;
+    rig.consumed(10, 20).await;
+
+    rig.append(vec![record(&[5])]).await;
+    assert!(rig.consumed(10, 21).await.contains(&5));
+}
+
+#[tokio::test(start_paused = true)]
 async fn old_spans_outlast_a_merge_that_drops_others_unless_they_are_about_to_expire() {
-    for (kept_hours, expected) in [(100, vec![10]), (72, vec![5, 10])] {
+    for (minutes, expected) in [(72 * 60 + 12, vec![10]), (72 * 60 + 10, vec![5, 10])] {
         let rig = Rig::start(config()).await;
         rig.clock.advance(Duration::from_hours(72));
         rig.append_spans(0..10).await;
         let block = rig.listed(10).await.live().to_vec().remove(0);
 
-        let outputs = vec![BlockMeta { kept_hours, ..rewritten(&rig, &block, 1) }];
+        let outputs = vec![BlockMeta { kept_minutes: KeptMinutes(minutes), ..rewritten(&rig, &block, 1) }];
         list(&rig, EntryBody::Compacted { inputs: vec![block.id], outputs, duplicates: 1, expired: 0 }).await;
 
         rig.append(vec![record(&[5, 10])]).await;
-        assert_eq!(rig.consumed(10, 11).await, expected, "{kept_hours}");
+        assert_eq!(rig.consumed(10, 11).await, expected, "{minutes}");
     }
 }
 

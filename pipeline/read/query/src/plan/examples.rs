@@ -27,7 +27,7 @@ pub(super) fn block(end: u64) -> BlockMeta {
         start_min: end,
         end_max: end,
         created: end,
-        kept_hours: 0,
+        kept_minutes: vivace_ledger::KeptMinutes(0),
     }
 }
 

@@ -61,10 +61,10 @@ impl<'a> Lineages<'a> {
             block.level > input.level && self.rows_merged_into(block, merged_at).is_some()
         };
         let outputs = family.iter().map(|(block, _)| block).filter(|block| is_output(block));
-        let hours = outputs.map(|block| block.kept_hours).min().unwrap_or_default();
+        let minutes = outputs.map(|block| block.kept_minutes.0).min().unwrap_or_default();
 
         // The original of a copy that the merge has dropped may expire while the fingerprints are remembered.
-        Duration::from_hours(hours.into()).saturating_sub(REMEMBERED_FOR).max(TOO_YOUNG_TO_EXPIRE)
+        Duration::from_mins(minutes.into()).saturating_sub(REMEMBERED_FOR).max(TOO_YOUNG_TO_EXPIRE)
     }
 
     fn family(&self, tenant: &TenantId, offsets: OffsetRange) -> Family {

@@ -81,6 +81,7 @@ impl From<RecentError> for Status {
             RecentError::Invalid(_) | RecentError::Tenant(_) => Code::InvalidArgument,
             RecentError::UnknownKind => Code::Unimplemented,
             RecentError::NotHeld(_) => Code::NotFound,
+            RecentError::NotBuffered(NotBuffered::OriginalsGone) => Code::Aborted,
             RecentError::NotBuffered(_) | RecentError::Truncated { .. } => Code::FailedPrecondition,
             RecentError::HalfChanged | RecentError::LogSilent { .. } | RecentError::LastBlocks { .. } => {
                 Code::Unavailable

@@ -105,13 +105,19 @@ impl Follower {
         if offsets.is_empty() {
             return Ok(stream::empty().boxed());
         }
+        let mut has_started_over = false;
         let (followed, shared) = loop {
             let followed = self.follow(key, seen_from);
             if seen_from < offsets.start {
                 followed.note_lagging_owner();
             }
 
-            match followed.read(offsets).await {
+            match followed.read(seen_from, offsets).await {
+                Ok(shared) if shared.lacks_originals && !has_started_over => {
+                    self.partitions.lock().retain(|_, other| !Arc::ptr_eq(other, &followed));
+                    self.indexes.lock().remove(&key);
+                    has_started_over = true;
+                }
                 // The log does not go on where the segments end, so they can never grow again. Only queries for the
                 // removed records fail; one that begins later follows the partition from there.
                 Err(error @ RecentError::Truncated { offset, .. }) => {

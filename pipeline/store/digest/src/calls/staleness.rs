@@ -163,7 +163,7 @@ mod tests {
             start_min: UnixNanos(1),
             end_max: UnixNanos(HOUR - 1),
             created: UnixNanos(HOUR),
-            kept_hours: 0,
+            kept_minutes: vivace_ledger::KeptMinutes(0),
         })
     }
 

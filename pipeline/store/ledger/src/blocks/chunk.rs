@@ -6,8 +6,8 @@ use std::ops::Range;
 
 use vivace_model::{BlockId, Offset, OffsetRange, Partition, Sharding, TenantId, UnixNanos};
 
-use crate::BlockMeta;
 use crate::account::{Account, Charge};
+use crate::{BlockMeta, KeptMinutes};
 
 const COLUMNS: usize = 14;
 const START_MIN: usize = 0;
@@ -120,14 +120,14 @@ impl Row {
             block.rows,
             block.traces,
             block.bytes,
-            block.kept_hours.into(),
+            block.kept_minutes.0.into(),
         ];
         Self { id: block.id, owner, numbers }
     }
 
     pub(super) fn block(&self, tenant: TenantId, sharding: Sharding) -> BlockMeta {
         let [start_min, end_max, _, created, date, partition, incarnation, level, rest @ ..] = self.numbers;
-        let [start, end, rows, traces, bytes, kept_hours] = rest;
+        let [start, end, rows, traces, bytes, kept_minutes] = rest;
         BlockMeta {
             id: self.id,
             tenant,
@@ -143,7 +143,7 @@ impl Row {
             start_min: UnixNanos(start_min),
             end_max: UnixNanos(end_max),
             created: UnixNanos(created),
-            kept_hours: kept_hours as u32,
+            kept_minutes: KeptMinutes(kept_minutes as u32),
         }
     }
 

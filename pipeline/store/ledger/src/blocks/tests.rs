@@ -26,7 +26,6 @@ fn random_block(random: &mut ChaCha8Rng, bits: u32) -> BlockMeta {
         start_min: UnixNanos(number()),
         end_max: UnixNanos(number()),
         created: UnixNanos(number()),
-        kept_hours: number() as u32,
         ..block(id, number()..number())
     }
 }

@@ -84,6 +84,20 @@ fn what_only_the_whole_chain_shows_is_found() {
 }
 
 #[test]
+fn a_state_is_sound_without_the_retention_of_its_merges() {
+    let mut bodies = whole()[..4].to_vec();
+    let as_of_0_4 = state_of(&bodies);
+    bodies[3] =
+        compacted(&[1, 2], vec![BlockMeta { kept_minutes: crate::KeptMinutes(90), ..block(3, 0..20) }]);
+
+    let mut check = ChainCheck::default();
+    for entry in entries(&bodies) {
+        check.push(&entry).unwrap();
+    }
+    check.check_state(&as_of_0_4).unwrap();
+}
+
+#[test]
 fn wrong_states_are_found() {
     let mut check = ChainCheck::default();
     let bodies = &whole()[..3];

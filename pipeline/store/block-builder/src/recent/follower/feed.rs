@@ -119,10 +119,11 @@ impl Feed {
         Ok(Fetched { records, reader })
     }
 
-    /// Adds records to a segment that ends at the position, and moves past them. CPU-bound.
-    pub(super) fn decode(&mut self, fetched: Fetched, segment: &Segment) {
+    /// Adds records to a segment that ends at the position, and moves past them. Returns whether it has left out
+    /// copies. CPU-bound.
+    pub(super) fn decode(&mut self, fetched: Fetched, segment: &Segment) -> bool {
         self.position = self.reader.insert(fetched.reader).position();
-        decode_for_queries(segment, &fetched.records, self.position, &mut self.seen);
+        decode_for_queries(segment, &fetched.records, self.position, &mut self.seen)
     }
 
     /// Closes the reader, and takes out the spans that were seen. Nothing may be fetched afterwards.

@@ -10,13 +10,13 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 use tracing::warn;
 use vivace_compute::{ANY_SIZE, TenantContext, WorkEnd, run_for_query};
-use vivace_ledger::Chain;
+use vivace_ledger::{Chain, PartitionState};
 use vivace_memory::{Governor, Part, Permit};
 use vivace_model::{Offset, OffsetRange, Partition};
 use vivace_spans::{ClosedBlock, DuplicateFilter};
 
 use super::feed::{FETCH_BYTES, Feed, Fetched, FollowedTopic, SILENCE_MAX};
-use crate::originals::RecentBlocks;
+use crate::originals::{RecentBlocks, are_whole};
 use crate::recent::buffer::RecentBuffer;
 use crate::recent::error::RecentError;
 use crate::recent::segment_range::SegmentRange;
@@ -58,6 +58,8 @@ pub(super) struct SharedRecords {
     pub(super) seen: Option<Arc<DuplicateFilter>>,
     /// The last blocks before the buffer.
     pub(super) last_blocks: Arc<[ClosedBlock]>,
+    /// Whether it may have left out a copy whose original the query does not get, as that was redacted or has expired.
+    pub(super) lacks_originals: bool,
 }
 
 #[derive(Debug)]
@@ -68,6 +70,10 @@ struct State {
     full: Option<Arc<DuplicateFilter>>,
     /// The last blocks before the buffer, once they are read. Their spans are left out as duplicates.
     last_blocks: Option<Arc<[ClosedBlock]>>,
+    /// Once it has left out a copy: the ledger as it was after the last one.
+    ledger: Option<PartitionState>,
+    /// Whether it has left out copies since that was read.
+    has_new_copies: bool,
     /// Counted in `limit`, too.
     memory: Permit,
     limit: Arc<MemoryLimit>,
@@ -126,8 +132,13 @@ impl FollowedPartition {
         state.full.is_some() && state.buffer.segments()[0].offsets().end <= from.max(self.start)
     }
 
-    /// Reads the log until the buffer reaches the end of `requested` or is full. Cancel-safe.
-    pub(super) async fn read(&self, requested: OffsetRange) -> Result<SharedRecords, RecentError> {
+    /// Reads the log until the buffer reaches the end of `requested` or is full. The query has the records
+    /// before `seen_from` from blocks. Cancel-safe.
+    pub(super) async fn read(
+        &self,
+        seen_from: Offset,
+        requested: OffsetRange,
+    ) -> Result<SharedRecords, RecentError> {
         let (partition, start) = (self.partition, self.start);
         let state = timeout(SILENCE_MAX, Arc::clone(&self.state).lock_owned()).await;
         let mut state = state.map_err(|_| RecentError::LogSilent { partition, offset: start })?;
@@ -157,6 +168,16 @@ impl FollowedPartition {
                 .await
                 .map_err(|_| WorkEnd::Cancelled)?;
         }
+
+        // Beyond a full buffer, the query may find further copies.
+        if state.has_new_copies || state.feed.position() < requested.end {
+            state.ledger = Some(Box::pin(self.read_ledger(state.ledger.as_ref())).await?);
+            state.has_new_copies = false;
+        }
+        let in_blocks = OffsetRange::new(start, seen_from.max(start));
+        let lacks_originals =
+            state.ledger.as_ref().is_some_and(|ledger| !are_whole(&last_blocks, in_blocks, ledger));
+
         self.touch();
         // Select the segments now, under the lock: the next query may add records, which locks the open segment.
         let segments = state.buffer.segments().into_iter();
@@ -169,19 +190,27 @@ impl FollowedPartition {
             position: state.feed.position(),
             seen: state.full.clone(),
             last_blocks,
+            lacks_originals,
         })
+    }
+
+    async fn read_ledger(&self, known: Option<&PartitionState>) -> Result<PartitionState, RecentError> {
+        let FollowedTopic { name, store, clock, .. } = &*self.topic;
+        let chain = Chain::new(Arc::clone(store), name, self.partition, Arc::clone(clock));
+
+        let ledger = match known {
+            Some(known) => chain.refresh(known).await,
+            None => chain.load().await,
+        };
+        ledger.map_err(|error| RecentError::LastBlocks { partition: self.partition, source: error.into() })
     }
 
     /// Reads which spans the last blocks have, as their next owner will. Cancel-safe.
     async fn read_last_blocks(&self, state: &mut State) -> Result<Arc<[ClosedBlock]>, RecentError> {
-        let FollowedTopic { name, store, clock, .. } = &*self.topic;
+        let FollowedTopic { store, clock, .. } = &*self.topic;
         let partition = self.partition;
 
-        let chain = Chain::new(Arc::clone(store), name, partition, Arc::clone(clock));
-        let ledger = chain
-            .load()
-            .await
-            .map_err(|error| RecentError::LastBlocks { partition, source: error.into() })?;
+        let ledger = self.read_ledger(None).await?;
         let mut blocks = RecentBlocks::before(self.start, &ledger, clock.now());
         let spans = blocks.keep_while(|bytes| state.reserve_for_last_blocks(bytes));
         if spans > 0 {
@@ -206,7 +235,16 @@ impl State {
         // The follower tells incarnations apart, not the buffer.
         let buffer = RecentBuffer::new(feed.position(), 0);
         let memory = limit.governor.empty(Part::Tail);
-        Self { feed, buffer, full: None, last_blocks: None, memory, limit: Arc::clone(limit) }
+        Self {
+            feed,
+            buffer,
+            full: None,
+            last_blocks: None,
+            ledger: None,
+            has_new_copies: false,
+            memory,
+            limit: Arc::clone(limit),
+        }
     }
 
     /// Raises its memory to `bytes`; false if that would leave too little for records.
@@ -230,7 +268,7 @@ impl State {
         if self.buffer.open().memory_bytes() >= SEGMENT_BYTES {
             self.buffer.freeze();
         }
-        self.feed.decode(fetched, &self.buffer.open());
+        self.has_new_copies |= self.feed.decode(fetched, &self.buffer.open());
         drop(reserved);
         let before = self.memory.bytes();
         let bytes = before.max(self.buffer.memory_bytes().total + self.feed.memory_bytes());
