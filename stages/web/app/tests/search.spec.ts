@@ -212,3 +212,26 @@ test("a search for the slowest goes on in parts if its range has too many spans"
   await page.getByRole("button", { name: "Search in parts" }).click();
   await expect(page.getByRole("heading", { name: "The 50 slowest traces" })).toBeVisible();
 });
+
+test("a longer list stays when the range changes", async ({ page, demo }) => {
+  await page.goto(`${demo.server.url}/search?${demo.times}`);
+  const limits: (string | null)[] = [];
+  page.on("request", (request) => {
+    const url = new URL(request.url());
+    if (url.pathname.endsWith("/api/search")) limits.push(url.searchParams.get("limit"));
+  });
+  await page.getByRole("button", { name: "Show more", exact: true }).click();
+  await expect.poll(() => limits.at(-1)).toBe("250");
+  await settled(page);
+
+  limits.length = 0;
+  await page.evaluate(() => {
+    const params = new URLSearchParams(location.search);
+    params.set("to", `${Number(params.get("to")) + 60_000}`);
+    history.pushState(null, "", `/search?${params}`);
+    dispatchEvent(new PopStateEvent("popstate"));
+  });
+  await expect.poll(() => limits.at(-1)).toBe("250");
+  await settled(page);
+  expect(limits).not.toContain("50");
+});

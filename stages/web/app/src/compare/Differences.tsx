@@ -1,10 +1,11 @@
 // The table of a comparison: for each value its share of both sides, as paired bars.
 
-import { createSignal, For, type JSX, Show } from "solid-js";
+import { For, type JSX, Show } from "solid-js";
 import type { Comparison, Difference, ValueCount } from "../api/types";
 import { about, aboutCount, aboutCounted } from "../estimate";
 import { counted, percent } from "../format";
 import { excluding } from "../query/conditions";
+import { createListLength } from "../shell/scrolling";
 import { Service } from "../ui/parts";
 import { Partial } from "../ui/states";
 import "./compare.css";
@@ -26,8 +27,9 @@ const FIRST = 12;
 const SERVICES = ["resource.service.name", "rootServiceName"];
 
 export function Differences(props: Table): JSX.Element {
-  const [all, setAll] = createSignal(false);
-  const shown = (): Difference[] => props.comparison.differences.slice(0, all() ? undefined : FIRST);
+  const [length, setLength] = createListLength("differences", FIRST);
+  const all = (): boolean => length() > FIRST;
+  const shown = (): Difference[] => props.comparison.differences.slice(0, length());
   const more = (): number => props.comparison.differences.length - FIRST;
   const cut = (): string =>
     shown()
@@ -60,7 +62,12 @@ export function Differences(props: Table): JSX.Element {
         <For each={shown()}>{(difference) => <Attribute difference={difference} table={props} />}</For>
       </table>
       <Show when={more() > 0}>
-        <button type="button" class="link rest" aria-expanded={all()} onClick={() => setAll(!all())}>
+        <button
+          type="button"
+          class="link rest"
+          aria-expanded={all()}
+          onClick={() => setLength(all() ? FIRST : Infinity)}
+        >
           {all() ? "Show fewer" : `Show ${counted(more(), "more attribute")}`}
         </button>
       </Show>

@@ -1,6 +1,6 @@
 // Which requests: their number and durations over time, facets, and the traces as a table or as points.
 
-import { createEffect, createSignal, type JSX, Match, on, Show, Switch } from "solid-js";
+import { createEffect, createMemo, createSignal, type JSX, Match, on, Show, Switch } from "solid-js";
 import { href, hrefWith, param, range } from "../address";
 import { hasCode } from "../api/http";
 import type { Search as SearchRequest } from "../api/search";
@@ -85,7 +85,7 @@ function Nothing(props: { suggestions: Suggestion[] }): JSX.Element {
 
 function Traces(): JSX.Element {
   const [step, setStep] = createSignal(0);
-  createEffect(on(query, () => setStep(0)));
+  createEffect(on(createMemo(query), () => setStep(0)));
   const limit = (): number => (isScatter() ? POINTS : (LIMITS[step()] ?? POINTS));
   const found = createSearch(() => ({
     q: withColumns(query()),

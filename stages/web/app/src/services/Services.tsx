@@ -1,6 +1,6 @@
 // The view "who calls whom?". Owns: its request, its states, and the table of calls, which says in text what is drawn.
 
-import { createMemo, createSignal, For, type JSX, Show } from "solid-js";
+import { createMemo, For, type JSX, Show } from "solid-js";
 import { go, href, hrefWith, param, range } from "../address";
 import { changes } from "../api/changes";
 import { serviceMap } from "../api/summaries";
@@ -9,6 +9,7 @@ import { count, ESTIMATED } from "../format";
 import { hasTooFew } from "../health/evidence";
 import { isFailing } from "../health/trouble";
 import { createLoad, createRefinedLoad } from "../load";
+import { createListLength } from "../shell/scrolling";
 import { EstimateNote } from "../ui/EstimateNote";
 import { Failed, useTitle } from "../ui/parts";
 import { Empty, Extrapolated, Loaded, Partial } from "../ui/states";
@@ -119,7 +120,7 @@ function NoCalls(): JSX.Element {
 }
 
 function Calls(props: { map: Graph }): JSX.Element {
-  const [all, setAll] = createSignal(false);
+  const [length, setLength] = createListLength("calls", FIRST);
   const nodes = createMemo(() => new Map(props.map.nodes.map((node) => [node.name, node])));
   const calls = (requests: number): string => aboutCount(requests, estimateOfCounts(props.map));
   const fails = (edge: Edge): boolean => isFailing(edge, props.map.estimate);
@@ -145,7 +146,7 @@ function Calls(props: { map: Graph }): JSX.Element {
           </tr>
         </thead>
         <tbody>
-          <For each={props.map.edges.slice(0, all() ? undefined : FIRST)}>
+          <For each={props.map.edges.slice(0, length())}>
             {(edge) => (
               <tr>
                 <td class="cut">
@@ -178,8 +179,8 @@ function Calls(props: { map: Graph }): JSX.Element {
           </For>
         </tbody>
       </table>
-      <Show when={!all() && props.map.edges.length > FIRST}>
-        <button type="button" class="link" onClick={() => setAll(true)}>
+      <Show when={props.map.edges.length > length()}>
+        <button type="button" class="link" onClick={() => setLength(Infinity)}>
           Show all {count(props.map.edges.length)} rows
         </button>
       </Show>
