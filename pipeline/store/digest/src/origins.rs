@@ -99,7 +99,7 @@ pub fn failed(mut conditions: Vec<FieldExpr>) -> Pipeline {
 /// Those of them that have no failed span below them. Spans that only write a response count on neither side.
 #[must_use]
 pub fn origins(conditions: Vec<FieldExpr>) -> Pipeline {
-    let has_own_error = Intrinsic::StatusMessage.op(BinaryOp::Matches, ".+");
+    let has_own_error = Intrinsic::StatusMessage.op(BinaryOp::Matches, "(?s).*\\S.*");
     let does_work =
         FieldExpr::any([Intrinsic::Name.op(BinaryOp::NotMatches, RESPONSE_WRITERS), has_own_error]);
     failed(conditions).and(does_work.clone()).that_are_not(Relation::Ancestor, &failed(vec![does_work]))

@@ -214,6 +214,11 @@ impl Template {
             return attribute.equals(&*self.text(variables));
         }
 
+        // The message is blank, or is JSON with an empty one.
+        if matches!(self, Self::Message { fixed, .. } if *fixed == [""]) {
+            return attribute.op(BinaryOp::Matches, r#"\s+|.*"".*"#);
+        }
+
         let [before, after] = [before, after].map(|is_omitted| if is_omitted { ".+" } else { "" });
         attribute.op(BinaryOp::Matches, &*format!("{before}{}{after}", self.write(variables, &PATTERN)))
     }
