@@ -98,10 +98,9 @@ impl Scope {
         let requests = learned.unwrap_or_default();
         if !requests.counted_twice.is_empty() {
             let services = listed(&requests.counted_twice);
-            self.note_omission(
-                ONLY_USUAL_REQUESTS,
-                format!("in {services}, some have the name of a request"),
-            );
+            self.note_unsent(format!(
+                "some requests of {services} count twice, as two instrumentations give them server spans of one name"
+            ));
         }
         Self { requests: Arc::new(requests), ..self }
     }
@@ -228,7 +227,7 @@ impl Scope {
         }
     }
 
-    /// Notes what the answer may lack because of spans that were never sent.
+    /// Notes what is amiss because of what senders have sent, or have not.
     pub(crate) fn note_unsent(&self, reason: String) {
         self.notes.lock().warnings.unsent = Some(reason);
     }

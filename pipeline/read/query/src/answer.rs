@@ -95,7 +95,7 @@ pub struct Warnings {
     pub truncated: Option<String>,
     /// Optional parts of an analysis that have failed.
     pub omitted: Vec<Omission>,
-    /// What the answer may lack because of spans that were never sent. No limit has cut it.
+    /// What is amiss because of what senders have sent, or have not. No limit has cut it.
     pub unsent: Option<String>,
     /// Quantiles come from buckets instead of sketches.
     pub approximate: bool,

@@ -182,7 +182,9 @@ impl Tier<'_> {
         let version = Attribute::resource("service.version");
         let mut aggregate = self.scope.aggregate_of(self.axis);
         aggregate.needs_rollups = self.axis.time(self.axis.len()) <= self.scope.range.start.0;
-        let by_version = aggregate.count(Pipeline::filter([]), &[Attribute::service(), version.clone()]);
+        let measures = Measures { errors: !self.is_evidence, ..Measures::COUNT };
+        let by_version =
+            aggregate.group(Pipeline::filter([]), &[Attribute::service(), version.clone()], measures);
 
         let first_step = self.first_step;
         let read = move |groups: &Groups| {

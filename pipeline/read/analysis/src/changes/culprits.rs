@@ -183,7 +183,7 @@ impl Suspects {
 
         let suspects = by_target.into_iter().filter_map(|(target, calls)| {
             let (harm, evidence) = match (shift.kind, &target) {
-                (ChangeKind::Errors, _) => self.failure(&calls, requests),
+                (ChangeKind::Errors, _) => self.failure(&calls, requests, shift),
                 (ChangeKind::Slower, Target::Dependency { .. }) if shift.shape != Shape::Tail => {
                     self.delay(&calls, (shift.after - shift.before) * requests.count)
                 }
@@ -200,10 +200,13 @@ impl Suspects {
     }
 
     /// How the calls fail, if their additional failures account for the failed requests; and how many these are.
-    fn failure(&self, calls: &[(&CallKind, Tally)], requests: &Tally) -> Option<(Harm, f64)> {
+    fn failure(&self, calls: &[(&CallKind, Tally)], requests: &Tally, shift: &Shift) -> Option<(Harm, f64)> {
         let mut all = Tally::default();
         let mut usual_failures = 0.0;
-        for (kind, during) in calls {
+        let is_new_statement =
+            |kind: &CallKind| !kind.statement.is_empty() && !self.before.contains_key(kind);
+        let has_baseline = shift.shape != Shape::FromTheStart;
+        for (kind, during) in calls.iter().filter(|(kind, _)| !(has_baseline && is_new_statement(kind))) {
             all.add(*during);
             usual_failures +=
                 self.before.get(kind).map_or(0.0, |before| during.count * before.failed / before.count);
@@ -211,7 +214,9 @@ impl Suspects {
 
         let additional = all.failed - usual_failures;
         let harm = if 2.0 * all.unanswered > all.failed { Harm::NoAnswer } else { Harm::HiddenErrors };
-        (all.sampled >= CALLS_MIN && requests.failed > 0.0 && additional >= SHARE_MIN * requests.failed)
+        let failures =
+            if shift.shape == Shape::Survived { all.failed.max(CALLS_MIN as f64) } else { requests.failed };
+        (all.sampled >= CALLS_MIN && failures > 0.0 && additional >= SHARE_MIN * failures)
             .then_some((harm, additional))
     }
 

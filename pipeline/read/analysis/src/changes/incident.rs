@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use vivace_api::changes::ChangeKind;
 
 use super::culprits::Culprit;
-use super::shifts::Shift;
+use super::shifts::{Shape, Shift};
 use super::survey::Symptom;
 use crate::name::Name;
 
@@ -90,7 +90,8 @@ impl<'a> Incident<'a> {
         }
 
         self.affected_services.insert(&effect.service.text);
-        if effect.shift.kind == ChangeKind::Errors && self.source.shift.kind != ChangeKind::Errors {
+        let fails = effect.shift.kind == ChangeKind::Errors && effect.shift.shape != Shape::Survived;
+        if fails && self.source.shift.kind != ChangeKind::Errors {
             self.errors_elsewhere.get_or_insert(effect);
         }
     }

@@ -38,7 +38,7 @@ pub(super) struct Report<'a> {
 }
 
 impl Report<'_> {
-    /// A change for each source: the open ones, the worst first, and then the others, the last first. Then one for each
+    /// A change for each source: the open ones, the urgent and worst first, and then the others, the last first. Then one for each
     /// harmless version, the newest first.
     pub(super) fn changes(&self) -> Vec<Change> {
         let Findings { survey, symptoms, calls } = self.findings;
@@ -46,12 +46,17 @@ impl Report<'_> {
 
         let mut positions: Vec<_> =
             (0..sources.len()).filter(|position| sources[*position] == *position).collect();
+        // Errors that requests survive are news only of a dependency or a callee.
+        positions.retain(|source| {
+            symptoms[*source].shift.shape != Shape::Survived || calls.culprit_of(*source).is_some()
+        });
         positions.sort_by_key(|position| {
             let shift = &symptoms[*position].shift;
             (!shift.is_open()).then_some(Reverse(shift.time.end))
         });
         let mut changes: Vec<_> =
             positions.into_iter().map(|source| self.change(source, &effects_of(source, &sources))).collect();
+        changes.sort_by_key(|change| !(change.trouble && change.urgent));
 
         let mut deploys = Vec::new();
         for service in survey.counts.spans.keys() {
@@ -78,7 +83,7 @@ impl Report<'_> {
     pub(super) fn trends_of(&self, service: &Name) -> Vec<Trend> {
         let mut trends = Vec::new();
         for (position, Symptom { service: own, shift, .. }) in self.findings.symptoms.iter().enumerate() {
-            if own == service && shift.is_open() && shift.shape != Shape::Gap {
+            if own == service && shift.is_open() && !matches!(shift.shape, Shape::Gap | Shape::Survived) {
                 trends.push(shift.trend(&self.requests_to_explain(position, &[])));
             }
         }
@@ -242,7 +247,12 @@ impl Report<'_> {
             alternatives
                 .extend(calls.callers_of(position).take(CALLERS_MAX).map(CallingOperation::condition));
         }
-        alternatives.push(symptom.condition());
+
+        // A whole service also has polls and pings.
+        let has_requests = self.findings.survey.counts.requests.contains_key(&symptom.service);
+        let are_requests = (symptom.operation.is_none() && has_requests && !alternatives.is_empty())
+            .then(|| self.scope.requests.condition_within(&symptom.service.text));
+        alternatives.push(FieldExpr::all([symptom.condition()].into_iter().chain(are_requests)));
 
         let is_sibling = |effect: &&&Symptom| {
             let is_alike = effect.service == symptom.service && effect.shift.kind == symptom.shift.kind;
@@ -273,6 +283,7 @@ impl Report<'_> {
         let counts = &self.findings.survey.counts;
         let series = match operation {
             Some(name) => counts.operations.get(service).and_then(|operations| operations.get(name)),
+            None if shift.shape == Shape::Survived => counts.spans.get(service),
             None => counts.requests.get(service),
         };
         self.curve(series, shift.kind)

@@ -147,6 +147,15 @@ impl Series {
         sum
     }
 
+    /// Its spans, and the errors among those that are not in a part of them.
+    pub(crate) fn without_errors_of(&self, part: &Self) -> Self {
+        let mut rest = Self { steps: self.steps.clone(), weight: self.weight, ..Self::default() };
+        for (step, stats) in &mut rest.steps {
+            stats.errors = stats.errors.saturating_sub(part.steps.get(step).map_or(0, |part| part.errors));
+        }
+        rest
+    }
+
     /// Adds a series of the same history.
     pub(crate) fn absorb(&mut self, other: Self) {
         for (step, stats) in &other.steps {

@@ -64,6 +64,16 @@ pub(crate) fn shifts(series: &Series, frame: &Frame) -> Vec<Shift> {
     all
 }
 
+/// The times in which more spans of a service have failed than its requests show.
+pub(crate) fn survived_errors(spans: &Series, requests: &Series, frame: &Frame) -> Vec<Shift> {
+    let series = &spans.without_errors_of(requests);
+    let mut found =
+        shifts_of(&Evidence { series, frame, levels: Levels::new(Signal::Errors, series, frame) });
+
+    found.retain(|shift| shift.shape != Shape::FromTheStart);
+    found.into_iter().map(|shift| Shift { shape: Shape::Survived, is_urgent: false, ..shift }).collect()
+}
+
 fn shifts_of(evidence: &Evidence<'_>) -> Vec<Shift> {
     let all = episodes(evidence);
 

@@ -37,7 +37,9 @@ pub(super) fn sources(symptoms: &[Symptom], calls: &Calls) -> Vec<usize> {
                     Pair { symptoms, calls, effect, cause, is_cause_a_source: sources[cause] == cause };
                 let would_be_circle = sources[cause] == effect;
                 let is_in_time = symptoms[effect].shift.is_during(&symptoms[cause].shift);
-                cause != effect && !would_be_circle && is_in_time && rule(&pair)
+                let is_survived = |symptom: usize| symptoms[symptom].shift.shape == Shape::Survived;
+                let is_too_mild = is_survived(cause) && !is_survived(effect);
+                cause != effect && !would_be_circle && is_in_time && !is_too_mild && rule(&pair)
             };
             let Some(cause) = (0..symptoms.len()).find(|cause| is_cause(*cause)) else { continue };
 

@@ -14,7 +14,9 @@ use super::operations::Costs;
 use super::presence::{arrival, silence, stopped_job};
 use super::renames::{former_services, join_operations};
 use super::series::{Frame, Series};
-use super::shifts::{BASELINE_SPANS_MIN, Shape, Shift, State, URGENT_SILENCE, is_traffic, shifts};
+use super::shifts::{
+    BASELINE_SPANS_MIN, Shape, Shift, State, URGENT_SILENCE, is_traffic, shifts, survived_errors,
+};
 use super::steps::Steps;
 use crate::name::Name;
 
@@ -240,6 +242,20 @@ impl Survey {
             }
         }
         self.add_shifts_of_whole_service(service, requests, &mut symptoms);
+
+        // A fallback hides the outage of a dependency from the requests.
+        for shift in survived_errors(spans, requests, &self.frame) {
+            let shows_it = |known: &Symptom| {
+                let is_harm = matches!(
+                    known.shift.kind,
+                    ChangeKind::Errors | ChangeKind::Refusals | ChangeKind::Slower
+                );
+                is_harm && known.shift.coincides_with(&shift)
+            };
+            if !symptoms.iter().any(shows_it) {
+                symptoms.push(Symptom::new(service.clone(), None, shift));
+            }
+        }
 
         // A request that still runs has sent no span yet.
         let present_silence = silence(spans, self.frame.for_series(requests).settled, &self.frame);

@@ -73,8 +73,11 @@ pub(super) fn impact(incident: &Incident<'_>) -> String {
         None => (incident.source.shift.kind, incident.affected_requests),
     };
 
+    let is_retried = incident.side_effects.iter().any(|effect| effect.kind == ChangeKind::MoreTraffic);
     let (noun, what_happened) = match kind {
         _ if count < 1.5 => return String::new(),
+        ChangeKind::Errors if incident.source.shift.shape == Shape::Survived => ("calls", "failed"),
+        ChangeKind::Errors if is_retried => ("requests", "failed, with their retries"),
         ChangeKind::Errors => ("requests", "failed"),
         ChangeKind::Refusals => ("requests", "were refused"),
         ChangeKind::Slower => ("requests", "were affected"),
@@ -184,6 +187,7 @@ pub(super) fn figure(shift: &Shift) -> String {
     let Shift { before, after, .. } = *shift;
     let factor = after / before.max(f64::EPSILON);
     match shift.kind {
+        ChangeKind::Errors if shift.shape == Shape::Survived => "failing calls".into(),
         ChangeKind::Errors => format!("{} errors", percent(after)),
         ChangeKind::Refusals => match &shift.shape {
             Shape::Code(code) => format!("{} with {code}", percent(after)),
@@ -212,6 +216,7 @@ fn level_before(shift: &Shift) -> String {
     match &shift.shape {
         Shape::Ramp => return format!("The mean rose gradually {}.", rise()),
         Shape::FromTheStart => return "Its earliest spans have failed, too.".into(),
+        Shape::Survived => return "Its requests succeed all the same.".into(),
         Shape::Tail => return format!("The 99th percentile rose {}, while the mean hardly moved.", rise()),
         Shape::Period(nanos) => return format!("It ran about every {} before.", estimated_duration(*nanos)),
         Shape::Gap => {

@@ -1,6 +1,6 @@
 //! Orders findings that belong together: those that answer the question come first, and a cause precedes its effect.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use vivace_api::changes::ChangeKind;
 use vivace_api::explain::FindingKind;
@@ -8,7 +8,7 @@ use vivace_api::explain::FindingKind;
 use super::candidate::{Candidate, NEGLIGIBLE};
 use super::fact::{CallPattern, Fact};
 use super::requests::Requests;
-use super::statistics::share_where;
+use super::statistics::{WINDOW, share_where};
 
 /// The largest failures, and the largest delays, that are tested against each other.
 const PAIRED_MAX: usize = 8;
@@ -40,7 +40,7 @@ pub(super) fn answers(candidate: &Candidate<'_>, about: ChangeKind) -> bool {
     }
 }
 
-fn is_retry(candidate: &Candidate<'_>) -> bool {
+pub(super) fn is_retry(candidate: &Candidate<'_>) -> bool {
     matches!(&candidate.fact, Fact::CallCount(count) if matches!(count.pattern, CallPattern::Retries { .. }))
 }
 
@@ -65,6 +65,14 @@ pub(super) fn raise_causes(requests: &Requests<'_>, candidates: &mut [Candidate<
                 gains[delay] = gains[delay].max(candidates[failure].impact);
             } else if comes_with(requests, &candidates[delay], &candidates[failure]) {
                 gains[failure] = gains[failure].max(candidates[delay].impact);
+            }
+        }
+    }
+
+    for retries in largest(candidates, is_retry) {
+        for &failure in &failures {
+            if lies_behind(requests, &candidates[failure], &candidates[retries]) {
+                gains[failure] = gains[failure].max(candidates[retries].impact);
             }
         }
     }
@@ -98,6 +106,18 @@ fn times_out_on(requests: &Requests<'_>, failure: &Candidate<'_>, delay: &Candid
             && 2.0 * delayed_ms > requests.calls[client.call].ms()
     });
     timed_out >= SHARE_MIN
+}
+
+/// Whether retried calls fail of errors that begin further down than in their server. The retries do not tell of those.
+fn lies_behind(requests: &Requests<'_>, failure: &Candidate<'_>, retries: &Candidate<'_>) -> bool {
+    let above_origins: HashSet<_> =
+        failure.calls.iter().flat_map(|origin| requests.with_ancestors(*origin).skip(2)).collect();
+
+    let is_failure_now =
+        |call: &&usize| requests.calls[**call].failed && requests.request_of(**call).side == WINDOW;
+    let failed: Vec<_> = retries.calls.iter().filter(is_failure_now).collect();
+    let explained = failed.iter().filter(|call| above_origins.contains(**call)).count();
+    explained > 0 && explained as f64 >= SHARE_MIN * failed.len() as f64
 }
 
 /// Whether the delayed calls fail themselves, or come after such a failure in their service, as a fallback does.

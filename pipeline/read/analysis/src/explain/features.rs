@@ -242,10 +242,10 @@ impl<'a> Scalar<'a> {
         }
     }
 
-    /// The same, unless it tells how a call ended.
+    /// The same, unless it is empty or tells how a call ended.
     fn of_cause(attribute: &'a KeyValue) -> Option<Self> {
         let key = attribute.key.as_str();
-        let value = Self::of(attribute)?;
+        let value = Self::of(attribute).filter(|value| *value != Self::Text(""))?;
 
         let is_outcome = OUTCOME_PREFIXES.iter().any(|prefix| key.starts_with(prefix))
             || key.split(['.', '_']).any(is_outcome_word)

@@ -5,7 +5,7 @@ use vivace_api::explain::{FindingKind, Side, Verdict};
 use vivace_query::Sample;
 
 use super::candidate::Candidate;
-use super::causes::answers;
+use super::causes::{answers, is_retry};
 use super::fact::Fact;
 use super::requests::Requests;
 use super::statistics::{Delta, REQUESTS_MIN, has_enough_requests, is_yes};
@@ -184,7 +184,9 @@ impl<'a> Effect<'a> {
         Some(Self {
             operation: requests.sites[operation].name,
             change_ms: durations.change(),
-            failed_share: (failed.is_clear && failed.change() > 0.0).then_some(failed.now),
+            // Retries follow from failures, and are not their reason.
+            failed_share: (failed.is_clear && failed.change() > 0.0 && !is_retry(cause))
+                .then_some(failed.now),
         })
     }
 }

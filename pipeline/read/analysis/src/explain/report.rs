@@ -152,6 +152,7 @@ impl<'a> Report<'a, '_> {
             attributions.push(if is_of_whole_service { None } else { who });
         }
 
+        who::share_with_errors(candidates, &mut attributions);
         who::prefer_shared(candidates, &mut attributions);
         (attributions, attributes_of_first)
     }

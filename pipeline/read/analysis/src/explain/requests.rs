@@ -323,9 +323,14 @@ impl<'a> Requests<'a> {
     fn find_targets(&mut self) {
         // For the service and the label of a client, its call site; none if such clients reach several services.
         let mut targets: HashMap<_, Option<usize>> = HashMap::new();
+        // A proxy gives all its clients one label, so the operation that makes a call tells better what it is for.
+        let mut targets_by_operation = HashMap::new();
         for call in &self.calls {
             let site = self.sites[call.site];
             if site.is_between_services() {
+                let operation = call.parent.map(|parent| self.calls[parent].site);
+                targets_by_operation.entry((operation, site.service, call.label)).or_insert(call.site);
+
                 let target = targets.entry((site.service, call.label)).or_insert(Some(call.site));
                 *target = target.filter(|known| self.sites[*known].peer == site.peer);
             }
@@ -338,7 +343,9 @@ impl<'a> Requests<'a> {
             let Some(&Some(target)) = targets.get(&(site.service, site.name)) else { continue };
             for &call in calls {
                 if !self.wraps_client(call) {
-                    self.calls[call].target = target;
+                    let operation = self.calls[call].parent.map(|parent| self.calls[parent].site);
+                    let of_operation = targets_by_operation.get(&(operation, site.service, site.name));
+                    self.calls[call].target = of_operation.copied().unwrap_or(target);
                 }
             }
         }

@@ -48,6 +48,7 @@ const TECHNICAL_WORDS: [&str; 14] = [
 ];
 
 /// The value of an attribute that accounts for a finding.
+#[derive(Clone)]
 pub(super) struct Attribution<'a> {
     pub(super) best: Fit<'a>,
     /// Other values that fit as well. The traces cannot tell which of them is the cause.
@@ -105,27 +106,45 @@ pub(super) fn who<'a>(
         return compare(requests, candidate, Control::Remaining, Matching::ByEntry, selected_by);
     }
 
-    if candidate.cohorts.unaffected.len() >= CONTROL_MIN {
-        let within_window =
-            |matching| compare(requests, candidate, Control::Unaffected, matching, selected_by);
-        let (attribution, comparison) = within_window(Matching::ByEntry);
-        if attribution.is_some() {
-            return (attribution, comparison);
+    let with = |control: Control| {
+        let matched = compare(requests, candidate, control, Matching::ByEntry, selected_by);
+        if matched.0.is_some() {
+            return matched;
         }
 
         // Callers may stick to a zone or a namespace, so that no call of the same entry is anywhere else.
-        let (attribution, of_all) = within_window(Matching::None);
+        let unmatched = compare(requests, candidate, control, Matching::None, selected_by);
         let is_own_resource = |who: &Attribution<'_>| {
             who.best.feature.owner == Owner::Call && matches!(who.best.feature.key, Key::Resource(_))
         };
-        if attribution.as_ref().is_some_and(is_own_resource) {
-            return (attribution, of_all);
-        }
-        if candidate.cohorts.baseline.is_empty() {
-            return (None, comparison);
+        if unmatched.0.as_ref().is_some_and(is_own_resource) { unmatched } else { matched }
+    };
+
+    if candidate.cohorts.unaffected.len() >= CONTROL_MIN {
+        let (attribution, comparison) = with(Control::Unaffected);
+        if attribution.is_some() || candidate.cohorts.baseline.is_empty() {
+            return (attribution, comparison);
         }
     }
-    compare(requests, candidate, Control::Baseline, Matching::ByEntry, selected_by)
+    with(Control::Baseline)
+}
+
+/// The errors of a new call have nothing to be compared with. They come with what has brought the call.
+pub(super) fn share_with_errors(candidates: &[Candidate<'_>], attributions: &mut [Option<Attribution<'_>>]) {
+    for (position, candidate) in candidates.iter().enumerate() {
+        let is_new = matches!(&candidate.fact, Fact::Errors(errors) if !errors.has_baseline);
+        let makes_its_calls = |other: &Candidate<'_>| {
+            let is_new_call = other.is_significant && other.kind() == FindingKind::NewCall;
+            is_new_call && candidate.calls.first().is_some_and(|origin| other.calls.contains(origin))
+        };
+
+        if is_new
+            && attributions[position].is_none()
+            && let Some(new_call) = candidates.iter().position(makes_its_calls)
+        {
+            attributions[position] = attributions[new_call].clone();
+        }
+    }
 }
 
 /// A node or a zone that findings in several services have in common is a better cause than a pod of each.

@@ -248,6 +248,47 @@ async fn neither_a_cancelled_call_nor_one_that_always_failed_is_the_culprit() {
 }
 
 #[tokio::test]
+async fn a_dead_dependency_is_an_incident_also_behind_a_fallback() {
+    let with_failing = async |kind: i32| {
+        let spans = |_, is_late| {
+            let step = span(2, 1, kind, vec![attribute("server.address", "reviews")]);
+            vec![span(1, 0, 2, vec![]), failing(step, is_late, "connection refused")]
+        };
+        hour_of(spans).await
+    };
+
+    let change = only_change(&with_failing(3).await).await;
+    assert_eq!(
+        json!([change["summary"], change["dependency"], change["urgent"], change["impact"]]),
+        json!(["orders has failing calls", "reviews", false, "About 300 calls failed."])
+    );
+    assert_eq!(with_failing(1).await.get("/api/changes?").await["changes"], json!([]));
+}
+
+#[tokio::test]
+async fn a_database_is_not_blamed_for_a_new_statement_that_fails() {
+    let caller = hour_of(|_, is_late| {
+        let statement = if is_late { "INSERT INTO orders (tip)" } else { "INSERT INTO orders (id)" };
+        let call =
+            span(2, 1, 3, vec![attribute("db.system", "postgresql"), attribute("db.statement", statement)]);
+        vec![failing(span(1, 0, 2, vec![]), is_late, "failed"), failing(call, is_late, "no such column")]
+    });
+    assert_eq!(only_change(&caller.await).await["dependency"], json!(null));
+}
+
+#[tokio::test]
+async fn an_urgent_slowdown_comes_before_a_few_errors() {
+    let mut spans = operation("GET /orders", 12..120, 20, 0);
+    spans.extend(operation("GET /orders", 0..12, 900, 0));
+    let rare = operation("GET /reviews", 0..120, 5, 0).into_iter().enumerate();
+    let rare = rare.map(|(age, span)| failing(span, age < 40 && age % 5 == 0, "no")).collect();
+
+    let caller = Caller::of_block(vec![of_service("orders", spans), of_service("reviews", rare)]).await;
+    let answer = Caller { range: NOW.0 - 15 * MINUTE..NOW.0, ..caller }.get("/api/changes?").await;
+    assert_eq!(texts(list(&answer, "changes"), "kind"), ["slower", "errors"]);
+}
+
+#[tokio::test]
 async fn an_explanation_counts_neither_polls_nor_pings_as_requests() {
     let caller = hour_of(|number, _| {
         let messaging = |operation: &str| vec![attribute("messaging.operation", operation)];
@@ -270,7 +311,7 @@ async fn an_answer_says_if_nested_servers_have_the_name_of_their_request() {
     let caller =
         hour_of(|_, _| vec![span(1, 0, 3, vec![]), span(2, 1, 2, vec![]), span(3, 2, 2, vec![])]).await;
     let answer = caller.get("/api/changes?").await;
-    assert!(answer["message"].as_str().unwrap().contains("in orders, some have the name of a request"));
+    assert!(answer["message"].as_str().unwrap().contains("some requests of orders count twice"));
 }
 
 #[tokio::test]

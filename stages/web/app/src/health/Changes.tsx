@@ -55,7 +55,10 @@ function Facts(props: { change: Change }): JSX.Element {
       {props.change.impact} {sentence(props.change.detail, props.change.detailParts)}
       <Show when={props.change.dependency}>
         {(name) => (
-          <a class="link onward" href={href("dependency", { name: name(), system: props.change.dependencySystem ?? undefined })}>
+          <a
+            class="link onward"
+            href={href("dependency", { name: name(), system: props.change.dependencySystem ?? undefined })}
+          >
             Calls to <bdi>{name()}</bdi>
           </a>
         )}

@@ -54,6 +54,8 @@ pub(crate) enum Shape {
     Ramp,
     /// The requests have failed from the first ones on, so there is no level before.
     FromTheStart,
+    /// Spans within the requests fail, but these do not. The levels are shares of all spans.
+    Survived,
     /// Only the slowest requests are slower. The levels are 99th percentiles.
     Tail,
     /// Most refusals have this code.

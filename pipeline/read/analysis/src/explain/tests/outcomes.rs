@@ -57,6 +57,57 @@ fn errors_that_were_frequent_before_need_not_double() {
 }
 
 #[test]
+fn a_zone_is_named_although_each_entry_sticks_to_its_own() {
+    let in_zone = |request: &mut Step, number: u64| {
+        let zone = ["a", "b"][number as usize % 2];
+        request.name = format!("checkout {zone}");
+        request.receiver(PAY).resource = vec![attribute("cloud.availability_zone", zone)];
+    };
+    let window = sample(WINDOW_START, |request, number| {
+        in_zone(request, number);
+        if number % 4 == 1 {
+            fail_payment(request, "no rate");
+        }
+    });
+
+    let answer = explain(&[window, sample(BASELINE_START, in_zone)]);
+    assert!(answer.summary.ends_with("(cloud.availability_zone = b)"), "{}", answer.summary);
+}
+
+#[test]
+fn errors_behind_retried_calls_come_before_the_retries() {
+    let window = sample(WINDOW_START, |request, _| {
+        fail_payment(request, "failed");
+        let connect = Step { error: "connection refused", ..step("pay", "connect", CLIENT, 1, vec![]) };
+        request.receiver(PAY).calls.push(connect);
+
+        let attempt = request.calls[PAY].clone();
+        request.calls.splice(PAY..PAY, vec![attempt; 3]);
+    });
+
+    let answer = explain(&[window, healthy_baseline()]);
+    assert!(answer.summary.ends_with("fail with connection refused"), "{}", answer.summary);
+}
+
+#[test]
+fn the_unanswered_calls_of_a_proxy_count_for_the_routes_that_they_were_for() {
+    let proxied = |is_down: bool| {
+        move |request: &mut Step, number: u64| {
+            let route = ["GET /menu", "POST /orders"][number as usize % 2];
+            let server = (!is_down).then(|| step("shop", route, SERVER, 10, vec![]));
+            let error = if is_down { "HTTP 502" } else { "" };
+            let call = Step { error, ..step("edge", "ReverseProxy", CLIENT, 1, Vec::from_iter(server)) };
+            *request = Step { error, ..step("edge", route, SERVER, 1, vec![call]) };
+        }
+    };
+
+    let answer = explain(&[sample(WINDOW_START, proxied(true)), sample(BASELINE_START, proxied(false))]);
+    let sentences: Vec<_> = answer.findings.iter().map(|finding| finding.summary.as_str()).collect();
+    assert!(!significant(&answer).contains(&FindingKind::NewCall), "{sentences:?}");
+    assert!(sentences.iter().any(|sentence| sentence.contains("to shop POST /orders fail")), "{sentences:?}");
+}
+
+#[test]
 fn a_callee_with_an_exception_but_no_status_gives_the_reason() {
     check("pay", "100 % of the calls from web to pay charge fail with no rate", |request, _| {
         fail_payment(request, "");
