@@ -1,6 +1,6 @@
 // What the map and the table of calls share. Owns: what is noted on nodes and edges, and which part of a map is shown.
 
-import type { Change, MapEdge, MapNode, Overview, ServiceMap } from "../api/types";
+import type { MapEdge, MapNode, Overview, ServiceMap } from "../api/types";
 import { about, aboutCounted, type Estimate, OF_UNKNOWN_SAMPLE } from "../estimate";
 import { counted, digits, duration, percent, rate } from "../format";
 import { hasTooFew, type Statistic, TOO_FEW } from "../health/evidence";
