@@ -15,6 +15,7 @@ mod journal;
 mod matching;
 mod message;
 mod metrics;
+mod pace;
 mod record;
 mod records;
 #[cfg(test)]

@@ -6,10 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use vivace_model::UnixNanos;
 use vivace_query::{
-    Aggregate, Answer, Caller, Engine, Groups, Omission, QueryError, Sample, SampleRequest, TOO_MANY_GROUPS,
-    compute,
+    Aggregate, Answer, Caller, Coverage, Engine, Groups, Omission, QueryError, Sample, SampleRequest,
+    TOO_MANY_GROUPS, compute,
 };
 use vivace_traceql::Accuracy;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Pipeline, Query};
@@ -40,6 +42,7 @@ pub struct Scope {
     pub(crate) environment_name: Option<String>,
     extrapolate: bool,
     pub(crate) estimate: bool,
+    coverage: Coverage,
     /// Without exceptions until [`Self::knowing_requests`].
     pub(crate) requests: Arc<Requests>,
     /// What the aggregates so far add to the answer. Its value says whether any was extrapolated.
@@ -64,6 +67,7 @@ impl Scope {
             environment_name: None,
             extrapolate: false,
             estimate: false,
+            coverage: Coverage::Even,
             requests: Arc::default(),
             notes: Arc::default(),
         }
@@ -208,7 +212,9 @@ impl Scope {
         loss: &'static str,
         part: impl Future<Output = Result<T, QueryError>>,
     ) -> Option<T> {
-        let timeout = self.engine.query_timeout(&self.caller) / OPTIONAL_TIMEOUT_DIVISOR;
+        // Several such parts must not use up the time together.
+        let share = self.engine.query_timeout(&self.caller) / OPTIONAL_TIMEOUT_DIVISOR;
+        let timeout = share.min(self.engine.time_left(&self.caller) / 2);
         let cause = match tokio::time::timeout(timeout, part).await {
             Ok(Ok(value)) => return Some(value),
             Ok(Err(error)) => error.to_string(),
@@ -217,6 +223,21 @@ impl Scope {
 
         self.note_omission(loss, cause);
         None
+    }
+
+    /// What [`Self::remember`] has got under this name, if that is still known.
+    pub(crate) async fn recall<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, QueryError> {
+        let memo = self.engine.memo(&self.caller, name).await?;
+        Ok(memo.and_then(|memo| serde_json::from_str(&memo).ok()))
+    }
+
+    /// Keeps a value for callers who see the same spans.
+    pub(crate) async fn remember(
+        &self,
+        name: &str,
+        value: &(impl Serialize + Sync),
+    ) -> Result<(), QueryError> {
+        self.engine.keep_memo(&self.caller, name, &serde_json::json!(value).to_string()).await
     }
 
     /// Makes the answer say what it lacks, and why.
@@ -278,6 +299,11 @@ impl Scope {
         Ok(result)
     }
 
+    /// The same answer, with other samples.
+    pub(crate) fn sampling(&self, coverage: Coverage) -> Self {
+        Self { coverage, ..self.clone() }
+    }
+
     /// A sample of the traces with such a span, in as much of this time as the caller may aggregate.
     pub(crate) async fn sample(
         &self,
@@ -289,7 +315,8 @@ impl Scope {
         let range = UnixNanos(time.start.max(earliest_start))..UnixNanos(time.end);
         let query = Query::from(self.narrow(Pipeline::filter([spans]))).into();
 
-        let answer = self.engine.sample(&self.caller, SampleRequest { query, range, spans_max }).await?;
+        let request = SampleRequest { query, range, spans_max, coverage: self.coverage };
+        let answer = self.engine.sample(&self.caller, request).await?;
         Ok(self.note(answer))
     }
 

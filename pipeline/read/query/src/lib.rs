@@ -64,7 +64,7 @@ pub use remote::check_history_files;
 pub use reports::Reports;
 pub use request::tags::{Tags, TagsRequest};
 pub use request::{SearchRequest, SeriesRequest};
-pub use sample::{Sample, SampleRequest, SampledTrace};
+pub use sample::{Coverage, Sample, SampleRequest, SampledTrace};
 pub use search::series::TimeSeries;
 pub use trace::events::TraceEvents;
 pub use trace::filter::Hierarchy;

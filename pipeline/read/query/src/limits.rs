@@ -43,6 +43,14 @@ impl Engine {
         self.strictest(caller.tenants(), |limits| limits.duration_max).unwrap_or(self.config.query_timeout)
     }
 
+    /// How much of that time a query that is running has left.
+    pub fn time_left(&self, caller: &Caller) -> Duration {
+        match caller.deadline {
+            Some(deadline) => deadline.limit.saturating_sub(deadline.began.elapsed()),
+            None => self.query_timeout(caller),
+        }
+    }
+
     /// Total size of the blocks that a search may cover; 0: any.
     pub(crate) fn search_bytes_max(&self, caller: &Caller) -> ByteSize {
         self.strictest(caller.tenants(), |limits| limits.bytes_max).unwrap_or(self.config.search_bytes_max)

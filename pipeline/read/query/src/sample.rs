@@ -49,6 +49,20 @@ pub struct SampleRequest {
     pub range: Range<UnixNanos>,
     /// About the most spans of all traces together. The cost is proportional to it.
     pub spans_max: usize,
+    /// How well it covers a range that is too large to read.
+    pub coverage: Coverage,
+}
+
+/// Where the traces of a sample are looked for.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Coverage {
+    /// In slices of all parts of the range, and where most are slow or have failed.
+    #[default]
+    Even,
+    /// The same with a few slices.
+    Sparse,
+    /// Only in a few slices. That costs about a quarter.
+    Rough,
 }
 
 /// Some traces that stand for all that match.
@@ -92,7 +106,7 @@ pub struct SampledTrace {
 impl SampleRequest {
     /// A request with the default size.
     pub const fn new(query: ParsedQuery, range: Range<UnixNanos>) -> Self {
-        Self { query, range, spans_max: SPANS_DEFAULT }
+        Self { query, range, spans_max: SPANS_DEFAULT, coverage: Coverage::Even }
     }
 }
 
@@ -147,7 +161,7 @@ impl Engine {
         caller: &Caller,
         request: SampleRequest,
     ) -> Result<Answer<Sample>, QueryError> {
-        let SampleRequest { query, range, spans_max } = request;
+        let SampleRequest { query, range, spans_max, coverage } = request;
         check_range(Some(&range), &self.settings_for(caller))?;
 
         // It collects the warnings, costs and memory of all steps.
@@ -157,7 +171,7 @@ impl Engine {
             answer.warnings.remote = Some("traces that only Tempo has are not in the sample".into());
         }
 
-        let population = Population::new(caller.without_remote(), &query, range)?;
+        let population = Population { coverage, ..Population::new(caller.without_remote(), &query, range)? };
         let scan_spans = spans_max.max(1) as f64 * SCANNED_PER_SAMPLED;
         let wider_scan_spans = scan_spans * WIDER_SCAN_FACTOR;
 
@@ -166,11 +180,9 @@ impl Engine {
             drawn = answer.absorb(self.draw(&population, wider_scan_spans).await?);
         }
 
-        let covers_rare = if drawn.skips_row_groups() {
-            answer.absorb(self.add_census(&population, &mut drawn, wider_scan_spans).await?)
-        } else {
-            true
-        };
+        let covers_rare = !drawn.skips_row_groups()
+            || (coverage != Coverage::Rough
+                && answer.absorb(self.add_census(&population, &mut drawn, wider_scan_spans).await?));
 
         let drawn_traces = drawn.traces.len();
         drawn.traces.retain(|trace| trace.spans as usize <= spans_max);

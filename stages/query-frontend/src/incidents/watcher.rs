@@ -23,6 +23,7 @@ use super::journal::{Journal, JournalError};
 use super::matching::{incidents_of, only_silences};
 use super::message::Message;
 use super::metrics::{DestinationLabels, IncidentMetrics, OpenLabels};
+use super::pace::Pace;
 use super::record::{Record, Subject};
 use super::records::{Claim, Look, Records};
 use crate::api::Api;
@@ -58,6 +59,7 @@ pub struct Watcher {
     unanswering: BTreeSet<usize>,
     /// The subjects whose environment no span has, of which the log has warned.
     without_spans: BTreeSet<Subject>,
+    paces: BTreeMap<Subject, Pace>,
 }
 
 impl Watcher {
@@ -80,6 +82,7 @@ impl Watcher {
             causes: BTreeMap::new(),
             unanswering: BTreeSet::new(),
             without_spans: BTreeSet::new(),
+            paces: BTreeMap::new(),
         })
     }
 
@@ -109,10 +112,16 @@ impl Watcher {
         let open = self.journal.records().incidents.iter().filter(|record| self.is_followed(record));
         subjects.extend(open.map(|record| record.subject.clone()));
 
+        self.paces.retain(|subject, _| subjects.contains(subject));
         for subject in &subjects {
+            if !Box::pin(self.is_look_due(subject)).await {
+                continue;
+            }
+
             match Box::pin(self.look(subject)).await {
                 Ok(look) => Box::pin(self.record_and_tell(&look)).await,
                 Err(error) => {
+                    self.paces.remove(subject);
                     self.metrics.look_failures.inc();
                     warn!(tenant = %subject.tenant, error = causes(&error), "cannot look for incidents");
                 }
@@ -168,11 +177,26 @@ impl Watcher {
         subjects
     }
 
-    async fn look(&mut self, subject: &Subject) -> Result<Look, QueryError> {
+    /// While nothing is to be told, a glance decides. If that fails, the look reports why.
+    async fn is_look_due(&mut self, subject: &Subject) -> bool {
+        let mut own = self.journal.records().incidents.iter().filter(|record| record.subject == *subject);
+        if own.any(|record| record.is_due() || self.is_alert(record)) {
+            return true;
+        }
+
+        let Ok(glance) = self.scope_of(subject).run("glance", changes::glance).await else { return true };
+        let now_ms = self.now_ms();
+        self.paces.entry(subject.clone()).or_default().is_look_due(glance.value, now_ms)
+    }
+
+    fn scope_of(&self, subject: &Subject) -> Scope {
         let now = self.api.now();
         let scope = Scope::new(&self.api.engine, &caller_for(subject), now.before(LOOK_BACK)..now);
-        let scope = scope.in_environment(subject.environment.as_deref()).extrapolating(true);
-        let answer = scope.run("incidents", changes::incidents).await?;
+        scope.in_environment(subject.environment.as_deref()).extrapolating(true)
+    }
+
+    async fn look(&mut self, subject: &Subject) -> Result<Look, QueryError> {
+        let answer = self.scope_of(subject).run("incidents", changes::incidents).await?;
 
         if answer.warnings.omitted.iter().all(|omission| omission.loss != NOTHING_COMPARED) {
             self.without_spans.remove(subject);

@@ -67,7 +67,11 @@ async fn sample(fixture: &Fixture, query: &str, mask: Option<&str>, spans_max: u
     let (query, range) =
         (parse(query).unwrap().into(), UnixNanos::from_secs(BEGIN)..UnixNanos::from_secs(END));
     let caller = Caller::new(vec![TenantId::default()], mask);
-    fixture.engine.sample(&caller, SampleRequest { query, range, spans_max }).await.unwrap()
+    fixture
+        .engine
+        .sample(&caller, SampleRequest { spans_max, ..SampleRequest::new(query, range) })
+        .await
+        .unwrap()
 }
 
 fn spans(data: &TracesData) -> Vec<Span> {

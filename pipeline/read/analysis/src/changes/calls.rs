@@ -4,12 +4,15 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use futures::{StreamExt, TryStreamExt, stream};
+use serde::{Deserialize, Serialize};
 use vivace_api::changes::ChangeKind;
+use vivace_model::time_units::{HOUR, MINUTE};
 use vivace_proto::otlp::trace::span::SpanKind;
 use vivace_proto::otlp::trace::{Span, TracesData};
-use vivace_query::{QueryError, compute};
+use vivace_query::{Coverage, QueryError, compute};
 use vivace_trace::outline::tells_of_cancellation;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic};
+use xxhash_rust::xxh3::xxh3_128;
 
 use super::culprits::{Culprit, OutgoingCall, Period, Suspects, has_failed};
 use super::shifts::Shape;
@@ -23,6 +26,10 @@ const SPANS_MAX: usize = 6000;
 /// So many times get samples, and so many of them at once.
 const TIMES_MAX: usize = 12;
 const TIMES_AT_ONCE: usize = 2;
+/// Sparse samples do for what has been over for this long.
+const RECENT: u64 = HOUR;
+/// The calls of a time that is over are kept for this long. Then a redacted name goes.
+const KEPT: u64 = 10 * MINUTE;
 /// What an answer says if some have got none.
 pub(super) const NOT_TRACED: &str = "some changes are not traced to their source";
 /// The callers of so many silent services are sampled. So many of their traces must show that they do well.
@@ -32,10 +39,11 @@ const UNHARMED_TRACES_MIN: usize = 10;
 const DEPTH_MAX: usize = 100;
 
 /// How the requests of symptoms are related. Numbers are positions of symptoms.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Calls {
-    /// For a request and one below it, whether the first waits for the second.
-    waits: BTreeMap<(usize, usize), bool>,
+    /// Pairs of a request and one below it; and those in which the first waits for the second.
+    above: BTreeSet<(usize, usize)>,
+    waits: BTreeSet<(usize, usize)>,
     /// Pairs of requests that occur in one trace.
     in_same_trace: BTreeSet<(usize, usize)>,
     /// The nearest requests above each.
@@ -52,7 +60,7 @@ pub(super) struct Calls {
 }
 
 /// An operation whose requests call those of a symptom. It need not have a symptom itself.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct CallingOperation {
     pub(super) service: String,
     pub(super) operation: String,
@@ -91,6 +99,7 @@ impl Calls {
 
         let mut calls = Self::default();
         for mut part in parts {
+            calls.above.append(&mut part.above);
             calls.waits.append(&mut part.waits);
             calls.in_same_trace.append(&mut part.in_same_trace);
             calls.callers.append(&mut part.callers);
@@ -131,12 +140,33 @@ impl Calls {
         .await
     }
 
-    /// Samples the window of the worst symptom. What has stopped is found only in its baseline.
+    /// A page asks again and again about the incidents of its day, and most are over.
     async fn of_one_time(scope: &Scope, symptoms: Numbered) -> Result<Self, QueryError> {
+        let now = scope.engine.now().0;
+        if symptoms.iter().any(|(_, symptom)| symptom.shift.is_open()) {
+            return Self::sample(scope, symptoms).await;
+        }
+
+        let question = format!("{:?} {:?} {symptoms:?}", scope.environment_name, scope.requests);
+        let name = format!("calls {} {:x}", now / KEPT, xxh3_128(question.as_bytes()));
+        if let Some(known) = scope.recall(&name).await? {
+            return Ok(known);
+        }
+
+        let is_recent = symptoms[0].1.shift.time.end + RECENT > scope.range.end.0.min(now);
+        let coverage = if is_recent { Coverage::Even } else { Coverage::Sparse };
+        let calls = Self::sample(&scope.sampling(coverage), symptoms).await?;
+        scope.remember(&name, &calls).await?;
+        Ok(calls)
+    }
+
+    /// Samples the window of the worst symptom. What has stopped is found only in its baseline.
+    async fn sample(scope: &Scope, symptoms: Numbered) -> Result<Self, QueryError> {
         let worst = &symptoms[0].1.shift;
+        let rough = scope.sampling(Coverage::Rough);
         let any_symptom = FieldExpr::any(symptoms.iter().map(|(_, symptom)| symptom.condition()));
         let (before, during) = tokio::try_join!(
-            scope.sample(any_symptom.clone(), worst.baseline.clone(), SPANS_MAX),
+            rough.sample(any_symptom.clone(), worst.baseline.clone(), SPANS_MAX),
             scope.sample(any_symptom, worst.window.clone(), SPANS_MAX),
         )?;
 
@@ -169,12 +199,12 @@ impl Calls {
 
     /// Whether a request of one symptom has one of the other below it.
     pub(super) fn is_above(&self, caller: usize, callee: usize) -> bool {
-        self.waits.contains_key(&(caller, callee))
+        self.above.contains(&(caller, callee))
     }
 
     /// The same, with no queue between the two.
     pub(super) fn waits_for(&self, caller: usize, callee: usize) -> bool {
-        self.waits.get(&(caller, callee)) == Some(&true)
+        self.waits.contains(&(caller, callee))
     }
 
     pub(super) fn share_a_trace(&self, one: usize, other: usize) -> bool {
@@ -253,7 +283,8 @@ impl Calls {
         let mut is_awaited = !is_consumer(request);
         for ancestor in requests_above(spans, request) {
             for &above in &ancestor.symptoms {
-                *self.waits.entry((above, symptom)).or_default() |= is_awaited;
+                self.above.insert((above, symptom));
+                self.waits.extend(is_awaited.then_some((above, symptom)));
             }
             if is_consumer(ancestor.span) {
                 is_awaited = false;

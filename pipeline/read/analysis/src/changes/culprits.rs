@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+use serde::{Deserialize, Serialize};
 use vivace_api::changes::ChangeKind;
 use vivace_proto::otlp::trace::Span;
 use vivace_traceql::ast::Status;
@@ -28,14 +29,14 @@ const LEAD_FACTOR_MIN: f64 = 1.25;
 const CALLS_MIN: usize = 5;
 
 /// What accounts for a symptom.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Culprit {
     pub(super) target: Target,
     pub(super) harm: Harm,
 }
 
 /// What a client span calls.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) enum Target {
     /// It never has spans. One host may run several systems of databases.
     Dependency {
@@ -45,7 +46,7 @@ pub(super) enum Target {
     Service(String),
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Harm {
     /// Each call takes so many nanoseconds more.
     Delay(u64),

@@ -69,6 +69,12 @@ impl History {
         Ok(Self::during(scope, shortly_before.0..end.0))
     }
 
+    /// Only the last tier of the time up to now.
+    pub(super) fn of_last_minutes(scope: &Scope) -> Self {
+        let end = scope.engine.now().0;
+        Self::during(&scope.without_remote(), end.saturating_sub(MINUTES_REACH) / HOUR * HOUR..end)
+    }
+
     fn during(scope: &Scope, time: Range<u64>) -> Self {
         Self { tiers: tiers(&time), scope: scope.clone(), blocks: scope.stored_spans(&time) }
     }

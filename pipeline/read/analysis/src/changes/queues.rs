@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use vivace_api::changes::ChangeKind;
 use vivace_model::time_units::{DAY, MINUTE, SECOND};
-use vivace_query::{QueryError, Sample, compute};
+use vivace_query::{Coverage, QueryError, Sample, compute};
 use vivace_trace::OutlineFlags;
 use vivace_traceql::LabelKey;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Kind};
@@ -58,7 +58,9 @@ pub(super) async fn backlogs(scope: &Scope, survey: &Survey) -> Result<Vec<Sympt
 
     let only_service = services.first().filter(|_| services.len() == 1);
     let of_service = only_service.map(|service| service.is_in(&Attribute::service()));
-    let mut recent = sample_waits(scope, of_service, recent_start..end, RECENT_SPANS_MAX).await?;
+    let mut recent =
+        sample_waits(&scope.sampling(Coverage::Rough), of_service, recent_start..end, RECENT_SPANS_MAX)
+            .await?;
     recent.retain(|_, waits| waits.len() >= MESSAGES_MIN && percentile(waits, MEDIAN) >= WAIT_MIN);
     if recent.is_empty() {
         return Ok(Vec::new());

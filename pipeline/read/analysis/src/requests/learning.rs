@@ -3,11 +3,9 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use vivace_model::UnixNanos;
 use vivace_model::time_units::{DAY, HOUR, MINUTE};
-use vivace_query::{Groups, QueryError, Sample, compute};
+use vivace_query::{Coverage, Groups, QueryError, Sample, compute};
 use vivace_traceql::LabelKey;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Pipeline};
 
@@ -40,7 +38,9 @@ pub(crate) async fn learn(scope: &Scope, only: Option<&str>) -> Result<Requests,
     let Range { start, end } = scope.range;
     let now = scope.engine.now();
     let end = if start < now { end.min(now) } else { end };
-    let apart = scope.apart(UnixNanos(start.0.max(end.0.saturating_sub(LEARNED_TIME_MAX)))..end);
+    // Rollups have whole hours.
+    let earliest = end.0.saturating_sub(LEARNED_TIME_MAX).next_multiple_of(HOUR);
+    let apart = scope.apart(UnixNanos(start.0.max(earliest))..end).sampling(Coverage::Rough);
 
     let learned = learn_from(&apart, only).await;
     scope.note_costs_of(&apart);
@@ -57,7 +57,7 @@ async fn learn_from(scope: &Scope, only: Option<&str>) -> Result<Requests, Query
         let size = spans.clamp(1, AMPLE_SPANS).ilog(GROWTH_FACTOR);
         let name = format!("requests {} {} {size} {service}", now.0 / KEPT, end.0 / HOUR);
 
-        match recall(scope, &name).await? {
+        match scope.recall(&name).await? {
             Some(known) => drop(all.insert(service, known)),
             None => drop(unknown.insert(service, name)),
         }
@@ -66,7 +66,7 @@ async fn learn_from(scope: &Scope, only: Option<&str>) -> Result<Requests, Query
     let mut learned = sample_services(scope, unknown.keys().cloned().collect()).await?;
     for (service, name) in unknown {
         let found = learned.remove(&service).unwrap_or_default();
-        remember(scope, &name, &found).await?;
+        scope.remember(&name, &found).await?;
         all.insert(service, found);
     }
 
@@ -77,15 +77,6 @@ async fn learn_from(scope: &Scope, only: Option<&str>) -> Result<Requests, Query
     Ok(Requests { exceptions: most_frequent(exceptions), counted_twice })
 }
 
-async fn recall<T: DeserializeOwned>(scope: &Scope, name: &str) -> Result<Option<T>, QueryError> {
-    let memo = scope.engine.memo(&scope.caller, name).await?;
-    Ok(memo.and_then(|memo| serde_json::from_str(&memo).ok()))
-}
-
-async fn remember(scope: &Scope, name: &str, value: &(impl Serialize + Sync)) -> Result<(), QueryError> {
-    scope.engine.keep_memo(&scope.caller, name, &serde_json::json!(value).to_string()).await
-}
-
 /// A time that is over gets new services only with new blocks.
 async fn spans_by_service(scope: &Scope, only: Option<&str>) -> Result<BTreeMap<String, u64>, QueryError> {
     let time = scope.range.start.0..scope.range.end.0;
@@ -94,11 +85,11 @@ async fn spans_by_service(scope: &Scope, only: Option<&str>) -> Result<BTreeMap<
     }
 
     let name = format!("services {time:?} {} {only:?}", scope.stored_spans(&time).count);
-    if let Some(known) = recall(scope, &name).await? {
+    if let Some(known) = scope.recall(&name).await? {
         return Ok(known);
     }
     let counts = count_spans(scope, only).await?;
-    remember(scope, &name, &counts).await?;
+    scope.remember(&name, &counts).await?;
     Ok(counts)
 }
 

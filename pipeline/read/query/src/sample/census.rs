@@ -181,7 +181,7 @@ impl Engine {
 
 /// The query for the durations of the matching spans, by their status.
 fn histogram_query(population: Population, spans_max: f64) -> Result<SeriesQuery, QueryError> {
-    let Population { caller, spans, range } = population;
+    let Population { caller, spans, range, .. } = population;
 
     let function = MetricsFunction::HistogramOverTime(Intrinsic::Duration.into());
     let body = Body::Metrics(MetricsExpr::Pipeline { spans, function, by: vec![Intrinsic::Status.into()] });

@@ -10,6 +10,7 @@ use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{DrawKind, DrawnTrace};
 use vivace_traceql::ast::{Body, Pipeline, Query};
 
+use super::Coverage;
 use crate::answer::Reply;
 use crate::jobs::runner::{JobRunner, RunnerEvent};
 use crate::plan::SearchQuery;
@@ -19,6 +20,7 @@ use crate::{Answer, Caller, Engine, MemoryPermit, ParsedQuery, QueryError, compu
 
 /// A small sample is drawn from this many row groups nevertheless, so that it covers the range.
 const ROW_GROUPS_MIN: f64 = 12.0;
+const FEW_ROW_GROUPS_MIN: f64 = 3.0;
 
 /// The traces that a sample stands for.
 #[derive(Clone)]
@@ -26,6 +28,7 @@ pub(super) struct Population {
     pub(super) caller: Caller,
     pub(super) spans: Pipeline,
     pub(super) range: Range<UnixNanos>,
+    pub(super) coverage: Coverage,
 }
 
 /// Weighted traces without their spans.
@@ -53,14 +56,14 @@ impl Population {
         range: Range<UnixNanos>,
     ) -> Result<Self, QueryError> {
         match &query.ast().body {
-            Body::Spans(spans) => Ok(Self { caller, spans: spans.clone(), range }),
+            Body::Spans(spans) => Ok(Self { caller, spans: spans.clone(), range, coverage: Coverage::Even }),
             Body::Metrics(_) => Err(QueryError::Invalid("traces cannot be chosen by a metrics query".into())),
         }
     }
 
     /// The search that draws them, with the caller's mask.
     pub(super) async fn search(&self) -> Result<SearchQuery, QueryError> {
-        let Self { caller, spans, range } = self.clone();
+        let Self { caller, spans, range, .. } = self.clone();
 
         compute(move || {
             let query = Query { body: Body::Spans(spans), hints: Vec::new() };
@@ -124,7 +127,9 @@ impl Engine {
             }
 
             let spans_in_range = self.spans_in_blocks(&search).await?.max(1.0);
-            let row_groups = (spans_max / ROW_GROUP_ROWS as f64).max(ROW_GROUPS_MIN);
+            let row_groups_min =
+                if population.coverage == Coverage::Even { ROW_GROUPS_MIN } else { FEW_ROW_GROUPS_MIN };
+            let row_groups = (spans_max / ROW_GROUP_ROWS as f64).max(row_groups_min);
             let search = search.for_sample(Portion::RowGroupPer(spans_in_range / row_groups));
             let results = self.all_results(&search).await?;
 

@@ -11,7 +11,7 @@ use vivace_trace::shared_ids::id_number;
 use vivace_traceql::ast::Pipeline;
 
 use super::draw::{Drawn, Population};
-use super::{Sample, SampledTrace};
+use super::{Coverage, Sample, SampledTrace};
 use crate::answer::Reply;
 use crate::search::series::is_too_large;
 use crate::{Answer, Caller, Engine, compute};
@@ -52,8 +52,12 @@ impl Engine {
             sample.link_weight = link_count as f64 / links.len() as f64;
 
             let mut answer = Answer::new(sample);
-            let population =
-                Population { caller: caller.without_remote(), spans: Pipeline::filter([]), range };
+            let population = Population {
+                caller: caller.without_remote(),
+                spans: Pipeline::filter([]),
+                range,
+                coverage: Coverage::Even,
+            };
             let producers = match self.spans_of(&population, &producers_of(&links)).await {
                 Ok(producers) => answer.absorb(producers),
                 Err(error) if is_too_large(&error) => {
