@@ -7,7 +7,7 @@ use serde_json::Value;
 use vivace_model::{Partition, TenantId, UnixNanos};
 use vivace_proto::otlp::trace::span::Event;
 use vivace_proto::otlp::trace::{Span, Status, TracesData};
-use vivace_query::{Answer, Caller, Sample, SampleRequest};
+use vivace_query::{Answer, Caller, Coverage, Sample, SampleRequest};
 use vivace_testkit::attribute;
 use vivace_traceql::{VisibleSpans, parse};
 
@@ -126,6 +126,26 @@ async fn a_sample_of_many_traces_is_bounded_and_has_the_rare_ones() {
     let Answer { value: found, totals, .. } = sample(&fixture, "{ name = `root` }", None, 40).await;
     assert!(!found.covers_rare && (found.population() / 2820.0 - 1.0).abs() < 0.2, "{}", found.describe());
     assert!(totals.spans_inspected < 2000, "{totals:?}");
+}
+
+#[tokio::test]
+async fn a_sparse_sample_has_the_rare_traces_and_a_rough_one_reads_least() {
+    let fixture = stored(4, 700).await;
+    let caller = Caller::new(vec![TenantId::default()], None);
+
+    let mut inspected = Vec::new();
+    for (coverage, covers_rare) in
+        [(Coverage::Even, true), (Coverage::Sparse, true), (Coverage::Rough, false)]
+    {
+        let query = parse("{ name = `root` }").unwrap().into();
+        let range = UnixNanos::from_secs(BEGIN)..UnixNanos::from_secs(END);
+        let request = SampleRequest { query, range, spans_max: 320, coverage };
+
+        let answer = fixture.engine.sample(&caller, request).await.unwrap();
+        assert_eq!(answer.value.covers_rare, covers_rare, "{coverage:?}");
+        inspected.push(answer.totals.spans_inspected);
+    }
+    assert!(inspected[2] < inspected[0], "{inspected:?}");
 }
 
 #[tokio::test]

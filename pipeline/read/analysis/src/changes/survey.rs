@@ -97,7 +97,11 @@ impl Survey {
                 Self::with_some_operations(history, costs).await
             }
         };
-        if let Some(survey) = unless_given_up(by_operation).await? {
+
+        // Services alone take a fraction of the time, and are better than a timeout.
+        let patience = history.scope.engine.time_left(&history.scope.caller) / 2;
+        let counted = tokio::time::timeout(patience, Box::pin(unless_given_up(by_operation))).await;
+        if let Some(survey) = counted.unwrap_or(Ok(None))? {
             return Ok(survey);
         }
 
