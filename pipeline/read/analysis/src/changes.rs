@@ -82,8 +82,8 @@ pub async fn incidents(scope: Scope) -> Result<Incidents, QueryError> {
     .await
 }
 
-/// A fingerprint of what is wrong now, judged by the last hour or two alone. It costs a small part of [`incidents`], and
-/// changes when a sudden incident opens, becomes urgent or ends.
+/// A fingerprint of what is wrong now, judged by the last hour or two alone. It costs a small part of [`incidents`],
+/// and changes when a sudden incident opens, becomes urgent or ends.
 pub async fn glance(scope: Scope) -> Result<u64, QueryError> {
     let scope = scope.knowing_requests(None).await;
     let survey = Box::pin(Survey::of(&History::of_last_minutes(&scope), None)).await?;

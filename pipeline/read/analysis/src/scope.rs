@@ -16,7 +16,7 @@ use vivace_query::{
 use vivace_traceql::Accuracy;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Pipeline, Query};
 
-use crate::changes::wording::listed;
+use crate::changes::phrase::listed;
 use crate::requests::{self, Requests};
 use crate::timeline::Axis;
 
@@ -328,6 +328,21 @@ impl Scope {
     /// Notes whether groups that were read in parts were extrapolated.
     pub(crate) fn note_extrapolation(&self, is_extrapolated: bool) {
         self.notes.lock().value |= is_extrapolated;
+    }
+
+    /// The same for a part of the answer, whose warnings are kept apart until [`Self::note_part`].
+    pub(crate) fn part(&self) -> Self {
+        Self { notes: Arc::default(), ..self.clone() }
+    }
+
+    /// Takes over the notes of a [part](Self::part). Returns whether that has no warning.
+    pub(crate) fn note_part(&self, part: &Self) -> bool {
+        let notes = std::mem::take(&mut *part.notes.lock());
+        let is_whole = notes.warnings.message().is_none();
+
+        let is_extrapolated = self.note(notes);
+        self.note_extrapolation(is_extrapolated);
+        is_whole
     }
 
     /// Takes over what a scope that is [apart](Self::apart) has cost.

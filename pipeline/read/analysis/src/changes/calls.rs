@@ -155,8 +155,13 @@ impl Calls {
 
         let is_recent = symptoms[0].1.shift.time.end + RECENT > scope.range.end.0.min(now);
         let coverage = if is_recent { Coverage::Even } else { Coverage::Sparse };
-        let calls = Self::sample(&scope.sampling(coverage), symptoms).await?;
-        scope.remember(&name, &calls).await?;
+        let part = scope.sampling(coverage).part();
+        let calls = Self::sample(&part, symptoms).await?;
+
+        // A later answer would lack the warning.
+        if scope.note_part(&part) {
+            scope.remember(&name, &calls).await?;
+        }
         Ok(calls)
     }
 

@@ -3,6 +3,9 @@
 
 use vivace_api::explain::{PartKind, SentencePart};
 
+/// A sentence names so many things, and counts the others.
+const NAMES_MAX: usize = 3;
+
 /// Joins strings, phrases and optional phrases into one [`Phrase`].
 macro_rules! phrase {
     ($($words:expr),+ $(,)?) => {
@@ -73,5 +76,16 @@ impl From<String> for Phrase {
 impl<T: Into<Self>> From<Option<T>> for Phrase {
     fn from(words: Option<T>) -> Self {
         words.map(Into::into).unwrap_or_default()
+    }
+}
+
+/// `a, b and c`, or `a, b, c and 2 more`.
+pub(crate) fn listed(names: &[impl AsRef<str>]) -> String {
+    let names: Vec<&str> = names.iter().map(AsRef::as_ref).collect();
+    match names.split_last() {
+        None => String::new(),
+        Some((last, [])) => (*last).to_owned(),
+        Some((last, others)) if others.len() <= NAMES_MAX => format!("{} and {last}", others.join(", ")),
+        Some(_) => format!("{} and {} more", names[..NAMES_MAX].join(", "), names.len() - NAMES_MAX),
     }
 }

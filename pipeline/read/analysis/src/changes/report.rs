@@ -38,8 +38,8 @@ pub(super) struct Report<'a> {
 }
 
 impl Report<'_> {
-    /// A change for each source: the open ones, the urgent and worst first, and then the others, the last first. Then one for each
-    /// harmless version, the newest first.
+    /// A change for each source: the open ones, the urgent and worst first, and then the others, the last first.
+    /// Then one for each harmless version, the newest first.
     pub(super) fn changes(&self) -> Vec<Change> {
         let Findings { survey, symptoms, calls } = self.findings;
         let sources = sources(symptoms, calls);

@@ -25,6 +25,7 @@ const NOT_BY_OPERATION: &str = "some services are only compared as a whole";
 /// And if none is.
 const NONE_BY_OPERATION: &str = "no operations are compared";
 const TOO_MANY_TO_SCAN: &str = "they are too many to count in so long a range, so no slowdown is found";
+const TOO_SLOW: &str = "counting them took too long, so no slowdown is found";
 
 /// If at most this share of all spans arrives, the way of the spans has failed, and not each service.
 const GAP_SHARE_MAX: f64 = 0.1;
@@ -89,23 +90,25 @@ impl Release<'_> {
 impl Survey {
     /// Counts all services, or only one.
     pub(super) async fn of(history: &History, only: Option<&str>) -> Result<Self, QueryError> {
+        let scope = &history.scope;
         let by_operation = async {
             let costs = if only.is_some() { Costs::default() } else { Costs::of(history).await? };
-            if costs.all_fit() {
-                Self::of_wanted(history, Wanted::All(only)).await
-            } else {
-                Self::with_some_operations(history, costs).await
+            if !costs.all_fit() {
+                return Self::with_some_operations(history, costs).await.map(Some);
             }
+
+            // Services alone take a fraction of the time, and are better than a timeout.
+            let patience = scope.engine.time_left(&scope.caller) / 2;
+            let counting = Box::pin(Self::of_wanted(history, Wanted::All(only)));
+            tokio::time::timeout(patience, counting).await.ok().transpose()
+        };
+        let cause = match unless_given_up(by_operation).await? {
+            Some(Some(survey)) => return Ok(survey),
+            Some(None) => TOO_SLOW,
+            None => TOO_MANY_TO_SCAN,
         };
 
-        // Services alone take a fraction of the time, and are better than a timeout.
-        let patience = history.scope.engine.time_left(&history.scope.caller) / 2;
-        let counted = tokio::time::timeout(patience, Box::pin(unless_given_up(by_operation))).await;
-        if let Some(survey) = counted.unwrap_or(Ok(None))? {
-            return Ok(survey);
-        }
-
-        history.scope.note_omission(NONE_BY_OPERATION, TOO_MANY_TO_SCAN.to_owned());
+        scope.note_omission(NONE_BY_OPERATION, cause.to_owned());
         let survey = Self::of_wanted(history, Wanted::Services(only)).await?;
         Ok(Self { by_operation: Some(Vec::new()), ..survey })
     }

@@ -12,14 +12,12 @@ use vivace_traceql::ast::Pipeline;
 
 use super::culprits::{Culprit, Harm, Target};
 use super::incident::Incident;
-use super::phrase::{Phrase, phrase};
+use super::phrase::{Phrase, listed, phrase};
 use super::question::question;
 use super::shifts::{Shape, Shift, State, norm_after};
 use super::survey::Symptom;
 use crate::timeline::millis;
 
-/// A sentence names so many services, and counts the others.
-const NAMES_MAX: usize = 3;
 /// From this factor on, a slowdown is written as a factor, not in percent.
 const TIMES_SLOWER_MIN: f64 = 2.0;
 /// While there are any requests, their loss must not be rounded to 100 %.
@@ -241,17 +239,6 @@ fn level_before(shift: &Shift) -> String {
 /// None without names.
 fn list(names: &BTreeSet<&str>) -> Option<String> {
     (!names.is_empty()).then(|| listed(&Vec::from_iter(names)))
-}
-
-/// `a, b and c`, or `a, b, c and 2 more`.
-pub(crate) fn listed(names: &[impl AsRef<str>]) -> String {
-    let names: Vec<&str> = names.iter().map(AsRef::as_ref).collect();
-    match names.split_last() {
-        None => String::new(),
-        Some((last, [])) => (*last).to_owned(),
-        Some((last, others)) if others.len() <= NAMES_MAX => format!("{} and {last}", others.join(", ")),
-        Some(_) => format!("{} and {} more", names[..NAMES_MAX].join(", "), names.len() - NAMES_MAX),
-    }
 }
 
 /// With two significant digits, or as a whole number.

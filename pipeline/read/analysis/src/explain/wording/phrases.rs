@@ -6,8 +6,8 @@ use vivace_model::quantity::{duration, estimated_duration};
 use vivace_model::time_units::MILLISECOND;
 use vivace_query::Sample;
 
+pub(super) use crate::changes::phrase::listed;
 use crate::changes::phrase::{Phrase, phrase};
-pub(super) use crate::changes::wording::listed;
 use crate::explain::call_site::CallSite;
 use crate::explain::dependency::Dependency;
 use crate::explain::fact::{DependencyCalls, Onset};
