@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, mpsc, watch};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info};
 use vivace_block_builder::{BuildError, FrozenSet, ListedSet, RecentBuffer, notify};
@@ -57,16 +57,18 @@ impl Storer {
 
     /// Stores and lists sets until the channel is closed.
     pub(crate) async fn run(self) -> Result<(), BuildError> {
-        let checks = check_originals(Arc::clone(&self.buffer), self.chain.clone(), self.state.clone());
+        let (newest, known) = watch::channel(self.state.clone());
+        let checks = check_originals(Arc::clone(&self.buffer), self.chain.clone(), known);
         tokio::select! {
             biased;
-            ended = self.store_all() => ended,
+            ended = self.store_all(newest) => ended,
             error = checks => Err(error),
         }
     }
 
-    async fn store_all(mut self) -> Result<(), BuildError> {
+    async fn store_all(mut self, newest: watch::Sender<PartitionState>) -> Result<(), BuildError> {
         loop {
+            newest.send_replace(self.state.clone());
             tokio::select! {
                 biased; // all are safe to drop
                 set = self.sets.recv() => {
@@ -135,11 +137,16 @@ impl Storer {
 
 /// Checks that the originals of dropped copies are still stored, until one is not. Listing does that, too, but answers
 /// would lack them until then. It runs beside the uploads, as answers wait for it.
-async fn check_originals(buffer: Arc<RecentBuffer>, chain: Chain, mut state: PartitionState) -> BuildError {
+async fn check_originals(
+    buffer: Arc<RecentBuffer>,
+    chain: Chain,
+    known: watch::Receiver<PartitionState>,
+) -> BuildError {
     loop {
         buffer.new_originals().await;
 
         let last_copy = buffer.last_copy();
+        let mut state = known.borrow().clone();
         match chain.refresh(&state).await {
             Ok(newest) => state = newest,
             // The health of the store is reported elsewhere, and listing finds out what else is wrong.

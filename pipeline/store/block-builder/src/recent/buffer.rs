@@ -17,8 +17,7 @@ use vivace_model::{Offset, Partition};
 use crate::originals::are_stored;
 use crate::segment::Segment;
 
-/// How long after a copy was dropped answers wait for the check of its original. If the ledger cannot be read, it
-/// hardly has a new redaction.
+/// How long after a copy was dropped answers wait for the check of its original. Then they fail.
 const CHECK_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// Why a request for recent data is refused.
@@ -30,7 +29,9 @@ pub(super) enum NotBuffered {
     NoBoundary { requested: Offset, consumed: Offset },
     #[error("the recent data is of incarnation {held} of the topic, not of {requested}")]
     OtherIncarnation { requested: u32, held: u32 },
-    #[error("the recent data lacks resent spans whose originals are gone, and is being ingested again")]
+    #[error(
+        "the recent data may lack resent spans, as the ledger has not shown that their originals are stored"
+    )]
     OriginalsGone,
 }
 
@@ -168,8 +169,8 @@ impl RecentBuffer {
             OriginalsCheck::Gone => true,
         };
         match timeout_at(last_copy + CHECK_WAIT_MAX, checks.wait_for(is_done)).await {
-            Ok(Ok(check)) if *check == OriginalsCheck::Gone => Err(NotBuffered::OriginalsGone),
-            _ => Ok(()),
+            Ok(Ok(check)) if *check != OriginalsCheck::Gone => Ok(()),
+            _ => Err(NotBuffered::OriginalsGone),
         }
     }
 
@@ -324,6 +325,15 @@ mod tests {
 
     fn starts(segments: &[Arc<Segment>]) -> Vec<u64> {
         segments.iter().map(|segment| segment.start().0).collect()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_answer_fails_if_nobody_checks_the_originals_of_its_copies() {
+        let buffer = RecentBuffer::new(Offset(0), 0);
+        assert_eq!(buffer.originals_checked().await, Ok(()));
+
+        *buffer.open().last_copy.lock() = Some(Instant::now());
+        assert_eq!(buffer.originals_checked().await, Err(NotBuffered::OriginalsGone));
     }
 
     #[tokio::test(start_paused = true)]
