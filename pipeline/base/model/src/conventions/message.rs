@@ -29,7 +29,8 @@ fn telling_text(message: &str) -> &str {
 
     let opens_document = first_line.ends_with(['[', '{']);
     if opens_document || first_line.trim_start_matches('[').starts_with("{\"") {
-        return MESSAGE_FIELDS.iter().find_map(|field| string_field(message, field)).unwrap_or(message);
+        let mut texts = MESSAGE_FIELDS.iter().filter_map(|field| string_field(message, field));
+        return texts.find(|text| !text.trim().is_empty()).unwrap_or(message);
     }
 
     let is_heading = HEADING_ENDS.iter().any(|end| first_line.ends_with(end));

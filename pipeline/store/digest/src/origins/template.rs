@@ -214,9 +214,9 @@ impl Template {
             return attribute.equals(&*self.text(variables));
         }
 
-        // The message is blank, or is JSON with an empty one.
+        // The message is blank.
         if matches!(self, Self::Message { fixed, .. } if *fixed == [""]) {
-            return attribute.op(BinaryOp::Matches, r#"\s+|.*"".*"#);
+            return attribute.op(BinaryOp::Matches, r"\s+");
         }
 
         let [before, after] = [before, after].map(|is_omitted| if is_omitted { ".+" } else { "" });

@@ -277,6 +277,33 @@ async fn a_database_is_not_blamed_for_a_new_statement_that_fails() {
 }
 
 #[tokio::test]
+async fn every_answer_about_an_ended_incident_says_that_its_sample_lacks_a_trace() {
+    let caller = hour_of(|number, _| {
+        let steps = if number == 700 { 2..7000 } else { 0..0 };
+        let request = failing(span(1, 0, 2, vec![]), (600..900).contains(&number), "no");
+        [request].into_iter().chain(steps.map(|id| span(id, 1, 1, vec![]))).collect()
+    });
+    let caller = caller.await;
+
+    for _ in 0..2 {
+        let answer = caller.get("/api/changes?").await;
+        assert!(answer["message"].as_str().is_some_and(|text| text.contains("are left out")), "{answer}");
+    }
+}
+
+#[tokio::test]
+async fn the_query_of_blank_messages_finds_no_others() {
+    let messages = [" ", "\n", r#"parsing "": invalid syntax"#, r#"{"message": " "}"#];
+    let caller =
+        hour_of(|number, _| vec![failing(span(1, 0, 2, vec![]), true, messages[number as usize % 4])]).await;
+
+    let answer = caller.get("/api/metrics/errors?").await;
+    let queries = texts(list(&answer, "groups"), "query");
+    let of_blanks = queries.iter().filter(|query| query.contains(r#"statusMessage =~ "\\s+""#));
+    assert_eq!((of_blanks.count(), queries.len()), (1, 3), "{queries:?}");
+}
+
+#[tokio::test]
 async fn an_urgent_slowdown_comes_before_a_few_errors() {
     let mut spans = operation("GET /orders", 12..120, 20, 0);
     spans.extend(operation("GET /orders", 0..12, 900, 0));
