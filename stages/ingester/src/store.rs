@@ -142,18 +142,29 @@ async fn check_originals(
     chain: Chain,
     known: watch::Receiver<PartitionState>,
 ) -> BuildError {
+    let mut state = known.borrow().clone();
     loop {
         buffer.new_originals().await;
 
-        let last_copy = buffer.last_copy();
-        let mut state = known.borrow().clone();
-        match chain.refresh(&state).await {
-            Ok(newest) => state = newest,
-            // The health of the store is reported elsewhere, and listing finds out what else is wrong.
-            Err(error) => {
-                debug!(partition = %state.partition(), error = causes(&error), "cannot read the ledger")
+        // Only a state that is newer than the copies proves anything.
+        let last_copy = loop {
+            let last_copy = buffer.last_copy();
+            let of_storer = known.borrow().clone();
+            let newest = if of_storer.sequence() > state.sequence() { &of_storer } else { &state };
+
+            match chain.refresh(newest).await {
+                Ok(refreshed) => {
+                    state = refreshed;
+                    break last_copy;
+                }
+                // The health of the store is reported elsewhere, and listing finds out what else is wrong.
+                Err(error) => {
+                    debug!(partition = %state.partition(), error = causes(&error), "cannot read the ledger")
+                }
             }
-        }
+            sleep(ORIGINALS_CHECK_EVERY).await;
+        };
+
         if !buffer.check_originals(&state, last_copy) {
             return BuildError::OriginalsGone;
         }

@@ -206,6 +206,20 @@ async fn no_answer_lacks_a_redacted_span_that_comes_while_a_block_is_being_store
 }
 
 #[tokio::test(start_paused = true)]
+async fn no_answer_lacks_a_redacted_span_that_comes_while_the_ledger_cannot_be_read() {
+    let (rig, block) = with_a_block().await;
+    list(&rig, redaction(&rig, &block)).await;
+
+    rig.store.set_faults(Faults::OUTAGE);
+    rig.append(vec![record(&[5])]).await;
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    assert_eq!(rig.ask(10).await.unwrap_err().code(), tonic::Code::Aborted);
+
+    rig.store.heal().await;
+    assert_eq!(rig.consumed(10, 11).await, [5]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn old_spans_outlast_a_merge_that_drops_others_unless_they_are_about_to_expire() {
     for (minutes, expected) in [(72 * 60 + 12, vec![10]), (72 * 60 + 10, vec![5, 10])] {
         let rig = Rig::start(config()).await;

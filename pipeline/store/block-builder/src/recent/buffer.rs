@@ -17,7 +17,7 @@ use vivace_model::{Offset, Partition};
 use crate::originals::are_stored;
 use crate::segment::Segment;
 
-/// How long after a copy was dropped answers wait for the check of its original. Then they fail.
+/// How long after a copy was dropped answers wait for the check of its original. Then queriers read the log.
 const CHECK_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// Why a request for recent data is refused.
