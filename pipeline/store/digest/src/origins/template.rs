@@ -216,7 +216,7 @@ impl Template {
 
         // The message is blank.
         if matches!(self, Self::Message { fixed, .. } if *fixed == [""]) {
-            return attribute.op(BinaryOp::Matches, r"\s+");
+            return attribute.op(BinaryOp::Matches, r"[\s\pZ]+");
         }
 
         let [before, after] = [before, after].map(|is_omitted| if is_omitted { ".+" } else { "" });

@@ -299,7 +299,7 @@ async fn the_query_of_blank_messages_finds_no_others() {
 
     let answer = caller.get("/api/metrics/errors?").await;
     let queries = texts(list(&answer, "groups"), "query");
-    let of_blanks = queries.iter().filter(|query| query.contains(r#"statusMessage =~ "\\s+""#));
+    let of_blanks = queries.iter().filter(|query| query.contains(r#"statusMessage =~ "[\\s\\pZ]+""#));
     assert_eq!((of_blanks.count(), queries.len()), (1, 3), "{queries:?}");
 }
 
