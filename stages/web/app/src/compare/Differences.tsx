@@ -1,6 +1,6 @@
 // The table of a comparison: for each value its share of both sides, as paired bars.
 
-import { For, type JSX, Show } from "solid-js";
+import { createSignal, For, type JSX, Show } from "solid-js";
 import type { Comparison, Difference, ValueCount } from "../api/types";
 import { about, aboutCount, aboutCounted } from "../estimate";
 import { counted, percent } from "../format";
