@@ -1,7 +1,7 @@
 // Which numbers stand out. Colour marks a change: most systems always have a few errors and some slow requests.
 
 import type { Numbers } from "../api/changes";
-import type { ServiceHealth, Trend } from "../api/types";
+import type { Change, ServiceHealth, Trend } from "../api/types";
 import type { Estimate } from "../estimate";
 import { type Counts, hasTooFew } from "./evidence";
 
