@@ -33,7 +33,7 @@ const CASES: Record<Exclude<Fault, "none">, Case> = {
     change: /catalog .* slower/,
     kind: /slower/,
     who: "catalog-140-2",
-    cause: ["catalog spends"],
+    cause: ["catalog is slow on"],
   },
   customer: {
     title: "the payments of one customer fail",
