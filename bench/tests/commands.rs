@@ -83,7 +83,7 @@ fn formats_stores_the_same_spans_in_each() {
 
 #[test]
 #[ignore = "needs the binary, Kafka and S3"]
-fn month_reads_each_copy_of_yesterday_and_compares_answers() {
+fn month_reads_each_copy_of_a_day_and_compares_answers() {
     let baseline = format!("--baseline={}", binary().unwrap().display());
     let only = "--only==a trace by id,=rate by service,=map,requests over 500 ms,=the start page";
     let size = ["--shapes=shop", "--rate=4", "--hours=4", "--days=3", "--delay=1ms"];

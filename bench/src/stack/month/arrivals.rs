@@ -25,12 +25,12 @@ const LONG_MIN: u64 = 10 * MINUTE;
 const LONG_MAX: u64 = 50 * MINUTE;
 const LATE_CONSUMERS_ONE_IN: u64 = 20;
 const CONSUMER_DELAY_MAX: u64 = 40 * MINUTE;
-/// Early today, these traces come from machines whose clocks have started in 1970. Yesterday has none: its copies would
-/// be scanned for the empty days of the month.
+/// Early today, these traces come from machines whose clocks have started in 1970. The copied day has none: its copies
+/// would be scanned for the empty days of the month.
 const UNSET_CLOCKS_ONE_IN: u64 = 10_000;
 const UNSET_CLOCKS_DURING: Range<u64> = MIDNIGHT * SECOND..MIDNIGHT * SECOND + 30 * MINUTE;
-/// Before yesterday, each partition has about one root in this time that claims to have taken hours. So the slowest
-/// traces of a month are not in the copies, where a search would read each of them 30 times.
+/// Before the copied day, each partition has about one root in this time that claims to have taken hours. So the
+/// slowest traces of a month are not in the copies, where a search would read each of them again and again.
 const OVERLONG_ROOT_EVERY: u64 = 5 * MINUTE;
 const OVERLONG_MIN: u64 = LONG_MAX + CONSUMER_DELAY_MAX;
 /// All spans of a trace arrive within this time.
@@ -159,7 +159,7 @@ impl Arrivals {
         let seed = dice.number();
 
         let mut root_excess = 0;
-        if start < MIDNIGHT * SECOND - DAY && dice.below(OVERLONG_ROOT_EVERY) < self.trace_interval {
+        if start < MIDNIGHT * SECOND - 2 * DAY && dice.below(OVERLONG_ROOT_EVERY) < self.trace_interval {
             root_excess = OVERLONG_MIN + dice.below(HOUR);
         }
         Trace { template, seed, start, stretch, consumer_delay, clock_error, is_rootless, root_excess }

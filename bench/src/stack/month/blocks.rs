@@ -15,9 +15,11 @@ use vivace_model::{BlockId, Offset, OffsetRange, Partition, Sharding, TenantId, 
 use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock};
 
 use super::arrivals::Arrivals;
-use super::team::{MIDNIGHT, PARTITIONS, Period, Team};
+use super::team::{PARTITIONS, Period, Team};
 use crate::CpuSeconds;
 
+/// The copied day has only this partition.
+pub(super) const COPIED_PARTITION: Partition = Partition(0);
 /// Each thread has a final block in memory, which takes gigabytes.
 const THREADS_MAX: usize = 4;
 
@@ -27,8 +29,9 @@ pub(super) struct Blocks {
     folder: PathBuf,
     /// All that a running installation has.
     pub(super) live: Vec<BlockMeta>,
-    pub(super) yesterday: Vec<BlockMeta>,
-    pub(super) stand_ins: Vec<BlockMeta>,
+    /// Those of the copied day, and the one that stands in for later days.
+    pub(super) copied: Vec<BlockMeta>,
+    pub(super) stand_in: BlockMeta,
 }
 
 /// A block that may not be written yet.
@@ -44,23 +47,19 @@ impl Blocks {
         let folder = fs::canonicalize(folder)?;
 
         let live = plan([Vec::from_iter(team.oldest()), team.yesterday(), team.today()].concat());
-        let stand_ins = plan(vec![team.stand_in()]);
-        let missing: Vec<_> =
-            live.iter().chain(&stand_ins).filter(|block| !block.description_file(&folder).exists()).collect();
+        let in_copied_partition = |period| Planned { period, partition: COPIED_PARTITION };
+        let copied: Vec<_> = team.copied_day().into_iter().map(in_copied_partition).collect();
+        let stand_in = in_copied_partition(team.stand_in());
+
+        let all = live.iter().chain(&copied).chain([&stand_in]);
+        let missing: Vec<_> = all.filter(|block| !block.description_file(&folder).exists()).collect();
         if !missing.is_empty() {
             write_all(&missing, arrivals, &folder)?;
         }
 
         let read =
             |blocks: &[Planned]| blocks.iter().map(|block| block.read(&folder)).collect::<Result<Vec<_>>>();
-        let live = read(&live)?;
-        let yesterday = read(&plan(team.yesterday()))?;
-        let mut stand_ins = read(&stand_ins)?;
-        for block in &mut stand_ins {
-            // Today's blocks must count as new when they take its place.
-            block.offsets = OffsetRange::new(Offset(MIDNIGHT), Offset(MIDNIGHT + 1));
-        }
-        Ok(Self { folder, live, yesterday, stand_ins })
+        Ok(Self { live: read(&live)?, copied: read(&copied)?, stand_in: stand_in.read(&folder)?, folder })
     }
 
     pub(super) fn file_of(&self, block: &BlockMeta) -> PathBuf {

@@ -1,9 +1,9 @@
 //! Asks a process for each stage, on Kafka and a delayed bucket. No compactor runs.
 //!
-//! A month consists of copies of yesterday. Blocks and digests have absolute times, so the copies cannot move to other
-//! days. Instead, each gets four partitions of its own: the ledger lists yesterday's blocks there under another date,
-//! and the catalogs are yesterday's. The proxy finds a file by its name, while all caches know it by its path. So a
-//! query reads each copy as it would read another day.
+//! The earlier days of a month are copies of one partition's day. Blocks and digests have absolute times, so the copies
+//! cannot move to other days. Instead, each gets a partition of its own, four for each day: the ledger lists the blocks
+//! there under another date, with the same catalog. The proxy finds a file by its name, while all caches know it by its
+//! path. So a query reads each copy as it would read a partition of another day.
 
 use std::collections::HashMap;
 use std::fs;
@@ -20,7 +20,7 @@ use vivace_integration_tests::Stage;
 use vivace_ledger::BlockMeta;
 use vivace_model::{Partition, Sharding, UnixNanos};
 
-use super::blocks::Blocks;
+use super::blocks::{Blocks, COPIED_PARTITION};
 use super::digests::Digests;
 use super::question::{Measured, Question};
 use super::subject::{files_below, list};
@@ -39,7 +39,7 @@ pub(super) struct Bucket<'a> {
 }
 
 impl<'a> Bucket<'a> {
-    /// Each further four partitions of the installation get a copy of yesterday.
+    /// Each further partition of the installation gets the copied day.
     pub(super) async fn fill(
         installation: Installation<'a>,
         blocks: &Blocks,
@@ -49,11 +49,15 @@ impl<'a> Bucket<'a> {
         let store = installation.store()?;
         list(&with_copies(blocks, installation.partitions), installation.partitions, &store).await?;
 
+        let stored = blocks.live.iter().chain(&blocks.copied);
         let mut files: HashMap<_, _> =
-            blocks.live.iter().map(|block| (block.id.to_string(), blocks.file_of(block))).collect();
+            stored.map(|block| (block.id.to_string(), blocks.file_of(block))).collect();
         for partition in 0..installation.partitions {
-            let set = if partition < PARTITIONS { &digests.of_all } else { &digests.of_yesterday };
-            let folder = set.join(TOPIC).join((partition % PARTITIONS).to_string());
+            let folder = if partition < PARTITIONS {
+                digests.of_all.join(TOPIC).join(partition.to_string())
+            } else {
+                digests.of_copied_day.join(TOPIC).join(COPIED_PARTITION.0.to_string())
+            };
             add_digests(&folder, partition, &store, &mut files).await?;
         }
 
@@ -67,7 +71,7 @@ impl<'a> Bucket<'a> {
     /// Asks a new query-frontend and a new querier. The peak is the querier's: in a month, most of the
     /// query-frontend's memory is for its consumers of the further partitions.
     pub(super) async fn ask(&mut self, question: &Question, range: &Range<u64>) -> Result<Measured> {
-        // A copy has the ids of other partitions, so a lookup must ask all.
+        // The ids are spread over the first four partitions, not by the month's sharding, so a lookup must ask all.
         let prunes = !question.is_lookup() || self.installation.partitions == PARTITIONS;
         let settings = [("VIVACE_QUERY_FRONTEND_PARTITION_PRUNING", prunes.to_string())];
         let mut readers =
@@ -97,14 +101,15 @@ impl<'a> Bucket<'a> {
     }
 }
 
-/// The live blocks and the copies of yesterday's.
+/// The live blocks and the copies.
 fn with_copies(blocks: &Blocks, partitions: u32) -> Vec<BlockMeta> {
     let mut listed = blocks.live.clone();
 
-    for copy in 1..partitions / PARTITIONS {
-        let date = UnixNanos::from_secs(MIDNIGHT - u64::from(copy + 1) * DAY_SECONDS).date();
-        listed.extend(blocks.yesterday.iter().map(|block| BlockMeta {
-            partition: Partition(copy * PARTITIONS + block.partition.0),
+    for partition in PARTITIONS..partitions {
+        let days_back = u64::from(partition / PARTITIONS + 1);
+        let date = UnixNanos::from_secs(MIDNIGHT - days_back * DAY_SECONDS).date();
+        listed.extend(blocks.copied.iter().map(|block| BlockMeta {
+            partition: Partition(partition),
             date: date.clone(),
             ..block.clone()
         }));

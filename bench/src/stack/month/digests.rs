@@ -26,7 +26,7 @@ const PAUSES_MAX: usize = 100;
 /// Two folders, each like `digests/` of a store.
 #[derive(Debug)]
 pub(super) struct Digests {
-    pub(super) of_yesterday: PathBuf,
+    pub(super) of_copied_day: PathBuf,
     pub(super) of_all: PathBuf,
 }
 
@@ -45,13 +45,15 @@ impl Digests {
         if again {
             fresh(&folder)?;
         }
-        let digests = Self { of_yesterday: folder.join("yesterday"), of_all: folder.join("all") };
+        let digests = Self { of_copied_day: folder.join("copied"), of_all: folder.join("all") };
 
         let blocks = subject.blocks;
-        let yesterday = [blocks.yesterday.as_slice(), &blocks.stand_ins].concat();
-        let first = Step::ensure(subject, &yesterday, None, &digests.of_yesterday).await?;
-        let second =
-            Step::ensure(subject, &blocks.live, Some(&digests.of_yesterday), &digests.of_all).await?;
+        let Step { cpu_seconds, peak_bytes, .. } =
+            Step::ensure(subject, &blocks.live, &digests.of_all).await?;
+        if !blocks.copied.is_empty() {
+            let copied: Vec<_> = blocks.copied.iter().chain([&blocks.stand_in]).cloned().collect();
+            Step::ensure(subject, &copied, &digests.of_copied_day).await?;
+        }
 
         let files = files_below(&digests.of_all)?;
         let mut bytes = 0;
@@ -60,17 +62,16 @@ impl Digests {
         }
 
         let spans: u64 = blocks.live.iter().map(|block| block.rows).sum();
-        let cpu_seconds = first.cpu_seconds + second.cpu_seconds;
         let cells = vec![
             ("files", files.len() as f64, 0),
             ("MB", bytes as f64 / 1e6, 1),
             ("bytes a span", bytes as f64 / spans as f64, 2),
             ("CPU-s", cpu_seconds, 1),
             ("CPU-s per million spans", cpu_seconds * 1e6 / spans as f64, 2),
-            ("peak MiB", (first.peak_bytes.max(second.peak_bytes) >> 20) as f64, 0),
+            ("peak MiB", (peak_bytes >> 20) as f64, 0),
         ];
 
-        let made = fs::metadata(digests.of_yesterday.with_extension("json"))?.modified()?;
+        let made = fs::metadata(digests.of_all.with_extension("json"))?.modified()?;
         let is_older = made < fs::metadata(&subject.binary.path)?.modified()?;
         let note = if is_older { "of an EARLIER BUILD: the part `digests` makes them again" } else { "" };
         Ok((
@@ -81,13 +82,8 @@ impl Digests {
 }
 
 impl Step {
-    /// Makes the digests of these blocks, beginning with those of `from`, unless the folder has them.
-    async fn ensure(
-        subject: &Subject<'_>,
-        blocks: &[BlockMeta],
-        from: Option<&Path>,
-        folder: &Path,
-    ) -> Result<Self> {
+    /// Makes the digests of these blocks, unless the folder has them.
+    async fn ensure(subject: &Subject<'_>, blocks: &[BlockMeta], folder: &Path) -> Result<Self> {
         let ids: Vec<_> = blocks.iter().map(|block| block.id).collect();
         let file = folder.with_extension("json");
         if file.exists() {
@@ -99,7 +95,7 @@ impl Step {
         }
 
         eprintln!("making {}", folder.display());
-        subject.install(blocks, from).await?;
+        subject.install(blocks, None).await?;
         let server = subject.start(&NO_GRACE).await?;
 
         for pauses in 0.. {

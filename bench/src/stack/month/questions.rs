@@ -17,6 +17,8 @@ const SERIES: &str = "/api/metrics/query_range";
 const RATE: &str = "{ } | rate() by (resource.service.name)";
 const ROUTE_P95: &str = "{ kind = server } | quantile_over_time(duration, .95) by (span.http.route)";
 const OF_SERVICE: &str = r#"{ resource.service.name = "inventory" }"#;
+const FIRST_REQUESTS: &str = r#"{ nestedSetParent < 0 && span.db.system.name = nil && span.db.system = nil
+    && !(span.messaging.operation.type = "receive" || span.messaging.operation = "receive") }"#;
 const QUEUES: &str = "{ kind = producer || kind = consumer } | count_over_time() \
     by (resource.service.name, kind, span.messaging.destination.name, span.messaging.destination)";
 
@@ -207,7 +209,6 @@ fn summaries() -> Vec<Question> {
 /// What the views of `stages/web/app` ask when they open, until they show their first estimates.
 fn pages() -> Vec<Question> {
     let get = |path| Request::new(path, None);
-    let of_roots = |path| Request::new(path, Some("{ nestedSetParent < 0 }"));
     let page = |name, path| Question { check: Check::None, ..question(name, path, None, Aim::Page) };
 
     let environments = get("/api/metrics/environments");
@@ -220,8 +221,11 @@ fn pages() -> Vec<Question> {
     let start_page = Question {
         beside: vec![
             get("/api/metrics/errors?extrapolate=true&limit=100&sample=true"),
-            of_roots("/api/metrics/breakdown?extrapolate=true&by=service&by=operation&limit=8&sample=true"),
-            of_roots("/api/explain"),
+            Request::new(
+                "/api/metrics/breakdown?extrapolate=true&by=service&by=operation&limit=8&sample=true",
+                Some(FIRST_REQUESTS),
+            ),
+            Request::new("/api/explain", Some("{ nestedSetParent < 0 }")),
             environments.clone(),
         ],
         after: vec![service_names.clone()],

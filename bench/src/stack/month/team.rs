@@ -1,9 +1,9 @@
 //! The size of a team's data, and the times that its blocks cover.
 //!
 //! ```text
-//!  oldest            yesterday                 today
-//! ├──────┤   …   ├────┬────┬─ … ─┬──┤├────────┬──┬──┬──┬┬┬┬┬─ recent ─┤
-//!  start of         merged twice      twice    once     unmerged     now
+//!  oldest          the copied day        yesterday               today
+//! ├──────┤   …   ├────┬─ … ─┬──┤├────┬────┬─ … ─┬──┤├────────┬──┬──┬──┬┬┬┬┬─ recent ─┤
+//!  start of       one partition    merged twice      twice    once     unmerged     now
 //!  the month
 //! ```
 
@@ -106,9 +106,21 @@ impl Team {
 
     /// The final blocks of a day that has settled.
     pub(super) fn yesterday(self) -> Vec<Period> {
+        self.day_until(MIDNIGHT)
+    }
+
+    /// Those of the day before, whose copies make the month. Incidents are looked for more finely in the last 25 hours,
+    /// so copies of yesterday would cost far more than other days do.
+    pub(super) fn copied_day(self) -> Vec<Period> {
+        if self.days > 1 { self.day_until(MIDNIGHT - DAY_SECONDS) } else { Vec::new() }
+    }
+
+    fn day_until(self, end: u64) -> Vec<Period> {
         let length = self.block_seconds(LEVEL_MAX);
-        let starts = (self.yesterday_start()..MIDNIGHT).step_by(length as usize);
-        starts.map(|start| self.period(start..MIDNIGHT.min(start + length), LEVEL_MAX)).collect()
+        let traffic_start = end - self.hours * HOUR_SECONDS;
+        let period =
+            |start: u64| Period { seconds: start..end.min(start + length), level: LEVEL_MAX, traffic_start };
+        (traffic_start..end).step_by(length as usize).map(period).collect()
     }
 
     pub(super) fn today(self) -> Vec<Period> {
@@ -127,8 +139,8 @@ impl Team {
         self.period(self.stored_until()..self.now(), 0)
     }
 
-    /// A block that stands in for today while yesterday gets digests of its own. It is late enough to show that
-    /// yesterday is complete and to share no trace with it, and early enough to complete no hour of today.
+    /// A block that stands in for later days while the copied day gets digests of its own. It shows that this day is
+    /// complete, and is early enough to complete no hour of today.
     pub(super) fn stand_in(self) -> Period {
         let start = MIDNIGHT + 50 * 60;
         let end = start + self.block_seconds(0).div_ceil(2);
