@@ -92,6 +92,8 @@ pub(crate) async fn search(
     blocks: Vec<ScanBlock>,
 ) -> Result<(Results, Offset), JobError> {
     let messages = memory.reserve_waiting(Part::Tail, MESSAGES_BYTES, MESSAGES_WAIT_MAX).await?;
+    let partition = request.start.partition;
+    let began = tokio::time::Instant::now();
     let mut rows = RecentRows { search, sources, request, messages, progress: Progress::NONE };
 
     let bytes_max = search.config.search_recent_bytes_max.as_usize();
@@ -105,6 +107,7 @@ pub(crate) async fn search(
     };
 
     metrics.lacks_log_end = rows.progress.lacks_log_end;
+    metrics.lacks_bucket = sources.follower.has_lacked_bucket(partition, began);
     metrics.recent_sharding = rows.progress.sharding;
     metrics.bytes_read += rows.progress.bytes_read;
     metrics.spans_inspected += rows.progress.spans_skipped;

@@ -250,7 +250,7 @@ impl Scope {
 
     /// Notes what is amiss because of what senders have sent, or have not.
     pub(crate) fn note_unsent(&self, reason: String) {
-        self.notes.lock().warnings.unsent = Some(reason);
+        self.notes.lock().warnings.unsent.insert(reason);
     }
 
     /// An aggregate of its spans, still without groupings.

@@ -38,6 +38,9 @@ pub const UNJOINED_TRACE: &str = "one or more traces are too large to join all t
 pub const SHARD_CHANGED: &str = "some traces may be seen in two parts, because the tenant's shard or the number of \
     partitions changed around this time; each is whole by its id";
 
+/// What an answer says of [`Warnings::without_bucket`].
+pub const WITHOUT_BUCKET: &str =
+    "resent spans may count twice or be missing, because the bucket does not answer";
 /// What an answer says of [`Warnings::without_log`].
 pub const WITHOUT_LOG: &str = "the newest spans may be missing, because the message log does not answer";
 
@@ -96,7 +99,7 @@ pub struct Warnings {
     /// Optional parts of an analysis that have failed.
     pub omitted: Vec<Omission>,
     /// What is amiss because of what senders have sent, or have not. No limit has cut it.
-    pub unsent: Option<String>,
+    pub unsent: BTreeSet<String>,
     /// Quantiles come from buckets instead of sketches.
     pub approximate: bool,
     /// Some sampled spans were counted once instead of being extrapolated.
@@ -121,6 +124,8 @@ pub struct Warnings {
     pub shard_changed: bool,
     /// A querier could not tell whether it had the newest spans.
     pub without_log: bool,
+    /// A querier could not tell which of the newest spans were resent.
+    pub without_bucket: bool,
     /// A search for the newest traces has only looked back to this time, which is a whole second.
     pub searched_since: Option<UnixNanos>,
 }
@@ -142,7 +147,7 @@ impl Warnings {
     pub fn merge(&mut self, other: Self) {
         self.truncated = self.truncated.take().or(other.truncated);
         self.omitted.extend(other.omitted);
-        self.unsent = self.unsent.take().or(other.unsent);
+        self.unsent.extend(other.unsent);
         self.approximate |= other.approximate;
         self.unweighted |= other.unweighted;
         self.sampled = self.sampled.max(other.sampled);
@@ -154,6 +159,7 @@ impl Warnings {
         self.unjoined_trace |= other.unjoined_trace;
         self.shard_changed |= other.shard_changed;
         self.without_log |= other.without_log;
+        self.without_bucket |= other.without_bucket;
         self.searched_since = self.searched_since.max(other.searched_since);
     }
 
@@ -190,6 +196,7 @@ impl Warnings {
             || self.remote.is_some()
             || self.far_traces
             || self.without_log
+            || self.without_bucket
             || self.searched_since.is_some()
     }
 
@@ -213,9 +220,7 @@ impl Warnings {
         for Omission { loss, cause } in &self.omitted {
             reasons.push(format!("{loss}: {cause}"));
         }
-        if let Some(reason) = &self.unsent {
-            reasons.push(reason.clone());
-        }
+        reasons.extend(self.unsent.iter().cloned());
         if self.approximate {
             reasons.push(APPROXIMATE.to_owned());
         }
@@ -242,6 +247,9 @@ impl Warnings {
         }
         if self.shard_changed {
             reasons.push(SHARD_CHANGED.to_owned());
+        }
+        if self.without_bucket {
+            reasons.push(WITHOUT_BUCKET.to_owned());
         }
         if self.without_log {
             reasons.push(WITHOUT_LOG.to_owned());
@@ -379,11 +387,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn spans_that_were_never_sent_are_no_cut() {
+    fn what_senders_did_wrong_is_all_told_and_is_no_cut() {
         let mut warnings = Warnings::default();
-        warnings.merge(Warnings { unsent: Some("no parent".into()), ..Warnings::default() });
+        for reason in ["no parent", "sent twice", "no parent"] {
+            warnings.merge(Warnings { unsent: [reason.to_owned()].into(), ..Warnings::default() });
+        }
 
-        assert_eq!(warnings.message().unwrap(), "no parent");
+        assert_eq!(warnings.message().unwrap(), "no parent; sent twice");
         assert!(!warnings.is_cut());
     }
 

@@ -129,8 +129,8 @@ pub(crate) fn are_whole(blocks: &[ClosedBlock], offsets: OffsetRange, state: &Pa
     };
 
     let is_within = |block: &Arc<BlockMeta>| {
-        let overlaps = block.offsets.start < offsets.end && offsets.start < block.offsets.end;
-        block.level == 0 && block.incarnation == state.incarnation() && overlaps && !offsets.is_empty()
+        let overlaps = lineage::overlap(block.offsets, offsets) && !offsets.is_empty();
+        block.level == 0 && block.incarnation == state.incarnation() && overlaps
     };
     let mut retired = state.retired().iter().map(|retired| retired.block).filter(is_within);
 

@@ -176,8 +176,12 @@ impl Segment {
             last: None,
             opened: None,
         };
-        let (content, last_copy) = (RwLock::new(content), Mutex::default());
-        Arc::new(Self { start, content, last_copy, bytes: AtomicUsize::new(0) })
+        Arc::new(Self {
+            start,
+            content: RwLock::new(content),
+            last_copy: Mutex::default(),
+            bytes: AtomicUsize::new(0),
+        })
     }
 
     /// The first offset.

@@ -1,13 +1,17 @@
 //! Which source answers for recent data: the owner, a new owner, or the log.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
 use tonic::{Code, Status};
+use vivace_block::ReaderConfig;
 use vivace_log::memory::Faults;
+use vivace_memory::Governor;
 use vivace_model::{ByteSize, Offset};
 use vivace_proto::internal::RecentSource;
 use vivace_proto::internal::trace_job::Source;
+use vivace_storage::FaultyStore;
 
 use super::fixture::{FakeIngester, Fixture, PARTITION, SPANS, TRACE, end, part};
 use crate::Config;
@@ -264,6 +268,24 @@ async fn a_copy_that_an_owner_lacks_does_not_count_beside_its_original() {
 
         assert_eq!(fixture.recent(0).await.unwrap().names, ["owned", "c"], "{search_recent_bytes_max}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_log_answers_with_a_warning_while_the_bucket_does_not() {
+    let store =
+        FaultyStore::new(1, vivace_storage::Faults { error_before: 1.0, ..vivace_storage::Faults::NONE });
+    let memory = Governor::unlimited();
+    let fixture =
+        Fixture::on(Arc::new(store.clone()), ReaderConfig::default(), memory, Config::default(), &[]).await;
+    fixture.append(&[&[(7, "a")], &[(7, "a"), (7, "b")]]).await;
+
+    let answered = fixture.recent(0).await.unwrap();
+    assert_eq!(answered.names, ["a", "b"]);
+    assert!(answered.metrics.lacks_bucket);
+
+    store.set_faults(vivace_storage::Faults::NONE);
+    tokio::time::sleep(Duration::from_secs(16)).await;
+    assert!(!fixture.recent(0).await.unwrap().metrics.lacks_bucket);
 }
 
 #[tokio::test(start_paused = true)]

@@ -3,7 +3,9 @@
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use vivace_proto::internal::JobCosts;
-use vivace_query::{Answer, Engine, FAR_TRACES, SHARD_CHANGED, Trace, UNJOINED_TRACE, WITHOUT_LOG, Warnings};
+use vivace_query::{
+    Answer, Engine, FAR_TRACES, SHARD_CHANGED, Trace, UNJOINED_TRACE, WITHOUT_BUCKET, WITHOUT_LOG, Warnings,
+};
 
 /// Browsers and Grafana show it, and proxies keep it.
 const SERVER_TIMING: HeaderName = HeaderName::from_static("server-timing");
@@ -25,10 +27,19 @@ const HEADER_BYTES_MAX: usize = 4 << 10;
 
 /// The costs of an answer, and the spans that it lacks.
 pub(crate) fn describe<T>(answer: &Answer<T>) -> HeaderMap {
-    let Warnings { damaged, remote, far_traces, unjoined_trace, shard_changed, without_log, .. } =
-        &answer.warnings;
+    let Warnings {
+        damaged,
+        remote,
+        far_traces,
+        unjoined_trace,
+        shard_changed,
+        without_log,
+        without_bucket,
+        ..
+    } = &answer.warnings;
     let warnings = [
         (without_log, WITHOUT_LOG),
+        (without_bucket, WITHOUT_BUCKET),
         (far_traces, FAR_TRACES),
         (unjoined_trace, UNJOINED_TRACE),
         (shard_changed, SHARD_CHANGED),

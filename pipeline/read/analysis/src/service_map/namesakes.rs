@@ -52,7 +52,8 @@ impl Namesakes {
         let namespace = Of::Span.namespace();
 
         let mut aggregate = scope.aggregate();
-        aggregate.accepts_calls = true;
+        // Rollups take far fewer reads than calls. With a mask, neither may answer, and it is estimated like the map.
+        aggregate.accepts_calls = scope.caller.is_masked();
         let spans = Pipeline::filter([namespace.is_present()]);
         let services = aggregate.count(spans, &[Attribute::service(), namespace.clone()]);
 

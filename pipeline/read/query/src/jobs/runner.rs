@@ -430,6 +430,7 @@ impl<'a> JobRunner<'a> {
         self.warnings.far_traces |= metrics.far_traces_skipped && !self.rule.slack_without_root.is_zero();
         self.warnings.unjoined_trace |= metrics.has_unjoined_trace;
         self.warnings.without_log |= metrics.lacks_log_end;
+        self.warnings.without_bucket |= metrics.lacks_bucket;
         if let Some((changes, recent)) = self.shard_changes.as_mut().zip(metrics.recent_sharding) {
             changes.add_recent(recent);
         }

@@ -278,6 +278,7 @@ impl PartitionAnswer {
             trace.data.extend(parts);
 
             found.warnings.without_log |= metrics.lacks_log_end;
+            found.warnings.without_bucket |= metrics.lacks_bucket;
             found.memory.merge(permit);
             found.totals.add(&Totals {
                 blocks: metrics.blocks_inspected,

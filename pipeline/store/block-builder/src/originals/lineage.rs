@@ -126,6 +126,6 @@ fn may_be_merged(first: &BlockMeta, second: &BlockMeta) -> bool {
     first.date == second.date && first.sharding == second.sharding && first.incarnation == second.incarnation
 }
 
-fn overlap(first: OffsetRange, second: OffsetRange) -> bool {
+pub(super) fn overlap(first: OffsetRange, second: OffsetRange) -> bool {
     first.start < second.end && second.start < first.end
 }

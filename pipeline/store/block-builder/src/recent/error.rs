@@ -38,10 +38,6 @@ pub(super) enum RecentError {
     FollowerMemory(MemoryExhausted),
     #[error("failed to read the log of partition {partition}")]
     Log { partition: Partition, source: LogError },
-    #[error(
-        "partition {partition} has no ingester, and the bucket does not tell which spans its last blocks have"
-    )]
-    LastBlocks { partition: Partition, source: Box<dyn std::error::Error + Send + Sync> },
     /// The View of the query is too old.
     #[error("partition {partition}: the log no longer holds offset {offset}")]
     Truncated { partition: Partition, offset: Offset },
@@ -83,9 +79,7 @@ impl From<RecentError> for Status {
             RecentError::NotHeld(_) => Code::NotFound,
             RecentError::NotBuffered(NotBuffered::OriginalsGone) => Code::Aborted,
             RecentError::NotBuffered(_) | RecentError::Truncated { .. } => Code::FailedPrecondition,
-            RecentError::HalfChanged | RecentError::LogSilent { .. } | RecentError::LastBlocks { .. } => {
-                Code::Unavailable
-            }
+            RecentError::HalfChanged | RecentError::LogSilent { .. } => Code::Unavailable,
             RecentError::AnswerMemory(_)
             | RecentError::FollowerMemory(_)
             | RecentError::Search(EvalError::Busy) => Code::ResourceExhausted,

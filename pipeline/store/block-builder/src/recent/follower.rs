@@ -52,6 +52,8 @@ pub struct Follower {
     indexes: Mutex<HashMap<Key, Arc<TraceIndex>>>,
     limit: Arc<MemoryLimit>,
     unshared_reads: FairSemaphore,
+    /// When each partition was last read while the bucket did not answer.
+    without_bucket: Mutex<HashMap<Partition, Instant>>,
 }
 
 impl Follower {
@@ -64,7 +66,13 @@ impl Follower {
             indexes: Mutex::default(),
             limit: Arc::new(MemoryLimit::new(bytes_max, memory)),
             unshared_reads: FairSemaphore::new(UNSHARED_MAX, usize::MAX),
+            without_bucket: Mutex::default(),
         }
+    }
+
+    /// Whether a read of a partition since this time could not check its resent spans, as the bucket did not answer.
+    pub fn has_lacked_bucket(&self, partition: Partition, since: Instant) -> bool {
+        self.without_bucket.lock().get(&partition).is_some_and(|last| *last >= since)
     }
 
     pub(super) fn governor(&self) -> &Arc<Governor> {
@@ -130,6 +138,10 @@ impl Follower {
                 shared => break (followed, shared?),
             }
         };
+        if shared.is_without_bucket {
+            self.without_bucket.lock().insert(key.0, Instant::now());
+        }
+
         // Before the shared records: the View of this query is older than that of the first. After them: no memory.
         let before = OffsetRange::new(offsets.start, shared.offsets.start);
         let before = self.read_unshared(key, before, None, shared.last_blocks, traces.clone());

@@ -7,12 +7,12 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::warn;
 use vivace_compute::{ANY_SIZE, TenantContext, WorkEnd, run_for_query};
 use vivace_ledger::{Chain, PartitionState};
 use vivace_memory::{Governor, Part, Permit};
-use vivace_model::{Offset, OffsetRange, Partition};
+use vivace_model::{Offset, OffsetRange, Partition, causes};
 use vivace_spans::{ClosedBlock, DuplicateFilter};
 
 use super::feed::{FETCH_BYTES, Feed, Fetched, FollowedTopic, SILENCE_MAX};
@@ -25,6 +25,11 @@ use crate::recent::segment_range::SegmentRange;
 const SEGMENT_BYTES: usize = 4 << 20;
 /// Memory for fetched records and the columns decoded from them: reserved before the fetch.
 const FETCH_MEMORY_BYTES: usize = 2 * FETCH_BYTES;
+/// Recent data needs the bucket only for resent spans, so it waits no longer for it, and tries again at this interval.
+const BUCKET_WAIT_MAX: Duration = Duration::from_secs(3);
+const BUCKET_RETRY_EVERY: Duration = Duration::from_millis(100);
+/// After that, it does without the bucket for this long. Then the partition is read again.
+const WITHOUT_BUCKET_MAX: Duration = Duration::from_secs(15);
 
 /// The memory of all followed partitions together.
 #[derive(Debug)]
@@ -60,6 +65,8 @@ pub(super) struct SharedRecords {
     pub(super) last_blocks: Arc<[ClosedBlock]>,
     /// Whether it may have left out a copy whose original the query does not get, as that was redacted or has expired.
     pub(super) lacks_originals: bool,
+    /// Whether the bucket has not answered, so that it may have copies, or lack those whose originals are gone.
+    pub(super) is_without_bucket: bool,
 }
 
 #[derive(Debug)]
@@ -74,10 +81,22 @@ struct State {
     ledger: Option<PartitionState>,
     /// Whether it has left out copies since that was read.
     has_new_copies: bool,
+    /// When it stopped asking the bucket, if that has not answered.
+    without_bucket_since: Option<Instant>,
     /// Counted in `limit`, too.
     memory: Permit,
     limit: Arc<MemoryLimit>,
 }
+
+/// What the bucket is asked for.
+#[derive(Clone, Copy)]
+enum BucketRead {
+    LastBlocks,
+    Ledger,
+}
+
+/// Why the bucket has not answered. It is only logged.
+type BucketError = Box<dyn std::error::Error + Send + Sync>;
 
 impl MemoryLimit {
     pub(super) const fn new(bytes_max: usize, governor: Arc<Governor>) -> Self {
@@ -125,11 +144,13 @@ impl FollowedPartition {
         *self.used.lock() = Instant::now();
     }
 
-    /// Whether the buffer is full and a query from `from` on cannot use its first segment.
+    /// Whether the buffer is full and a query from `from` on cannot use its first segment, or the bucket may be back.
     pub(super) fn is_outdated(&self, from: Offset) -> bool {
         // A partition that is locked is in use.
         let Ok(state) = self.state.try_lock() else { return false };
-        state.full.is_some() && state.buffer.segments()[0].offsets().end <= from.max(self.start)
+        let is_used_up =
+            state.full.is_some() && state.buffer.segments()[0].offsets().end <= from.max(self.start);
+        is_used_up || state.without_bucket_since.is_some_and(|since| since.elapsed() > WITHOUT_BUCKET_MAX)
     }
 
     /// Reads the log until the buffer reaches the end of `requested` or is full. The query has the records
@@ -146,10 +167,11 @@ impl FollowedPartition {
             // Decoding has panicked.
             *state = State::new(Feed::new(&self.topic, partition, start, None), &state.limit);
         }
-        let last_blocks = match &state.last_blocks {
-            Some(blocks) => Arc::clone(blocks),
-            None => Box::pin(self.read_last_blocks(&mut state)).await?,
-        };
+        if state.last_blocks.is_none() {
+            Box::pin(self.ask_bucket(&mut state, BucketRead::LastBlocks)).await;
+        }
+        let last_blocks = state.last_blocks.clone().unwrap_or_default();
+
         while state.feed.position() < requested.end && state.full.is_none() {
             let Ok(memory) = state.limit.governor.reserve(Part::Tail, FETCH_MEMORY_BYTES) else {
                 state.mark_full();
@@ -171,8 +193,7 @@ impl FollowedPartition {
 
         // Beyond a full buffer, the query may find further copies.
         if state.has_new_copies || state.feed.position() < requested.end {
-            state.ledger = Some(Box::pin(self.read_ledger(state.ledger.as_ref())).await?);
-            state.has_new_copies = false;
+            Box::pin(self.ask_bucket(&mut state, BucketRead::Ledger)).await;
         }
         let in_blocks = OffsetRange::new(start, seen_from.max(start));
         let lacks_originals =
@@ -191,22 +212,54 @@ impl FollowedPartition {
             seen: state.full.clone(),
             last_blocks,
             lacks_originals,
+            is_without_bucket: state.without_bucket_since.is_some(),
         })
     }
 
-    async fn read_ledger(&self, known: Option<&PartitionState>) -> Result<PartitionState, RecentError> {
+    /// Puts what it reads into the state, or notes there that the bucket does not answer. Cancel-safe.
+    async fn ask_bucket(&self, state: &mut State, read: BucketRead) {
+        let deadline = Instant::now() + BUCKET_WAIT_MAX;
+
+        while state.without_bucket_since.is_none() {
+            let attempt = async {
+                match read {
+                    BucketRead::LastBlocks => self.read_last_blocks(state).await,
+                    BucketRead::Ledger => self.refresh_ledger(state).await,
+                }
+            };
+            let error = match timeout_at(deadline, attempt).await {
+                Ok(Ok(())) => return,
+                Ok(Err(error)) => error,
+                Err(elapsed) => elapsed.into(),
+            };
+
+            if Instant::now() + BUCKET_RETRY_EVERY < deadline {
+                sleep(BUCKET_RETRY_EVERY).await;
+            } else {
+                warn!(partition = %self.partition, error = causes(&*error), "the bucket does not answer, so resent spans may count twice");
+                state.without_bucket_since = Some(Instant::now());
+            }
+        }
+    }
+
+    async fn refresh_ledger(&self, state: &mut State) -> Result<(), BucketError> {
+        state.ledger = Some(self.read_ledger(state.ledger.as_ref()).await?);
+        state.has_new_copies = false;
+        Ok(())
+    }
+
+    async fn read_ledger(&self, known: Option<&PartitionState>) -> Result<PartitionState, BucketError> {
         let FollowedTopic { name, store, clock, .. } = &*self.topic;
         let chain = Chain::new(Arc::clone(store), name, self.partition, Arc::clone(clock));
 
-        let ledger = match known {
-            Some(known) => chain.refresh(known).await,
-            None => chain.load().await,
-        };
-        ledger.map_err(|error| RecentError::LastBlocks { partition: self.partition, source: error.into() })
+        Ok(match known {
+            Some(known) => chain.refresh(known).await?,
+            None => chain.load().await?,
+        })
     }
 
     /// Reads which spans the last blocks have, as their next owner will. Cancel-safe.
-    async fn read_last_blocks(&self, state: &mut State) -> Result<Arc<[ClosedBlock]>, RecentError> {
+    async fn read_last_blocks(&self, state: &mut State) -> Result<(), BucketError> {
         let FollowedTopic { store, clock, .. } = &*self.topic;
         let partition = self.partition;
 
@@ -217,10 +270,10 @@ impl FollowedPartition {
             warn!(%partition, spans, "the fingerprints of the last blocks do not fit into memory, so resent spans may count twice until an ingester has the partition");
         }
 
-        let blocks = blocks.read(store.as_ref()).await;
-        let blocks = blocks.map_err(|error| RecentError::LastBlocks { partition, source: error.into() })?;
+        let blocks = blocks.read(store.as_ref()).await?;
         state.feed.remember(blocks.iter().cloned());
-        Ok(Arc::clone(state.last_blocks.insert(blocks.into())))
+        state.last_blocks = Some(blocks.into());
+        Ok(())
     }
 }
 
@@ -242,6 +295,7 @@ impl State {
             last_blocks: None,
             ledger: None,
             has_new_copies: false,
+            without_bucket_since: None,
             memory,
             limit: Arc::clone(limit),
         }
