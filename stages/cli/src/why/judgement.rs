@@ -89,8 +89,10 @@ fn has_finding(explanation: &Explanation, kinds: &[FindingKind]) -> bool {
 /// Findings are also about errors that have gone, have another message, or are survived. So the requests decide.
 fn fail_more_often(explanation: &Explanation, baseline: &Side) -> bool {
     let window = &explanation.window;
-    let (now, before) = (window.error_share, baseline.error_share);
-    let (of_window, of_baseline) = (window.sampled as f64, baseline.sampled as f64);
+    let now = window.error_share;
+    let before = baseline.error_share;
+    let of_window = window.sampled as f64;
+    let of_baseline = baseline.sampled as f64;
 
     let pooled = (now * of_window + before * of_baseline) / (of_window + of_baseline);
     let deviation = (pooled * (1.0 - pooled) * (1.0 / of_window + 1.0 / of_baseline)).sqrt();
@@ -154,7 +156,8 @@ impl Requests {
 
     /// Whether each takes much longer than one of the others. False if either has none.
     fn exceed(self, others: Self) -> bool {
-        let (ms, other_ms) = (self.ms / self.share, others.ms / others.share);
+        let ms = self.ms / self.share;
+        let other_ms = others.ms / others.share;
         ms > OPERATION_FACTOR_MIN * other_ms && ms > other_ms + OPERATION_MS_MIN
     }
 }

@@ -186,10 +186,10 @@ fn narrow_spans(spans: &mut Pipeline, conditions: &[FieldExpr]) {
     *spans = conditions.iter().cloned().fold(spans.clone(), Pipeline::and);
 }
 
-/// Whether an argument has several words, or one that means something without the names in the data.
+/// Whether an argument has several words or a namespace, or a word that means something without the names in the data.
 fn may_be_words(argument: &str) -> bool {
     let is_known = |words: Words| words.slowest || !(words.conditions.is_empty() || words.has_unknown_words);
-    argument.contains(' ') || Words::read(argument, &KnownNames::default()).is_ok_and(is_known)
+    argument.contains([' ', '/']) || Words::read(argument, &KnownNames::default()).is_ok_and(is_known)
 }
 
 fn is_filter(argument: &str) -> bool {

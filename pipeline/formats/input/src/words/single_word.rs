@@ -34,7 +34,8 @@ pub(super) fn single_word(word: &str, reading: &Reading<'_>) -> Term {
         return Term::Services(services);
     }
 
-    let condition = system(word, names)
+    let condition = service_in_namespace(word, names)
+        .or_else(|| system(word, names))
         .or_else(|| span_name(word, names))
         .or_else(|| exception(word, names))
         .or_else(|| host(word, names));
@@ -44,6 +45,17 @@ pub(super) fn single_word(word: &str, reading: &Reading<'_>) -> Term {
         .or_else(|| misspelt_service(word, names))
         .or_else(|| id(word, reading).map(Term::Condition))
         .unwrap_or_else(|| Term::Unknown(word.to_owned()))
+}
+
+/// `shop/api`, as the service map names a service that has namesakes.
+fn service_in_namespace(word: &str, names: &Names<'_>) -> Option<FieldExpr> {
+    let (namespace, service) = word.split_once('/')?;
+    let known = |attribute: Attribute, text: &str| {
+        names.values(&attribute).iter().any(|value| value.text == text).then(|| attribute.equals(text))
+    };
+
+    let of_service = known(Attribute::service(), service)?;
+    Some(FieldExpr::all([of_service, known(Attribute::resource("service.namespace"), namespace)?]))
 }
 
 /// `redis`, or `postgres` for `postgresql`.

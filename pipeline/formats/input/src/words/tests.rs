@@ -34,6 +34,7 @@ impl Shop {
     fn values(&self, attribute: &Attribute) -> Vec<&'static str> {
         match &*attribute.written {
             "resource.service.name" => self.services.clone(),
+            "resource.service.namespace" => vec!["billing", "shop"],
             "statusMessage" => self.messages.clone(),
             "name" => vec!["GET", "GET /", "GET /cart", "shop.v1.CheckoutService/PlaceOrder"],
             "event.exception.type" => vec!["shop.CardDeclined"],
@@ -93,6 +94,19 @@ fn tree(words: &Words) -> Query {
 /// Chains of one operator may nest in either direction.
 fn flat(query: &Query) -> String {
     query.to_string().replace(['(', ')'], "")
+}
+
+#[test]
+fn a_service_may_have_its_namespace_before_it() {
+    let mut shop = Shop::new();
+    shop.attributes.push("resource.service.namespace");
+
+    let (words, _) = shop.read("shop/cart");
+    assert_eq!(
+        words.to_string(),
+        r#"{ resource.service.name = "cart" && resource.service.namespace = "shop" }"#
+    );
+    assert!(!shop.read("other/cart").0.to_string().contains("namespace"));
 }
 
 #[test]
