@@ -4,6 +4,7 @@ import { execFileSync } from "node:child_process";
 import type { Errors, Overview } from "../src/api/types";
 import { count, duration, percent, rate, withShortNames } from "../src/format";
 import { answerOnce, expect, expectAccessible, holdBack, settled, test } from "./fixtures";
+import { otlp, type Span, traceId } from "./spans";
 
 test("without spans it tells how to send one, and comes alive when that is done", async ({ page, start }) => {
   const server = await start();
@@ -38,6 +39,21 @@ test("its numbers are those of the API, and two clicks lead to why a service is 
     .click();
   await page.locator(".results [data-row]").first().click();
   await expect(page.getByRole("complementary").locator("p.soft").first()).toContainText("payment");
+});
+
+test("pings of pools and polls for messages are not listed as requests", async ({ page, start }) => {
+  const server = await start();
+  const roots: Partial<Span>[] = [
+    { name: "GET /", kind: 2 },
+    { name: "PING", kind: 3, attributes: { "db.system": "redis" } },
+    { name: "orders receive", kind: 5, attributes: { "messaging.operation": "receive" } },
+  ];
+  for (const [number, root] of roots.entries()) {
+    await server.send(otlp(traceId(number + 1), [{ id: 1, service: "till", name: "", from: 0, to: 9, ...root }]));
+  }
+
+  await page.goto(server.url);
+  await expect(page.getByRole("table", { name: "Kinds of requests" }).locator("[data-row]")).toHaveText(["GET /till"]);
 });
 
 test("the longest list of requests still says that it is cut", async ({ page, demo }) => {

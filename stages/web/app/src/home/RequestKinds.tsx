@@ -10,6 +10,7 @@ import { type Estimate, gapsOf } from "../estimate";
 import { duration, ESTIMATED, percent, shortName } from "../format";
 import { Figure } from "../health/HealthTable";
 import { createPacedLoad, createPacedRefinedLoad } from "../health/paced";
+import { rootsNamed } from "../query/conditions";
 import { createListLength } from "../shell/scrolling";
 import { EstimateNote } from "../ui/EstimateNote";
 import { Dot } from "../ui/parts";
@@ -17,6 +18,8 @@ import { Loaded, Partial } from "../ui/states";
 import { type Spent, spentBy } from "./spent";
 
 const ROOTS = "{ nestedSetParent < 0 }";
+/** Pools ping their databases and consumers poll their queues, each in a trace of its own. Those are no requests. */
+const FIRST_REQUESTS = `{ nestedSetParent < 0 && span.db.system.name = nil && span.db.system = nil && !(span.messaging.operation.type = "receive" || span.messaging.operation = "receive") }`;
 const [FIRST, ROWS_MAX] = [8, 50];
 
 function Shares(props: { spent: Spent }): JSX.Element {
@@ -42,6 +45,7 @@ function Shares(props: { spent: Spent }): JSX.Element {
 
 function Kind(props: { row: BreakdownRow; tree: Explanation["tree"]; estimate: Estimate | undefined }): JSX.Element {
   const [service, operation] = [(): string => props.row.values[0] ?? "", (): string => props.row.values[1] ?? ""];
+  const query = (): string => (service() && operation() ? rootsNamed(service(), operation()) : props.row.query);
   // A sample may lack the slowest request.
   const slowest = (): string => `${props.estimate ? "≥ " : ""}${duration(props.row.max)}`;
   return (
@@ -49,7 +53,7 @@ function Kind(props: { row: BreakdownRow; tree: Explanation["tree"]; estimate: E
       <td class="cut">
         <a
           data-row
-          href={href("search", { q: props.row.query, order: "slowest" })}
+          href={href("search", { q: query(), order: "slowest" })}
           title={`${service()} ${operation()}`}
         >
           <Dot service={service()} />
@@ -62,7 +66,7 @@ function Kind(props: { row: BreakdownRow; tree: Explanation["tree"]; estimate: E
       </td>
       <td class="number soft wide">{props.row.requests ? slowest() : "–"}</td>
       <td class="cut">
-        <a class="where" href={explainHref({ q: props.row.query, baseline: "none" })}>
+        <a class="where" href={explainHref({ q: query(), baseline: "none" })}>
           <Show when={spentBy(props.tree, service(), operation())} fallback={<span class="link">Explain</span>}>
             {(spent) => <Shares spent={spent()} />}
           </Show>
@@ -76,7 +80,7 @@ export function RequestKinds(): JSX.Element {
   const [limit, setLimit] = createListLength("requests", FIRST);
   const kinds = createPacedRefinedLoad(
     "counts",
-    () => ({ q: ROOTS, by: ["service", "operation"], limit: limit() }),
+    () => ({ q: FIRST_REQUESTS, by: ["service", "operation"], limit: limit() }),
     breakdown,
   );
   const mean = createPacedLoad("traces", () => ({ q: ROOTS }), explain);
@@ -95,7 +99,7 @@ export function RequestKinds(): JSX.Element {
             <Partial message={gapsOf(kinds()) ?? mean.error()?.message ?? mean.value()?.message} />
             <Show
               when={kinds().rows.length}
-              fallback={<p class="soft">No root spans in {kinds().estimate ? "the sample" : "this time"}.</p>}
+              fallback={<p class="soft">No traces begin with a request in {kinds().estimate ? "the sample" : "this time"}.</p>}
             >
               <table class="spent" aria-label="Kinds of requests">
                 <thead>

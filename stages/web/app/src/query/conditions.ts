@@ -17,6 +17,11 @@ export function quote(text: string): string {
   return JSON.stringify(text.replace(/\p{Surrogate}/gu, "\ufffd"));
 }
 
+/** The query for the root spans of an operation. */
+export function rootsNamed(service: string, name: string): string {
+  return `{ nestedSetParent < 0 && resource.service.name = ${quote(service)} && name = ${quote(name)} }`;
+}
+
 /** A string as a regular expression. */
 export function escaped(text: string): string {
   return text.replace(/[\\.+*?()|[\]{}^$]/g, "\\$&");

@@ -8,7 +8,7 @@ import { instant } from "../api/summaries";
 import type { FoundTrace } from "../api/types";
 import { count, counted, duration, shortName } from "../format";
 import { createLoad } from "../load";
-import { quote, withCondition, withStage } from "../query/conditions";
+import { rootsNamed, withCondition, withStage } from "../query/conditions";
 import { durationLiteral, QUANTILE_ERROR } from "../query/slow";
 import { Failed, Service, Time } from "../ui/parts";
 import { Loaded, Partial } from "../ui/states";
@@ -25,7 +25,7 @@ const OPERATIONS_MAX = 1000;
 
 /** Other requests of the same name: first a few that had no error and took about the median time, then the newest. */
 async function othersOf(trace: Trace, signal: AbortSignal): Promise<(FoundTrace & { isUsual?: boolean })[]> {
-  const all = `{ nestedSetParent < 0 && resource.service.name = ${quote(serviceOf(trace, 0))} && name = ${quote(nameOf(trace, 0))} }`;
+  const all = rootsNamed(serviceOf(trace, 0), nameOf(trace, 0));
   const range = { from: Math.max(millisOf(trace, 0) - 60 * MINUTE, 1), to: millisOf(trace, 0) + MINUTE };
   const find = async (q: string, limit: number): Promise<FoundTrace[]> => {
     const { traces } = await search({ q, range, order: "newest", limit }, signal);
