@@ -18,6 +18,7 @@ use vivace_memory::{Part, Permit};
 use vivace_model::conventions::{Description, SpanFields};
 use vivace_proto::internal::OriginFilter;
 use vivace_query::{Group, Groups, Measures, QueryError, Stats, compute};
+use vivace_trace::outline::tells_of_cancellation;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Kind, Target};
 use vivace_traceql::{Accuracy, LabelKey};
 
@@ -42,7 +43,7 @@ const HOSTS_MAX: usize = 3;
 pub struct Errors {
     /// The origins in all groups, listed or not.
     total: u64,
-    /// The most frequent come first.
+    /// The most frequent come first, and cancellations last.
     groups: Vec<ErrorGroup>,
     /// Whether there are more groups than the limit.
     more: bool,
@@ -73,6 +74,9 @@ struct ErrorGroup {
     count: u64,
     /// How many of them belong to requests that still succeeded.
     healed: u64,
+    /// Marks a cancellation. It mostly follows from another error, or from a caller that has gone.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    cancelled: bool,
     /// The count for each step.
     series: Vec<u64>,
     /// The time of the first, in RFC 3339.
@@ -271,7 +275,12 @@ impl Collector {
 
     fn finish(self, scope: &Scope, limit: usize) -> Errors {
         let mut ranked: Vec<_> = self.groups.iter().collect();
-        ranked.sort_by_key(|(_, occurrences)| Reverse(occurrences.stats.count));
+        ranked.sort_by_cached_key(|(key, occurrences)| {
+            (
+                ReasonTexts::of(key, &occurrences.variables).are_of_cancellation(),
+                Reverse(occurrences.stats.count),
+            )
+        });
 
         let totals = ranked.iter().take(limit).map(|(_, group)| (group.stats.count, group.stats.variance));
         scope.note_accuracy(|one_in| Accuracy::of_failed_totals(totals, one_in));
@@ -304,6 +313,7 @@ impl Collector {
             hosts: if hosts.len() <= HOSTS_MAX { hosts.clone() } else { BTreeSet::new() },
             count: stats.count,
             healed: *healed,
+            cancelled: reasons.are_of_cancellation(),
             series: series.clone(),
             first: rfc_3339(stats.first()),
             last: rfc_3339(stats.last()),
@@ -416,6 +426,10 @@ impl ReasonTexts {
     /// Why a failed span with these values has failed. Its name and kind do not matter for that.
     fn message(&self) -> String {
         Description::of("", 0, true, self).reason
+    }
+
+    fn are_of_cancellation(&self) -> bool {
+        tells_of_cancellation(&self.message())
     }
 
     fn get(&self, target: &Target) -> Option<&str> {

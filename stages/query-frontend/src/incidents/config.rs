@@ -39,7 +39,7 @@ settings! {
         environments: Vec<String> = Vec::new(),
         /// Watch only these tenants. Empty: all.
         tenants: Vec<String> = Vec::new(),
-        /// Look for incidents twice a minute, for messages, stable ids and `vivace_incidents_open`.
+        /// Look for incidents in the background, for messages, stable ids and `vivace_incidents_open`.
         watch: bool = true,
     }
 }

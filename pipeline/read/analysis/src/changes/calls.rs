@@ -187,12 +187,7 @@ impl Calls {
                 }
             }
 
-            for (position, symptom) in &symptoms {
-                calls
-                    .culprits
-                    .extend(suspects.culprit(*position, &symptom.shift).map(|culprit| (*position, culprit)));
-            }
-            Ok(calls)
+            Ok(Self { culprits: suspects.culprits(&symptoms), ..calls })
         })
         .await
     }

@@ -1,7 +1,7 @@
 //! Finds the database, host or silent callee that accounts for a symptom. Its own spans cannot show it: it has none.
 //! Guarantee: like is compared with like, so a new statement or more calls do not make a dependency the culprit.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use serde::{Deserialize, Serialize};
 use vivace_api::changes::ChangeKind;
@@ -9,6 +9,7 @@ use vivace_proto::otlp::trace::Span;
 use vivace_traceql::ast::Status;
 
 use super::shifts::{Shape, Shift};
+use super::survey::Symptom;
 use crate::dependencies::{database_in, name_in};
 use crate::plain::{status_of, text};
 
@@ -29,7 +30,7 @@ const LEAD_FACTOR_MIN: f64 = 1.25;
 const CALLS_MIN: usize = 5;
 
 /// What accounts for a symptom.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Culprit {
     pub(super) target: Target,
     pub(super) harm: Harm,
@@ -101,6 +102,7 @@ pub(super) struct Suspects {
     /// The service that has answered such calls at any time.
     callees: HashMap<CallKind, String>,
     before: HashMap<CallKind, Tally>,
+    former_calls: HashMap<usize, HashSet<CallKind>>,
     during: HashMap<usize, HashMap<CallKind, Tally>>,
     requests: HashMap<usize, Tally>,
     /// The nanoseconds of each request, and of each answer of a callee, with their weights.
@@ -161,7 +163,12 @@ impl Suspects {
             nanos: weight * nanos_of(call.span),
         };
         match period {
-            Period::Before => self.before.entry(kind).or_default().add(tally),
+            Period::Before => {
+                for symptom in symptoms {
+                    self.former_calls.entry(*symptom).or_default().insert(kind.clone());
+                }
+                self.before.entry(kind).or_default().add(tally);
+            }
             Period::During => {
                 for symptom in symptoms {
                     self.during.entry(*symptom).or_default().entry(kind.clone()).or_default().add(tally);
@@ -173,7 +180,39 @@ impl Suspects {
         }
     }
 
-    pub(super) fn culprit(&self, symptom: usize, shift: &Shift) -> Option<Culprit> {
+    /// The culprits of those symptoms that have one.
+    pub(super) fn culprits(&self, symptoms: &[(usize, Symptom)]) -> BTreeMap<usize, Culprit> {
+        let proven = symptoms
+            .iter()
+            .filter_map(|(position, symptom)| Some((*position, self.culprit(*position, &symptom.shift)?)));
+        let mut culprits: BTreeMap<_, _> = proven.collect();
+
+        let is_down = |culprit: &&Culprit| culprit.harm == Harm::NoAnswer && culprit.dependency().is_some();
+        let down: Vec<_> = culprits.values().filter(is_down).cloned().collect();
+        for (position, _) in symptoms.iter().filter(|(_, symptom)| symptom.shift.kind == ChangeKind::Errors) {
+            if let Some(culprit) =
+                down.iter().find(|culprit| self.no_longer_reach(*position, &culprit.target))
+            {
+                culprits.entry(*position).or_insert_with(|| culprit.clone());
+            }
+        }
+        culprits
+    }
+
+    /// Whether the requests of a symptom used to call a target, and now fail without getting that far. Many
+    /// drivers make no span for a connection that they cannot open.
+    fn no_longer_reach(&self, symptom: usize, target: &Target) -> bool {
+        let is_to_target = |kind: &CallKind| self.target_of(kind).as_ref() == Some(target);
+        let used_to_call =
+            self.former_calls.get(&symptom).is_some_and(|calls| calls.iter().any(is_to_target));
+
+        let calls = self.during.get(&symptom).into_iter().flatten().filter(|(kind, _)| is_to_target(kind));
+        let successes: f64 = calls.map(|(_, tally)| tally.count - tally.failed).sum();
+        let failed_requests = self.requests.get(&symptom).map_or(0.0, |requests| requests.failed);
+        used_to_call && successes < SHARE_MIN * failed_requests
+    }
+
+    fn culprit(&self, symptom: usize, shift: &Shift) -> Option<Culprit> {
         let requests = self.requests.get(&symptom)?;
         let mut by_target = BTreeMap::<Target, Vec<(&CallKind, Tally)>>::new();
         for (kind, tally) in self.during.get(&symptom)? {

@@ -83,7 +83,8 @@ fn successors(
 /// Whether one series began when another ended, and has about its rate.
 fn takes_over(next: &Series, former: &Series, frame: &Frame) -> bool {
     let steps = &frame.steps;
-    let (start, end) = (next.active().start, former.active().end);
+    let start = next.active().start;
+    let end = former.active().end;
     let overlap = start..end.saturating_sub(1);
     if next.active().end <= end || steps.nanos(&overlap) > OVERLAP_MAX {
         return false;

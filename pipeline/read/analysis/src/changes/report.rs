@@ -159,8 +159,9 @@ impl Report<'_> {
         let Findings { symptoms, calls, .. } = self.findings;
         let target = |symptom: usize| calls.culprit_of(symptom).map(|culprit| &culprit.target);
 
+        let source = &symptoms[position];
         let is_fellow = |other: &&usize| {
-            let (symptom, source) = (&symptoms[**other], &symptoms[position]);
+            let symptom = &symptoms[**other];
             let only_waits = others.iter().chain([&position]).any(|callee| calls.is_above(**other, *callee));
             let is_alike = symptom.service != source.service && symptom.shift.kind == source.shift.kind;
             is_alike && !only_waits && target(position).is_some() && target(**other) == target(position)

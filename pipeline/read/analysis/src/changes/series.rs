@@ -175,11 +175,8 @@ impl Series {
 
     /// Adds the steps of series that lie before the range.
     pub(crate) fn prepend<K: Ord>(all: &mut BTreeMap<K, Self>, earlier: BTreeMap<K, Self>) {
-        for (key, earlier_series) in earlier {
-            let series = all.entry(key).or_default();
-            for (step, stats) in &earlier_series.steps {
-                series.steps.entry(*step).or_default().add(stats);
-            }
+        for (key, series) in earlier {
+            all.entry(key).or_default().absorb(series);
         }
     }
 

@@ -21,7 +21,7 @@ use std::ops::Range;
 use vivace_model::time_units::{MINUTE, SECOND};
 
 use self::beginning::{first_failures, is_after_first_data};
-use self::episodes::{Episode, episodes};
+use self::episodes::{Episode, RAMP_FACTOR, episodes};
 use self::evidence::Evidence;
 use self::habits::{are_habit, is_usually_absent, like_episodes};
 use self::levels::{Levels, Signal};
@@ -87,6 +87,7 @@ fn shifts_of(evidence: &Evidence<'_>) -> Vec<Shift> {
             shifts.push(Shift { recurrences, ..shift_of(evidence, episode) });
         }
     }
+    shifts.retain(|shift| !is_daily_drift(shift));
 
     if evidence.levels.signal == Signal::Errors
         && let Some(episode) = first_failures(evidence)
@@ -98,6 +99,11 @@ fn shifts_of(evidence: &Evidence<'_>) -> Vec<Shift> {
         }
     }
     shifts
+}
+
+/// Durations rise with the traffic of the day. Noise on top of that may begin an episode, which then lasts for hours.
+fn is_daily_drift(shift: &Shift) -> bool {
+    shift.shape == Shape::Ramp && !shift.is_urgent && shift.after < RAMP_FACTOR * shift.before
 }
 
 /// Compares an episode with its baseline.

@@ -3,11 +3,14 @@
 use serde_json::json;
 use vivace_digest::testing::digest_blocks;
 use vivace_model::ByteSize;
+use vivace_proto::internal::search_job_part::Found;
+use vivace_proto::internal::{FoundSeries, SearchJob};
 use vivace_proto::otlp::trace::span::Link;
 use vivace_proto::otlp::trace::{ResourceSpans, Status};
 use vivace_testkit::{attribute, of_resource, of_service};
 
 use super::*;
+use crate::tests::scripted::Scripted;
 
 /// Ten minutes in two environments. In the last three, production runs a version that takes 200 ms in place of 20.
 async fn deployed() -> Caller {
@@ -175,6 +178,22 @@ async fn services_are_compared_as_a_whole_where_rollups_lack_their_operations() 
             assert_eq!(message.contains("no operations are compared"), is_too_large, "{answer}");
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn services_are_compared_as_a_whole_if_their_operations_would_take_until_the_timeout() {
+    let pause = |job: &SearchJob| {
+        let query = &job.search.as_ref().unwrap().query;
+        let is_by_operation = query.contains("quantile_over_time") && query.contains(", name)");
+        if is_by_operation { Duration::from_hours(1) } else { Duration::ZERO }
+    };
+    let querier = Scripted::with_pause(pause, |_| Ok(Found::Series(FoundSeries::default())));
+    let caller =
+        Caller { fixture: querier.fixture(Config::default()).await, range: BEGIN..NOW.0, mask: None };
+
+    let answer = caller.get("/api/changes?").await;
+    let message = answer["message"].as_str().unwrap();
+    assert!(message.contains("no operations are compared: counting them took too long"), "{message}");
 }
 
 #[tokio::test]

@@ -206,15 +206,20 @@ async fn a_new_name_is_no_incident_and_hides_none() {
 /// A request every two seconds for an hour. `spans` gets its number, and whether it is of the last ten minutes.
 async fn hour_of(spans: impl Fn(u64, bool) -> Vec<Span>) -> Caller {
     let timed = |number: u64| {
-        spans(number, number < 300).into_iter().map(move |span| Span {
-            trace_id: u128::from(number).to_be_bytes().to_vec(),
-            start_time_unix_nano: NOW.0 - number * 2 * S,
-            end_time_unix_nano: NOW.0 - number * 2 * S + 10 * MILLISECOND,
-            ..span
-        })
+        spans(number, number < 300).into_iter().map(move |span| of_request(span, number, number))
     };
     let caller = Caller::of_block(vec![of_service("orders", (1..1800).flat_map(timed).collect())]).await;
     Caller { range: NOW.0 - 10 * MINUTE..NOW.0, ..caller }
+}
+
+/// A span of the request with this number, counted back from now.
+fn of_request(span: Span, number: u64, trace: u64) -> Span {
+    Span {
+        trace_id: u128::from(trace).to_be_bytes().to_vec(),
+        start_time_unix_nano: NOW.0 - number * 2 * S,
+        end_time_unix_nano: NOW.0 - number * 2 * S + 10 * MILLISECOND,
+        ..span
+    }
 }
 
 fn failing(span: Span, has_failed: bool, message: &str) -> Span {
@@ -244,7 +249,41 @@ async fn neither_a_cancelled_call_nor_one_that_always_failed_is_the_culprit() {
             failing(call(4, "price"), has_failed, "no price"),
         ]
     });
-    assert_eq!(only_change(&caller.await).await["dependency"], "price");
+    let caller = caller.await;
+    assert_eq!(only_change(&caller).await["dependency"], "price");
+
+    let errors = caller.get("/api/metrics/errors?").await;
+    let groups = list(&errors, "groups");
+    assert_eq!(texts(groups, "message"), ["timeout", "no price", "context canceled"]);
+    assert_eq!(json!([groups[1]["cancelled"], groups[2]["cancelled"]]), json!([null, true]));
+}
+
+#[tokio::test]
+async fn a_dead_database_is_one_incident_also_for_callers_whose_drivers_make_no_span_then() {
+    let spans_of = |service: &str, first_trace: u64| {
+        let request = move |number: u64| {
+            let is_late = number < 300;
+            let mut spans = vec![failing(span(1, 0, 2, vec![]), is_late, "failed")];
+
+            let host = if service == "search" { "index" } else { "pg" };
+            let call = span(2, 1, 3, vec![attribute("server.address", host)]);
+            if service == "orders" || !is_late {
+                spans.push(failing(call, is_late, "connection refused"));
+            }
+            spans.into_iter().map(move |span| of_request(span, number, first_trace + number))
+        };
+        of_service(service, (1..1800).flat_map(request).collect())
+    };
+    let services = vec![spans_of("orders", 0), spans_of("web", 2000), spans_of("search", 4000)];
+    let caller = Caller { range: NOW.0 - 10 * MINUTE..NOW.0, ..Caller::of_block(services).await };
+
+    let answer = caller.get("/api/changes?").await;
+    let mut incidents: Vec<_> = list(&answer, "changes")
+        .iter()
+        .map(|change| json!([change["dependency"], change["affectedRequests"]]).to_string())
+        .collect();
+    incidents.sort();
+    assert_eq!(incidents, [r#"["pg",598]"#, "[null,299]"], "{answer}");
 }
 
 #[tokio::test]

@@ -114,7 +114,7 @@ function Groups(props: { found: Found; healed: boolean }): JSX.Element {
   const groups = (): ErrorGroup[] =>
     props.found.groups
       .filter((group) => isHealed(group) === props.healed)
-      .sort((a, b) => shownCount(b) - shownCount(a));
+      .sort((a, b) => Number(a.cancelled ?? false) - Number(b.cancelled ?? false) || shownCount(b) - shownCount(a));
   return (
     <Show when={groups().length}>
       <table class="origins" aria-label={props.healed ? "Healed errors" : "Errors by origin"}>

@@ -34,7 +34,7 @@ const UNUSED_PAUSES_MIN: u64 = 10;
 const FLOOR_STEPS: usize = 20;
 const FLOOR_AGE_MAX: u64 = 3 * DAY;
 /// A ramp must reach this factor. It began where it left the floor by the other.
-const RAMP_FACTOR: f64 = 1.8;
+pub(super) const RAMP_FACTOR: f64 = 1.8;
 const RAMP_FOOT_FACTOR: f64 = 1.1;
 /// It must stay there for so many steps, since chance lifts a single one far above the lowest level.
 const RAMP_STEPS_MIN: usize = 4;

@@ -119,8 +119,9 @@ impl Evidence<'_> {
         let all: Vec<_> = levels.with_data(steps).collect();
 
         let jump = |position: usize| {
-            let (before, after) =
-                (levels.baseline(&all[..position]), levels.mean(all[position..].iter().copied()));
+            let before = levels.baseline(&all[..position]);
+            let after = levels.mean(all[position..].iter().copied());
+
             // Slow requests arrive last, so the last steps may seem to have fallen.
             let has_fallen = levels.signal != Signal::Mean && levels.exceeds(before.level, after);
             (has_fallen || levels.exceeds(after, before.level))
