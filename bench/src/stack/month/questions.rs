@@ -18,7 +18,8 @@ const RATE: &str = "{ } | rate() by (resource.service.name)";
 const ROUTE_P95: &str = "{ kind = server } | quantile_over_time(duration, .95) by (span.http.route)";
 const OF_SERVICE: &str = r#"{ resource.service.name = "inventory" }"#;
 const FIRST_REQUESTS: &str = r#"{ nestedSetParent < 0 && span.db.system.name = nil && span.db.system = nil
-    && !(span.messaging.operation.type = "receive" || span.messaging.operation = "receive") }"#;
+    && (span.messaging.operation.type = nil || span.messaging.operation.type != "receive")
+    && (span.messaging.operation = nil || span.messaging.operation != "receive") }"#;
 const QUEUES: &str = "{ kind = producer || kind = consumer } | count_over_time() \
     by (resource.service.name, kind, span.messaging.destination.name, span.messaging.destination)";
 

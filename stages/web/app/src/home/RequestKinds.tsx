@@ -19,7 +19,13 @@ import { type Spent, spentBy } from "./spent";
 
 const ROOTS = "{ nestedSetParent < 0 }";
 /** Pools ping their databases and consumers poll their queues, each in a trace of its own. Those are no requests. */
-const FIRST_REQUESTS = `{ nestedSetParent < 0 && span.db.system.name = nil && span.db.system = nil && !(span.messaging.operation.type = "receive" || span.messaging.operation = "receive") }`;
+const FIRST_REQUESTS = `{ ${[
+  "nestedSetParent < 0",
+  ...["span.db.system.name", "span.db.system"].map((key) => `${key} = nil`),
+  ...["span.messaging.operation.type", "span.messaging.operation"].map(
+    (key) => `(${key} = nil || ${key} != "receive")`,
+  ),
+].join(" && ")} }`;
 const [FIRST, ROWS_MAX] = [8, 50];
 
 function Shares(props: { spent: Spent }): JSX.Element {
@@ -51,11 +57,7 @@ function Kind(props: { row: BreakdownRow; tree: Explanation["tree"]; estimate: E
   return (
     <tr>
       <td class="cut">
-        <a
-          data-row
-          href={href("search", { q: query(), order: "slowest" })}
-          title={`${service()} ${operation()}`}
-        >
+        <a data-row href={href("search", { q: query(), order: "slowest" })} title={`${service()} ${operation()}`}>
           <Dot service={service()} />
           <bdi>{shortName(operation()) || "without a name"}</bdi>
           <bdi class="owner soft cut">{service()}</bdi>
@@ -99,7 +101,9 @@ export function RequestKinds(): JSX.Element {
             <Partial message={gapsOf(kinds()) ?? mean.error()?.message ?? mean.value()?.message} />
             <Show
               when={kinds().rows.length}
-              fallback={<p class="soft">No traces begin with a request in {kinds().estimate ? "the sample" : "this time"}.</p>}
+              fallback={
+                <p class="soft">No traces begin with a request in {kinds().estimate ? "the sample" : "this time"}.</p>
+              }
             >
               <table class="spent" aria-label="Kinds of requests">
                 <thead>
