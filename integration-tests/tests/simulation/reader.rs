@@ -139,6 +139,10 @@ impl QueryPath {
             return Err(format!("{}: {}", head.status, String::from_utf8_lossy(&body)));
         }
         let answer = TraceByIdResponse::decode(body).expect("the answer is protobuf");
+        // Like a failure, this answer claims nothing.
+        if answer.message == vivace_query::WITHOUT_BUCKET {
+            return Err(answer.message);
+        }
         assert_eq!(answer.status, 0, "the answer is partial: {}", answer.message);
         let mut numbers = numbers_in(answer.trace.unwrap_or_default().resource_spans);
         let spans = numbers.remove(&trace.id).unwrap_or_default();
@@ -218,7 +222,8 @@ impl QueryTally {
                 let late = ["older than what is held", "no longer holds offset", "was not answered within"];
                 let hasty = !world.plan.files_stay() && error.contains("its ledger had moved on meanwhile");
                 let stale = late.iter().any(|late| error.contains(late)) || hasty;
-                if !error.contains("faulty error") && !stale {
+                let is_of_store = error.contains("faulty error") || error == vivace_query::WITHOUT_BUCKET;
+                if !is_of_store && !stale {
                     world.fail(format_args!("reader {index} has no answer about {what}: {error}"));
                 }
                 world.journal.note(format_args!("reader {index} sees nothing of {what}: {error}"));

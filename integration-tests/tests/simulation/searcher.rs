@@ -73,6 +73,10 @@ impl QueryPath {
         let response = self.router.clone().oneshot(request).await.expect("it never fails");
         let (head, body) = response.into_parts();
         let body = to_bytes(body, usize::MAX).await.map_err(|error| error.to_string())?;
+        if head.headers.get("x-vivace-warning").is_some_and(|warning| warning == vivace_query::WITHOUT_BUCKET)
+        {
+            return Err(vivace_query::WITHOUT_BUCKET.to_owned());
+        }
         if head.status != StatusCode::OK {
             return Err(format!("{}: {}", head.status, String::from_utf8_lossy(&body)));
         }
