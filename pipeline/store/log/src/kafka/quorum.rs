@@ -140,6 +140,14 @@ impl Round {
         )
     }
 
+    /// The number of partitions, if most replicas of each have answered.
+    pub(super) fn partitions_of_majority(&self) -> Option<u32> {
+        let partitions = &self.answers.partitions;
+        let count = u32::try_from(partitions.len()).ok()?;
+        (count > 0 && partitions.values().all(|replicas| self.answers.has_majority(replicas)))
+            .then_some(count)
+    }
+
     /// Whether no replica has answered.
     pub(super) const fn is_silent(&self) -> bool {
         !self.answers.has_any
@@ -172,10 +180,12 @@ impl Answers {
 
     /// All replicas in sync are enough, too, since only these may become the leader. A broker cannot shrink that list
     /// without the controller, so it is short only if the others are really down.
-    fn confirm(&self, Replicas { all, in_sync }: &Replicas) -> bool {
-        let has_answered = |broker: &&i32| self.brokers.contains(broker);
-        2 * all.iter().filter(has_answered).count() > all.len()
-            || in_sync.iter().all(|broker| has_answered(&broker))
+    fn confirm(&self, replicas: &Replicas) -> bool {
+        self.has_majority(replicas) || replicas.in_sync.iter().all(|broker| self.brokers.contains(broker))
+    }
+
+    fn has_majority(&self, Replicas { all, .. }: &Replicas) -> bool {
+        2 * all.iter().filter(|broker| self.brokers.contains(broker)).count() > all.len()
     }
 
     fn confirm_all(&self) -> bool {
@@ -186,6 +196,18 @@ impl Answers {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_majority_of_the_replicas_tells_the_partitions() {
+        for (answered, expected) in [(&[][..], None), (&[3], None), (&[1, 3], Some(1))] {
+            let partitions = BTreeMap::from([(0, Replicas { all: vec![1, 2, 3], in_sync: vec![3] })]);
+            let answers =
+                Answers { partitions, brokers: answered.iter().copied().collect(), ..Answers::default() };
+
+            let round = Round { began: Instant::now(), client: Weak::new(), answers };
+            assert_eq!(round.partitions_of_majority(), expected, "{answered:?}");
+        }
+    }
 
     #[test]
     fn a_majority_or_all_replicas_in_sync_confirm_a_partition() {

@@ -160,6 +160,13 @@ pub(super) async fn status(shared: &Arc<Shared>, topic: &str) -> Result<TopicSta
         return Err(round.failure(topic));
     }
 
+    // The client picks the broker for a lookup, and may go on picking one that is cut off.
+    if found.is_err()
+        && let Some(partitions) = round.as_ref().and_then(|round| round.partitions_of_majority())
+    {
+        return Ok(TopicStatus { partitions, unwritable: 0 });
+    }
+
     let found = found?.filter(|found| found.partitions > 0);
     let found = found.ok_or_else(|| LogError::TopicMissing(topic.to_owned()))?;
     // The question to that broker may wait behind appends that it cannot complete.
