@@ -62,7 +62,8 @@ struct Run<'a> {
     options: &'a Month,
     folder: PathBuf,
     questions: Vec<Question>,
-    recent: Arc<Payload>,
+    /// That of each partition.
+    recent: Vec<Arc<Payload>>,
     tables: Tables,
     /// The names of the questions with a wrong answer.
     wrong: Vec<String>,
@@ -118,7 +119,7 @@ impl Month {
             options: self,
             folder,
             questions,
-            recent: Arc::new(recent_data(team, &arrivals)),
+            recent: (0..PARTITIONS).map(|number| recent_data(team, &arrivals, Partition(number))).collect(),
             tables: Tables::default(),
             wrong: Vec::new(),
             scans: HashMap::new(),
@@ -262,25 +263,21 @@ impl Run<'_> {
     }
 }
 
-/// The spans that are in no block yet.
-fn recent_data(team: Team, arrivals: &Arrivals) -> Payload {
+/// The spans of a partition that are in no block yet.
+fn recent_data(team: Team, arrivals: &Arrivals, partition: Partition) -> Arc<Payload> {
+    // Two encoded messages in a row are one message with the fields of both.
     let mut requests: Vec<Vec<u8>> = Vec::new();
-    let mut spans = 0;
+    let spans = arrivals.during(&team.recent(), partition, |record| match requests.last_mut() {
+        Some(request) if request.len() < REQUEST_BYTES => request.extend(record),
+        _ => requests.push(record),
+    });
 
-    for partition in (0..PARTITIONS).map(Partition) {
-        // Two encoded messages in a row are one message with the fields of both.
-        spans += arrivals.during(&team.recent(), partition, |record| match requests.last_mut() {
-            Some(request) if request.len() < REQUEST_BYTES => request.extend(record),
-            _ => requests.push(record),
-        });
-    }
-
-    Payload {
+    Arc::new(Payload {
         spans: spans as usize,
         bytes: requests.iter().map(Vec::len).sum(),
         requests: requests.into_iter().map(Into::into).collect(),
         ..Payload::default()
-    }
+    })
 }
 
 fn sum_of(row: &Row, columns: &[&str]) -> f64 {

@@ -51,6 +51,9 @@ impl Answers {
         }
 
         if answer.responses.iter().any(is_partial) {
+            for warning in answer.responses.iter().flat_map(Response::warnings) {
+                eprintln!("{}: {warning}", question.name);
+            }
             verdict.notes.push("partial".to_owned());
         }
         if !answer.responses.iter().any(|response| response.text().contains(&question.mentions)) {

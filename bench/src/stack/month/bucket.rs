@@ -18,6 +18,7 @@ use object_store::{ObjectStore, ObjectStoreExt};
 use tokio::sync::Semaphore;
 use vivace_integration_tests::Stage;
 use vivace_ledger::BlockMeta;
+use vivace_log::{KafkaConfig, KafkaLog, Log, NewRecord};
 use vivace_model::{Partition, Sharding, UnixNanos};
 
 use super::blocks::{Blocks, COPIED_PARTITION};
@@ -25,10 +26,10 @@ use super::digests::Digests;
 use super::question::{Measured, Question};
 use super::subject::{files_below, list};
 use super::team::{DAY_SECONDS, MIDNIGHT, PARTITIONS};
+use crate::Payload;
 use crate::stack::data_set::TOPIC;
 use crate::stack::installation::{Installation, Pod};
 use crate::stack::readers::Readers;
-use crate::{LoadOptions, Payload, send};
 
 /// An installation whose bucket has all blocks and digests, and whose ingester has the recent data.
 pub(super) struct Bucket<'a> {
@@ -44,7 +45,7 @@ impl<'a> Bucket<'a> {
         installation: Installation<'a>,
         blocks: &Blocks,
         digests: &Digests,
-        recent: &Arc<Payload>,
+        recent: &[Arc<Payload>],
     ) -> Result<Self> {
         let store = installation.store()?;
         list(&with_copies(blocks, installation.partitions), installation.partitions, &store).await?;
@@ -62,9 +63,9 @@ impl<'a> Bucket<'a> {
         }
 
         let mut ingester = installation.start_stage(Stage::Ingester, &[]).await?;
-        let distributor = installation.start_stage(Stage::Distributor, &[]).await?;
-        send(recent, &LoadOptions::to(distributor.vivace.otlp_grpc())).await?;
-        ingester.wait_for("vivace_ingester_spans_total", recent.spans as u64).await?;
+        append_recent(&installation, recent).await?;
+        let spans = recent.iter().map(|payload| payload.spans as u64).sum();
+        ingester.wait_for("vivace_ingester_spans_total", spans).await?;
         Ok(Self { installation, ingester, files })
     }
 
@@ -99,6 +100,22 @@ impl<'a> Bucket<'a> {
     fn cpu_seconds(&mut self, readers: &mut Readers) -> Result<f64> {
         Ok(readers.frontend.cpu()? + readers.queriers[0].cpu()? + self.ingester.cpu()?)
     }
+}
+
+/// Appends recent data to the partitions that have its traces. A distributor would spread it over the copies, too.
+async fn append_recent(installation: &Installation<'_>, recent: &[Arc<Payload>]) -> Result<()> {
+    let log =
+        KafkaLog::connect(KafkaConfig { brokers: installation.kafka.brokers(), ..KafkaConfig::default() })?;
+    let sharding = Sharding::all(installation.partitions).to_string();
+
+    for (partition, payload) in (0..).map(Partition).zip(recent) {
+        for request in &payload.requests {
+            let headers = vec![(Sharding::HEADER.into(), sharding.clone().into())];
+            log.append(TOPIC, vec![NewRecord { partition, key: None, headers, value: request.clone() }])
+                .await?;
+        }
+    }
+    Ok(())
 }
 
 /// The live blocks and the copies.

@@ -1,8 +1,7 @@
 //! Lets a binary make its digests of the blocks, and keeps them with what they have cost. It knows none of their
 //! formats.
 //!
-//! They are made in two steps: those of yesterday alone, and from these those of all blocks. The month copies the first
-//! set, since in the second the last hours of yesterday depend on blocks of today.
+//! They are made in two steps: those of all live blocks, and those of the day that the month copies.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -27,14 +27,16 @@ impl<'a> Folder<'a> {
     pub(super) async fn install(
         subject: &'a Subject<'a>,
         digests: &Digests,
-        recent: &Arc<Payload>,
+        recent: &[Arc<Payload>],
     ) -> Result<Self> {
         subject.install(&subject.blocks.live, Some(&digests.of_all)).await?;
 
         let server = subject.start(&[QUIET]).await?;
-        send(recent, &LoadOptions::to(server.otlp())).await?;
+        for payload in recent {
+            send(payload, &LoadOptions::to(server.otlp())).await?;
+        }
         server.kill()?;
-        Ok(Self { subject, recent_spans: recent.spans as u64 })
+        Ok(Self { subject, recent_spans: recent.iter().map(|payload| payload.spans as u64).sum() })
     }
 
     /// Asks a new process, which has further settings.

@@ -140,7 +140,7 @@ impl Team {
     }
 
     /// A block that stands in for later days while the copied day gets digests of its own. It shows that this day is
-    /// complete, and is early enough to complete no hour of today.
+    /// complete, and is early enough to complete no hour of its own day.
     pub(super) fn stand_in(self) -> Period {
         let start = MIDNIGHT + 50 * 60;
         let end = start + self.block_seconds(0).div_ceil(2);
