@@ -19,7 +19,7 @@ use vivace_model::Partition;
 
 use super::client::{partition_id, unavailable};
 use super::producer::Client;
-use crate::LogError;
+use crate::{LogError, TopicStatus};
 
 /// Longest wait for brokers that do not answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
@@ -140,12 +140,20 @@ impl Round {
         )
     }
 
-    /// The number of partitions, if most replicas of each have answered.
-    pub(super) fn partitions_of_majority(&self) -> Option<u32> {
+    /// The state of the topic, if most replicas of each partition have answered. A broker that refuses this client, or
+    /// does not know the topic, has not answered.
+    pub(super) fn status_by_majority(&self, in_sync_min: usize) -> Option<TopicStatus> {
         let partitions = &self.answers.partitions;
-        let count = u32::try_from(partitions.len()).ok()?;
-        (count > 0 && partitions.values().all(|replicas| self.answers.has_majority(replicas)))
-            .then_some(count)
+        if partitions.is_empty() || !partitions.values().all(|replicas| self.answers.has_majority(replicas)) {
+            return None;
+        }
+
+        let is_unwritable =
+            |replicas: &&Replicas| replicas.in_sync.len() < in_sync_min.min(replicas.all.len());
+        Some(TopicStatus {
+            partitions: u32::try_from(partitions.len()).ok()?,
+            unwritable: u32::try_from(partitions.values().filter(is_unwritable).count()).ok()?,
+        })
     }
 
     /// Whether no replica has answered.
@@ -198,14 +206,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_majority_of_the_replicas_tells_the_partitions() {
-        for (answered, expected) in [(&[][..], None), (&[3], None), (&[1, 3], Some(1))] {
+    fn only_a_majority_of_the_replicas_tells_the_state_of_the_topic() {
+        for (answered, in_sync_min, unwritable) in
+            [(&[][..], 1, None), (&[3], 1, None), (&[1, 3], 1, Some(0)), (&[1, 3], 2, Some(1))]
+        {
             let partitions = BTreeMap::from([(0, Replicas { all: vec![1, 2, 3], in_sync: vec![3] })]);
             let answers =
                 Answers { partitions, brokers: answered.iter().copied().collect(), ..Answers::default() };
 
             let round = Round { began: Instant::now(), client: Weak::new(), answers };
-            assert_eq!(round.partitions_of_majority(), expected, "{answered:?}");
+            let expected = unwritable.map(|unwritable| TopicStatus { partitions: 1, unwritable });
+            assert_eq!(round.status_by_majority(in_sync_min), expected, "{answered:?}");
         }
     }
 

@@ -162,9 +162,10 @@ pub(super) async fn status(shared: &Arc<Shared>, topic: &str) -> Result<TopicSta
 
     // The client picks the broker for a lookup, and may go on picking one that is cut off.
     if found.is_err()
-        && let Some(partitions) = round.as_ref().and_then(|round| round.partitions_of_majority())
+        && let Some(round) = &round
+        && let Some(status) = round.status_by_majority(in_sync_min(shared, topic))
     {
-        return Ok(TopicStatus { partitions, unwritable: 0 });
+        return Ok(status);
     }
 
     let found = found?.filter(|found| found.partitions > 0);
@@ -214,7 +215,7 @@ async fn find_within(
             Some(RDKafkaErrorCode::UnknownTopicOrPartition) => return Ok(None),
             Some(code) => return Err(KafkaError::MetadataFetch(code)),
         }
-        let in_sync_min = shared.in_sync_min.lock().get(&name).copied().unwrap_or(0);
+        let in_sync_min = in_sync_min(shared, &name);
         let is_unwritable = |partition: &&MetadataPartition| {
             partition.leader() < 0 || partition.isr().len() < in_sync_min.min(partition.replicas().len())
         };
@@ -235,6 +236,11 @@ async fn find_within(
         Some(problem) => LogError::Unavailable { action: failure.action, source: problem.into() },
         None => failure.into(),
     })
+}
+
+/// The topic's `min.insync.replicas`, or 0 until its settings were read.
+fn in_sync_min(shared: &Shared, topic: &str) -> usize {
+    shared.in_sync_min.lock().get(topic).copied().unwrap_or(0)
 }
 
 /// The settings that a topic has.
