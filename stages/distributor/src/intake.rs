@@ -20,7 +20,7 @@ use tracing::{Instrument, Span, info_span, warn};
 use vivace_disk::Room;
 use vivace_log::{LogError, NewRecord, RecordLimit, SharedLog};
 use vivace_memory::Governor;
-use vivace_model::{Clock, ErrorKind, Limits, Sharding, SystemClock, TenantId};
+use vivace_model::{Clock, ErrorKind, Limits, Sharding, SystemClock, TenantId, UnixNanos};
 use vivace_otlp::json::Unreadable;
 use vivace_otlp::{RecordLimits, Rejected, RejectedSpan, SpanError};
 use vivace_runtime::{Injected, LogThrottle, Pause, RefusalLog, Watched, caught, is_traced, leave_out};
@@ -37,7 +37,7 @@ use crate::hold::Holds;
 use crate::metrics::{Metrics, Misdirected, MisdirectedLabels, RepairKind};
 use crate::request_memory::{self, RequestPermit};
 use crate::rpc::{ExportTraceServiceResponse, PartialSuccess, RpcStatus};
-use crate::shards::{PartitionCount, Placement, Shards};
+use crate::shards::{LayoutHistory, Layouts, Placement, Shards};
 use crate::usage::{Dimensions, UsageMetrics};
 
 /// Most rejected spans that a response names; more are only counted.
@@ -53,8 +53,7 @@ pub(crate) struct Intake {
     log: SharedLog,
     pub(crate) topic: String,
     pub(crate) partitions: watch::Receiver<u32>,
-    /// Their number, and when it changed.
-    partition_count: parking_lot::Mutex<PartitionCount>,
+    pub(crate) layouts: Layouts,
     /// Limits of tenants.
     pub(crate) limits: Watched<Limits>,
     /// The room in the data folder. The log takes from it; here it is only reported.
@@ -126,7 +125,7 @@ impl Intake {
             log,
             topic,
             partitions: watch::channel(partitions).1,
-            partition_count: parking_lot::Mutex::default(),
+            layouts: Layouts::default(),
             limits,
             room: Room::default(),
             shards: None,
@@ -319,36 +318,21 @@ impl Intake {
         Received::new(bytes, encoding, head.format, max, self.rules(admission), permit)
     }
 
-    /// Notes when the number of partitions changes, also while no request comes. Runs until it is dropped.
-    pub(crate) async fn follow_partitions(&self) {
-        let mut partitions = self.partitions.clone();
-        loop {
-            let count = *partitions.borrow_and_update();
-            self.partition_count.lock().update(count, self.clock.now());
-            if partitions.changed().await.is_err() {
-                return std::future::pending().await;
-            }
-        }
+    /// Notes the layout that applies now, and returns its history.
+    pub(crate) fn layout_history(&self, now: UnixNanos) -> Arc<LayoutHistory> {
+        self.layouts
+            .update(now, || (*self.partitions.borrow(), self.limits.delayed(self.config.overrides_settle)))
     }
 
     fn rules(&self, admission: Admission) -> Rules {
         let tenant = admission.tenant();
-        // A request may see a new number before `follow_partitions` has woken up.
-        let mut partition_count = self.partition_count.lock();
-        let partitions = *self.partitions.borrow();
         let now = self.clock.now();
-        let history = partition_count.update(partitions, now);
-        drop(partition_count);
+        let layouts = self.layout_history(now);
+        let is_automatic = layouts.at(now).shard_size(tenant).is_none();
 
-        let is_automatic = self.limits.delayed(self.config.overrides_settle).of(tenant).automatic_shard;
         let limits = self.limits.current();
         let limits = limits.of(tenant);
-        let placement = Placement {
-            limits: self.limits.clone(),
-            settle: self.config.overrides_settle,
-            partitions: history,
-            shards: self.shards.clone(),
-        };
+        let placement = Placement { layouts, shards: self.shards.clone() };
 
         Rules {
             placement,

@@ -63,7 +63,7 @@ use crate::exchange::Exchange;
 use crate::format::Format;
 use crate::intake::Intake;
 use crate::ports::{Port, Socket};
-use crate::shards::Agreement;
+use crate::shards::{Agreement, follow_layouts, inherit_layouts};
 use crate::topics::{Source, TopicConsumer};
 use crate::udp::UdpPort;
 
@@ -74,6 +74,7 @@ pub struct Distributor {
     connections: ConnectionMetrics,
     process: ServerOptions,
     exchange: Option<Exchange>,
+    layout_topic: Option<String>,
     auto: AutoPorts,
     source: Option<Source>,
 }
@@ -85,7 +86,15 @@ impl Distributor {
     pub fn new(config: Config, log: SharedLog, topic: String, partitions: u32, metrics: Metrics) -> Self {
         let intake = Intake::new(config, log, topic, partitions, metrics);
         let (connections, process) = (ConnectionMetrics::default(), ServerOptions::default());
-        Self { intake, connections, process, exchange: None, auto: AutoPorts::None, source: None }
+        Self {
+            intake,
+            connections,
+            process,
+            exchange: None,
+            layout_topic: None,
+            auto: AutoPorts::None,
+            source: None,
+        }
     }
 
     /// Sets the metrics of connections, and what these ports have in common with others of the process: encryption, the
@@ -143,6 +152,14 @@ impl Distributor {
         self
     }
 
+    /// Sets the topic on which distributors tell those that start later how spans were sharded; it is the usage topic.
+    /// Without it, a request that is retried after a restart goes by the new partitions and shards.
+    #[must_use]
+    pub fn layout_topic(mut self, topic: String) -> Self {
+        self.layout_topic = Some(topic);
+        self
+    }
+
     /// Sets where usage by attributes is counted.
     #[must_use]
     pub fn usage_metrics(mut self, usage: UsageMetrics) -> Self {
@@ -177,13 +194,16 @@ impl Distributor {
     /// # Errors
     /// [`DistributorError::Config`] if a setting is wrong, [`DistributorError::Listen`] if a port cannot be opened.
     pub async fn bind(self) -> Result<BoundDistributor, DistributorError> {
-        let Self { mut intake, connections, process, exchange, auto, source } = self;
+        let Self { mut intake, connections, process, exchange, layout_topic, auto, source } = self;
         intake.config.validate().map_err(DistributorError::Config)?;
         let topics = intake.config.external_topics().map_err(DistributorError::Config)?;
         let agreement = match exchange.as_ref().filter(|_| intake.multitenancy_enabled) {
             Some(exchange) => Some(Box::pin(join_agreement(&mut intake, &exchange.topic)).await),
             None => None,
         };
+        if let Some(topic) = &layout_topic {
+            Box::pin(inherit_layouts(&intake, topic)).await;
+        }
         let ports = ports::open(&intake.config, auto).await?;
         // Advice to senders names the ports, which the system may have chosen.
         for port in &ports {
@@ -208,7 +228,16 @@ impl Distributor {
             None if topics.is_empty() => Vec::new(),
             None => return Err(DistributorError::Config("VIVACE_DISTRIBUTOR_TOPICS needs brokers".into())),
         };
-        Ok(BoundDistributor { intake, connections, options, exchange, agreement, ports, consumers })
+        Ok(BoundDistributor {
+            intake,
+            connections,
+            options,
+            exchange,
+            layout_topic,
+            agreement,
+            ports,
+            consumers,
+        })
     }
 
     /// Opens the ports and serves them until `shutdown`.
@@ -243,6 +272,7 @@ pub struct BoundDistributor {
     connections: ConnectionMetrics,
     options: ServerOptions,
     exchange: Option<Exchange>,
+    layout_topic: Option<String>,
     agreement: Option<Agreement>,
     ports: Vec<Port>,
     consumers: Vec<Arc<TopicConsumer>>,
@@ -284,7 +314,7 @@ impl BoundDistributor {
     }
 
     async fn serve(self, shutdown: CancellationToken) -> Result<(), DistributorError> {
-        let Self { intake, connections, options, exchange, ports, consumers, .. } = self;
+        let Self { intake, connections, options, exchange, layout_topic, ports, consumers, .. } = self;
         let config = &intake.config;
         let listeners = ports.iter().filter(|port| !port.receiver.is_udp());
         let open = listeners.map(|port| connections.open(port.receiver.name()));
@@ -322,7 +352,7 @@ impl BoundDistributor {
         let follower = Arc::clone(&intake);
         let stopping = stop.clone();
         servers.spawn(async move {
-            stopping.run_until_cancelled(follower.follow_partitions()).await;
+            stopping.run_until_cancelled(follow_layouts(&follower, layout_topic.as_deref())).await;
         });
         for consumer in consumers {
             // No load balancer has to notice first.

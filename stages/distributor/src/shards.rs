@@ -3,6 +3,8 @@
 //! Guarantee: no request waits for another process.
 
 mod agreement;
+mod handover;
+mod layouts;
 mod placement;
 mod schedule;
 mod unreported;
@@ -13,7 +15,9 @@ use parking_lot::{Mutex, RwLock};
 use vivace_model::{TenantId, UnixNanos};
 
 pub(crate) use self::agreement::Agreement;
-pub(crate) use self::placement::{PartitionCount, Placement};
+pub(crate) use self::handover::{follow_layouts, inherit_layouts};
+pub(crate) use self::layouts::{LayoutHistory, Layouts};
+pub(crate) use self::placement::Placement;
 use self::schedule::Schedule;
 
 /// The automatic shards of all tenants.

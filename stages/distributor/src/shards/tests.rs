@@ -13,7 +13,8 @@ use vivace_model::{Clock, ManualClock, Partition, UnixNanos};
 use vivace_runtime::LogThrottle;
 
 use super::Agreement;
-use super::placement::{SPAN_AGE_MAX, time_of};
+use super::layouts::SPAN_AGE_MAX;
+use super::placement::time_of;
 use super::schedule::LEASE;
 use crate::metrics::Metrics;
 

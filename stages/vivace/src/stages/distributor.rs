@@ -100,6 +100,7 @@ async fn start(wiring: &mut Wiring) -> Result<()> {
     );
     let distributor = distributor
         .partitions(wiring.written_partitions.clone())
+        .layout_topic(topics.usage.clone())
         .auto_ports(auto_ports(&wiring.settings))
         .multitenancy(process.multitenancy_enabled)
         .clock(Arc::clone(&wiring.clock))

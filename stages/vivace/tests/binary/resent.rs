@@ -48,6 +48,28 @@ async fn a_request_counts_once_across_restarts() {
 }
 
 #[tokio::test]
+async fn a_request_counts_once_across_restarts_that_change_partitions_and_shards() {
+    let data = tempfile::tempdir().unwrap();
+    let overrides = data.path().join("overrides.yaml");
+    let mut requests = Vec::new();
+
+    for (partitions, shard_size) in [("2", 0), ("4", 0), ("4", 3)] {
+        fs::write(&overrides, format!("overrides: {{single-tenant: {{shard_size: {shard_size}}}}}")).unwrap();
+        let mut command = vivace(&data.path().join("data"));
+        command.env("VIVACE_OVERRIDES_FILE", &overrides);
+        command.env("VIVACE_TOPICS_PARTITIONS", partitions).env("VIVACE_TOPICS_GROW", "true");
+        let mut process = Running::start(&mut command).await;
+
+        requests.push(request(requests.len() as u64 + 1));
+        for request in &requests {
+            process.send_spans(request).await;
+        }
+        assert_eq!(count(&process, "{ }").await.0, requests.len() as u64 * TRACES);
+        process.stop().await;
+    }
+}
+
+#[tokio::test]
 async fn a_request_counts_once_across_a_change_of_shard_and_split_traces_are_told() {
     let data = tempfile::tempdir().unwrap();
     let overrides = data.path().join("overrides.yaml");

@@ -1,0 +1,133 @@
+//! Hands the history of layouts on to distributors that start later, over the usage topic. A change of settings comes
+//! with a restart, and a restart makes senders retry.
+//! Guarantee: no request waits for the topic. A distributor without spans writes one record for each layout.
+
+use std::convert::Infallible;
+use std::error::Error;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep, timeout};
+use tracing::warn;
+use vivace_log::{LogError, NewRecord};
+use vivace_model::{Offset, Partition, causes};
+
+use super::layouts::{LayoutHistory, SPAN_AGE_MAX};
+use crate::intake::Intake;
+
+/// A change of the layout is noticed at this interval, also while no request comes.
+const FOLLOW_EVERY: Duration = Duration::from_secs(1);
+/// The history is repeated, so that it stays among the last records of the topic.
+const REPEAT_EVERY: Duration = Duration::from_secs(10);
+const RECALLED_RECORDS: u64 = 256;
+/// Pause after a failed record. The topic may be forbidden, and each refusal may cost a new client of Kafka.
+const FAILED_PAUSE: Duration = Duration::from_mins(5);
+const TOPIC_TIMEOUT: Duration = Duration::from_secs(5);
+const READ_BYTES_MAX: usize = 1 << 20;
+const PARTITION: Partition = Partition(0);
+
+/// A record of the usage topic, as JSON.
+#[derive(Serialize, Deserialize)]
+struct Report {
+    layouts: LayoutHistory,
+}
+
+/// Gives the intake the history that was published last. Call it before the first request.
+pub(crate) async fn inherit_layouts(intake: &Intake, topic: &str) {
+    match timeout(TOPIC_TIMEOUT, recall(intake, topic)).await {
+        Ok(Ok(history)) => intake.layouts.inherit(history.unwrap_or_default()),
+        Ok(Err(error)) => warn_of(intake, topic, &error),
+        Err(elapsed) => warn_of(intake, topic, &elapsed),
+    }
+}
+
+/// Follows the layout, and publishes its history if there is a topic. Runs until it is dropped.
+pub(crate) async fn follow_layouts(intake: &Intake, topic: Option<&str>) -> Infallible {
+    let follow = async {
+        loop {
+            intake.layout_history(intake.clock.now());
+            sleep(FOLLOW_EVERY).await;
+        }
+    };
+    let Some(topic) = topic else { return follow.await };
+
+    tokio::select! {
+        biased;
+        never = follow => never,
+        never = keep_publishing(intake, topic) => never,
+    }
+}
+
+async fn keep_publishing(intake: &Intake, topic: &str) -> Infallible {
+    let mut published = Arc::default();
+    let mut published_at = Instant::now();
+    let mut records = 0;
+    let mut last_spans = None;
+
+    loop {
+        let appended = intake.metrics.records_appended.get();
+        if std::mem::replace(&mut records, appended) != appended {
+            last_spans = Some(Instant::now());
+        }
+
+        let history = intake.layout_history(intake.clock.now());
+        let may_be_resent = last_spans.is_some_and(|time| time.elapsed() < SPAN_AGE_MAX);
+        if history != published || (may_be_resent && published_at.elapsed() >= REPEAT_EVERY) {
+            if let Err(error) = publish(intake, topic, &history).await {
+                warn_of(intake, topic, &*error);
+                sleep(FAILED_PAUSE).await;
+                continue;
+            }
+            published = history;
+            published_at = Instant::now();
+        }
+        sleep(FOLLOW_EVERY).await;
+    }
+}
+
+async fn publish(
+    intake: &Intake,
+    topic: &str,
+    history: &LayoutHistory,
+) -> Result<(), Box<dyn Error + Send + Sync>> {
+    let value = serde_json::to_vec(&Report { layouts: history.clone() })?.into();
+    let record = NewRecord { partition: PARTITION, key: None, headers: Vec::new(), value };
+    timeout(TOPIC_TIMEOUT, intake.log().append(topic, vec![record])).await??;
+    Ok(())
+}
+
+/// None if no distributor has had spans that may still be resent.
+async fn recall(intake: &Intake, topic: &str) -> Result<Option<LayoutHistory>, LogError> {
+    let log = intake.log();
+    let kept = log.watermarks(topic, PARTITION).await?;
+    if kept.is_empty() {
+        return Ok(None);
+    }
+
+    let from = kept.start.max(Offset(kept.end.0.saturating_sub(RECALLED_RECORDS)));
+    let mut reader = log.read(topic, PARTITION, from).await?;
+    let mut newest = None;
+    while reader.position() < kept.end {
+        for record in reader.next(READ_BYTES_MAX).await? {
+            // The other records of the topic are about rates and automatic shards.
+            if intake.clock.now().since(record.timestamp) <= SPAN_AGE_MAX
+                && let Ok(Report { layouts }) = serde_json::from_slice(&record.value)
+            {
+                newest = Some(layouts);
+            }
+        }
+    }
+    Ok(newest)
+}
+
+fn warn_of(intake: &Intake, topic: &str, error: &(dyn Error + 'static)) {
+    if intake.warnings.is_due("layouts") {
+        warn!(
+            topic,
+            error = causes(error),
+            "if a restart changes partitions or shards, resent spans may count twice. Check that distributors may \
+             read and write the topic; this is logged once an hour"
+        );
+    }
+}
