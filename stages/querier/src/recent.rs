@@ -12,6 +12,7 @@ mod trace;
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt, stream};
@@ -101,10 +102,25 @@ pub(crate) trait RecentQuery: Sync {
 pub(crate) struct RecentAnswer<A> {
     pub(crate) answer: A,
     pub(crate) through: Offset,
-    /// The end of the log is unknown, so `through` may be below it.
-    pub(crate) lacks_log_end: bool,
+    pub(crate) caveats: RecentCaveats,
     /// The query needs no more: it has enough, or failed.
     is_done: bool,
+}
+
+/// What an answer of recent data had to do without.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct RecentCaveats {
+    /// The end of the log is unknown, so the answer may end below it.
+    pub(crate) lacks_log_end: bool,
+    /// The bucket has not answered, so resent spans may count twice.
+    pub(crate) lacks_bucket: bool,
+}
+
+impl RecentCaveats {
+    pub(crate) const fn add(&mut self, other: Self) {
+        self.lacks_log_end |= other.lacks_log_end;
+        self.lacks_bucket |= other.lacks_bucket;
+    }
 }
 
 /// Why an owner has not answered.
@@ -161,10 +177,10 @@ impl RecentSources {
         };
 
         if !from.log_only
-            && let Some(found) = self.query_owners(query, from, end).await?
+            && let Some(mut found) = self.query_owners(query, from, end).await?
         {
             self.metrics.recent(RecentOrigin::Owner);
-            let found = RecentAnswer { lacks_log_end: end.is_none(), ..found };
+            found.caveats.lacks_log_end = end.is_none();
             return self.catch_up(query, from, end, found).await;
         }
 
@@ -277,12 +293,14 @@ impl RecentSources {
         offsets: Range<Offset>,
         answer: Q::Answer,
     ) -> Result<RecentAnswer<Q::Answer>, JobError> {
+        let lacks_bucket = Arc::new(AtomicBool::new(false));
         let store = RecentStore::Followed {
             follower: Arc::clone(&self.follower),
             start: from.offset,
             end: offsets.end,
             budget: query.budget().clone(),
             trace_bytes_max: query.trace_bytes_max(),
+            lacks_bucket: Arc::clone(&lacks_bucket),
         };
         let counters = RecentCounters { panics: self.metrics.panics.clone(), ..RecentCounters::default() };
         let service: RecentService = Arc::new(RecentData::new(store, counters));
@@ -292,11 +310,14 @@ impl RecentSources {
             let first = first_part(&mut parts).await?;
             collect(query, answer, first, parts).await
         };
-        read.await.map_err(|status| match query.budget().check() {
+        let mut found = read.await.map_err(|status| match query.budget().check() {
             // The limit is that of the job, not the one of ingesters that the status names.
             Err(ended) => ended.into(),
             Ok(()) => JobError::Tail { code: status.code(), message: status.message().to_owned() },
-        })
+        })?;
+
+        found.caveats.lacks_bucket = lacks_bucket.load(Ordering::Relaxed);
+        Ok(found)
     }
 
     /// The end of the log, with retries for as long as configured.
@@ -373,9 +394,9 @@ async fn collect<Q: RecentQuery>(
         let (added, needs_more) = query.add_part(answer, part).await?;
         answer = added;
         if !needs_more {
-            return Ok(RecentAnswer { answer, through, lacks_log_end: false, is_done: true });
+            return Ok(RecentAnswer { answer, through, caveats: RecentCaveats::default(), is_done: true });
         }
         next = rest.try_next().await?;
     }
-    Ok(RecentAnswer { answer, through, lacks_log_end: false, is_done: false })
+    Ok(RecentAnswer { answer, through, caveats: RecentCaveats::default(), is_done: false })
 }

@@ -28,7 +28,7 @@ use self::compressed::{KeepShare, ShareRows, halves};
 use self::query::RowsQuery;
 use self::sinks::{KeepRows, KeptRows, RowSink, SearchRows};
 use crate::JobError;
-use crate::recent::{RecentAnswer, RecentSources, RecentStart};
+use crate::recent::{RecentAnswer, RecentCaveats, RecentSources, RecentStart};
 use crate::search::{Block, RecentSpans, Search, SearchState};
 
 /// Memory for messages of a source: one that is in flight and one that is searched, of 2 MiB each. Columns that are
@@ -66,7 +66,7 @@ struct RecentRows<'a> {
 struct Progress {
     /// Complete for all records below this offset.
     through: Offset,
-    lacks_log_end: bool,
+    caveats: RecentCaveats,
     sharding: Option<RecentSharding>,
     bytes_read: u64,
     /// Spans that were skipped before the evaluation, which counts the others.
@@ -76,7 +76,7 @@ struct Progress {
 impl Progress {
     const NONE: Self = Self {
         through: Offset(u64::MAX),
-        lacks_log_end: false,
+        caveats: RecentCaveats { lacks_log_end: false, lacks_bucket: false },
         sharding: None,
         bytes_read: 0,
         spans_skipped: 0,
@@ -92,8 +92,6 @@ pub(crate) async fn search(
     blocks: Vec<ScanBlock>,
 ) -> Result<(Results, Offset), JobError> {
     let messages = memory.reserve_waiting(Part::Tail, MESSAGES_BYTES, MESSAGES_WAIT_MAX).await?;
-    let partition = request.start.partition;
-    let began = tokio::time::Instant::now();
     let mut rows = RecentRows { search, sources, request, messages, progress: Progress::NONE };
 
     let bytes_max = search.config.search_recent_bytes_max.as_usize();
@@ -106,8 +104,8 @@ pub(crate) async fn search(
         rows.search_arriving(blocks).await?
     };
 
-    metrics.lacks_log_end = rows.progress.lacks_log_end;
-    metrics.lacks_bucket = sources.follower.has_lacked_bucket(partition, began);
+    metrics.lacks_log_end = rows.progress.caveats.lacks_log_end;
+    metrics.lacks_bucket = rows.progress.caveats.lacks_bucket;
     metrics.recent_sharding = rows.progress.sharding;
     metrics.bytes_read += rows.progress.bytes_read;
     metrics.spans_inspected += rows.progress.spans_skipped;
@@ -134,7 +132,7 @@ pub(crate) async fn active_times(
         let of_tenant = active::find(sources, source.into(), tenant.as_str().to_owned(), end, budget).await?;
         spans.starts.merge(of_tenant.starts);
         spans.traces.extend(of_tenant.traces);
-        spans.lacks_log_end |= of_tenant.lacks_log_end;
+        spans.caveats.add(of_tenant.caveats);
     }
     Ok(spans)
 }
@@ -278,11 +276,11 @@ impl RecentRows<'_> {
 
         let plan = &self.search.plan;
         let query = RowsQuery { search, near: self.search.recent_time(), share, budget: plan.budget(), sink };
-        let RecentAnswer { answer, through, lacks_log_end, .. } =
+        let RecentAnswer { answer, through, caveats, .. } =
             self.sources.find(&query, self.request.start).await?;
 
         self.progress.through = self.progress.through.min(through);
-        self.progress.lacks_log_end |= lacks_log_end;
+        self.progress.caveats.add(caveats);
         // Tenants differ in their shardings, so only a change adds up.
         let sharding = answer.sharding.filter(|it| it.has_changed || self.request.tenants.len() == 1);
         self.progress.sharding = RecentSharding::of_both(self.progress.sharding, sharding);

@@ -85,8 +85,9 @@ fn decode_locked<'a>(
 
         let originals = seen.take_originals();
         if !originals.is_empty() {
+            let copies = originals.iter().map(|(tenant, _)| (tenant.clone(), Instant::now()));
+            segment.last_copies.lock().extend(copies);
             content.originals.merge(originals);
-            *segment.last_copy.lock() = Some(Instant::now());
         }
         between(&mut content);
     }

@@ -22,8 +22,8 @@ use self::lineage::Lineages;
 
 /// How long a block counts after it was closed. The extra minute is for clocks that differ.
 pub const REMEMBERED_FOR: Duration = RESEND_WINDOW.saturating_add(Duration::from_mins(1));
-/// Files that are read concurrently.
-const READS_AT_ONCE: usize = 16;
+/// Files that are read concurrently. Hundreds of tenants have a thousand small ones, and a query may wait for them.
+const READS_AT_ONCE: usize = 64;
 /// How often a read is retried, and after which pauses.
 const RETRIES: usize = 4;
 const RETRY_PAUSES: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1));

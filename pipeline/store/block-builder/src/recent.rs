@@ -63,20 +63,21 @@ impl RecentData {
     /// belongs to the tenant context. `cancel` is dropped with it.
     fn respond<P: Send + 'static>(
         &self,
-        tenant: TenantContext,
+        tenant: String,
         partition: u32,
         cancel: Option<CancelOnDrop>,
         answer: impl Future<Output = Result<RecentStream<P>, RecentError>> + Send + 'static,
     ) -> Response<PartStream<P>> {
         let RecentCounters { requests, refused, panics } = self.counters.clone();
         requests.inc();
+        let tenant_context = TenantContext::of(&tenant);
 
         // By the end of `answer` it is fixed which records the answer covers.
         let buffer = self.store.buffer(partition);
         let answer = async move {
             let parts = answer.await?;
             if let Some(buffer) = buffer {
-                buffer.originals_checked().await?;
+                buffer.originals_checked(&tenant.parse()?).await?;
             }
             Ok(parts)
         };
@@ -93,7 +94,7 @@ impl RecentData {
         let mut parts = stream::once(begin).try_flatten().boxed();
         let in_tenant = stream::poll_fn(move |context| {
             let _cancel = &cancel;
-            tenant.enter(|| parts.poll_next_unpin(context))
+            tenant_context.enter(|| parts.poll_next_unpin(context))
         });
         Response::new(in_tenant.boxed())
     }
@@ -109,7 +110,7 @@ impl Recent for RecentData {
         request: Request<RecentColumnsRequest>,
     ) -> Result<Response<Self::ColumnsStream>, Status> {
         let (request, (budget, cancel)) = (request.into_inner(), self.store.budget());
-        let tenant = TenantContext::of(request.search.as_ref().map_or("", |search| &search.tenant));
+        let tenant = request.search.as_ref().map(|search| search.tenant.clone()).unwrap_or_default();
         let partition = request.partition;
         Ok(self.respond(
             tenant,
@@ -124,7 +125,7 @@ impl Recent for RecentData {
         request: Request<RecentTraceRequest>,
     ) -> Result<Response<Self::TraceStream>, Status> {
         let (request, (budget, cancel)) = (request.into_inner(), self.store.budget());
-        let tenant = TenantContext::of(&request.tenant);
+        let tenant = request.tenant.clone();
         let partition = request.partition;
         Ok(self.respond(tenant, partition, cancel, trace_answer::answer(self.store.clone(), request, budget)))
     }

@@ -98,8 +98,8 @@ pub struct Segment {
     start: Offset,
     /// The content. Writers lock it for one block or a few records, so that readers can get in between.
     pub content: RwLock<Content>,
-    /// When it last dropped a span as the copy of one in an earlier block.
-    pub(crate) last_copy: Mutex<Option<Instant>>,
+    /// When it last dropped a span of each tenant as the copy of one in an earlier block.
+    pub(crate) last_copies: Mutex<BTreeMap<TenantId, Instant>>,
     /// Memory of the content, updated after each change.
     bytes: AtomicUsize,
 }
@@ -179,9 +179,14 @@ impl Segment {
         Arc::new(Self {
             start,
             content: RwLock::new(content),
-            last_copy: Mutex::default(),
+            last_copies: Mutex::default(),
             bytes: AtomicUsize::new(0),
         })
+    }
+
+    /// When it last dropped a span of any tenant as the copy of one in an earlier block.
+    pub(crate) fn last_copy(&self) -> Option<Instant> {
+        self.last_copies.lock().values().copied().max()
     }
 
     /// The first offset.

@@ -121,6 +121,7 @@ fn follow(rig: &mut Rig, follower: &Arc<Follower>, end: Offset) {
         end,
         budget: WorkBudget::unlimited(),
         trace_bytes_max: usize::MAX,
+        lacks_bucket: Arc::default(),
     };
     rig.recent = Arc::new(RecentData::new(store, RecentCounters::default()));
 }

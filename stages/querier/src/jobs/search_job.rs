@@ -166,7 +166,8 @@ impl SearchJobRunner {
                     Box::pin(recent_rows::active_times(recent, &self.memory, &tenants, &calls, budget))
                         .await?;
                 let (outcome, mut metrics) = Box::pin(search.calls(request, calls, &recent_spans)).await?;
-                metrics.lacks_log_end = recent_spans.lacks_log_end;
+                metrics.lacks_log_end = recent_spans.caveats.lacks_log_end;
+                metrics.lacks_bucket = recent_spans.caveats.lacks_bucket;
                 Ok(SearchAnswer::new(outcome, metrics, search.memory))
             }
         }

@@ -65,14 +65,12 @@ impl TraceJobRunner {
                 let memory = Arc::clone(&self.memory);
                 let query =
                     RecentTraceQuery { tenant, trace_id, excerpt, bytes_max, memory, budget: budget.clone() };
-                let from = RecentStart::from(source);
-                let began = tokio::time::Instant::now();
 
-                let RecentAnswer { mut answer, through, lacks_log_end, .. } =
-                    recent.find(&query, from).await?;
-                answer.metrics.lacks_bucket = recent.follower.has_lacked_bucket(from.partition, began);
+                let RecentAnswer { mut answer, through, caveats, .. } =
+                    recent.find(&query, RecentStart::from(source)).await?;
                 answer.through = through;
-                answer.metrics.lacks_log_end = lacks_log_end;
+                answer.metrics.lacks_log_end = caveats.lacks_log_end;
+                answer.metrics.lacks_bucket = caveats.lacks_bucket;
                 answer
             }
         };

@@ -33,7 +33,7 @@ pub(super) async fn find(
 
     let query = RowsQuery { search, near: None, share: TraceShare::ALL, budget, sink: &NoteTimes(budget) };
     let found = sources.find(&query, from).await?;
-    Ok(RecentSpans { lacks_log_end: found.lacks_log_end, ..found.answer.rows? })
+    Ok(RecentSpans { caveats: found.caveats, ..found.answer.rows? })
 }
 
 impl RowSink for NoteTimes<'_> {

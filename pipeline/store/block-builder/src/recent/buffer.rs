@@ -12,7 +12,7 @@ use parking_lot::RwLock;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout_at};
 use vivace_ledger::{Fingerprint, PartitionState};
-use vivace_model::{Offset, Partition};
+use vivace_model::{Offset, Partition, TenantId};
 
 use crate::originals::are_stored;
 use crate::segment::Segment;
@@ -130,7 +130,7 @@ impl RecentBuffer {
 
     /// Notes that records were added to the open segment.
     pub fn decoded(&self) {
-        let last_copy = *self.open().last_copy.lock();
+        let last_copy = self.open().last_copy();
         if matches!(*self.originals_check.borrow(), OriginalsCheck::Stored(checked) if checked < last_copy) {
             self.new_originals.notify_one();
         }
@@ -144,7 +144,7 @@ impl RecentBuffer {
     /// When a span was last dropped as the copy of one in an earlier block.
     #[must_use]
     pub fn last_copy(&self) -> Option<Instant> {
-        self.segments.read().iter().filter_map(|buffered| *buffered.segment.last_copy.lock()).max()
+        self.segments.read().iter().filter_map(|buffered| buffered.segment.last_copy()).max()
     }
 
     /// Whether the ledger has the originals of the spans that unlisted segments have dropped as duplicates. The state
@@ -159,9 +159,10 @@ impl RecentBuffer {
         has_all
     }
 
-    /// Waits until the originals of all copies so far were checked: a redaction may have removed one just before.
-    pub(super) async fn originals_checked(&self) -> Result<(), NotBuffered> {
-        let Some(last_copy) = self.last_copy() else { return Ok(()) };
+    /// Waits until the originals of a tenant's copies were checked: a redaction may have removed one just before.
+    pub(super) async fn originals_checked(&self, tenant: &TenantId) -> Result<(), NotBuffered> {
+        let of_tenant = |buffered: &Buffered| buffered.segment.last_copies.lock().get(tenant).copied();
+        let Some(last_copy) = self.segments.read().iter().filter_map(of_tenant).max() else { return Ok(()) };
 
         let mut checks = self.originals_check.subscribe();
         let is_done = |check: &OriginalsCheck| match check {
@@ -328,12 +329,14 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_answer_fails_if_nobody_checks_the_originals_of_its_copies() {
+    async fn only_the_tenant_with_copies_fails_if_nobody_checks_their_originals() {
         let buffer = RecentBuffer::new(Offset(0), 0);
-        assert_eq!(buffer.originals_checked().await, Ok(()));
+        let retrying: TenantId = "retrying".parse().unwrap();
+        assert_eq!(buffer.originals_checked(&retrying).await, Ok(()));
 
-        *buffer.open().last_copy.lock() = Some(Instant::now());
-        assert_eq!(buffer.originals_checked().await, Err(NotBuffered::OriginalsGone));
+        buffer.open().last_copies.lock().insert(retrying.clone(), Instant::now());
+        assert_eq!(buffer.originals_checked(&TenantId::default()).await, Ok(()));
+        assert_eq!(buffer.originals_checked(&retrying).await, Err(NotBuffered::OriginalsGone));
     }
 
     #[tokio::test(start_paused = true)]

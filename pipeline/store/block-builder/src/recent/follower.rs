@@ -11,6 +11,7 @@ mod unshared_read;
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt, stream};
@@ -52,8 +53,6 @@ pub struct Follower {
     indexes: Mutex<HashMap<Key, Arc<TraceIndex>>>,
     limit: Arc<MemoryLimit>,
     unshared_reads: FairSemaphore,
-    /// When each partition was last read while the bucket did not answer.
-    without_bucket: Mutex<HashMap<Partition, Instant>>,
 }
 
 impl Follower {
@@ -66,13 +65,7 @@ impl Follower {
             indexes: Mutex::default(),
             limit: Arc::new(MemoryLimit::new(bytes_max, memory)),
             unshared_reads: FairSemaphore::new(UNSHARED_MAX, usize::MAX),
-            without_bucket: Mutex::default(),
         }
-    }
-
-    /// Whether a read of a partition since this time could not check its resent spans, as the bucket did not answer.
-    pub fn has_lacked_bucket(&self, partition: Partition, since: Instant) -> bool {
-        self.without_bucket.lock().get(&partition).is_some_and(|last| *last >= since)
     }
 
     pub(super) fn governor(&self) -> &Arc<Governor> {
@@ -81,7 +74,9 @@ impl Follower {
 
     /// Stops following a partition, because its owner answers. Queries keep what they use until they are done.
     pub fn forget(&self, partition: Partition) {
-        self.partitions.lock().retain(|(own, _), followed| *own != partition || followed.has_lagging_owner());
+        self.partitions
+            .lock()
+            .retain(|(own, _), followed| *own != partition || followed.is_needed_beside_owner());
         self.indexes.lock().retain(|(indexed, _), _| *indexed != partition);
     }
 
@@ -109,6 +104,7 @@ impl Follower {
         mut seen_from: Offset,
         offsets: OffsetRange,
         traces: Option<Arc<[[u8; 16]]>>,
+        lacks_bucket: &AtomicBool,
     ) -> Result<RecentStream<SegmentRange>, RecentError> {
         if offsets.is_empty() {
             return Ok(stream::empty().boxed());
@@ -117,7 +113,7 @@ impl Follower {
         let (followed, shared) = loop {
             let followed = self.follow(key, seen_from);
             if seen_from < offsets.start {
-                followed.note_lagging_owner();
+                followed.keep_beside_owner();
             }
 
             match followed.read(seen_from, offsets).await {
@@ -138,9 +134,7 @@ impl Follower {
                 shared => break (followed, shared?),
             }
         };
-        if shared.is_without_bucket {
-            self.without_bucket.lock().insert(key.0, Instant::now());
-        }
+        lacks_bucket.fetch_or(shared.is_without_bucket, Ordering::Relaxed);
 
         // Before the shared records: the View of this query is older than that of the first. After them: no memory.
         let before = OffsetRange::new(offsets.start, shared.offsets.start);

@@ -1,6 +1,7 @@
 //! The two places that segments of recent data are in: the buffers of an owner, and the follower of a querier.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use vivace_compute::{CancelOnDrop, WorkBudget};
@@ -39,6 +40,8 @@ pub enum RecentStore {
         budget: WorkBudget,
         /// The most that the job takes of a trace.
         trace_bytes_max: usize,
+        /// Set when an answer could not check its resent spans, as the bucket did not answer.
+        lacks_bucket: Arc<AtomicBool>,
     },
 }
 
@@ -65,11 +68,11 @@ impl RecentStore {
                 let buffer = buffers.get(partition).ok_or(RecentError::NotHeld(partition))?;
                 Ok(Segments::Owned { segments: buffer.snapshot(from, incarnation)?, memory })
             }
-            Self::Followed { follower, start, end, .. } => {
+            Self::Followed { follower, start, end, lacks_bucket, .. } => {
                 let through = from.max(*end);
                 let offsets = OffsetRange::new(from, through);
-                let ranges =
-                    follower.read((partition, incarnation), from.min(*start), offsets, traces).await?;
+                let key = (partition, incarnation);
+                let ranges = follower.read(key, from.min(*start), offsets, traces, lacks_bucket).await?;
                 Ok(Segments::Followed { ranges, through })
             }
         }

@@ -24,6 +24,7 @@ use vivace_proto::internal::{
 use self::sum::Sum;
 use super::reported;
 use crate::compute::compute;
+use crate::recent::RecentCaveats;
 use crate::search::Search;
 use crate::search::scan_units::path_of;
 use crate::{JobError, costs};
@@ -38,8 +39,7 @@ const OPEN_BYTES: usize = 4 << 20;
 /// When the spans of recent data started, and their traces.
 #[derive(Debug, Default)]
 pub(crate) struct RecentSpans {
-    /// The end of the log was unknown, so there may be more.
-    pub(crate) lacks_log_end: bool,
+    pub(crate) caveats: RecentCaveats,
     pub(crate) starts: StartTimes,
     pub(crate) traces: Vec<TraceKey>,
 }

@@ -48,8 +48,8 @@ pub(super) struct FollowedPartition {
     /// The query that has the lock reads the log; all others wait.
     state: Arc<tokio::sync::Mutex<State>>,
     used: Mutex<Instant>,
-    /// Such an owner is in time for some queries, and each of the others would read all records again.
-    has_lagging_owner: AtomicBool,
+    /// An owner that lags, or lacks the bucket, answers only some queries. Each other would read all records again.
+    is_needed_beside_owner: AtomicBool,
 }
 
 /// What the buffer has of the offsets that a query needs.
@@ -119,16 +119,16 @@ impl FollowedPartition {
             start,
             state,
             used: Mutex::new(Instant::now()),
-            has_lagging_owner: AtomicBool::new(false),
+            is_needed_beside_owner: AtomicBool::new(false),
         }
     }
 
-    pub(super) fn note_lagging_owner(&self) {
-        self.has_lagging_owner.store(true, Ordering::Relaxed);
+    pub(super) fn keep_beside_owner(&self) {
+        self.is_needed_beside_owner.store(true, Ordering::Relaxed);
     }
 
-    pub(super) fn has_lagging_owner(&self) -> bool {
-        self.has_lagging_owner.load(Ordering::Relaxed)
+    pub(super) fn is_needed_beside_owner(&self) -> bool {
+        self.is_needed_beside_owner.load(Ordering::Relaxed)
     }
 
     pub(super) const fn start(&self) -> Offset {
@@ -238,6 +238,7 @@ impl FollowedPartition {
             } else {
                 warn!(partition = %self.partition, error = causes(&*error), "the bucket does not answer, so resent spans may count twice");
                 state.without_bucket_since = Some(Instant::now());
+                self.keep_beside_owner();
             }
         }
     }
