@@ -40,13 +40,15 @@ pub(super) fn echoes(tree: &SpanTree<Labels>, texts: &[String]) -> Vec<bool> {
     is_echo
 }
 
-/// Whether the reason of a failure says that the work was cancelled. "Cannot cancel the order" does not.
+/// Whether the reason of a failure says that the work was cancelled. "Cannot cancel the order" does not, and neither
+/// does "canceling statement due to statement timeout": that work has failed by itself.
 #[must_use]
 pub fn tells_of_cancellation(reason: &str) -> bool {
     let reason = reason.to_ascii_lowercase();
-    ["canceled", "cancelled", "cancellation", "canceling", "cancelling"]
-        .iter()
-        .any(|word| reason.contains(word))
+    let has_any = |words: &[&str]| words.iter().any(|word| reason.contains(word));
+
+    has_any(&["canceled", "cancelled", "cancellation", "canceling", "cancelling"])
+        && !has_any(&["timeout", "timed out", "deadline"])
 }
 
 const fn runs_at(span: &Row, time: u64) -> bool {
