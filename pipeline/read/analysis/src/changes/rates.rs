@@ -228,18 +228,31 @@ fn faults_are_found_with_their_start_and_are_urgent_in_time() {
     assert!(misses.is_empty(), "{misses:?}");
 }
 
+fn hit_rate_of_ramp(minutes: f64) -> f64 {
+    let is_hit = |shift: &Shift, _| shift.shape == Shape::Ramp && shift.after > 2.0 * shift.before;
+    hit_rate(FaultKind::Ramp(4.0), minutes, is_hit)
+}
+
+#[test]
+fn ramps_of_up_to_a_day_are_found() {
+    let of_ramps = [720.0, 1440.0].map(hit_rate_of_ramp);
+    assert!(of_ramps.iter().all(|hits| *hits >= 0.8), "{of_ramps:?}");
+}
+
 #[test]
 fn ramps_and_pauses_are_found_as_what_they_are() {
-    let of_ramps = [90.0, 360.0].map(|minutes| {
-        hit_rate(FaultKind::Ramp(4.0), minutes, |shift, _| {
-            shift.shape == Shape::Ramp && shift.after > 2.0 * shift.before
-        })
-    });
+    let of_ramps = [90.0, 360.0].map(hit_rate_of_ramp);
     let of_pauses = hit_rate(FaultKind::Pauses(15), 30.0, |shift, _| shift.kind == ChangeKind::Slower);
 
     println!("ramps: {of_ramps:.2?}, pauses: {of_pauses:.2}");
     // A second's pause hardly shows in operations whose slow requests take that long anyway.
     assert!(of_ramps.iter().all(|hits| *hits >= 0.8) && of_pauses >= 0.6, "{of_ramps:?} {of_pauses}");
+}
+
+#[test]
+fn a_mild_ramp_is_taken_for_the_drift_of_the_day() {
+    let told = hit_rate(FaultKind::Ramp(1.4), 360.0, |shift, _| shift.shape == Shape::Ramp);
+    assert!(told <= 0.1, "{told}");
 }
 
 #[test]

@@ -44,6 +44,8 @@ pub(super) const DURATION_MIN: u64 = 45 * SECOND;
 /// The present level of an open shift is that of this last time, or of more if that has fewer stored spans.
 const PRESENT: u64 = 15 * MINUTE;
 const PRESENT_SPANS_MIN: f64 = 200.0;
+/// The peak of a ramp is its slowest time of this length.
+const PEAK: u64 = 30 * MINUTE;
 
 /// The shifts of a series, the worst kind first, and in time order.
 pub(crate) fn shifts(series: &Series, frame: &Frame) -> Vec<Shift> {
@@ -84,10 +86,12 @@ fn shifts_of(evidence: &Evidence<'_>) -> Vec<Shift> {
             || evidence.is_clear_in_hindsight(&episode.steps, &episode.baseline);
         if is_clear && !are_habit(evidence, &like) && !is_usually_absent(evidence, episode, &all) {
             let recurrences = like.iter().filter(|other| other.steps.start < episode.steps.start).count();
-            shifts.push(Shift { recurrences, ..shift_of(evidence, episode) });
+            let shift = Shift { recurrences, ..shift_of(evidence, episode) };
+            if !is_daily_drift(evidence, episode, &shift) {
+                shifts.push(shift);
+            }
         }
     }
-    shifts.retain(|shift| !is_daily_drift(shift));
 
     if evidence.levels.signal == Signal::Errors
         && let Some(episode) = first_failures(evidence)
@@ -102,8 +106,22 @@ fn shifts_of(evidence: &Evidence<'_>) -> Vec<Shift> {
 }
 
 /// Durations rise with the traffic of the day. Noise on top of that may begin an episode, which then lasts for hours.
-fn is_daily_drift(shift: &Shift) -> bool {
-    shift.shape == Shape::Ramp && !shift.is_urgent && shift.after < RAMP_FACTOR * shift.before
+fn is_daily_drift(evidence: &Evidence<'_>, episode: &Episode, shift: &Shift) -> bool {
+    let peak = || evidence.mean_without_outliers(peak_steps(evidence, &episode.steps)).max(shift.after);
+    episode.is_gradual && !shift.is_urgent && peak() < RAMP_FACTOR * shift.before
+}
+
+/// The slowest run among some steps. A short or sparse one would be slow by chance.
+fn peak_steps(evidence: &Evidence<'_>, steps: &Range<usize>) -> Range<usize> {
+    let Evidence { series, frame, levels } = evidence;
+    let is_enough = |run: &Range<usize>| {
+        frame.steps.nanos(run) >= PEAK && series.stored(series.count(run.clone())) >= PRESENT_SPANS_MIN
+    };
+    let run_from =
+        |start: usize| (start + BASELINE_STEPS_MIN..=steps.end).map(|end| start..end).find(is_enough);
+
+    let runs = steps.clone().map_while(run_from).map(|run| (levels.mean(run.clone()).value, run));
+    runs.max_by(|(left, _), (right, _)| left.total_cmp(right)).map_or_else(|| steps.clone(), |(_, run)| run)
 }
 
 /// Compares an episode with its baseline.
@@ -114,10 +132,7 @@ fn shift_of(evidence: &Evidence<'_>, episode: &Episode) -> Shift {
 
     // The levels of durations are logarithms or shares, but people get plain means and percentiles.
     let figure = |steps: &[usize]| match signal {
-        Signal::Mean => {
-            let totals = evidence.totals_in(steps.iter().copied());
-            totals.sum / totals.count.max(1) as f64
-        }
+        Signal::Mean => evidence.mean_nanos(steps.iter().copied()),
         Signal::Tail => evidence.p99_in(steps.iter().copied()),
         _ => levels.mean(steps.iter().copied()).value,
     };
@@ -156,12 +171,12 @@ fn shift_of(evidence: &Evidence<'_>, episode: &Episode) -> Shift {
     Shift { shape, state: episode.state, before, after, excess, affected, is_urgent, ..shift }
 }
 
-/// The steps whose level is reported: the last ones, unless a sudden change has ended.
+/// The steps whose level is reported: the last ones while it lasts. Then all of a sudden change, or the peak of a ramp.
 fn reported_steps(evidence: &Evidence<'_>, episode: &Episode) -> Range<usize> {
     let Evidence { series, frame, levels } = evidence;
     let all = without_onset(&episode.steps);
-    if episode.state == State::Ended && !episode.is_gradual {
-        return all;
+    if episode.state == State::Ended {
+        return if episode.is_gradual { peak_steps(evidence, &all) } else { all };
     }
 
     // Few last steps may look calm without proving a recovery.

@@ -76,6 +76,11 @@ impl Evidence<'_> {
             / totals.count.saturating_sub(longest.len() as u64).max(1) as f64
     }
 
+    pub(super) fn mean_nanos(&self, steps: impl IntoIterator<Item = usize>) -> f64 {
+        let totals = self.totals_in(steps);
+        totals.sum / totals.count.max(1) as f64
+    }
+
     pub(super) fn p99_in(&self, steps: impl IntoIterator<Item = usize>) -> f64 {
         tail::p99(self.stats_in(steps))
     }

@@ -62,7 +62,16 @@ impl Patterns<'_> {
 
     /// Whether a window far above the lowest level of the last days is more than their daily peak.
     pub(super) fn is_new_peak(&self, window: &Range<usize>) -> bool {
-        self.is_new_level(window) && !self.is_seasonal(window)
+        let levels = &self.evidence.levels;
+
+        // A slow ramp has spent hours just below the window, and these are no earlier peak.
+        let halfway = levels.boundary(self.baseline.level.value, levels.mean(window.clone()).value);
+        let is_high = |steps: &&[usize]| levels.mean(steps.iter().copied()).value > halfway;
+        let rising: usize =
+            self.usual.rchunks(BASELINE_STEPS_MIN).take_while(is_high).map(<[usize]>::len).sum();
+
+        let before_rise = Patterns { usual: &self.usual[..self.usual.len() - rising], ..*self };
+        before_rise.is_new_level(window) && !self.is_seasonal(window)
     }
 
     /// The value that tells a calm step from one of an episode. What was usual at this time of yesterday is calm, too.
