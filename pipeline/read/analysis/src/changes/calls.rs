@@ -79,6 +79,15 @@ type SpansById<'a> = HashMap<&'a [u8], SampledSpan<'a>>;
 /// Some symptoms with their positions.
 type Numbered = Vec<(usize, Symptom)>;
 
+/// What one pair of samples is about.
+#[derive(Debug)]
+struct OneTime {
+    /// The symptoms of this time, the worst first. Then those that are older or shorter, and may be related to them.
+    symptoms: Numbered,
+    /// How many are of this time. Only their baseline is sampled, so only they get their culprits here.
+    own: usize,
+}
+
 impl CallingOperation {
     pub(super) fn condition(&self) -> FieldExpr {
         let of_service = Attribute::service().equals(self.service.as_str());
@@ -94,7 +103,7 @@ impl Calls {
             scope.note_omission(NOT_TRACED, format!("they happened at over {TIMES_MAX} different times"));
         }
 
-        let sampling: Vec<_> = times.into_iter().map(|symptoms| Self::of_one_time(scope, symptoms)).collect();
+        let sampling: Vec<_> = times.into_iter().map(|time| Self::of_one_time(scope, time)).collect();
         let parts: Vec<_> = stream::iter(sampling).buffered(TIMES_AT_ONCE).try_collect().await?;
 
         let mut calls = Self::default();
@@ -102,7 +111,9 @@ impl Calls {
             calls.above.append(&mut part.above);
             calls.waits.append(&mut part.waits);
             calls.in_same_trace.append(&mut part.in_same_trace);
-            calls.callers.append(&mut part.callers);
+            for (symptom, mut callers) in part.callers {
+                calls.callers.entry(symptom).or_default().append(&mut callers);
+            }
             calls.consumers.append(&mut part.consumers);
             calls.unanswered.append(&mut part.unanswered);
             calls.uncalled.append(&mut part.uncalled);
@@ -141,22 +152,26 @@ impl Calls {
     }
 
     /// A page asks again and again about the incidents of its day, and most are over.
-    async fn of_one_time(scope: &Scope, symptoms: Numbered) -> Result<Self, QueryError> {
+    async fn of_one_time(scope: &Scope, time: OneTime) -> Result<Self, QueryError> {
         let now = scope.engine.now().0;
-        if symptoms.iter().any(|(_, symptom)| symptom.shift.is_open()) {
-            return Self::sample(scope, symptoms).await;
+        if time.symptoms[..time.own].iter().any(|(_, symptom)| symptom.shift.is_open()) {
+            return Self::sample(scope, time).await;
         }
 
-        let question = format!("{:?} {:?} {symptoms:?}", scope.environment_name, scope.requests);
+        // The figures of the other symptoms may still change, and do not matter.
+        let (own, others) = time.symptoms.split_at(time.own);
+        let others: Vec<_> =
+            others.iter().map(|(position, symptom)| (position, symptom.condition())).collect();
+        let question = format!("{:?} {:?} {own:?} {others:?}", scope.environment_name, scope.requests);
         let name = format!("calls {} {:x}", now / KEPT, xxh3_128(question.as_bytes()));
         if let Some(known) = scope.recall(&name).await? {
             return Ok(known);
         }
 
-        let is_recent = symptoms[0].1.shift.time.end + RECENT > scope.range.end.0.min(now);
+        let is_recent = own[0].1.shift.time.end + RECENT > scope.range.end.0.min(now);
         let coverage = if is_recent { Coverage::Even } else { Coverage::Sparse };
         let part = scope.sampling(coverage).part();
-        let calls = Self::sample(&part, symptoms).await?;
+        let calls = Self::sample(&part, time).await?;
 
         // A later answer would lack the warning.
         if scope.note_part(&part) {
@@ -166,7 +181,7 @@ impl Calls {
     }
 
     /// Samples the window of the worst symptom. What has stopped is found only in its baseline.
-    async fn sample(scope: &Scope, symptoms: Numbered) -> Result<Self, QueryError> {
+    async fn sample(scope: &Scope, OneTime { symptoms, own }: OneTime) -> Result<Self, QueryError> {
         let worst = &symptoms[0].1.shift;
         let rough = scope.sampling(Coverage::Rough);
         let any_symptom = FieldExpr::any(symptoms.iter().map(|(_, symptom)| symptom.condition()));
@@ -187,7 +202,7 @@ impl Calls {
                 }
             }
 
-            Ok(Self { culprits: suspects.culprits(&symptoms), ..calls })
+            Ok(Self { culprits: suspects.culprits(&symptoms[..own]), ..calls })
         })
         .await
     }
@@ -294,15 +309,24 @@ impl Calls {
 }
 
 /// The symptoms that happened together, the worst first.
-fn by_time(symptoms: &[Symptom]) -> Vec<Numbered> {
+fn by_time(symptoms: &[Symptom]) -> Vec<OneTime> {
     let mut times: Vec<Numbered> = Vec::new();
     for (position, symptom) in symptoms.iter().cloned().enumerate() {
-        match times.iter_mut().find(|time| time[0].1.shift.coincides_with(&symptom.shift)) {
+        match times.iter_mut().find(|time| time[0].1.shift.has_same_time_as(&symptom.shift)) {
             Some(time) => time.push((position, symptom)),
             None => times.push(vec![(position, symptom)]),
         }
     }
-    times
+
+    let with_others = |own: Numbered| {
+        let is_other = |(position, symptom): &(usize, &Symptom)| {
+            symptom.shift.coincides_with(&own[0].1.shift) && own.iter().all(|(known, _)| known != position)
+        };
+        let others = symptoms.iter().enumerate().filter(is_other);
+        let others: Numbered = others.map(|(position, symptom)| (position, symptom.clone())).collect();
+        OneTime { own: own.len(), symptoms: [own, others].concat() }
+    };
+    times.into_iter().map(with_others).collect()
 }
 
 /// The symptoms whose requests wait for a span.

@@ -2,9 +2,11 @@
 //! Guarantee: like is compared with like, so a new statement or more calls do not make a dependency the culprit.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
 use vivace_api::changes::ChangeKind;
+use vivace_model::time_units::MINUTE;
 use vivace_proto::otlp::trace::Span;
 use vivace_traceql::ast::Status;
 
@@ -28,6 +30,10 @@ const SLOWEST_MEAN_FACTOR: f64 = 5.0;
 const LEAD_FACTOR_MIN: f64 = 1.25;
 /// So many sampled calls must show the harm.
 const CALLS_MIN: usize = 5;
+/// A dependency is down while this share of its calls fails. As many of a victim's failures must be of that time.
+const OUTAGE_SHARE_MIN: f64 = 0.9;
+/// Samples may miss the first and the last failed calls by so much.
+const OUTAGE_SLACK: u64 = MINUTE;
 
 /// What accounts for a symptom.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -108,6 +114,10 @@ pub(super) struct Suspects {
     /// The nanoseconds of each request, and of each answer of a callee, with their weights.
     request_nanos: HashMap<usize, Vec<(f64, f64)>>,
     answer_nanos: HashMap<(usize, CallKind), Vec<(f64, f64)>>,
+    /// When the failed requests started.
+    failure_starts: HashMap<usize, Vec<u64>>,
+    /// When each call started, and whether it has failed.
+    call_outcomes: HashMap<CallKind, Vec<(u64, bool)>>,
 }
 
 impl Culprit {
@@ -131,6 +141,10 @@ impl Suspects {
     pub(super) fn add_request(&mut self, period: Period, symptoms: &[usize], span: &Span, weight: f64) {
         for symptom in symptoms.iter().filter(|_| period == Period::During) {
             self.request_nanos.entry(*symptom).or_default().push((nanos_of(span), weight));
+
+            if has_failed(span) {
+                self.failure_starts.entry(*symptom).or_default().push(span.start_time_unix_nano);
+            }
 
             let failed = if has_failed(span) { weight } else { 0.0 };
             self.requests.entry(*symptom).or_default().add(Tally {
@@ -170,6 +184,9 @@ impl Suspects {
                 self.before.entry(kind).or_default().add(tally);
             }
             Period::During => {
+                let outcome = (call.span.start_time_unix_nano, has_failed(call.span));
+                self.call_outcomes.entry(kind.clone()).or_default().push(outcome);
+
                 for symptom in symptoms {
                     self.during.entry(*symptom).or_default().entry(kind.clone()).or_default().add(tally);
 
@@ -187,11 +204,14 @@ impl Suspects {
             .filter_map(|(position, symptom)| Some((*position, self.culprit(*position, &symptom.shift)?)));
         let mut culprits: BTreeMap<_, _> = proven.collect();
 
-        let is_down = |culprit: &&Culprit| culprit.harm == Harm::NoAnswer && culprit.dependency().is_some();
-        let down: Vec<_> = culprits.values().filter(is_down).cloned().collect();
+        let is_failing =
+            |culprit: &&Culprit| culprit.harm == Harm::NoAnswer && culprit.dependency().is_some();
+        let with_outage = |culprit: &Culprit| Some((culprit.clone(), self.outage_of(&culprit.target)?));
+        let down: Vec<_> = culprits.values().filter(is_failing).filter_map(with_outage).collect();
+
         for (position, _) in symptoms.iter().filter(|(_, symptom)| symptom.shift.kind == ChangeKind::Errors) {
-            if let Some(culprit) =
-                down.iter().find(|culprit| self.no_longer_reach(*position, &culprit.target))
+            if let Some((culprit, _)) =
+                down.iter().find(|(culprit, outage)| self.no_longer_reach(*position, &culprit.target, outage))
             {
                 culprits.entry(*position).or_insert_with(|| culprit.clone());
             }
@@ -199,17 +219,32 @@ impl Suspects {
         culprits
     }
 
-    /// Whether the requests of a symptom used to call a target, and now fail without getting that far. Many
-    /// drivers make no span for a connection that they cannot open.
-    fn no_longer_reach(&self, symptom: usize, target: &Target) -> bool {
+    /// The time from the first failed call of a target to the last, if hardly any has succeeded meanwhile. A database
+    /// that rejects some statements is not down.
+    fn outage_of(&self, target: &Target) -> Option<RangeInclusive<u64>> {
+        let kinds =
+            self.call_outcomes.iter().filter(|(kind, _)| self.target_of(kind).as_ref() == Some(target));
+        let (failures, successes): (Vec<_>, Vec<_>) =
+            kinds.flat_map(|(_, outcomes)| outcomes.iter().copied()).partition(|(_, has_failed)| *has_failed);
+
+        let (first, _) = *failures.iter().min()?;
+        let (last, _) = *failures.iter().max()?;
+        let meanwhile = successes.iter().filter(|(start, _)| (first..=last).contains(start)).count();
+
+        let is_down = failures.len() as f64 >= OUTAGE_SHARE_MIN * (failures.len() + meanwhile) as f64;
+        is_down.then_some(first.saturating_sub(OUTAGE_SLACK)..=last.saturating_add(OUTAGE_SLACK))
+    }
+
+    /// Whether the requests of a symptom used to call a target, and fail during its outage. Many drivers make no span
+    /// for a connection that they cannot open.
+    fn no_longer_reach(&self, symptom: usize, target: &Target, outage: &RangeInclusive<u64>) -> bool {
         let is_to_target = |kind: &CallKind| self.target_of(kind).as_ref() == Some(target);
         let used_to_call =
             self.former_calls.get(&symptom).is_some_and(|calls| calls.iter().any(is_to_target));
 
-        let calls = self.during.get(&symptom).into_iter().flatten().filter(|(kind, _)| is_to_target(kind));
-        let successes: f64 = calls.map(|(_, tally)| tally.count - tally.failed).sum();
-        let failed_requests = self.requests.get(&symptom).map_or(0.0, |requests| requests.failed);
-        used_to_call && successes < SHARE_MIN * failed_requests
+        let Some(failures) = self.failure_starts.get(&symptom) else { return false };
+        let in_outage = failures.iter().filter(|start| outage.contains(start)).count();
+        used_to_call && in_outage as f64 >= OUTAGE_SHARE_MIN * failures.len() as f64
     }
 
     fn culprit(&self, symptom: usize, shift: &Shift) -> Option<Culprit> {

@@ -136,10 +136,11 @@ fn is_side_effect(pair: &Pair<'_>) -> bool {
     }
 }
 
-/// Both wait for the same dependency, or get no answers from it.
+/// Both wait for the same dependency, or get no answers from it. Its old trouble does not explain a new one.
 fn has_same_culprit(pair: &Pair<'_>) -> bool {
     let target = |symptom: usize| pair.calls.culprit_of(symptom).map(|culprit| &culprit.target);
-    pair.is_cause_a_source && target(pair.effect).is_some() && target(pair.effect) == target(pair.cause)
+    let is_same = target(pair.effect).is_some() && target(pair.effect) == target(pair.cause);
+    is_same && pair.is_cause_a_source && pair.effect().shift.has_same_time_as(&pair.cause().shift)
 }
 
 /// Another operation of the service, or another service that fell silent at the same time.

@@ -246,7 +246,7 @@ async fn neither_a_cancelled_call_nor_one_that_always_failed_is_the_culprit() {
             failing(span(1, 0, 2, vec![]), has_failed, "failed"),
             failing(call(2, "ads"), has_failed, "context canceled"),
             failing(call(3, "cache"), number % 2 == 0, "timeout"),
-            failing(call(4, "price"), has_failed, "no price"),
+            failing(call(4, "price"), has_failed, "canceling statement due to timeout"),
         ]
     });
     let caller = caller.await;
@@ -254,21 +254,25 @@ async fn neither_a_cancelled_call_nor_one_that_always_failed_is_the_culprit() {
 
     let errors = caller.get("/api/metrics/errors?").await;
     let groups = list(&errors, "groups");
-    assert_eq!(texts(groups, "message"), ["timeout", "no price", "context canceled"]);
+    assert_eq!(
+        texts(groups, "message"),
+        ["timeout", "canceling statement due to timeout", "context canceled"]
+    );
     assert_eq!(json!([groups[1]["cancelled"], groups[2]["cancelled"]]), json!([null, true]));
 }
 
-#[tokio::test]
-async fn a_dead_database_is_one_incident_also_for_callers_whose_drivers_make_no_span_then() {
+/// The dependency of each incident, and how many services it has. Each service gets a request every two seconds, whose
+/// numbers count back from now. `orders` and `web` call pg, `search` another host. Only `orders` records failed calls.
+async fn incidents_of_three_services(has_failed: impl Fn(&str, u64) -> bool) -> Vec<(String, usize)> {
     let spans_of = |service: &str, first_trace: u64| {
-        let request = move |number: u64| {
-            let is_late = number < 300;
-            let mut spans = vec![failing(span(1, 0, 2, vec![]), is_late, "failed")];
+        let request = |number: u64| {
+            let has_failed = has_failed(service, number);
+            let mut spans = vec![failing(span(1, 0, 2, vec![]), has_failed, "failed")];
 
             let host = if service == "search" { "index" } else { "pg" };
             let call = span(2, 1, 3, vec![attribute("server.address", host)]);
-            if service == "orders" || !is_late {
-                spans.push(failing(call, is_late, "connection refused"));
+            if service == "orders" || !has_failed {
+                spans.push(failing(call, has_failed, "failed"));
             }
             spans.into_iter().map(move |span| of_request(span, number, first_trace + number))
         };
@@ -278,12 +282,37 @@ async fn a_dead_database_is_one_incident_also_for_callers_whose_drivers_make_no_
     let caller = Caller { range: NOW.0 - 10 * MINUTE..NOW.0, ..Caller::of_block(services).await };
 
     let answer = caller.get("/api/changes?").await;
-    let mut incidents: Vec<_> = list(&answer, "changes")
-        .iter()
-        .map(|change| json!([change["dependency"], change["affectedRequests"]]).to_string())
-        .collect();
+    let describe = |change: &Json| {
+        let affected = change["affected"].as_array().map_or(0, Vec::len);
+        (change["dependency"].as_str().unwrap_or("none").to_owned(), 1 + affected)
+    };
+    let mut incidents: Vec<_> = list(&answer, "changes").iter().map(describe).collect();
     incidents.sort();
-    assert_eq!(incidents, [r#"["pg",598]"#, "[null,299]"], "{answer}");
+    incidents
+}
+
+#[tokio::test]
+async fn a_dead_database_is_one_incident_also_for_callers_whose_drivers_make_no_span_then() {
+    let expected = [("none".to_owned(), 1), ("pg".to_owned(), 2)];
+    assert_eq!(incidents_of_three_services(|_, number| number < 300).await, expected);
+
+    for recovered in [15, 45, 75, 105, 135] {
+        let has_failed = |_: &str, number| (recovered..recovered + 60).contains(&number);
+        assert_eq!(incidents_of_three_services(has_failed).await, expected, "{recovered} requests later");
+    }
+
+    let beside_an_old_one = |service: &str, number| number < if service == "search" { 1200 } else { 150 };
+    assert_eq!(incidents_of_three_services(beside_an_old_one).await, expected);
+}
+
+#[tokio::test]
+async fn a_database_that_rejects_some_statements_is_not_blamed_for_the_failures_of_others() {
+    let has_failed = |service: &str, number: u64| match service {
+        "orders" => number < 300 && number.is_multiple_of(3),
+        "web" => number < 300,
+        _ => false,
+    };
+    assert_eq!(incidents_of_three_services(has_failed).await, [("none".to_owned(), 1), ("pg".to_owned(), 1)]);
 }
 
 #[tokio::test]

@@ -15,6 +15,8 @@ pub(crate) const BASELINE_NANOS_MIN: u64 = 10 * MINUTE;
 const WINDOW_MAX: u64 = HOUR;
 /// A shift that goes on for longer than this after another one has ended does not belong to that.
 const OUTLASTING_MAX: u64 = 2 * MINUTE;
+/// The shifts of one cause begin within this time.
+const ONSET_SPREAD_MAX: u64 = 2 * MINUTE;
 
 /// The longest that [`norm_after`] is.
 pub(crate) const NORM_AFTER_MAX: u64 = 7 * DAY;
@@ -136,6 +138,12 @@ impl Shift {
 
     pub(crate) fn coincides_with(&self, other: &Self) -> bool {
         self.is_during(other) || other.is_during(self)
+    }
+
+    /// Whether neither is much older than the other. One recovery may be proven minutes before the other.
+    pub(crate) fn has_same_time_as(&self, other: &Self) -> bool {
+        let began_together = self.time.start.abs_diff(other.time.start) <= ONSET_SPREAD_MAX;
+        (began_together && self.coincides_with(other)) || (self.is_during(other) && other.is_during(self))
     }
 }
 
