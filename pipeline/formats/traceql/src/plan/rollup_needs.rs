@@ -1,5 +1,7 @@
 //! Decides what a rollup must have to answer a metrics query, or a lookup of values.
 
+use std::collections::BTreeSet;
+
 use vivace_proto::internal::SeriesKind;
 
 use super::references::{Metrics, References};
@@ -13,6 +15,8 @@ pub struct RollupNeeds {
     pub attributes: Vec<Attribute>,
     /// For each pipeline: the indexes in `attributes` of those that it names.
     pub by_pipeline: Vec<Vec<usize>>,
+    /// The indexes of those that a filter tests. The others are only labels.
+    pub tested: BTreeSet<usize>,
     /// Whether it measures durations, or only counts.
     pub durations: bool,
 }
@@ -47,14 +51,18 @@ impl RollupNeeds {
     }
 
     fn add(&mut self, spans: &Pipeline, labels: &[Attribute]) {
+        let tested = References::of(spans).in_conditions;
+
         let mut indexes = Vec::new();
-        for attribute in References::of(spans).in_conditions.iter().chain(labels) {
+        for attribute in tested.iter().chain(labels) {
             let index = attribute.position_in(&self.attributes).unwrap_or_else(|| {
                 self.attributes.push(attribute.clone());
                 self.attributes.len() - 1
             });
             indexes.push(index);
         }
+
+        self.tested.extend(&indexes[..tested.len()]);
         self.by_pipeline.push(indexes);
     }
 }

@@ -1,8 +1,9 @@
 //! Filters the tuples of a rollup as if each were a span.
 //! Owns: when an unknown value matters: a pipeline names its dimension, and the known values do not rule the tuple out
 //! for that pipeline.
-//! Tuples that agree in the dimensions of the query form a group, which is tested once.
+//! Tuples that agree in the dimensions of the query form a group. Groups that differ only in labels are tested once.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
@@ -25,6 +26,8 @@ pub(super) struct TupleFilter {
     named: Vec<(Attribute, usize)>,
     /// For each pipeline: the indexes in `named` of its own attributes.
     named_by_pipeline: Vec<Vec<usize>>,
+    /// The indexes in `named` of the attributes that a filter tests.
+    tested: BTreeSet<usize>,
     needs_weights: bool,
 }
 
@@ -60,6 +63,7 @@ impl TupleFilter {
             plan: Arc::clone(plan),
             named,
             named_by_pipeline: needs.by_pipeline.clone(),
+            tested: needs.tested.clone(),
             needs_weights,
         })
     }
@@ -77,21 +81,27 @@ impl TupleFilter {
         let mut verdicts = vec![Verdict::NoMatch; groups.first_tuples.len()];
 
         let meter = self.plan.budget().meter();
+        let has_unknown = self.has_unknown(&columns);
         let mut known_groups = Vec::new();
         for (group, &tuple) in (0_u32..).zip(&groups.first_tuples) {
-            if self.depends_on_unknown(&columns, tuple, &meter)? {
+            if has_unknown && self.depends_on_unknown(&columns, tuple, &meter)? {
                 verdicts[group as usize] = Verdict::Unknown;
             } else {
                 known_groups.push(group);
             }
         }
 
-        let known_tuples: Vec<u32> =
-            known_groups.iter().map(|group| groups.first_tuples[*group as usize]).collect();
-        let mut by_pipeline = self.select(&columns, &known_tuples)?;
-        for selected in by_pipeline.iter_mut().flatten() {
-            *selected = known_groups[*selected as usize];
-            verdicts[*selected as usize] = Verdict::Match;
+        let tested = Groups::by(self.tested.iter().map(|index| columns[*index]), tuples.len());
+        let tested_as = |group: u32| tested.of_tuple[groups.first_tuples[group as usize] as usize] as usize;
+
+        let mut by_pipeline = Vec::new();
+        for passes in self.test(&columns, &tested.first_tuples)? {
+            let selected: Vec<u32> =
+                known_groups.iter().copied().filter(|group| passes[tested_as(*group)]).collect();
+            for &group in &selected {
+                verdicts[group as usize] = Verdict::Match;
+            }
+            by_pipeline.push(selected);
         }
 
         Ok(Matches { groups, verdicts, by_pipeline })
@@ -110,6 +120,17 @@ impl TupleFilter {
             columns.push(weights);
         }
         Ok(columns)
+    }
+
+    /// Most rollups know all values, so that no tuple has to be checked.
+    fn has_unknown(&self, columns: &[&Column]) -> bool {
+        let (named, weights) = columns.split_at(self.named.len());
+        let is_known = |(index, column): (usize, &&Column)| {
+            column.values().iter().all(|value| self.is_known(index, value.as_ref()))
+        };
+
+        !named.iter().enumerate().all(is_known)
+            || weights.iter().any(|column| column.values().contains(&None))
     }
 
     /// Whether a pipeline may select the tuple, and does not know a value that it needs. If not, each pipeline can
@@ -150,21 +171,26 @@ impl TupleFilter {
         value.is_some()
     }
 
-    /// For each pipeline: the positions in `tuples` of those that it selects.
-    fn select(&self, columns: &[&Column], tuples: &[u32]) -> Result<Vec<Vec<u32>>, EvalError> {
+    /// For each pipeline: whether each of the tuples passes its filters. An unknown value counts as absent.
+    fn test(&self, columns: &[&Column], tuples: &[u32]) -> Result<Vec<Vec<bool>>, EvalError> {
         let given = TuplesAsRows { named: &self.named, columns, tuples };
         let no_batch = RecordBatch::new_empty(Arc::new(Schema::empty()));
         let meter = self.plan.budget().meter();
         let spans = Spans::without_traces(&no_batch).with_given(&given).metered(&meter);
 
-        let mut by_pipeline: Vec<Vec<u32>> = Vec::new();
+        let mut by_pipeline: Vec<Vec<bool>> = Vec::new();
         for selector in self.plan.selectors().iter() {
             meter.check()?;
-            let rows = match by_pipeline.last() {
-                Some(previous) if selector.repeats => previous.clone(),
-                _ => selector.run(&spans, RangeFilter::All, false)?.rows,
-            };
-            by_pipeline.push(rows);
+            if let Some(previous) = by_pipeline.last().filter(|_| selector.repeats) {
+                by_pipeline.push(previous.clone());
+                continue;
+            }
+
+            let mut passes = vec![false; tuples.len()];
+            for row in selector.run(&spans, RangeFilter::All, false)?.rows {
+                passes[row as usize] = true;
+            }
+            by_pipeline.push(passes);
         }
         Ok(by_pipeline)
     }
@@ -192,6 +218,11 @@ impl GivenValues for TuplesAsRows<'_> {
 
     fn values(&self, attribute: &Attribute, lists: Lists) -> Result<Option<Values<'_>>, EvalError> {
         let Some(index) = index_of(attribute, self.named) else { return Ok(None) };
+
+        // A filter often names the keys of several conventions, of which the spans have only one.
+        if self.columns[index].values() == [Some(TupleValue::NIL)] {
+            return Ok(Some(Values::sparse(Vec::new())));
+        }
 
         let mut items = Vec::with_capacity(self.tuples.len());
         for (row, tuple) in (0..).zip(self.tuples) {

@@ -136,35 +136,52 @@ impl PipelineSums {
             return Err(EvalError::Batch("a rollup lacks its durations".into()));
         }
 
+        if selected.is_empty() {
+            return Ok(());
+        }
+
+        // Tuples with the same labels look up their series once. They do so only when a cell counts, because empty
+        // series would count against the limit.
+        let tuples = &rollup.tuples;
+        let labels =
+            Groups::by(self.by.iter().map(|(_, position)| &*tuples.columns()[*position]), tuples.len());
+        let mut series_by_labels: Vec<Option<u32>> = vec![None; labels.first_tuples.len()];
+
         let mut is_selected = vec![false; groups.first_tuples.len()];
         for &group in selected {
             is_selected[group as usize] = true;
         }
+        let labels_if_selected = |tuple: u32| {
+            is_selected[groups.of_tuple[tuple as usize] as usize]
+                .then(|| labels.of_tuple[tuple as usize] as usize)
+        };
 
-        // A group gets its series only when a cell counts, because empty series would count against the limit.
-        let mut series_by_group: Vec<Option<u32>> = vec![None; is_selected.len()];
         let mut label_values = Vec::new();
         // The cells of a tuple follow each other, and often count in the same step.
         let mut step = 0;
         for (index, cell) in rollup.cells.iter().enumerate() {
-            let group = groups.of_tuple[cell.tuple as usize] as usize;
-            let Some(interval) = intervals[cell.period as usize].filter(|_| is_selected[group]) else {
+            let Some((interval, labels)) =
+                intervals[cell.period as usize].zip(labels_if_selected(cell.tuple))
+            else {
                 continue;
             };
 
-            let series = match series_by_group[group] {
+            let series = match series_by_labels[labels] {
                 Some(series) => series,
-                None => self.series_of(&rollup.tuples, cell.tuple, &mut label_values)?,
+                None => self.series_of(tuples, cell.tuple, &mut label_values)?,
             };
-            series_by_group[group] = Some(series);
+            series_by_labels[labels] = Some(series);
 
             step = self.step_of(series, interval, step);
             self.add_to_step(series, step, rollup, index);
         }
 
+        if self.exemplars.is_off() {
+            return Ok(());
+        }
         for exemplar in &rollup.exemplars {
-            let series = series_by_group[groups.of_tuple[exemplar.tuple as usize] as usize];
-            if let Some(series) = series
+            if let Some(series) =
+                labels_if_selected(exemplar.tuple).and_then(|labels| series_by_labels[labels])
                 && let Some(interval) = intervals[rollup.period_at(exemplar.start) as usize]
             {
                 self.offer_exemplar(series, interval, exemplar);
@@ -250,7 +267,7 @@ impl PipelineSums {
     }
 
     fn offer_exemplar(&mut self, series: u32, interval: u32, span: &TupleExemplar) {
-        if self.exemplars.is_off() || !self.exemplars.may_accept(interval, span.start) {
+        if !self.exemplars.may_accept(interval, span.start) {
             return;
         }
 

@@ -9,6 +9,9 @@ use hashbrown::HashMap;
 
 use super::TupleValue;
 
+/// Keys are looked up in an array if it has at most so many places for each tuple. Otherwise they are hashed.
+const PLACES_PER_TUPLE_MAX: u64 = 16;
+
 /// Each tuple has a value of each dimension, the service first, and then the weight of a span in millionths.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tuples {
@@ -267,7 +270,7 @@ impl Groups {
             let radix = column.values.len() as u64;
             if possible_keys.checked_mul(radix).is_none() {
                 // Few of the possible keys occur, so numbering them makes room for more digits.
-                let groups = Self::of_keys(&keys);
+                let groups = Self::of_keys(&keys, possible_keys);
                 possible_keys = groups.first_tuples.len() as u64;
                 keys = groups.of_tuple.into_iter().map(u64::from).collect();
             }
@@ -277,20 +280,31 @@ impl Groups {
             }
             possible_keys *= radix;
         }
-        Self::of_keys(&keys)
+        Self::of_keys(&keys, possible_keys)
     }
 
-    fn of_keys(keys: &[u64]) -> Self {
-        let mut group_by_key: HashMap<u64, u32, RandomState> = HashMap::default();
+    fn of_keys(keys: &[u64], possible_keys: u64) -> Self {
+        if possible_keys <= PLACES_PER_TUPLE_MAX * keys.len() as u64 {
+            let mut group_by_key = vec![None; possible_keys as usize];
+            Self::numbered(keys, |key, new_group| *group_by_key[key as usize].get_or_insert(new_group))
+        } else {
+            let mut group_by_key: HashMap<u64, u32, RandomState> = HashMap::default();
+            Self::numbered(keys, |key, new_group| *group_by_key.entry(key).or_insert(new_group))
+        }
+    }
+
+    /// `group_of` gets a key, and the number of its group in case that it is new.
+    fn numbered(keys: &[u64], mut group_of: impl FnMut(u64, u32) -> u32) -> Self {
         let mut of_tuple = Vec::with_capacity(keys.len());
         let mut first_tuples = Vec::new();
 
         for (tuple, key) in (0..).zip(keys) {
-            let group = group_by_key.entry(*key).or_insert_with(|| {
+            let new_group = first_tuples.len() as u32;
+            let group = group_of(*key, new_group);
+            if group == new_group {
                 first_tuples.push(tuple);
-                first_tuples.len() as u32 - 1
-            });
-            of_tuple.push(*group);
+            }
+            of_tuple.push(group);
         }
         Self { of_tuple, first_tuples }
     }

@@ -5,6 +5,7 @@
 mod cells;
 mod tuples;
 
+use std::cell::RefCell;
 use std::io;
 
 use bytes::Bytes;
@@ -75,12 +76,6 @@ pub(crate) fn decode_part(bytes: &[u8], dimensions: usize, reading: &Reading) ->
     let frames = Frames::decode(bytes).ok()?;
     let is_v1 = frames.tuples.is_empty();
 
-    let mut decompressor = Decompressor::new().ok()?;
-    let mut decompress = |frame: &[u8]| -> Option<Bytes> {
-        let size = zstd::zstd_safe::get_frame_content_size(frame).ok().flatten()?;
-        decompressor.decompress(frame, size.min(FRAME_BYTES_MAX) as usize).ok().map(Bytes::from)
-    };
-
     let first_frame = decompress(&frames.cells)?;
     let tuples = if is_v1 {
         StoredTuplesV1::decode(first_frame.clone()).ok()?.into_tuples(dimensions)?
@@ -100,4 +95,15 @@ pub(crate) fn decode_part(bytes: &[u8], dimensions: usize, reading: &Reading) ->
         }
     }
     Some(rollup)
+}
+
+/// None if the bytes are no frame, or too large a one.
+fn decompress(frame: &[u8]) -> Option<Bytes> {
+    thread_local! {
+        /// Making one takes about as long as decompressing a small page.
+        static DECOMPRESSOR: RefCell<Decompressor<'static>> = RefCell::default();
+    }
+
+    let size = zstd::zstd_safe::get_frame_content_size(frame).ok().flatten()?.min(FRAME_BYTES_MAX);
+    DECOMPRESSOR.with_borrow_mut(|zstd| zstd.decompress(frame, size as usize)).ok().map(Bytes::from)
 }
