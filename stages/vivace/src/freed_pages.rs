@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::debug;
 use vivace_memory::{AllocatorStats, Governor};
 use vivace_model::metrics;
-use vivace_runtime::{SharedRegistry, Supervisor};
+use vivace_runtime::{SharedRegistry, Supervisor, resident_bytes};
 
 use crate::memory::allocator_stats;
 use crate::stages::Phase;
@@ -54,7 +54,9 @@ impl FreedPages {
         let mut looks = interval(LOOK_EVERY);
         looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         while shutdown.run_until_cancelled(looks.tick()).await.is_some() {
-            if allocator_stats().is_some_and(|stats| self.is_near(stats)) {
+            // The allocator takes far longer than the kernel to tell, which would be much of an idle process's work.
+            let may_be_near = resident_bytes().is_none_or(|bytes| bytes > self.resident_max());
+            if may_be_near && allocator_stats().is_some_and(|stats| self.is_near(stats)) {
                 // Returning many pages takes milliseconds.
                 match tokio::task::spawn_blocking(return_pages).await {
                     Ok(Ok(())) => {}
@@ -67,9 +69,13 @@ impl FreedPages {
         Ok(())
     }
 
+    const fn resident_max(&self) -> u64 {
+        self.limit / 100 * RESIDENT_MAX_PERCENT
+    }
+
     const fn is_near(&self, stats: AllocatorStats) -> bool {
         let AllocatorStats { allocated, resident } = stats;
-        resident > self.limit / 100 * RESIDENT_MAX_PERCENT && resident.saturating_sub(allocated) >= FREED_MIN
+        resident > self.resident_max() && resident.saturating_sub(allocated) >= FREED_MIN
     }
 }
 

@@ -36,6 +36,7 @@ pub use own_traces::{
     ConnectReceiver, OWN_NAMESPACE, OwnTraces, OwnTracesOptions, is_traced, leave_out, shortened, traced,
 };
 pub use panics::{Panicked, caught, caught_here, is_grpc};
+pub use process_metrics::resident_bytes;
 pub use readiness::{CheckReport, PartitionReport, Readiness, ReadinessCheck, ReadinessReport};
 pub use refusal_log::RefusalLog;
 pub use server::{

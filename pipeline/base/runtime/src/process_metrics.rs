@@ -47,6 +47,13 @@ impl Collector for ProcessCollector {
     }
 }
 
+/// The memory of this process that the kernel counts; none on other systems.
+#[must_use]
+pub fn resident_bytes() -> Option<u64> {
+    let kibibytes = field(&fs::read_to_string("/proc/self/status").ok()?, "VmRSS:")?;
+    Some((kibibytes as u64) << 10)
+}
+
 fn encode(
     encoder: &mut DescriptorEncoder<'_>,
     name: &str,
