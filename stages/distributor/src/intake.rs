@@ -318,17 +318,17 @@ impl Intake {
         Received::new(bytes, encoding, head.format, max, self.rules(admission), permit)
     }
 
-    /// Notes the layout that applies now, and returns its history.
+    /// Notes the layout that is configured now, and returns its history.
     pub(crate) fn layout_history(&self, now: UnixNanos) -> Arc<LayoutHistory> {
         self.layouts
-            .update(now, || (*self.partitions.borrow(), self.limits.delayed(self.config.overrides_settle)))
+            .update(now, self.config.overrides_settle, || (*self.partitions.borrow(), self.limits.current()))
     }
 
     fn rules(&self, admission: Admission) -> Rules {
         let tenant = admission.tenant();
         let now = self.clock.now();
         let layouts = self.layout_history(now);
-        let is_automatic = layouts.at(now).shard_size(tenant).is_none();
+        let is_automatic = layouts.shard_size(tenant, now).is_none();
 
         let limits = self.limits.current();
         let limits = limits.of(tenant);

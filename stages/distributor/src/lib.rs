@@ -63,7 +63,7 @@ use crate::exchange::Exchange;
 use crate::format::Format;
 use crate::intake::Intake;
 use crate::ports::{Port, Socket};
-use crate::shards::{Agreement, follow_layouts, inherit_layouts};
+use crate::shards::{Agreement, LayoutTopic, follow_layouts, inherit_layouts};
 use crate::topics::{Source, TopicConsumer};
 use crate::udp::UdpPort;
 
@@ -152,7 +152,7 @@ impl Distributor {
         self
     }
 
-    /// Sets the topic on which distributors tell those that start later how spans were sharded; it is the usage topic.
+    /// Sets the topic on which distributors tell each other how spans are sharded; it is the usage topic.
     /// Without it, a request that is retried after a restart goes by the new partitions and shards.
     #[must_use]
     pub fn layout_topic(mut self, topic: String) -> Self {
@@ -204,6 +204,7 @@ impl Distributor {
         if let Some(topic) = &layout_topic {
             Box::pin(inherit_layouts(&intake, topic)).await;
         }
+        let layout_topic = layout_topic.map(|name| LayoutTopic { name, is_shared: exchange.is_some() });
         let ports = ports::open(&intake.config, auto).await?;
         // Advice to senders names the ports, which the system may have chosen.
         for port in &ports {
@@ -272,7 +273,7 @@ pub struct BoundDistributor {
     connections: ConnectionMetrics,
     options: ServerOptions,
     exchange: Option<Exchange>,
-    layout_topic: Option<String>,
+    layout_topic: Option<LayoutTopic>,
     agreement: Option<Agreement>,
     ports: Vec<Port>,
     consumers: Vec<Arc<TopicConsumer>>,
@@ -352,7 +353,7 @@ impl BoundDistributor {
         let follower = Arc::clone(&intake);
         let stopping = stop.clone();
         servers.spawn(async move {
-            stopping.run_until_cancelled(follow_layouts(&follower, layout_topic.as_deref())).await;
+            stopping.run_until_cancelled(follow_layouts(&follower, layout_topic.as_ref())).await;
         });
         for consumer in consumers {
             // No load balancer has to notice first.

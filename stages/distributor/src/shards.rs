@@ -7,6 +7,7 @@ mod handover;
 mod layouts;
 mod placement;
 mod schedule;
+mod timeline;
 mod unreported;
 
 use std::collections::HashMap;
@@ -15,7 +16,7 @@ use parking_lot::{Mutex, RwLock};
 use vivace_model::{TenantId, UnixNanos};
 
 pub(crate) use self::agreement::Agreement;
-pub(crate) use self::handover::{follow_layouts, inherit_layouts};
+pub(crate) use self::handover::{LayoutTopic, follow_layouts, inherit_layouts};
 pub(crate) use self::layouts::{LayoutHistory, Layouts};
 pub(crate) use self::placement::Placement;
 use self::schedule::Schedule;

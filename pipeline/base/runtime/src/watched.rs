@@ -134,14 +134,6 @@ impl<T> Watched<T> {
         Arc::clone(&self.0.versions.read().back().expect("there is always a version").1)
     }
 
-    /// The newest value that is at least this old, or the first one: other processes know it by now.
-    #[must_use]
-    pub fn delayed(&self, age: Duration) -> Arc<T> {
-        let versions = self.0.versions.read();
-        let old = versions.iter().rev().find(|(read, _)| read.elapsed() >= age);
-        Arc::clone(&old.or_else(|| versions.front()).expect("there is always a version").1)
-    }
-
     /// All values that were current in the last hour.
     #[must_use]
     pub fn recent_versions(&self) -> Vec<Arc<T>> {
@@ -405,21 +397,18 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn values_are_delayed_and_are_remembered_for_an_hour() {
+    async fn values_are_remembered_for_an_hour() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("values.yaml");
         let write = |size: u32| std::fs::write(&path, format!("size: {size}")).unwrap();
         write(1);
         let watched = Watched::open_text(path.clone(), check).unwrap();
-        let delayed = || watched.delayed(Duration::from_secs(60)).size;
         let recent = || watched.recent_versions().iter().map(|value| value.size).collect::<Vec<_>>();
-        assert_eq!(delayed(), 1, "the first one is in force at once");
         tokio::time::sleep(Duration::from_secs(100)).await;
         write(2);
         watched.look();
-        assert_eq!((delayed(), recent()), (1, vec![1, 2]));
+        assert_eq!(recent(), [1, 2]);
         tokio::time::sleep(Duration::from_secs(60)).await;
-        assert_eq!(delayed(), 2);
         tokio::time::sleep(RECENT).await;
         write(3);
         watched.look();

@@ -1,31 +1,41 @@
-//! Hands the history of layouts on to distributors that start later, over the usage topic. A change of settings comes
-//! with a restart, and a restart makes senders retry.
+//! Shares the history of layouts with other distributors, also later ones, over the usage topic. A change of settings
+//! comes with restarts, and these make senders retry at another process.
 //! Guarantee: no request waits for the topic. A distributor without spans writes one record for each layout.
 
 use std::convert::Infallible;
 use std::error::Error;
-use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::warn;
 use vivace_log::{LogError, NewRecord};
-use vivace_model::{Offset, Partition, causes};
+use vivace_model::{Backoff, Offset, Partition, RESEND_WINDOW, causes};
 
-use super::layouts::{LayoutHistory, SPAN_AGE_MAX};
+use super::layouts::LayoutHistory;
+use super::timeline::SPAN_AGE_MAX;
 use crate::intake::Intake;
 
 /// A change of the layout is noticed at this interval, also while no request comes.
 const FOLLOW_EVERY: Duration = Duration::from_secs(1);
 /// The history is repeated, so that it stays among the last records of the topic.
 const REPEAT_EVERY: Duration = Duration::from_secs(10);
+/// Where nobody else writes, that only keeps it young enough for the retries after a crash.
+const REPEAT_ALONE_EVERY: Duration = SPAN_AGE_MAX.saturating_sub(RESEND_WINDOW);
 const RECALLED_RECORDS: u64 = 256;
-/// Pause after a failed record. The topic may be forbidden, and each refusal may cost a new client of Kafka.
-const FAILED_PAUSE: Duration = Duration::from_mins(5);
+/// Pauses after failures in a row. The topic may be forbidden, and each refusal may cost a new client of Kafka.
+const FAILED_PAUSES: Backoff = Backoff::new(Duration::from_secs(5), Duration::from_mins(5));
 const TOPIC_TIMEOUT: Duration = Duration::from_secs(5);
 const READ_BYTES_MAX: usize = 1 << 20;
 const PARTITION: Partition = Partition(0);
+
+/// The usage topic.
+#[derive(Debug)]
+pub(crate) struct LayoutTopic {
+    pub(crate) name: String,
+    /// Whether other processes may write to it at the same time.
+    pub(crate) is_shared: bool,
+}
 
 /// A record of the usage topic, as JSON.
 #[derive(Serialize, Deserialize)]
@@ -33,17 +43,18 @@ struct Report {
     layouts: LayoutHistory,
 }
 
-/// Gives the intake the history that was published last. Call it before the first request.
+/// Gives the intake the history that others have published. Call it before the first request.
 pub(crate) async fn inherit_layouts(intake: &Intake, topic: &str) {
     match timeout(TOPIC_TIMEOUT, recall(intake, topic)).await {
-        Ok(Ok(history)) => intake.layouts.inherit(history.unwrap_or_default()),
+        Ok(Ok(Some(history))) => intake.layouts.inherit(history),
+        Ok(Ok(None)) => {}
         Ok(Err(error)) => warn_of(intake, topic, &error),
         Err(elapsed) => warn_of(intake, topic, &elapsed),
     }
 }
 
 /// Follows the layout, and publishes its history if there is a topic. Runs until it is dropped.
-pub(crate) async fn follow_layouts(intake: &Intake, topic: Option<&str>) -> Infallible {
+pub(crate) async fn follow_layouts(intake: &Intake, topic: Option<&LayoutTopic>) -> Infallible {
     let follow = async {
         loop {
             intake.layout_history(intake.clock.now());
@@ -59,8 +70,10 @@ pub(crate) async fn follow_layouts(intake: &Intake, topic: Option<&str>) -> Infa
     }
 }
 
-async fn keep_publishing(intake: &Intake, topic: &str) -> Infallible {
-    let mut published = Arc::default();
+async fn keep_publishing(intake: &Intake, topic: &LayoutTopic) -> Infallible {
+    let repeat_every = if topic.is_shared { REPEAT_EVERY } else { REPEAT_ALONE_EVERY };
+    let mut pauses = FAILED_PAUSES;
+    let mut published = None;
     let mut published_at = Instant::now();
     let mut records = 0;
     let mut last_spans = None;
@@ -73,27 +86,39 @@ async fn keep_publishing(intake: &Intake, topic: &str) -> Infallible {
 
         let history = intake.layout_history(intake.clock.now());
         let may_be_resent = last_spans.is_some_and(|time| time.elapsed() < SPAN_AGE_MAX);
-        if history != published || (may_be_resent && published_at.elapsed() >= REPEAT_EVERY) {
-            if let Err(error) = publish(intake, topic, &history).await {
-                warn_of(intake, topic, &*error);
-                sleep(FAILED_PAUSE).await;
+        let is_new = published.as_ref() != Some(&history);
+        if is_new || (may_be_resent && published_at.elapsed() >= repeat_every) {
+            if let Err(error) = publish(intake, &topic.name, &history, is_new).await {
+                warn_of(intake, &topic.name, &*error);
+                sleep(pauses.next().unwrap_or_default()).await;
                 continue;
             }
-            published = history;
+
+            pauses = FAILED_PAUSES;
+            published = Some(history);
             published_at = Instant::now();
         }
         sleep(FOLLOW_EVERY).await;
     }
 }
 
+/// After a new history with a pending change, it looks whether another distributor has published that change first.
 async fn publish(
     intake: &Intake,
     topic: &str,
     history: &LayoutHistory,
+    is_new: bool,
 ) -> Result<(), Box<dyn Error + Send + Sync>> {
     let value = serde_json::to_vec(&Report { layouts: history.clone() })?.into();
     let record = NewRecord { partition: PARTITION, key: None, headers: Vec::new(), value };
     timeout(TOPIC_TIMEOUT, intake.log().append(topic, vec![record])).await??;
+
+    if is_new
+        && history.is_pending(intake.clock.now())
+        && let Some(of_all) = timeout(TOPIC_TIMEOUT, recall(intake, topic)).await??
+    {
+        intake.layouts.agree(of_all, intake.clock.now());
+    }
     Ok(())
 }
 
@@ -107,14 +132,14 @@ async fn recall(intake: &Intake, topic: &str) -> Result<Option<LayoutHistory>, L
 
     let from = kept.start.max(Offset(kept.end.0.saturating_sub(RECALLED_RECORDS)));
     let mut reader = log.read(topic, PARTITION, from).await?;
-    let mut newest = None;
+    let mut newest: Option<LayoutHistory> = None;
     while reader.position() < kept.end {
         for record in reader.next(READ_BYTES_MAX).await? {
             // The other records of the topic are about rates and automatic shards.
             if intake.clock.now().since(record.timestamp) <= SPAN_AGE_MAX
                 && let Ok(Report { layouts }) = serde_json::from_slice(&record.value)
             {
-                newest = Some(layouts);
+                newest = newest.into_iter().chain([layouts]).reduce(LayoutHistory::or_newer);
             }
         }
     }
@@ -131,3 +156,6 @@ fn warn_of(intake: &Intake, topic: &str, error: &(dyn Error + 'static)) {
         );
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,5 +1,5 @@
 //! The number of partitions and the configured shard sizes: now, and for as long as earlier spans may be resent.
-//! Does not own: automatic shards (`schedule`), handing it on to the next process (`handover`).
+//! Does not own: automatic shards (`schedule`), agreeing with other processes (`handover`).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,96 +7,109 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use vivace_model::{Limits, RESEND_WINDOW, TenantId, TenantLimits, UnixNanos};
+use vivace_model::{Limits, TenantId, TenantLimits, UnixNanos};
 
-/// Spans of up to this age keep their sharding: they may be five minutes old when they are first sent. Older ones go
-/// by the clock, or an import would stay in one partition.
-pub(super) const SPAN_AGE_MAX: Duration = RESEND_WINDOW.saturating_add(Duration::from_mins(5));
+use super::timeline::Timeline;
 
-/// What an operator has decided about the partitions of traces.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Layout {
-    pub(super) partitions: u32,
-    /// None: automatic.
-    shard_size: Option<u32>,
-    /// The tenants that have another size.
-    tenants: BTreeMap<TenantId, Option<u32>>,
-}
-
-/// The current layout and the earlier ones.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct LayoutHistory {
-    pub(super) current: Layout,
-    /// Oldest first.
-    earlier: Vec<EarlierLayout>,
-}
-
+/// What an operator has decided about the partitions of traces, and when.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct EarlierLayout {
-    layout: Layout,
-    until: UnixNanos,
+pub(crate) struct LayoutHistory {
+    partitions: Timeline<u32>,
+    shard_sizes: Timeline<ShardSizes>,
+}
+
+/// A size is none if it is automatic.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct ShardSizes {
+    others: Option<u32>,
+    tenants: BTreeMap<TenantId, Option<u32>>,
 }
 
 /// Follows the layout of this process.
 #[derive(Debug, Default)]
-pub(crate) struct Layouts(Mutex<Followed>);
+pub(crate) struct Layouts(Mutex<Option<Followed>>);
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Followed {
     history: Arc<LayoutHistory>,
-    /// What the current layout was made of.
+    /// What the latest shard sizes were made of.
     limits: Arc<Limits>,
 }
 
-impl Layout {
-    fn new(partitions: u32, limits: &Limits) -> Self {
+impl ShardSizes {
+    fn of(limits: &Limits) -> Self {
         let size_of = |limits: &TenantLimits| (!limits.automatic_shard).then_some(limits.shard_size);
-        let shard_size = size_of(limits.others());
+        let others = size_of(limits.others());
 
         let sizes = limits.tenants().iter().map(|(tenant, limits)| (tenant.clone(), size_of(limits)));
-        Self { partitions, shard_size, tenants: sizes.filter(|(_, size)| *size != shard_size).collect() }
-    }
-
-    /// None if it is automatic.
-    pub(crate) fn shard_size(&self, tenant: &TenantId) -> Option<u32> {
-        self.tenants.get(tenant).copied().unwrap_or(self.shard_size)
+        Self { others, tenants: sizes.filter(|(_, size)| *size != others).collect() }
     }
 }
 
 impl LayoutHistory {
-    /// The layout for spans of this time.
-    pub(crate) fn at(&self, time: UnixNanos) -> &Layout {
-        let earlier =
-            self.earlier.iter().find(|earlier| time < earlier.until && earlier.layout.partitions > 0);
-        earlier.map_or(&self.current, |earlier| &earlier.layout)
+    /// The partitions for spans of this time. A topic that was recreated may have lost some since.
+    pub(super) fn partitions(&self, time: UnixNanos) -> u32 {
+        (*self.partitions.at(time)).max(1).min(self.partitions.latest)
     }
 
-    fn change_to(&mut self, layout: Layout, now: UnixNanos) {
-        let previous = std::mem::replace(&mut self.current, layout);
-        if previous != self.current && previous.partitions > 0 {
-            self.earlier.push(EarlierLayout { layout: previous, until: now });
+    /// The shard size for spans of this time; none if it is automatic.
+    pub(crate) fn shard_size(&self, tenant: &TenantId, time: UnixNanos) -> Option<u32> {
+        let sizes = self.shard_sizes.at(time);
+        sizes.tenants.get(tenant).copied().unwrap_or(sizes.others)
+    }
+
+    /// Whether other shard sizes are about to apply.
+    pub(super) fn is_pending(&self, now: UnixNanos) -> bool {
+        self.shard_sizes.is_pending(now)
+    }
+
+    /// Takes what is newer in a history that was published after it.
+    pub(super) fn or_newer(self, next: Self) -> Self {
+        Self {
+            partitions: self.partitions.or_newer(next.partitions),
+            shard_sizes: self.shard_sizes.or_newer(next.shard_sizes),
         }
-        self.earlier.retain(|earlier| now.since(earlier.until) <= SPAN_AGE_MAX);
     }
 }
 
 impl Layouts {
-    /// Goes on with the history of another process. Call it before the first update.
+    /// Goes on with the history of other processes. Call it before the first update.
     pub(super) fn inherit(&self, history: LayoutHistory) {
-        *self.0.lock() = Followed { history: Arc::new(history), limits: Arc::default() };
+        *self.0.lock() = Some(Followed { history: Arc::new(history), limits: Arc::default() });
     }
 
-    /// Notes what applies now. `read` is called under the lock, or a slow caller could bring back an old layout.
+    /// Changes the shard sizes when the other processes do. If these have done so already, its own time stays: retries
+    /// must go where it has sent their requests since.
+    pub(super) fn agree(&self, published: LayoutHistory, now: UnixNanos) {
+        if let Some(Followed { history, .. }) = &mut *self.0.lock()
+            && published.is_pending(now)
+            && published.shard_sizes.has_change_of(&history.shard_sizes)
+        {
+            Arc::make_mut(history).shard_sizes = published.shard_sizes;
+        }
+    }
+
+    /// Notes the partitions, which apply now, and the shard sizes, which apply after `settle`. `read` is called under
+    /// the lock, or a slow caller could bring back an old layout.
     pub(crate) fn update(
         &self,
         now: UnixNanos,
+        settle: Duration,
         read: impl FnOnce() -> (u32, Arc<Limits>),
     ) -> Arc<LayoutHistory> {
         let mut followed = self.0.lock();
         let (partitions, limits) = read();
 
-        if partitions != followed.history.current.partitions || !Arc::ptr_eq(&limits, &followed.limits) {
-            Arc::make_mut(&mut followed.history).change_to(Layout::new(partitions, &limits), now);
+        let followed = followed.get_or_insert_with(|| {
+            let shard_sizes = Timeline::new(ShardSizes::of(&limits));
+            let history = LayoutHistory { partitions: Timeline::new(partitions), shard_sizes };
+            Followed { history: Arc::new(history), limits: Arc::clone(&limits) }
+        });
+
+        if partitions != followed.history.partitions.latest || !Arc::ptr_eq(&limits, &followed.limits) {
+            let history = Arc::make_mut(&mut followed.history);
+            history.partitions.change_to(partitions, now, Duration::ZERO);
+            history.shard_sizes.change_to(ShardSizes::of(&limits), now, settle);
             followed.limits = limits;
         }
         Arc::clone(&followed.history)

@@ -9,7 +9,8 @@ use vivace_otlp::view::{Group, end_of, resource_spans};
 use vivace_otlp::wire::Parts;
 
 use super::Shards;
-use super::layouts::{LayoutHistory, SPAN_AGE_MAX};
+use super::layouts::LayoutHistory;
+use super::timeline::SPAN_AGE_MAX;
 
 /// What decides on the sharding of a request.
 #[derive(Debug)]
@@ -23,12 +24,9 @@ impl Placement {
     /// The sharding of a request in OTLP's protobuf.
     pub(crate) fn sharding(&self, tenant: &TenantId, request: &[u8], now: UnixNanos) -> Sharding {
         let time = time_of(request, now);
-        let layout = self.layouts.at(time);
-
-        // A topic that was recreated may have lost partitions.
-        let partitions = layout.partitions.min(self.layouts.current.partitions);
         let automatic_size = || self.shards.as_ref().map_or(0, |shards| shards.size(tenant, time));
-        Sharding::new(partitions, layout.shard_size(tenant).unwrap_or_else(automatic_size))
+        let size = self.layouts.shard_size(tenant, time).unwrap_or_else(automatic_size);
+        Sharding::new(self.layouts.partitions(time), size)
     }
 }
 
@@ -43,6 +41,8 @@ pub(super) fn time_of(request: &[u8], now: UnixNanos) -> UnixNanos {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use opentelemetry_proto::tonic::trace::v1::{Span, TracesData};
     use prost::Message;
     use vivace_model::Limits;
@@ -55,7 +55,9 @@ mod tests {
     fn a_retry_keeps_the_number_of_partitions_and_an_import_takes_the_new_one() {
         let minute = |number: u64| UnixNanos::from_secs(number * 60);
         let layouts = Layouts::default();
-        let update = |partitions, now| layouts.update(now, || (partitions, Arc::new(Limits::default())));
+        let update = |partitions, now| {
+            layouts.update(now, Duration::ZERO, || (partitions, Arc::new(Limits::default())))
+        };
         update(4, minute(90));
         update(6, minute(98));
 

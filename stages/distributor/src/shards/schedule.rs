@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use vivace_model::{Sharding, TenantId, UnixNanos};
 
-use super::layouts::SPAN_AGE_MAX;
+use super::timeline::SPAN_AGE_MAX;
 
 /// A lease begins this long after it was taken, so that all distributors know it by then.
 const NOTICE: Duration = Duration::from_secs(5);

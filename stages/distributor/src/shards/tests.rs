@@ -13,9 +13,9 @@ use vivace_model::{Clock, ManualClock, Partition, UnixNanos};
 use vivace_runtime::LogThrottle;
 
 use super::Agreement;
-use super::layouts::SPAN_AGE_MAX;
 use super::placement::time_of;
 use super::schedule::LEASE;
+use super::timeline::SPAN_AGE_MAX;
 use crate::metrics::Metrics;
 
 const PARTITIONS: u32 = 32;
