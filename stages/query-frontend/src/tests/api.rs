@@ -169,6 +169,15 @@ async fn blocks_from_a_time_of_fewer_partitions_are_found() {
     assert_eq!(fixture.names().await, ["old", "new"]);
 }
 
+/// A restart has changed the sharding, and no block names the earlier one.
+#[tokio::test(start_paused = true)]
+async fn a_split_trace_of_a_tenant_without_blocks_is_whole() {
+    let fixture = Fixture::new(Options::default()).await;
+    fixture.append(Partition((home().0 + 1) % PARTITIONS), &[traces(vec![span("old", 10)])]).await;
+    fixture.append(home(), &[traces(vec![span("new", 20)])]).await;
+    assert_eq!(fixture.names().await, ["old", "new"]);
+}
+
 /// Another distributor used a sharding that neither blocks nor overrides name.
 #[tokio::test(start_paused = true)]
 async fn a_trace_that_is_not_in_its_partition_is_searched_in_all() {

@@ -116,7 +116,10 @@ impl Engine {
 
     /// The partitions that the trace id hashes to; all if that is not known.
     fn expected_partitions(&self, query: &TraceQuery, view: &View) -> BTreeSet<Partition> {
-        if self.config.partition_pruning {
+        // Only blocks tell of the shardings from before this process started, which recent data may still have.
+        let has_blocks = |state: &PartitionState| state.blocks(&query.tenant, None).next().is_some();
+
+        if self.config.partition_pruning && view.partitions().iter().any(has_blocks) {
             let shardings = self.views.shardings(view, &query.tenant);
             if !shardings.contains(&Sharding::UNKNOWN) {
                 return query.partitions(&shardings);
