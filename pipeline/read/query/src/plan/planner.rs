@@ -122,6 +122,11 @@ impl Suitability {
         self.calls.is_err() && self.rollups.is_err() && self.names.is_err() && self.index.is_err()
     }
 
+    /// Whether the query is that of error groups, and counted errors may answer it.
+    pub(crate) const fn counts_errors(&self) -> bool {
+        matches!(self.calls, Ok(Counted::Errors(_)))
+    }
+
     /// Whether an index is asked first, because it can test a filter that the bounds of durations do not know.
     pub(super) const fn bounds_after_lookup(&self) -> bool {
         self.index.is_ok() && matches!(self.calls, Ok(Counted::Durations { knows_filter: false }))

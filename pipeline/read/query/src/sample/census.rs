@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use futures::future::try_join_all;
 use vivace_model::UnixNanos;
 use vivace_model::time_units::{HOUR, MINUTE, SECOND};
 use vivace_proto::internal::search::Kind;
@@ -121,12 +122,13 @@ impl Engine {
             let mut answer = Answer::new(true);
             let cells = answer.absorb(census);
 
-            let mut rare_draws = Vec::new();
+            let mut drawing = Vec::new();
             for rare in RareTraces::lacking_in(&drawn.traces) {
                 let Some(range) = rare.peak(&cells) else { continue };
-                let peak = Population { range, ..population.clone() };
-                rare_draws.push(answer.absorb(self.draw_rare(rare, peak, spans_max).await?));
+                drawing.push(self.draw_rare(rare, Population { range, ..population.clone() }, spans_max));
             }
+            let rare_draws: Vec<_> =
+                try_join_all(drawing).await?.into_iter().map(|draw| answer.absorb(draw)).collect();
 
             let mut corrected = std::mem::take(drawn);
             *drawn = compute(move || {

@@ -107,7 +107,8 @@ impl Engine {
 
             if may_be_anywhere {
                 partitions.extend(view.partitions().iter().map(|state| state.partition()));
-            } else {
+            } else if partitions.is_empty() || shardings.len() > 1 {
+                // With one sharding, all of a trace is where it was found.
                 let id = TraceId::from_bytes(trace.id());
                 partitions.extend(
                     shardings.iter().filter_map(|(tenant, sharding)| sharding.partition_of(tenant, &id)),

@@ -172,7 +172,9 @@ impl<'a> Sampling<'a> {
             }
 
             let tiers = &self.inventory.tiers;
-            let affordable = tiers.iter().find(|tier| tier.spans <= self.budget());
+            // Few spans fail, so error groups would go on to the denser tier anyway.
+            let budgets = if suits.counts_errors() { FEW_MATCHES_TIMES } else { 1.0 };
+            let affordable = tiers.iter().find(|tier| tier.spans <= budgets * self.budget());
             attempts.push(self.beside_digests(Some(*affordable.unwrap_or(&tiers[TIERS.len() - 1]))));
         }
 

@@ -63,6 +63,13 @@ fn the_costlier_a_query_and_the_longer_its_range_the_sparser_is_its_tier() {
 }
 
 #[test]
+fn error_groups_begin_with_the_tier_for_few_matches() {
+    let mut query = query(SELF_TIME);
+    query.search.accept_errors(Default::default());
+    assert_eq!(sampling(&query, sampled(30.0 * DAY_SPANS, 0.0)).attempts()[1].tier, Some(4096));
+}
+
+#[test]
 fn what_has_no_samples_is_read_exactly_only_if_that_is_cheap() {
     assert_eq!(attempts(BY_STATEMENT, sampled(DAY_SPANS, 1e6)), [(1, 1), (64, 1), (1, 128)]);
     assert_eq!(attempts(COMPARISON, sampled(DAY_SPANS, 1e6))[1], (4096, 32));
