@@ -162,8 +162,8 @@ pub async fn breakdown(
     let hint = table.hint(&scope, &rows).await;
 
     compute(move || {
+        Series::weigh(&mut rows, &stored_rows, 0);
         Series::prepend(&mut rows, earlier_rows);
-        Series::weigh(&mut rows, &stored_rows);
 
         let sampled_one_in = scope.sampled_one_in();
         for series in rows.values_mut() {

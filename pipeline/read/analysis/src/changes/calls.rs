@@ -15,7 +15,7 @@ use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::culprits::{Culprit, OutgoingCall, Period, Suspects, has_failed};
-use super::shifts::Shape;
+use super::shifts::{Shape, is_traffic};
 use super::survey::Symptom;
 use crate::Scope;
 use crate::plain::{attributes_of, spans_of, status_of, text};
@@ -25,8 +25,8 @@ use crate::requests::Requests;
 const SPANS_MAX: usize = 6000;
 /// So many times get samples, and so many of them at once.
 const TIMES_MAX: usize = 12;
-const TIMES_AT_ONCE: usize = 2;
-/// Sparse samples do for what has been over for this long.
+const TIMES_AT_ONCE: usize = 4;
+/// Cheaper samples do for what has been over for this long.
 const RECENT: u64 = HOUR;
 /// The calls of a time that is over are kept for this long. Then a redacted name goes.
 const KEPT: u64 = 10 * MINUTE;
@@ -169,7 +169,14 @@ impl Calls {
         }
 
         let is_recent = own[0].1.shift.time.end + RECENT > scope.range.end.0.min(now);
-        let coverage = if is_recent { Coverage::Even } else { Coverage::Sparse };
+        let coverage = if is_recent {
+            Coverage::Even
+        } else if own.iter().all(|(_, symptom)| is_traffic(symptom.shift.kind)) {
+            // Slow and failed traces tell nothing about traffic.
+            Coverage::Rough
+        } else {
+            Coverage::Sparse
+        };
         let part = scope.sampling(coverage).part();
         let calls = Self::sample(&part, time).await?;
 

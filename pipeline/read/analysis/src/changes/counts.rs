@@ -4,13 +4,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use futures::future::join_all;
+use futures::future::try_join_all;
+use vivace_model::time_units::{DAY, HOUR};
 use vivace_query::{Group, Groups, Measures, QueryError, compute};
 use vivace_traceql::LabelKey;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Kind, Pipeline};
 
 use super::history::{EARLIER_NOT_READ, History};
 use super::series::{self, Series};
+use super::steps::Steps;
 use crate::Scope;
 use crate::name::Name;
 use crate::outcome::{self, is_refusal};
@@ -19,6 +21,8 @@ use crate::timeline::Axis;
 
 /// What an answer says if it knows of no refusals.
 const NO_REFUSALS: &str = "refused requests are not compared";
+/// And if the older days of its range would take until the timeout.
+const ONLY_LAST_DAY: &str = "changes are only looked for in the last day of the range";
 const TOO_MANY_TO_SCAN: &str = "rollups leave too many spans to scan";
 
 /// Series by service.
@@ -66,42 +70,54 @@ struct Refused {
     by_step: BTreeMap<usize, u64>,
 }
 
+impl Wanted<'_> {
+    /// Services are compared without their operations only if these were too many, or took too long.
+    const fn is_last_resort(self) -> bool {
+        matches!(self, Self::Services(_))
+    }
+}
+
 impl Counts {
     /// Counts all tiers. It is given up if the operations of the range would take a long scan.
     pub(super) async fn of(history: &History, wanted: Wanted<'_>) -> Result<Self, QueryError> {
-        let mut counts = Self::of_tiers(&history.scope, &history.tiers, wanted, false).await?;
-        if !history.scope.is_extrapolated() {
-            return Ok(counts);
-        }
+        let (mut counts, oldest) = Self::of_tiers(history, wanted).await?;
+        let Some(oldest) = oldest.filter(|_| history.scope.is_extrapolated()) else { return Ok(counts) };
 
-        let unweighted = history.scope.clone().extrapolating(false);
-        let stored = Self::of_tiers(&unweighted, &history.tiers, wanted, true).await?;
+        // A series has one weight, so one pass with long steps does for all tiers. In the last resort, a day has to do.
+        let end = history.time().end.0;
+        let earliest = if wanted.is_last_resort() { end.saturating_sub(DAY) / HOUR * HOUR } else { 0 };
+        let start = oldest.time(0).max(earliest);
+        let step = if start == earliest { HOUR } else { oldest.step };
+        let axis = Axis::with_step(start..end, step);
+        let weighed_from = Steps::of(&history.tiers).step_of(start);
+
+        let scope = &history.scope.clone().extrapolating(false);
+        let stored = Box::pin(Tier { scope, axis, first_step: 0, wanted, is_evidence: true }.count()).await?;
         compute(move || {
-            counts.weigh(&stored);
+            counts.weigh(&stored, weighed_from);
             Ok(counts)
         })
         .await
     }
 
-    async fn of_tiers(
-        scope: &Scope,
-        axes: &[Axis],
-        wanted: Wanted<'_>,
-        is_evidence: bool,
-    ) -> Result<Self, QueryError> {
+    /// Also returns the oldest tier that the counts have.
+    async fn of_tiers(history: &History, wanted: Wanted<'_>) -> Result<(Self, Option<Axis>), QueryError> {
+        let History { scope, tiers, .. } = history;
         let count = async |position: usize| {
-            let first_step = axes[..position].iter().map(|axis| axis.len()).sum();
-            let tier = Tier { scope, axis: axes[position], first_step, wanted, is_evidence };
+            let first_step = tiers[..position].iter().map(|axis| axis.len()).sum();
+            let tier = Tier { scope, axis: tiers[position], first_step, wanted, is_evidence: false };
             Box::pin(tier.count_if_possible()).await
         };
-        let counting: Vec<_> = (0..axes.len()).rev().map(count).collect();
-        let newest_first = join_all(counting).await.into_iter().collect::<Result<Vec<_>, _>>()?;
+        let counting: Vec<_> = (0..tiers.len()).rev().map(count).collect();
+        let newest_first = try_join_all(counting).await?;
 
+        // A tier behind a missing one is of no use: the time between would look like a silence.
+        let counted: Vec<Self> = newest_first.into_iter().map_while(|tier| tier).collect();
+        let oldest = tiers.get(tiers.len() - counted.len()).copied();
         compute(move || {
-            // A tier behind a missing one is of no use: the time between would look like a silence.
             let mut all = Self::default();
-            newest_first.into_iter().map_while(|tier| tier).for_each(|tier| all.add(tier));
-            Ok(all)
+            counted.into_iter().for_each(|tier| all.add(tier));
+            Ok((all, oldest))
         })
         .await
     }
@@ -135,29 +151,39 @@ impl Counts {
         }
     }
 
-    /// Sets the weights of extrapolated counts from those of the `stored` spans.
-    fn weigh(&mut self, stored: &Self) {
-        Series::weigh(&mut self.spans, &stored.spans);
-        Series::weigh(&mut self.requests, &stored.requests);
+    /// Sets the weights of extrapolated counts from those of the `stored` spans, which begin at a step.
+    fn weigh(&mut self, stored: &Self, first_step: usize) {
+        Series::weigh(&mut self.spans, &stored.spans, first_step);
+        Series::weigh(&mut self.requests, &stored.requests, first_step);
         for (service, operations) in &stored.operations {
-            Series::weigh(self.operations.entry(service.clone()).or_default(), operations);
+            Series::weigh(self.operations.entry(service.clone()).or_default(), operations, first_step);
         }
         for (service, versions) in &stored.versions {
-            Series::weigh(self.versions.entry(service.clone()).or_default(), versions);
+            Series::weigh(self.versions.entry(service.clone()).or_default(), versions, first_step);
         }
     }
 }
 
 impl Tier<'_> {
-    /// The answer can do without a tier that lies before its range, and says so.
-    async fn count_if_possible(&self) -> Result<Option<Counts>, QueryError> {
-        if self.axis.time(self.axis.len()) > self.scope.range.start.0 {
-            return self.count().await.map(Some);
-        }
+    /// What the answer says if it does without this tier; none if it cannot.
+    fn loss(&self) -> Option<&'static str> {
+        let range = &self.scope.range;
+        let end = self.axis.time(self.axis.len());
+        let is_old = end + DAY < range.end.min(self.scope.engine.now()).0;
 
-        let counted = self.scope.optional(EARLIER_NOT_READ, unless_given_up(Box::pin(self.count()))).await;
+        if end <= range.start.0 {
+            Some(EARLIER_NOT_READ)
+        } else {
+            (is_old && self.wanted.is_last_resort()).then_some(ONLY_LAST_DAY)
+        }
+    }
+
+    async fn count_if_possible(&self) -> Result<Option<Counts>, QueryError> {
+        let Some(loss) = self.loss() else { return self.count().await.map(Some) };
+
+        let counted = self.scope.optional(loss, unless_given_up(Box::pin(self.count()))).await;
         if matches!(counted, Some(None)) {
-            self.scope.note_omission(EARLIER_NOT_READ, TOO_MANY_TO_SCAN.to_owned());
+            self.scope.note_omission(loss, TOO_MANY_TO_SCAN.to_owned());
         }
         Ok(counted.flatten())
     }

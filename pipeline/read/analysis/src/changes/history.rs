@@ -96,7 +96,7 @@ impl History {
         self.blocks.start.min(recent)
     }
 
-    fn time(&self) -> Range<UnixNanos> {
+    pub(super) fn time(&self) -> Range<UnixNanos> {
         let ends = self.tiers.first().zip(self.tiers.last());
         ends.map(|(first, last)| UnixNanos(first.time(0))..UnixNanos(last.time(last.len())))
             .unwrap_or_default()

@@ -142,8 +142,11 @@ impl Shown {
 
         let requests = report.requests_among(name, name.is_in(&Attribute::service()));
         let mut numbers = self.requests.get(name).unwrap_or(&Series::default()).numbers(frame, &requests);
-        // The history knows better when young data began.
-        numbers.rate = survey.frame.mean_rate(numbers.requests);
+        // The history knows better when young data began, unless it lacks the older days of the range.
+        let history_start = survey.frame.steps.time(survey.frame.active.start);
+        if history_start < frame.steps.time(frame.active.start + 1) {
+            numbers.rate = survey.frame.mean_rate(numbers.requests);
+        }
 
         let mut versions = Vec::new();
         for release in survey.releases(name) {

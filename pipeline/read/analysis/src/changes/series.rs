@@ -180,11 +180,12 @@ impl Series {
         }
     }
 
-    /// Sets the weights of extrapolated series from their `stored` spans. One that has none gets the largest.
-    pub(crate) fn weigh<K: Ord>(all: &mut BTreeMap<K, Self>, stored: &BTreeMap<K, Self>) {
+    /// Sets the weights of extrapolated series from their `stored` spans. These were counted from one of their steps on,
+    /// in steps of any length. One that has none gets the largest.
+    pub(crate) fn weigh<K: Ord>(all: &mut BTreeMap<K, Self>, stored: &BTreeMap<K, Self>, first_step: usize) {
         for (key, series) in &mut *all {
             let weight_by = |stored: &Self| {
-                series.count(stored.active()) as f64 / stored.count(stored.active()).max(1) as f64
+                series.count(first_step..usize::MAX) as f64 / stored.count(stored.active()).max(1) as f64
             };
             series.weight = stored.get(key).map(weight_by);
         }

@@ -7,6 +7,7 @@ use vivace_api::changes::ChangeKind::{self, Errors, LessTraffic, MoreTraffic, Si
 use vivace_api::explain::PartKind;
 use vivace_model::UnixNanos;
 use vivace_model::time_units::{DAY, MINUTE, SECOND};
+use vivace_query::Stats;
 use vivace_traceql::LabelKey;
 
 use super::incident::Incident;
@@ -272,8 +273,34 @@ fn one_sampled_error_counts_once_whatever_it_stands_for() {
 
     let mut extrapolated = BTreeMap::from([("orders", series)]);
     let stored = BTreeMap::from([("orders", counts(&[10; 240]))]);
-    Series::weigh(&mut extrapolated, &stored);
+    Series::weigh(&mut extrapolated, &stored, 0);
     assert!(shifts(&extrapolated["orders"], &frame).is_empty());
+}
+
+/// The shifts of steps with 2,000 spans of 3 ms. In five minutes of them, `slow` says how long which spans take.
+fn shifts_with_slow_spans(weight: u64, slow: impl Fn(usize, usize) -> Option<f64>) -> Vec<ChangeKind> {
+    let mut series = Series::default();
+    for step in 0..240 {
+        let nanos = |span| slow(step, span).filter(|_| (150..170).contains(&step)).unwrap_or(3e6);
+        series.steps.insert(step, Stats::of_durations(&Vec::from_iter((0..2000).map(nanos))));
+    }
+
+    let mut all = BTreeMap::from([("orders", series)]);
+    Series::weigh(&mut all, &BTreeMap::from([("orders", counts(&[2000 / weight; 240]))]), 0);
+    shifts(&all["orders"], &frame_of_an_hour()).iter().map(|shift| shift.kind).collect()
+}
+
+#[test]
+fn the_calls_of_one_stuck_trace_do_not_make_a_busy_operation_slower() {
+    assert_eq!(shifts_with_slow_spans(1, |_, span| (span < 2).then_some(15e9)), []);
+    assert_eq!(shifts_with_slow_spans(1, |_, span| (span < 10).then_some(15e9)), [Slower]);
+}
+
+#[test]
+fn a_few_sampled_spans_make_nothing_slower_whatever_they_stand_for() {
+    let slow = |step: usize, span| (span < 100 && step.is_multiple_of(7)).then_some(600e9);
+    assert_eq!(shifts_with_slow_spans(100, slow), []);
+    assert_eq!(shifts_with_slow_spans(100, |_, span| (span < 100).then_some(600e9)), [Slower]);
 }
 
 #[test]

@@ -3,11 +3,13 @@
 use serde_json::json;
 use vivace_digest::testing::digest_blocks;
 use vivace_model::ByteSize;
+use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
-use vivace_proto::internal::{FoundSeries, SearchJob};
+use vivace_proto::internal::{FoundSeries, Label, PartialSeries, SearchJob};
 use vivace_proto::otlp::trace::span::Link;
 use vivace_proto::otlp::trace::{ResourceSpans, Status};
 use vivace_testkit::{attribute, of_resource, of_service};
+use vivace_traceql::LabelKey;
 
 use super::*;
 use crate::tests::scripted::Scripted;
@@ -194,6 +196,47 @@ async fn services_are_compared_as_a_whole_if_their_operations_would_take_until_t
     let answer = caller.get("/api/changes?").await;
     let message = answer["message"].as_str().unwrap();
     assert!(message.contains("no operations are compared: counting them took too long"), "{message}");
+}
+
+/// A span a second in each partition, for the first pipeline of a job.
+fn steady_series(job: &SearchJob) -> Found {
+    let search = job.search.as_ref().unwrap();
+    let Some(Kind::Series(kind)) = &search.kind else { return Found::Drawn(Default::default()) };
+
+    let service =
+        Label { name: "resource.service.name".into(), value: LabelKey::Text("orders".into()).message() };
+    let mut series = PartialSeries { labels: vec![service], ..PartialSeries::default() };
+    for interval in 0..kind.intervals {
+        let start = kind.grid_start + u64::from(interval) * kind.step;
+        let nanos = (start + kind.step).min(search.end).saturating_sub(start.max(search.start));
+        if nanos >= S {
+            series.intervals.push(interval);
+            series.counts.push(nanos / S);
+            series.values.extend((!search.query.contains("count_over_time")).then_some(1e6));
+        }
+    }
+    Found::Series(FoundSeries { series: vec![series], truncated: false })
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_month_that_takes_too_long_has_the_changes_of_its_last_day_and_its_own_rates() {
+    const DAY: u64 = 86_400 * S;
+    let pause = |job: &SearchJob| {
+        let end = job.search.as_ref().unwrap().end;
+        let is_of_older_days = (NOW.0 - 2 * DAY..NOW.0 - DAY).contains(&end);
+        if is_of_older_days { Duration::from_hours(1) } else { Duration::ZERO }
+    };
+    let fixture = Scripted::with_pause(pause, |job| Ok(steady_series(job))).fixture(Config::default()).await;
+    let caller = Caller { fixture, range: NOW.0 - 30 * DAY..NOW.0, mask: None };
+
+    let answer = caller.get("/api/changes?").await;
+    assert!(answer["message"].as_str().unwrap().contains("only looked for in the last day"), "{answer}");
+    assert!(answer["comparedSinceMs"].as_u64().unwrap() * 1_000_000 > NOW.0 - 2 * DAY);
+    assert_eq!(answer["changes"], json!([]));
+
+    let service = &answer["services"][0];
+    assert_eq!(service["requests"], 4 * 30 * DAY / S);
+    assert_eq!(service["rate"], 4.0);
 }
 
 #[tokio::test]

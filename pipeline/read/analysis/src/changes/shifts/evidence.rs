@@ -1,7 +1,6 @@
 //! Whether the spans of some steps prove a difference: it is large, it lasts, and it is no chance.
 //! Does not own: whether the same has happened before (`patterns`).
 
-use std::iter::repeat_n;
 use std::ops::Range;
 
 use vivace_model::time_units::MINUTE;
@@ -21,8 +20,12 @@ const ERRORS_SCORE_MIN: f64 = 14.0;
 
 /// So many stored spans must be slow, or have failed.
 const AFFECTED_SPANS_MIN: f64 = 5.0;
-/// Heavy tails bring up to so many very long spans into a few steps by chance.
-const OUTLIERS: u64 = 3;
+/// Heavy tails bring up to so many very long stored spans into a few steps by chance. Of a busy operation they bring
+/// this share, as one stuck trace may call it in a loop.
+const OUTLIERS: f64 = 3.0;
+const OUTLIERS_SHARE: f64 = 0.002;
+/// A step's sketch stands for its spans if it has this share of them. It lacks negative durations.
+const SKETCHED_SHARE_MIN: f64 = 0.9;
 /// A single pause delays all requests that are running, so the tail needs more of them, in more steps.
 const TAIL_SPANS_MIN: f64 = 10.0;
 const TAIL_STEPS_MIN: usize = 5;
@@ -57,23 +60,25 @@ impl Evidence<'_> {
 
     /// The mean duration without the few longest spans, which must not make the difference.
     pub(super) fn mean_without_outliers(&self, steps: Range<usize>) -> f64 {
-        let totals = self.totals_in(steps.clone());
-        let mut longest = Vec::new();
-        for stats in self.stats_in(steps) {
-            let sketched = stats
-                .sketch()
-                .flat_map(|(nanos, count)| repeat_n(nanos as f64, count.min(OUTLIERS) as usize));
-            let mut of_step: Vec<_> = sketched.collect();
+        let weight = self.series.stored(1).recip();
+        let mut durations: Vec<_> =
+            self.stats_in(steps).flat_map(|stats| durations_of(stats, weight)).collect();
+        durations.sort_by(|(left, _), (right, _)| left.total_cmp(right));
 
-            // The maximum is exact, and known also without a sketch.
-            of_step.pop();
-            longest.extend(of_step.into_iter().chain([stats.max()]).rev().take(OUTLIERS as usize));
+        let spans: f64 = durations.iter().map(|(_, count)| count).sum();
+        let stored = spans / weight;
+        let outliers = OUTLIERS.max(OUTLIERS_SHARE * stored).min(stored / 4.0).floor().max(1.0);
+        let kept = (spans - outliers * weight).max(0.0);
+
+        // Subtracting the outliers from the exact sum would leave their rounding, which may exceed all the rest.
+        let mut sum = 0.0;
+        let mut left = kept;
+        for (nanos, count) in durations {
+            let taken = count.min(left);
+            sum += nanos * taken;
+            left -= taken;
         }
-
-        longest.sort_by(|left, right| right.total_cmp(left));
-        longest.truncate(OUTLIERS.min(totals.count / 4).max(1) as usize);
-        (totals.sum - longest.iter().sum::<f64>())
-            / totals.count.saturating_sub(longest.len() as u64).max(1) as f64
+        sum / kept.max(1.0)
     }
 
     pub(super) fn mean_nanos(&self, steps: impl IntoIterator<Item = usize>) -> f64 {
@@ -177,10 +182,11 @@ impl Evidence<'_> {
                 affected_spans >= TAIL_SPANS_MIN && has_grown()
             }
             Signal::Mean => {
-                let before = self.totals_in(steps_before);
+                let threshold = self.levels.threshold(baseline.level.value).exp();
+                let nanos_min = threshold.max(SLOWER_FACTOR * self.mean_nanos(steps_before));
                 let during = without_onset(window);
                 self.series.stored(self.series.count(during.clone())) >= AFFECTED_SPANS_MIN
-                    && self.mean_without_outliers(during) > SLOWER_FACTOR * before.sum / before.count as f64
+                    && self.mean_without_outliers(during) > nanos_min
             }
             Signal::LessTraffic | Signal::MoreTraffic => true,
         }
@@ -205,4 +211,18 @@ impl Evidence<'_> {
         let heights: Vec<_> = [before].into_iter().chain(parts).chain([peak]).collect();
         heights.windows(2).all(|pair| (0.0..RAMP_JUMP_MAX * rise).contains(&(pair[1] - pair[0])))
     }
+}
+
+/// The durations of a step, each with its number of spans. Without a sketch, these are the longest one, which stands
+/// for up to `weight` spans, and the mean of the others.
+fn durations_of(stats: &Stats, weight: f64) -> Vec<(f64, f64)> {
+    let spans = stats.count as f64;
+    let sketched: Vec<_> = stats.sketch().map(|(nanos, count)| (nanos as f64, count as f64)).collect();
+    if sketched.iter().map(|(_, count)| count).sum::<f64>() >= SKETCHED_SHARE_MIN * spans {
+        return sketched;
+    }
+
+    let longest = weight.min(spans).min((stats.sum / stats.max()).max(1.0));
+    let others = spans - longest;
+    vec![(stats.max(), longest), ((stats.sum - longest * stats.max()) / others.max(1.0), others)]
 }
