@@ -23,7 +23,7 @@ impl Readers {
         files: &HashMap<String, PathBuf>,
         count: usize,
         requests_max: usize,
-        frontend_settings: &[(&str, String)],
+        settings: &[(&str, String)],
     ) -> Result<Self> {
         let querier = |_| {
             let route = Route {
@@ -31,7 +31,7 @@ impl Readers {
                 files: files.clone(),
                 ..installation.route()?
             };
-            installation.launch(Stage::Querier, &[], route)
+            installation.launch(Stage::Querier, settings, route)
         };
         let mut queriers = (0..count).map(querier).collect::<Result<Vec<_>>>()?;
         for querier in &mut queriers {
@@ -39,8 +39,7 @@ impl Readers {
         }
 
         let addresses: Vec<_> = queriers.iter().map(|querier| querier.vivace.internal()).collect();
-        let settings =
-            [&[("VIVACE_QUERY_FRONTEND_QUERIERS", addresses.join(","))], frontend_settings].concat();
+        let settings = [&[("VIVACE_QUERY_FRONTEND_QUERIERS", addresses.join(","))], settings].concat();
         let frontend = installation.start_stage(Stage::QueryFrontend, &settings).await?;
 
         // A search that reads no block connects the stages to each other and to the broker.

@@ -74,7 +74,11 @@ impl<'a> Bucket<'a> {
     pub(super) async fn ask(&mut self, question: &Question, range: &Range<u64>) -> Result<Measured> {
         // The ids are spread over the first four partitions, not by the month's sharding, so a lookup must ask all.
         let prunes = !question.is_lookup() || self.installation.partitions == PARTITIONS;
-        let settings = [("VIVACE_QUERY_FRONTEND_PARTITION_PRUNING", prunes.to_string())];
+        let settings = [
+            ("VIVACE_QUERY_FRONTEND_PARTITION_PRUNING", prunes.to_string()),
+            // Otherwise the querier would set half of its memory aside for reading the log of the copies.
+            ("VIVACE_TOPICS_PARTITIONS", PARTITIONS.to_string()),
+        ];
         let mut readers =
             Readers::start(&self.installation, &self.files, 1, Semaphore::MAX_PERMITS, &settings).await?;
 
