@@ -320,8 +320,12 @@ impl Intake {
 
     /// Notes the layout that is configured now, and returns its history.
     pub(crate) fn layout_history(&self, now: UnixNanos) -> Arc<LayoutHistory> {
-        self.layouts
-            .update(now, self.config.overrides_settle, || (*self.partitions.borrow(), self.limits.current()))
+        self.layouts.update(now, self.config.overrides_settle, || self.configured_layout())
+    }
+
+    /// The partitions of the topic, and the limits with the shard sizes.
+    pub(crate) fn configured_layout(&self) -> (u32, Arc<Limits>) {
+        (*self.partitions.borrow(), self.limits.current())
     }
 
     fn rules(&self, admission: Admission) -> Rules {

@@ -201,10 +201,10 @@ impl Distributor {
             Some(exchange) => Some(Box::pin(join_agreement(&mut intake, &exchange.topic)).await),
             None => None,
         };
+        let layout_topic = layout_topic.map(|name| LayoutTopic { name, is_shared: exchange.is_some() });
         if let Some(topic) = &layout_topic {
             Box::pin(inherit_layouts(&intake, topic)).await;
         }
-        let layout_topic = layout_topic.map(|name| LayoutTopic { name, is_shared: exchange.is_some() });
         let ports = ports::open(&intake.config, auto).await?;
         // Advice to senders names the ports, which the system may have chosen.
         for port in &ports {

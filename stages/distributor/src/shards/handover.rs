@@ -1,6 +1,6 @@
 //! Shares the history of layouts with other distributors, also later ones, over the usage topic. A change of settings
 //! comes with restarts, and these make senders retry at another process.
-//! Guarantee: no request waits for the topic. A distributor without spans writes one record for each layout.
+//! Guarantee: no request waits for the topic. A distributor without spans writes records only for a change.
 
 use std::convert::Infallible;
 use std::error::Error;
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::warn;
 use vivace_log::{LogError, NewRecord};
-use vivace_model::{Backoff, Offset, Partition, RESEND_WINDOW, causes};
+use vivace_model::{Backoff, Offset, Partition, RESEND_WINDOW, UnixNanos, causes};
 
 use super::layouts::LayoutHistory;
 use super::timeline::SPAN_AGE_MAX;
@@ -22,6 +22,8 @@ const FOLLOW_EVERY: Duration = Duration::from_secs(1);
 const REPEAT_EVERY: Duration = Duration::from_secs(10);
 /// Where nobody else writes, that only keeps it young enough for the retries after a crash.
 const REPEAT_ALONE_EVERY: Duration = SPAN_AGE_MAX.saturating_sub(RESEND_WINDOW);
+/// A distributor that has not repeated its history for so long is gone, or has no spans.
+const SILENCE_MAX: Duration = REPEAT_EVERY.saturating_mul(3);
 const RECALLED_RECORDS: u64 = 256;
 /// Pauses after failures in a row. The topic may be forbidden, and each refusal may cost a new client of Kafka.
 const FAILED_PAUSES: Backoff = Backoff::new(Duration::from_secs(5), Duration::from_mins(5));
@@ -43,13 +45,25 @@ struct Report {
     layouts: LayoutHistory,
 }
 
+/// What the distributors that ran last have published.
+struct Recalled {
+    history: LayoutHistory,
+    /// Whether one of them may still take spans.
+    has_peers: bool,
+}
+
 /// Gives the intake the history that others have published. Call it before the first request.
-pub(crate) async fn inherit_layouts(intake: &Intake, topic: &str) {
+pub(crate) async fn inherit_layouts(intake: &Intake, topic: &LayoutTopic) {
     match timeout(TOPIC_TIMEOUT, recall(intake, topic)).await {
-        Ok(Ok(Some(history))) => intake.layouts.inherit(history),
+        Ok(Ok(Some(Recalled { history, has_peers }))) => {
+            // In a rollout, the old pods go on with their shard sizes. Alone, it has nobody to wait for.
+            let settle = if has_peers { intake.config.overrides_settle } else { Duration::ZERO };
+            intake.layouts.inherit(history);
+            intake.layouts.update(intake.clock.now(), settle, || intake.configured_layout());
+        }
         Ok(Ok(None)) => {}
-        Ok(Err(error)) => warn_of(intake, topic, &error),
-        Err(elapsed) => warn_of(intake, topic, &elapsed),
+        Ok(Err(error)) => warn_of(intake, &topic.name, &error),
+        Err(elapsed) => warn_of(intake, &topic.name, &elapsed),
     }
 }
 
@@ -87,8 +101,9 @@ async fn keep_publishing(intake: &Intake, topic: &LayoutTopic) -> Infallible {
         let history = intake.layout_history(intake.clock.now());
         let may_be_resent = last_spans.is_some_and(|time| time.elapsed() < SPAN_AGE_MAX);
         let is_new = published.as_ref() != Some(&history);
-        if is_new || (may_be_resent && published_at.elapsed() >= repeat_every) {
-            if let Err(error) = publish(intake, &topic.name, &history, is_new).await {
+        let matters = may_be_resent || history.is_pending(intake.clock.now());
+        if is_new || (matters && published_at.elapsed() >= repeat_every) {
+            if let Err(error) = publish(intake, topic, &history, is_new).await {
                 warn_of(intake, &topic.name, &*error);
                 sleep(pauses.next().unwrap_or_default()).await;
                 continue;
@@ -105,45 +120,52 @@ async fn keep_publishing(intake: &Intake, topic: &LayoutTopic) -> Infallible {
 /// After a new history with a pending change, it looks whether another distributor has published that change first.
 async fn publish(
     intake: &Intake,
-    topic: &str,
+    topic: &LayoutTopic,
     history: &LayoutHistory,
     is_new: bool,
 ) -> Result<(), Box<dyn Error + Send + Sync>> {
     let value = serde_json::to_vec(&Report { layouts: history.clone() })?.into();
     let record = NewRecord { partition: PARTITION, key: None, headers: Vec::new(), value };
-    timeout(TOPIC_TIMEOUT, intake.log().append(topic, vec![record])).await??;
+    timeout(TOPIC_TIMEOUT, intake.log().append(&topic.name, vec![record])).await??;
 
     if is_new
         && history.is_pending(intake.clock.now())
-        && let Some(of_all) = timeout(TOPIC_TIMEOUT, recall(intake, topic)).await??
+        && let Some(recalled) = timeout(TOPIC_TIMEOUT, recall(intake, topic)).await??
     {
-        intake.layouts.agree(of_all, intake.clock.now());
+        intake.layouts.agree(recalled.history, intake.clock.now());
     }
     Ok(())
 }
 
 /// None if no distributor has had spans that may still be resent.
-async fn recall(intake: &Intake, topic: &str) -> Result<Option<LayoutHistory>, LogError> {
+async fn recall(intake: &Intake, topic: &LayoutTopic) -> Result<Option<Recalled>, LogError> {
     let log = intake.log();
-    let kept = log.watermarks(topic, PARTITION).await?;
+    let kept = log.watermarks(&topic.name, PARTITION).await?;
     if kept.is_empty() {
         return Ok(None);
     }
 
     let from = kept.start.max(Offset(kept.end.0.saturating_sub(RECALLED_RECORDS)));
-    let mut reader = log.read(topic, PARTITION, from).await?;
-    let mut newest: Option<LayoutHistory> = None;
+    let mut reader = log.read(&topic.name, PARTITION, from).await?;
+    let mut published: Vec<(UnixNanos, LayoutHistory)> = Vec::new();
     while reader.position() < kept.end {
         for record in reader.next(READ_BYTES_MAX).await? {
             // The other records of the topic are about rates and automatic shards.
             if intake.clock.now().since(record.timestamp) <= SPAN_AGE_MAX
                 && let Ok(Report { layouts }) = serde_json::from_slice(&record.value)
             {
-                newest = newest.into_iter().chain([layouts]).reduce(LayoutHistory::or_newer);
+                // The change of a pod that has gone since, as in an aborted rollout, must not outlast it.
+                published.retain(|(time, _)| topic.is_shared && record.timestamp.since(*time) <= SILENCE_MAX);
+                published.push((record.timestamp, layouts));
             }
         }
     }
-    Ok(newest)
+
+    let (times, histories): (Vec<_>, Vec<_>) = published.into_iter().unzip();
+    let has_peers =
+        topic.is_shared && times.iter().any(|time| intake.clock.now().since(*time) <= SILENCE_MAX);
+    Ok(LayoutHistory::choose(histories, &intake.limits.current())
+        .map(|history| Recalled { history, has_peers }))
 }
 
 fn warn_of(intake: &Intake, topic: &str, error: &(dyn Error + 'static)) {

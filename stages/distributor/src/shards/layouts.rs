@@ -63,8 +63,19 @@ impl LayoutHistory {
         self.shard_sizes.is_pending(now)
     }
 
-    /// Takes what is newer in a history that was published after it.
-    pub(super) fn or_newer(self, next: Self) -> Self {
+    /// What a distributor with these limits goes by, of histories in the order in which they were published. Above all,
+    /// it has to agree with those that have the same shard sizes.
+    pub(super) fn choose(mut published: Vec<Self>, limits: &Limits) -> Option<Self> {
+        let sizes = ShardSizes::of(limits);
+        let has_sizes = |history: &Self| history.shard_sizes.latest == sizes;
+
+        if published.iter().any(has_sizes) {
+            published.retain(has_sizes);
+        }
+        published.into_iter().reduce(Self::or_newer)
+    }
+
+    fn or_newer(self, next: Self) -> Self {
         Self {
             partitions: self.partitions.or_newer(next.partitions),
             shard_sizes: self.shard_sizes.or_newer(next.shard_sizes),

@@ -35,8 +35,14 @@ impl<T: PartialEq> Timeline<T> {
         earlier.map_or(&self.latest, |earlier| &earlier.value)
     }
 
-    /// Lets a value apply after a delay, unless it is the latest one already.
+    /// Lets a value apply after a delay, unless it is the latest one already. It replaces a change that is pending.
     pub(super) fn change_to(&mut self, value: T, now: UnixNanos, delay: Duration) {
+        if value != self.latest
+            && let Some(current) = self.earlier.pop_if(|earlier| now < earlier.until)
+        {
+            self.latest = current.value;
+        }
+
         if value != self.latest {
             self.earlier.retain(|earlier| now.since(earlier.until) <= SPAN_AGE_MAX);
 

@@ -197,6 +197,19 @@ async fn a_trace_that_is_not_in_its_partition_is_searched_in_all() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_shard_size_of_blocks_may_apply_to_partitions_that_were_added_since() {
+    let limits =
+        Limits::new(&TenantLimits { shard_size: 1, ..TenantLimits::default() }, Overrides::default());
+    let fixture = Fixture::new(Options { limits, ..Options::default() }).await;
+    let count = (1..PARTITIONS).find(|count| partition_of(&TRACE, *count) != home()).unwrap();
+    let before = traces(vec![span("before", 10)]);
+    fixture.ingest_as(partition_of(&TRACE, count), count, &TenantId::default(), 1, &before).await;
+    fixture.append(home(), &[traces(vec![span("between", 20)])]).await;
+    fixture.refresh().await;
+    assert_eq!(fixture.names().await, ["before", "between"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_small_tenant_is_searched_in_its_current_and_earlier_partitions() {
     let small = TenantLimits { shard_size: 1, ..TenantLimits::default() };
     let now = small.sharding(PARTITIONS);

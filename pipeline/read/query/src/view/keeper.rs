@@ -132,7 +132,12 @@ impl Views {
         let mut shardings: BTreeSet<_> =
             view.partitions().iter().flat_map(|state| state.shardings(tenant)).collect();
 
+        // New partitions apply before a new shard size does, and this process may have started with both.
         let count_in_view = view.partitions().len() as u32;
+        let grown: Vec<_> =
+            shardings.iter().map(|stored| Sharding::new(count_in_view, stored.shard_size)).collect();
+        shardings.extend(grown);
+
         let counts = self.partition_counts.lock();
         for limits in self.limits.recent_versions() {
             for &count in counts.range(..=count_in_view) {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tokio::task::JoinSet;
 use vivace_log::{Log, MemoryLog, TopicsConfig};
-use vivace_model::{Limits, ManualClock, Overrides, TenantId, TenantLimits, UnixNanos};
+use vivace_model::{Limits, ManualClock, Overrides, TenantId, TenantLimits};
 use vivace_runtime::Watched;
 
 use super::*;
@@ -47,12 +47,12 @@ impl Cluster {
         intake.clock = Arc::<ManualClock>::clone(&self.clock);
         intake.limits = Watched::fixed(limits(shard_size));
         intake.metrics.records_appended.inc();
-        inherit_layouts(&intake, &topics.usage).await;
+        let topic = LayoutTopic { name: topics.usage, is_shared: true };
+        inherit_layouts(&intake, &topic).await;
         intake.layout_history(intake.clock.now());
 
         let intake = Arc::new(intake);
         let running = Arc::clone(&intake);
-        let topic = LayoutTopic { name: topics.usage, is_shared: true };
         let mut task = JoinSet::new();
         task.spawn(async move { follow_layouts(&running, Some(&topic)).await });
         Pod { intake, _task: task }
@@ -103,22 +103,55 @@ async fn all_distributors_change_a_shard_at_the_time_that_the_first_has_chosen()
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_rollout_and_its_rollback_keep_their_times_beside_a_distributor_that_knows_of_neither() {
+async fn a_rollout_waits_for_the_old_pods_and_keeps_its_time_whichever_pod_restarts() {
     let cluster = Cluster::new().await;
     let _old = cluster.start(2).await;
     cluster.wait(10).await;
 
-    let after_rollout = [(0, 2), (130, 4)];
-    let after_rollback = [(0, 2), (130, 4), (210, 2)];
-    for (shard_size, expected) in
-        [(4, &after_rollout[..]), (4, &after_rollout), (2, &after_rollback), (2, &after_rollback)]
-    {
+    for (shard_size, expected) in [(4, &[(0, 2), (130, 4)][..]), (2, &[(0, 2)]), (4, &[(0, 2), (130, 4)])] {
         let pod = cluster.start(shard_size).await;
-        cluster.wait(10).await;
+        cluster.wait(12).await;
         assert_eq!(pod.sizes(), expected);
+    }
+}
 
-        drop(pod);
-        cluster.wait(30).await;
+#[tokio::test(start_paused = true)]
+async fn an_aborted_rollout_changes_nothing_for_later_pods() {
+    let cluster = Cluster::new().await;
+    let _old = cluster.start(2).await;
+    cluster.wait(10).await;
+    let canary = cluster.start(4).await;
+    cluster.wait(2).await;
+    drop(canary);
+    cluster.wait(188).await;
+
+    assert_eq!(cluster.start(2).await.sizes(), [(0, 2)]);
+    assert_eq!(cluster.start(4).await.sizes(), [(0, 2), (320, 4)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_distributor_that_starts_alone_uses_its_settings_at_once() {
+    let cluster = Cluster::new().await;
+    let old = cluster.start(2).await;
+    cluster.wait(10).await;
+    drop(old);
+    cluster.wait(50).await;
+
+    assert_eq!(cluster.start(4).await.sizes(), [(0, 2), (60, 4)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_edit_that_is_replaced_in_time_never_applies() {
+    for (last_size, expected) in [(8, &[(0, 2), (130, 8)][..]), (2, &[(0, 2)])] {
+        let cluster = Cluster::new().await;
+        let quick = cluster.start(2).await;
+        let slow = cluster.start(2).await;
+        for (pod, shard_size) in [(&quick, 4), (&quick, last_size), (&slow, last_size)] {
+            pod.reload(shard_size);
+            cluster.wait(10).await;
+        }
+
+        assert_eq!([quick.sizes(), slow.sizes()], [expected, expected]);
     }
 }
 

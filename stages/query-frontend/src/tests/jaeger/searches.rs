@@ -186,6 +186,8 @@ async fn traces_that_take_too_long_are_left_out() {
         let traces_data = TracesData { resource_spans: super::order() }.encode_to_vec().into();
         Ok(RecentTracePart { traces_data, through_offset: from, spans: 3 })
     });
+    // Only a tenant with blocks has lookups that ask one partition.
+    jaeger.store(slow, cart()).await;
     // It waits for an owner of its partition.
     jaeger.send(slow, cart()).await;
     let answer = jaeger.get(&format!("traces?traceID={ORDER_HEX}&traceID={slow:x}")).await;
