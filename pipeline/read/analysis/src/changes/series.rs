@@ -180,8 +180,8 @@ impl Series {
         }
     }
 
-    /// Sets the weights of extrapolated series from their `stored` spans. These were counted from one of their steps on,
-    /// in steps of any length. One that has none gets the largest.
+    /// Sets the weights of extrapolated series from their `stored` spans. These were counted from one of their steps
+    /// on, in steps of any length. One that has none gets the largest.
     pub(crate) fn weigh<K: Ord>(all: &mut BTreeMap<K, Self>, stored: &BTreeMap<K, Self>, first_step: usize) {
         for (key, series) in &mut *all {
             let weight_by = |stored: &Self| {

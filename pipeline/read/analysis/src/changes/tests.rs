@@ -304,6 +304,18 @@ fn a_few_sampled_spans_make_nothing_slower_whatever_they_stand_for() {
 }
 
 #[test]
+fn the_slow_spans_of_a_tail_sampler_count_with_their_own_weight() {
+    assert_eq!(shifts_with_slow_spans(100, |_, span| (span < 10).then_some(15e9)), [Slower]);
+
+    let beside_sampled_outliers = |step: usize, span| match span {
+        0 => Some(9e6),
+        1..=100 if step.is_multiple_of(7) => Some(600e9),
+        _ => None,
+    };
+    assert_eq!(shifts_with_slow_spans(100, beside_sampled_outliers), []);
+}
+
+#[test]
 fn an_incident_is_worded_with_each_of_its_consequences_and_in_parts() {
     let frame = frame_of_an_hour();
     let name = |text: &str| Name::of(&LabelKey::Text(text.into()));

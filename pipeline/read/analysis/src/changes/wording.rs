@@ -225,9 +225,9 @@ fn level_before(shift: &Shift) -> String {
     }
 
     match shift.kind {
-        ChangeKind::Refusals if before == 0.0 => "None were refused before.".into(),
+        ChangeKind::Refusals if before == 0.0 => "None were refused just before.".into(),
         ChangeKind::Refusals => format!("{} were refused before.", percent(before)),
-        ChangeKind::Errors if before == 0.0 => "None failed before.".into(),
+        ChangeKind::Errors if before == 0.0 => "None failed just before.".into(),
         ChangeKind::Errors => format!("{} failed before.", percent(before)),
         ChangeKind::Slower => format!("The mean rose {}.", rise()),
         ChangeKind::Queue => format!("Messages waited about {} before.", estimated_duration(before as u64)),

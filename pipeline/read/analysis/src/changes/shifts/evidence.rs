@@ -1,6 +1,7 @@
 //! Whether the spans of some steps prove a difference: it is large, it lasts, and it is no chance.
 //! Does not own: whether the same has happened before (`patterns`).
 
+use std::iter::repeat_n;
 use std::ops::Range;
 
 use vivace_model::time_units::MINUTE;
@@ -22,7 +23,7 @@ const ERRORS_SCORE_MIN: f64 = 14.0;
 const AFFECTED_SPANS_MIN: f64 = 5.0;
 /// Heavy tails bring up to so many very long stored spans into a few steps by chance. Of a busy operation they bring
 /// this share, as one stuck trace may call it in a loop.
-const OUTLIERS: f64 = 3.0;
+const OUTLIERS: usize = 3;
 const OUTLIERS_SHARE: f64 = 0.002;
 /// A step's sketch stands for its spans if it has this share of them. It lacks negative durations.
 const SKETCHED_SHARE_MIN: f64 = 0.9;
@@ -60,15 +61,15 @@ impl Evidence<'_> {
 
     /// The mean duration without the few longest spans, which must not make the difference.
     pub(super) fn mean_without_outliers(&self, steps: Range<usize>) -> f64 {
-        let weight = self.series.stored(1).recip();
+        let usual_weight = self.series.stored(1).recip();
         let mut durations: Vec<_> =
-            self.stats_in(steps).flat_map(|stats| durations_of(stats, weight)).collect();
+            self.stats_in(steps).flat_map(|stats| durations_of(stats, usual_weight)).collect();
         durations.sort_by(|(left, _), (right, _)| left.total_cmp(right));
 
         let spans: f64 = durations.iter().map(|(_, count)| count).sum();
-        let stored = spans / weight;
-        let outliers = OUTLIERS.max(OUTLIERS_SHARE * stored).min(stored / 4.0).floor().max(1.0);
-        let kept = (spans - outliers * weight).max(0.0);
+        let outliers = OUTLIERS.min((spans / usual_weight / 4.0) as usize).max(1);
+        let longest = durations.iter().rev().flat_map(|(_, count)| stored_weights(*count, usual_weight));
+        let kept = spans - longest.take(outliers).sum::<f64>().max((OUTLIERS_SHARE * spans).floor());
 
         // Subtracting the outliers from the exact sum would leave their rounding, which may exceed all the rest.
         let mut sum = 0.0;
@@ -213,8 +214,15 @@ impl Evidence<'_> {
     }
 }
 
-/// The durations of a step, each with its number of spans. Without a sketch, these are the longest one, which stands
-/// for up to `weight` spans, and the mean of the others.
+/// The weights of the stored spans behind a count. A tail sampler keeps all slow traces, so a count may be far below
+/// the usual weight.
+fn stored_weights(count: f64, usual_weight: f64) -> impl Iterator<Item = f64> {
+    let stored = (count / usual_weight).round().max(1.0);
+    repeat_n(count / stored, stored as usize)
+}
+
+/// The durations of a step, each with its number of spans. Without a sketch, there are only two: the
+/// longest, which stands for up to `weight` spans, and the mean of the others.
 fn durations_of(stats: &Stats, weight: f64) -> Vec<(f64, f64)> {
     let spans = stats.count as f64;
     let sketched: Vec<_> = stats.sketch().map(|(nanos, count)| (nanos as f64, count as f64)).collect();
@@ -224,5 +232,5 @@ fn durations_of(stats: &Stats, weight: f64) -> Vec<(f64, f64)> {
 
     let longest = weight.min(spans).min((stats.sum / stats.max()).max(1.0));
     let others = spans - longest;
-    vec![(stats.max(), longest), ((stats.sum - longest * stats.max()) / others.max(1.0), others)]
+    vec![((stats.sum - longest * stats.max()) / others.max(1.0), others), (stats.max(), longest)]
 }
