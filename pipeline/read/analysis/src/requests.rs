@@ -16,7 +16,7 @@ use vivace_traceql::ast::{Attribute, Field, FieldExpr};
 
 pub(crate) use self::exceptions::is_poll;
 use self::exceptions::{Exception, Operation};
-pub(crate) use self::learning::learn;
+pub(crate) use self::learning::{learn, undercounted};
 
 /// What is known about the requests of some services.
 #[derive(Debug, Default)]
@@ -30,18 +30,20 @@ pub(crate) struct Requests {
 impl Requests {
     /// The condition for the requests of all services.
     pub(crate) fn condition(&self) -> FieldExpr {
-        let of_services = |are_requests: bool| {
-            let conditions = self.exceptions.iter().filter_map(|(service, exceptions)| {
-                let of_service = Attribute::service().equals(service.as_str());
-                Some(FieldExpr::all([of_service, exceptions::condition(exceptions, are_requests)?]))
-            });
-            let conditions: Vec<_> = conditions.collect();
-            (!conditions.is_empty()).then(|| FieldExpr::any(conditions))
-        };
-        usual_with(of_services(true), of_services(false))
+        usual_with(self.exceptional_spans(true), self.exceptional_spans(false))
     }
 
-    /// Whether that condition has the names of operations.
+    /// The condition for the exceptions of all services that are requests, or for those that are none.
+    fn exceptional_spans(&self, are_requests: bool) -> Option<FieldExpr> {
+        let conditions = self.exceptions.iter().filter_map(|(service, exceptions)| {
+            let of_service = Attribute::service().equals(service.as_str());
+            Some(FieldExpr::all([of_service, exceptions::condition(exceptions, are_requests)?]))
+        });
+        let conditions: Vec<_> = conditions.collect();
+        (!conditions.is_empty()).then(|| FieldExpr::any(conditions))
+    }
+
+    /// Whether the condition for all services has the names of operations.
     pub(crate) fn have_exceptions(&self) -> bool {
         !self.exceptions.is_empty()
     }

@@ -26,6 +26,8 @@ pub(crate) const ENVIRONMENT_KEYS: [&str; 2] = ["deployment.environment.name", "
 const OPTIONAL_TIMEOUT_DIVISOR: u32 = 3;
 /// What an answer says if it knows requests only by their kind.
 const ONLY_USUAL_REQUESTS: &str = "nested server spans may count as requests";
+/// And if it knows only the last day of its range.
+const EARLIER_REQUESTS_UNCHECKED: &str = "earlier requests of operations that are now nested may be left out";
 
 /// The condition that a span belongs to an environment.
 pub fn is_in_environment(name: &str) -> FieldExpr {
@@ -104,6 +106,16 @@ impl Scope {
             let services = listed(&requests.counted_twice);
             self.note_unsent(format!(
                 "some requests of {services} count twice, as two instrumentations give them server spans of one name"
+            ));
+        }
+
+        let checking = Box::pin(requests::undercounted(&self, &requests));
+        let undercounted = self.optional(EARLIER_REQUESTS_UNCHECKED, checking).await.unwrap_or_default();
+        if !undercounted.is_empty() {
+            let services = listed(&undercounted);
+            self.note_unsent(format!(
+                "some earlier requests of {services} are left out, as such spans are now nested in others; a range that \
+                 ends earlier has them"
             ));
         }
         Self { requests: Arc::new(requests), ..self }

@@ -13,9 +13,9 @@ use crate::plain::{attributes_of, spans_of, text};
 
 /// So many of an operation's spans must differ from the usual rule.
 const SHARE_MIN: f64 = 0.9;
-/// With fewer, but at least so many and this share, some requests count twice.
-const TWICE_SPANS_MIN: usize = 5;
-const TWICE_SHARE_MIN: f64 = 0.2;
+/// With fewer, but at least so many and this share, an answer says that some requests count twice, or not at all.
+const MISCOUNTED_SPANS_MIN: usize = 5;
+const MISCOUNTED_SHARE_MIN: f64 = 0.2;
 /// An operation is no longer nested if so many of its spans have come since the last nested one.
 const FREED_SPANS_MIN: usize = 3;
 /// A parent may be late or lost by chance, so an operation needs so many spans without one.
@@ -107,6 +107,11 @@ impl Exception {
 }
 
 impl Tally {
+    /// Whether so many of its spans matter if they are miscounted.
+    fn is_often(&self, spans: usize) -> bool {
+        spans >= MISCOUNTED_SPANS_MIN && spans as f64 >= MISCOUNTED_SHARE_MIN * self.all as f64
+    }
+
     /// A release may have removed the span around them.
     fn still_nested(&self) -> usize {
         let freed = self.free_starts.iter().filter(|start| **start > self.last_nested_start).count();
@@ -115,6 +120,13 @@ impl Tally {
 }
 
 impl Observed<'_> {
+    /// Whether an exception that was learned at another time leaves out some of its requests.
+    pub(super) fn loses_requests_by(&self, exception: &Exception) -> bool {
+        let operation = exception.operation();
+        let has_requests = |tally: &Tally| tally.is_often(tally.all - tally.nested.max(tally.polls));
+        operation.is_usually_request() && self.operations.get(&operation).is_some_and(has_requests)
+    }
+
     pub(super) fn known(&self) -> Known {
         let is_exception = |tally: &Tally| {
             // A poll stands for its messages if nothing else does.
@@ -122,10 +134,8 @@ impl Observed<'_> {
             let tops = if tally.tops >= TOP_SPANS_MIN { tally.tops } else { 0 };
             tally.still_nested().max(polls).max(tops) as f64 >= SHARE_MIN * tally.all as f64
         };
-        let counts_twice = self.operations.values().any(|tally| {
-            let is_often_nested = tally.nested as f64 >= TWICE_SHARE_MIN * tally.all as f64;
-            tally.nested >= TWICE_SPANS_MIN && is_often_nested && !is_exception(tally)
-        });
+        let counts_twice =
+            self.operations.values().any(|tally| tally.is_often(tally.nested) && !is_exception(tally));
 
         let is_short = |operation: &Operation<'_>| operation.name.len() <= NAME_BYTES_MAX;
         let found =

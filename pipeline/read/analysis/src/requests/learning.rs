@@ -8,9 +8,10 @@ use vivace_model::time_units::{DAY, HOUR, MINUTE};
 use vivace_query::{Coverage, Groups, QueryError, Sample, compute};
 use vivace_traceql::LabelKey;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Pipeline};
+use xxhash_rust::xxh3::xxh3_128;
 
 use super::Requests;
-use super::exceptions::{Exception, Known, observe};
+use super::exceptions::{Exception, Known, Observed, observe};
 use crate::Scope;
 
 /// Services are learned from this last part of a range, and again after this time.
@@ -35,16 +36,63 @@ type Learned = BTreeMap<String, Known>;
 
 /// Learns what the requests of all services are, or of one.
 pub(crate) async fn learn(scope: &Scope, only: Option<&str>) -> Result<Requests, QueryError> {
+    let apart = learned_part(scope);
+    let learned = learn_from(&apart, only).await;
+    scope.note_costs_of(&apart);
+    learned
+}
+
+/// The services whose exceptions leave out requests earlier in the range, as before a release that added an outer span.
+pub(crate) async fn undercounted(scope: &Scope, requests: &Requests) -> Result<Vec<String>, QueryError> {
+    let apart = learned_part(scope);
+    let earlier = scope.range.start.0.div_ceil(HOUR).saturating_mul(HOUR)..apart.range.start.0;
+    let services = undercounted_during(&apart, requests, earlier).await;
+    scope.note_costs_of(&apart);
+    services
+}
+
+/// The end of the range, from which exceptions are learned.
+fn learned_part(scope: &Scope) -> Scope {
     let Range { start, end } = scope.range;
     let now = scope.engine.now();
     let end = if start < now { end.min(now) } else { end };
     // Rollups have whole hours.
     let earliest = end.0.saturating_sub(LEARNED_TIME_MAX).next_multiple_of(HOUR);
-    let apart = scope.apart(UnixNanos(start.0.max(earliest))..end).sampling(Coverage::Rough);
+    scope.apart(UnixNanos(start.0.max(earliest))..end).sampling(Coverage::Rough)
+}
 
-    let learned = learn_from(&apart, only).await;
-    scope.note_costs_of(&apart);
-    learned
+async fn undercounted_during(
+    scope: &Scope,
+    requests: &Requests,
+    earlier: Range<u64>,
+) -> Result<Vec<String>, QueryError> {
+    let Some(left_out) = requests.exceptional_spans(false).filter(|_| !earlier.is_empty()) else {
+        return Ok(Vec::new());
+    };
+
+    let question = format!("{} {earlier:?} {left_out}", scope.engine.now().0 / KEPT);
+    let name = format!("undercounted {:x}", xxh3_128(question.as_bytes()));
+    if let Some(known) = scope.recall(&name).await? {
+        return Ok(known);
+    }
+
+    let sample = scope.sample(left_out, earlier, SAMPLE_SPANS_MAX).await?;
+    let exceptions = requests.exceptions.clone();
+    let services: Vec<String> = compute(move || {
+        let mut observed = observed_in(&sample);
+        observed.retain(|service, observed| {
+            exceptions
+                .get(*service)
+                .into_iter()
+                .flatten()
+                .any(|exception| observed.loses_requests_by(exception))
+        });
+        Ok(observed.into_keys().map(str::to_owned).collect())
+    })
+    .await?;
+
+    scope.remember(&name, &services).await?;
+    Ok(services)
 }
 
 async fn learn_from(scope: &Scope, only: Option<&str>) -> Result<Requests, QueryError> {
@@ -129,12 +177,17 @@ async fn sample_services(scope: &Scope, mut services: Vec<String>) -> Result<Lea
     Ok(learned)
 }
 
-/// The exceptions of some services, and the services of which the sample has too few traces.
-fn exceptions_in(sample: &Sample, services: Vec<String>) -> (Learned, Vec<String>) {
+fn observed_in(sample: &Sample) -> BTreeMap<&str, Observed<'_>> {
     let mut observed = BTreeMap::new();
     for trace in &sample.traces {
         observe(&trace.spans, &trace.hidden, &mut observed);
     }
+    observed
+}
+
+/// The exceptions of some services, and the services of which the sample has too few traces.
+fn exceptions_in(sample: &Sample, services: Vec<String>) -> (Learned, Vec<String>) {
+    let observed = observed_in(sample);
 
     let mut learned = Learned::new();
     let mut too_rare = Vec::new();

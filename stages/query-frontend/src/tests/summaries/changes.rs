@@ -240,6 +240,34 @@ async fn a_month_that_takes_too_long_has_the_changes_of_its_last_day_and_its_own
 }
 
 #[tokio::test]
+async fn a_long_range_says_if_a_nested_operation_used_to_be_a_request() {
+    let trace = |hours_ago: u64, is_nested: bool| {
+        let server = |id, parent, name: &str| Span {
+            trace_id: u128::from(hours_ago).to_be_bytes().to_vec(),
+            name: name.into(),
+            start_time_unix_nano: NOW.0 - hours_ago * 3600 * S,
+            end_time_unix_nano: NOW.0 - hours_ago * 3600 * S + S,
+            ..span(id, parent, 2, vec![])
+        };
+        let outer_service = if is_nested { "orders" } else { "gateway" };
+        [
+            of_service(outer_service, vec![server(1, 0, "batch")]),
+            of_service("orders", vec![server(2, 1, "get")]),
+        ]
+    };
+
+    for was_nested in [false, true] {
+        let traces = (1..60).flat_map(|hours_ago| trace(hours_ago, was_nested || hours_ago < 30));
+        let caller =
+            Caller { range: NOW.0 - 144 * 3600 * S..NOW.0, ..Caller::of_block(traces.collect()).await };
+
+        let answer = caller.get("/api/metrics/services?").await;
+        let is_told = answer["message"].to_string().contains("earlier requests of orders are left out");
+        assert_eq!(is_told, !was_nested, "{answer}");
+    }
+}
+
+#[tokio::test]
 async fn a_change_is_named_once_at_its_visible_source() {
     let mut caller = deployed().await;
     for minutes in [2, 15, 7 * 1440] {
