@@ -130,6 +130,7 @@ async fn find(api: &Api, range: &Range<UnixNanos>, environment: Option<&str>) ->
         let is_known = |incident: &Change| {
             let is_same = |known: &Change| {
                 known.service == incident.service
+                    && known.namespace == incident.namespace
                     && known.since_ms.abs_diff(incident.since_ms) <= START_SLACK_MS
             };
             days > 1 && incident.until_ms.is_none() && all.incidents.iter().any(is_same)

@@ -95,6 +95,8 @@ pub struct Change {
     pub urgent: bool,
     /// The service in which it began; empty if the spans of all services are missing.
     pub service: String,
+    /// Its `service.namespace`, if services of several namespaces have its name.
+    pub namespace: Option<String>,
     /// The operation that changed most; none if it is about the whole service.
     pub operation: Option<String>,
     /// The database or host whose calls account for it.
@@ -234,6 +236,8 @@ pub struct Trend {
     pub kind: ChangeKind,
     /// Such as "5.2 times slower" or "9 % fail".
     pub figure: String,
+    /// The namespace that has it, if services of several namespaces share the row.
+    pub namespace: Option<String>,
     /// When it began.
     pub since_ms: u64,
     /// The parameters of `/api/explain` that explain it.

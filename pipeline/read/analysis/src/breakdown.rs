@@ -163,7 +163,7 @@ pub async fn breakdown(
 
     compute(move || {
         Series::weigh(&mut rows, &stored_rows, 0);
-        Series::prepend(&mut rows, earlier_rows);
+        Series::join(&mut rows, earlier_rows);
 
         let sampled_one_in = scope.sampled_one_in();
         for series in rows.values_mut() {

@@ -92,7 +92,7 @@ pub async fn glance(scope: Scope) -> Result<u64, QueryError> {
         let mut hasher = DefaultHasher::new();
         for Symptom { service, operation, shift, .. } in survey.symptoms() {
             if shift.is_open() && shift.kind != ChangeKind::MoreTraffic {
-                (service, operation, shift.kind as u8, shift.is_urgent).hash(&mut hasher);
+                (service.text, operation, shift.kind as u8, shift.is_urgent).hash(&mut hasher);
             }
         }
         Ok(hasher.finish())

@@ -15,6 +15,7 @@ mod latency;
 pub mod llm;
 pub mod monitor;
 mod name;
+mod namesakes;
 mod outcome;
 pub mod pattern;
 pub mod peers;

@@ -21,6 +21,10 @@ impl Name {
         Self { text: value.literal().plain().into_owned(), value: value.clone() }
     }
 
+    pub(crate) fn of_text(text: &str) -> Self {
+        Self::of(&LabelKey::Text(text.into()))
+    }
+
     /// The condition that an attribute has this value.
     pub(crate) fn is_in(&self, attribute: &Attribute) -> FieldExpr {
         attribute.equals(self.value.literal())

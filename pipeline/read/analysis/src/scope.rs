@@ -15,6 +15,7 @@ use vivace_query::{
 };
 use vivace_traceql::Accuracy;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Pipeline, Query};
+use xxhash_rust::xxh3::xxh3_128;
 
 use crate::changes::phrase::listed;
 use crate::requests::{self, Requests};
@@ -250,6 +251,31 @@ impl Scope {
         value: &(impl Serialize + Sync),
     ) -> Result<(), QueryError> {
         self.engine.keep_memo(&self.caller, name, &serde_json::json!(value).to_string()).await
+    }
+
+    /// The remembered answer to a question, or else what `find` returns for a [part](Self::part).
+    pub(crate) async fn remembering<T, F>(
+        &self,
+        question: &str,
+        find: impl FnOnce(Self) -> F + Send,
+    ) -> Result<T, QueryError>
+    where
+        T: Serialize + DeserializeOwned + Send + Sync,
+        F: Future<Output = Result<T, QueryError>> + Send,
+    {
+        let name = format!("{:x}", xxh3_128(question.as_bytes()));
+        if let Some(known) = self.recall(&name).await? {
+            return Ok(known);
+        }
+
+        let part = self.part();
+        let found = find(part.clone()).await?;
+
+        // A later answer would lack the warning.
+        if self.note_part(&part) {
+            self.remember(&name, &found).await?;
+        }
+        Ok(found)
     }
 
     /// Makes the answer say what it lacks, and why.

@@ -4,7 +4,6 @@
 //! but sends no spans ([`crate::dependencies`]).
 
 mod children;
-mod namesakes;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,9 +15,9 @@ use vivace_query::{Aggregate, Groups, Measures, QueryError, Stats};
 use vivace_traceql::ast::{FieldExpr, Pipeline, Relation};
 
 use self::children::{Children, ChildrenGroupings, ServicePair};
-use self::namesakes::{Namesakes, Of, ServiceKey};
 use crate::dependencies::{CallGroupings, Calls, DependencyType, Direction, Identity, find_hosts, sent};
 use crate::name::UniqueNames;
+use crate::namesakes::{Namesakes, Of, ServiceKey};
 use crate::services::{Service, ServiceGroupings};
 use crate::{Latency, Scope};
 
@@ -207,7 +206,7 @@ impl<'a> MapBuilder<'a> {
         for Service { latency, value, .. } in services {
             let mut own = BTreeSet::from_iter(namesakes.named(&value));
             if own.is_empty() {
-                self.add_service(ServiceKey { name: value, namespace: None }, latency);
+                self.add_service(ServiceKey::new(value, None), latency);
                 continue;
             }
 
@@ -220,7 +219,7 @@ impl<'a> MapBuilder<'a> {
     }
 
     fn add_service(&mut self, service: ServiceKey, latency: Latency) {
-        let name = self.names.give(&service.text(), SERVICE);
+        let name = self.names.give(&service.text, SERVICE);
         let mut conditions = service.conditions(Of::Span);
         conditions.push(self.scope.requests.condition_within(&service.name.text));
 
@@ -358,8 +357,8 @@ impl Edge {
 
         let consumers = children.consumers.get(services).map_or(0, |consumers| consumers.count);
         Self {
-            from: caller.text(),
-            to: callee.text(),
+            from: caller.text.clone(),
+            to: callee.text.clone(),
             queued: consumers * 2 > calls.count,
             latency: Latency::of(calls),
             query: scope.narrow(spans).to_string(),

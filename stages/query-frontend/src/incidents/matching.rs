@@ -65,7 +65,10 @@ fn fit(record: &Record, incident: &Change) -> Option<Fit> {
         return None;
     }
 
-    let is_same_service = incident.service == record.service;
+    // An incident has a namespace only while its service has a namesake.
+    let namespaces = incident.namespace.as_ref().zip(record.namespace.as_ref());
+    let is_same_service =
+        incident.service == record.service && namespaces.is_none_or(|(found, recorded)| found == recorded);
     let is_affected = is_same_service || incident.affected.contains(&record.service);
     let is_silent = incident.kind == ChangeKind::Silent && (is_same_service || incident.service.is_empty());
 

@@ -73,7 +73,7 @@ impl Message {
 
     /// An element of Alertmanager's list. Its labels come from the record alone, since they are its identity.
     fn alert(&self, now_ms: u64) -> Value {
-        let Record { id, subject, service, kind, since_ms, ending, .. } = &self.record;
+        let Record { id, subject, service, namespace, kind, since_ms, ending, .. } = &self.record;
         let severity =
             if matches!(kind, ChangeKind::Errors | ChangeKind::Silent) { "critical" } else { "warning" };
 
@@ -82,6 +82,7 @@ impl Message {
                 "alertname": "VivaceIncident",
                 "incident": id,
                 "service": inert(service),
+                "service_namespace": inert(namespace.as_deref().unwrap_or_default()),
                 "kind": kind,
                 "severity": severity,
                 "tenant": if self.has_tenants { subject.tenant.as_str() } else { "" },
@@ -103,13 +104,14 @@ impl Message {
 
     /// Its fields are data, as spans have them. Only `text` is meant for a chat.
     fn event(&self) -> Value {
-        let Record { id, subject, service, kind, since_ms, ending, .. } = &self.record;
+        let Record { id, subject, service, namespace, kind, since_ms, ending, .. } = &self.record;
         json!({
             "id": id,
             "state": self.state(),
             "tenant": self.has_tenants.then_some(&subject.tenant),
             "environment": subject.environment,
             "service": service,
+            "namespace": namespace,
             "kind": kind,
             "affected": self.affected,
             "since": rfc_3339(*since_ms),

@@ -1,5 +1,5 @@
 //! What is remembered of one incident: its id, whether it has ended, and who was told.
-//! Guarantee: of the spans, it has only the name of a service, so a redaction leaves no message or value here.
+//! Guarantee: of the spans, it has only a service's name and namespace, so a redaction leaves no other value here.
 
 use std::collections::BTreeMap;
 
@@ -26,6 +26,7 @@ pub(super) struct Record {
     #[serde(flatten)]
     pub(super) subject: Subject,
     pub(super) service: String,
+    pub(super) namespace: Option<String>,
     pub(super) kind: ChangeKind,
     pub(super) since_ms: u64,
     pub(super) is_urgent: bool,
@@ -56,6 +57,7 @@ impl Record {
             id,
             subject,
             service: incident.service.clone(),
+            namespace: incident.namespace.clone(),
             kind: incident.kind,
             since_ms: incident.since_ms,
             is_urgent: incident.urgent,

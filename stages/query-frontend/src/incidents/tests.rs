@@ -111,6 +111,21 @@ async fn two_operations_of_a_service_keep_their_own_incidents() {
 }
 
 #[tokio::test]
+async fn services_of_one_name_keep_their_own_incidents() {
+    let mut replica = Replica::new(&Arc::new(InMemory::new()));
+    let of = |namespace: &str, minute| Change {
+        id: Some(format!("{minute}-{namespace}")),
+        namespace: Some(namespace.into()),
+        ..errors(minute)
+    };
+
+    assert_eq!(replica.look(2, &[of("shop", 0)]).await, ["0-shop Open"]);
+    assert_eq!(replica.look(4, &[of("mail", 3)]).await, ["3-mail Open"]);
+    assert_eq!(replica.look(12, &[of("mail", 3), ended(of("shop", 0), 5)]).await, ["0-shop Ended"]);
+    assert_eq!(replica.look(20, &[errors(3)]).await, NONE, "its namesake has expired");
+}
+
+#[tokio::test]
 async fn a_slow_service_that_dies_has_not_recovered() {
     let mut replica = Replica::new(&Arc::new(InMemory::new()));
     let slower = open("orders", ChangeKind::Slower, 0);

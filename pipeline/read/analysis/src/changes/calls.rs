@@ -11,13 +11,13 @@ use vivace_proto::otlp::trace::span::SpanKind;
 use vivace_proto::otlp::trace::{Span, TracesData};
 use vivace_query::{Coverage, QueryError, compute};
 use vivace_trace::outline::tells_of_cancellation;
-use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic};
-use xxhash_rust::xxh3::xxh3_128;
+use vivace_traceql::ast::{Field, FieldExpr, Intrinsic};
 
 use super::culprits::{Culprit, OutgoingCall, Period, Suspects, has_failed};
 use super::shifts::{Shape, is_traffic};
 use super::survey::Symptom;
 use crate::Scope;
+use crate::namesakes::Namesakes;
 use crate::plain::{attributes_of, spans_of, status_of, text};
 use crate::requests::Requests;
 
@@ -89,21 +89,26 @@ struct OneTime {
 }
 
 impl CallingOperation {
-    pub(super) fn condition(&self) -> FieldExpr {
-        let of_service = Attribute::service().equals(self.service.as_str());
+    pub(super) fn condition(&self, namesakes: &Namesakes) -> FieldExpr {
+        let of_service = namesakes.with_text(&self.service).condition();
         FieldExpr::all([of_service, Intrinsic::Name.equals(self.operation.as_str())])
     }
 }
 
 impl Calls {
-    pub(super) async fn of(scope: &Scope, symptoms: &[Symptom]) -> Result<Self, QueryError> {
+    pub(super) async fn of(
+        scope: &Scope,
+        symptoms: &[Symptom],
+        namesakes: &Arc<Namesakes>,
+    ) -> Result<Self, QueryError> {
         let mut times = by_time(symptoms);
         if times.len() > TIMES_MAX {
             times.truncate(TIMES_MAX);
             scope.note_omission(NOT_TRACED, format!("they happened at over {TIMES_MAX} different times"));
         }
 
-        let sampling: Vec<_> = times.into_iter().map(|time| Self::of_one_time(scope, time)).collect();
+        let sampling: Vec<_> =
+            times.into_iter().map(|time| Self::of_one_time(scope, time, namesakes)).collect();
         let parts: Vec<_> = stream::iter(sampling).buffered(TIMES_AT_ONCE).try_collect().await?;
 
         let mut calls = Self::default();
@@ -127,7 +132,9 @@ impl Calls {
             shift.kind == ChangeKind::Silent && shift.shape != Shape::Gap && shift.is_urgent && is_only_called
         });
         for (position, silence) in silences.take(SILENCES_MAX).collect::<Vec<_>>() {
-            if calls.are_callers_unharmed(scope, position, silence).await? {
+            let callers =
+                FieldExpr::any(calls.callers_of(position).map(|caller| caller.condition(namesakes)));
+            if Self::are_unharmed(scope, callers, silence).await? {
                 calls.unmissed.insert(position);
             }
         }
@@ -135,13 +142,7 @@ impl Calls {
     }
 
     /// Whether the former callers of a silent service go on, and none of their calls fails without an answer.
-    async fn are_callers_unharmed(
-        &self,
-        scope: &Scope,
-        position: usize,
-        silence: &Symptom,
-    ) -> Result<bool, QueryError> {
-        let callers = FieldExpr::any(self.callers_of(position).map(CallingOperation::condition));
+    async fn are_unharmed(scope: &Scope, callers: FieldExpr, silence: &Symptom) -> Result<bool, QueryError> {
         let sample = scope.sample(callers, silence.shift.window.clone(), SPANS_MAX).await?;
 
         compute(move || {
@@ -152,21 +153,26 @@ impl Calls {
     }
 
     /// A page asks again and again about the incidents of its day, and most are over.
-    async fn of_one_time(scope: &Scope, time: OneTime) -> Result<Self, QueryError> {
+    async fn of_one_time(
+        scope: &Scope,
+        time: OneTime,
+        namesakes: &Arc<Namesakes>,
+    ) -> Result<Self, QueryError> {
         let now = scope.engine.now().0;
         if time.symptoms[..time.own].iter().any(|(_, symptom)| symptom.shift.is_open()) {
-            return Self::sample(scope, time).await;
+            return Self::sample(scope, time, namesakes).await;
         }
 
         // The figures of the other symptoms may still change, and do not matter.
         let (own, others) = time.symptoms.split_at(time.own);
         let others: Vec<_> =
             others.iter().map(|(position, symptom)| (position, symptom.condition())).collect();
-        let question = format!("{:?} {:?} {own:?} {others:?}", scope.environment_name, scope.requests);
-        let name = format!("calls {} {:x}", now / KEPT, xxh3_128(question.as_bytes()));
-        if let Some(known) = scope.recall(&name).await? {
-            return Ok(known);
-        }
+        let question = format!(
+            "calls {} {:?} {:?} {namesakes:?} {own:?} {others:?}",
+            now / KEPT,
+            scope.environment_name,
+            scope.requests
+        );
 
         let is_recent = own[0].1.shift.time.end + RECENT > scope.range.end.0.min(now);
         let coverage = if is_recent {
@@ -177,18 +183,16 @@ impl Calls {
         } else {
             Coverage::Sparse
         };
-        let part = scope.sampling(coverage).part();
-        let calls = Self::sample(&part, time).await?;
-
-        // A later answer would lack the warning.
-        if scope.note_part(&part) {
-            scope.remember(&name, &calls).await?;
-        }
-        Ok(calls)
+        let sample = |part: Scope| async move { Self::sample(&part, time, namesakes).await };
+        scope.sampling(coverage).remembering(&question, sample).await
     }
 
     /// Samples the window of the worst symptom. What has stopped is found only in its baseline.
-    async fn sample(scope: &Scope, OneTime { symptoms, own }: OneTime) -> Result<Self, QueryError> {
+    async fn sample(
+        scope: &Scope,
+        OneTime { symptoms, own }: OneTime,
+        namesakes: &Arc<Namesakes>,
+    ) -> Result<Self, QueryError> {
         let worst = &symptoms[0].1.shift;
         let rough = scope.sampling(Coverage::Rough);
         let any_symptom = FieldExpr::any(symptoms.iter().map(|(_, symptom)| symptom.condition()));
@@ -198,12 +202,13 @@ impl Calls {
         )?;
 
         let requests = Arc::clone(&scope.requests);
+        let namesakes = Arc::clone(namesakes);
         compute(move || {
             let mut calls = Self::default();
             let mut suspects = Suspects::default();
             for (period, sample) in [(Period::Before, &before), (Period::During, &during)] {
                 for trace in &sample.traces {
-                    let spans = spans_by_id(&trace.spans, &requests, &symptoms);
+                    let spans = spans_by_id(&trace.spans, &requests, &namesakes, &symptoms);
                     calls.add_trace(&spans);
                     calls.add_outgoing(&spans, period, trace.weight, &mut suspects);
                 }
@@ -348,12 +353,18 @@ fn awaiting_symptoms(spans: &SpansById<'_>, span: &Span) -> BTreeSet<usize> {
     symptoms
 }
 
-fn spans_by_id<'a>(trace: &'a TracesData, requests: &Requests, symptoms: &Numbered) -> SpansById<'a> {
+fn spans_by_id<'a>(
+    trace: &'a TracesData,
+    requests: &Requests,
+    namesakes: &'a Namesakes,
+    symptoms: &Numbered,
+) -> SpansById<'a> {
     let mut spans = SpansById::new();
     for resource in &trace.resource_spans {
-        let service = text(attributes_of(resource), "service.name").unwrap_or_default();
+        let service = namesakes.text_of(resource);
+        let name = text(attributes_of(resource), "service.name").unwrap_or_default();
         for span in spans_of(resource) {
-            if requests.include(service, span) {
+            if requests.include(name, span) {
                 // In Zipkin's traces, a client shares its id with its server. The server replaces it.
                 let symptoms = symptoms_of_request(service, span, symptoms);
                 spans.insert(&span.span_id, SampledSpan { service, span, is_request: true, symptoms });

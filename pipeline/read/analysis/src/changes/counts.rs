@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::sync::Arc;
 
 use futures::future::try_join_all;
 use vivace_model::time_units::{DAY, HOUR};
@@ -15,8 +16,8 @@ use super::series::{self, Series};
 use super::steps::Steps;
 use crate::Scope;
 use crate::name::Name;
+use crate::namesakes::{Namesakes, ServiceKey};
 use crate::outcome::{self, is_refusal};
-use crate::services::service_of;
 use crate::timeline::Axis;
 
 /// What an answer says if it knows of no refusals.
@@ -28,17 +29,18 @@ const TOO_MANY_TO_SCAN: &str = "rollups leave too many spans to scan";
 /// Series by service.
 #[derive(Default)]
 pub(super) struct Counts {
-    pub(super) spans: BTreeMap<Name, Series>,
-    pub(super) requests: BTreeMap<Name, Series>,
+    pub(super) spans: BTreeMap<ServiceKey, Series>,
+    pub(super) requests: BTreeMap<ServiceKey, Series>,
     /// The requests of each operation.
     pub(super) operations: SeriesByServiceAndValue,
     /// The services with consumer spans.
     pub(super) consumers: BTreeSet<Name>,
     /// The spans of each version.
     pub(super) versions: SeriesByServiceAndValue,
+    pub(super) namesakes: Arc<Namesakes>,
 }
 
-type SeriesByServiceAndValue = BTreeMap<Name, BTreeMap<Name, Series>>;
+type SeriesByServiceAndValue = BTreeMap<ServiceKey, BTreeMap<Name, Series>>;
 
 /// The series that are counted.
 #[derive(Clone, Copy)]
@@ -47,8 +49,8 @@ pub(super) enum Wanted<'a> {
     All(Option<&'a str>),
     /// The same without the operations.
     Services(Option<&'a str>),
-    /// Only those of the operations of these services.
-    OperationsOf(&'a [Name]),
+    /// Only those of the operations of these services, whose namesakes are known.
+    OperationsOf(&'a [Name], &'a Arc<Namesakes>),
 }
 
 /// One tier of a history.
@@ -64,7 +66,7 @@ struct Tier<'a> {
 
 /// The requests of an operation that were refused with one code.
 struct Refused {
-    service: Name,
+    service: ServiceKey,
     operation: Name,
     code: String,
     by_step: BTreeMap<usize, u64>,
@@ -94,7 +96,7 @@ impl Counts {
         let scope = &history.scope.clone().extrapolating(false);
         let stored = Box::pin(Tier { scope, axis, first_step: 0, wanted, is_evidence: true }.count()).await?;
         compute(move || {
-            counts.weigh(&stored, weighed_from);
+            counts.weigh(&Self::joined(vec![stored], Arc::clone(&counts.namesakes)), weighed_from);
             Ok(counts)
         })
         .await
@@ -114,26 +116,36 @@ impl Counts {
         // A tier behind a missing one is of no use: the time between would look like a silence.
         let counted: Vec<Self> = newest_first.into_iter().map_while(|tier| tier).collect();
         let oldest = tiers.get(tiers.len() - counted.len()).copied();
+        let known = match wanted {
+            Wanted::OperationsOf(_, namesakes) => Some(Arc::clone(namesakes)),
+            Wanted::All(_) | Wanted::Services(_) => None,
+        };
         compute(move || {
-            let mut all = Self::default();
-            counted.into_iter().for_each(|tier| all.add(tier));
-            Ok((all, oldest))
+            let services = counted.iter().flat_map(|tier| tier.spans.keys().cloned());
+            let namesakes = known.unwrap_or_else(|| Arc::new(Namesakes::among(services)));
+            Ok((Self::joined(counted, namesakes), oldest))
         })
         .await
     }
 
-    /// Adds the counts of another time.
-    fn add(&mut self, other: Self) {
-        Series::join(&mut self.spans, other.spans);
-        Series::join(&mut self.requests, other.requests);
-        self.consumers.extend(other.consumers);
+    /// Adds up tiers. These have each service with its namespace, which only namesakes keep.
+    fn joined(tiers: Vec<Self>, namesakes: Arc<Namesakes>) -> Self {
+        let shorten = |(service, series)| (namesakes.shortest(service), series);
 
-        for (service, operations) in other.operations {
-            Series::join(self.operations.entry(service).or_default(), operations);
+        let mut all = Self::default();
+        for tier in tiers {
+            Series::join(&mut all.spans, tier.spans.into_iter().map(shorten));
+            Series::join(&mut all.requests, tier.requests.into_iter().map(shorten));
+            all.consumers.extend(tier.consumers);
+
+            for (service, operations) in tier.operations {
+                Series::join(all.operations.entry(namesakes.shortest(service)).or_default(), operations);
+            }
+            for (service, versions) in tier.versions {
+                Series::join(all.versions.entry(namesakes.shortest(service)).or_default(), versions);
+            }
         }
-        for (service, versions) in other.versions {
-            Series::join(self.versions.entry(service).or_default(), versions);
-        }
+        Self { namesakes, ..all }
     }
 
     /// Adds the refusals of some steps to the series of their operations and services.
@@ -201,7 +213,7 @@ impl Tier<'_> {
 
     /// The spans of each service and version. Those of all services tell whether one is silent, or all spans are late.
     async fn spans(&self) -> Result<Counts, QueryError> {
-        if matches!(self.wanted, Wanted::OperationsOf(_)) {
+        if matches!(self.wanted, Wanted::OperationsOf(..)) {
             return Ok(Counts::default());
         }
 
@@ -209,14 +221,13 @@ impl Tier<'_> {
         let mut aggregate = self.scope.aggregate_of(self.axis);
         aggregate.needs_rollups = self.axis.time(self.axis.len()) <= self.scope.range.start.0;
         let measures = Measures { errors: !self.is_evidence, ..Measures::COUNT };
-        let by_version =
-            aggregate.group(Pipeline::filter([]), &[Attribute::service(), version.clone()], measures);
+        let by_version = aggregate.group(Pipeline::filter([]), &by_service_and(&version), measures);
 
         let first_step = self.first_step;
         let read = move |groups: &Groups| {
             let mut counts = Counts::default();
             for group in groups.of(by_version) {
-                counts.spans.entry(service_of(group)).or_default().add_from(first_step, group);
+                counts.spans.entry(ServiceKey::of(group)).or_default().add_from(first_step, group);
                 add_by_value(&mut counts.versions, first_step, group, &version);
             }
             counts
@@ -226,7 +237,6 @@ impl Tier<'_> {
 
     /// The requests, operations and consumers.
     async fn requests(&self) -> Result<Counts, QueryError> {
-        let service = Attribute::service();
         let kind = Attribute::from(Intrinsic::Kind);
         let operation = Attribute::from(Intrinsic::Name);
         let requests = Pipeline::filter(self.request_conditions());
@@ -235,19 +245,19 @@ impl Tier<'_> {
         let of_operations = Measures { sketch: !self.is_evidence, ..of_services.clone() };
 
         let mut aggregate = self.scope.aggregate_of(self.axis);
-        let by_kind = (!matches!(self.wanted, Wanted::OperationsOf(_)))
-            .then(|| aggregate.group(requests.clone(), &[service.clone(), kind.clone()], of_services));
+        let by_kind = (!matches!(self.wanted, Wanted::OperationsOf(..)))
+            .then(|| aggregate.group(requests.clone(), &by_service_and(&kind), of_services));
         let by_operation = (!matches!(self.wanted, Wanted::Services(_)))
-            .then(|| aggregate.group(requests, &[service, operation.clone()], of_operations));
+            .then(|| aggregate.group(requests, &by_service_and(&operation), of_operations));
         aggregate.needs_rollups = by_operation.is_some();
 
         let first_step = self.first_step;
         let read = move |groups: &Groups| {
             let mut counts = Counts::default();
             for group in by_kind.into_iter().flat_map(|grouping| groups.of(grouping)) {
-                counts.requests.entry(service_of(group)).or_default().add_from(first_step, group);
+                counts.requests.entry(ServiceKey::of(group)).or_default().add_from(first_step, group);
                 if *group.label(&kind) == LabelKey::Kind(Kind::Consumer) {
-                    counts.consumers.insert(service_of(group));
+                    counts.consumers.insert(ServiceKey::of(group).name);
                 }
             }
             for group in by_operation.into_iter().flat_map(|grouping| groups.of(grouping)) {
@@ -273,7 +283,7 @@ impl Tier<'_> {
 
     async fn refusals(&self) -> Result<Vec<Refused>, QueryError> {
         let operation = Attribute::from(Intrinsic::Name);
-        let mut by = vec![Attribute::service(), operation.clone()];
+        let mut by = by_service_and(&operation);
         by.extend(outcome::code_attributes());
 
         let mut aggregate = self.scope.aggregate_of(self.axis);
@@ -283,7 +293,7 @@ impl Tier<'_> {
 
         let first_step = self.first_step;
         let refused = move |group: Group<'_>| Refused {
-            service: service_of(group),
+            service: ServiceKey::of(group),
             operation: Name::of(group.label(&operation)),
             code: outcome::code_of(group),
             by_step: group
@@ -299,7 +309,7 @@ impl Tier<'_> {
         let service = Attribute::service();
         let of_services = match self.wanted {
             Wanted::All(only) | Wanted::Services(only) => only.map(|name| service.equals(name)),
-            Wanted::OperationsOf(names) => {
+            Wanted::OperationsOf(names, _) => {
                 Some(FieldExpr::any(names.iter().map(|name| name.is_in(&service))))
             }
         };
@@ -317,6 +327,10 @@ pub(super) async fn unless_given_up<T>(
     }
 }
 
+fn by_service_and(attribute: &Attribute) -> Vec<Attribute> {
+    ServiceKey::attributes().into_iter().chain([attribute.clone()]).collect()
+}
+
 /// Adds a group to the series of its service and its value of an attribute, if it has one.
 fn add_by_value(
     all: &mut SeriesByServiceAndValue,
@@ -326,7 +340,7 @@ fn add_by_value(
 ) {
     let value = group.label(attribute);
     if *value != LabelKey::Nil {
-        let of_service = all.entry(service_of(group)).or_default();
+        let of_service = all.entry(ServiceKey::of(group)).or_default();
         of_service.entry(Name::of(value)).or_default().add_from(first_step, group);
     }
 }

@@ -56,8 +56,10 @@ impl Findings {
             symptoms.truncate(SYMPTOMS_MAX);
             scope.note_omission(NOT_ALL_LISTED, format!("over {SYMPTOMS_MAX} operations have changed"));
         }
-        let calls =
-            scope.optional(NOT_TRACED, Box::pin(Calls::of(scope, &symptoms))).await.unwrap_or_default();
+        let calls = scope
+            .optional(NOT_TRACED, Box::pin(Calls::of(scope, &symptoms, &survey.counts.namesakes)))
+            .await
+            .unwrap_or_default();
         Ok(Self { survey, symptoms, calls })
     }
 }

@@ -7,7 +7,10 @@ use vivace_model::UnixNanos;
 use vivace_model::time_units::MILLISECOND;
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::namesakes::ServiceKey;
+
 const MINUTE_FORMAT: &str = "%Y%m%d-%H%M";
+const HASHES_LENGTH: usize = 6;
 
 /// What an id says.
 #[derive(Clone, Debug)]
@@ -25,7 +28,7 @@ impl IncidentId {
         let time = jiff::civil::DateTime::strptime(MINUTE_FORMAT, minute).ok()?;
         let nanos = jiff::tz::Offset::UTC.to_timestamp(time).ok()?.as_nanosecond();
 
-        let is_hash = hashes.len() == 6 && hashes.bytes().all(|digit| digit.is_ascii_hexdigit());
+        let is_hash = hashes.len() == HASHES_LENGTH && hashes.bytes().all(|digit| digit.is_ascii_hexdigit());
         let service_hash = is_hash.then(|| hashes[..4].to_owned())?;
         Some(Self { text: text.to_owned(), start: UnixNanos(nanos.try_into().ok()?), service_hash })
     }
@@ -39,8 +42,12 @@ impl IncidentId {
             let time = change.since_ms.saturating_sub(START_SLACK_MS)..change.until_ms.unwrap_or(u64::MAX);
             time.contains(&start_ms) && services.any(|service| hash_of_service(service) == self.service_hash)
         };
-        let distance =
-            |change: &Change| (change.id.as_ref() != Some(&self.text), change.since_ms.abs_diff(start_ms));
+        let hashes = &self.text[self.text.len() - HASHES_LENGTH..];
+        let distance = |change: &Change| {
+            let apart_ms = change.since_ms.abs_diff(start_ms);
+            let is_alike = change.id.as_ref().is_some_and(|id| id.ends_with(hashes));
+            (!is_alike, apart_ms)
+        };
 
         let found = incidents.into_iter().filter(is_candidate).min_by_key(distance)?;
         Some(Change { id: Some(self.text.clone()), ..found })
@@ -48,10 +55,16 @@ impl IncidentId {
 }
 
 /// The id of an incident that is seen for the first time.
-pub(super) fn incident_id(start: u64, service: &str, kind: ChangeKind, operation: Option<&str>) -> String {
+pub(super) fn incident_id(
+    start: u64,
+    service: &ServiceKey,
+    kind: ChangeKind,
+    operation: Option<&str>,
+) -> String {
     let time = jiff::Timestamp::from_nanosecond(start.into()).expect("64 bits end in the year 2554");
-    let rest = xxh3_64(format!("{kind:?} {}", operation.unwrap_or_default()).as_bytes()) & 0xff;
-    format!("{}-{}{rest:02x}", time.strftime(MINUTE_FORMAT), hash_of_service(service))
+    let namespace = service.namespace_text().unwrap_or_default();
+    let rest = xxh3_64(format!("{namespace}{kind:?} {}", operation.unwrap_or_default()).as_bytes()) & 0xff;
+    format!("{}-{}{rest:02x}", time.strftime(MINUTE_FORMAT), hash_of_service(&service.name.text))
 }
 
 fn hash_of_service(service: &str) -> String {

@@ -59,7 +59,7 @@ impl Shown {
             count(before_range, series::means())
         )?;
 
-        Series::prepend(&mut requests, earlier);
+        Series::join(&mut requests, earlier);
         Ok(Self { axis, requests })
     }
 
@@ -84,15 +84,16 @@ impl Shown {
         let steps = &survey.frame.steps;
         let since = survey.frame.range.start.min(steps.end().saturating_sub(DAY));
 
-        let mut last_seen = BTreeMap::new();
-        for (service, requests) in &self.requests {
-            last_seen.insert(service.clone(), self.axis.time(requests.active().end));
-        }
+        let mut last_seen = BTreeMap::<Name, u64>::new();
         for (service, spans) in &survey.counts.spans {
             let time = steps.time(spans.active().end);
             if time > since || report.findings.symptoms.iter().any(|symptom| symptom.service == *service) {
-                last_seen.insert(service.clone(), time);
+                let of_name = last_seen.entry(service.name.clone()).or_default();
+                *of_name = time.max(*of_name);
             }
+        }
+        for (service, requests) in &self.requests {
+            last_seen.entry(service.clone()).or_insert_with(|| self.axis.time(requests.active().end));
         }
         last_seen
     }
@@ -104,7 +105,7 @@ impl Shown {
         ranked.sort_by_cached_key(|(name, _)| {
             let as_source = changes.iter().position(|change| change.trouble && change.service == name.text);
             let as_affected =
-                symptoms.iter().position(|symptom| symptom.shift.is_open() && symptom.service == *name);
+                symptoms.iter().position(|symptom| symptom.shift.is_open() && symptom.service.name == *name);
             let requests = self.requests.get(name).map_or(0, |series| series.total.count);
             (as_source.unwrap_or(usize::MAX), as_affected.unwrap_or(usize::MAX), Reverse(requests))
         });
@@ -138,7 +139,8 @@ impl Shown {
     ) -> Service {
         let survey = &report.findings.survey;
         let trends = report.trends_of(name);
-        let is_silent = trends.iter().any(|trend| trend.kind == ChangeKind::Silent);
+        let is_silent =
+            trends.iter().any(|trend| trend.kind == ChangeKind::Silent && trend.namespace.is_none());
 
         let requests = report.requests_among(name, name.is_in(&Attribute::service()));
         let mut numbers = self.requests.get(name).unwrap_or(&Series::default()).numbers(frame, &requests);
@@ -148,10 +150,15 @@ impl Shown {
             numbers.rate = survey.frame.mean_rate(numbers.requests);
         }
 
-        let mut versions = Vec::new();
-        for release in survey.releases(name) {
+        let services = survey.counts.spans.keys().filter(|service| service.name == *name);
+        let mut releases: Vec<_> = services.flat_map(|service| survey.releases(service)).collect();
+        releases.sort_by_key(|release| release.arrival);
+
+        let mut versions: Vec<Version> = Vec::new();
+        for release in releases {
             let start_ms_of = |step: usize| millis(survey.frame.steps.time(step));
             if release.spans.count(survey.frame.shown()) > 0 {
+                versions.retain(|version| version.name != release.name.text);
                 versions.push(Version {
                     name: release.name.text.clone(),
                     since_ms: release.arrival.map(start_ms_of),

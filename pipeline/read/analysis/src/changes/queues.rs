@@ -1,14 +1,14 @@
 //! Finds consumers that have fallen behind. No span is slower then, so it takes traces to see the waits.
 //! Guarantee: it reads a small sample of the last minutes, and one of the time before only if messages wait long.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
+use std::sync::Arc;
 
 use vivace_api::changes::ChangeKind;
 use vivace_model::time_units::{DAY, MINUTE, SECOND};
 use vivace_query::{Coverage, QueryError, Sample, compute};
 use vivace_trace::OutlineFlags;
-use vivace_traceql::LabelKey;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Kind};
 
 use super::series::Frame;
@@ -16,6 +16,8 @@ use super::shifts::{BASELINE_NANOS_MIN, BASELINE_SPANS_MIN, DURATION_MIN, Shape,
 use super::survey::{Survey, Symptom};
 use crate::Scope;
 use crate::name::Name;
+use crate::namesakes::{Namesakes, ServiceKey};
+use crate::plain::spans_of;
 use crate::samples::outline;
 
 /// The time at the end of the range whose waits count as the present ones.
@@ -35,7 +37,7 @@ const MEDIAN: usize = 50;
 /// An operation that consumes messages.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Consumer {
-    service: Name,
+    service: ServiceKey,
     operation: Name,
 }
 
@@ -58,9 +60,14 @@ pub(super) async fn backlogs(scope: &Scope, survey: &Survey) -> Result<Vec<Sympt
 
     let only_service = services.first().filter(|_| services.len() == 1);
     let of_service = only_service.map(|service| service.is_in(&Attribute::service()));
-    let mut recent =
-        sample_waits(&scope.sampling(Coverage::Rough), of_service, recent_start..end, RECENT_SPANS_MAX)
-            .await?;
+    let mut recent = sample_waits(
+        &scope.sampling(Coverage::Rough),
+        survey,
+        of_service,
+        recent_start..end,
+        RECENT_SPANS_MAX,
+    )
+    .await?;
     recent.retain(|_, waits| waits.len() >= MESSAGES_MIN && percentile(waits, MEDIAN) >= WAIT_MIN);
     if recent.is_empty() {
         return Ok(Vec::new());
@@ -70,7 +77,8 @@ pub(super) async fn backlogs(scope: &Scope, survey: &Survey) -> Result<Vec<Sympt
     let of_operations = FieldExpr::any(operations);
     let earlier_start = start.max(end.saturating_sub(DAY));
     let earlier =
-        sample_waits(scope, Some(of_operations), earlier_start..recent_start, EARLIER_SPANS_MAX).await?;
+        sample_waits(scope, survey, Some(of_operations), earlier_start..recent_start, EARLIER_SPANS_MAX)
+            .await?;
 
     let mut symptoms = Vec::new();
     for (consumer, recent_waits) in recent {
@@ -86,6 +94,7 @@ pub(super) async fn backlogs(scope: &Scope, survey: &Survey) -> Result<Vec<Sympt
 /// A sample of the waits before the consumers that meet a condition.
 async fn sample_waits(
     scope: &Scope,
+    survey: &Survey,
     condition: Option<FieldExpr>,
     time: Range<u64>,
     spans_max: usize,
@@ -93,25 +102,34 @@ async fn sample_waits(
     let consumers = FieldExpr::all(condition.into_iter().chain([Intrinsic::Kind.equals(Kind::Consumer)]));
     let sample = scope.sample(consumers, time, spans_max).await?;
     let sample = scope.note(scope.engine.follow_links(&scope.caller, sample).await?);
-    compute(move || Ok(waits_by_consumer(sample))).await
+    let namesakes = Arc::clone(&survey.counts.namesakes);
+    compute(move || Ok(waits_by_consumer(sample, &namesakes))).await
 }
 
-fn waits_by_consumer(mut sample: Sample) -> BTreeMap<Consumer, Vec<Wait>> {
+fn waits_by_consumer(mut sample: Sample, namesakes: &Namesakes) -> BTreeMap<Consumer, Vec<Wait>> {
     for trace in &mut sample.traces {
         trace.matched.sort_unstable();
     }
 
-    let name = |text: &str| Name::of(&LabelKey::Text(text.into()));
     let mut waits = BTreeMap::<Consumer, Vec<Wait>>::new();
     for trace in &sample.traces {
         let outline = outline(&sample, trace);
-        for (position, row) in outline.tree.spans().iter().enumerate() {
+        let mut services = HashMap::new();
+        for resource in &trace.spans.resource_spans {
+            let service = namesakes.text_of(resource);
+            services.extend(spans_of(resource).map(|span| (&*span.span_id, service)));
+        }
+
+        for row in outline.tree.spans() {
             // A wait is no span, so the outline gives it the id of its consumer with all bits inverted.
             let consumer_id = !row.id;
-            if row.data.has(OutlineFlags::WAIT) && trace.matched.binary_search(&consumer_id).is_ok() {
+            if row.data.has(OutlineFlags::WAIT)
+                && trace.matched.binary_search(&consumer_id).is_ok()
+                && let Some(service) = services.get(&consumer_id.to_be_bytes()[..])
+            {
                 let consumer = Consumer {
-                    service: name(outline.service(position)),
-                    operation: name(&outline.names[row.data.name as usize]),
+                    service: namesakes.with_text(service),
+                    operation: Name::of_text(&outline.names[row.data.name as usize]),
                 };
                 waits.entry(consumer).or_default().push(Wait { consumed_at: row.end, nanos: row.duration() });
             }

@@ -17,6 +17,7 @@ use super::shifts::{Shape, Shift, State};
 use super::steps::Steps;
 use super::survey::Survey;
 use crate::name::Name;
+use crate::namesakes::ServiceKey;
 
 const MINUTES_PER_DAY: u64 = 1440;
 /// The first minute of all data.
@@ -92,7 +93,7 @@ impl<'a> Recording<'a> {
     /// The shifts that a look at this time finds, as one of [`SERVICES`] services of which the others go on sending.
     fn look(&mut self, now: u64) -> Vec<Shift> {
         let name = |text: &str| Name::of(&LabelKey::Text(text.into()));
-        let service = name(&self.service.name);
+        let service = ServiceKey::new(name(&self.service.name), None);
         let steps = Steps::of(&tiers(&(now - 10 * DAY..now)));
 
         let mut counts = Counts::default();

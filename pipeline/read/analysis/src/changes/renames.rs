@@ -9,6 +9,7 @@ use super::counts::Counts;
 use super::series::{Frame, Series};
 use super::shifts::BASELINE_STEPS_MIN;
 use crate::name::Name;
+use crate::namesakes::ServiceKey;
 
 /// Both names may be in use for so long, during a rollout.
 const OVERLAP_MAX: u64 = 30 * MINUTE;
@@ -46,8 +47,8 @@ pub(super) fn join_operations(
 }
 
 /// The services whose operations have gone on under the name of a new service.
-pub(super) fn former_services(counts: &Counts, frame: &Frame) -> BTreeSet<Name> {
-    let has_same_operations = |former: &Name, next: &Name| {
+pub(super) fn former_services(counts: &Counts, frame: &Frame) -> BTreeSet<ServiceKey> {
+    let has_same_operations = |former: &ServiceKey, next: &ServiceKey| {
         let both = counts.operations.get(former).zip(counts.operations.get(next));
         both.is_some_and(|(former, next)| {
             let shared = next.keys().filter(|operation| former.contains_key(operation)).count();
@@ -58,16 +59,16 @@ pub(super) fn former_services(counts: &Counts, frame: &Frame) -> BTreeSet<Name> 
 }
 
 /// Pairs of a former name and the next.
-fn successors(
-    all: &BTreeMap<Name, Series>,
+fn successors<K: Clone + Ord>(
+    all: &BTreeMap<K, Series>,
     frame: &Frame,
-    is_alike: impl Fn(&Name, &Name) -> bool,
-) -> Vec<(Name, Name)> {
+    is_alike: impl Fn(&K, &K) -> bool,
+) -> Vec<(K, K)> {
     let first_step = all.values().map(|series| series.active().start).min().unwrap_or_default();
     let new: Vec<_> =
         all.iter().filter(|(_, series)| series.active().start >= first_step + BASELINE_STEPS_MIN).collect();
 
-    let mut formers = BTreeMap::<&Name, Vec<&Name>>::new();
+    let mut formers = BTreeMap::<&K, Vec<&K>>::new();
     for (name, series) in all.iter().filter(|(_, series)| series.steps.len() >= BASELINE_STEPS_MIN) {
         let mut candidates =
             new.iter().filter(|(next, of_next)| takes_over(of_next, series, frame) && is_alike(name, next));

@@ -5,9 +5,8 @@ use std::collections::BTreeSet;
 
 use vivace_api::changes::{Change, ChangeKind, Trend};
 use vivace_model::time_units::MINUTE;
-use vivace_traceql::ast::{Attribute, FieldExpr, Pipeline};
+use vivace_traceql::ast::{FieldExpr, Pipeline};
 
-use super::calls::CallingOperation;
 use super::culprits::Culprit;
 use super::findings::{Findings, NOT_ALL_LISTED};
 use super::incident::Incident;
@@ -20,6 +19,7 @@ use super::survey::{Release, Symptom};
 use super::wording;
 use crate::Scope;
 use crate::name::Name;
+use crate::namesakes::ServiceKey;
 use crate::timeline::{Axis, millis};
 
 const CHANGES_MAX: usize = 100;
@@ -63,7 +63,9 @@ impl Report<'_> {
             // Only the newest version can be a change. The service's row has them all.
             let Some(newest) = survey.releases(service).pop() else { continue };
             let is_blamed = changes.iter().any(|change| {
-                change.service == service.text && change.version.as_ref() == Some(&newest.name.text)
+                change.service == service.name.text
+                    && change.namespace == service.namespace_text()
+                    && change.version.as_ref() == Some(&newest.name.text)
             });
             if !is_blamed {
                 deploys.extend(self.deploy(service, &newest));
@@ -79,16 +81,19 @@ impl Report<'_> {
         changes
     }
 
-    /// The open symptoms of a service. Of each kind, that of the operation that changed most stays.
+    /// The open symptoms of the services with a name. Of each kind, that of the operation that changed most stays.
     pub(super) fn trends_of(&self, service: &Name) -> Vec<Trend> {
         let mut trends = Vec::new();
         for (position, Symptom { service: own, shift, .. }) in self.findings.symptoms.iter().enumerate() {
-            if own == service && shift.is_open() && !matches!(shift.shape, Shape::Gap | Shape::Survived) {
-                trends.push(shift.trend(&self.requests_to_explain(position, &[])));
+            if own.name == *service && shift.is_open() && !matches!(shift.shape, Shape::Gap | Shape::Survived)
+            {
+                let trend = shift.trend(&self.requests_to_explain(position, &[]));
+                trends.push(wording::in_namespace(trend, own.namespace_text()));
             }
         }
 
-        trends.dedup_by_key(|trend| trend.kind);
+        let mut seen = BTreeSet::new();
+        trends.retain(|trend| seen.insert((trend.kind, trend.namespace.clone())));
         trends
     }
 
@@ -100,19 +105,20 @@ impl Report<'_> {
         let culprit = self.findings.calls.culprit_of(position);
 
         // Calls that fail at a service count for it, although it has no error to show.
+        let namesakes = &self.findings.survey.counts.namesakes;
         let (service, operation) = match culprit.and_then(Culprit::service) {
-            _ if shift.shape == Shape::Gap => ("", None),
-            Some(callee) => (callee, None),
-            None => (source.service.text.as_str(), source.operation.as_ref().map(|name| name.text.as_str())),
+            _ if shift.shape == Shape::Gap => (&namesakes.with_text(""), None),
+            Some(callee) => (&namesakes.with_text(callee), None),
+            None => (&source.service, source.operation.as_ref().map(|name| name.text.as_str())),
         };
-        let mut affected: BTreeSet<_> = effects.iter().map(|effect| effect.service.text.as_str()).collect();
-        affected.extend((shift.shape != Shape::Gap).then_some(source.service.text.as_str()));
-        affected.remove(service);
+        let changed = effects.iter().copied().chain((shift.shape != Shape::Gap).then_some(source));
+        let elsewhere = changed.filter(|symptom| symptom.service != *service);
+        let affected: BTreeSet<_> = elsewhere.map(|symptom| symptom.service.name.text.as_str()).collect();
 
         let version = self.version_behind(service, shift.time.start);
         let mut incident =
             Incident::new(source, effects, version, culprit, self.healthy_callers_if_silent(position));
-        incident.affected_services.remove(service);
+        incident.affected_services.remove(service.text.as_str());
         incident.affected_requests += self.requests_of_fellow_victims(position, others);
         incident.is_unmissed = self.findings.calls.unmissed.contains(&position)
             && effects.iter().all(|effect| effect.shift.kind.is_absence());
@@ -127,7 +133,8 @@ impl Report<'_> {
             kind: shift.kind,
             trouble: is_incident && shift.is_open(),
             urgent: is_incident && incident.is_urgent && !incident.is_unmissed,
-            service: service.to_owned(),
+            service: service.name.text.clone(),
+            namespace: service.namespace_text(),
             operation: operation.map(str::to_owned),
             dependency: dependency.map(|(name, _)| name.to_owned()),
             dependency_system: dependency.and_then(|(_, system)| system).map(str::to_owned),
@@ -144,7 +151,7 @@ impl Report<'_> {
             version: version.map(str::to_owned),
             affected: affected.into_iter().map(str::to_owned).collect(),
             curve: self.curve_of(source),
-            query: self.requests_among(&source.service, source.condition()).to_string(),
+            query: self.requests_among(&source.service.name, source.condition()).to_string(),
             explain: question(
                 shift.kind,
                 &self.requests_to_explain(position, effects),
@@ -170,13 +177,12 @@ impl Report<'_> {
     }
 
     /// The newest version of a service that arrived at about this time.
-    fn version_behind(&self, service: &str, start: u64) -> Option<&str> {
+    fn version_behind(&self, service: &ServiceKey, start: u64) -> Option<&str> {
         let survey = &self.findings.survey;
         let steps = &survey.frame.steps;
         let step = steps.length(steps.step_of(start));
         let time = start.saturating_sub(ROLLOUT.max(step))..=start.saturating_add(step.max(MINUTE));
 
-        let service = survey.counts.spans.keys().find(|name| name.text == service)?;
         let arrived_then =
             |release: &Release<'_>| release.arrival.is_some_and(|step| time.contains(&steps.time(step)));
         let release = survey.releases(service).into_iter().rfind(arrived_then)?;
@@ -204,7 +210,7 @@ impl Report<'_> {
     }
 
     /// The change for a version that arrived in the range.
-    fn deploy(&self, service: &Name, release: &Release<'_>) -> Option<Change> {
+    fn deploy(&self, service: &ServiceKey, release: &Release<'_>) -> Option<Change> {
         let frame = &self.findings.survey.frame;
         let start = frame.steps.time(release.arrival.filter(|step| frame.shown().contains(step))?);
 
@@ -218,19 +224,20 @@ impl Report<'_> {
         let first_data = frame.steps.time(frame.active.start);
         let baseline = start.saturating_sub(baseline_nanos).max(first_data)..start;
 
-        let of_service = service.is_in(&Attribute::service());
+        let of_service = service.condition();
         let version = &release.name.text;
         let summary = wording::summary_of_deploy(&service.text, version, release.is_rollback());
         Some(Change {
             kind: ChangeKind::Version,
-            service: service.text.clone(),
+            service: service.name.text.clone(),
+            namespace: service.namespace_text(),
             summary: summary.text(),
             summary_parts: summary.into_parts(),
             figure: version.clone(),
             since_ms: millis(start),
             version: Some(version.clone()),
             curve: self.curve(self.findings.survey.counts.requests.get(service), ChangeKind::Slower),
-            query: self.requests_among(service, of_service.clone()).to_string(),
+            query: self.requests_among(&service.name, of_service.clone()).to_string(),
             explain: question(ChangeKind::Version, &self.filter([of_service]), &window, &baseline),
             ..Change::default()
         })
@@ -245,14 +252,15 @@ impl Report<'_> {
 
         let mut alternatives = Vec::new();
         if needs_callers {
+            let callers = calls.callers_of(position).take(CALLERS_MAX);
             alternatives
-                .extend(calls.callers_of(position).take(CALLERS_MAX).map(CallingOperation::condition));
+                .extend(callers.map(|caller| caller.condition(&self.findings.survey.counts.namesakes)));
         }
 
         // A whole service also has polls and pings.
         let has_requests = self.findings.survey.counts.requests.contains_key(&symptom.service);
         let are_requests = (symptom.operation.is_none() && has_requests && !alternatives.is_empty())
-            .then(|| self.scope.requests.condition_within(&symptom.service.text));
+            .then(|| self.scope.requests.condition_within(&symptom.service.name.text));
         alternatives.push(FieldExpr::all([symptom.condition()].into_iter().chain(are_requests)));
 
         let is_sibling = |effect: &&&Symptom| {

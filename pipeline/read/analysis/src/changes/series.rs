@@ -2,6 +2,7 @@
 //! Owns: how far back the rows of a table are compared, and which steps are complete.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -158,24 +159,18 @@ impl Series {
 
     /// Adds a series of the same history.
     pub(crate) fn absorb(&mut self, other: Self) {
-        for (step, stats) in &other.steps {
-            self.steps.entry(*step).or_default().add(stats);
+        for (step, stats) in other.steps {
+            match self.steps.entry(step) {
+                Entry::Occupied(known) => known.into_mut().add(&stats),
+                Entry::Vacant(new) => drop(new.insert(stats)),
+            }
         }
         self.refusals.join(other.refusals);
     }
 
-    /// Adds series that have other steps.
-    pub(crate) fn join<K: Ord>(all: &mut BTreeMap<K, Self>, others: BTreeMap<K, Self>) {
-        for (key, mut other) in others {
-            let series = all.entry(key).or_default();
-            series.steps.append(&mut other.steps);
-            series.refusals.join(other.refusals);
-        }
-    }
-
-    /// Adds the steps of series that lie before the range.
-    pub(crate) fn prepend<K: Ord>(all: &mut BTreeMap<K, Self>, earlier: BTreeMap<K, Self>) {
-        for (key, series) in earlier {
+    /// Adds the steps of other series to those with their keys. They do not count in the totals.
+    pub(crate) fn join<K: Ord>(all: &mut BTreeMap<K, Self>, others: impl IntoIterator<Item = (K, Self)>) {
+        for (key, series) in others {
             all.entry(key).or_default().absorb(series);
         }
     }

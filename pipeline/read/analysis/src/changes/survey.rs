@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::sync::Arc;
 
 use vivace_api::changes::ChangeKind;
 use vivace_model::time_units::SECOND;
 use vivace_query::{QueryError, compute};
-use vivace_traceql::ast::{Attribute, FieldExpr, Intrinsic};
+use vivace_traceql::ast::{FieldExpr, Intrinsic};
 
 use super::counts::{Counts, Wanted, unless_given_up};
 use super::history::History;
@@ -19,6 +20,7 @@ use super::shifts::{
 };
 use super::steps::Steps;
 use crate::name::Name;
+use crate::namesakes::ServiceKey;
 
 /// What an answer says if only some services are compared by operation.
 const NOT_BY_OPERATION: &str = "some services are only compared as a whole";
@@ -43,13 +45,13 @@ pub(super) struct Survey {
     /// The services whose operations are counted; none: those of all are.
     by_operation: Option<Vec<Name>>,
     /// By service and operation: the operation whose series it continues, and when that ended.
-    former_operations: BTreeMap<Name, BTreeMap<Name, (Name, u64)>>,
+    former_operations: BTreeMap<ServiceKey, BTreeMap<Name, (Name, u64)>>,
 }
 
 /// A shift of a service, or of one of its operations.
 #[derive(Clone, Debug)]
 pub(super) struct Symptom {
-    pub(super) service: Name,
+    pub(super) service: ServiceKey,
     pub(super) operation: Option<Name>,
     pub(super) shift: Shift,
     /// The name that the operation had in the baseline, if it was another.
@@ -65,13 +67,13 @@ pub(super) struct Release<'a> {
 }
 
 impl Symptom {
-    pub(super) const fn new(service: Name, operation: Option<Name>, shift: Shift) -> Self {
+    pub(super) const fn new(service: ServiceKey, operation: Option<Name>, shift: Shift) -> Self {
         Self { service, operation, shift, former_operation: None }
     }
 
     /// The condition for the spans of its service and operation.
     pub(super) fn condition(&self) -> FieldExpr {
-        let mut conditions = vec![self.service.is_in(&Attribute::service())];
+        let mut conditions = vec![self.service.condition()];
         if let Some(operation) = &self.operation {
             let names = [operation].into_iter().chain(&self.former_operation);
             conditions.push(FieldExpr::any(names.map(|name| name.is_in(&Intrinsic::Name.into()))));
@@ -120,14 +122,15 @@ impl Survey {
         let (chosen, mut survey) = compute(move || {
             let symptoms = survey.symptoms();
             let slower = symptoms.iter().filter(|symptom| symptom.shift.kind == ChangeKind::Slower);
-            let slower = slower.map(|symptom| &symptom.service).collect();
-            let changed = symptoms.iter().map(|symptom| &symptom.service).collect();
+            let slower = slower.map(|symptom| &symptom.service.name).collect();
+            let changed = symptoms.iter().map(|symptom| &symptom.service.name).collect();
             Ok((costs.choose(&slower, &changed), Self { by_operation: Some(Vec::new()), ..survey }))
         })
         .await?;
 
         if !chosen.is_empty() {
-            let counts = Box::pin(Counts::of(history, Wanted::OperationsOf(&chosen)));
+            let namesakes = Arc::clone(&survey.counts.namesakes);
+            let counts = Box::pin(Counts::of(history, Wanted::OperationsOf(&chosen, &namesakes)));
             match scope.optional(NONE_BY_OPERATION, unless_given_up(counts)).await {
                 Some(Some(counts)) => {
                     survey.counts.operations = counts.operations;
@@ -144,7 +147,7 @@ impl Survey {
         let services = survey.counts.requests.len();
         let cause = format!(
             "the operations of {} of {services} services are too many, so only their own pages show a slowdown",
-            services.saturating_sub(chosen.len())
+            survey.counts.requests.keys().filter(|service| !chosen.contains(&service.name)).count()
         );
         scope.note_omission(NOT_BY_OPERATION, cause);
         Ok(Self { by_operation: Some(chosen), ..survey })
@@ -157,12 +160,12 @@ impl Survey {
         let steps = Steps::of(&history.tiers);
         let only = match wanted {
             Wanted::All(only) | Wanted::Services(only) => only.map(str::to_owned),
-            Wanted::OperationsOf(_) => None,
+            Wanted::OperationsOf(..) => None,
         };
         compute(move || {
             let mut survey = Self::new(Frame::new(&scope, steps, counts.spans.values()), counts);
             if let Some(only) = only {
-                survey.counts.spans.retain(|service, _| service.text == only);
+                survey.counts.spans.retain(|service, _| service.name.text == only);
             }
             Ok(survey)
         })
@@ -190,7 +193,9 @@ impl Survey {
 
         let renamed = former_services(&self.counts, &self.frame);
         symptoms.retain(|Symptom { service, shift, .. }| {
-            !(shift.kind.is_absence() && shift.state != State::Ended && renamed.contains(service))
+            // Several services of one name may get their namespaces at once.
+            let has_other_name = renamed.contains(service) || service.lacks_namespace();
+            !(shift.kind.is_absence() && shift.state != State::Ended && has_other_name)
         });
 
         for gap in self.gaps() {
@@ -223,7 +228,7 @@ impl Survey {
         })
     }
 
-    fn symptoms_of(&self, service: &Name, spans: &Series) -> Vec<Symptom> {
+    fn symptoms_of(&self, service: &ServiceKey, spans: &Series) -> Vec<Symptom> {
         let no_requests = Series::default();
         let requests = self.counts.requests.get(service).unwrap_or(&no_requests);
 
@@ -274,12 +279,17 @@ impl Survey {
         symptoms
     }
 
-    fn operations_of(&self, service: &Name) -> impl Iterator<Item = (&Name, &Series)> {
+    fn operations_of(&self, service: &ServiceKey) -> impl Iterator<Item = (&Name, &Series)> {
         self.counts.operations.get(service).into_iter().flatten()
     }
 
     /// Adds the shifts that no operation shows. One of traffic or refusals takes the place of those of its operations.
-    fn add_shifts_of_whole_service(&self, service: &Name, requests: &Series, symptoms: &mut Vec<Symptom>) {
+    fn add_shifts_of_whole_service(
+        &self,
+        service: &ServiceKey,
+        requests: &Series,
+        symptoms: &mut Vec<Symptom>,
+    ) {
         let has_ids_in_names = self.has_mostly_rare_operations(service, requests);
         for shift in shifts(requests, &self.frame) {
             let is_part =
@@ -307,8 +317,8 @@ impl Survey {
     }
 
     /// Whether most requests of a service belong to operations that are too rare to have a baseline.
-    fn has_mostly_rare_operations(&self, service: &Name, requests: &Series) -> bool {
-        if self.by_operation.as_ref().is_some_and(|counted| !counted.contains(service)) {
+    fn has_mostly_rare_operations(&self, service: &ServiceKey, requests: &Series) -> bool {
+        if self.by_operation.as_ref().is_some_and(|counted| !counted.contains(&service.name)) {
             return false;
         }
 
@@ -342,7 +352,7 @@ impl Survey {
     /// A silence takes the place of the loss of traffic and of the jobs that it stops, and ends the other symptoms.
     fn add_silence(
         &self,
-        service: &Name,
+        service: &ServiceKey,
         requests: &Series,
         mut silence: Shift,
         symptoms: &mut Vec<Symptom>,
@@ -375,7 +385,7 @@ impl Survey {
     }
 
     /// The versions of a service, the newest last.
-    pub(super) fn releases(&self, service: &Name) -> Vec<Release<'_>> {
+    pub(super) fn releases(&self, service: &ServiceKey) -> Vec<Release<'_>> {
         let all_spans = self.counts.spans.get(service);
         let release =
             |(name, spans)| Release { name, spans, arrival: all_spans.and_then(|all| arrival(spans, all)) };

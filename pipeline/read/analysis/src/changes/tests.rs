@@ -18,6 +18,7 @@ use super::steps::Steps;
 use super::survey::Symptom;
 use super::wording;
 use crate::name::Name;
+use crate::namesakes::ServiceKey;
 use crate::timeline::Axis;
 
 const SEEDS: u64 = 20;
@@ -321,7 +322,7 @@ fn an_incident_is_worded_with_each_of_its_consequences_and_in_parts() {
     let name = |text: &str| Name::of(&LabelKey::Text(text.into()));
     let symptom = |service, operation, kind, before, after| {
         let shift = Shift { before, after, ..Shift::new(kind, &(200..240), &(0..200), &frame) };
-        Symptom::new(name(service), Some(name(operation)), shift)
+        Symptom::new(ServiceKey::new(name(service), None), Some(name(operation)), shift)
     };
     let source = symptom("orders", "list", Slower, 20e6, 100e6);
     let effects = [

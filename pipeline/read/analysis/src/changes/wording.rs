@@ -29,9 +29,18 @@ impl Shift {
         Trend {
             kind: self.kind,
             figure: figure(self),
+            namespace: None,
             since_ms: millis(self.time.start),
             explain: question(self.kind, requests, &self.window, &self.baseline),
         }
+    }
+}
+
+/// `60 % errors in billing`, for a row that has the requests of several namespaces.
+pub(super) fn in_namespace(trend: Trend, namespace: Option<String>) -> Trend {
+    match &namespace {
+        Some(name) => Trend { figure: format!("{} in {name}", trend.figure), namespace, ..trend },
+        None => trend,
     }
 }
 

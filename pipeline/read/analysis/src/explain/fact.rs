@@ -316,7 +316,10 @@ impl Fact<'_> {
                 );
                 is_unanswered || errors.all_calls.as_ref().is_some_and(|calls| calls.callers.len() > 1)
             }
-            Self::CallCount(count) => matches!(count.pattern, CallPattern::Unconsumed { .. }),
+            Self::CallCount(count) => match count.pattern {
+                CallPattern::Retries { .. } => count.callee.is_between_services(),
+                pattern => matches!(pattern, CallPattern::Unconsumed { .. }),
+            },
             Self::Silence(_) | Self::RequestRate(_) | Self::Mix(_) => true,
             _ => false,
         }

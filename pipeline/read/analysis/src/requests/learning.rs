@@ -8,7 +8,6 @@ use vivace_model::time_units::{DAY, HOUR, MINUTE};
 use vivace_query::{Coverage, Groups, QueryError, Sample, compute};
 use vivace_traceql::LabelKey;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Pipeline};
-use xxhash_rust::xxh3::xxh3_128;
 
 use super::Requests;
 use super::exceptions::{Exception, Known, Observed, observe};
@@ -70,29 +69,22 @@ async fn undercounted_during(
         return Ok(Vec::new());
     };
 
-    let question = format!("{} {earlier:?} {left_out}", scope.engine.now().0 / KEPT);
-    let name = format!("undercounted {:x}", xxh3_128(question.as_bytes()));
-    if let Some(known) = scope.recall(&name).await? {
-        return Ok(known);
-    }
+    let question = format!("undercounted {} {earlier:?} {left_out}", scope.engine.now().0 / KEPT);
+    let find = |part: Scope| async move {
+        let sample = part.sample(left_out, earlier, SAMPLE_SPANS_MAX).await?;
+        let exceptions = requests.exceptions.clone();
+        compute(move || Ok(undercounted_in(&sample, &exceptions))).await
+    };
+    scope.remembering(&question, find).await
+}
 
-    let sample = scope.sample(left_out, earlier, SAMPLE_SPANS_MAX).await?;
-    let exceptions = requests.exceptions.clone();
-    let services: Vec<String> = compute(move || {
-        let mut observed = observed_in(&sample);
-        observed.retain(|service, observed| {
-            exceptions
-                .get(*service)
-                .into_iter()
-                .flatten()
-                .any(|exception| observed.loses_requests_by(exception))
-        });
-        Ok(observed.into_keys().map(str::to_owned).collect())
-    })
-    .await?;
-
-    scope.remember(&name, &services).await?;
-    Ok(services)
+fn undercounted_in(sample: &Sample, exceptions: &BTreeMap<String, Vec<Exception>>) -> Vec<String> {
+    let mut observed = observed_in(sample);
+    observed.retain(|service, observed| {
+        let mut own = exceptions.get(*service).into_iter().flatten();
+        own.any(|exception| observed.loses_requests_by(exception))
+    });
+    observed.into_keys().map(str::to_owned).collect()
 }
 
 async fn learn_from(scope: &Scope, only: Option<&str>) -> Result<Requests, QueryError> {

@@ -10,8 +10,8 @@ use vivace_traceql::LabelKey;
 use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Kind, Pipeline};
 use vivace_traceql::joins::PARENT_REACH;
 
-use super::namesakes::{Namesakes, Of, ServiceKey};
 use crate::dependencies::{ATTRIBUTES, Direction, Identity, PARENT_ATTRIBUTES, Spelling, UrlHost, is_call};
+use crate::namesakes::{Namesakes, Of, ServiceKey};
 
 /// The map warns if one in this many calls to a service lack their parent. A few always do: parents end last.
 const UNJOINED_ONE_IN: u64 = 10;
@@ -66,7 +66,7 @@ impl Children {
 
         let requests = counted(arrivals.unjoined, "request");
         let hours = PARENT_REACH.as_secs() / (HOUR / SECOND);
-        Some(format!("for {requests} of {}, no parent span was found within {hours} hours", service.text()))
+        Some(format!("for {requests} of {}, no parent span was found within {hours} hours", service.text))
     }
 }
 

@@ -78,8 +78,11 @@ function Report(props: {
   halves: JSX.Element;
   isStale: boolean;
 }): JSX.Element {
-  const own = (): Change[] =>
-    props.overview.changes.filter(({ service, affected }) => [service, ...affected].includes(props.service.name));
+  const isOwn = ({ service, namespace, affected }: Change): boolean => {
+    const isElsewhere = namespace && param("namespace") && namespace !== param("namespace");
+    return (service === props.service.name && !isElsewhere) || affected.includes(props.service.name);
+  };
+  const own = (): Change[] => props.overview.changes.filter(isOwn);
   /** The service with the numbers of the chosen namespace; nothing while they are unknown. */
   const chosen = createMemo(() => {
     if (!param("namespace")) return { service: props.service, timeline: props.overview.timeline };
@@ -99,9 +102,6 @@ function Report(props: {
       <div>
         <Title service={chosen()?.service ?? props.service} namespaces={props.namespaces.value()} />
         <Show when={own().length}>
-          <Show when={param("namespace")}>
-            <p class="soft">These changes are of all its namespaces together. Their explanations say which has them.</p>
-          </Show>
           <Changes changes={own()} timeline={props.overview.timeline} />
         </Show>
         <Show when={chosen()} fallback={noRequests}>

@@ -133,8 +133,15 @@ export function annotated(map: ServiceMap, overview?: Overview): Graph {
   const nodes = new Map<string, Node>(map.nodes.map((node) => [node.name, node]));
   const troubles = overview?.changes.filter(({ trouble }) => trouble) ?? [];
   for (const { name, query, trends, lastSeenMs } of overview?.services ?? []) {
-    // Changes go by the name of a service, so they cannot say which of its namesakes is meant.
-    if (map.nodes.some(({ service }) => service === name)) continue;
+    const namesakes = map.nodes.filter(({ service }) => service === name);
+    for (const node of namesakes) {
+      const trend = trends.find(({ namespace }) => namespace === node.namespace);
+      const isSource = troubles.some(
+        ({ service, namespace, dependency }) => service === name && namespace === node.namespace && !dependency,
+      );
+      if (trend) nodes.set(node.name, { ...node, change: trend.figure, tone: toneOf(trend), isSource });
+    }
+    if (namesakes.length) continue;
 
     const [trend] = trends;
     const change = lastSeenMs ? "sends no spans" : trend?.figure;

@@ -90,6 +90,23 @@ fn errors_behind_retried_calls_come_before_the_retries() {
 }
 
 #[test]
+fn the_new_pod_of_a_caller_is_not_blamed_for_its_retries() {
+    let on_pod = |request: &mut Step, pod: &str| request.resource = vec![attribute("k8s.pod.name", pod)];
+    let window = sample(WINDOW_START, |request, _| {
+        on_pod(request, "web-new");
+        let refused = Step { error: "busy", ..request.calls[PAY].clone() };
+        request.calls.insert(PAY, refused);
+    });
+
+    let answer = explain(&[window, sample(BASELINE_START, |request, _| on_pod(request, "web-old"))]);
+    assert!(
+        answer.summary.contains("web retries") && !answer.summary.contains("web-new"),
+        "{}",
+        answer.summary
+    );
+}
+
+#[test]
 fn the_unanswered_calls_of_a_proxy_count_for_the_routes_that_they_were_for() {
     let proxied = |is_down: bool| {
         move |request: &mut Step, number: u64| {
