@@ -2,7 +2,8 @@
 //! Guarantee: a search that is interrupted, or fails after it has got anywhere, keeps what it has found.
 //!
 //! The slowest traces may be anywhere, so the server cannot tell how far it got with them. If their time runs out,
-//! or the server foresees that, the range is searched in parts, the newest first.
+//! or the server foresees that, the range is searched in parts, the newest first. So it is for the newest traces if
+//! all blocks reach to the end of the range, as with one host whose clock is ahead.
 
 use std::collections::HashSet;
 use std::ops::Range;
@@ -98,8 +99,8 @@ pub(super) async fn search(api: &Api, question: &Question, interrupted: impl Fut
             result = last_line(api, &request, watch) => Some(result),
         };
 
-        let has_progress = part.is_some() || latest.searched_since().is_some();
-        let may_divide = question.order == TraceOrder::Slowest && parts < PARTS_MAX;
+        let has_progress = part.is_some() || latest.searched_since().is_some() || !latest.traces.is_empty();
+        let may_divide = question.range.is_some() && parts < PARTS_MAX;
         let reason = match result {
             Some(Ok(answer)) => {
                 let rest_before = found.rest.clone();
@@ -381,6 +382,17 @@ mod tests {
         assert_eq!(requests[1..], parts);
         assert_eq!(ids(&found), ["690", "200"]);
         assert_eq!((found.answer.message.as_str(), found.rest), ("", None));
+    }
+
+    #[tokio::test]
+    async fn so_are_the_newest_if_the_server_cannot_tell_how_far_it_got() {
+        let responses: [&[Value]; 3] =
+            [&[line(&[800], None, ""), timeout()], &[line(&[800], None, "")], &[line(&[600], None, "")]];
+
+        let (found, requests) = search_with(&responses, Newest, 2, pending::<()>()).await;
+
+        assert_eq!(requests[1..], ["start=700&end=900", "start=500&end=700"]);
+        assert_eq!((ids(&found), &found.rest), (vec!["800", "600"], &None));
     }
 
     #[tokio::test]

@@ -193,7 +193,7 @@ test("a search for the slowest keeps its traces at the timeout, and goes on in p
   await answerSearch(page, demo.range, [{ traces: slowest.slice(0, 2), metrics: {} }, timeout]);
 
   await page.goto(`${demo.server.url}/search?${demo.times}&order=slowest`);
-  await expect(page.locator("[data-state=partial]")).toContainText("there may be slower traces");
+  await expect(page.locator("[data-state=partial]")).toContainText("traces may be missing");
   await expect(page.getByRole("heading", { name: "2 traces so far" })).toBeVisible();
 
   await page.getByRole("button", { name: "Search in parts" }).click();

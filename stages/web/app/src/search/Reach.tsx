@@ -45,7 +45,7 @@ async function searchOn(
     } while (latest.parts);
     return latest;
   } catch (error) {
-    if (asked.order === "slowest" && isTimeout(error as Error)) return divided(latest);
+    if (isTimeout(error as Error)) return divided(latest);
     if (asked.order === "slowest" && hasTooManySpans(error as Error)) return divided(latest, (error as Error).message);
     if (!latest || !isUnfinished(latest)) throw error;
     return stopped(latest, signal.aborted ? undefined : (error as Error).message);
@@ -90,7 +90,7 @@ export function Reach(props: { load: SearchLoad }): JSX.Element {
   const isRunning = (): boolean => props.load.loading();
   const goingOn = (found: Found): string => (found.searchedSince ? "Search further back" : "Search in parts");
   const gapOf = (found: Found): string =>
-    found.failure ? "There may be slower traces." : "The time ran out, so there may be slower traces.";
+    found.failure ? "There may be slower traces." : "The time ran out, so traces may be missing.";
 
   return (
     <Show when={props.load.unfinished()}>

@@ -94,3 +94,11 @@ test("after a timeout, the slowest are searched in parts until the range is cove
   expect([ids(found), found.parts]).toEqual([["9", "5"], undefined]);
   expect(divided(divided(divided(divided(undefined)))).parts).toBe(64);
 });
+
+test("parts of a search for the newest end once it has enough", () => {
+  const early = withAnswer(divided(undefined), answer([800], { done: true }), { start: "700", end: "900" }, newest(2));
+  expect([early.searchedSince, early.parts]).toEqual(["700", 4]);
+
+  const all = withAnswer(early, answer([600], { done: true }), { start: "500", end: "700" }, newest(2));
+  expect([ids(all), all.searchedSince, all.parts]).toEqual([["800", "600"], undefined, undefined]);
+});

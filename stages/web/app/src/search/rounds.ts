@@ -1,6 +1,6 @@
 // Joins the answers of a search that takes several requests: each goes on where the one before has ended.
 // The slowest traces may be anywhere, so the server cannot tell how far it got with them. If their time runs out, the
-// range is searched in parts, the newest first.
+// range is searched in parts, the newest first. So it is for the newest if a wrong clock has stretched all blocks.
 
 import type { Range } from "../address";
 import type { FoundTrace, SearchProgress } from "../api/types";
@@ -85,6 +85,11 @@ export function withAnswer(
   part: Part | undefined,
   selection: Selection,
 ): Found {
+  if (selection.order === "newest") {
+    const found = joined(earlier, { ...answer, searchedSince: answer.searchedSince ?? part?.start }, selection);
+    return found.searchedSince ? found : { ...found, parts: undefined };
+  }
+
   const found = joined(earlier, answer, selection);
   return part?.start ? { ...found, searchedSince: part.start } : { ...found, parts: undefined };
 }
@@ -94,7 +99,7 @@ export function stopped(latest: Found, failure?: string): Found {
   return { ...latest, failure, done: true };
 }
 
-/** The answer of a search for the slowest whose time has run out, or would have. It goes on in smaller parts. */
+/** The answer of a search whose time has run out, or would have. It goes on in smaller parts. */
 export function divided(latest: Found | undefined, refusal?: string): Found {
   const found = latest ?? { traces: [], metrics: {} };
   return { ...stopped(found, refusal), parts: Math.min((found.parts ?? 1) * PARTS_FACTOR, PARTS_MAX) };
