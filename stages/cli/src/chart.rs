@@ -41,13 +41,16 @@ pub(super) struct Estimated {
     pub(super) margin: Option<f64>,
     /// The times of the values that too few traces support.
     pub(super) too_few: BTreeSet<u64>,
+    /// The steps of a count or a sum that have no sampled span. They count as 0 in its mean.
+    pub(super) missed_steps: usize,
 }
 
 impl Series {
     /// The mean of its values; 0 if it has none.
     pub(super) fn mean(&self) -> f64 {
         let sum: f64 = self.samples.iter().map(|(_, value)| value).sum();
-        sum / self.samples.len().max(1) as f64
+        let missed_steps = self.estimated.as_ref().map_or(0, |estimated| estimated.missed_steps);
+        sum / (self.samples.len() + missed_steps).max(1) as f64
     }
 
     /// A value with the digits that the series supports.
@@ -64,7 +67,6 @@ impl Series {
 
         match &self.estimated {
             None => format!("mean {mean}"),
-            // The steps without a sampled span are missing, so the mean would be too high.
             Some(_) if self.is_doubtful() => "too few traces in the sample".to_owned(),
             Some(Estimated { margin: Some(margin), .. }) => {
                 format!("mean about {mean}, steps ±{}", percent(*margin))

@@ -45,6 +45,8 @@ pub(super) struct MetricsQuery<'a> {
 /// What is drawn of the series.
 #[derive(Clone, Copy, Debug)]
 struct View {
+    /// Whether its values are counts or sums.
+    is_additive: bool,
     unit: Unit,
     grid: Grid,
     now: UnixNanos,
@@ -161,7 +163,8 @@ pub(super) async fn run(api: &Api, asked: &MetricsQuery<'_>, terminal: Terminal)
     let suggested = suggestions::of(&response.suggestions, &response.hints, terminal);
 
     let grid = asked.grid();
-    let view = View { unit: Unit::of(query), grid, now: *now, limit: *limit };
+    let view =
+        View { is_additive: is_additive(query), unit: Unit::of(query), grid, now: *now, limit: *limit };
     Ok(charts(&response, view, terminal) + &exactness(query, &response, terminal) + &notes + &suggested)
 }
 
@@ -215,7 +218,7 @@ fn estimate(message: &str, terminal: Terminal) -> String {
 }
 
 fn charts(response: &MetricsResponse, view: View, terminal: Terminal) -> String {
-    let View { unit, grid: all, now, limit } = view;
+    let View { is_additive, unit, grid: all, now, limit } = view;
     let is_estimate = response.estimate.is_some();
     let with_estimate =
         |series| Series { estimated: is_estimate.then(|| estimated(series)), ..one_series(series) };
@@ -235,6 +238,13 @@ fn charts(response: &MetricsResponse, view: View, terminal: Terminal) -> String 
         let zero = found.iter().any(|series| !series.samples.is_empty());
         return if zero { format!("{} throughout\n", unit.show(0.0)) } else { "no data\n".to_owned() };
     }
+
+    for Series { samples, estimated, .. } in &mut series {
+        if is_additive && let Some(estimated) = estimated {
+            estimated.missed_steps = (grid.intervals as usize).saturating_sub(samples.len());
+        }
+    }
+
     let count = series.len();
     let mut out = String::new();
     chart::draw(&highest(series, limit), unit, grid, terminal, &mut out);
@@ -246,6 +256,14 @@ fn charts(response: &MetricsResponse, view: View, terminal: Terminal) -> String 
         out += &terminal.note(&format!("… and {more} series with lower means: --limit {count} draws all"));
     }
     out
+}
+
+fn is_additive(query: &Query) -> bool {
+    let is_sum = matches!(
+        &query.body,
+        Body::Metrics(MetricsExpr::Pipeline { function: MetricsFunction::SumOverTime(_), .. })
+    );
+    is_sum || Unit::of(query).counts_spans()
 }
 
 fn peak(series: &[Series]) -> f64 {
@@ -316,6 +334,7 @@ fn estimated(series: &messages::Series) -> Estimated {
     Estimated {
         margin: margins.get(margins.len() / 2).copied(),
         too_few: too_few.map(|sample| sample.timestamp_ms.0).collect(),
+        missed_steps: 0,
     }
 }
 
@@ -330,7 +349,7 @@ mod tests {
     /// The intervals that end at 100, 110, … 170 s, long after them.
     fn view() -> View {
         let grid = Grid::range(100 * SECOND, 170 * SECOND, 10 * SECOND);
-        View { unit: Unit::Spans, grid, now: UnixNanos::from_secs(1_000), limit: 20 }
+        View { is_additive: true, unit: Unit::Spans, grid, now: UnixNanos::from_secs(1_000), limit: 20 }
     }
 
     /// A series with values at these seconds.
@@ -411,7 +430,7 @@ mod tests {
 
         let mixed = drawn(json!([{"samples": [supported(100_000), supported(110_000), weak]}]));
         assert!(
-            mixed.starts_with("all spans  mean about 12300 spans, steps ±4 %\n12300 spans ┤██ ░"),
+            mixed.starts_with("all spans  mean about 4600 spans, steps ±4 %\n12300 spans ┤██ ░"),
             "{mixed}"
         );
         assert!(mixed.contains("░ too few traces"), "{mixed}");
@@ -426,7 +445,11 @@ mod tests {
         let series = |labels: &str, value: f64, too_few: &[u64]| Series {
             labels: labels.into(),
             samples: vec![(100_000, value)],
-            estimated: Some(Estimated { margin: None, too_few: too_few.iter().copied().collect() }),
+            estimated: Some(Estimated {
+                margin: None,
+                missed_steps: 0,
+                too_few: too_few.iter().copied().collect(),
+            }),
         };
 
         let chosen = highest(vec![series("noise", 900.0, &[100_000]), series("steady", 10.0, &[])], 1);
