@@ -16,10 +16,10 @@ use vivace_traceql::ast::{Attribute, Field, FieldExpr};
 
 pub(crate) use self::exceptions::is_poll;
 use self::exceptions::{Exception, Operation};
-pub(crate) use self::learning::{learn, undercounted};
+pub(crate) use self::learning::{learn, miscounted};
 
 /// What is known about the requests of some services.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Requests {
     /// Only the services that have any.
     exceptions: BTreeMap<String, Vec<Exception>>,

@@ -28,7 +28,8 @@ const OPTIONAL_TIMEOUT_DIVISOR: u32 = 3;
 /// What an answer says if it knows requests only by their kind.
 const ONLY_USUAL_REQUESTS: &str = "nested server spans may count as requests";
 /// And if it knows only the last day of its range.
-const EARLIER_REQUESTS_UNCHECKED: &str = "earlier requests of operations that are now nested may be left out";
+const EARLIER_REQUESTS_UNCHECKED: &str =
+    "earlier requests whose spans were nested differently may be miscounted";
 
 /// The condition that a span belongs to an environment.
 pub fn is_in_environment(name: &str) -> FieldExpr {
@@ -110,13 +111,13 @@ impl Scope {
             ));
         }
 
-        let checking = Box::pin(requests::undercounted(&self, &requests));
-        let undercounted = self.optional(EARLIER_REQUESTS_UNCHECKED, checking).await.unwrap_or_default();
-        if !undercounted.is_empty() {
-            let services = listed(&undercounted);
+        let checking = Box::pin(requests::miscounted(&self, &requests, only));
+        let miscounted = self.optional(EARLIER_REQUESTS_UNCHECKED, checking).await.unwrap_or_default();
+        if !miscounted.is_empty() {
+            let services = listed(&miscounted);
             self.note_unsent(format!(
-                "some earlier requests of {services} are left out, as such spans are now nested in others; a range that \
-                 ends earlier has them"
+                "some earlier requests of {services} are left out or count twice, as their spans were nested \
+                 differently then; a range that ends earlier has them right"
             ));
         }
         Self { requests: Arc::new(requests), ..self }

@@ -15,7 +15,7 @@ use crate::plain::{attributes_of, spans_of, text};
 const SHARE_MIN: f64 = 0.9;
 /// With fewer, but at least so many and this share, an answer says that some requests count twice, or not at all.
 const MISCOUNTED_SPANS_MIN: usize = 5;
-const MISCOUNTED_SHARE_MIN: f64 = 0.2;
+const MISCOUNTED_SHARE_MIN: f64 = 0.1;
 /// An operation is no longer nested if so many of its spans have come since the last nested one.
 const FREED_SPANS_MIN: usize = 3;
 /// A parent may be late or lost by chance, so an operation needs so many spans without one.
@@ -120,11 +120,13 @@ impl Tally {
 }
 
 impl Observed<'_> {
-    /// Whether an exception that was learned at another time leaves out some of its requests.
-    pub(super) fn loses_requests_by(&self, exception: &Exception) -> bool {
-        let operation = exception.operation();
-        let has_requests = |tally: &Tally| tally.is_often(tally.all - tally.nested.max(tally.polls));
-        operation.is_usually_request() && self.operations.get(&operation).is_some_and(has_requests)
+    /// Whether the exceptions of another time leave out some of its requests, or count nested spans.
+    pub(super) fn is_miscounted_by(&self, exceptions: &[Exception]) -> bool {
+        let mut requests = self.operations.iter().filter(|(operation, _)| operation.is_usually_request());
+        requests.any(|(operation, tally)| {
+            let is_left_out = exceptions.iter().any(|exception| exception.operation() == *operation);
+            tally.is_often(if is_left_out { tally.all - tally.nested.max(tally.polls) } else { tally.nested })
+        })
     }
 
     pub(super) fn known(&self) -> Known {

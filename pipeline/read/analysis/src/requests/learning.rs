@@ -1,8 +1,9 @@
 //! Samples the traces of the services that are not known yet, and keeps their exceptions for some minutes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use futures::future::try_join_all;
 use vivace_model::UnixNanos;
 use vivace_model::time_units::{DAY, HOUR, MINUTE};
 use vivace_query::{Coverage, Groups, QueryError, Sample, compute};
@@ -41,13 +42,33 @@ pub(crate) async fn learn(scope: &Scope, only: Option<&str>) -> Result<Requests,
     learned
 }
 
-/// The services whose exceptions leave out requests earlier in the range, as before a release that added an outer span.
-pub(crate) async fn undercounted(scope: &Scope, requests: &Requests) -> Result<Vec<String>, QueryError> {
+/// The services whose requests are miscounted earlier in the range, as before a release that changed their outer span.
+pub(crate) async fn miscounted(
+    scope: &Scope,
+    requests: &Requests,
+    only: Option<&str>,
+) -> Result<Vec<String>, QueryError> {
     let apart = learned_part(scope);
     let earlier = scope.range.start.0.div_ceil(HOUR).saturating_mul(HOUR)..apart.range.start.0;
-    let services = undercounted_during(&apart, requests, earlier).await;
+    if earlier.is_empty() {
+        return Ok(Vec::new());
+    }
+
+    // Busy services fill a sample of all requests, so those with exceptions get another.
+    let all = FieldExpr::all(
+        only.map(|name| Attribute::service().equals(name)).into_iter().chain([FieldExpr::is_request()]),
+    );
+    let selections = [all].into_iter().chain(requests.exceptional_spans(false));
+    let checks: Vec<_> =
+        selections.map(|spans| miscounted_during(&apart, requests, spans, earlier.clone())).collect();
+    let found = try_join_all(checks).await;
     scope.note_costs_of(&apart);
-    services
+
+    let mut services = BTreeSet::from_iter(found?.concat());
+    services.retain(|service| {
+        only.is_none_or(|name| name == service) && !requests.counted_twice.contains(service)
+    });
+    Ok(services.into_iter().collect())
 }
 
 /// The end of the range, from which exceptions are learned.
@@ -60,31 +81,24 @@ fn learned_part(scope: &Scope) -> Scope {
     scope.apart(UnixNanos(start.0.max(earliest))..end).sampling(Coverage::Rough)
 }
 
-async fn undercounted_during(
+async fn miscounted_during(
     scope: &Scope,
     requests: &Requests,
+    spans: FieldExpr,
     earlier: Range<u64>,
 ) -> Result<Vec<String>, QueryError> {
-    let Some(left_out) = requests.exceptional_spans(false).filter(|_| !earlier.is_empty()) else {
-        return Ok(Vec::new());
-    };
-
-    let question = format!("undercounted {} {earlier:?} {left_out}", scope.engine.now().0 / KEPT);
+    let question = format!("miscounted {} {earlier:?} {spans} {requests:?}", scope.engine.now().0 / KEPT);
     let find = |part: Scope| async move {
-        let sample = part.sample(left_out, earlier, SAMPLE_SPANS_MAX).await?;
-        let exceptions = requests.exceptions.clone();
-        compute(move || Ok(undercounted_in(&sample, &exceptions))).await
+        let sample = part.sample(spans, earlier, SAMPLE_SPANS_MAX).await?;
+        let requests = requests.clone();
+        compute(move || {
+            let mut observed = observed_in(&sample);
+            observed.retain(|service, observed| observed.is_miscounted_by(requests.exceptions_of(service)));
+            Ok(observed.into_keys().map(str::to_owned).collect())
+        })
+        .await
     };
     scope.remembering(&question, find).await
-}
-
-fn undercounted_in(sample: &Sample, exceptions: &BTreeMap<String, Vec<Exception>>) -> Vec<String> {
-    let mut observed = observed_in(sample);
-    observed.retain(|service, observed| {
-        let mut own = exceptions.get(*service).into_iter().flatten();
-        own.any(|exception| observed.loses_requests_by(exception))
-    });
-    observed.into_keys().map(str::to_owned).collect()
 }
 
 async fn learn_from(scope: &Scope, only: Option<&str>) -> Result<Requests, QueryError> {

@@ -240,7 +240,7 @@ async fn a_month_that_takes_too_long_has_the_changes_of_its_last_day_and_its_own
 }
 
 #[tokio::test]
-async fn a_long_range_says_if_a_nested_operation_used_to_be_a_request() {
+async fn a_long_range_says_if_its_requests_used_to_be_nested_differently() {
     let trace = |hours_ago: u64, is_nested: bool| {
         let server = |id, parent, name: &str| Span {
             trace_id: u128::from(hours_ago).to_be_bytes().to_vec(),
@@ -256,14 +256,15 @@ async fn a_long_range_says_if_a_nested_operation_used_to_be_a_request() {
         ]
     };
 
-    for was_nested in [false, true] {
-        let traces = (1..60).flat_map(|hours_ago| trace(hours_ago, was_nested || hours_ago < 30));
+    for (was_nested, is_nested) in [(false, true), (true, true), (true, false)] {
+        let traces = (1..60)
+            .flat_map(|hours_ago| trace(hours_ago, if hours_ago < 30 { is_nested } else { was_nested }));
         let caller =
             Caller { range: NOW.0 - 144 * 3600 * S..NOW.0, ..Caller::of_block(traces.collect()).await };
 
         let answer = caller.get("/api/metrics/services?").await;
         let is_told = answer["message"].to_string().contains("earlier requests of orders are left out");
-        assert_eq!(is_told, !was_nested, "{answer}");
+        assert_eq!(is_told, was_nested != is_nested, "{answer}");
     }
 }
 
