@@ -29,6 +29,8 @@ const RANGE_MIN: u64 = HOUR;
 const CUTTING_STEP_MIN: u64 = 5 * MINUTE;
 /// The scan of a gap takes a job, and reads about this many spans, however few the gap has.
 const SPANS_PER_GAP: u64 = 2 * ROW_GROUP_ROWS;
+/// The block of an import may have a few spans in each of thousands of hours.
+const GAP_HOURS_MAX: u64 = 72;
 
 /// The formats of rollups that answer most of a search. There is at least one.
 pub(super) fn suit(
@@ -179,14 +181,14 @@ impl Planner<'_> {
     }
 
     /// With more gaps, it is cheaper to scan the blocks: where spans are sparse, many scans of gaps would read the same
-    /// row group. One gap an hour, and the ends of the range, are always fine.
+    /// row group. One gap an hour for some days, and the ends of the range, are always fine.
     fn gaps_max(&self, read: &RollupRead) -> u64 {
         let search = &self.query.search;
         let time = read.time();
         let hours = time.end.min(search.end).saturating_sub(time.start.max(search.start)).div_ceil(HOUR);
 
         let spans = self.estimator().spans_of_all(&read.blocks);
-        (hours + 2).max(spans as u64 / SPANS_PER_GAP)
+        (hours.min(GAP_HOURS_MAX) + 2).max(spans as u64 / SPANS_PER_GAP)
     }
 
     /// Scans the gaps of rollups, or all their blocks if there are too many. Without `gaps`, the querier has declined
