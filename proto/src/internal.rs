@@ -66,6 +66,7 @@ impl std::ops::AddAssign for Moments {
         self.count_variance += other.count_variance;
         self.value_variance += other.value_variance;
         self.covariance += other.covariance;
+        self.extrapolated += other.extrapolated;
     }
 }
 

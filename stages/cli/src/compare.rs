@@ -96,7 +96,7 @@ mod tests {
     fn the_counts_of_a_sample_are_marked_and_rounded() {
         let comparison = Comparison {
             spans: Sides { selected: 12_288, others: 185_567_232 },
-            estimate: Some(vivace_api::Estimate { one_in: 512, margin: Some(0.04) }),
+            estimate: Some(vivace_api::Estimate { one_in: 512, sender_weight: None, margin: Some(0.04) }),
             ..Comparison::default()
         };
 

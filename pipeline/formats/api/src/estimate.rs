@@ -9,6 +9,9 @@ use serde::{Deserialize, Serialize};
 pub struct Estimate {
     /// The sample has one trace in so many. Rare traces may have had a better chance.
     pub one_in: u64,
+    /// If the numbers are also extrapolated: about how many spans each stored one stands for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sender_weight: Option<u64>,
     /// The typical 95 % margin of a point, as a share of its value: 0.04 for 4 %.
     /// It is absent if no point has both bounds, as for minima and maxima.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -246,6 +246,17 @@ impl SeriesMerger {
         }
     }
 
+    /// About how many spans a stored one of its sample stands for; none if senders have dropped few.
+    #[must_use]
+    pub fn sender_weight(&self) -> Option<u64> {
+        let items = self
+            .pipelines
+            .iter()
+            .flat_map(|merged| merged.partials.iter().flat_map(|partial| merged.items(partial)));
+        let weight = estimator::sender_weight(items).round() as u64;
+        (weight > 1).then_some(weight)
+    }
+
     /// Whether it counts failed or slow spans, and a good part of these may be in large traces that the sample lacks.
     #[must_use]
     pub fn lacks_rare_spans(&self, one_in: u64, omissions: &Omissions) -> bool {

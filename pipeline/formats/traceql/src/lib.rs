@@ -72,7 +72,7 @@ pub use packed_sketch::PackedSketch;
 pub use parse::{TEXT_BYTES_MAX, compile_bytes, parse, parse_lenient_filter};
 pub use parse_error::{ParseError, Position};
 pub use pattern::go_syntax::from_go_syntax;
-pub use plan::{CompiledQuery, Grid, Hints, PlanKind, RollupNeeds, ScanPlan};
+pub use plan::{CompiledQuery, Grid, Hints, PlanKind, RollupNeeds, ScanPlan, TraceContext};
 pub use relevant::Relevant;
 pub use select::{Selected, Spanset};
 pub use spans::{ColumnVector, Lists, Spans, Value, Values};

@@ -11,6 +11,7 @@ mod projection;
 mod references;
 mod rollup_needs;
 mod starts;
+mod trace_context;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -30,6 +31,7 @@ use crate::{EvalError, Selected, Spans, Spanset, TraceOrder};
 
 pub use self::compiled_query::CompiledQuery;
 pub use self::rollup_needs::RollupNeeds;
+pub use self::trace_context::TraceContext;
 
 /// The range of a search that names none.
 const ANY_TIME: Range<UnixNanos> = UnixNanos(0)..UnixNanos(u64::MAX);
@@ -245,6 +247,12 @@ impl ScanPlan {
     /// None unless the search reads a sample.
     pub(crate) const fn sampling_unit(&self) -> Option<SamplingUnit> {
         self.query.sampling_unit
+    }
+
+    /// The other spans that a metrics query needs of a trace.
+    #[must_use]
+    pub const fn trace_context(&self) -> TraceContext {
+        self.query.trace_context
     }
 
     /// Whether spans are joined by the rule of [`crate::joins`].

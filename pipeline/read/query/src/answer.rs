@@ -28,7 +28,7 @@ const UNWEIGHTED: &str =
 /// What an answer says of [`Warnings::far_traces`].
 pub const FAR_TRACES: &str = "the answer may be partial: so many traces lack their root span that only some were followed \
     beyond the time range; use a shorter range, or set VIVACE_QUERY_FRONTEND_TRACE_SLACK_WITHOUT_ROOT=0s if roots \
-    are never sent";
+    are never sent. Thousands of long traces in one hour have the same effect";
 
 /// What an answer says of [`Warnings::unjoined_trace`].
 pub const UNJOINED_TRACE: &str = "one or more traces are too large to join all their spans, so their calls, errors and \
@@ -106,6 +106,8 @@ pub struct Warnings {
     pub unweighted: bool,
     /// The query had the hint `sample`, and has read one trace in this many.
     pub sampled: Option<u64>,
+    /// See [`Estimate::sender_weight`].
+    pub sender_weight: Option<u64>,
     /// How good the estimates from that sample are.
     pub accuracy: Option<Accuracy>,
     /// What the client gets of the estimates that rest on too few traces.
@@ -151,6 +153,7 @@ impl Warnings {
         self.approximate |= other.approximate;
         self.unweighted |= other.unweighted;
         self.sampled = self.sampled.max(other.sampled);
+        self.sender_weight = self.sender_weight.max(other.sender_weight);
         self.accuracy = self.accuracy.into_iter().chain(other.accuracy).reduce(Accuracy::merge);
         self.oversized_traces |= other.oversized_traces;
         self.damaged.extend(other.damaged);
@@ -176,13 +179,19 @@ impl Warnings {
     /// Whether the answer is from a sample, and has no other warning.
     pub fn is_only_sampled(&self) -> bool {
         self.sampled.is_some()
-            && *self == Self { sampled: self.sampled, accuracy: self.accuracy, ..Self::default() }
+            && *self
+                == Self {
+                    sampled: self.sampled,
+                    sender_weight: self.sender_weight,
+                    accuracy: self.accuracy,
+                    ..Self::default()
+                }
     }
 
     /// The sample and the margin of an estimate; none if the answer is from no sample.
     pub fn estimate(&self) -> Option<Estimate> {
         let margin = self.accuracy.and_then(|accuracy| accuracy.margin);
-        Some(Estimate { one_in: self.sampled?, margin })
+        Some(Estimate { one_in: self.sampled?, sender_weight: self.sender_weight, margin })
     }
 
     /// Whether the answer is empty only as far as a sample can tell.
@@ -430,7 +439,7 @@ mod tests {
     fn an_estimate_without_both_bounds_has_no_margin() {
         let warnings =
             Warnings { sampled: Some(8), accuracy: Some(Accuracy::default()), ..Warnings::default() };
-        assert_eq!(warnings.estimate(), Some(Estimate { one_in: 8, margin: None }));
+        assert_eq!(warnings.estimate(), Some(Estimate { one_in: 8, sender_weight: None, margin: None }));
     }
 
     #[test]

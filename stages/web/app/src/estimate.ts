@@ -20,6 +20,9 @@ const ROUGH_MARGIN = 0.2;
 /** Fewer sampled spans have at least that margin. */
 const ROUGH_SPANS = 100;
 
+/** The spans that a sampled one stands for. Its sender may have sampled, too. */
+export const weightOf = ({ oneIn, senderWeight }: Estimate): number => oneIn * (senderWeight ?? 1);
+
 /**
  * A number as `format.ts` has written it, marked if it is an estimate: `186 M` is `≈ 190 M`.
  * `spans` is the estimated number of spans behind it. Without it, the number is as certain as a typical point.
@@ -28,7 +31,7 @@ export function about(text: string, estimate: Estimate | undefined, spans?: numb
   if (!estimate || !/\d/.test(text)) return text;
 
   const hasWideMargin = (estimate.margin ?? Number.POSITIVE_INFINITY) >= ROUGH_MARGIN;
-  const isRough = spans === undefined ? hasWideMargin : spans < ROUGH_SPANS * estimate.oneIn;
+  const isRough = spans === undefined ? hasWideMargin : spans < ROUGH_SPANS * weightOf(estimate);
   const rounded = (number: string): string =>
     Number(number.replaceAll(",", "")).toLocaleString("en-US", { maximumSignificantDigits: isRough ? 1 : 2 });
   return `≈ ${text.replace(/\d[\d,]*(\.\d+)?/, rounded)}`;

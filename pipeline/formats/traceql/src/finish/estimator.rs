@@ -2,6 +2,8 @@
 //! Owns: the statistics. Does not own: collecting variances (`collect::series::moments`), arithmetic (`math`).
 //! Guarantee: the exact value lies within at least 90 % of the margins; `tests/coverage.rs` simulates that.
 
+use std::borrow::Borrow;
+
 use vivace_proto::internal::Moments;
 
 use super::margin::{DEVIATIONS, Margin, Support};
@@ -91,16 +93,17 @@ impl Estimator {
     /// The margin of the count of each interval. Items of the same interval add up.
     pub(super) fn counts(self, items: &[Item]) -> Vec<Margin> {
         let points = self.points(items);
-        let missed = self.missed(points.iter().map(Item::count), 1.0);
+        let missed = self.missed(points.iter().map(Item::count), sender_weight(items));
         let unseen = self.allowance(items);
 
+        let usual_span = (self.one_in - 1.0) * sender_weight(items);
         let margins = points.iter().map(|point| {
             let count = point.count();
             let trace = missed.trace(count);
             let low = (count.value - count.deviation()).max(count.value / self.one_in);
 
             // Traces of one span each, such as requests, have no tail.
-            let first_span = trace.min(self.one_in - 1.0);
+            let first_span = trace.min(usual_span);
             let large_trace = first_span + TAIL_FACTOR * (trace - first_span);
             let high = count.value + reach(count.variance, large_trace) + unseen.spans;
             Margin::new(low, high, missed.support(count))
@@ -143,7 +146,7 @@ impl Estimator {
         }
 
         for (point, margin) in self.points(items).iter().zip(margins) {
-            if point.spans < self.one_in {
+            if (point.spans - point.moments.extrapolated).round() < self.one_in {
                 margin.support = Support::None;
             }
         }
@@ -153,9 +156,9 @@ impl Estimator {
     /// lie towards 0 and away from it.
     fn of_sums(self, items: &[Item], reaches: impl Fn(&Item, Lacking) -> (f64, f64, f64)) -> Vec<Margin> {
         let points = self.points(items);
-        let missed_spans = self.missed(points.iter().map(Item::count), 1.0);
+        let missed_spans = self.missed(points.iter().map(Item::count), sender_weight(items));
         let mean = points.iter().map(|point| point.value.abs()).sum::<f64>() / missed_spans.series.value;
-        let missed_sum = self.missed(points.iter().map(Item::sum), mean);
+        let missed_sum = self.missed(points.iter().map(Item::sum), mean * sender_weight(items));
         let unseen = self.allowance(items);
 
         let margins = points.iter().map(|point| {
@@ -198,8 +201,8 @@ impl Estimator {
     pub(super) fn quantiles(self, items: &[Item], quantile: f64, resolution: Resolution) -> Vec<Margin> {
         let intervals = || items.chunk_by(|a, b| a.interval == b.interval);
         let sides: Vec<(Total, Total)> = intervals().map(|items| sides_of(items, quantile)).collect();
-        let missed_below = self.missed(sides.iter().map(|(below, _)| *below), 1.0);
-        let missed_above = self.missed(sides.iter().map(|(_, above)| *above), 1.0);
+        let missed_below = self.missed(sides.iter().map(|(below, _)| *below), sender_weight(items));
+        let missed_above = self.missed(sides.iter().map(|(_, above)| *above), sender_weight(items));
         let unseen = self.allowance(items);
 
         let rounding = match resolution {
@@ -248,7 +251,7 @@ impl Estimator {
         self.unseen.allowance(series_variance, self.one_in, self.intervals)
     }
 
-    /// `per_span` is what a span adds to these totals.
+    /// `per_span` is what a stored span adds to these totals.
     fn missed(self, totals: impl Iterator<Item = Total>, per_span: f64) -> Missed {
         let mut series = Total::default();
         for total in totals {
@@ -263,6 +266,17 @@ impl Estimator {
             intervals: self.intervals,
         }
     }
+}
+
+/// How many spans a stored one stands for by the sampling of its sender, on average.
+pub(super) fn sender_weight(items: impl IntoIterator<Item = impl Borrow<Item>>) -> f64 {
+    let mut spans = 0.0;
+    let mut extrapolated = 0.0;
+    for item in items {
+        spans += item.borrow().spans;
+        extrapolated += item.borrow().moments.extrapolated;
+    }
+    (spans / (spans - extrapolated).max(1.0)).max(1.0)
 }
 
 /// In a series that mostly has too few traces, the points with enough are those that got too many by chance. So such a
@@ -360,7 +374,7 @@ fn reach(variance: f64, trace: f64) -> f64 {
 
 /// The variance of a sum minus `ratio` times its count.
 fn residual_variance(moments: Moments, ratio: f64) -> f64 {
-    let Moments { count_variance, value_variance, covariance } = moments;
+    let Moments { count_variance, value_variance, covariance, .. } = moments;
 
     // Rounding may leave a little less than 0.
     (value_variance - 2.0 * ratio * covariance + ratio * ratio * count_variance).abs()

@@ -12,6 +12,7 @@ use vivace_proto::internal::{
 };
 
 use super::references::{Metrics, References, metrics};
+use super::trace_context::TraceContext;
 use super::{Grid, Hints, PlanKind, RollupNeeds, SamplingUnit, full_trace, output, projection};
 use crate::ast::{Attribute, Body, Intrinsic, Literal, MetricsFunction, Pipeline, Query, Target};
 use crate::eval;
@@ -29,6 +30,7 @@ pub struct CompiledQuery {
     pub(super) exemplar_columns: Projection,
     pub(super) needs_full_trace: bool,
     pub(super) limits_joins: bool,
+    pub(super) trace_context: TraceContext,
     pub(super) hints: Hints,
     rollup_needs: Option<RollupNeeds>,
     pub(super) sampling_unit: Option<SamplingUnit>,
@@ -126,6 +128,7 @@ impl CompiledQuery {
             exemplar_columns: Projection::default(),
             needs_full_trace,
             limits_joins: false,
+            trace_context: TraceContext::Whole,
             hints: hints(query),
             rollup_needs: None,
             sampling_unit: None,
@@ -171,6 +174,8 @@ impl CompiledQuery {
         if limits_joins {
             filter_columns.fixed.extend([schema::START_TIME, schema::DURATION_NANOS]);
         }
+        let trace_context =
+            if needs_full_trace && !limits_joins { TraceContext::of(&found) } else { TraceContext::Near };
         let selects_sets = selectors.iter().any(full_trace::selects_sets);
         let rollup_needs = RollupNeeds::of(kind, &found).filter(|_| !selects_sets);
         let sampling_unit = sampling_unit(kind, needs_full_trace);
@@ -194,6 +199,7 @@ impl CompiledQuery {
             exemplar_columns,
             needs_full_trace,
             limits_joins,
+            trace_context,
             hints: hints(query),
             rollup_needs,
             sampling_unit,
@@ -271,6 +277,7 @@ impl CompiledQuery {
             exemplar_columns: Projection::default(),
             needs_full_trace,
             limits_joins: false,
+            trace_context: TraceContext::Whole,
             hints: hints(query),
             rollup_needs: None,
             sampling_unit: None,
@@ -296,6 +303,7 @@ impl CompiledQuery {
             exemplar_columns: Projection::default(),
             needs_full_trace: false,
             limits_joins: false,
+            trace_context: TraceContext::Whole,
             hints: Hints::default(),
             rollup_needs: None,
             sampling_unit: None,

@@ -1,8 +1,8 @@
 //! Lists the attributes that a query refers to.
 
 use crate::ast::{
-    Aggregate, Attribute, FieldExpr, MetricsExpr, MetricsFunction, Pipeline, ScalarExpr, SpansetExpr,
-    SpansetOp, Stage,
+    Aggregate, Attribute, FieldExpr, MetricsExpr, MetricsFunction, Pipeline, Relation, ScalarExpr,
+    SpansetExpr, SpansetOp, Stage,
 };
 
 /// The attributes of a pipeline, in the order in which they are written.
@@ -14,6 +14,8 @@ pub(super) struct References {
     pub(super) selected: Vec<Attribute>,
     /// Whether there is a structural operator.
     pub(super) structural: bool,
+    /// Whether an operator or an aggregate selects a span by others than its ancestors.
+    pub(super) beyond_ancestors: bool,
 }
 
 impl References {
@@ -28,6 +30,7 @@ impl References {
             match stage {
                 Stage::Spansets(spansets) => self.spansets(spansets),
                 Stage::ScalarFilter { left, right, .. } => {
+                    self.beyond_ancestors = true;
                     self.scalar(left);
                     self.scalar(right);
                 }
@@ -43,6 +46,15 @@ impl References {
             SpansetExpr::Filter(expr) => self.field(expr),
             SpansetExpr::Binary { op, left, right } => {
                 self.structural |= matches!(op, SpansetOp::Structural { .. });
+                self.beyond_ancestors |= !matches!(
+                    op,
+                    SpansetOp::Or
+                        | SpansetOp::Structural {
+                            relation: Relation::Child | Relation::Descendant,
+                            union: false,
+                            ..
+                        }
+                );
                 self.spansets(left);
                 self.spansets(right);
             }

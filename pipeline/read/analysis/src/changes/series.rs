@@ -31,7 +31,7 @@ const ARRIVAL_STEPS: usize = 60;
 const STEADY_NANOS: u64 = 6 * HOUR;
 
 /// Shares and quantiles of an estimate need so many sampled spans of the usual weight.
-const SAMPLED_SPANS_MIN: u64 = 10;
+const SAMPLED_SPANS_MIN: f64 = 10.0;
 
 /// Longer ranges can show a daily pattern.
 const SHORT_RANGE_MAX: u64 = 2 * HOUR;
@@ -198,7 +198,7 @@ impl Series {
 
     /// Whether a count is an estimate from too few spans to say more about them.
     pub(crate) fn is_too_few(&self, count: u64) -> bool {
-        self.sampled_one_in.is_some_and(|one_in| count / SAMPLED_SPANS_MIN < one_in)
+        self.sampled_one_in.is_some() && self.stored(count) < SAMPLED_SPANS_MIN
     }
 
     /// From its first to its last step.
@@ -232,7 +232,7 @@ impl Series {
         let is_sliver = !frame.is_whole(step) && stats.count < step_before / CUT_STEP_ONE_IN;
 
         // Failed and slow traces have better chances, so a step without a usual trace would look alarming.
-        let has_only_rare_traces = self.sampled_one_in.is_some_and(|one_in| stats.count < one_in);
+        let has_only_rare_traces = self.sampled_one_in.is_some() && self.stored(stats.count + 1) <= 1.0;
         (!is_sliver && !has_only_rare_traces).then_some(stats)
     }
 

@@ -276,6 +276,7 @@ impl<'a> SeriesSearch<'a> {
                 merger.estimate(one_in, &omissions);
 
                 answer.warnings.sampled = Some(one_in);
+                answer.warnings.sender_weight = merger.sender_weight();
                 answer.warnings.oversized_traces =
                     sampling.lacks_traces(&attempt) || merger.lacks_rare_spans(one_in, &omissions);
             }

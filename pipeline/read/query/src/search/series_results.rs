@@ -37,8 +37,12 @@ pub(super) struct PendingSeries {
 
 /// An older querier scales the counts of a sample, and returns no variances. They must not pass for exact ones.
 pub(super) fn mark_unknown_variances(found: &mut Found) {
-    const UNKNOWN: Moments =
-        Moments { count_variance: f64::INFINITY, value_variance: f64::INFINITY, covariance: f64::INFINITY };
+    const UNKNOWN: Moments = Moments {
+        count_variance: f64::INFINITY,
+        value_variance: f64::INFINITY,
+        covariance: f64::INFINITY,
+        extrapolated: 0.0,
+    };
 
     let Found::Series(found) = found else { return };
     for series in found.series.iter_mut().filter(|series| series.moments.is_empty()) {

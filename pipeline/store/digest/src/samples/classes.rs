@@ -7,7 +7,9 @@ use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::datatypes::{Int32Type, Int64Type, TimestampNanosecondType};
 use hashbrown::HashMap;
 use vivace_model::scan::{Projection, TraceRuns};
-use vivace_model::schema::{AttributeScope, DURATION_NANOS, KIND, NAME, START_TIME, STATUS_CODE};
+use vivace_model::schema::{
+    AttributeScope, DURATION_NANOS, KIND, NAME, NESTED_SET_PARENT, START_TIME, STATUS_CODE,
+};
 use vivace_model::time_units::SECOND;
 use vivace_proto::otlp::trace::span::SpanKind;
 use vivace_proto::otlp::trace::status::StatusCode;
@@ -61,6 +63,7 @@ struct SummaryColumns<'a> {
     starts: &'a [i64],
     durations: &'a [i64],
     kinds: &'a [i32],
+    parents: &'a [i32],
     operations: &'a [Operation],
     classes: &'a [Class],
 }
@@ -68,7 +71,7 @@ struct SummaryColumns<'a> {
 /// The columns that classes and summaries are made of.
 pub(super) fn projection() -> Projection {
     Projection {
-        fixed: [NAME, STATUS_CODE, DURATION_NANOS, KIND, START_TIME].into(),
+        fixed: [NAME, STATUS_CODE, DURATION_NANOS, KIND, START_TIME, NESTED_SET_PARENT].into(),
         attributes: [(AttributeScope::Resource, SERVICE_KEY.to_owned())].into(),
         ..Projection::default()
     }
@@ -86,6 +89,7 @@ pub(super) fn roster(
         starts: numbers::<TimestampNanosecondType>(batch, START_TIME)?,
         durations: numbers::<Int64Type>(batch, DURATION_NANOS)?,
         kinds: numbers::<Int32Type>(batch, KIND)?,
+        parents: numbers::<Int32Type>(batch, NESTED_SET_PARENT)?,
         operations: &operations,
         classes: &classes,
     };
@@ -110,6 +114,8 @@ pub(super) fn roster(
         let value_rows = value_rows.map_or(0.0, |by_row| by_row[runs.rows_of(trace)].iter().sum()) as u32;
         let member = |handicap| Member::new(*id, rows, class as u32, handicap, spans).with_values(value_rows);
 
+        roster.fragments += 1;
+        roster.rootless_fragments += u64::from(spans.lacks_root);
         if rows > TRACE_ROWS_MAX {
             let oversized = member(rarest.handicap());
             roster.ordinary.add(oversized.as_ordinary());
@@ -208,7 +214,8 @@ fn digits(duration: i64) -> u32 {
 impl SummaryColumns<'_> {
     /// That of the rows of a trace. There is at least one.
     fn summary(&self, rows: Range<usize>) -> SpanSummary {
-        let mut summary = SpanSummary { start_min: i64::MAX, ..SpanSummary::default() };
+        let lacks_root = self.parents[rows.clone()].iter().all(|parent| *parent >= 0);
+        let mut summary = SpanSummary { start_min: i64::MAX, lacks_root, ..SpanSummary::default() };
         let mut start_max = i64::MIN;
 
         for row in rows {

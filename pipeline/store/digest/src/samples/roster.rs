@@ -52,6 +52,11 @@ pub(super) struct Roster {
     /// All traces that are not rare, or once were not.
     #[prost(message, required, tag = "4")]
     pub(super) ordinary: OrdinaryTraces,
+    /// The traces of all row groups, and those of them whose root is elsewhere. Some may be counted twice.
+    #[prost(uint64, tag = "5")]
+    pub(super) fragments: u64,
+    #[prost(uint64, tag = "6")]
+    pub(super) rootless_fragments: u64,
 }
 
 /// The spans of a trace in one row group.
@@ -101,6 +106,8 @@ pub(super) struct SpanSummary {
     /// The sum of all durations.
     #[prost(uint64, tag = "7")]
     pub(super) nanos: u64,
+    #[prost(bool, tag = "8")]
+    pub(super) lacks_root: bool,
 }
 
 impl Member {
@@ -174,6 +181,8 @@ impl Roster {
         self.oversized.append(&mut other.oversized);
         self.large.append(&mut other.large);
         self.ordinary.add(other.ordinary);
+        self.fragments += other.fragments;
+        self.rootless_fragments += other.rootless_fragments;
     }
 
     /// The large members that are not rare.

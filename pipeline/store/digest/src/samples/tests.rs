@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use object_store::{ObjectStore, ObjectStoreExt};
 use vivace_proto::otlp::trace::span::Event;
 use vivace_testkit::attribute;
+use vivace_traceql::TraceContext;
 use xxhash_rust::xxh3::xxh3_64;
 
 use self::shop::{Shop, Trace, trace_id};
@@ -286,7 +287,10 @@ async fn a_large_failed_trace_is_rare_where_it_fits_and_counted_where_not() {
     assert_eq!(header.tiers.len(), 2);
     for tier in &header.tiers {
         let open = tier.open(&section).await.unwrap();
-        assert!(open.rare_fragments(64).any(|rare| rare.trace_id == trace_id(large) && rare.weight == 1));
+        assert!(
+            OpenTier::rare_fragments(&[&open], 64, TraceContext::Near)
+                .any(|rare| rare.trace_id == trace_id(large) && rare.weight == 1)
+        );
         assert_eq!((tier.large, tier.ordinary.failed_spans), (None, 0));
     }
 }

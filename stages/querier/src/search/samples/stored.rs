@@ -95,7 +95,8 @@ impl Search<'_> {
         samples: &StoredSamples,
     ) -> Result<(Found, SearchJobMetrics), JobError> {
         let with_rare_traces = if samples.uniform { &[] } else { tiers };
-        let rare = with_rare_traces.iter().flat_map(|tier| tier.open.rare_fragments(samples.one_in));
+        let opened: Vec<_> = with_rare_traces.iter().map(|tier| &tier.open).collect();
+        let rare = OpenTier::rare_fragments(&opened, samples.one_in, self.plan.trace_context());
         let weights = Arc::new(TraceWeights::new(samples.one_in, rare.collect()));
 
         let blocks = self.open_blocks(tiers).await?;

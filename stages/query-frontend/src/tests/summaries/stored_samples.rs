@@ -56,7 +56,10 @@ async fn with_samples_of(spans: fn(u64) -> [Span; 2], options: Options) -> Calle
     let block = |numbers: Range<u64>| TracesData {
         resource_spans: vec![of_service("shop", numbers.flat_map(spans).collect())],
     };
-    let blocks = [block(0..TRACES / 2), block(TRACES / 2..TRACES)];
+    with_digests([block(0..TRACES / 2), block(TRACES / 2..TRACES)], options).await
+}
+
+async fn with_digests(blocks: [TracesData; 2], options: Options) -> Caller {
     let caller = Box::pin(Caller::with(options, &blocks, TracesData::default())).await;
 
     let fixture = &caller.fixture;
@@ -308,4 +311,38 @@ async fn the_sample_of_an_older_querier_has_no_known_margin() {
     let answer = caller.get(&format!("/api/metrics/query?hints=true&q={query}")).await;
     assert!(answer["message"].as_str().unwrap().contains("with an unknown margin"), "{answer}");
     assert_eq!(answer["series"][0].get("high"), None, "{answer}");
+}
+
+#[tokio::test]
+async fn a_rare_fragment_does_not_pass_for_its_whole_trace() {
+    // The roots are in one block, and their children in the other. Some of each fail.
+    let block = |position: usize| {
+        let span_of = |number: u64| Span {
+            status: (number % 200 == position as u64).then(|| Status { code: 2, ..Status::default() }),
+            ..spans(number)[position].clone()
+        };
+        TracesData { resource_spans: vec![of_service("shop", (0..TRACES).map(span_of).collect())] }
+    };
+    let caller = with_digests([block(0), block(1)], Options::default()).await;
+
+    for alone in ["{ name = `root` } !> { name = `child` }", "{ name = `child` } !< { name = `root` }"] {
+        assert_eq!(caller.sum_of(&format!("{alone} | count_over_time() {STORED}")).await, 0.0, "{alone}");
+    }
+
+    let failed_roots = "{ status = error && name = `root` } | count_over_time() by (rootName)";
+    assert_eq!(caller.sum_of(&format!("{failed_roots} {STORED}")).await, 40.0, "they need no later span");
+}
+
+#[tokio::test]
+async fn the_weights_of_senders_are_no_evidence() {
+    let sampled = |number: u64| spans(number).map(|span| Span { trace_state: "ot=th:ff".into(), ..span });
+    let caller = with_samples_of(sampled, Options::default()).await;
+
+    let query = "{ span.step != nil } | avg_over_time(duration) by (span.step) with(sample=0.015625, extrapolate=true)";
+    let answer = caller.get(&format!("/api/metrics/query?hints=true&q={}", encoded(query))).await;
+    assert_eq!(answer["estimate"]["senderWeight"], 256, "{answer}");
+
+    let means: Vec<_> =
+        list(&answer, "series").iter().filter_map(|series| series["value"].as_f64()).collect();
+    assert_eq!(means.len(), 1, "the only refund is a rare trace: {answer}");
 }

@@ -1,7 +1,7 @@
 // What the sample of an estimate supports. Owns: how many sampled requests each figure and each point of a curve needs.
 
 import type { Curve } from "../api/changes";
-import type { Estimate } from "../estimate";
+import { type Estimate, weightOf } from "../estimate";
 
 export interface Counts {
   requests: number;
@@ -22,9 +22,9 @@ const FAILURES_MIN = 10;
 const POINTS_MIN = 4;
 
 /** How many values of a statistic the sample supports, if it is divided among them. */
-function supportedValues(statistic: Statistic, counts: Counts, { oneIn }: Estimate): number {
-  const byRequests = counts.requests / oneIn / REQUESTS_MIN[statistic];
-  const byFailures = counts.errors / oneIn / FAILURES_MIN;
+function supportedValues(statistic: Statistic, counts: Counts, estimate: Estimate): number {
+  const byRequests = counts.requests / weightOf(estimate) / REQUESTS_MIN[statistic];
+  const byFailures = counts.errors / weightOf(estimate) / FAILURES_MIN;
   return statistic === "errorShare" ? Math.max(byRequests, byFailures) : byRequests;
 }
 

@@ -70,11 +70,13 @@ impl MomentTable {
     fn add_totals(&mut self, spans: &[SampledSpan], factor: f64) {
         let count: f64 = spans.iter().map(|span| span.weight).sum();
         let sum: f64 = spans.iter().map(|span| span.weight * span.value).sum();
+        let extrapolated = count - self.trace.weight() * spans.len() as f64;
 
         *self.of(&spans[0]) += Moments {
             count_variance: factor * count * count,
             value_variance: factor * sum * sum,
             covariance: factor * count * sum,
+            extrapolated,
         };
     }
 
@@ -85,10 +87,12 @@ impl MomentTable {
         let mut below = 0.0;
         for span in spans {
             let up_to = below + span.weight;
+            let extrapolated = span.weight - self.trace.weight();
             *self.of(span) += Moments {
                 count_variance: factor * count * span.weight,
                 value_variance: factor * (up_to * up_to - below * below),
                 covariance: factor * count * span.weight,
+                extrapolated,
             };
             below = up_to;
         }

@@ -64,6 +64,10 @@ impl RowWeights {
 }
 
 impl SampledTrace {
+    pub(super) fn weight(self) -> f64 {
+        self.weight.into()
+    }
+
     /// What the square of its weighted total adds to a variance: (w² - w) y² is (1 - 1 / w) (w y)².
     pub(super) fn variance_factor(self) -> f64 {
         1.0 - f64::from(self.weight.max(1)).recip()

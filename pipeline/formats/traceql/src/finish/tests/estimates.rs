@@ -130,8 +130,12 @@ fn a_maximum_has_only_a_lower_bound() {
 
 #[test]
 fn an_unknown_variance_gives_no_upper_bound() {
-    let unknown =
-        Moments { count_variance: f64::INFINITY, value_variance: f64::INFINITY, covariance: f64::INFINITY };
+    let unknown = Moments {
+        count_variance: f64::INFINITY,
+        value_variance: f64::INFINITY,
+        covariance: f64::INFINITY,
+        extrapolated: 0.0,
+    };
     let series = PartialSeries { values: vec![2e9], moments: vec![unknown], ..sampled(0, "a", &[(0, 100)]) };
 
     for function in ["rate()", "sum_over_time(duration)", "avg_over_time(duration)"] {

@@ -14,13 +14,14 @@ use vivace_proto::otlp::trace::{Span, Status};
 use vivace_testkit::numbered_span;
 use vivace_traceql::ast::Body;
 use vivace_traceql::{
-    Collector, FinishOptions, Finished, Grid, Omissions, ScanPlan, SeriesMerger, Spans, TraceWeights, parse,
+    Collector, FinishOptions, Finished, Grid, Omissions, ScanPlan, SeriesMerger, Spans, TraceContext,
+    TraceWeights, parse,
 };
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::shop::{BEGIN, MILLISECOND, Shop, Trace, trace_id};
 use crate::DigestMeta;
-use crate::samples::{Header, is_drawn};
+use crate::samples::{Header, OpenTier, is_drawn};
 
 const SEEDS: u64 = 10;
 const ONE_IN: u32 = 64;
@@ -58,7 +59,10 @@ impl Stored {
         let tier = header.tier(ONE_IN).unwrap();
         let open = tier.open(&section).await.unwrap();
 
-        let weights = TraceWeights::new(ONE_IN, open.rare_fragments(ONE_IN).collect());
+        let weights = TraceWeights::new(
+            ONE_IN,
+            OpenTier::rare_fragments(&[&open], ONE_IN, TraceContext::Near).collect(),
+        );
         let mut stored = Self { weights: Some(Arc::new(weights)), ..Self::default() };
         header.add_omissions(tier, false, 1.0, &mut stored.omissions);
 

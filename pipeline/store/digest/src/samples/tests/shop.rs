@@ -17,11 +17,11 @@ use vivace_model::{BlockId, Offset, OffsetRange, Partition, Sharding, TenantId, 
 use vivace_proto::otlp::trace::{Span, Status, TracesData};
 use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock, numbers};
 use vivace_testkit::{numbered_span, of_service};
-use vivace_traceql::TraceWeights;
+use vivace_traceql::{TraceContext, TraceWeights};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::build::open_section;
-use crate::samples::Header;
+use crate::samples::{Header, OpenTier};
 use crate::{
     DigestError, DigestFolder, DigestMeta, MergedInput, SectionKind, SectionReader, build, derive, join,
 };
@@ -176,7 +176,10 @@ impl Shop {
     ) -> Result<BTreeMap<[u8; 16], SampledTrace>, DigestError> {
         let section = self.section(digest);
         let tier = Header::of(&section)?.tier(one_in).unwrap().open(&section).await?;
-        let weights = TraceWeights::new(one_in, tier.rare_fragments(one_in).collect());
+        let weights = TraceWeights::new(
+            one_in,
+            OpenTier::rare_fragments(&[&tier], one_in, TraceContext::Near).collect(),
+        );
 
         let mut traces = BTreeMap::<_, SampledTrace>::new();
         for block in &tier.blocks {

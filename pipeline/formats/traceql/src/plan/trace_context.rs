@@ -1,0 +1,35 @@
+//! Which other spans of its trace decide what a span adds to a series. A sample may lack some of them.
+
+use super::references::{Metrics, References};
+use crate::ast::{Attribute, Intrinsic, MetricsFunction, Target};
+
+/// The spans that a metrics query needs besides those that it counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TraceContext {
+    /// None, or only those that run at the same time.
+    Near,
+    /// Their ancestors, however much earlier these ran.
+    Ancestors,
+    /// Any, such as a consumer that ran much later.
+    Whole,
+}
+
+impl TraceContext {
+    /// That of pipelines which need full traces.
+    pub(super) fn of(pipelines: &[Metrics<'_>]) -> Self {
+        if pipelines.iter().any(needs_later_spans) { Self::Whole } else { Self::Ancestors }
+    }
+}
+
+fn needs_later_spans(&(spans, function, by): &Metrics<'_>) -> bool {
+    let mut references = References::of(spans);
+    if let MetricsFunction::Compare { selection, .. } = function {
+        references.field(selection);
+    }
+
+    let counts_later_spans = |attribute: &Attribute| {
+        matches!(attribute.target, Target::Intrinsic(Intrinsic::TraceDuration | Intrinsic::ChildCount))
+    };
+    let mut attributes = references.in_conditions.iter().chain(by).chain(function.attribute());
+    references.beyond_ancestors || attributes.any(counts_later_spans)
+}
