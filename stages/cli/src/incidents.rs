@@ -136,7 +136,9 @@ async fn find(api: &Api, range: &Range<UnixNanos>, environment: Option<&str>) ->
             days > 1 && incident.until_ms.is_none() && all.incidents.iter().any(is_same)
         };
         let new: Vec<_> = day.incidents.into_iter().filter(|incident| !is_known(incident)).collect();
-        all.incidents.extend(new);
+        all.incidents.extend(
+            new.into_iter().map(|incident| Change { trouble: incident.trouble && days == 1, ..incident }),
+        );
         all.message =
             all.message.or(day.message.filter(|message| days == 1 || !message.contains(NOTHING_COMPARED)));
 

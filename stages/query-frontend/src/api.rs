@@ -7,6 +7,7 @@ use std::sync::Arc;
 use axum::http::{Extensions, HeaderMap};
 use parking_lot::Mutex;
 use vivace_access::Mask;
+use vivace_analysis::Scope;
 use vivace_analysis::suggestions::SentQuery;
 use vivace_api::REMOTE_HEADER;
 use vivace_api::changes::Change;
@@ -47,6 +48,11 @@ impl Api {
         let caller = Caller::new(self.tenancy.tenants(headers)?, mask);
         let is_local = headers.get(REMOTE_HEADER).is_some_and(|value| value == "off");
         Ok(if is_local { caller.without_remote() } else { caller })
+    }
+
+    /// Lets a scope find the backlogs whose end the watch has recorded.
+    pub(crate) fn with_backlogs(&self, caller: &Caller, scope: Scope) -> Scope {
+        scope.with_former_backlogs(self.incidents.lock().former_backlogs(caller.tenants()))
     }
 
     /// Gives incidents the ids that the watch has recorded.

@@ -2,7 +2,7 @@
 //! its source. A change that does harm is an incident, and lasts until it is over or has become the norm.
 //!
 //! ```text
-//! history ─► counts ─► survey: symptoms, by shifts, presence and queues ─► findings: those worth telling
+//! history ─► counts ─► survey: symptoms, by shifts, presence, jobs and queues ─► findings: those worth telling
 //!                        ─► calls, culprits: samples of their traces ─► sources ─► incidents ─► wording ─► report
 //! ```
 //!
@@ -16,6 +16,7 @@ mod findings;
 mod history;
 mod incident;
 mod incident_id;
+mod jobs;
 mod operations;
 mod overview;
 pub(crate) mod phrase;
@@ -59,15 +60,20 @@ const AROUND_START: Duration = Duration::from_mins(30);
 /// range, and those that ended in the day before.
 pub async fn changes(scope: Scope, service: Option<&str>) -> Result<Overview, QueryError> {
     let scope = scope.knowing_requests(service).await;
-    let (shown, findings) =
-        tokio::try_join!(Box::pin(Shown::of(&scope, service)), Box::pin(Findings::of(&scope, service, DAY)))?;
+    let finding = async {
+        let scope = scope.clone().knowing_former_requests(service).await;
+        Ok((Findings::of(&scope, service, DAY).await?, scope))
+    };
+
+    let (shown, (findings, scope)) =
+        tokio::try_join!(Box::pin(Shown::of(&scope, service)), Box::pin(finding))?;
     compute(move || Ok(shown.overview(&Report { scope: &scope, findings: &findings, axis: shown.axis })))
         .await
 }
 
 /// The incidents that are open at the end of the range, and those that ended in it.
 pub async fn incidents(scope: Scope) -> Result<Incidents, QueryError> {
-    let scope = scope.knowing_requests(None).await;
+    let scope = scope.knowing_requests(None).await.knowing_former_requests(None).await;
     let findings = Box::pin(Findings::of(&scope, None, 0)).await?;
     let axis = Axis::new(&scope.range, 0);
     if let Some(name) = scope.environment_name.as_ref().filter(|_| findings.survey.counts.spans.is_empty()) {
@@ -103,22 +109,30 @@ pub async fn glance(scope: Scope) -> Result<u64, QueryError> {
 /// The incident with an id, if its spans are still there. The range of the scope does not matter.
 pub async fn incident(scope: Scope, id: &IncidentId) -> Result<Incidents, QueryError> {
     let now = scope.engine.now();
-    let start = id.start.before(AROUND_START).min(now.before(AROUND_START));
 
     // The shortest steps are those at the end of a history, so it reaches no further than the incident.
     let mut length = 2 * AROUND_START;
+    let mut ended_other = None;
     loop {
         let end = id.start.after(length).min(now);
-        let all = Box::pin(incidents(scope.during(start..end))).await?;
-        let found = id.select(all.incidents);
+        let all = Box::pin(incidents(scope.during(id.range_until(end)))).await?;
+        let change = id.select(all.incidents);
 
-        let is_final = |change: &Change| change.state != Some(IncidentState::Open);
-        if end == now
-            || found.as_ref().is_some_and(is_final)
-            || length.as_nanos() > shifts::NORM_AFTER_MAX.into()
-        {
-            return Ok(Incidents { incidents: found.into_iter().collect(), ..all });
+        let is_alike = change.as_ref().is_some_and(|change| id.is_alike(change));
+        let is_over = change.as_ref().is_some_and(|change| change.state != Some(IncidentState::Open));
+        let incidents =
+            Vec::from_iter(change.map(|change| Change { id: Some(id.as_str().to_owned()), ..change }));
+        let found = Incidents { incidents, ..all };
+
+        let is_last = end == now || length.as_nanos() > shifts::NORM_AFTER_MAX.into();
+        if is_alike && (is_over || is_last) {
+            return Ok(found);
+        } else if is_last {
+            return Ok(ended_other.unwrap_or(found));
         }
+
+        // A stopped job shows only after some of its runs, so another incident stands in only if none follows.
+        ended_other = ended_other.or(is_over.then_some(found));
         length *= 16;
     }
 }

@@ -54,6 +54,18 @@ impl Requests {
         usual_with(exceptions::condition(exceptions, true), exceptions::condition(exceptions, false))
     }
 
+    /// The same with the operations that were requests at another time, although their kind says otherwise.
+    pub(crate) fn with_tops_of(&self, other: Self) -> Self {
+        let mut all = self.exceptions.clone();
+        for (service, exceptions) in other.exceptions {
+            let is_further = |exception: &Exception| {
+                exception.is_request() && !self.exceptions_of(&service).contains(exception)
+            };
+            all.entry(service.clone()).or_default().extend(exceptions.into_iter().filter(is_further));
+        }
+        Self { exceptions: learning::most_frequent(all), counted_twice: self.counted_twice.clone() }
+    }
+
     /// Whether a span meets the condition.
     pub(crate) fn include(&self, service: &str, span: &Span) -> bool {
         let is_exception = self.exceptions_of(service).iter().any(|exception| exception.is_about(span));

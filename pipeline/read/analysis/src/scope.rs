@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use vivace_model::UnixNanos;
+use vivace_model::time_units::{DAY, HOUR};
 use vivace_query::{
     Aggregate, Answer, Caller, Coverage, Engine, Groups, Omission, QueryError, Sample, SampleRequest,
     TOO_MANY_GROUPS, compute,
@@ -30,6 +31,8 @@ const ONLY_USUAL_REQUESTS: &str = "nested server spans may count as requests";
 /// And if it knows only the last day of its range.
 const EARLIER_REQUESTS_UNCHECKED: &str =
     "earlier requests whose spans were nested differently may be miscounted";
+/// And if it knows only its range.
+const NO_FORMER_REQUESTS: &str = "stopped jobs whose parent spans never arrive are not found";
 
 /// The condition that a span belongs to an environment.
 pub fn is_in_environment(name: &str) -> FieldExpr {
@@ -49,6 +52,8 @@ pub struct Scope {
     coverage: Coverage,
     /// Without exceptions until [`Self::knowing_requests`].
     pub(crate) requests: Arc<Requests>,
+    /// The times in which consumers are known to have been behind, the last first. No count shows them.
+    pub(crate) former_backlogs: Arc<[Range<u64>]>,
     /// What the aggregates so far add to the answer. Its value says whether any was extrapolated.
     notes: Arc<Mutex<Answer<bool>>>,
 }
@@ -73,6 +78,7 @@ impl Scope {
             estimate: false,
             coverage: Coverage::Even,
             requests: Arc::default(),
+            former_backlogs: Arc::default(),
             notes: Arc::default(),
         }
     }
@@ -93,6 +99,12 @@ impl Scope {
     #[must_use]
     pub fn in_environment(self, name: Option<&str>) -> Self {
         Self { environment: name.map(is_in_environment), environment_name: name.map(str::to_owned), ..self }
+    }
+
+    /// Makes changes look for backlogs in these Unix nanoseconds, too. They count only as far as the spans show them.
+    #[must_use]
+    pub fn with_former_backlogs(self, times: Vec<Range<u64>>) -> Self {
+        Self { former_backlogs: times.into(), ..self }
     }
 
     /// Learns which spans are the requests of all services, or of one.
@@ -121,6 +133,20 @@ impl Scope {
             ));
         }
         Self { requests: Arc::new(requests), ..self }
+    }
+
+    /// Also learns those of the day before a short range. A job that has stopped has no span in the range.
+    pub(crate) async fn knowing_former_requests(self, only: Option<&str>) -> Self {
+        let end = self.range.start.0.saturating_sub(HOUR / 2) / HOUR * HOUR;
+        let day = end.saturating_sub(DAY)..end;
+        if self.nanos() >= DAY || self.caller.is_dry_run() || self.stored_spans(&day).count == 0 {
+            return self;
+        }
+
+        let before =
+            self.during(UnixNanos(day.start.max(end.saturating_sub(self.nanos_max())))..UnixNanos(end));
+        let learned = self.optional(NO_FORMER_REQUESTS, Box::pin(requests::learn(&before, only))).await;
+        Self { requests: Arc::new(self.requests.with_tops_of(learned.unwrap_or_default())), ..self }
     }
 
     /// The requests of a service.

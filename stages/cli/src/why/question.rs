@@ -138,6 +138,11 @@ impl WhyOptions {
         common.extend(filter::environment(api, environment, &range).await?);
         let query = |meaning: &Meaning| narrowed(&meaning.query, &common);
 
+        ensure!(
+            !self.fail_if_worse || self.has_baseline() || !meaning.query.contains("service.version"),
+            "--fail-if-worse would compare this version with itself: add --baseline version:OLD"
+        );
+
         let mut question = parameters(Some(&range));
         question.push(("q", query(&meaning)?));
         if let Some(text) = &self.baseline_query {

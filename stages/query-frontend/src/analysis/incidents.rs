@@ -5,6 +5,7 @@ use std::time::Duration;
 use vivace_analysis::Scope;
 use vivace_analysis::changes::{self, IncidentId};
 use vivace_api::changes::{Change, Incidents, Overview};
+use vivace_query::QueryError;
 
 use super::{ENVIRONMENT, EXTRAPOLATE, Summary, invalid, respond};
 use crate::openapi::{Operation, Parameter};
@@ -34,6 +35,7 @@ pub(super) async fn changes(request: ApiRequest) -> Summary<Overview> {
     let service = request.params.get("service");
 
     let analysis = async |scope: Scope| {
+        let scope = request.api.with_backlogs(&request.caller, scope);
         let mut overview = changes::changes(scope.extrapolating(extrapolate), service).await?;
         identify(&request, &mut overview.changes);
         Ok(overview)
@@ -68,9 +70,12 @@ pub(super) async fn incidents(request: ApiRequest) -> Summary<Incidents> {
     let id = request.params.get("id").map(parse).transpose()?;
 
     let analysis = async |scope: Scope| {
-        let scope = scope.during(range).extrapolating(true);
+        let scope = request.api.with_backlogs(&request.caller, scope.during(range).extrapolating(true));
         if let Some(id) = &id {
-            return changes::incident(scope, id).await;
+            return match open_incident(&request, &scope, id).await? {
+                Some(found) => Ok(found),
+                None => changes::incident(scope, id).await,
+            };
         }
 
         let mut found = changes::incidents(scope).await?;
@@ -78,6 +83,26 @@ pub(super) async fn incidents(request: ApiRequest) -> Summary<Incidents> {
         Ok(found)
     };
     respond(&request, "incidents", analysis).await
+}
+
+/// The incident with this id, if it is still open. It may have paused, or have moved to another service.
+async fn open_incident(
+    request: &ApiRequest,
+    scope: &Scope,
+    id: &IncidentId,
+) -> Result<Option<Incidents>, QueryError> {
+    let range = id.range_until(request.api.now());
+    let is_followed = request.api.incidents.lock().is_open(request.caller.tenants(), id.as_str());
+    if !is_followed && range.end.since(range.start) > TODAY {
+        return Ok(None);
+    }
+
+    let mut found = Box::pin(changes::incidents(scope.during(range))).await?;
+    identify(request, &mut found.incidents);
+
+    let own = found.incidents.into_iter().find(|incident| incident.id.as_deref() == Some(id.as_str()));
+    let own = own.filter(|incident| is_followed || incident.trouble);
+    Ok(own.map(|incident| Incidents { incidents: vec![incident], ..found }))
 }
 
 fn identify(ApiRequest { api, caller, params, .. }: &ApiRequest, changes: &mut [Change]) {

@@ -61,7 +61,10 @@ fn fit(record: &Record, incident: &Change) -> Option<Fit> {
     let is_open = incident.state == Some(IncidentState::Open);
     let overlaps = incident.until_ms.is_none_or(|until_ms| until_ms > record.since_ms)
         && record.ending.is_none_or(|ending| incident.since_ms < ending.at_ms);
-    if !overlaps {
+
+    // The analysis lets a long incident pause for longer than its record does. Then its relapse is a new one.
+    let is_relapse = is_open && record.state() == IncidentState::Ended;
+    if !overlaps || is_relapse {
         return None;
     }
 

@@ -12,6 +12,8 @@ pub(super) const MINUTE_MS: u64 = 60_000;
 const CALM_MS: u64 = 5 * MINUTE_MS;
 /// It has also ended if looks have not found it for that long. But partial ones must have missed it for this long.
 const PARTIAL_CALM_MS: u64 = 60 * MINUTE_MS;
+/// Alertmanager is told of an end for this long, in case it was down.
+const RESOLVED_REPEATED_MS: u64 = 20 * 60_000;
 
 /// The spans that are watched together.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -32,7 +34,11 @@ pub(super) struct Record {
     pub(super) is_urgent: bool,
     /// Since when looks have not found it.
     missing_since_ms: Option<u64>,
+    /// Since when they have not found it open.
+    pub(super) calm_since_ms: Option<u64>,
     pub(super) ending: Option<Ending>,
+    /// When the ending was found, which may be long after its time.
+    pub(super) closed_ms: Option<u64>,
     /// By the name of each destination that gets a message only once.
     pub(super) deliveries: BTreeMap<String, Delivery>,
 }
@@ -62,7 +68,9 @@ impl Record {
             since_ms: incident.since_ms,
             is_urgent: incident.urgent,
             missing_since_ms: None,
+            calm_since_ms: None,
             ending: None,
+            closed_ms: None,
             deliveries: BTreeMap::new(),
         }
     }
@@ -74,6 +82,16 @@ impl Record {
     /// Whether it has ended because looks no longer find it, as when the time before it has expired.
     pub(super) const fn is_lost(&self) -> bool {
         self.ending.is_some() && self.missing_since_ms.is_some()
+    }
+
+    /// Whether Alertmanager is told of it.
+    pub(super) fn is_alert(&self, now_ms: u64) -> bool {
+        self.is_urgent && self.closed_ms.is_none_or(|closed_ms| closed_ms + RESOLVED_REPEATED_MS > now_ms)
+    }
+
+    /// Of several records with one incident, the lowest names it: people know the one that they were told of.
+    pub(super) const fn precedence(&self) -> (bool, bool) {
+        (!self.is_urgent, self.ending.is_some())
     }
 
     /// Whether a destination has not taken its present state.
@@ -90,19 +108,25 @@ impl Record {
 
     /// Ends it if its incident has been over or missing for long enough.
     pub(super) fn follow(&mut self, incident: Option<&Change>, is_partial: bool, now_ms: u64) {
+        let is_open = incident.is_some_and(|incident| incident.until_ms.is_none());
+        self.calm_since_ms = (!is_open).then(|| self.calm_since_ms.unwrap_or(now_ms));
+
+        self.ending = self.ending_by(incident, is_partial, now_ms);
+        self.closed_ms = self.ending.map(|_| now_ms);
+    }
+
+    fn ending_by(&mut self, incident: Option<&Change>, is_partial: bool, now_ms: u64) -> Option<Ending> {
         let Some(incident) = incident else {
             let at_ms = *self.missing_since_ms.get_or_insert(now_ms);
             let calm_ms = if is_partial { PARTIAL_CALM_MS } else { CALM_MS };
-            self.ending =
-                (at_ms + calm_ms <= now_ms).then_some(Ending { at_ms, state: IncidentState::Ended });
-            return;
+            return (at_ms + calm_ms <= now_ms).then_some(Ending { at_ms, state: IncidentState::Ended });
         };
 
         self.missing_since_ms = None;
         let ended = incident.until_ms.filter(|until_ms| until_ms + CALM_MS <= now_ms);
-        self.ending = match (ended, incident.norm_since_ms) {
+        match (ended, incident.norm_since_ms) {
             (Some(at_ms), _) => Some(Ending { at_ms, state: IncidentState::Ended }),
             (None, norm_since_ms) => norm_since_ms.map(|at_ms| Ending { at_ms, state: IncidentState::Norm }),
-        };
+        }
     }
 }

@@ -1,8 +1,11 @@
 //! The records of all incidents: how a look changes them, and which messages are due. Pure.
 
+use std::cmp::Reverse;
+use std::ops::Range;
+
 use serde::{Deserialize, Serialize};
-use vivace_api::changes::{Change, IncidentState, START_SLACK_MS};
-use vivace_model::TenantId;
+use vivace_api::changes::{Change, ChangeKind, IncidentState, START_SLACK_MS};
+use vivace_model::{TenantId, UnixNanos};
 
 use super::matching::{incidents_of, only_silences, was_part_of};
 use super::record::{Delivery, MINUTE_MS, Record, Subject};
@@ -47,6 +50,7 @@ impl Records {
 
         let mut own: Vec<_> =
             self.incidents.iter_mut().filter(|record| record.subject == look.subject).collect();
+        own.sort_by_key(|record| record.precedence());
         let positions = incidents_of(&Vec::from_iter(own.iter().map(|record| &**record)), &look.incidents);
         let mut is_recorded = vec![false; look.incidents.len()];
         let is_earlier_part = |incident: &Change| own.iter().any(|record| was_part_of(record, incident));
@@ -139,6 +143,28 @@ impl Records {
         }
     }
 
+    /// Whether one of these tenants has an open incident with this id.
+    pub(crate) fn is_open(&self, tenants: &[TenantId], id: &str) -> bool {
+        self.of(tenants).any(|record| record.id == id && record.ending.is_none())
+    }
+
+    /// The Unix nanoseconds of their backlogs that looks no longer find, the urgent and last ones first.
+    pub(crate) fn former_backlogs(&self, tenants: &[TenantId]) -> Vec<Range<u64>> {
+        let mut backlogs: Vec<_> =
+            self.of(tenants).filter(|record| record.kind == ChangeKind::Queue).collect();
+        backlogs.sort_by_key(|record| Reverse((record.is_urgent, record.calm_since_ms)));
+
+        let nanos = |millis: u64| UnixNanos::from_millis(millis).0;
+        backlogs
+            .iter()
+            .filter_map(|record| Some(nanos(record.since_ms)..nanos(record.calm_since_ms?)))
+            .collect()
+    }
+
+    fn of(&self, tenants: &[TenantId]) -> impl Iterator<Item = &Record> {
+        self.incidents.iter().filter(|record| tenants.contains(&record.subject.tenant))
+    }
+
     /// Gives incidents the ids of their records, and the starts that were found while these were fresh.
     pub(crate) fn identify(&self, tenants: &[TenantId], environment: Option<&str>, changes: &mut [Change]) {
         let is_asked_about = |record: &&Record| {
@@ -146,9 +172,10 @@ impl Records {
             tenants == [record.subject.tenant.clone()]
                 && (environment.is_none() || own.is_none() || own == environment)
         };
-        let records: Vec<_> = self.incidents.iter().filter(is_asked_about).collect();
+        let mut records: Vec<_> = self.incidents.iter().filter(is_asked_about).collect();
+        records.sort_by_key(|record| record.precedence());
 
-        // The oldest record of an incident has the last word.
+        // The first record of an incident has the last word.
         for (record, position) in records.iter().zip(incidents_of(&records, changes)).rev() {
             let Some(change) = position.map(|position| &mut changes[position]) else { continue };
             if change.id.is_some() && !only_silences(record, change) {

@@ -126,6 +126,56 @@ async fn services_of_one_name_keep_their_own_incidents() {
 }
 
 #[tokio::test]
+async fn a_relapse_after_the_end_was_told_is_told_again() {
+    let mut replica = Replica::new(&Arc::new(InMemory::new()));
+    assert_eq!(replica.look(2, &[errors(0)]).await, ["0-orders Open"]);
+    assert_eq!(replica.look(66, &[ended(errors(0), 60)]).await, ["0-orders Ended"]);
+
+    assert_eq!(replica.look(69, &[errors(0)]).await, ["0-orde00 Open"]);
+    assert_eq!(replica.look(70, &[errors(0)]).await, NONE);
+    assert_eq!(replica.look(86, &[ended(errors(0), 80)]).await, ["0-orde00 Ended"]);
+    assert_eq!(replica.look(87, &[ended(errors(0), 80)]).await, NONE);
+}
+
+#[tokio::test]
+async fn a_mild_forerunner_does_not_tell_an_incident_again() {
+    let mut replica = Replica::new(&Arc::new(InMemory::new()));
+    let mild = Change { urgent: false, ..open("orders", ChangeKind::Slower, 0) };
+    assert_eq!(replica.look(2, std::slice::from_ref(&mild)).await, NONE);
+    assert_eq!(replica.look(10, &[errors(8), mild]).await, ["8-orders Open"]);
+
+    let mut joined = [errors(8)];
+    assert_eq!(replica.look(17, &joined).await, NONE);
+    replica.journal.records().identify(&[TenantId::default()], None, &mut joined);
+    assert_eq!(joined[0].id.as_deref(), Some("8-orders"));
+    assert_eq!(replica.look(30, &[ended(errors(8), 20)]).await, ["8-orders Ended"]);
+}
+
+#[test]
+fn alertmanager_gets_an_end_however_long_ago_it_was() {
+    let mut record = Record::new("1".into(), subject(), &errors(0));
+    record.follow(Some(&ended(errors(0), 10)), false, BEGIN + 60 * MINUTE);
+    assert_eq!([60, 90].map(|minute| record.is_alert(BEGIN + minute * MINUTE)), [true, false]);
+}
+
+#[tokio::test]
+async fn the_time_of_a_backlog_is_known_once_looks_miss_it() {
+    let mut replica = Replica::new(&Arc::new(InMemory::new()));
+    let backlog = open("mailer", ChangeKind::Queue, 0);
+    assert_eq!(replica.look(12, std::slice::from_ref(&backlog)).await, ["0-mailer Open"]);
+    assert_eq!(replica.look(20, &[]).await, NONE);
+    assert_eq!(replica.look(25, &[ended(backlog, 20)]).await, ["0-mailer Ended"]);
+
+    let records = replica.journal.records();
+    assert!(!records.incidents[0].is_lost());
+    assert_eq!(
+        records.former_backlogs(&[TenantId::default()]).pop(),
+        Some(BEGIN * 1_000_000..(BEGIN + 20 * MINUTE) * 1_000_000)
+    );
+    assert_eq!(records.former_backlogs(&["other".parse().unwrap()]), []);
+}
+
+#[tokio::test]
 async fn a_slow_service_that_dies_has_not_recovered() {
     let mut replica = Replica::new(&Arc::new(InMemory::new()));
     let slower = open("orders", ChangeKind::Slower, 0);

@@ -38,8 +38,6 @@ const ACTIVE_WITHIN: Duration = Duration::from_hours(1);
 
 /// One look sends so many messages to each webhook. Chats limit their rate.
 const MESSAGES_MAX: usize = 6;
-/// Alertmanager is told of an end for this long, in case it was down.
-const RESOLVED_REPEATED_MS: u64 = 20 * 60_000;
 /// A cause is told again for this long. Then it is found again, so a redacted value goes.
 const CAUSE_KEPT_MS: u64 = 5 * 60_000;
 /// A message does not wait longer for its cause.
@@ -142,12 +140,7 @@ impl Watcher {
     /// Whether a record is open, or has ended so recently that it may still be told.
     fn is_followed(&self, record: &Record) -> bool {
         is_watched(&self.config, &record.subject)
-            && (record.is_due() || self.is_alert(record) || record.ending.is_none())
-    }
-
-    fn is_alert(&self, record: &Record) -> bool {
-        record.is_urgent
-            && record.ending.is_none_or(|ending| ending.at_ms + RESOLVED_REPEATED_MS > self.now_ms())
+            && (record.is_due() || record.is_alert(self.now_ms()) || record.ending.is_none())
     }
 
     fn active_subjects(&self) -> BTreeSet<Subject> {
@@ -180,7 +173,7 @@ impl Watcher {
     /// While nothing is to be told, a glance decides. If that fails, the look reports why.
     async fn is_look_due(&mut self, subject: &Subject) -> bool {
         let mut own = self.journal.records().incidents.iter().filter(|record| record.subject == *subject);
-        if own.any(|record| record.is_due() || self.is_alert(record)) {
+        if own.any(|record| record.is_due() || record.is_alert(self.now_ms())) {
             return true;
         }
 
@@ -191,7 +184,11 @@ impl Watcher {
 
     fn scope_of(&self, subject: &Subject) -> Scope {
         let now = self.api.now();
-        let scope = Scope::new(&self.api.engine, &caller_for(subject), now.before(LOOK_BACK)..now);
+        let range = now.before(LOOK_BACK)..now;
+
+        let mut backlogs = self.journal.records().former_backlogs(std::slice::from_ref(&subject.tenant));
+        backlogs.retain(|time| time.end > range.start.0);
+        let scope = Scope::new(&self.api.engine, &caller_for(subject), range).with_former_backlogs(backlogs);
         scope.in_environment(subject.environment.as_deref()).extrapolating(true)
     }
 
@@ -262,8 +259,10 @@ impl Watcher {
         }
 
         let records = Arc::clone(self.journal.records());
-        let alerts =
-            records.incidents.iter().filter(|record| record.subject == look.subject && self.is_alert(record));
+        let alerts = records
+            .incidents
+            .iter()
+            .filter(|record| record.subject == look.subject && record.is_alert(self.now_ms()));
         let mut messages = Vec::new();
         for record in alerts.cloned().collect::<Vec<_>>() {
             messages.push(self.message(record, look).await);

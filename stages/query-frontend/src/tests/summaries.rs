@@ -6,6 +6,7 @@ mod dependencies;
 mod errors;
 mod explain;
 mod facets;
+mod incident_courses;
 mod incidents;
 mod llm;
 mod plans;

@@ -201,6 +201,9 @@ test("a pipeline learns by the exit code whether a version is worse", async ({ s
     return spawnSync(BINARY, ["why", "--service", "orders", ...versions, ...options]).status;
   };
 
+  const alone = spawnSync(BINARY, ["why", "service.version=1.5.0", "--fail-if-worse", "--endpoint", server.url]);
+  expect(String(alone.stderr)).toContain("add --baseline version:OLD");
+
   expect(codeOf("1.5.0", "1.4.0")).toBe(4);
   expect(codeOf("1.4.0", "1.5.0")).toBe(0);
   expect(codeOf("1.5.0", "1.4.0", range.start, new Date(ONSET + 1000).toISOString())).toBe(5);

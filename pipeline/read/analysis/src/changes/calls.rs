@@ -69,6 +69,7 @@ pub(super) struct CallingOperation {
 /// A span of a sampled trace.
 struct SampledSpan<'a> {
     service: &'a str,
+    version: &'a str,
     span: &'a Span,
     is_request: bool,
     /// The symptoms whose request it is.
@@ -247,8 +248,11 @@ impl Calls {
         let children: HashMap<&[u8], &SampledSpan<'_>> =
             spans.values().map(|sampled| (&*sampled.span.parent_span_id, sampled)).collect();
 
+        let has_other_origin = has_origin_besides_cancellations(spans);
+
         for sampled in spans.values() {
             let span = sampled.span;
+            suspects.add_version(period, &sampled.symptoms, sampled.version);
             suspects.add_request(period, &sampled.symptoms, span, weight);
             if span.kind() != SpanKind::Client {
                 continue;
@@ -270,7 +274,7 @@ impl Calls {
                         child.span.end_time_unix_nano.checked_sub(span.start_time_unix_nano)
                     }),
                     has_own_error: has_failed(span)
-                        && !tells_of_cancellation(status_of(span).1)
+                        && !(has_other_origin && tells_of_cancellation(status_of(span).1))
                         && child.is_none_or(|child| !has_failed(child.span)),
                 };
                 suspects.add_call(period, &call, &awaiting_symptoms(spans, span), weight);
@@ -362,14 +366,18 @@ fn spans_by_id<'a>(
     let mut spans = SpansById::new();
     for resource in &trace.resource_spans {
         let service = namesakes.text_of(resource);
+        let version = text(attributes_of(resource), "service.version").unwrap_or_default();
         let name = text(attributes_of(resource), "service.name").unwrap_or_default();
         for span in spans_of(resource) {
             if requests.include(name, span) {
                 // In Zipkin's traces, a client shares its id with its server. The server replaces it.
                 let symptoms = symptoms_of_request(service, span, symptoms);
-                spans.insert(&span.span_id, SampledSpan { service, span, is_request: true, symptoms });
+                spans.insert(
+                    &span.span_id,
+                    SampledSpan { service, version, span, is_request: true, symptoms },
+                );
             } else {
-                let other = SampledSpan { service, span, is_request: false, symptoms: Vec::new() };
+                let other = SampledSpan { service, version, span, is_request: false, symptoms: Vec::new() };
                 spans.entry(&span.span_id).or_insert(other);
             }
         }
@@ -391,6 +399,13 @@ fn requests_above<'a>(spans: &'a SpansById<'a>, span: &Span) -> impl Iterator<It
     let parent_of = |child: &Span| spans.get(&*child.parent_span_id);
     let ancestors = std::iter::successors(parent_of(span), move |ancestor| parent_of(ancestor.span));
     ancestors.take(DEPTH_MAX).filter(|ancestor| ancestor.is_request)
+}
+
+/// Whether a span has failed by itself. The calls that were cancelled then only follow from that.
+fn has_origin_besides_cancellations(spans: &SpansById<'_>) -> bool {
+    let failed = || spans.values().map(|sampled| sampled.span).filter(|span| has_failed(span));
+    let parents: BTreeSet<_> = failed().map(|span| &span.parent_span_id).collect();
+    failed().any(|span| !parents.contains(&span.span_id) && !tells_of_cancellation(status_of(span).1))
 }
 
 fn has_unanswered_failure(trace: &TracesData) -> bool {

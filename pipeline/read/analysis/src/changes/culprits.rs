@@ -79,7 +79,7 @@ pub(super) struct OutgoingCall<'a> {
     pub(super) callee: Option<&'a str>,
     /// The time from its start to the end of its child. A pause of the caller does not lengthen that.
     pub(super) answer_nanos: Option<u64>,
-    /// Whether it has failed, but neither with a child nor by being cancelled.
+    /// Whether it has failed, but neither with a child nor by a cancellation for another failure.
     pub(super) has_own_error: bool,
 }
 
@@ -114,6 +114,9 @@ pub(super) struct Suspects {
     /// The nanoseconds of each request, and of each answer of a callee, with their weights.
     request_nanos: HashMap<usize, Vec<(f64, f64)>>,
     answer_nanos: HashMap<(usize, CallKind), Vec<(f64, f64)>>,
+    /// The versions that have served the requests before, and the symptoms that have another one.
+    former_versions: HashSet<(usize, String)>,
+    with_release: HashSet<usize>,
     /// When the failed requests started.
     failure_starts: HashMap<usize, Vec<u64>>,
     /// When each call started, and whether it has failed.
@@ -138,6 +141,18 @@ impl Culprit {
 }
 
 impl Suspects {
+    /// The time before must come first.
+    pub(super) fn add_version(&mut self, period: Period, symptoms: &[usize], version: &str) {
+        for &symptom in symptoms {
+            let served = (symptom, version.to_owned());
+            if period == Period::Before {
+                self.former_versions.insert(served);
+            } else if !self.former_versions.contains(&served) {
+                self.with_release.insert(symptom);
+            }
+        }
+    }
+
     pub(super) fn add_request(&mut self, period: Period, symptoms: &[usize], span: &Span, weight: f64) {
         for symptom in symptoms.iter().filter(|_| period == Period::During) {
             self.request_nanos.entry(*symptom).or_default().push((nanos_of(span), weight));
@@ -236,7 +251,7 @@ impl Suspects {
     }
 
     /// Whether the requests of a symptom used to call a target, and fail during its outage. Many drivers make no span
-    /// for a connection that they cannot open.
+    /// for a connection that they cannot open. But a release of their own is as good a reason.
     fn no_longer_reach(&self, symptom: usize, target: &Target, outage: &RangeInclusive<u64>) -> bool {
         let is_to_target = |kind: &CallKind| self.target_of(kind).as_ref() == Some(target);
         let used_to_call =
@@ -244,7 +259,9 @@ impl Suspects {
 
         let Some(failures) = self.failure_starts.get(&symptom) else { return false };
         let in_outage = failures.iter().filter(|start| outage.contains(start)).count();
-        used_to_call && in_outage as f64 >= OUTAGE_SHARE_MIN * failures.len() as f64
+        used_to_call
+            && !self.with_release.contains(&symptom)
+            && in_outage as f64 >= OUTAGE_SHARE_MIN * failures.len() as f64
     }
 
     fn culprit(&self, symptom: usize, shift: &Shift) -> Option<Culprit> {

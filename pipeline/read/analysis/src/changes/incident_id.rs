@@ -2,11 +2,14 @@
 //! It has the minute of its start in UTC, and a hash of its service and kind.
 //! So an incident can be found again without any record, also if a later look puts its start a little earlier.
 
+use std::ops::Range;
+
 use vivace_api::changes::{Change, ChangeKind, START_SLACK_MS};
 use vivace_model::UnixNanos;
 use vivace_model::time_units::MILLISECOND;
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::AROUND_START;
 use crate::namesakes::ServiceKey;
 
 const MINUTE_FORMAT: &str = "%Y%m%d-%H%M";
@@ -33,6 +36,18 @@ impl IncidentId {
         Some(Self { text: text.to_owned(), start: UnixNanos(nanos.try_into().ok()?), service_hash })
     }
 
+    /// As links have it.
+    #[must_use]
+    pub fn as_str(&self) -> &str {
+        &self.text
+    }
+
+    /// The range from a little before its start on.
+    #[must_use]
+    pub fn range_until(&self, end: UnixNanos) -> Range<UnixNanos> {
+        self.start.min(end).before(AROUND_START)..end
+    }
+
     /// The incident with this id, or else that of its service which began nearest to it. Its source may have moved to
     /// another service, which then affects the first.
     pub(super) fn select(&self, incidents: Vec<Change>) -> Option<Change> {
@@ -42,15 +57,14 @@ impl IncidentId {
             let time = change.since_ms.saturating_sub(START_SLACK_MS)..change.until_ms.unwrap_or(u64::MAX);
             time.contains(&start_ms) && services.any(|service| hash_of_service(service) == self.service_hash)
         };
-        let hashes = &self.text[self.text.len() - HASHES_LENGTH..];
-        let distance = |change: &Change| {
-            let apart_ms = change.since_ms.abs_diff(start_ms);
-            let is_alike = change.id.as_ref().is_some_and(|id| id.ends_with(hashes));
-            (!is_alike, apart_ms)
-        };
+        let distance = |change: &Change| (!self.is_alike(change), change.since_ms.abs_diff(start_ms));
+        incidents.into_iter().filter(is_candidate).min_by_key(distance)
+    }
 
-        let found = incidents.into_iter().filter(is_candidate).min_by_key(distance)?;
-        Some(Change { id: Some(self.text.clone()), ..found })
+    /// Whether an incident has its service, kind and operation.
+    pub(super) fn is_alike(&self, change: &Change) -> bool {
+        let hashes = &self.text[self.text.len() - HASHES_LENGTH..];
+        change.id.as_ref().is_some_and(|id| id.ends_with(hashes))
     }
 }
 

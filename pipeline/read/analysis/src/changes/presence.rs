@@ -1,37 +1,26 @@
-//! When a service fell silent, when a job stopped, and when a version or another value arrived.
+//! When a service fell silent, and when a version or another value arrived.
 //! Pure functions of counts.
 
 use std::ops::Range;
 
 use vivace_api::changes::ChangeKind;
-use vivace_model::time_units::{MINUTE, SECOND};
+use vivace_model::time_units::{HOUR, MINUTE, SECOND, WEEK};
 
 use super::series::{Frame, Series};
-use super::shifts::{BASELINE_STEPS_MIN, Shape, Shift, URGENT_SILENCE};
+use super::shifts::{BASELINE_STEPS_MIN, Shift, URGENT_SILENCE};
 
 /// An absence means something if so many spans were to be expected.
-const EXPECTED_SPANS_MIN: f64 = 25.0;
+pub(super) const EXPECTED_SPANS_MIN: f64 = 25.0;
 const SILENCE_MIN: u64 = 45 * SECOND;
 /// If no service sends, the spans may only be late.
 const TOTAL_SILENCE_MIN: u64 = 3 * MINUTE;
 /// A silence is longer than so many usual pauses, and a job has missed so many runs.
-const PAUSES_MIN: u64 = 3;
+pub(super) const PAUSES_MIN: u64 = 3;
 /// The rate before a silence is that of so many steps.
 const RATE_STEPS: usize = 45;
-
-/// What runs more often is a health check or a poll, and no job.
-const JOB_PERIOD_MIN: u64 = 50 * SECOND;
-/// Of so many last steps with runs, the regularity is judged.
-const JOB_STEPS_MAX: usize = 40;
-/// Longer steps blur the runs, so they count only if the shorter ones show no schedule.
-const JOB_STEP_MAX: u64 = 5 * MINUTE;
-/// Random requests are regular by chance in fewer runs. But if a period has many steps, a few exact ones prove it.
-const JOB_RUNS_MIN: usize = 20;
-const RARE_JOB_RUNS_MIN: usize = 5;
-const RARE_JOB_PERIOD_STEPS_MIN: u64 = 8;
-/// The runs so far may differ from their schedule by so many, from the earliest to the latest.
-const JOB_DRIFT_MAX: f64 = 1.5;
-const RARE_JOB_DRIFT_MAX: f64 = 0.35;
+/// A weekly pause lasts at least so long, and the long steps of last week blur its ends by so much.
+const WEEKLY_PAUSE_MIN: u64 = 12 * HOUR;
+const WEEKLY_SLACK: u64 = 2 * HOUR;
 
 /// A value arrives after so many steps that had only other values.
 const ABSENT_STEPS_MIN: usize = 3;
@@ -49,7 +38,9 @@ pub(super) fn silence(spans: &Series, settled: u64, frame: &Frame) -> Option<Shi
     let steps_of_others_only = active.end..frame.active.end.saturating_sub(1);
     let others_send = steps.nanos(&steps_of_others_only) >= SILENCE_MIN / 2;
     let quiet_min = if others_send { SILENCE_MIN } else { TOTAL_SILENCE_MIN };
-    let is_long = quiet_nanos >= quiet_min && quiet_nanos / PAUSES_MIN > usual_pause;
+    let is_long = quiet_nanos >= quiet_min
+        && quiet_nanos / PAUSES_MIN > usual_pause
+        && !paused_last_week(spans, &(steps.time(active.end)..settled), frame);
 
     let latest = active.start.max(active.end.saturating_sub(RATE_STEPS))..active.end;
     let spans_per_nano = spans.count(latest.clone()) as f64 / steps.nanos(&latest) as f64;
@@ -68,11 +59,24 @@ pub(super) fn silence(spans: &Series, settled: u64, frame: &Frame) -> Option<Shi
     Some(silence.settled())
 }
 
-/// The nanoseconds of the longest run of empty steps between two that have spans. None if there are too few steps.
-fn longest_usual_pause(spans: &Series, frame: &Frame) -> Option<u64> {
+/// The steps between each two that have spans.
+pub(super) fn pauses(spans: &Series) -> impl Iterator<Item = Range<usize>> {
     let steps = spans.steps.keys();
-    let neighbours = steps.clone().zip(steps.skip(1));
-    let mut pauses: Vec<_> = neighbours.map(|(step, next)| frame.steps.nanos(&(step + 1..*next))).collect();
+    steps.clone().zip(steps.skip(1)).map(|(step, next)| step + 1..*next)
+}
+
+/// Whether a series had no spans a week before this time either, as on a weekend.
+pub(super) fn paused_last_week(spans: &Series, time: &Range<u64>, frame: &Frame) -> bool {
+    pauses(spans).map(|pause| frame.steps.times(&pause)).any(|pause| {
+        let covers_it =
+            pause.start + WEEK <= time.start + WEEKLY_SLACK && pause.end + WEEK + WEEKLY_SLACK >= time.end;
+        covers_it && pause.end - pause.start >= WEEKLY_PAUSE_MIN
+    })
+}
+
+/// The nanoseconds of the longest run of empty steps between two that have spans. None if there are too few steps.
+pub(super) fn longest_usual_pause(spans: &Series, frame: &Frame) -> Option<u64> {
+    let mut pauses: Vec<_> = pauses(spans).map(|pause| frame.steps.nanos(&pause)).collect();
     pauses.sort_unstable();
 
     // One earlier outage of a service that mostly sends is no usual pause.
@@ -81,76 +85,6 @@ fn longest_usual_pause(spans: &Series, frame: &Frame) -> Option<u64> {
         pauses.pop();
     }
     pauses.pop()
-}
-
-/// The absence of an operation that ran by a schedule.
-pub(super) fn stopped_job(runs: &Series, frame: &Frame) -> Option<Shift> {
-    let steps = &frame.steps;
-    let active = runs.active();
-    let quiet_nanos = frame.for_series(runs).settled.checked_sub(steps.time(active.end))?;
-    if quiet_nanos < PAUSES_MIN * JOB_PERIOD_MIN {
-        return None;
-    }
-
-    let period = period_of(runs, JOB_STEP_MAX, frame).or_else(|| period_of(runs, u64::MAX, frame))?;
-    let missed_runs = quiet_nanos / period;
-    let usual_pause = longest_usual_pause(runs, frame)?;
-    if period < JOB_PERIOD_MIN || missed_runs < PAUSES_MIN || quiet_nanos < 2 * usual_pause {
-        return None;
-    }
-
-    // An explanation needs some runs in its baseline.
-    let last_run = steps.time(active.end);
-    let first_missed = (steps.time(active.end - 1) + period).max(last_run);
-    let time = first_missed..steps.end();
-    let baseline =
-        last_run.saturating_sub(period * JOB_RUNS_MIN as u64).max(steps.time(active.start))..last_run;
-    let stopped = Shift {
-        shape: Shape::Period(period),
-        before: SECOND as f64 / period as f64,
-        excess: SECOND as f64 / period as f64,
-        affected: missed_runs as f64,
-        is_urgent: quiet_nanos >= URGENT_SILENCE,
-        ..Shift::during(ChangeKind::Stopped, time, last_run..steps.end(), baseline)
-    };
-    Some(stopped.settled())
-}
-
-/// The nanoseconds between the last runs, if they kept to a schedule. A run has the same number of requests each time.
-fn period_of(series: &Series, step_max: u64, frame: &Frame) -> Option<u64> {
-    let short_steps =
-        series.steps.iter().rev().take_while(|(step, _)| frame.steps.length(**step) <= step_max);
-    let mut latest: Vec<_> = short_steps.take(JOB_STEPS_MAX).collect();
-    latest.reverse();
-    let (first, last) = latest.first().zip(latest.last())?;
-    let covered = *first.0..*last.0 + 1;
-
-    // Where steps are too long to keep runs apart, each request is a run.
-    let is_sparse = 2 * latest.len() <= covered.len() + 1;
-    let runs_in = |count: u64| if is_sparse { 1.0 } else { count as f64 };
-    let runs: Vec<_> = latest.iter().map(|(step, stats)| (**step, runs_in(stats.count))).collect();
-    let run_count: f64 = runs.iter().map(|(_, count)| count).sum();
-
-    let nanos = frame.steps.nanos(&(covered.start..covered.end - 1)) as f64;
-    let period = nanos / (run_count - runs[runs.len() - 1].1);
-    let drift = drift_of(&runs, period, frame);
-
-    let is_rare = period >= (RARE_JOB_PERIOD_STEPS_MIN * frame.steps.length(covered.start)) as f64;
-    let is_regular = (run_count >= JOB_RUNS_MIN as f64 && drift <= JOB_DRIFT_MAX)
-        || (is_rare && runs.len() >= RARE_JOB_RUNS_MIN && drift <= RARE_JOB_DRIFT_MAX);
-    (period.is_normal() && is_regular).then_some(period as u64)
-}
-
-/// By how many runs the count at the start of each step is ahead of a schedule at most, and behind it at most.
-fn drift_of(runs: &[(usize, f64)], period: f64, frame: &Frame) -> f64 {
-    let mut so_far = 0.0;
-    let mut lead: Range<f64> = 0.0..0.0;
-    for (step, count) in runs {
-        let scheduled = frame.steps.nanos(&(runs[0].0..*step)) as f64 / period;
-        lead = lead.start.min(so_far - scheduled)..lead.end.max(so_far - scheduled);
-        so_far += count;
-    }
-    lead.end - lead.start
 }
 
 /// The last step in which a part of all spans appeared, or came back as in a rollback.

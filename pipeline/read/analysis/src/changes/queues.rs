@@ -12,7 +12,9 @@ use vivace_trace::OutlineFlags;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Kind};
 
 use super::series::Frame;
-use super::shifts::{BASELINE_NANOS_MIN, BASELINE_SPANS_MIN, DURATION_MIN, Shape, Shift, URGENT_BACKLOG};
+use super::shifts::{
+    BASELINE_NANOS_MIN, BASELINE_SPANS_MIN, DURATION_MIN, Shape, Shift, State, URGENT_BACKLOG,
+};
 use super::survey::{Survey, Symptom};
 use crate::Scope;
 use crate::name::Name;
@@ -25,6 +27,10 @@ const RECENT: u64 = 2 * MINUTE;
 /// The sizes of the samples of that time, and of the time before it.
 const RECENT_SPANS_MAX: usize = 3000;
 const EARLIER_SPANS_MAX: usize = 10_000;
+/// The time before is a day. If messages have waited for all of that, it reaches beyond where they became the norm.
+const LOOKBACKS: [u64; 2] = [DAY, 6 * DAY];
+/// So many backlogs that have ended are looked at.
+const FORMER_MAX: usize = 3;
 /// A consumer is behind if most of at least so many recent messages waited so long.
 const MESSAGES_MIN: usize = 5;
 const WAIT_MIN: u64 = SECOND;
@@ -48,11 +54,65 @@ struct Wait {
     nanos: u64,
 }
 
-/// The consumers that are behind at the end of the range.
+/// The consumers that are behind at the end of the range, and those that have caught up at a time that the scope knows.
 pub(super) async fn backlogs(scope: &Scope, survey: &Survey) -> Result<Vec<Symptom>, QueryError> {
     let frame = &survey.frame;
+    let end = frame.steps.time(frame.active.end);
+    let mut symptoms = backlogs_at(scope, survey, end).await?;
+    for Symptom { shift, .. } in &mut symptoms {
+        *shift = Shift { time: shift.time.start..frame.steps.end(), ..shift.clone() }.settled();
+    }
+
+    for time in scope.former_backlogs.iter().filter(|time| time.end <= end).take(FORMER_MAX) {
+        for former in former_backlogs(scope, survey, time).await? {
+            let is_same = |known: &Symptom| {
+                known.condition() == former.condition() && known.shift.coincides_with(&former.shift)
+            };
+            if !symptoms.iter().any(is_same) {
+                symptoms.push(former);
+            }
+        }
+    }
+    Ok(symptoms)
+}
+
+/// The consumers that were behind in the middle of a time, and whose waits were short after it.
+async fn former_backlogs(
+    scope: &Scope,
+    survey: &Survey,
+    time: &Range<u64>,
+) -> Result<Vec<Symptom>, QueryError> {
+    let middle = time.start.midpoint(time.end + RECENT).min(time.end);
+    let mut symptoms = backlogs_at(scope, survey, middle).await?;
+    if symptoms.is_empty() {
+        return Ok(symptoms);
+    }
+
+    let consumers = FieldExpr::any(symptoms.iter().map(Symptom::condition));
+    let after = time.end..time.end + URGENT_BACKLOG;
+    let later =
+        sample_waits(&scope.sampling(Coverage::Rough), survey, Some(consumers), after, RECENT_SPANS_MAX)
+            .await?;
+
+    symptoms.retain(|Symptom { service, operation, shift, .. }| {
+        later.iter().any(|(consumer, waits)| {
+            let is_own = consumer.service == *service && Some(&consumer.operation) == operation.as_ref();
+            is_own && percentile(waits, MEDIAN) < WAIT_MIN.max(shift.after as u64 / FACTOR_MIN)
+        })
+    });
+    for Symptom { shift, .. } in &mut symptoms {
+        shift.state = State::Ended;
+        shift.time.end = time.end;
+        shift.is_urgent = is_urgent(time.end.saturating_sub(shift.time.start), shift.after as u64);
+    }
+    Ok(symptoms)
+}
+
+/// The consumers that were behind at a time.
+async fn backlogs_at(scope: &Scope, survey: &Survey, end: u64) -> Result<Vec<Symptom>, QueryError> {
+    let frame = &survey.frame;
     let services = &survey.counts.consumers;
-    let Range { start, end } = frame.steps.times(&frame.active);
+    let start = frame.steps.time(frame.active.start);
     let recent_start = end.min(frame.settled).saturating_sub(RECENT);
     if services.is_empty() || recent_start <= start {
         return Ok(Vec::new());
@@ -73,22 +133,32 @@ pub(super) async fn backlogs(scope: &Scope, survey: &Survey) -> Result<Vec<Sympt
         return Ok(Vec::new());
     }
 
-    let operations = recent.keys().map(|consumer| consumer.operation.is_in(&Intrinsic::Name.into()));
-    let of_operations = FieldExpr::any(operations);
-    let earlier_start = start.max(end.saturating_sub(DAY));
-    let earlier =
-        sample_waits(scope, survey, Some(of_operations), earlier_start..recent_start, EARLIER_SPANS_MAX)
-            .await?;
-
     let mut symptoms = Vec::new();
-    for (consumer, recent_waits) in recent {
-        if let Some(earlier_waits) = earlier.get(&consumer)
-            && let Some(shift) = growth(earlier_waits, &recent_waits, frame)
-        {
-            symptoms.push(Symptom::new(consumer.service, Some(consumer.operation), shift));
+    for lookback in LOOKBACKS {
+        let operations = recent.keys().map(|consumer| consumer.operation.is_in(&Intrinsic::Name.into()));
+        let of_operations = FieldExpr::any(operations);
+        let earlier_start = start.max(end.saturating_sub(lookback));
+        let earlier =
+            sample_waits(scope, survey, Some(of_operations), earlier_start..recent_start, EARLIER_SPANS_MAX)
+                .await?;
+
+        for (consumer, earlier_waits) in earlier {
+            if let Some(shift) =
+                recent.get(&consumer).and_then(|waits| growth(&earlier_waits, waits, end, frame))
+            {
+                recent.remove(&consumer);
+                symptoms.push(Symptom::new(consumer.service, Some(consumer.operation), shift));
+            }
+        }
+        if recent.is_empty() || earlier_start == start {
+            break;
         }
     }
     Ok(symptoms)
+}
+
+const fn is_urgent(lasted: u64, median_wait: u64) -> bool {
+    lasted >= URGENT_BACKLOG && median_wait >= URGENT_WAIT_MIN
 }
 
 /// A sample of the waits before the consumers that meet a condition.
@@ -150,7 +220,7 @@ fn percentile(waits: &[Wait], percent: usize) -> u64 {
 }
 
 /// Compares the recent waits with the first quarter of the earlier ones.
-fn growth(earlier: &[Wait], recent: &[Wait], frame: &Frame) -> Option<Shift> {
+fn growth(earlier: &[Wait], recent: &[Wait], end: u64, frame: &Frame) -> Option<Shift> {
     let usual_count = (earlier.len() / 4).max(BASELINE_SPANS_MIN as usize);
     let usual = earlier.get(..usual_count)?;
     let long_wait = percentile(usual, USUAL_PERCENTILE).saturating_mul(FACTOR_MIN);
@@ -166,13 +236,13 @@ fn growth(earlier: &[Wait], recent: &[Wait], frame: &Frame) -> Option<Shift> {
     let last_usual = all.iter().rfind(|wait| wait.consumed_at < since)?.consumed_at;
     let step_of = |wait: &Wait| frame.steps.step_of(wait.consumed_at);
     let steps = all.chunk_by(|left, right| step_of(left) == step_of(right));
-    let time = since..frame.steps.end();
+    let time = since..end;
     let baseline = last_usual.saturating_sub(BASELINE_NANOS_MIN)..last_usual;
     Some(Shift {
         before: percentile(usual, MEDIAN) as f64,
         after: recent_median as f64,
         excess: recent_median as f64,
-        is_urgent: lasted >= URGENT_BACKLOG && recent_median >= URGENT_WAIT_MIN,
+        is_urgent: is_urgent(lasted, recent_median),
         shape: Shape::Waits(steps.map(|step| (step[0].consumed_at, percentile(step, MEDIAN))).collect()),
         ..Shift::during(ChangeKind::Queue, time.clone(), time, baseline)
     })

@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use vivace_api::changes::{Change, ChangeKind, Trend};
 use vivace_model::time_units::MINUTE;
@@ -13,7 +14,7 @@ use super::incident::Incident;
 use super::incident_id::incident_id;
 use super::question::question;
 use super::series::{Series, rounded};
-use super::shifts::{Shape, State};
+use super::shifts::{Shape, State, WINDOW_MAX};
 use super::sources::sources;
 use super::survey::{Release, Symptom};
 use super::wording;
@@ -155,10 +156,44 @@ impl Report<'_> {
             explain: question(
                 shift.kind,
                 &self.requests_to_explain(position, effects),
-                &shift.window,
+                &self.window_to_explain(position),
                 &shift.baseline,
             ),
         }
+    }
+
+    /// The window of a symptom, without the times in which something else would get the blame.
+    fn window_to_explain(&self, position: usize) -> Range<u64> {
+        let Findings { survey, symptoms, calls } = self.findings;
+        let Symptom { service, shift, .. } = &symptoms[position];
+        let Range { start, end } = shift.window;
+
+        // A callee that has recovered does not explain what goes on.
+        let callees = symptoms.iter().enumerate().filter(|(callee, _)| calls.waits_for(position, *callee));
+        let recoveries = callees.map(|(_, callee)| callee.shift.time.end);
+        if let Some(recovery) =
+            recoveries.filter(|time| shift.is_open() && *time > start && time + ROLLOUT <= end).max()
+        {
+            return recovery..end;
+        }
+        if shift.escalation.is_some()
+            || shift.is_intermittent
+            || !matches!(shift.shape, Shape::Step | Shape::Code(_))
+        {
+            return start..end;
+        }
+
+        // Nor does a later release, or what has happened to the callers of a service since it went.
+        let first = (shift.time.start + shift.first_step_nanos).min(start);
+        let releases = survey.releases(service);
+        let arrivals = releases.iter().filter_map(|release| Some(survey.frame.steps.time(release.arrival?)));
+        let later = arrivals
+            .filter(|time| *time >= first + ROLLOUT)
+            .chain(shift.kind.is_absence().then_some(first + WINDOW_MAX));
+        later
+            .min()
+            .filter(|time| *time < end)
+            .map_or(start..end, |time| first.max(time.saturating_sub(WINDOW_MAX))..time)
     }
 
     /// The affected requests of the other services that call the culprit of a source themselves.
@@ -181,7 +216,8 @@ impl Report<'_> {
         let survey = &self.findings.survey;
         let steps = &survey.frame.steps;
         let step = steps.length(steps.step_of(start));
-        let time = start.saturating_sub(ROLLOUT.max(step))..=start.saturating_add(step.max(MINUTE));
+        let time =
+            start.saturating_sub(ROLLOUT.max(step))..=start.saturating_add(step.clamp(MINUTE, ROLLOUT));
 
         let arrived_then =
             |release: &Release<'_>| release.arrival.is_some_and(|step| time.contains(&steps.time(step)));

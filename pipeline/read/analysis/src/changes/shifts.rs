@@ -23,11 +23,11 @@ use vivace_model::time_units::{MINUTE, SECOND};
 use self::beginning::{first_failures, is_after_first_data};
 use self::episodes::{Episode, RAMP_FACTOR, episodes};
 use self::evidence::Evidence;
-use self::habits::{are_habit, is_usually_absent, like_episodes};
+use self::habits::{are_habit, is_new_habit, is_usually_absent, like_episodes};
 use self::levels::{Levels, Signal};
 use self::shift::without_onset;
 pub(crate) use self::shift::{
-    BASELINE_NANOS_MIN, NORM_AFTER_MAX, Shape, Shift, State, is_traffic, norm_after,
+    BASELINE_NANOS_MIN, NORM_AFTER_MAX, Shape, Shift, State, WINDOW_MAX, is_traffic, norm_after,
 };
 pub(super) use self::urgency::{URGENT_BACKLOG, URGENT_SILENCE};
 use super::series::{Frame, Series};
@@ -80,17 +80,25 @@ fn shifts_of(evidence: &Evidence<'_>) -> Vec<Shift> {
     let all = episodes(evidence);
 
     let mut shifts = Vec::new();
+    let mut habit = Vec::new();
     for episode in &all {
         let like = like_episodes(evidence, episode, &all);
         let is_clear = episode.state != State::Ended
             || evidence.is_clear_in_hindsight(&episode.steps, &episode.baseline);
-        if is_clear && !are_habit(evidence, &like) && !is_usually_absent(evidence, episode, &all) {
+        if are_habit(evidence, &like) {
+            habit.push(episode);
+        } else if is_clear && !is_usually_absent(evidence, episode, &all) {
             let recurrences = like.iter().filter(|other| other.steps.start < episode.steps.start).count();
             let shift = Shift { recurrences, ..shift_of(evidence, episode) };
             if !is_daily_drift(evidence, episode, &shift) {
                 shifts.push(shift);
             }
         }
+    }
+
+    if let Some(intermittent) = intermittent_shift(evidence, &habit, &all) {
+        shifts.retain(|shift| !intermittent.time.contains(&shift.time.start));
+        shifts.push(intermittent);
     }
 
     if evidence.levels.signal == Signal::Errors
@@ -103,6 +111,39 @@ fn shifts_of(evidence: &Evidence<'_>) -> Vec<Shift> {
         }
     }
     shifts
+}
+
+/// One shift for a harmful habit that the series has not always had. It lasts until two of its turns are missing.
+fn intermittent_shift(evidence: &Evidence<'_>, habit: &[&Episode], all: &[Episode]) -> Option<Shift> {
+    let steps = &evidence.frame.steps;
+    let like = like_episodes(evidence, habit.last()?, all);
+    let interval =
+        like.windows(2).map(|pair| steps.nanos(&(pair[0].steps.start..pair[1].steps.start))).max()?;
+
+    // The next may be longer or worse.
+    let is_part = |episode: &&Episode| {
+        let nanos_after = steps.nanos(&(like[like.len() - 1].steps.start..episode.steps.start));
+        episode.steps.start >= like[0].steps.start && nanos_after <= 2 * interval
+    };
+    let episodes: Vec<_> = all.iter().filter(is_part).collect();
+    if !is_new_habit(evidence, &(episodes[0].steps.start..episodes.last()?.steps.end), interval) {
+        return None;
+    }
+
+    let parts: Vec<_> = episodes.iter().map(|episode| shift_of(evidence, episode)).collect();
+    let (last, earlier) = parts.split_last()?;
+    let is_open = last.time.end + 2 * interval > steps.end();
+    let shift = Shift {
+        time: parts[0].time.start..if is_open { steps.end() } else { last.time.end },
+        state: if is_open { State::Open } else { State::Ended },
+        first_step_nanos: parts[0].first_step_nanos,
+        affected: parts.iter().map(|part| part.affected).sum(),
+        is_urgent: parts.iter().any(|part| part.is_urgent),
+        recurrences: earlier.len(),
+        is_intermittent: true,
+        ..last.clone()
+    };
+    shift.is_urgent.then(|| shift.settled())
 }
 
 /// Durations rise with the traffic of the day. Noise on top of that may begin an episode, which then lasts for hours.
@@ -168,7 +209,21 @@ fn shift_of(evidence: &Evidence<'_>, episode: &Episode) -> Shift {
     }
 
     let is_urgent = urgency::is_urgent(evidence, episode);
-    Shift { shape, state: episode.state, before, after, excess, affected, is_urgent, ..shift }
+    let escalation = escalation(evidence, episode);
+    Shift { shape, state: episode.state, before, after, excess, affected, is_urgent, escalation, ..shift }
+}
+
+/// The step from which on an episode was clearly worse.
+fn escalation(evidence: &Evidence<'_>, episode: &Episode) -> Option<Range<u64>> {
+    let Evidence { levels, frame, .. } = evidence;
+    if levels.signal.is_traffic() || episode.is_gradual {
+        return None;
+    }
+
+    let steps = without_onset(&episode.steps);
+    let step = evidence.last_jump(steps.clone())?;
+    let is_rise = levels.exceeds(levels.mean(step..steps.end), levels.mean(steps.start..step));
+    is_rise.then(|| frame.steps.times(&(step - 1..step + 1)))
 }
 
 /// The steps whose level is reported: the last ones while it lasts. Then all of a sudden change, or the peak of a ramp.

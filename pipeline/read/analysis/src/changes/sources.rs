@@ -39,7 +39,12 @@ pub(super) fn sources(symptoms: &[Symptom], calls: &Calls) -> Vec<usize> {
                 let is_in_time = symptoms[effect].shift.is_during(&symptoms[cause].shift);
                 let is_survived = |symptom: usize| symptoms[symptom].shift.shape == Shape::Survived;
                 let is_too_mild = is_survived(cause) && !is_survived(effect);
-                cause != effect && !would_be_circle && is_in_time && !is_too_mild && rule(&pair)
+                cause != effect
+                    && !would_be_circle
+                    && is_in_time
+                    && !is_too_mild
+                    && rule(&pair)
+                    && !pair.would_hide_news()
             };
             let Some(cause) = (0..symptoms.len()).find(|cause| is_cause(*cause)) else { continue };
 
@@ -72,6 +77,12 @@ impl Pair<'_> {
 
     fn cause(&self) -> &Symptom {
         &self.symptoms[self.cause]
+    }
+
+    /// An older symptom explains an urgent one only if it is large enough to account for it.
+    fn would_hide_news(&self) -> bool {
+        let effect = &self.effect().shift;
+        effect.is_urgent && !effect.began_with(&self.cause().shift) && !is_passed_on(self)
     }
 
     fn waits_for_cause(&self) -> bool {

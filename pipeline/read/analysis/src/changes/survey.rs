@@ -11,8 +11,9 @@ use vivace_traceql::ast::{FieldExpr, Intrinsic};
 
 use super::counts::{Counts, Wanted, unless_given_up};
 use super::history::History;
+use super::jobs;
 use super::operations::Costs;
-use super::presence::{arrival, silence, stopped_job};
+use super::presence::{EXPECTED_SPANS_MIN, PAUSES_MIN, arrival, silence};
 use super::renames::{former_services, join_operations};
 use super::series::{Frame, Series};
 use super::shifts::{
@@ -33,6 +34,8 @@ const TOO_SLOW: &str = "counting them took too long, so no slowdown is found";
 const GAP_SHARE_MAX: f64 = 0.1;
 /// Some operations account for the failures of their service if they have this share of them.
 const PARTS_SHARE_MIN: f64 = 0.6;
+/// A service whose operations have lost their requests has an outage if at most this share of all is left.
+const OUTAGE_SHARE_MAX: f64 = 0.25;
 /// Fewer spans of a service may be stragglers.
 const GOING_ON_SPANS_MIN: u64 = 5;
 
@@ -234,15 +237,7 @@ impl Survey {
 
         let mut symptoms = Vec::new();
         for (operation, series) in self.operations_of(service) {
-            let mut found = shifts(series, &self.frame);
-            if let Some(stopped) = stopped_job(series, &self.frame) {
-                found.retain(|shift| shift.kind != ChangeKind::LessTraffic || shift.state == State::Ended);
-                found.push(stopped);
-            }
-
-            for mut shift in found {
-                // Releases rename and remove operations.
-                shift.is_urgent &= shift.kind != ChangeKind::LessTraffic;
+            for shift in self.shifts_of_operation(series) {
                 let former_operation = self.former_operations.get(service).and_then(|all| all.get(operation));
                 let former_operation = former_operation
                     .filter(|(_, renamed_at)| *renamed_at > shift.baseline.start)
@@ -279,6 +274,19 @@ impl Survey {
         symptoms
     }
 
+    fn shifts_of_operation(&self, requests: &Series) -> Vec<Shift> {
+        let mut found = shifts(requests, &self.frame);
+        for stop in jobs::stops(requests, &self.frame) {
+            found.retain(|shift| shift.kind != ChangeKind::LessTraffic || !shift.coincides_with(&stop));
+            found.push(stop);
+        }
+        if let Some(failures) = jobs::failures(requests, &self.frame) {
+            found.retain(|shift| shift.kind != ChangeKind::Errors || !shift.is_during(&failures));
+            found.push(failures);
+        }
+        found
+    }
+
     fn operations_of(&self, service: &ServiceKey) -> impl Iterator<Item = (&Name, &Series)> {
         self.counts.operations.get(service).into_iter().flatten()
     }
@@ -291,7 +299,17 @@ impl Survey {
         symptoms: &mut Vec<Symptom>,
     ) {
         let has_ids_in_names = self.has_mostly_rare_operations(service, requests);
-        for shift in shifts(requests, &self.frame) {
+        let of_service = shifts(requests, &self.frame);
+
+        // Releases rename and remove operations, so their loss is urgent only if little but probes is left.
+        let is_loss = |shift: &Shift| shift.kind == ChangeKind::LessTraffic;
+        for Symptom { shift, .. } in symptoms.iter_mut().filter(|symptom| is_loss(&symptom.shift)) {
+            let mut losses = of_service.iter().filter(|loss| is_loss(loss) && loss.coincides_with(shift));
+            let is_outage = losses.any(|loss| loss.after <= OUTAGE_SHARE_MAX * loss.before);
+            shift.is_urgent &= is_outage;
+        }
+
+        for shift in of_service {
             let is_part =
                 |symptom: &Symptom| symptom.shift.kind == shift.kind && symptom.shift.coincides_with(&shift);
             let parts = symptoms.iter().filter(|symptom| is_part(symptom));
@@ -400,7 +418,9 @@ impl Survey {
 /// Puts one symptom in the place of the absences of several services during a gap in all spans.
 fn replace_by_gap(symptoms: &mut Vec<Symptom>, gap: Shift) {
     let is_part = |symptom: &Symptom| {
-        symptom.shift.kind.is_absence() && symptom.shift.shape != Shape::Gap && symptom.shift.is_during(&gap)
+        symptom.shift.kind.is_absence()
+            && symptom.shift.shape != Shape::Gap
+            && is_owed_to(&symptom.shift, &gap)
     };
     let services: BTreeSet<_> =
         symptoms.iter().filter(|part| is_part(part)).map(|part| &part.service).collect();
@@ -418,4 +438,15 @@ fn replace_by_gap(symptoms: &mut Vec<Symptom>, gap: Shift) {
     let is_urgent = gap.time.end - gap.time.start >= URGENT_SILENCE;
     let shift = Shift { kind: ChangeKind::Silent, shape: Shape::Gap, affected: 0.0, is_urgent, ..gap };
     symptoms.push(Symptom::new(largest.service.clone(), None, shift));
+}
+
+/// Whether a gap explains an absence. After it, a job or a quiet service needs some time to show that it is there.
+fn is_owed_to(absence: &Shift, gap: &Shift) -> bool {
+    let grace = match absence.shape {
+        Shape::Period(period) => PAUSES_MIN * period,
+        _ => (EXPECTED_SPANS_MIN / absence.before * SECOND as f64) as u64,
+    };
+    let began_in_gap =
+        absence.time.start.saturating_add(grace) >= gap.time.start && absence.time.start < gap.time.end;
+    absence.is_during(gap) || (began_in_gap && absence.time.end < gap.time.end.saturating_add(grace))
 }

@@ -7,7 +7,7 @@ use vivace_api::changes::{ChangeKind, Trend};
 use vivace_api::explain::PartKind;
 use vivace_model::counted;
 use vivace_model::quantity::{duration, estimated_count, estimated_duration, percent, significant};
-use vivace_model::time_units::DAY;
+use vivace_model::time_units::{DAY, HOUR};
 use vivace_traceql::ast::Pipeline;
 
 use super::culprits::{Culprit, Harm, Target};
@@ -99,6 +99,9 @@ pub(super) fn impact(incident: &Incident<'_>) -> String {
 pub(super) fn detail(incident: &Incident<'_>) -> Phrase {
     let source = &incident.source.shift;
     let version = incident.version.map(|version| match incident.culprit {
+        _ if source.first_step_nanos >= HOUR => {
+            format!("Version {version} arrived within hours of its start. ")
+        }
         Some(_) => format!("Version {version} arrived at the same time. "),
         None => format!("It began with version {version}. "),
     });
@@ -154,7 +157,13 @@ fn consequences(incident: &Incident<'_>) -> Vec<Phrase> {
     }
 
     let source = &incident.source.shift;
-    if source.recurrences > 0 {
+    if source.is_intermittent {
+        sentences.push(phrase![
+            "It comes and goes, and has happened ",
+            counted(source.recurrences + 1, "time"),
+            "."
+        ]);
+    } else if source.recurrences > 0 {
         let before =
             if source.recurrences == 1 { "once".into() } else { counted(source.recurrences, "time") };
         sentences.push(phrase!["The same happened ", before, " in the day before."]);
@@ -195,6 +204,9 @@ pub(super) fn figure(shift: &Shift) -> String {
     let factor = after / before.max(f64::EPSILON);
     match shift.kind {
         ChangeKind::Errors if shift.shape == Shape::Survived => "failing calls".into(),
+        ChangeKind::Errors if shift.is_diluted() && after < 1.0 => {
+            format!("at least {} errors", percent(after))
+        }
         ChangeKind::Errors => format!("{} errors", percent(after)),
         ChangeKind::Refusals => match &shift.shape {
             Shape::Code(code) => format!("{} with {code}", percent(after)),

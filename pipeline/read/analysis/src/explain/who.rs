@@ -25,6 +25,8 @@ const VALUE_CALLS_MIN: f64 = 1.5;
 /// A value accounts for a finding if this share of the affected calls have it, and fewer of the others by this gap.
 const SHARE_MIN: f64 = 0.6;
 const GAP_MIN: f64 = 0.45;
+/// A version or a pod that the baseline lacks needs this share.
+const NEW_RESOURCE_SHARE_MIN: f64 = 0.85;
 /// Another value fits as well if its gap is smaller by at most this.
 const ALIKE_GAP_MAX: f64 = 0.05;
 /// The multiplier of Fibonacci hashing: 2 to the power of 64, divided by the golden ratio.
@@ -214,6 +216,15 @@ fn compare<'a>(
 
     let ranked = differences.iter().flat_map(|first| std::iter::once(first).chain(&first.alike));
     let fits = ranked.filter_map(|difference| fit(difference, spans, &tallies));
+
+    // If the former version or pod is affected, too, the new one has only come meanwhile.
+    let came_meanwhile = |fit: &Fit<'_>| {
+        control == Control::Baseline
+            && matches!(fit.feature.key, Key::Resource(_))
+            && fit.control_share == 0.0
+            && fit.affected_share < NEW_RESOURCE_SHARE_MIN
+    };
+    let fits = fits.filter(|fit| !came_meanwhile(fit));
     (attribution(fits, control), Comparison { spans, differences, ..Comparison::default() })
 }
 

@@ -96,6 +96,10 @@ impl<'a> Operation<'a> {
 }
 
 impl Exception {
+    pub(super) fn is_request(&self) -> bool {
+        !self.operation().is_usually_request()
+    }
+
     pub(super) fn is_about(&self, span: &Span) -> bool {
         self.operation() == Operation::of(span)
     }

@@ -210,7 +210,9 @@ fn exceptions_in(sample: &Sample, services: Vec<String>) -> (Learned, Vec<String
 }
 
 /// Leaves out the services without exceptions, and shares the limit among the others.
-fn most_frequent(mut exceptions: BTreeMap<String, Vec<Exception>>) -> BTreeMap<String, Vec<Exception>> {
+pub(super) fn most_frequent(
+    mut exceptions: BTreeMap<String, Vec<Exception>>,
+) -> BTreeMap<String, Vec<Exception>> {
     exceptions.retain(|_, of_service| !of_service.is_empty());
 
     let total = |each: usize| exceptions.values().map(|of_service| of_service.len().min(each)).sum::<usize>();

@@ -59,7 +59,8 @@ pub(super) const WHY: Tool = Tool {
 
 async fn what_changed(call: Call) -> Result<ToolOutput, QueryError> {
     let (service, range) = (call.arguments.text(SERVICE), call.range()?);
-    let mut found = call.scope()?.extrapolating(true).run("changes", |scope| changes(scope, service)).await?;
+    let scope = call.api.with_backlogs(&call.caller, call.scope()?);
+    let mut found = scope.extrapolating(true).run("changes", |scope| changes(scope, service)).await?;
     call.api.identify(&call.caller, call.arguments.text(ENVIRONMENT), &mut found.value.changes);
 
     let (all, period) = (&found.value.changes, during(&range));

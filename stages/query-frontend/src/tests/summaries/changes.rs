@@ -383,6 +383,26 @@ async fn queued(is_linked: bool, wait: fn(u64) -> u64) -> Caller {
 }
 
 #[tokio::test]
+async fn a_known_backlog_has_ended_only_if_its_waits_are_short_again() {
+    let incidents_of = async |wait: fn(u64) -> u64| {
+        let caller = queued(false, wait).await;
+        let reader = vivace_query::Caller::new(vec![vivace_model::TenantId::default()], None);
+        let scope =
+            vivace_analysis::Scope::new(&caller.fixture.engine, &reader, vivace_model::UnixNanos(BEGIN)..NOW);
+
+        let time = BEGIN + 200 * S..BEGIN + 420 * S;
+        let scope = scope.with_former_backlogs(vec![time]);
+        let found = scope.run("incidents", vivace_analysis::changes::incidents).await.unwrap();
+        Vec::from_iter(found.value.incidents.into_iter().map(|incident| incident.summary))
+    };
+
+    let drained = incidents_of(|second| if (200..400).contains(&second) { 4000 } else { 20 }).await;
+    assert_eq!(drained, ["mailer work was 4 s behind its queue"]);
+    let lasting = incidents_of(|second| if second >= 200 { 4000 } else { 20 }).await;
+    assert_eq!(lasting, ["mailer work is 4 s behind its queue"]);
+}
+
+#[tokio::test]
 async fn a_backlog_is_found_and_explained_by_parents_and_by_links() {
     for is_linked in [false, true] {
         let mut caller = queued(is_linked, |second| if second < 420 { 20 } else { 4000 }).await;

@@ -1,5 +1,7 @@
 //! Incidents of a gateway that calls a service, which calls a database: how long they last, and who is their source.
 
+mod namesakes;
+
 use serde_json::json;
 use vivace_proto::otlp::trace::Status;
 
@@ -203,61 +205,15 @@ async fn a_new_name_is_no_incident_and_hides_none() {
     );
 }
 
-/// The start page of services that are all named `api`, each with its namespace and its spans.
-async fn overview_of_namesakes(services: Vec<(Option<&str>, Vec<Span>)>) -> Json {
-    let mut resources = Vec::new();
-    for ((namespace, mut spans), number) in services.into_iter().zip(1..) {
-        for span in &mut spans {
-            span.trace_id[0] = number;
-        }
-
-        let mut resource = of_service("api", spans);
-        let attributes = &mut resource.resource.as_mut().unwrap().attributes;
-        attributes.extend(namespace.map(|name| attribute("service.namespace", name)));
-        resources.push(resource);
-    }
-
-    let caller = Caller { range: NOW.0 - 15 * MINUTE..NOW.0, ..Caller::of_block(resources).await };
-    caller.get("/api/changes?").await
-}
-
 #[tokio::test]
-async fn services_of_one_name_have_their_own_incidents() {
-    let answer = overview_of_namesakes(vec![
-        (Some("shop"), operation("GET /", 0..120, 20, 0)),
-        (Some("billing"), [operation("GET /", 15..120, 20, 0), operation("GET /", 0..15, 20, 2)].concat()),
-        (Some("mail"), operation("GET /", 30..120, 20, 0)),
-    ])
-    .await;
+async fn a_job_whose_parent_never_arrives_has_stopped_in_a_short_range_too() {
+    let runs = operation("export", 240..900, 20, 0).into_iter().step_by(300);
+    let runs = runs.map(|run| Span { kind: 1, parent_span_id: vec![9; 8], ..run });
+    let services =
+        vec![of_service("function", runs.collect()), of_service("web", operation("GET /", 0..900, 1, 0))];
 
-    let changes = list(&answer, "changes");
-    assert_eq!(
-        texts(changes, "summary"),
-        ["billing/api GET / has 100 % errors", "mail/api has sent no spans"]
-    );
-    assert_eq!(
-        [texts(changes, "service"), texts(changes, "namespace")],
-        [["api", "api"], ["billing", "mail"]]
-    );
-    assert!(changes[0]["explain"]["q"].as_str().unwrap().contains(r#"service.namespace = "billing""#));
-
-    let [row] = list(&answer, "services") else { panic!("{answer}") };
-    assert_eq!(texts(list(row, "trends"), "figure"), ["100 % errors in billing", "no spans in mail"]);
-    assert_eq!(row["lastSeenMs"], json!(null));
-}
-
-#[tokio::test]
-async fn a_namespace_that_is_added_or_renamed_is_no_incident() {
-    let before = |namespace| (namespace, operation("GET /", 15..120, 20, 0));
-    let after = |namespace| (Some(namespace), operation("GET /", 0..15, 20, 0));
-
-    for services in [
-        vec![before(None), after("shop")],
-        vec![before(Some("default")), after("shop")],
-        vec![before(None), before(None), after("shop"), after("billing")],
-    ] {
-        assert_eq!(overview_of_namesakes(services).await["changes"], json!([]));
-    }
+    let caller = Caller { range: NOW.0 - 15 * MINUTE..NOW.0, ..Caller::of_block(services).await };
+    assert_eq!(only_change(&caller).await["summary"], "function export has stopped running");
 }
 
 /// A request every two seconds for an hour. `spans` gets its number, and whether it is of the last ten minutes.
@@ -318,6 +274,18 @@ async fn neither_a_cancelled_call_nor_one_that_always_failed_is_the_culprit() {
     assert_eq!(json!([groups[1]["cancelled"], groups[2]["cancelled"]]), json!([null, true]));
 }
 
+#[tokio::test]
+async fn a_cancelled_call_is_the_culprit_if_nothing_else_has_failed() {
+    let caller = hour_of(|_, is_late| {
+        let call = span(2, 1, 3, vec![attribute("server.address", "pg")]);
+        vec![
+            failing(span(1, 0, 2, vec![]), is_late, "failed"),
+            failing(call, is_late, "A task was canceled."),
+        ]
+    });
+    assert_eq!(only_change(&caller.await).await["dependency"], "pg");
+}
+
 /// The dependency of each incident, and how many services it has. Each service gets a request every two seconds, whose
 /// numbers count back from now. `orders` and `web` call pg, `search` another host. Only `orders` records failed calls.
 async fn incidents_of_three_services(has_failed: impl Fn(&str, u64) -> bool) -> Vec<(String, usize)> {
@@ -370,6 +338,28 @@ async fn a_database_that_rejects_some_statements_is_not_blamed_for_the_failures_
         _ => false,
     };
     assert_eq!(incidents_of_three_services(has_failed).await, [("none".to_owned(), 1), ("pg".to_owned(), 1)]);
+}
+
+#[tokio::test]
+async fn nor_for_those_of_a_release_that_no_longer_reaches_it() {
+    let service = |name: &str, version: &str, numbers: Range<u64>| {
+        let request = |number: u64| {
+            let call = (version == "1").then(|| span(2, 1, 3, vec![attribute("server.address", "pg")]));
+            let spans = [span(1, 0, 2, vec![])].into_iter().chain(call);
+            spans.map(move |span| {
+                of_request(failing(span, number < 300, "failed"), number, number << 8 | name.len() as u64)
+            })
+        };
+        let mut resource = of_service(name, numbers.flat_map(request).collect());
+        resource.resource.as_mut().unwrap().attributes.push(attribute("service.version", version));
+        resource
+    };
+    let services =
+        vec![service("orders", "1", 1..1800), service("web", "1", 300..1800), service("web", "2", 1..300)];
+
+    let answer = Caller::of_block(services).await.get("/api/incidents?").await;
+    let of_web = list(&answer, "incidents").iter().find(|incident| incident["service"] == "web").unwrap();
+    assert_eq!(json!([of_web["version"], of_web["dependency"]]), json!(["2", null]));
 }
 
 #[tokio::test]

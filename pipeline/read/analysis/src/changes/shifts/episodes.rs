@@ -26,6 +26,8 @@ const AMPLE_RECOVERY_STEPS: usize = 30;
 /// An episode goes on after a pause of up to a quarter of its length, within these bounds.
 const PAUSE_MIN: u64 = 2 * MINUTE;
 const PAUSE_MAX: u64 = 30 * MINUTE;
+/// After so many relapses, the next is expected.
+const RELAPSES_MIN: usize = 2;
 /// Without requests for so long, and for so many of their usual pauses, an episode has ended.
 const UNUSED_MIN: u64 = 30 * MINUTE;
 const UNUSED_PAUSES_MIN: u64 = 10;
@@ -63,6 +65,7 @@ pub(super) fn episodes(evidence: &Evidence<'_>) -> Vec<Episode> {
     let levels = &evidence.levels;
     let mut walk = Walk { evidence, usual: Vec::new(), floor: None };
     let mut episodes: Vec<Episode> = Vec::new();
+    let mut pauses_of_last = Vec::new();
 
     for step in levels.with_data(0..levels.len()) {
         if episodes.last().is_some_and(|last| step < last.steps.end) {
@@ -74,15 +77,23 @@ pub(super) fn episodes(evidence: &Evidence<'_>) -> Vec<Episode> {
         };
 
         levels.with_data(step..window.start).for_each(|earlier| walk.add_usual(earlier));
-        let episode = match episodes.pop_if(|last| walk.is_resumed(last, window.start)) {
-            Some(last) => walk.follow(last.steps.start..window.end, last.baseline),
-            None => walk.follow(window, baseline),
+        let episode = if let Some(last) = episodes.pop_if(|last| walk.is_resumed(last, window.start)) {
+            pauses_of_last.push(evidence.frame.steps.nanos(&(last.steps.end..window.start)));
+            walk.follow(last.steps.start..window.end, last.baseline)
+        } else {
+            pauses_of_last.clear();
+            walk.follow(window, baseline)
         };
 
         let earliest = episodes.last().map_or(0, |last| last.steps.end);
         let episode = walk.with_ramp(episode, earliest);
         walk.leave(&episode);
         episodes.push(episode);
+    }
+
+    if let Some(last) = episodes.last_mut().filter(|last| walk.only_pauses(last, &pauses_of_last)) {
+        last.steps.end = levels.len();
+        last.state = State::Open;
     }
     episodes
 }
@@ -192,6 +203,14 @@ impl Walk<'_> {
         let steps = &self.evidence.frame.steps;
         let pause_max = (steps.nanos(&episode.steps) / 4).clamp(PAUSE_MIN, PAUSE_MAX);
         episode.state == State::Ended && steps.nanos(&(episode.steps.end..step)) <= pause_max
+    }
+
+    /// Whether an episode has come back several times after pauses that were about as long as the present one.
+    fn only_pauses(&self, episode: &Episode, pauses: &[u64]) -> bool {
+        let steps = &self.evidence.frame.steps;
+        let present = steps.nanos(&(episode.steps.end..steps.len()));
+        episode.state == State::Ended
+            && pauses.iter().filter(|pause| 2 * **pause >= present).count() >= RELAPSES_MIN
     }
 
     /// Follows an episode from its first steps to its end.

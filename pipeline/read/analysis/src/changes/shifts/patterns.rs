@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use vivace_model::time_units::{DAY, MINUTE};
+use vivace_model::time_units::{DAY, HOUR, MINUTE};
 
 use super::BASELINE_STEPS_MIN;
 use super::evidence::Evidence;
@@ -23,6 +23,9 @@ const SEVERE_REFUSALS_SHARE: f64 = 0.2;
 const PATTERN_MIN: u64 = 10 * MINUTE;
 /// Errors are usual at a time of the day only after so many days.
 const SEASONAL_ERROR_DAYS_MIN: usize = 3;
+/// A daily peak has happened on so many other days. It is over at one of these hours before.
+const PEAK_DAYS_MIN: usize = 2;
+const OFF_PEAK_HOURS: [u64; 3] = [6, 12, 18];
 
 /// Traffic drifts in the course of a day, and durations with it.
 /// A change must jump by these factors within a few steps.
@@ -30,6 +33,9 @@ const ABRUPT_TRAFFIC_FACTOR: f64 = 1.6;
 const ABRUPT_DURATION_FACTOR: f64 = 1.2;
 /// A level is new if at most one in so many usual steps reached it.
 const NEW_LEVEL_ONE_IN: usize = 30;
+/// A level is frequent if so many of so many last usual steps reached it.
+const FREQUENT_STEPS_MIN: usize = 12;
+const FREQUENT_STEPS_AMONG: usize = 120;
 /// A window was chosen for being extreme, so this share of its difference counts as the same level.
 const SAME_LEVEL_SHARE: f64 = 0.85;
 
@@ -42,14 +48,15 @@ pub(super) struct Patterns<'a> {
 }
 
 impl Patterns<'_> {
-    /// Whether a window that differs from its baseline is news. A large slowdown is, however it came about.
+    /// Whether a window that differs from its baseline is news. A large slowdown need not be abrupt.
     pub(super) fn is_news(&self, window: &Range<usize>, is_large: bool) -> bool {
         let Evidence { levels, series, frame } = self.evidence;
         let is_unusual = match levels.signal {
             Signal::Errors | Signal::Refusals => true,
             Signal::Tail => self.is_new_level(window),
             Signal::Mean => {
-                is_large || (self.is_abrupt(window, ABRUPT_DURATION_FACTOR) && self.is_new_level(window))
+                (is_large && !self.is_frequent_level(window))
+                    || (self.is_abrupt(window, ABRUPT_DURATION_FACTOR) && self.is_new_level(window))
             }
             Signal::LessTraffic | Signal::MoreTraffic => {
                 self.is_abrupt(window, ABRUPT_TRAFFIC_FACTOR)
@@ -57,7 +64,7 @@ impl Patterns<'_> {
                     && frame.was_steady(series.active().start..window.start)
             }
         };
-        is_unusual && !self.is_seasonal(window)
+        is_unusual && !self.is_seasonal(window) && !self.is_daily_peak(window)
     }
 
     /// Whether a window far above the lowest level of the last days is more than their daily peak.
@@ -71,7 +78,7 @@ impl Patterns<'_> {
             self.usual.rchunks(BASELINE_STEPS_MIN).take_while(is_high).map(<[usize]>::len).sum();
 
         let before_rise = Patterns { usual: &self.usual[..self.usual.len() - rising], ..*self };
-        before_rise.is_new_level(window) && !self.is_seasonal(window)
+        before_rise.is_new_level(window) && !self.is_seasonal(window) && !self.is_daily_peak(window)
     }
 
     /// The value that tells a calm step from one of an episode. What was usual at this time of yesterday is calm, too.
@@ -118,6 +125,14 @@ impl Patterns<'_> {
             <= allowed
     }
 
+    /// Whether the last hours had it again and again. Their longer steps were too blurred to make episodes of that.
+    fn is_frequent_level(&self, window: &Range<usize>) -> bool {
+        let levels = &self.evidence.levels;
+        let level = levels.mean(window.clone());
+        let latest = self.usual.iter().rev().take(FREQUENT_STEPS_AMONG);
+        latest.filter(|step| !levels.exceeds(level, levels.at(**step))).count() >= FREQUENT_STEPS_MIN
+    }
+
     /// Whether the same happened at this time of the earlier days; on the first day, of the later ones.
     fn is_seasonal(&self, window: &Range<usize>) -> bool {
         let Evidence { levels, frame, .. } = self.evidence;
@@ -152,6 +167,33 @@ impl Patterns<'_> {
         alike.count() >= days_min && !self.lacks_older_days(window)
     }
 
+    /// Whether most other days were as slow around this time, and quicker at another. Long steps show that, too.
+    fn is_daily_peak(&self, window: &Range<usize>) -> bool {
+        let Evidence { levels, frame, .. } = self.evidence;
+        if !matches!(levels.signal, Signal::Mean | Signal::Tail) {
+            return false;
+        }
+
+        let level = levels.mean(window.clone());
+        let halfway = levels.boundary(self.baseline.level.value, level.value);
+        let hour_before = |time: u64| levels.mean(frame.steps.during(&(time.saturating_sub(HOUR)..time)));
+        let had_peak = |time: &&u64| {
+            let is_high =
+                |other: Level| other.weight > 0.0 && other.value > halfway && !levels.exceeds(level, other);
+            let was_high = (0..3).any(|hours| is_high(hour_before(**time + hours * HOUR)));
+            was_high
+                && OFF_PEAK_HOURS
+                    .iter()
+                    .any(|hours| levels.exceeds(level, hour_before(time.saturating_sub(hours * HOUR))))
+        };
+
+        let end = frame.steps.time(window.end);
+        let times =
+            (1..=SEASONAL_DAYS_MAX).flat_map(|days| [end.saturating_sub(days * DAY), end + days * DAY]);
+        let other_days: Vec<_> = times.filter(|time| hour_before(*time).weight > 0.0).collect();
+        other_days.iter().filter(had_peak).count() >= other_days.len().div_ceil(2).max(PEAK_DAYS_MIN)
+    }
+
     /// Yesterday alone may have had an incident, too. So a severe one is a pattern only if most days before that show
     /// it as well, although their long steps dilute it.
     fn lacks_older_days(&self, window: &Range<usize>) -> bool {
@@ -168,6 +210,12 @@ impl Patterns<'_> {
         if !is_severe {
             return false;
         }
+
+        // The first minutes of today's pattern are usual steps, and raise the mean of the baseline.
+        let mut values: Vec<_> =
+            self.baseline.steps.iter().map(|step| linear(levels.at(*step).value)).collect();
+        values.sort_by(f64::total_cmp);
+        let usual = values.get(values.len() / 2).map_or(usual, |median| median.min(usual));
 
         let shows_it = |step: usize| {
             let length = frame.steps.length(step).max(PATTERN_MIN);

@@ -12,11 +12,13 @@ use crate::changes::series::Frame;
 /// The baseline of an explanation is as long as its window, but at least so long if there is that much data.
 pub(crate) const BASELINE_NANOS_MIN: u64 = 10 * MINUTE;
 /// Of a long shift, this last time is explained.
-const WINDOW_MAX: u64 = HOUR;
+pub(crate) const WINDOW_MAX: u64 = HOUR;
 /// A shift that goes on for longer than this after another one has ended does not belong to that.
 const OUTLASTING_MAX: u64 = 2 * MINUTE;
 /// The shifts of one cause begin within this time.
 const ONSET_SPREAD_MAX: u64 = 2 * MINUTE;
+/// A shift of few requests may show only after the time of so many.
+const ONSET_REQUESTS: f64 = 5.0;
 
 /// The longest that [`norm_after`] is.
 pub(crate) const NORM_AFTER_MAX: u64 = 7 * DAY;
@@ -29,6 +31,10 @@ pub(crate) struct Shift {
     /// Until it ended, or became the norm.
     pub(crate) time: Range<u64>,
     pub(crate) state: State,
+    /// The length of its first step, within which it began.
+    pub(crate) first_step_nanos: u64,
+    /// The step in which it became clearly worse.
+    pub(crate) escalation: Option<Range<u64>>,
     /// Its time without the step in which it began, or the last part of that. An explanation compares this with the
     /// baseline.
     pub(crate) window: Range<u64>,
@@ -46,6 +52,8 @@ pub(crate) struct Shift {
     pub(crate) is_urgent: bool,
     /// How often the same happened in the day before it.
     pub(crate) recurrences: usize,
+    /// Whether those times are a part of it. Its levels are then those of the last.
+    pub(crate) is_intermittent: bool,
 }
 
 /// What there is to say about a shift besides its kind.
@@ -83,7 +91,10 @@ impl Shift {
         let earliest = if usual.is_empty() { 0 } else { all.time(usual.start) };
         let baseline_start = baseline_end.saturating_sub(baseline_nanos).max(earliest);
 
-        Self::during(kind, all.times(steps), window, baseline_start..baseline_end)
+        Self {
+            first_step_nanos: all.length(steps.start),
+            ..Self::during(kind, all.times(steps), window, baseline_start..baseline_end)
+        }
     }
 
     /// The same at any time.
@@ -98,6 +109,8 @@ impl Shift {
             shape: Shape::Step,
             time,
             state: State::Open,
+            first_step_nanos: 0,
+            escalation: None,
             window,
             baseline,
             before: 0.0,
@@ -106,6 +119,7 @@ impl Shift {
             affected: 0.0,
             is_urgent: false,
             recurrences: 0,
+            is_intermittent: false,
         }
     }
 
@@ -138,6 +152,33 @@ impl Shift {
 
     pub(crate) fn coincides_with(&self, other: &Self) -> bool {
         self.is_during(other) || other.is_during(self)
+    }
+
+    /// Whether it began when the other did, or when that became worse. A backlog or a ramp may take any time to show.
+    pub(crate) fn began_with(&self, other: &Self) -> bool {
+        let is_gradual = |shift: &Self| shift.shape == Shape::Ramp || shift.kind == ChangeKind::Queue;
+        let own = self.onset();
+        let is_near = |time: &Range<u64>| {
+            own.start <= time.end + ONSET_SPREAD_MAX && time.start <= own.end + ONSET_SPREAD_MAX
+        };
+
+        is_gradual(self)
+            || is_gradual(other)
+            || is_near(&other.onset())
+            || other.escalation.as_ref().is_some_and(is_near)
+    }
+
+    /// The time within which it may have begun.
+    fn onset(&self) -> Range<u64> {
+        let Range { start, end } = self.time;
+        let unseen_nanos = ONSET_REQUESTS * end.saturating_sub(start) as f64 / self.affected.max(1.0);
+        start.saturating_sub(unseen_nanos as u64)..start + self.first_step_nanos
+    }
+
+    /// Whether it may have filled only a small part of its steps, and so has been worse than they show.
+    pub(crate) fn is_diluted(&self) -> bool {
+        let has_few_steps = self.time.end <= self.time.start + 2 * self.first_step_nanos;
+        self.state == State::Ended && self.first_step_nanos > MINUTE && has_few_steps
     }
 
     /// Whether neither is much older than the other. One recovery may be proven minutes before the other.

@@ -16,6 +16,9 @@ pub(crate) const URGENT_BACKLOG: u64 = 10 * MINUTE;
 const AFFECTED_SPANS_MIN: f64 = 10.0;
 /// So many of the steps of a run must reach the level themselves.
 const STEPS_SHARE_MIN: f64 = 0.6;
+/// Refusals with this code harm nobody while this share of the usual requests is served.
+const NOT_FOUND: &str = "404";
+const SERVED_SHARE_MIN: f64 = 0.8;
 
 /// A level that is urgent once it has held for some time. It lies by a factor and a margin beyond the usual one.
 struct Rule {
@@ -52,7 +55,23 @@ pub(super) fn is_urgent(evidence: &Evidence<'_>, episode: &Episode) -> bool {
             holds(evidence, &run, level) && certain_nanos(evidence, &run) >= rule.minutes * MINUTE
         })
     };
-    RULES.iter().filter(|rule| rule.signal == levels.signal).any(is_met)
+    RULES.iter().filter(|rule| rule.signal == levels.signal).any(is_met) && !is_by_crawler(evidence, episode)
+}
+
+/// Whether the refusals are additional requests for paths that do not exist, while the usual ones are still served.
+fn is_by_crawler(evidence: &Evidence<'_>, episode: &Episode) -> bool {
+    let Evidence { series, frame, levels } = evidence;
+    if levels.signal != Signal::Refusals || series.refusals.main_code(&episode.steps) != Some(NOT_FOUND) {
+        return false;
+    }
+
+    let rate_of_served = |steps: &[usize]| {
+        let nanos: u64 = steps.iter().map(|step| frame.steps.nanos(&(*step..step + 1))).sum();
+        let requests = evidence.totals_in(steps.iter().copied()).count as f64;
+        requests * (1.0 - levels.mean(steps.iter().copied()).value) / nanos as f64
+    };
+    rate_of_served(&Vec::from_iter(episode.steps.clone()))
+        >= SERVED_SHARE_MIN * rate_of_served(&episode.baseline.steps)
 }
 
 /// Whether most steps of a run reach a level, and enough spans have suffered.

@@ -1,0 +1,60 @@
+//! Incidents of services that have one name in several namespaces.
+
+use super::*;
+
+/// The start page of services that are all named `api`, each with its namespace and its spans.
+async fn overview_of_namesakes(services: Vec<(Option<&str>, Vec<Span>)>) -> Json {
+    let mut resources = Vec::new();
+    for ((namespace, mut spans), number) in services.into_iter().zip(1..) {
+        for span in &mut spans {
+            span.trace_id[0] = number;
+        }
+
+        let mut resource = of_service("api", spans);
+        let attributes = &mut resource.resource.as_mut().unwrap().attributes;
+        attributes.extend(namespace.map(|name| attribute("service.namespace", name)));
+        resources.push(resource);
+    }
+
+    let caller = Caller { range: NOW.0 - 15 * MINUTE..NOW.0, ..Caller::of_block(resources).await };
+    caller.get("/api/changes?").await
+}
+
+#[tokio::test]
+async fn services_of_one_name_have_their_own_incidents() {
+    let answer = overview_of_namesakes(vec![
+        (Some("shop"), operation("GET /", 0..120, 20, 0)),
+        (Some("billing"), [operation("GET /", 15..120, 20, 0), operation("GET /", 0..15, 20, 2)].concat()),
+        (Some("mail"), operation("GET /", 30..120, 20, 0)),
+    ])
+    .await;
+
+    let changes = list(&answer, "changes");
+    assert_eq!(
+        texts(changes, "summary"),
+        ["billing/api GET / has 100 % errors", "mail/api has sent no spans"]
+    );
+    assert_eq!(
+        [texts(changes, "service"), texts(changes, "namespace")],
+        [["api", "api"], ["billing", "mail"]]
+    );
+    assert!(changes[0]["explain"]["q"].as_str().unwrap().contains(r#"service.namespace = "billing""#));
+
+    let [row] = list(&answer, "services") else { panic!("{answer}") };
+    assert_eq!(texts(list(row, "trends"), "figure"), ["100 % errors in billing", "no spans in mail"]);
+    assert_eq!(row["lastSeenMs"], json!(null));
+}
+
+#[tokio::test]
+async fn a_namespace_that_is_added_or_renamed_is_no_incident() {
+    let before = |namespace| (namespace, operation("GET /", 15..120, 20, 0));
+    let after = |namespace| (Some(namespace), operation("GET /", 0..15, 20, 0));
+
+    for services in [
+        vec![before(None), after("shop")],
+        vec![before(Some("default")), after("shop")],
+        vec![before(None), before(None), after("shop"), after("billing")],
+    ] {
+        assert_eq!(overview_of_namesakes(services).await["changes"], json!([]));
+    }
+}
