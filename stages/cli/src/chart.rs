@@ -41,7 +41,7 @@ pub(super) struct Estimated {
     pub(super) margin: Option<f64>,
     /// The times of the values that too few traces support.
     pub(super) too_few: BTreeSet<u64>,
-    /// The steps of a count or a sum that have no sampled span. They count as 0 in its mean.
+    /// The steps of a count or a rate that have no sampled span. They count as 0 in its mean.
     pub(super) missed_steps: usize,
 }
 

@@ -9,7 +9,7 @@ use vivace_api::differences::{Comparison, Sides};
 use vivace_api::messages::{self, MetricsResponse};
 use vivace_model::UnixNanos;
 use vivace_model::time_units::DAY;
-use vivace_traceql::ast::{Body, MetricsExpr, MetricsFunction, Query, SAMPLE_HINTS};
+use vivace_traceql::ast::{BinaryOp, Body, MetricsExpr, MetricsFunction, Query, SAMPLE_HINTS};
 use vivace_traceql::{Grid, LocalDays, default_step};
 
 use super::api::{Api, Parameters, UnknownRoute};
@@ -45,8 +45,8 @@ pub(super) struct MetricsQuery<'a> {
 /// What is drawn of the series.
 #[derive(Clone, Copy, Debug)]
 struct View {
-    /// Whether its values are counts or sums.
-    is_additive: bool,
+    /// See [`has_zeros`].
+    has_zeros: bool,
     unit: Unit,
     grid: Grid,
     now: UnixNanos,
@@ -163,8 +163,13 @@ pub(super) async fn run(api: &Api, asked: &MetricsQuery<'_>, terminal: Terminal)
     let suggested = suggestions::of(&response.suggestions, &response.hints, terminal);
 
     let grid = asked.grid();
-    let view =
-        View { is_additive: is_additive(query), unit: Unit::of(query), grid, now: *now, limit: *limit };
+    let view = View {
+        has_zeros: matches!(&query.body, Body::Metrics(series) if has_zeros(series)),
+        unit: Unit::of(query),
+        grid,
+        now: *now,
+        limit: *limit,
+    };
     Ok(charts(&response, view, terminal) + &exactness(query, &response, terminal) + &notes + &suggested)
 }
 
@@ -218,7 +223,7 @@ fn estimate(message: &str, terminal: Terminal) -> String {
 }
 
 fn charts(response: &MetricsResponse, view: View, terminal: Terminal) -> String {
-    let View { is_additive, unit, grid: all, now, limit } = view;
+    let View { has_zeros, unit, grid: all, now, limit } = view;
     let is_estimate = response.estimate.is_some();
     let with_estimate =
         |series| Series { estimated: is_estimate.then(|| estimated(series)), ..one_series(series) };
@@ -240,7 +245,7 @@ fn charts(response: &MetricsResponse, view: View, terminal: Terminal) -> String 
     }
 
     for Series { samples, estimated, .. } in &mut series {
-        if is_additive && let Some(estimated) = estimated {
+        if has_zeros && let Some(estimated) = estimated {
             estimated.missed_steps = (grid.intervals as usize).saturating_sub(samples.len());
         }
     }
@@ -258,12 +263,19 @@ fn charts(response: &MetricsResponse, view: View, terminal: Terminal) -> String 
     out
 }
 
-fn is_additive(query: &Query) -> bool {
-    let is_sum = matches!(
-        &query.body,
-        Body::Metrics(MetricsExpr::Pipeline { function: MetricsFunction::SumOverTime(_), .. })
-    );
-    is_sum || Unit::of(query).counts_spans()
+/// Whether an exact answer has 0 in a step without spans. Sums, `topk` and thresholds have a gap there.
+fn has_zeros(series: &MetricsExpr) -> bool {
+    match series {
+        MetricsExpr::Pipeline { function, .. } => {
+            function.attribute().is_none() || matches!(function, MetricsFunction::HistogramOverTime(_))
+        }
+        MetricsExpr::Binary { op, left, right } => match (op, &**left, &**right) {
+            (BinaryOp::Multiply | BinaryOp::Divide, scaled, MetricsExpr::Number(_))
+            | (BinaryOp::Multiply, MetricsExpr::Number(_), scaled) => has_zeros(scaled),
+            _ => *op == BinaryOp::Add && has_zeros(left) && has_zeros(right),
+        },
+        MetricsExpr::Stage { .. } | MetricsExpr::Number(_) => false,
+    }
 }
 
 fn peak(series: &[Series]) -> f64 {
@@ -349,7 +361,7 @@ mod tests {
     /// The intervals that end at 100, 110, … 170 s, long after them.
     fn view() -> View {
         let grid = Grid::range(100 * SECOND, 170 * SECOND, 10 * SECOND);
-        View { is_additive: true, unit: Unit::Spans, grid, now: UnixNanos::from_secs(1_000), limit: 20 }
+        View { has_zeros: true, unit: Unit::Spans, grid, now: UnixNanos::from_secs(1_000), limit: 20 }
     }
 
     /// A series with values at these seconds.
@@ -454,6 +466,13 @@ mod tests {
 
         let chosen = highest(vec![series("noise", 900.0, &[100_000]), series("steady", 10.0, &[])], 1);
         assert_eq!(chosen[0].labels, "steady");
+    }
+
+    #[test]
+    fn gaps_of_an_estimate_count_where_the_exact_answer_has_zeros() {
+        let counts_gaps = |query| matches!(&vivace_traceql::parse(query).unwrap().body, Body::Metrics(series) if has_zeros(series));
+        assert!(["{ } | rate()", "({ } | rate()) * 60"].into_iter().all(counts_gaps));
+        assert!(!["{ } | sum_over_time(duration)", "{ } | rate() | topk(1)"].into_iter().any(counts_gaps));
     }
 
     #[test]

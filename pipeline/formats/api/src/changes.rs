@@ -293,6 +293,9 @@ pub struct Row {
     /// Marks an estimate that too few traces support. Its share of errors and its durations say little.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub too_few: bool,
+    /// If it is extrapolated: about how many spans each stored one stands for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sender_weight: Option<u64>,
 }
 
 /// Spans by their start and duration.

@@ -182,6 +182,7 @@ pub struct SeriesMerger {
     groups: GroupLimit,
     pipelines: Vec<MergedPipeline>,
     truncated: bool,
+    lacks_rare_errors: bool,
     /// None unless it extrapolates.
     sampling: Option<Sampling>,
 }
@@ -203,7 +204,15 @@ impl SeriesMerger {
             .map(|(_, function, by)| MergedPipeline::new(function.clone(), by.is_empty(), grid, &options));
         let (pipelines, groups) = (pipelines.collect(), options.groups);
         let sampling = options.extrapolate.then(Sampling::default);
-        Self { body: body.clone(), series_max, groups, pipelines, truncated: false, sampling }
+        Self {
+            body: body.clone(),
+            series_max,
+            groups,
+            pipelines,
+            truncated: false,
+            lacks_rare_errors: false,
+            sampling,
+        }
     }
 
     /// Gives the intervals of its grid their true edges, if they have others.
@@ -222,6 +231,7 @@ impl SeriesMerger {
     /// limit. Some of them may have been added.
     pub fn add(&mut self, found: FoundSeries) -> Result<(), EvalError> {
         self.truncated |= found.truncated;
+        self.lacks_rare_errors |= found.lacks_rare_errors;
         for mut series in found.series {
             if let Some(sampling) = &mut self.sampling {
                 sampling.add(&mut series);
@@ -255,6 +265,12 @@ impl SeriesMerger {
             .flat_map(|merged| merged.partials.iter().flat_map(|partial| merged.items(partial)));
         let weight = estimator::sender_weight(items).round() as u64;
         (weight > 1).then_some(weight)
+    }
+
+    /// Whether a sample had the errors of a service only without the rest of their traces.
+    #[must_use]
+    pub const fn lacks_rare_errors(&self) -> bool {
+        self.lacks_rare_errors
     }
 
     /// Whether it counts failed or slow spans, and a good part of these may be in large traces that the sample lacks.

@@ -381,6 +381,14 @@ impl ScanPlan {
         Ok(all)
     }
 
+    /// Whether one of these spans is in the range. It needs only their starts and durations.
+    ///
+    /// # Errors
+    /// If they lack these columns.
+    pub fn has_any_in_range(&self, spans: &Spans<'_>) -> Result<bool, EvalError> {
+        Ok(self.in_range(spans, &self.range)?.is_none_or(|rows| rows.any()))
+    }
+
     /// Spans in the range; none if all are.
     fn in_range(&self, spans: &Spans<'_>, range: &Range<UnixNanos>) -> Result<Option<Mask>, EvalError> {
         if *range == ANY_TIME {

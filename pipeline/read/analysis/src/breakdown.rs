@@ -302,6 +302,7 @@ impl Table {
                 numbers: series.numbers(&frame, &spans),
                 trends: shifts.iter().map(|shift| shift.trend(&spans)).collect(),
                 since_ms: arrival(series, &all_rows).map(|step| millis(self.axis.time(step))),
+                sender_weight: series.weight.map(|weight| weight.round().max(1.0) as u64),
                 too_few: series.is_too_few(series.total.count),
             });
         }

@@ -51,6 +51,10 @@ const MISSED_TRACES_MAX: f64 = 3.0;
 const OVERSIZED_TRACES: &str =
     "the estimate may be too low: stored samples lack some traces of over a thousand spans";
 
+/// What an answer says of [`Warnings::split_traces`].
+const SPLIT_TRACES: &str =
+    "the estimate may lack rare errors: stored samples have only a part of their traces";
+
 /// A message names at most this many damaged files.
 const NAMED_FILES_MAX: usize = 3;
 
@@ -114,6 +118,8 @@ pub struct Warnings {
     pub doubtful_points: DoubtfulPoints,
     /// The stored samples of the estimate do not stand for some traces, which are too large.
     pub oversized_traces: bool,
+    /// Nor for some rare errors, whose traces go on in other blocks.
+    pub split_traces: bool,
     /// Files whose spans are missing.
     pub damaged: BTreeSet<DamagedFile>,
     /// Why spans of the remote source are missing.
@@ -156,6 +162,7 @@ impl Warnings {
         self.sender_weight = self.sender_weight.max(other.sender_weight);
         self.accuracy = self.accuracy.into_iter().chain(other.accuracy).reduce(Accuracy::merge);
         self.oversized_traces |= other.oversized_traces;
+        self.split_traces |= other.split_traces;
         self.damaged.extend(other.damaged);
         self.remote = self.remote.take().or(other.remote);
         self.far_traces |= other.far_traces;
@@ -241,6 +248,9 @@ impl Warnings {
         }
         if self.oversized_traces {
             reasons.push(OVERSIZED_TRACES.to_owned());
+        }
+        if self.split_traces {
+            reasons.push(SPLIT_TRACES.to_owned());
         }
         if !self.damaged.is_empty() {
             reasons.push(self.damage_message());

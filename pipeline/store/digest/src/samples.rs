@@ -13,6 +13,7 @@ mod classes;
 mod draft;
 mod embedded;
 mod header;
+mod rare_fragments;
 mod read;
 mod roster;
 #[cfg(test)]
@@ -20,5 +21,6 @@ mod tests;
 
 pub(crate) use self::draft::Draft;
 pub use self::header::{Header, TIERS, Tier, TierFile};
+pub use self::rare_fragments::RareFragments;
 pub use self::read::{OpenTier, TierBlock};
 pub use self::roster::{TRACE_ROWS_MAX, is_drawn};

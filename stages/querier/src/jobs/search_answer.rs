@@ -72,8 +72,10 @@ fn split(found: Found, bytes_max: usize) -> Vec<Found> {
     match found {
         Found::Traces(traces) => split_traces(traces, bytes_max),
         Found::Tags(tags) => split_tags(tags, bytes_max),
-        Found::Series(FoundSeries { series, truncated }) => {
-            split_list(series, bytes_max, |series| Found::Series(FoundSeries { series, truncated }))
+        Found::Series(FoundSeries { series, truncated, lacks_rare_errors }) => {
+            split_list(series, bytes_max, |series| {
+                Found::Series(FoundSeries { series, truncated, lacks_rare_errors })
+            })
         }
         Found::Drawn(DrawnTraces { traces }) => {
             split_list(traces, bytes_max, |traces| Found::Drawn(DrawnTraces { traces }))

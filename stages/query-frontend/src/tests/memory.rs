@@ -24,7 +24,7 @@ fn users(job: &SearchJob, count: usize) -> Found {
         PartialSeries { labels: vec![label], intervals: vec![0], counts: vec![1], ..PartialSeries::default() }
     };
     let users = if paths(job).is_empty() { 0 } else { count };
-    Found::Series(FoundSeries { series: (0..users).map(user).collect(), truncated: false })
+    Found::Series(FoundSeries { series: (0..users).map(user).collect(), ..FoundSeries::default() })
 }
 
 async fn of_users(config: Config, count: usize) -> Fixture {

@@ -28,7 +28,7 @@ fn kind(job: &SearchJob) -> SeriesKind {
 fn one(job: &SearchJob) -> Found {
     let _ = kind(job);
     let series = PartialSeries { intervals: vec![0], counts: vec![1], ..PartialSeries::default() };
-    Found::Series(FoundSeries { series: vec![series], truncated: false })
+    Found::Series(FoundSeries { series: vec![series], ..FoundSeries::default() })
 }
 
 #[tokio::test]
@@ -69,7 +69,7 @@ async fn quantiles_whose_sketches_are_too_large_come_from_buckets_and_say_so() {
         let labels = vec![Label { name: "__bucket".into(), value: Some(edge) }];
         let series =
             PartialSeries { labels, intervals: vec![0], counts: vec![1], ..PartialSeries::default() };
-        Ok(Found::Series(FoundSeries { series: vec![series], truncated: false }))
+        Ok(Found::Series(FoundSeries { series: vec![series], ..FoundSeries::default() }))
     });
     let fixture = querier.fixture(config()).await;
     let path = "/api/metrics/query?q=%7B%7D%7Cquantile_over_time(.size,.5)&start=1000&end=1060";

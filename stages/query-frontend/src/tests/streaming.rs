@@ -166,7 +166,7 @@ fn too_much(job: &SearchJob) -> Found {
                 counts: vec![1],
                 ..PartialSeries::default()
             };
-            Found::Series(FoundSeries { series: (0..9000).map(series).collect(), truncated: false })
+            Found::Series(FoundSeries { series: (0..9000).map(series).collect(), ..FoundSeries::default() })
         }
         Some(Kind::TagNames(_) | Kind::TagValues(_)) => Found::Tags(FoundTags {
             scopes: vec![FoundTagScope { name: "span".into(), tags: (0..9000).map(text).collect() }],

@@ -67,7 +67,7 @@ fn counted(number: u32, labels: &[Label], cells: &[(u32, u64)]) -> PartialSeries
 }
 
 fn found(series: impl IntoIterator<Item = PartialSeries>) -> FoundSeries {
-    FoundSeries { series: series.into_iter().collect(), truncated: false }
+    FoundSeries { series: series.into_iter().collect(), ..FoundSeries::default() }
 }
 
 fn finished(body: &MetricsExpr, series: impl IntoIterator<Item = PartialSeries>) -> Finished {
@@ -343,7 +343,7 @@ fn series_are_limited_and_it_is_said() {
     let limited = finish(&body, [found(three_routes())], GRID, options).unwrap();
     assert!(limited.truncated);
     assert_eq!(limited.series.len(), 2);
-    let cut = FoundSeries { series: Vec::new(), truncated: true };
+    let cut = FoundSeries { truncated: true, ..FoundSeries::default() };
     assert!(finish(&body, [cut], GRID, FinishOptions::default()).unwrap().truncated);
 }
 

@@ -198,7 +198,7 @@ impl RollupCollector {
             series.set_weighting(weighting);
         }
 
-        (FoundSeries { series: all_series, truncated: false }, self.gaps.finish())
+        (FoundSeries { series: all_series, ..FoundSeries::default() }, self.gaps.finish())
     }
 
     /// For a lookup: the first values of the spans that started in the range, and the gaps, ascending.

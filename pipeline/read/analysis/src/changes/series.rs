@@ -54,7 +54,7 @@ pub(crate) struct Series {
     pub(crate) total: Stats,
     pub(crate) refusals: Refusals,
     /// The spans that a stored one stands for, on average, if the counts are extrapolated.
-    weight: Option<f64>,
+    pub(crate) weight: Option<f64>,
     /// The usual weight of a trace, if the counts are estimates from a sample.
     pub(crate) sampled_one_in: Option<u64>,
 }

@@ -277,6 +277,7 @@ impl<'a> SeriesSearch<'a> {
 
                 answer.warnings.sampled = Some(one_in);
                 answer.warnings.sender_weight = merger.sender_weight();
+                answer.warnings.split_traces = merger.lacks_rare_errors();
                 answer.warnings.oversized_traces =
                     sampling.lacks_traces(&attempt) || merger.lacks_rare_spans(one_in, &omissions);
             }

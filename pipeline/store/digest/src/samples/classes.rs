@@ -17,7 +17,10 @@ use vivace_spans::{ColumnError, numbers};
 use vivace_traceql::service_bit;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use super::roster::{Member, Roster, SMALL_TRACE_ROWS_MAX, SpanSummary, TRACE_ROWS_MAX};
+use super::header::TIERS;
+use super::roster::{
+    Member, Roster, SMALL_TRACE_ROWS_MAX, SpanSummary, TRACE_ROWS_MAX, UsualFragment, random_number,
+};
 
 const SERVICE_KEY: &str = "service.name";
 /// A shorter span counts as this long: nobody looks for the slow ones among those.
@@ -114,8 +117,11 @@ pub(super) fn roster(
         let value_rows = value_rows.map_or(0.0, |by_row| by_row[runs.rows_of(trace)].iter().sum()) as u32;
         let member = |handicap| Member::new(*id, rows, class as u32, handicap, spans).with_values(value_rows);
 
-        roster.fragments += 1;
-        roster.rootless_fragments += u64::from(spans.lacks_root);
+        let fragment = UsualFragment { trace: random_number(id), entry: spans.entry };
+        if fragment.is_drawn(TIERS[0]) {
+            roster.usual.push(fragment);
+        }
+
         if rows > TRACE_ROWS_MAX {
             let oversized = member(rarest.handicap());
             roster.ordinary.add(oversized.as_ordinary());
@@ -215,7 +221,14 @@ impl SummaryColumns<'_> {
     /// That of the rows of a trace. There is at least one.
     fn summary(&self, rows: Range<usize>) -> SpanSummary {
         let lacks_root = self.parents[rows.clone()].iter().all(|parent| *parent >= 0);
-        let mut summary = SpanSummary { start_min: i64::MAX, lacks_root, ..SpanSummary::default() };
+        let first = rows
+            .clone()
+            .min_by_key(|row| (self.parents[*row].min(1), self.starts[*row]))
+            .unwrap_or(rows.start);
+        let entry =
+            self.operations[self.classes[first].operation as usize].hash as u32 ^ u32::from(lacks_root);
+
+        let mut summary = SpanSummary { start_min: i64::MAX, lacks_root, entry, ..SpanSummary::default() };
         let mut start_max = i64::MIN;
 
         for row in rows {

@@ -19,7 +19,7 @@ use super::classes;
 use super::embedded::EmbeddedFile;
 use super::header::{Header, PART_BYTES, TIERS, Tier, TierFile};
 use super::read::TierBlock;
-use super::roster::{Member, Roster, is_drawn, sum_up};
+use super::roster::{Member, Roster, is_drawn, random_number, sum_up};
 use crate::{DigestError, DigestFolder, DigestWriter, SectionKind, SectionReader};
 
 /// The rare traces of a tier have at most one span for this many of its usual traces.
@@ -148,6 +148,9 @@ impl Draft {
         self.roster.oversized.retain(|member| !traces.contains(&member.id()));
         self.roster.large.retain(|member| !traces.contains(&member.id()));
 
+        let random_numbers: HashSet<_> = traces.iter().map(random_number).collect();
+        self.roster.usual.retain(|fragment| !random_numbers.contains(&fragment.trace));
+
         let traces = Arc::new(traces);
         for source in self.sources.iter_mut().filter(|source| source.is_tier()) {
             source.superseded = Arc::clone(&traces);
@@ -177,6 +180,7 @@ impl Draft {
             self = vivace_compute::run(move || {
                 self.roster.thin(rare_rows_max);
                 self.roster.thin_large(large_rows_max);
+                self.roster.usual.retain(|fragment| fragment.is_drawn(one_in));
                 self
             })
             .await;

@@ -7,19 +7,16 @@ use object_store::path::Path;
 use prost::Message;
 use vivace_block::BlockReader;
 use vivace_model::scan::TimeRange;
-use vivace_traceql::{RareFragment, TraceContext};
 
 use super::embedded::EmbeddedFile;
 use super::header::{Header, Tier, TierFile};
-use super::roster::{Member, Roster, is_drawn};
+use super::roster::Roster;
 use crate::{DigestError, SectionReader};
 
 /// A smaller tier is read whole, with one request.
 const WHOLE_BYTES_MAX: u64 = 1 << 20;
 /// The memory of a roster while it is decoded, as a multiple of its size.
 const ROSTER_TIMES: u64 = 4;
-/// If at most one fragment in so many lacks its root, those that have theirs count as full traces.
-const ROOTLESS_ONE_IN: u64 = 50;
 
 /// A tier whose roster was read.
 #[derive(Debug)]
@@ -95,37 +92,6 @@ impl Tier {
             blocks.push(TierBlock::new(section.block_reader(), section.path(), *file, content));
         }
         Ok(OpenTier { blocks, roster })
-    }
-}
-
-impl OpenTier {
-    /// The spans that had a better chance than one in `one_in`, as far as the tiers have their context. Only the usual
-    /// chance draws all fragments of a trace.
-    pub fn rare_fragments<'a>(
-        tiers: &'a [&Self],
-        one_in: u32,
-        context: TraceContext,
-    ) -> impl Iterator<Item = RareFragment> + 'a {
-        let rosters = || tiers.iter().map(|tier| &tier.roster);
-        let all: u64 = rosters().map(|roster| roster.fragments).sum();
-        let rootless: u64 = rosters().map(|roster| roster.rootless_fragments).sum();
-
-        let has_context = move |member: &&Member| match context {
-            TraceContext::Near => true,
-            TraceContext::Ancestors => !member.spans.lacks_root,
-            TraceContext::Whole => !member.spans.lacks_root && rootless <= all / ROOTLESS_ONE_IN,
-        };
-        let members = rosters().flat_map(|roster| &roster.rare).filter(has_context);
-        let rare = members.filter(move |member| member.weight < one_in);
-        rare.map(move |member| {
-            let first_start = member.spans.start_min;
-            RareFragment {
-                trace_id: member.id(),
-                starts: first_start..=first_start.saturating_add_unsigned(member.spans.start_spread),
-                weight: member.weight,
-                is_drawn_anyway: is_drawn(&member.id(), one_in),
-            }
-        })
     }
 }
 

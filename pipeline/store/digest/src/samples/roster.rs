@@ -33,7 +33,7 @@ pub fn is_drawn(trace_id: &[u8; 16], weight: u32) -> bool {
 }
 
 /// In units of 2^-64.
-fn random_number(trace_id: &[u8; 16]) -> u64 {
+pub(super) fn random_number(trace_id: &[u8; 16]) -> u64 {
     xxh3_64_with_seed(trace_id, SEED)
 }
 
@@ -52,11 +52,20 @@ pub(super) struct Roster {
     /// All traces that are not rare, or once were not.
     #[prost(message, required, tag = "4")]
     pub(super) ordinary: OrdinaryTraces,
-    /// The traces of all row groups, and those of them whose root is elsewhere. Some may be counted twice.
-    #[prost(uint64, tag = "5")]
-    pub(super) fragments: u64,
-    #[prost(uint64, tag = "6")]
-    pub(super) rootless_fragments: u64,
+    /// Those that the usual chance draws. They show which kinds of fragments have others.
+    #[prost(message, repeated, tag = "5")]
+    pub(super) usual: Vec<UsualFragment>,
+}
+
+/// The spans in one row group of a trace that the usual chance draws.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Message)]
+pub(super) struct UsualFragment {
+    /// The random number of its trace.
+    #[prost(fixed64, tag = "1")]
+    pub(super) trace: u64,
+    /// See [`SpanSummary::entry`].
+    #[prost(fixed32, tag = "2")]
+    pub(super) entry: u32,
 }
 
 /// The spans of a trace in one row group.
@@ -108,6 +117,15 @@ pub(super) struct SpanSummary {
     pub(super) nanos: u64,
     #[prost(bool, tag = "8")]
     pub(super) lacks_root: bool,
+    /// The kind of fragment: a hash of the operation of its first span, and of whether it lacks the root.
+    #[prost(fixed32, tag = "9")]
+    pub(super) entry: u32,
+}
+
+impl UsualFragment {
+    pub(super) fn is_drawn(self, weight: u32) -> bool {
+        self.trace.checked_mul(weight.into()).is_some()
+    }
 }
 
 impl Member {
@@ -181,8 +199,7 @@ impl Roster {
         self.oversized.append(&mut other.oversized);
         self.large.append(&mut other.large);
         self.ordinary.add(other.ordinary);
-        self.fragments += other.fragments;
-        self.rootless_fragments += other.rootless_fragments;
+        self.usual.append(&mut other.usual);
     }
 
     /// The large members that are not rare.

@@ -288,7 +288,9 @@ async fn a_large_failed_trace_is_rare_where_it_fits_and_counted_where_not() {
     for tier in &header.tiers {
         let open = tier.open(&section).await.unwrap();
         assert!(
-            OpenTier::rare_fragments(&[&open], 64, TraceContext::Near)
+            RareFragments::of(&[&open], 64, TraceContext::Near)
+                .usable
+                .iter()
                 .any(|rare| rare.trace_id == trace_id(large) && rare.weight == 1)
         );
         assert_eq!((tier.large, tier.ordinary.failed_spans), (None, 0));

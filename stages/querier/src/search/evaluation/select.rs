@@ -41,6 +41,11 @@ impl Evaluation {
         pinned: PinnedUnit,
         permit: Arc<ScanPermit>,
     ) -> Result<Option<Selection>, JobError> {
+        if task.prune && !self.goes_by_trace(&task) && self.only_surrounds_range(&task.unit, &permit).await? {
+            self.record_skipped(task.unit);
+            return Ok(None);
+        }
+
         if let Some(one_in) = task.traces_one_in {
             let drawn = drawn_traces(task.unit.runs().await?.ids(), one_in);
             if drawn.is_empty() {

@@ -1,11 +1,13 @@
 //! Defers the starts of a row group's spans until some have matched, and reads them only if the collector needs them.
+//! Those of a stretched row group are read first.
 //! Does not own: which searches need starts (vivace-traceql).
 
 use std::sync::LazyLock;
+use std::time::Duration;
 
 use vivace_model::scan::{Condition, Projection};
-use vivace_model::schema::START_TIME;
-use vivace_traceql::Selected;
+use vivace_model::schema::{DURATION_NANOS, START_TIME};
+use vivace_traceql::{Selected, Spans};
 
 use super::Evaluation;
 use super::filter_batch::FilterBatch;
@@ -15,8 +17,31 @@ use crate::search::scan_units::{PinnedUnit, ScanUnit};
 
 static STARTS: LazyLock<Projection> =
     LazyLock::new(|| Projection { fixed: [START_TIME].into(), ..Projection::default() });
+static TIMES: LazyLock<Projection> =
+    LazyLock::new(|| Projection { fixed: [START_TIME, DURATION_NANOS].into(), ..Projection::default() });
+
+/// A slice of time is seldom so long, unless the clock of one sender is wrong.
+const STRETCHED_MIN: Duration = Duration::from_hours(1);
 
 impl Evaluation {
+    /// Whether a unit has spans before and after the range, but none in it.
+    pub(super) async fn only_surrounds_range(
+        &self,
+        unit: &ScanUnit,
+        permit: &ScanPermit,
+    ) -> Result<bool, JobError> {
+        let range = self.plan.range();
+        let is_stretched = unit.start_bounds().is_some_and(|(first, last)| {
+            first < range.start && last >= range.end && last.since(first) >= STRETCHED_MIN
+        });
+        if !is_stretched {
+            return Ok(false);
+        }
+
+        let times = unit.read(&TIMES, None, permit).await?;
+        Ok(!self.plan.has_any_in_range(&Spans::without_traces(&times))?)
+    }
+
     /// None if the starts of the unit are read with its filter columns.
     pub(super) fn filter_columns_without_starts(&self, unit: &ScanUnit) -> Option<&Projection> {
         let (first, last) = unit.start_bounds()?;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use tracing::debug;
-use vivace_digest::samples::{Header, OpenTier, TierBlock, is_drawn};
+use vivace_digest::samples::{Header, OpenTier, RareFragments, TierBlock, is_drawn};
 use vivace_digest::{DigestError, SectionKind, SectionReader};
 use vivace_job::{FollowUp, Outcome};
 use vivace_model::scan::TraceShare;
@@ -13,6 +13,7 @@ use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{BlockRef, JobCosts, ScanBlock, SearchJobMetrics, StoredSamples};
 use vivace_traceql::TraceWeights;
 
+use crate::compute::compute;
 use crate::id_budget::IdLease;
 use crate::search::evaluation::{Evaluation, UnitTask, concurrently};
 use crate::search::scan_units::{Block, ScanUnit};
@@ -22,7 +23,7 @@ use crate::{JobError, costs};
 /// The tier of one digest.
 struct Tier {
     section: SectionReader,
-    open: OpenTier,
+    open: Arc<OpenTier>,
     /// Whether it has no other traces than the job counts.
     is_as_requested: bool,
     _memory: IdLease,
@@ -86,7 +87,7 @@ impl Search<'_> {
         let memory = self.ids.lease(tier.memory_bytes())?;
         let open = tier.open(&section).await.inspect_err(|error| section.report_fallback(error));
         let is_as_requested = tier.one_in == samples.one_in && !samples.uniform;
-        Ok(open.ok().map(|open| Tier { section, open, is_as_requested, _memory: memory }))
+        Ok(open.ok().map(|open| Tier { section, open: Arc::new(open), is_as_requested, _memory: memory }))
     }
 
     async fn search_tiers(
@@ -95,9 +96,14 @@ impl Search<'_> {
         samples: &StoredSamples,
     ) -> Result<(Found, SearchJobMetrics), JobError> {
         let with_rare_traces = if samples.uniform { &[] } else { tiers };
-        let opened: Vec<_> = with_rare_traces.iter().map(|tier| &tier.open).collect();
-        let rare = OpenTier::rare_fragments(&opened, samples.one_in, self.plan.trace_context());
-        let weights = Arc::new(TraceWeights::new(samples.one_in, rare.collect()));
+        let opened: Vec<_> = with_rare_traces.iter().map(|tier| Arc::clone(&tier.open)).collect();
+
+        let one_in = samples.one_in;
+        let context = self.plan.trace_context();
+        let choose =
+            move || Ok(RareFragments::of(&Vec::from_iter(opened.iter().map(Arc::as_ref)), one_in, context));
+        let RareFragments { usable, lacks_errors } = compute(self.plan.budget(), choose).await?;
+        let weights = Arc::new(TraceWeights::new(one_in, usable));
 
         let blocks = self.open_blocks(tiers).await?;
         let mut state = self.begin();
@@ -106,7 +112,12 @@ impl Search<'_> {
         if self.plan.needs_full_trace() {
             self.traces = TraceChoice::Drawn(weights);
             let state = self.full_traces(state, &blocks, TraceShare::ALL).await?;
-            return self.results(state, &blocks).await;
+
+            let (mut found, metrics) = self.results(state, &blocks).await?;
+            if let Found::Series(series) = &mut found {
+                series.lacks_rare_errors = lacks_errors;
+            }
+            return Ok((found, metrics));
         }
 
         let SearchState { evaluation, collector, recent } = state;

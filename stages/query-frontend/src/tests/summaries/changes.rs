@@ -215,7 +215,7 @@ fn steady_series(job: &SearchJob) -> Found {
             series.values.extend((!search.query.contains("count_over_time")).then_some(1e6));
         }
     }
-    Found::Series(FoundSeries { series: vec![series], truncated: false })
+    Found::Series(FoundSeries { series: vec![series], ..FoundSeries::default() })
 }
 
 #[tokio::test(start_paused = true)]

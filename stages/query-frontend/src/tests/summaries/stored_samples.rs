@@ -303,7 +303,7 @@ async fn estimated_facets_have_an_exact_total_where_rollups_have_it() {
 async fn the_sample_of_an_older_querier_has_no_known_margin() {
     let older = Scripted::new(|_: &SearchJob| {
         let scaled = PartialSeries { intervals: vec![0], counts: vec![40_000], ..PartialSeries::default() };
-        Ok(Found::Series(FoundSeries { series: vec![scaled], truncated: false }))
+        Ok(Found::Series(FoundSeries { series: vec![scaled], ..FoundSeries::default() }))
     });
     let caller = with_samples(Options { fake: Some(older as _), ..Options::default() }).await;
 
@@ -331,6 +331,44 @@ async fn a_rare_fragment_does_not_pass_for_its_whole_trace() {
 
     let failed_roots = "{ status = error && name = `root` } | count_over_time() by (rootName)";
     assert_eq!(caller.sum_of(&format!("{failed_roots} {STORED}")).await, 40.0, "they need no later span");
+}
+
+#[tokio::test]
+async fn a_rare_error_stays_if_roots_are_never_sent_and_is_missed_aloud_if_they_are_elsewhere() {
+    let query = format!("{{ name = `root` }} >> {{ status = error }} | count_over_time() {STORED}");
+
+    let behind_proxy = |number: u64| {
+        let [root, child] = spans(number);
+        [Span { parent_span_id: vec![9; 8], ..root }, child]
+    };
+    assert_eq!(with_samples_of(behind_proxy, Options::default()).await.sum_of(&query).await, 1.0);
+
+    let block = |position: usize| {
+        let spans = (0..TRACES).map(|number| spans(number)[position].clone());
+        TracesData { resource_spans: vec![of_service("shop", spans.collect())] }
+    };
+    let split = with_digests([block(0), block(1)], Options::default()).await;
+    for source in ["the querier", "the cache"] {
+        assert!(
+            split.instant(&query).await["message"].to_string().contains("may lack rare errors"),
+            "{source}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn one_span_from_the_future_does_not_make_a_search_inspect_its_neighbours() {
+    let at = |number: u64, start: u64| Span {
+        start_time_unix_nano: start,
+        end_time_unix_nano: start + S,
+        ..spans(number)[0].clone()
+    };
+    let old = (0..100).map(|number| at(number, BEGIN - 2 * HOUR));
+    let caller =
+        Caller::of_block(vec![of_service("shop", old.chain([at(100, BEGIN + HOUR)]).collect())]).await;
+
+    caller.get(&format!("/api/search?q={}", encoded("{ name = `root` }"))).await;
+    assert_eq!(caller.fixture.metrics.spans_inspected.get(), 0);
 }
 
 #[tokio::test]

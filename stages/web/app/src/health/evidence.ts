@@ -6,6 +6,7 @@ import { type Estimate, weightOf } from "../estimate";
 export interface Counts {
   requests: number;
   errors: number;
+  senderWeight?: number;
 }
 
 export type Statistic = "rate" | "errorShare" | "p50" | "p95";
@@ -23,8 +24,9 @@ const POINTS_MIN = 4;
 
 /** How many values of a statistic the sample supports, if it is divided among them. */
 function supportedValues(statistic: Statistic, counts: Counts, estimate: Estimate): number {
-  const byRequests = counts.requests / weightOf(estimate) / REQUESTS_MIN[statistic];
-  const byFailures = counts.errors / weightOf(estimate) / FAILURES_MIN;
+  const weight = weightOf({ ...estimate, senderWeight: counts.senderWeight ?? estimate.senderWeight });
+  const byRequests = counts.requests / weight / REQUESTS_MIN[statistic];
+  const byFailures = counts.errors / weight / FAILURES_MIN;
   return statistic === "errorShare" ? Math.max(byRequests, byFailures) : byRequests;
 }
 

@@ -21,7 +21,7 @@ impl Subquery {
         weighting: Weighting,
         call: &Call,
     ) -> FoundSeries {
-        let mut found = FoundSeries { series: Vec::new(), truncated: false };
+        let mut found = FoundSeries::default();
 
         for (key, counted) in counts {
             let measured = values.as_mut().map(|values| values.remove(&key).unwrap_or_default());

@@ -21,7 +21,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::shop::{BEGIN, MILLISECOND, Shop, Trace, trace_id};
 use crate::DigestMeta;
-use crate::samples::{Header, OpenTier, is_drawn};
+use crate::samples::{Header, RareFragments, is_drawn};
 
 const SEEDS: u64 = 10;
 const ONE_IN: u32 = 64;
@@ -59,10 +59,8 @@ impl Stored {
         let tier = header.tier(ONE_IN).unwrap();
         let open = tier.open(&section).await.unwrap();
 
-        let weights = TraceWeights::new(
-            ONE_IN,
-            OpenTier::rare_fragments(&[&open], ONE_IN, TraceContext::Near).collect(),
-        );
+        let weights =
+            TraceWeights::new(ONE_IN, RareFragments::of(&[&open], ONE_IN, TraceContext::Near).usable);
         let mut stored = Self { weights: Some(Arc::new(weights)), ..Self::default() };
         header.add_omissions(tier, false, 1.0, &mut stored.omissions);
 

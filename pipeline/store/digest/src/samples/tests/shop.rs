@@ -21,7 +21,7 @@ use vivace_traceql::{TraceContext, TraceWeights};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::build::open_section;
-use crate::samples::{Header, OpenTier};
+use crate::samples::{Header, RareFragments};
 use crate::{
     DigestError, DigestFolder, DigestMeta, MergedInput, SectionKind, SectionReader, build, derive, join,
 };
@@ -176,10 +176,8 @@ impl Shop {
     ) -> Result<BTreeMap<[u8; 16], SampledTrace>, DigestError> {
         let section = self.section(digest);
         let tier = Header::of(&section)?.tier(one_in).unwrap().open(&section).await?;
-        let weights = TraceWeights::new(
-            one_in,
-            OpenTier::rare_fragments(&[&tier], one_in, TraceContext::Near).collect(),
-        );
+        let weights =
+            TraceWeights::new(one_in, RareFragments::of(&[&tier], one_in, TraceContext::Near).usable);
 
         let mut traces = BTreeMap::<_, SampledTrace>::new();
         for block in &tier.blocks {
