@@ -96,6 +96,7 @@ pub struct Change {
     /// The service in which it began; empty if the spans of all services are missing.
     pub service: String,
     /// Its `service.namespace`, if services of several namespaces have its name.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
     /// The operation that changed most; none if it is about the whole service.
     pub operation: Option<String>,
@@ -127,6 +128,9 @@ pub struct Change {
     pub version: Option<String>,
     /// Other services that changed because of it.
     pub affected: Vec<String>,
+    /// Those of them that share their name, each with its namespace: `shop/api`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub affected_namesakes: Vec<String>,
     /// What changed, over time: the mean duration, the share of errors or refusals, or requests per second.
     pub curve: Vec<Option<f64>>,
     /// TraceQL that finds its requests.
@@ -237,6 +241,7 @@ pub struct Trend {
     /// Such as "5.2 times slower" or "9 % fail".
     pub figure: String,
     /// The namespace that has it, if services of several namespaces share the row.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
     /// When it began.
     pub since_ms: u64,
@@ -251,6 +256,9 @@ pub struct Trend {
 pub struct Version {
     /// The value, such as `1.5.0`.
     pub name: String,
+    /// The namespace that runs it, if services of several namespaces share the row.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
     /// The step in which it arrived; none if it ran from the first data on.
     pub since_ms: Option<u64>,
     /// The end of its last step with spans.

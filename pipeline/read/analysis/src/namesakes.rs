@@ -74,6 +74,11 @@ impl Namesakes {
         scope.read(aggregate, read).await
     }
 
+    /// Keeps the names whose services pass a test.
+    pub(crate) fn retain(&mut self, are_apart: impl Fn(&BTreeSet<ServiceKey>) -> bool) {
+        self.0.retain(|_, services| are_apart(services));
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

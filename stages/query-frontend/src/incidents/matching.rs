@@ -62,7 +62,7 @@ fn fit(record: &Record, incident: &Change) -> Option<Fit> {
     let overlaps = incident.until_ms.is_none_or(|until_ms| until_ms > record.since_ms)
         && record.ending.is_none_or(|ending| incident.since_ms < ending.at_ms);
 
-    // The analysis lets a long incident pause for longer than its record does. Then its relapse is a new one.
+    // A relapse of few requests may show only after its record has ended. Then it is a new one.
     let is_relapse = is_open && record.state() == IncidentState::Ended;
     if !overlaps || is_relapse {
         return None;
@@ -74,6 +74,7 @@ fn fit(record: &Record, incident: &Change) -> Option<Fit> {
         incident.service == record.service && namespaces.is_none_or(|(found, recorded)| found == recorded);
     let is_affected = is_same_service || incident.affected.contains(&record.service);
     let is_silent = incident.kind == ChangeKind::Silent && (is_same_service || incident.service.is_empty());
+    let apart_ms = incident.since_ms.abs_diff(record.since_ms);
 
     if is_same_service && incident.kind == record.kind {
         // An id ends with a hash of service, kind and operation.
@@ -84,9 +85,13 @@ fn fit(record: &Record, incident: &Change) -> Option<Fit> {
             (false, true) => Fit::ContinuesElsewhere,
             (false, false) => Fit::EndsElsewhere,
         })
+    } else if is_same_service && is_silent && record.kind == ChangeKind::Errors && apart_ms <= 2 * TOGETHER_MS
+    {
+        // The errors were the beginning of this outage.
+        Some(Fit::Absorbed)
     } else if is_silent && is_open && record.ending.is_none() && !record.kind.is_absence() {
         Some(Fit::Silenced)
-    } else if is_affected && incident.since_ms.abs_diff(record.since_ms) <= TOGETHER_MS {
+    } else if is_affected && apart_ms <= TOGETHER_MS {
         Some(Fit::Absorbed)
     } else {
         (is_silent && is_open && record.ending.is_none()).then_some(Fit::Silenced)

@@ -4,13 +4,16 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use vivace_analysis::changes::pause_max;
 use vivace_api::changes::{Change, ChangeKind, IncidentState};
 use vivace_model::TenantId;
+use vivace_model::time_units::MILLISECOND;
 
 pub(super) const MINUTE_MS: u64 = 60_000;
-/// An incident has ended once it has been over for this long, so one that comes and goes stays open.
+/// An incident has ended once it can no longer go on after a pause. A relapse takes this long to show.
+const RELAPSE_SHOWS_MS: u64 = 3 * MINUTE_MS;
+/// It has also ended if looks have not found it for this long, or partial ones for that long.
 const CALM_MS: u64 = 5 * MINUTE_MS;
-/// It has also ended if looks have not found it for that long. But partial ones must have missed it for this long.
 const PARTIAL_CALM_MS: u64 = 60 * MINUTE_MS;
 /// Alertmanager is told of an end for this long, in case it was down.
 const RESOLVED_REPEATED_MS: u64 = 20 * 60_000;
@@ -123,7 +126,11 @@ impl Record {
         };
 
         self.missing_since_ms = None;
-        let ended = incident.until_ms.filter(|until_ms| until_ms + CALM_MS <= now_ms);
+        let ended = incident.until_ms.filter(|until_ms| {
+            let pause_max_ms =
+                pause_max(until_ms.saturating_sub(incident.since_ms) * MILLISECOND) / MILLISECOND;
+            until_ms + pause_max_ms + RELAPSE_SHOWS_MS <= now_ms
+        });
         match (ended, incident.norm_since_ms) {
             (Some(at_ms), _) => Some(Ending { at_ms, state: IncidentState::Ended }),
             (None, norm_since_ms) => norm_since_ms.map(|at_ms| Ending { at_ms, state: IncidentState::Norm }),

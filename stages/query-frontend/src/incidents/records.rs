@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::ops::Range;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use vivace_api::changes::{Change, ChangeKind, IncidentState, START_SLACK_MS};
@@ -12,6 +13,10 @@ use super::record::{Delivery, MINUTE_MS, Record, Subject};
 
 /// The start page shows what has ended for a day.
 const KEPT_MS: u64 = 25 * 60 * MINUTE_MS;
+/// A look also finds what ended within this time, as during a restart.
+const LOOK_BACK_MS: u64 = 60 * MINUTE_MS;
+/// The end of a fault that came every few hours is known only so much later.
+const LATE_END_MS: u64 = 12 * 60 * MINUTE_MS;
 /// Who has claimed a message has sent it within this time, or has failed.
 const CLAIM_MS: u64 = 90_000;
 /// Further incidents get no record, and so no message, until others are gone.
@@ -73,7 +78,8 @@ impl Records {
             (0..look.incidents.len()).filter(|position| !is_recorded[*position] && !earlier_parts[*position]);
         for incident in unknown.map(|position| &look.incidents[position]) {
             // What has come and gone while no process was watching is told, too.
-            let is_missed = incident.urgent && incident.until_ms > Some(self.watched_since_ms);
+            let is_missed = incident.urgent
+                && incident.until_ms > Some(self.watched_since_ms.max(now_ms.saturating_sub(LOOK_BACK_MS)));
             let is_new = incident.state == Some(IncidentState::Open) || is_missed;
             if is_new && self.incidents.len() < RECORDS_MAX {
                 let mut record = Record::new(self.free_id(look, incident), look.subject.clone(), incident);
@@ -93,6 +99,14 @@ impl Records {
         let stem = id.get(..id.len().saturating_sub(2)).unwrap_or_default();
         let others = (0..=u8::MAX).map(|number| format!("{stem}{number:02x}"));
         [id.clone()].into_iter().chain(others).find(|id| !is_taken(id)).unwrap_or(id)
+    }
+
+    /// The range of the next look. It is longer while an urgent incident seems to be over.
+    pub(super) fn look_back(&self, subject: &Subject) -> Duration {
+        let mut open =
+            self.incidents.iter().filter(|record| record.subject == *subject && record.ending.is_none());
+        let seems_over = open.any(|record| record.is_urgent && record.calm_since_ms.is_some());
+        Duration::from_millis(if seems_over { LATE_END_MS } else { LOOK_BACK_MS })
     }
 
     pub(super) fn is_full(&self) -> bool {

@@ -129,12 +129,26 @@ async fn services_of_one_name_keep_their_own_incidents() {
 async fn a_relapse_after_the_end_was_told_is_told_again() {
     let mut replica = Replica::new(&Arc::new(InMemory::new()));
     assert_eq!(replica.look(2, &[errors(0)]).await, ["0-orders Open"]);
-    assert_eq!(replica.look(66, &[ended(errors(0), 60)]).await, ["0-orders Ended"]);
+    assert_eq!(
+        replica.look(66, &[ended(errors(0), 60)]).await,
+        NONE,
+        "after an hour, it may pause for longer"
+    );
+    assert_eq!(replica.look(78, &[ended(errors(0), 60)]).await, ["0-orders Ended"]);
 
-    assert_eq!(replica.look(69, &[errors(0)]).await, ["0-orde00 Open"]);
-    assert_eq!(replica.look(70, &[errors(0)]).await, NONE);
-    assert_eq!(replica.look(86, &[ended(errors(0), 80)]).await, ["0-orde00 Ended"]);
-    assert_eq!(replica.look(87, &[ended(errors(0), 80)]).await, NONE);
+    assert_eq!(replica.look(79, &[errors(0)]).await, ["0-orde00 Open"]);
+    assert_eq!(replica.look(80, &[errors(0)]).await, NONE);
+    assert_eq!(replica.look(120, &[ended(errors(0), 90)]).await, ["0-orde00 Ended"]);
+    assert_eq!(replica.look(121, &[ended(errors(0), 90)]).await, NONE);
+}
+
+#[tokio::test]
+async fn a_service_that_fails_and_then_dies_is_one_incident() {
+    let mut replica = Replica::new(&Arc::new(InMemory::new()));
+    let dead = open("orders", ChangeKind::Silent, 6);
+    assert_eq!(replica.look(2, &[errors(0)]).await, ["0-orders Open"]);
+    assert_eq!(replica.look(9, std::slice::from_ref(&dead)).await, NONE);
+    assert_eq!(replica.look(20, &[ended(dead, 12)]).await, ["0-orders Ended"]);
 }
 
 #[tokio::test]
@@ -151,6 +165,17 @@ async fn a_mild_forerunner_does_not_tell_an_incident_again() {
     assert_eq!(replica.look(30, &[ended(errors(8), 20)]).await, ["8-orders Ended"]);
 }
 
+#[tokio::test]
+async fn an_end_that_is_known_hours_later_is_looked_for() {
+    let mut replica = Replica::new(&Arc::new(InMemory::new()));
+    assert_eq!(replica.look(2, &[errors(0)]).await, ["0-orders Open"]);
+    assert_eq!(replica.look(400, &[]).await, NONE);
+    assert!(replica.journal.records().look_back(&subject()).as_secs() > 2 * 3600);
+
+    let of_hours = [ended(errors(0), 280), ended(open("cart", ChangeKind::Slower, 20), 40)];
+    assert_eq!(replica.look(401, &of_hours).await, ["0-orders Ended"]);
+}
+
 #[test]
 fn alertmanager_gets_an_end_however_long_ago_it_was() {
     let mut record = Record::new("1".into(), subject(), &errors(0));
@@ -164,7 +189,7 @@ async fn the_time_of_a_backlog_is_known_once_looks_miss_it() {
     let backlog = open("mailer", ChangeKind::Queue, 0);
     assert_eq!(replica.look(12, std::slice::from_ref(&backlog)).await, ["0-mailer Open"]);
     assert_eq!(replica.look(20, &[]).await, NONE);
-    assert_eq!(replica.look(25, &[ended(backlog, 20)]).await, ["0-mailer Ended"]);
+    assert_eq!(replica.look(28, &[ended(backlog, 20)]).await, ["0-mailer Ended"]);
 
     let records = replica.journal.records();
     assert!(!records.incidents[0].is_lost());
@@ -213,7 +238,7 @@ async fn replicas_and_restarts_neither_repeat_a_message_nor_lose_one() {
 
     // The one that has claimed the end cannot send it.
     first.is_webhook_down = true;
-    let over = [ended(errors(0), 10)];
+    let over = [ended(errors(0), 9)];
     assert_eq!(first.look(15, &over).await, NONE);
     assert_eq!(second.look(16, &over).await, NONE);
     assert_eq!(second.look(17, &over).await, [sent.concat()[0].replace("Open", "Ended")]);

@@ -31,8 +31,6 @@ use crate::request::params::question_of;
 
 /// The interval of looks. After a slow one, the pause is at least as long as that took.
 const LOOK_EVERY: Duration = Duration::from_secs(30);
-/// A look also finds what ended within this time, as during a restart.
-const LOOK_BACK: Duration = Duration::from_hours(1);
 /// A tenant is watched while it has a block of this time, or an open incident.
 const ACTIVE_WITHIN: Duration = Duration::from_hours(1);
 
@@ -184,7 +182,7 @@ impl Watcher {
 
     fn scope_of(&self, subject: &Subject) -> Scope {
         let now = self.api.now();
-        let range = now.before(LOOK_BACK)..now;
+        let range = now.before(self.journal.records().look_back(subject))..now;
 
         let mut backlogs = self.journal.records().former_backlogs(std::slice::from_ref(&subject.tenant));
         backlogs.retain(|time| time.end > range.start.0);

@@ -35,6 +35,8 @@ pub(super) const NOT_TRACED: &str = "some changes are not traced to their source
 /// The callers of so many silent services are sampled. So many of their traces must show that they do well.
 const SILENCES_MAX: usize = 4;
 const UNHARMED_TRACES_MIN: usize = 10;
+/// A caller fails by a callee if this share of its failures have a failed call of that.
+const PASSED_ON_SHARE_MIN: f64 = 0.7;
 /// A span's ancestors are followed so far. Parent ids may form a cycle.
 const DEPTH_MAX: usize = 100;
 
@@ -44,6 +46,8 @@ pub(super) struct Calls {
     /// Pairs of a request and one below it; and those in which the first waits for the second.
     above: BTreeSet<(usize, usize)>,
     waits: BTreeSet<(usize, usize)>,
+    /// Those in which most failures of the first have a failed call of the second.
+    failures: BTreeSet<(usize, usize)>,
     /// Pairs of requests that occur in one trace.
     in_same_trace: BTreeSet<(usize, usize)>,
     /// The nearest requests above each.
@@ -74,6 +78,13 @@ struct SampledSpan<'a> {
     is_request: bool,
     /// The symptoms whose request it is.
     symptoms: Vec<usize>,
+}
+
+/// The weights of the traces in which a symptom has failed, and of those in which its call of another has, too.
+#[derive(Default)]
+struct Failures {
+    all: BTreeMap<usize, f64>,
+    with_callee: BTreeMap<(usize, usize), f64>,
 }
 
 type SpansById<'a> = HashMap<&'a [u8], SampledSpan<'a>>;
@@ -116,6 +127,7 @@ impl Calls {
         for mut part in parts {
             calls.above.append(&mut part.above);
             calls.waits.append(&mut part.waits);
+            calls.failures.append(&mut part.failures);
             calls.in_same_trace.append(&mut part.in_same_trace);
             for (symptom, mut callers) in part.callers {
                 calls.callers.entry(symptom).or_default().append(&mut callers);
@@ -207,15 +219,25 @@ impl Calls {
         compute(move || {
             let mut calls = Self::default();
             let mut suspects = Suspects::default();
+            let mut failures = Failures::default();
             for (period, sample) in [(Period::Before, &before), (Period::During, &during)] {
                 for trace in &sample.traces {
                     let spans = spans_by_id(&trace.spans, &requests, &namesakes, &symptoms);
                     calls.add_trace(&spans);
                     calls.add_outgoing(&spans, period, trace.weight, &mut suspects);
+                    if period == Period::During {
+                        failures.add_trace(&spans, trace.weight);
+                    }
                 }
             }
 
-            Ok(Self { culprits: suspects.culprits(&symptoms[..own]), ..calls })
+            // A release of its own is as good a reason as a callee that has long been failing.
+            let own = &symptoms[..own];
+            let is_judged = |caller: &usize| {
+                own.iter().any(|(position, _)| position == caller) && !suspects.has_release(*caller)
+            };
+            let failures = failures.passed_on().filter(|(caller, _)| is_judged(caller)).collect();
+            Ok(Self { culprits: suspects.culprits(own), failures, ..calls })
         })
         .await
     }
@@ -233,6 +255,11 @@ impl Calls {
     /// The same, with no queue between the two.
     pub(super) fn waits_for(&self, caller: usize, callee: usize) -> bool {
         self.waits.contains(&(caller, callee))
+    }
+
+    /// Whether most failures of one symptom have a failed call of the other.
+    pub(super) fn fails_by(&self, caller: usize, callee: usize) -> bool {
+        self.failures.contains(&(caller, callee))
     }
 
     pub(super) fn share_a_trace(&self, one: usize, other: usize) -> bool {
@@ -321,6 +348,41 @@ impl Calls {
                 is_awaited = false;
             }
         }
+    }
+}
+
+impl Failures {
+    fn add_trace(&mut self, spans: &SpansById<'_>, weight: f64) {
+        let is_failed = |sampled: &&SampledSpan<'_>| has_failed(sampled.span);
+        let failed: BTreeSet<_> =
+            spans.values().filter(is_failed).flat_map(|sampled| &sampled.symptoms).collect();
+        for symptom in failed {
+            *self.all.entry(*symptom).or_default() += weight;
+        }
+
+        // After a timeout, only the client span fails.
+        let mut pairs = BTreeSet::new();
+        for callee in spans.values() {
+            let client = spans.get(&*callee.span.parent_span_id).filter(|parent| !parent.is_request);
+            if is_failed(&callee) || client.as_ref().is_some_and(is_failed) {
+                for caller in
+                    requests_above(spans, callee.span).filter(is_failed).flat_map(|request| &request.symptoms)
+                {
+                    pairs.extend(callee.symptoms.iter().map(|symptom| (*caller, *symptom)));
+                }
+            }
+        }
+        for pair in pairs {
+            *self.with_callee.entry(pair).or_default() += weight;
+        }
+    }
+
+    fn passed_on(&self) -> impl Iterator<Item = (usize, usize)> {
+        let most = self
+            .with_callee
+            .iter()
+            .filter(|((caller, _), weight)| **weight >= PASSED_ON_SHARE_MIN * self.all[caller]);
+        most.map(|(pair, _)| *pair)
     }
 }
 

@@ -12,6 +12,7 @@ use vivace_traceql::LabelKey;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Kind, Pipeline};
 
 use super::history::{EARLIER_NOT_READ, History};
+use super::moves;
 use super::series::{self, Series};
 use super::steps::Steps;
 use crate::Scope;
@@ -120,9 +121,11 @@ impl Counts {
             Wanted::OperationsOf(_, namesakes) => Some(Arc::clone(namesakes)),
             Wanted::All(_) | Wanted::Services(_) => None,
         };
+        let steps = Steps::of(tiers);
         compute(move || {
-            let services = counted.iter().flat_map(|tier| tier.spans.keys().cloned());
-            let namesakes = known.unwrap_or_else(|| Arc::new(Namesakes::among(services)));
+            let namesakes = known.unwrap_or_else(|| {
+                Arc::new(moves::namesakes(counted.iter().flat_map(|tier| &tier.spans), &steps))
+            });
             Ok((Self::joined(counted, namesakes), oldest))
         })
         .await

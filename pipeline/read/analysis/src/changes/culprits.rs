@@ -153,6 +153,10 @@ impl Suspects {
         }
     }
 
+    pub(super) fn has_release(&self, symptom: usize) -> bool {
+        self.with_release.contains(&symptom)
+    }
+
     pub(super) fn add_request(&mut self, period: Period, symptoms: &[usize], span: &Span, weight: f64) {
         for symptom in symptoms.iter().filter(|_| period == Period::During) {
             self.request_nanos.entry(*symptom).or_default().push((nanos_of(span), weight));
@@ -260,7 +264,7 @@ impl Suspects {
         let Some(failures) = self.failure_starts.get(&symptom) else { return false };
         let in_outage = failures.iter().filter(|start| outage.contains(start)).count();
         used_to_call
-            && !self.with_release.contains(&symptom)
+            && !self.has_release(symptom)
             && in_outage as f64 >= OUTAGE_SHARE_MIN * failures.len() as f64
     }
 

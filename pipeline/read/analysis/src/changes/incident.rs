@@ -14,6 +14,8 @@ pub(super) struct Incident<'a> {
     pub(super) source: &'a Symptom,
     /// The version that arrived with it.
     pub(super) version: Option<&'a str>,
+    /// The one that arrived when it became worse.
+    pub(super) worsening_version: Option<&'a str>,
     /// What its requests wait for, or get no answer from.
     pub(super) culprit: Option<&'a Culprit>,
     /// The requests of its service that have suffered as those of the source have.
@@ -48,6 +50,7 @@ impl<'a> Incident<'a> {
         let mut incident = Self {
             source,
             version,
+            worsening_version: None,
             culprit,
             affected_requests: source.shift.affected,
             is_urgent: effects.iter().chain([&source]).any(|symptom| symptom.shift.is_urgent),
@@ -73,6 +76,7 @@ impl<'a> Incident<'a> {
     fn add_effect_in_same_service(&mut self, effect: &'a Symptom) {
         if let Some(operation) = &effect.operation
             && effect.operation != self.source.operation
+            && self.source.shift.kind != ChangeKind::Silent
         {
             self.other_operations.insert(operation);
             if effect.shift.kind == self.source.shift.kind && self.source.operation.is_some() {

@@ -28,6 +28,8 @@ const RARE_JOB_DRIFT_MAX: f64 = 0.35;
 
 /// So many of the last day's pauses may have been stops. With more, they count as usual ones.
 const ENDED_STOPS_MAX: usize = 2;
+/// The pauses of other days have this share of a daily one.
+const DAILY_PAUSE_SHARE_MIN: f64 = 0.6;
 /// Jobs with this period have too few runs for statistics. So many failures count, after as many successes.
 const FAILING_JOB_PERIOD_MIN: u64 = HOUR / 2;
 const FAILED_RUNS_MIN: usize = 3;
@@ -62,6 +64,7 @@ fn stop(runs: &Series, until: u64, frame: &Frame) -> Option<Shift> {
     let usual_pause = longest_usual_pause(runs, frame)?;
     if missed_runs < PAUSES_MIN
         || quiet_nanos < 2 * usual_pause
+        || pauses_daily(runs, &(last_run..until), period, frame)
         || paused_last_week(runs, &(last_run..until), frame)
     {
         return None;
@@ -81,15 +84,30 @@ fn stop(runs: &Series, until: u64, frame: &Frame) -> Option<Shift> {
     })
 }
 
+/// Whether about as many runs were missing at this time of the two days before. Long steps show only their number.
+fn pauses_daily(runs: &Series, time: &Range<u64>, period: u64, frame: &Frame) -> bool {
+    let steps = &frame.steps;
+    let active = runs.active();
+    let requests_per_run =
+        (runs.count(active.clone()) as f64 * period as f64 / steps.nanos(&active) as f64).round().max(1.0);
+
+    [DAY, 2 * DAY].into_iter().all(|offset| {
+        let then = steps.during(&(time.start.saturating_sub(offset)..time.end.saturating_sub(offset)));
+        let paused_nanos =
+            steps.nanos(&then) as f64 - runs.count(then.clone()) as f64 / requests_per_run * period as f64;
+        then.start > active.start
+            && then.end < active.end
+            && paused_nanos >= DAILY_PAUSE_SHARE_MIN * (time.end - time.start) as f64
+    })
+}
+
 /// The last time in which all runs of a rare job have failed.
 pub(super) fn failures(runs: &Series, frame: &Frame) -> Option<Shift> {
     let has_failed = |stats: &Stats| stats.errors == stats.count;
-    let newest_first = runs.steps.iter().rev().skip_while(|(_, stats)| !has_failed(stats));
-    let failed: Vec<_> =
-        newest_first.take_while(|(_, stats)| has_failed(stats)).map(|(step, _)| *step).collect();
-    if failed.len() < FAILED_RUNS_MIN {
-        return None;
-    }
+    let newest_first: Vec<_> = runs.steps.iter().rev().collect();
+    let streak =
+        newest_first.split(|(_, stats)| !has_failed(stats)).find(|streak| streak.len() >= FAILED_RUNS_MIN)?;
+    let failed: Vec<_> = streak.iter().map(|(step, _)| **step).collect();
 
     let period = schedule_of(runs, frame).filter(|period| *period >= FAILING_JOB_PERIOD_MIN)?;
     let first = *failed.last()?;

@@ -151,21 +151,22 @@ impl Shown {
         }
 
         let services = survey.counts.spans.keys().filter(|service| service.name == *name);
-        let mut releases: Vec<_> = services.flat_map(|service| survey.releases(service)).collect();
-        releases.sort_by_key(|release| release.arrival);
+        let releases = services
+            .flat_map(|service| survey.releases(service).into_iter().map(move |release| (service, release)));
 
-        let mut versions: Vec<Version> = Vec::new();
-        for release in releases {
+        let mut versions = Vec::new();
+        for (service, release) in releases {
             let start_ms_of = |step: usize| millis(survey.frame.steps.time(step));
             if release.spans.count(survey.frame.shown()) > 0 {
-                versions.retain(|version| version.name != release.name.text);
                 versions.push(Version {
                     name: release.name.text.clone(),
+                    namespace: service.namespace_text(),
                     since_ms: release.arrival.map(start_ms_of),
                     last_seen_ms: start_ms_of(release.spans.active().end),
                 });
             }
         }
+        versions.sort_by_key(|version| version.since_ms);
 
         Service {
             name: names.give(&name.text, "service"),

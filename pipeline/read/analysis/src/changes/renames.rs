@@ -6,14 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use vivace_model::time_units::MINUTE;
 
 use super::counts::Counts;
+use super::moves::{OVERLAP_MAX, follows};
 use super::series::{Frame, Series};
 use super::shifts::BASELINE_STEPS_MIN;
 use crate::name::Name;
 use crate::namesakes::ServiceKey;
 
-/// Both names may be in use for so long, during a rollout.
-const OVERLAP_MAX: u64 = 30 * MINUTE;
-/// Neither may be in use for so long, or for the time of so many requests.
+/// Neither name may be in use for so long, or for the time of so many requests.
 const PAUSE_MAX: u64 = 5 * MINUTE;
 const PAUSE_REQUESTS_MAX: f64 = 3.0;
 /// The rate of the former name is that of so many steps with requests.
@@ -55,7 +54,17 @@ pub(super) fn former_services(counts: &Counts, frame: &Frame) -> BTreeSet<Servic
             2 * shared > next.len()
         })
     };
-    successors(&counts.requests, frame, has_same_operations).into_iter().map(|(former, _)| former).collect()
+    let renamed =
+        successors(&counts.requests, frame, has_same_operations).into_iter().map(|(former, _)| former);
+
+    // Several services of one name may get their namespaces at once.
+    let has_got_namespace = |(service, spans): &(&ServiceKey, &Series)| {
+        let took_over = |other: &ServiceKey| {
+            counts.spans.get(other).is_some_and(|next| follows(&next.active(), &spans.active(), &frame.steps))
+        };
+        service.lacks_namespace() && counts.namesakes.named(&service.name).iter().any(took_over)
+    };
+    renamed.chain(counts.spans.iter().filter(has_got_namespace).map(|(service, _)| service.clone())).collect()
 }
 
 /// Pairs of a former name and the next.

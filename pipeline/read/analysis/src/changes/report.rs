@@ -114,11 +114,16 @@ impl Report<'_> {
         };
         let changed = effects.iter().copied().chain((shift.shape != Shape::Gap).then_some(source));
         let elsewhere = changed.filter(|symptom| symptom.service != *service);
+        let namesakes = elsewhere.clone().filter(|symptom| symptom.service.namespace.is_some());
+        let affected_namesakes: BTreeSet<_> = namesakes.map(|symptom| symptom.service.text.clone()).collect();
         let affected: BTreeSet<_> = elsewhere.map(|symptom| symptom.service.name.text.as_str()).collect();
 
         let version = self.version_behind(service, shift.time.start);
         let mut incident =
             Incident::new(source, effects, version, culprit, self.healthy_callers_if_silent(position));
+        let worsening_version =
+            shift.escalation.as_ref().and_then(|time| self.version_behind(service, time.end));
+        incident.worsening_version = worsening_version.filter(|later| Some(*later) != version);
         incident.affected_services.remove(service.text.as_str());
         incident.affected_requests += self.requests_of_fellow_victims(position, others);
         incident.is_unmissed = self.findings.calls.unmissed.contains(&position)
@@ -149,15 +154,16 @@ impl Report<'_> {
             since_ms: millis(shift.time.start),
             until_ms: (shift.state == State::Ended).then_some(millis(shift.time.end)),
             norm_since_ms: (shift.state == State::Norm).then_some(millis(shift.time.end)),
-            version: version.map(str::to_owned),
+            version: version.or(worsening_version).map(str::to_owned),
             affected: affected.into_iter().map(str::to_owned).collect(),
+            affected_namesakes: affected_namesakes.into_iter().collect(),
             curve: self.curve_of(source),
             query: self.requests_among(&source.service.name, source.condition()).to_string(),
             explain: question(
                 shift.kind,
                 &self.requests_to_explain(position, effects),
                 &self.window_to_explain(position),
-                &shift.baseline,
+                baseline_to_explain(source, effects),
             ),
         }
     }
@@ -176,24 +182,29 @@ impl Report<'_> {
         {
             return recovery..end;
         }
-        if shift.escalation.is_some()
-            || shift.is_intermittent
-            || !matches!(shift.shape, Shape::Step | Shape::Code(_))
-        {
+        if let Some(escalation) = shift.escalation.as_ref().filter(|time| time.end + MINUTE <= end) {
+            return start.max(escalation.end)..end;
+        }
+        if shift.is_intermittent || !matches!(shift.shape, Shape::Step | Shape::Code(_)) {
             return start..end;
         }
 
-        // Nor does a later release, or what has happened to the callers of a service since it went.
+        // Nor does what has happened to the callers of a service since it went.
         let first = (shift.time.start + shift.first_step_nanos).min(start);
+        if shift.kind.is_absence() {
+            return first..end.min(first + WINDOW_MAX);
+        }
+
+        // A quarter lies before a later release, and shows that the former version had it, too.
         let releases = survey.releases(service);
-        let arrivals = releases.iter().filter_map(|release| Some(survey.frame.steps.time(release.arrival?)));
-        let later = arrivals
-            .filter(|time| *time >= first + ROLLOUT)
-            .chain(shift.kind.is_absence().then_some(first + WINDOW_MAX));
-        later
-            .min()
-            .filter(|time| *time < end)
-            .map_or(start..end, |time| first.max(time.saturating_sub(WINDOW_MAX))..time)
+        let arrivals =
+            releases.iter().filter_map(|release| Some(survey.frame.steps.time(release.arrival? + 1)));
+        let Some(release) = arrivals.filter(|time| (first + ROLLOUT..end).contains(time)).max() else {
+            return start..end;
+        };
+        let blur = survey.frame.steps.length(survey.frame.steps.step_of(release - 1));
+        let quarter = (release - first).min(WINDOW_MAX / 4 + blur);
+        release - quarter..end.min(release + 3 * quarter.saturating_sub(blur))
     }
 
     /// The affected requests of the other services that call the culprit of a source themselves.
@@ -357,6 +368,13 @@ impl Report<'_> {
         };
         self.axis.shown().map(value).collect()
     }
+}
+
+/// A service may have failed before it died, and that is no usual time.
+fn baseline_to_explain<'a>(source: &'a Symptom, effects: &[&'a Symptom]) -> &'a Range<u64> {
+    let is_forerunner =
+        |effect: &&&Symptom| source.shift.kind == ChangeKind::Silent && effect.service == source.service;
+    &effects.iter().find(is_forerunner).unwrap_or(&source).shift.baseline
 }
 
 /// The positions of the other symptoms that have this source.

@@ -12,6 +12,7 @@ mod evidence;
 mod habits;
 mod levels;
 mod patterns;
+mod relapses;
 mod shift;
 mod tail;
 mod urgency;
@@ -21,10 +22,12 @@ use std::ops::Range;
 use vivace_model::time_units::{MINUTE, SECOND};
 
 use self::beginning::{first_failures, is_after_first_data};
+pub use self::episodes::pause_max;
 use self::episodes::{Episode, RAMP_FACTOR, episodes};
 use self::evidence::Evidence;
-use self::habits::{are_habit, is_new_habit, is_usually_absent, like_episodes};
+use self::habits::{are_habit, is_daily, is_usually_absent, like_episodes, start_of_habit};
 use self::levels::{Levels, Signal};
+use self::relapses::end_of_turns;
 use self::shift::without_onset;
 pub(crate) use self::shift::{
     BASELINE_NANOS_MIN, NORM_AFTER_MAX, Shape, Shift, State, WINDOW_MAX, is_traffic, norm_after,
@@ -90,14 +93,14 @@ fn shifts_of(evidence: &Evidence<'_>) -> Vec<Shift> {
         } else if is_clear && !is_usually_absent(evidence, episode, &all) {
             let recurrences = like.iter().filter(|other| other.steps.start < episode.steps.start).count();
             let shift = Shift { recurrences, ..shift_of(evidence, episode) };
-            if !is_daily_drift(evidence, episode, &shift) {
+            if !is_daily_drift(evidence, episode, &shift) && !is_daily(evidence, episode) {
                 shifts.push(shift);
             }
         }
     }
 
     if let Some(intermittent) = intermittent_shift(evidence, &habit, &all) {
-        shifts.retain(|shift| !intermittent.time.contains(&shift.time.start));
+        shifts.retain(|shift| !shift.is_during(&intermittent));
         shifts.push(intermittent);
     }
 
@@ -126,20 +129,21 @@ fn intermittent_shift(evidence: &Evidence<'_>, habit: &[&Episode], all: &[Episod
         episode.steps.start >= like[0].steps.start && nanos_after <= 2 * interval
     };
     let episodes: Vec<_> = all.iter().filter(is_part).collect();
-    if !is_new_habit(evidence, &(episodes[0].steps.start..episodes.last()?.steps.end), interval) {
-        return None;
-    }
+    let known = episodes[0].steps.start..episodes.last()?.steps.end;
+    let start = start_of_habit(evidence, &known, interval)?;
+    let end = steps.time(end_of_turns(evidence, &known, &episodes[0].baseline));
 
     let parts: Vec<_> = episodes.iter().map(|episode| shift_of(evidence, episode)).collect();
-    let (last, earlier) = parts.split_last()?;
-    let is_open = last.time.end + 2 * interval > steps.end();
+    let last = parts.last()?;
+    let turns = parts.len() + (parts[0].time.start.saturating_sub(start) / interval.max(1)) as usize;
+    let is_open = end + 2 * interval > steps.end();
     let shift = Shift {
-        time: parts[0].time.start..if is_open { steps.end() } else { last.time.end },
+        time: start..if is_open { steps.end() } else { end },
         state: if is_open { State::Open } else { State::Ended },
-        first_step_nanos: parts[0].first_step_nanos,
-        affected: parts.iter().map(|part| part.affected).sum(),
+        first_step_nanos: steps.length(steps.step_of(start)),
+        affected: parts.iter().map(|part| part.affected).sum::<f64>() * turns as f64 / parts.len() as f64,
         is_urgent: parts.iter().any(|part| part.is_urgent),
-        recurrences: earlier.len(),
+        recurrences: turns - 1,
         is_intermittent: true,
         ..last.clone()
     };
@@ -246,7 +250,10 @@ fn reported_steps(evidence: &Evidence<'_>, episode: &Episode) -> Range<usize> {
             && (levels.signal.is_traffic() || series.stored(series.count(steps.clone())) >= PRESENT_SPANS_MIN)
             && is_high(steps)
     };
-    let present = all.clone().rev().find(is_enough).unwrap_or(all.start)..all.end;
+
+    // A burst may lie in the first step alone.
+    let earliest = if is_high(all.clone()) { all.start } else { episode.steps.start };
+    let present = all.clone().rev().find(is_enough).unwrap_or(earliest)..all.end;
 
     // A mean of two levels is neither of them.
     let may_jump =

@@ -6,7 +6,7 @@ use vivace_api::changes::ChangeKind::{
 use vivace_model::time_units::MINUTE;
 
 use super::calls::Calls;
-use super::shifts::Shape;
+use super::shifts::{Shape, Shift};
 use super::survey::Symptom;
 
 /// A callee accounts for its caller's delay or errors if it has at least this share of them.
@@ -16,6 +16,8 @@ const OUTAGE_ERROR_SHARE: f64 = 0.9;
 
 /// Services that fall silent within this time do so together.
 const TOGETHER: u64 = 2 * MINUTE;
+/// One fault may take so long to show everywhere, as pools and caches run out, or to kill its service.
+const SPREAD_MAX: u64 = 30 * MINUTE;
 
 /// Says whether the one symptom of a pair follows from the other.
 type Rule = fn(&Pair<'_>) -> bool;
@@ -25,6 +27,8 @@ const RULES: [Rule; 4] = [is_passed_on, is_side_effect, has_same_culprit, is_sib
 /// The position of each symptom's source, which may be itself. The symptoms are ordered, the worst first.
 pub(super) fn sources(symptoms: &[Symptom], calls: &Calls) -> Vec<usize> {
     let mut sources: Vec<_> = (0..symptoms.len()).collect();
+    let as_causes: Vec<_> = symptoms.iter().map(|symptom| with_forerunners(symptom, symptoms)).collect();
+
     for rule in RULES {
         // The mildest symptoms get a cause first, so of two that could explain each other, the worse is the source.
         for effect in (0..symptoms.len()).rev() {
@@ -36,7 +40,7 @@ pub(super) fn sources(symptoms: &[Symptom], calls: &Calls) -> Vec<usize> {
                 let pair =
                     Pair { symptoms, calls, effect, cause, is_cause_a_source: sources[cause] == cause };
                 let would_be_circle = sources[cause] == effect;
-                let is_in_time = symptoms[effect].shift.is_during(&symptoms[cause].shift);
+                let is_in_time = symptoms[effect].shift.is_during(&as_causes[cause]);
                 let is_survived = |symptom: usize| symptoms[symptom].shift.shape == Shape::Survived;
                 let is_too_mild = is_survived(cause) && !is_survived(effect);
                 cause != effect
@@ -60,6 +64,23 @@ pub(super) fn sources(symptoms: &[Symptom], calls: &Calls) -> Vec<usize> {
     sources
 }
 
+/// The shift of a symptom. A silence begins with the errors after which its service died.
+fn with_forerunners(symptom: &Symptom, all: &[Symptom]) -> Shift {
+    let mut shift = symptom.shift.clone();
+    for forerunner in all.iter().filter(|other| is_forerunner(other, symptom)) {
+        shift.time.start = shift.time.start.min(forerunner.shift.time.start);
+    }
+    shift
+}
+
+fn is_forerunner(errors: &Symptom, silence: &Symptom) -> bool {
+    let death = silence.shift.time.start;
+    let leads_to_it =
+        errors.shift.time.end.abs_diff(death) <= TOGETHER && errors.shift.time.start + SPREAD_MAX >= death;
+    let is_dead = silence.shift.kind == Silent && silence.shift.shape != Shape::Gap;
+    is_dead && errors.shift.kind == Errors && errors.service == silence.service && leads_to_it
+}
+
 /// Two symptoms of the same time, by their positions.
 struct Pair<'a> {
     symptoms: &'a [Symptom],
@@ -79,10 +100,27 @@ impl Pair<'_> {
         &self.symptoms[self.cause]
     }
 
-    /// An older symptom explains an urgent one only if it is large enough to account for it.
+    /// An urgent symptom is news of its own, unless it began with its cause, or traces or sizes show the link.
     fn would_hide_news(&self) -> bool {
         let effect = &self.effect().shift;
-        effect.is_urgent && !effect.began_with(&self.cause().shift) && !is_passed_on(self)
+        let cause = &self.cause().shift;
+        let is_shown = match (effect.kind, cause.kind) {
+            (Errors | Slower, Silent) => true,
+            (Errors, Errors | Refusals | Slower) => self.calls.fails_by(self.effect, self.cause),
+            (Slower, Slower) => self.waits_for_cause() && cause.excess >= SHARE_MIN * effect.excess,
+            _ => is_passed_on(self),
+        };
+        let has_spread = self.shares_culprit() && self.is_within_spread();
+        effect.is_urgent && !effect.began_with(cause) && !is_shown && !has_spread
+    }
+
+    fn shares_culprit(&self) -> bool {
+        let target = |symptom: usize| self.calls.culprit_of(symptom).map(|culprit| &culprit.target);
+        target(self.effect).is_some() && target(self.effect) == target(self.cause)
+    }
+
+    fn is_within_spread(&self) -> bool {
+        self.effect().shift.time.start.abs_diff(self.cause().shift.time.start) <= SPREAD_MAX
     }
 
     fn waits_for_cause(&self) -> bool {
@@ -126,6 +164,7 @@ fn is_passed_on(pair: &Pair<'_>) -> bool {
 fn is_side_effect(pair: &Pair<'_>) -> bool {
     let calls = pair.calls;
     match (pair.effect().shift.kind, pair.cause().shift.kind) {
+        (Errors, Silent) if is_forerunner(pair.effect(), pair.cause()) => true,
         (Errors | Slower, Silent) => pair.waits_for_cause() && calls.unanswered.contains(&pair.effect),
         (Errors, Slower) => pair.waits_for_cause() && pair.is_cause_a_source,
         (Slower, Errors | Refusals) => pair.has_same_requests() || pair.waits_for_cause(),
@@ -149,9 +188,11 @@ fn is_side_effect(pair: &Pair<'_>) -> bool {
 
 /// Both wait for the same dependency, or get no answers from it. Its old trouble does not explain a new one.
 fn has_same_culprit(pair: &Pair<'_>) -> bool {
-    let target = |symptom: usize| pair.calls.culprit_of(symptom).map(|culprit| &culprit.target);
-    let is_same = target(pair.effect).is_some() && target(pair.effect) == target(pair.cause);
-    is_same && pair.is_cause_a_source && pair.effect().shift.has_same_time_as(&pair.cause().shift)
+    let effect = &pair.effect().shift;
+    let cause = &pair.cause().shift;
+    let is_same_trouble =
+        effect.has_same_time_as(cause) || (effect.kind == cause.kind && pair.is_within_spread());
+    pair.shares_culprit() && pair.is_cause_a_source && is_same_trouble
 }
 
 /// Another operation of the service, or another service that fell silent at the same time.

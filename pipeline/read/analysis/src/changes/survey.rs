@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use vivace_api::changes::ChangeKind;
-use vivace_model::time_units::SECOND;
+use vivace_model::time_units::{DAY, SECOND};
 use vivace_query::{QueryError, compute};
 use vivace_traceql::ast::{FieldExpr, Intrinsic};
 
@@ -17,7 +17,8 @@ use super::presence::{EXPECTED_SPANS_MIN, PAUSES_MIN, arrival, silence};
 use super::renames::{former_services, join_operations};
 use super::series::{Frame, Series};
 use super::shifts::{
-    BASELINE_SPANS_MIN, Shape, Shift, State, URGENT_SILENCE, is_traffic, shifts, survived_errors,
+    BASELINE_SPANS_MIN, BASELINE_STEPS_MIN, Shape, Shift, State, URGENT_SILENCE, is_traffic, shifts,
+    survived_errors,
 };
 use super::steps::Steps;
 use crate::name::Name;
@@ -38,6 +39,8 @@ const PARTS_SHARE_MIN: f64 = 0.6;
 const OUTAGE_SHARE_MAX: f64 = 0.25;
 /// Fewer spans of a service may be stragglers.
 const GOING_ON_SPANS_MIN: u64 = 5;
+/// A younger namespace that goes was probably meant to.
+const PREVIEW_AGE_MAX: u64 = 3 * DAY;
 
 /// The series of all services.
 pub(super) struct Survey {
@@ -196,9 +199,7 @@ impl Survey {
 
         let renamed = former_services(&self.counts, &self.frame);
         symptoms.retain(|Symptom { service, shift, .. }| {
-            // Several services of one name may get their namespaces at once.
-            let has_other_name = renamed.contains(service) || service.lacks_namespace();
-            !(shift.kind.is_absence() && shift.state != State::Ended && has_other_name)
+            !(shift.kind.is_absence() && shift.state != State::Ended && renamed.contains(service))
         });
 
         for gap in self.gaps() {
@@ -392,8 +393,16 @@ impl Survey {
         }
 
         let seconds = (silence.time.end - silence.time.start) as f64 / SECOND as f64;
+        silence.is_urgent &= !self.is_preview(service, requests);
         silence.affected = self.rate_during(requests, &silence.baseline) * seconds;
         symptoms.push(Symptom::new(service.clone(), None, silence));
+    }
+
+    /// Whether a service has run beside its namesake only for a short time, as for a pull request.
+    fn is_preview(&self, service: &ServiceKey, requests: &Series) -> bool {
+        let active = requests.active();
+        let came_later = active.start >= self.frame.active.start + BASELINE_STEPS_MIN;
+        service.namespace.is_some() && came_later && self.frame.steps.nanos(&active) < PREVIEW_AGE_MAX
     }
 
     /// Spans per second in the steps of a time.

@@ -266,6 +266,16 @@ fn a_step_with_only_a_rare_trace_has_no_share_of_errors() {
 }
 
 #[test]
+fn a_burst_of_errors_in_one_step_is_never_reported_as_none() {
+    let frame = frame_of_an_hour();
+    let mut series = counts(&[20; 240]);
+    series.steps.entry(236).or_default().errors = 6;
+
+    let levels: Vec<_> = shifts(&series, &frame).iter().map(|shift| shift.after).collect();
+    assert!(matches!(levels[..], [share] if share > 0.05), "{levels:?}");
+}
+
+#[test]
 fn one_sampled_error_counts_once_whatever_it_stands_for() {
     let frame = frame_of_an_hour();
     let mut series = counts(&[1000; 240]);

@@ -130,6 +130,9 @@ fn origin(Culprit { target, harm }: &Culprit) -> String {
 /// A sentence for each kind of consequence that an incident has.
 fn consequences(incident: &Incident<'_>) -> Vec<Phrase> {
     let mut sentences = Vec::new();
+    if let Some(version) = incident.worsening_version {
+        sentences.push(phrase!["It became worse with version ", version, "."]);
+    }
     if let Some(former) = &incident.source.former_operation {
         sentences.push(phrase!["It has taken the place of ", Phrase::operation(&former.text), "."]);
     }
@@ -159,7 +162,7 @@ fn consequences(incident: &Incident<'_>) -> Vec<Phrase> {
     let source = &incident.source.shift;
     if source.is_intermittent {
         sentences.push(phrase![
-            "It comes and goes, and has happened ",
+            "It comes and goes, and has happened about ",
             counted(source.recurrences + 1, "time"),
             "."
         ]);
@@ -200,6 +203,11 @@ const fn verb(shift: &Shift) -> &'static str {
 
 /// How much has changed: `5.2 times slower`.
 pub(super) fn figure(shift: &Shift) -> String {
+    let size = size(shift);
+    if shift.is_intermittent { format!("{size} at times") } else { size }
+}
+
+fn size(shift: &Shift) -> String {
     let Shift { before, after, .. } = *shift;
     let factor = after / before.max(f64::EPSILON);
     match shift.kind {

@@ -105,7 +105,7 @@ async fn a_fault_that_comes_and_goes_is_one_open_incident_unless_it_always_did()
 
     let changes = since(100).await;
     assert_eq!(texts(&changes, "state"), ["open"], "{changes:?}");
-    assert!(changes[0]["detail"].as_str().unwrap().ends_with("has happened 5 times."), "{changes:?}");
+    assert!(changes[0]["detail"].as_str().unwrap().ends_with("has happened about 5 times."), "{changes:?}");
     assert_eq!(texts(&since(10 * HOUR).await, "state"), ["open"]);
     assert_eq!(texts(&since(2 * DAY).await, "summary"), NONE);
 }
@@ -153,8 +153,44 @@ async fn a_release_after_the_start_is_not_blamed() {
     let caller = caller.await;
 
     let change = &urgent_changes(&caller).await[0];
-    let end: u64 = change["explain"]["end"].as_str().unwrap().parse().unwrap();
-    assert!(change["version"].is_null() && end <= NOW.0 / S - 70 * 60, "{change}");
+    let question = change["explain"].as_object().unwrap();
+    let parameters =
+        question.iter().map(|(name, value)| format!("{name}={}", encoded(value.as_str().unwrap())));
+    let seconds = |name: &str| question[name].as_str().unwrap().parse::<u64>().unwrap() * S;
+
+    let caller = Caller { range: seconds("start")..seconds("end"), ..caller };
+    let why = caller.get(&format!("/api/explain?{}", Vec::from_iter(parameters).join("&"))).await;
+    assert_eq!(why["summary"], "50 % of shop POST /pay fail with no");
+    assert!(change["version"].is_null(), "{change}");
+}
+
+#[tokio::test]
+async fn a_nightly_backup_and_a_nightly_pause_are_no_incidents() {
+    let caller = system(6 * DAY, 2, |ago, turn| {
+        let is_night = (300..360).contains(&(ago % DAY));
+        [
+            Some(Request { millis: if is_night { 150 } else { 30 }, ..USUAL }),
+            (ago % 5 == 0 && turn == 0 && !is_night).then_some(JOB),
+        ]
+    });
+    assert_eq!(urgent(&caller.await).await, NONE);
+}
+
+#[tokio::test]
+async fn a_slowdown_does_not_end_when_the_daily_peak_reaches_it() {
+    let caller = system(6 * DAY, 2, |ago, _| {
+        let peak = (ago as f64 / (12 * HOUR) as f64 * PI).cos().max(0.0).powi(2);
+        [Some(Request { millis: if ago < 5 * HOUR { 400 } else { (100.0 + 300.0 * peak) as u64 }, ..USUAL })]
+    });
+    assert_eq!(texts(&urgent_changes(&caller.await).await, "state"), ["open"]);
+}
+
+#[tokio::test]
+async fn a_fault_of_each_hour_stays_open_when_long_steps_blur_its_start() {
+    let caller = system(4 * DAY, 2, |ago, _| {
+        [Some(Request { millis: if ago < 2 * DAY && ago % HOUR < 15 { 3000 } else { 30 }, ..USUAL })]
+    });
+    assert_eq!(texts(&urgent_changes(&caller.await).await, "state"), ["open"]);
 }
 
 #[tokio::test]

@@ -1,6 +1,7 @@
 //! Incidents of a gateway that calls a service, which calls a database: how long they last, and who is their source.
 
 mod namesakes;
+mod overlaps;
 
 use serde_json::json;
 use vivace_proto::otlp::trace::Status;

@@ -25,7 +25,7 @@ function Sentence(props: { change: Change; tone: Tone }): JSX.Element {
         {(part) => (
           <Switch fallback={wordsOf(part())}>
             <Match when={part().kind === "subject" && part().text}>
-              <a href={href("service", { name: props.change.service, namespace: props.change.namespace ?? undefined })}>
+              <a href={href("service", { name: props.change.service, namespace: props.change.namespace })}>
                 <bdi>{wordsOf(part())}</bdi>
               </a>
             </Match>

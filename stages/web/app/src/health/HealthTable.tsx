@@ -40,7 +40,7 @@ export function Figure(props: {
   const figure = () => {
     const { query, requests, errors, p95 } = props.numbers;
     // A mean rate would hide that it is zero now.
-    const isSilent = props.numbers.trends.some(({ kind }) => kind === "silent");
+    const isSilent = props.numbers.trends.some(({ kind, namespace }) => kind === "silent" && !namespace);
     if (props.of === "rate")
       return { text: isSilent ? "silent" : rate(props.numbers.rate), which: "requests", q: requests && query };
     if (!requests) return { text: "–" };

@@ -31,6 +31,8 @@ export interface Line {
 
 /** Functions whose values grow with the number of spans in a step. */
 const ADDITIVE = /^(rate|(count|sum|histogram)_over_time)$/;
+/** Exact answers of sums, rankings and thresholds have gaps, too. */
+const WITH_GAPS = /\|\s*(sum_over_time|topk|bottomk)\b|\)\s*[<>]=?[^|{}]*$/;
 
 const isAdditiveQuery = (query: string): boolean => ADDITIVE.test(functionOf(query).name ?? "");
 
@@ -68,7 +70,9 @@ function lineOf(series: Series, answer: Answered): Line {
 
   // A sample misses the spans of some steps, and overestimates the others. Only together do they give the mean.
   const missedSteps =
-    answer.estimate && isAdditive ? sent.filter((value, step) => value === null && isWhole(answer, step)) : [];
+    answer.estimate && isAdditive && !WITH_GAPS.test(answer.q)
+      ? sent.filter((value, step) => value === null && isWhole(answer, step))
+      : [];
   const known = shown.filter((value) => value !== null);
   const sum = known.reduce((sum, value) => sum + value, 0);
 

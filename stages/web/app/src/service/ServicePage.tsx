@@ -78,10 +78,21 @@ function Report(props: {
   halves: JSX.Element;
   isStale: boolean;
 }): JSX.Element {
-  const isOwn = ({ service, namespace, affected }: Change): boolean => {
-    const isElsewhere = namespace && param("namespace") && namespace !== param("namespace");
-    return (service === props.service.name && !isElsewhere) || affected.includes(props.service.name);
+  const isChosen = ({ namespace }: { namespace?: string }): boolean =>
+    !namespace || !param("namespace") || namespace === param("namespace");
+  const isOwn = (change: Change): boolean => {
+    const { name } = props.service;
+    const namesakes = change.affectedNamesakes?.filter((other) => other.endsWith(`/${name}`)) ?? [];
+    const isAffected =
+      param("namespace") && namesakes.length
+        ? namesakes.includes(`${param("namespace")}/${name}`)
+        : change.affected.includes(name);
+    return isAffected || (change.service === name && isChosen(change));
   };
+  const withOwnVersions = (): ServiceHealth => ({
+    ...props.service,
+    versions: props.service.versions.filter(isChosen),
+  });
   const own = (): Change[] => props.overview.changes.filter(isOwn);
   /** The service with the numbers of the chosen namespace; nothing while they are unknown. */
   const chosen = createMemo(() => {
@@ -89,7 +100,7 @@ function Report(props: {
 
     const all = props.namespaces.value();
     const row = all?.rows.find(({ values }) => values[0] === param("namespace"));
-    return all && row && { service: { ...props.service, ...row }, timeline: all.timeline };
+    return all && row && { service: { ...withOwnVersions(), ...row }, timeline: all.timeline };
   });
   const noRequests = (
     <Loaded load={props.namespaces} doing="Counting requests">
@@ -100,7 +111,7 @@ function Report(props: {
   return (
     <div class="overview service-page" classList={{ stale: props.isStale }}>
       <div>
-        <Title service={chosen()?.service ?? props.service} namespaces={props.namespaces.value()} />
+        <Title service={chosen()?.service ?? withOwnVersions()} namespaces={props.namespaces.value()} />
         <Show when={own().length}>
           <Changes changes={own()} timeline={props.overview.timeline} />
         </Show>
@@ -110,7 +121,7 @@ function Report(props: {
               counted="Requests"
               numbers={shown().service}
               timeline={shown().timeline}
-              marks={deploysOf(props.service)}
+              marks={deploysOf(shown().service)}
             />
           )}
         </Show>

@@ -133,21 +133,31 @@ export function annotated(map: ServiceMap, overview?: Overview): Graph {
   const nodes = new Map<string, Node>(map.nodes.map((node) => [node.name, node]));
   const troubles = overview?.changes.filter(({ trouble }) => trouble) ?? [];
   for (const { name, query, trends, lastSeenMs } of overview?.services ?? []) {
-    const namesakes = map.nodes.filter(({ service }) => service === name);
-    for (const node of namesakes) {
-      const trend = trends.find(({ namespace }) => namespace === node.namespace);
-      const isSource = troubles.some(
-        ({ service, namespace, dependency }) => service === name && namespace === node.namespace && !dependency,
-      );
-      if (trend) nodes.set(node.name, { ...node, change: trend.figure, tone: toneOf(trend), isSource });
-    }
-    if (namesakes.length) continue;
+    const isDivided = map.nodes.some(({ service }) => service === name);
 
-    const [trend] = trends;
-    const change = lastSeenMs ? "sends no spans" : trend?.figure;
-    const node = nodes.get(name) ?? { name, query, type: "service", requests: 0, errors: 0, p50: null, p95: null };
-    const isSource = troubles.some(({ service, dependency }) => service === name && !dependency);
-    if (change) nodes.set(name, { ...node, change, tone: trend && toneOf(trend), isSource, isSilent: !!lastSeenMs });
+    for (const namespace of new Set([undefined, ...trends.map((trend) => trend.namespace)])) {
+      const trend = trends.find((trend) => trend.namespace === namespace);
+      const isSilent = namespace ? trend?.kind === "silent" : !!lastSeenMs;
+      const change = isSilent ? "sends no spans" : trend?.figure.replace(` in ${namespace}`, "");
+      if (!change) continue;
+
+      // The map knows only the namesakes that have spans in its range.
+      const identity =
+        namespace && (isDivided || isSilent) ? { name: `${namespace}/${name}`, service: name, namespace } : { name };
+      const node = nodes.get(identity.name) ?? {
+        ...identity,
+        query,
+        type: "service",
+        requests: 0,
+        errors: 0,
+        p50: null,
+        p95: null,
+      };
+      const isSource = troubles.some(
+        (trouble) => trouble.service === name && trouble.namespace === namespace && !trouble.dependency,
+      );
+      nodes.set(node.name, { ...node, change, tone: trend && toneOf(trend), isSource, isSilent });
+    }
   }
 
   for (const node of map.nodes) {
@@ -163,9 +173,10 @@ export function annotated(map: ServiceMap, overview?: Overview): Graph {
     const caller = nodes.get(edge.from);
     const served = caller?.type === "service" && caller.requests;
     const spread = troubles.find((change) => {
-      const services = [change.service, ...change.affected];
+      const affected = [...change.affected, ...(change.affectedNamesakes ?? [])];
+      const services = [change.namespace ? `${change.namespace}/${change.service}` : change.service, ...affected];
       if (blames(change, nodes.get(edge.to))) return services.includes(edge.from);
-      return change.affected.includes(edge.from) && services.includes(edge.to);
+      return affected.includes(edge.from) && services.includes(edge.to);
     });
     const tone = isFailing(edge, map.estimate) ? "failing" : spread && toneOf(spread);
     return {

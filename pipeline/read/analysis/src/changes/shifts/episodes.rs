@@ -9,6 +9,7 @@ use vivace_model::time_units::{DAY, MINUTE};
 use super::evidence::Evidence;
 use super::levels::{Baseline, Signal};
 use super::patterns::Patterns;
+use super::relapses::end_of_turns;
 use super::shift::{State, norm_after};
 use super::{BASELINE_STEPS_MIN, DURATION_MIN};
 
@@ -58,6 +59,12 @@ struct Walk<'a> {
     usual: Vec<usize>,
     /// The lowest level of the last days.
     floor: Option<Baseline>,
+}
+
+/// The nanoseconds for which an incident of this length may pause, and still go on.
+#[must_use]
+pub fn pause_max(nanos: u64) -> u64 {
+    (nanos / 4).clamp(PAUSE_MIN, PAUSE_MAX)
 }
 
 /// The episodes, in time order.
@@ -201,8 +208,8 @@ impl Walk<'_> {
     /// Whether an episode only paused until this step.
     fn is_resumed(&self, episode: &Episode, step: usize) -> bool {
         let steps = &self.evidence.frame.steps;
-        let pause_max = (steps.nanos(&episode.steps) / 4).clamp(PAUSE_MIN, PAUSE_MAX);
-        episode.state == State::Ended && steps.nanos(&(episode.steps.end..step)) <= pause_max
+        episode.state == State::Ended
+            && steps.nanos(&(episode.steps.end..step)) <= pause_max(steps.nanos(&episode.steps))
     }
 
     /// Whether an episode has come back several times after pauses that were about as long as the present one.
@@ -239,6 +246,10 @@ impl Walk<'_> {
             }
         }
 
+        let ending = ending.and_then(|(end, state)| {
+            let last_end = end_of_turns(self.evidence, &(start..end), &baseline);
+            (last_end < norm_step).then_some((last_end, state))
+        });
         let (end, state) = ending.unwrap_or_else(|| ending_without_recovery(self.evidence, start, norm_step));
         Episode { steps: start..end, baseline, state, is_gradual: false }
     }

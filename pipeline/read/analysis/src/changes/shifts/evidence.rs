@@ -87,6 +87,15 @@ impl Evidence<'_> {
         totals.sum / totals.count.max(1) as f64
     }
 
+    /// The mean duration or share. Unlike a logarithm, it does not depend on the length of the steps.
+    pub(super) fn plain_mean(&self, steps: impl IntoIterator<Item = usize>) -> f64 {
+        if self.levels.signal == Signal::Mean {
+            self.mean_nanos(steps)
+        } else {
+            self.levels.mean(steps).value
+        }
+    }
+
     pub(super) fn p99_in(&self, steps: impl IntoIterator<Item = usize>) -> f64 {
         tail::p99(self.stats_in(steps))
     }

@@ -6,16 +6,18 @@ use vivace_model::time_units::{DAY, HOUR, MINUTE};
 
 use super::BASELINE_STEPS_MIN;
 use super::evidence::Evidence;
-use super::levels::{Baseline, Level, Signal};
+use super::levels::{Baseline, Level, SLOWER_FACTOR, Signal};
 use super::shift::without_onset;
 
 /// Another time is like a window if it has this share of its difference.
-const ALIKE_SHARE_MIN: f64 = 0.6;
+pub(super) const ALIKE_SHARE_MIN: f64 = 0.6;
 /// A window is compared with the same time of up to so many other days.
 const SEASONAL_DAYS_MAX: u64 = 7;
 /// Steps that are longer than this, and than so many windows, would dilute what happened in them.
 const COMPARABLE_STEP_MIN: u64 = 5 * MINUTE;
 const COMPARABLE_WINDOWS_MAX: u64 = 3;
+/// A slowdown by this factor ends only if the durations fall.
+const LARGE_FACTOR: f64 = 1.8;
 /// A slowdown is severe from this factor on, and refusals from this additional share.
 const SEVERE_FACTOR: f64 = 3.0;
 const SEVERE_REFUSALS_SHARE: f64 = 0.2;
@@ -33,7 +35,8 @@ const ABRUPT_TRAFFIC_FACTOR: f64 = 1.6;
 const ABRUPT_DURATION_FACTOR: f64 = 1.2;
 /// A level is new if at most one in so many usual steps reached it.
 const NEW_LEVEL_ONE_IN: usize = 30;
-/// A level is frequent if so many of so many last usual steps reached it.
+/// A level is frequent if so many of so many last usual steps had this share of its difference.
+const FREQUENT_LEVEL_SHARE: f64 = 0.75;
 const FREQUENT_STEPS_MIN: usize = 12;
 const FREQUENT_STEPS_AMONG: usize = 120;
 /// A window was chosen for being extreme, so this share of its difference counts as the same level.
@@ -100,7 +103,14 @@ impl Patterns<'_> {
         };
 
         let steps = self.usual[position..].iter().copied().take(BASELINE_STEPS_MIN);
-        let of_yesterday = boundary_from(levels.mean(steps).value);
+        let mut of_yesterday = boundary_from(levels.mean(steps).value);
+
+        // A large slowdown has not recovered just because the daily peak has come up to it.
+        if levels.signal == Signal::Mean
+            && episode_level > levels.beyond(self.baseline.level.value, LARGE_FACTOR)
+        {
+            of_yesterday = of_yesterday.min(episode_level - SLOWER_FACTOR.ln());
+        }
         if levels.lead(of_yesterday, boundary) > 0.0 { of_yesterday } else { boundary }
     }
 
@@ -128,9 +138,11 @@ impl Patterns<'_> {
     /// Whether the last hours had it again and again. Their longer steps were too blurred to make episodes of that.
     fn is_frequent_level(&self, window: &Range<usize>) -> bool {
         let levels = &self.evidence.levels;
-        let level = levels.mean(window.clone());
+        let usual = self.baseline.level.value;
+        let level = usual + FREQUENT_LEVEL_SHARE * (levels.mean(window.clone()).value - usual);
+
         let latest = self.usual.iter().rev().take(FREQUENT_STEPS_AMONG);
-        latest.filter(|step| !levels.exceeds(level, levels.at(**step))).count() >= FREQUENT_STEPS_MIN
+        latest.filter(|step| levels.at(**step).value >= level).count() >= FREQUENT_STEPS_MIN
     }
 
     /// Whether the same happened at this time of the earlier days; on the first day, of the later ones.
@@ -187,11 +199,9 @@ impl Patterns<'_> {
                     .any(|hours| levels.exceeds(level, hour_before(time.saturating_sub(hours * HOUR))))
         };
 
-        let end = frame.steps.time(window.end);
-        let times =
-            (1..=SEASONAL_DAYS_MAX).flat_map(|days| [end.saturating_sub(days * DAY), end + days * DAY]);
+        let times = on_other_days(frame.steps.time(window.end));
         let other_days: Vec<_> = times.filter(|time| hour_before(*time).weight > 0.0).collect();
-        other_days.iter().filter(had_peak).count() >= other_days.len().div_ceil(2).max(PEAK_DAYS_MIN)
+        are_most_days(other_days.iter().filter(had_peak).count(), other_days.len())
     }
 
     /// Yesterday alone may have had an incident, too. So a severe one is a pattern only if most days before that show
@@ -249,6 +259,15 @@ impl Patterns<'_> {
         let with_data = around.into_iter().filter(|level| level.weight > 0.0);
         with_data.reduce(|best, level| if levels.lead(level.value, best.value) > 0.0 { level } else { best })
     }
+}
+
+/// The same time on the days before and after.
+pub(super) fn on_other_days(time: u64) -> impl Iterator<Item = u64> {
+    (1..=SEASONAL_DAYS_MAX).flat_map(move |days| [time.saturating_sub(days * DAY), time + days * DAY])
+}
+
+pub(super) fn are_most_days(days: usize, all: usize) -> bool {
+    days >= all.div_ceil(2).max(PEAK_DAYS_MIN)
 }
 
 /// Whether another level has most of the difference between a level and its baseline.

@@ -156,16 +156,14 @@ impl Shift {
 
     /// Whether it began when the other did, or when that became worse. A backlog or a ramp may take any time to show.
     pub(crate) fn began_with(&self, other: &Self) -> bool {
-        let is_gradual = |shift: &Self| shift.shape == Shape::Ramp || shift.kind == ChangeKind::Queue;
+        let is_gradual =
+            self.shape == Shape::Ramp || self.kind == ChangeKind::Queue || other.kind == ChangeKind::Queue;
         let own = self.onset();
         let is_near = |time: &Range<u64>| {
             own.start <= time.end + ONSET_SPREAD_MAX && time.start <= own.end + ONSET_SPREAD_MAX
         };
 
-        is_gradual(self)
-            || is_gradual(other)
-            || is_near(&other.onset())
-            || other.escalation.as_ref().is_some_and(is_near)
+        is_gradual || is_near(&other.onset()) || other.escalation.as_ref().is_some_and(is_near)
     }
 
     /// The time within which it may have begun.

@@ -58,3 +58,20 @@ async fn a_namespace_that_is_added_or_renamed_is_no_incident() {
         assert_eq!(overview_of_namesakes(services).await["changes"], json!([]));
     }
 }
+
+#[tokio::test]
+async fn neither_a_move_nor_a_missing_namespace_hides_an_incident() {
+    let during = |minutes, millis| operation("GET /", minutes, millis, 0);
+
+    let moved =
+        overview_of_namesakes(vec![(Some("old"), during(15..120, 20)), (Some("new"), during(0..15, 200))])
+            .await;
+    assert_eq!(texts(list(&moved, "changes"), "summary"), ["api GET / is 10 times slower"]);
+
+    let dead =
+        vec![(None, during(15..120, 20)), (Some("a"), during(0..120, 20)), (Some("b"), during(0..120, 20))];
+    assert_eq!(
+        texts(list(&overview_of_namesakes(dead).await, "changes"), "summary"),
+        ["api has sent no spans"]
+    );
+}

@@ -1,0 +1,56 @@
+//! Faults of several services that begin at different times.
+
+use super::*;
+
+#[tokio::test]
+async fn a_service_that_fails_and_then_dies_is_one_incident() {
+    let fault = |ago, _| match ago {
+        ..4 => Fault::Unanswered,
+        4..14 => Fault::Errors,
+        _ => Fault::None,
+    };
+    let change = only_change(&shop(120, fault).await).await;
+    assert_eq!(
+        json!([change["summary"], change["affected"]]),
+        json!(["orders has sent no spans", ["gateway"]])
+    );
+}
+
+/// The incidents of two services. `spans` gets the number of a request, one in two seconds back from now.
+async fn incidents_of(spans: impl Fn(u64) -> [Vec<Span>; 2]) -> usize {
+    let service = |(position, name): (usize, &str)| {
+        let request = |number: u64| {
+            spans(number)[position].clone().into_iter().map(move |span| of_request(span, number, number))
+        };
+        of_service(name, (1..3000).flat_map(request).collect())
+    };
+    let caller = Caller::of_block(["web", "orders"].into_iter().enumerate().map(service).collect()).await;
+    list(&caller.get("/api/incidents?").await, "incidents").len()
+}
+
+#[tokio::test]
+async fn a_database_that_refuses_one_service_after_the_other_is_one_incident() {
+    let incidents = incidents_of(|number| {
+        [(1, 600), (3, 150)].map(|(id, failures)| {
+            let spans =
+                [span(id, 0, 2, vec![]), span(id + 1, id, 3, vec![attribute("server.address", "pg")])];
+            spans.map(|span| failing(span, number < failures, "refused")).into()
+        })
+    });
+    assert_eq!(incidents.await, 1);
+}
+
+#[tokio::test]
+async fn old_errors_of_a_callee_explain_new_ones_only_if_they_are_in_the_same_traces() {
+    for (fails_by_itself, expected) in [(true, 2), (false, 1)] {
+        let incidents = incidents_of(|number| {
+            let callee_fails = number < 1500 && number % 5 < 2;
+            let caller_fails = number < 300 && (fails_by_itself || callee_fails);
+            [
+                vec![failing(span(1, 0, 2, vec![]), caller_fails, "no")],
+                vec![failing(span(2, 1, 2, vec![]), callee_fails, "no")],
+            ]
+        });
+        assert_eq!(incidents.await, expected);
+    }
+}
