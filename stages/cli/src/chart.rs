@@ -41,15 +41,20 @@ pub(super) struct Estimated {
     pub(super) margin: Option<f64>,
     /// The times of the values that too few traces support.
     pub(super) too_few: BTreeSet<u64>,
-    /// The steps of a count or a rate that have no sampled span. They count as 0 in its mean.
+    /// The steps that have no sampled span, and whether they count as 0 in its mean.
     pub(super) missed_steps: usize,
+    pub(super) has_zeros: bool,
 }
 
 impl Series {
     /// The mean of its values; 0 if it has none.
     pub(super) fn mean(&self) -> f64 {
         let sum: f64 = self.samples.iter().map(|(_, value)| value).sum();
-        let missed_steps = self.estimated.as_ref().map_or(0, |estimated| estimated.missed_steps);
+        let missed_steps = self
+            .estimated
+            .as_ref()
+            .filter(|estimated| estimated.has_zeros)
+            .map_or(0, |estimated| estimated.missed_steps);
         sum / (self.samples.len() + missed_steps).max(1) as f64
     }
 
@@ -63,7 +68,13 @@ impl Series {
 
     /// What stands beside its labels.
     fn summary(&self, unit: Unit) -> String {
-        let mean = self.show(self.mean(), unit);
+        let mut mean = self.show(self.mean(), unit);
+
+        // The exact answer may have values in the gaps, as the zeros of a ratio.
+        if let Some(Estimated { missed_steps: missed @ 1.., has_zeros: false, .. }) = self.estimated {
+            let known = self.samples.len();
+            mean = format!("{mean} in {known} of {} steps", known + missed);
+        }
 
         match &self.estimated {
             None => format!("mean {mean}"),

@@ -245,7 +245,8 @@ fn charts(response: &MetricsResponse, view: View, terminal: Terminal) -> String 
     }
 
     for Series { samples, estimated, .. } in &mut series {
-        if has_zeros && let Some(estimated) = estimated {
+        if let Some(estimated) = estimated {
+            estimated.has_zeros = has_zeros;
             estimated.missed_steps = (grid.intervals as usize).saturating_sub(samples.len());
         }
     }
@@ -347,6 +348,7 @@ fn estimated(series: &messages::Series) -> Estimated {
         margin: margins.get(margins.len() / 2).copied(),
         too_few: too_few.map(|sample| sample.timestamp_ms.0).collect(),
         missed_steps: 0,
+        has_zeros: false,
     }
 }
 
@@ -447,6 +449,11 @@ mod tests {
         );
         assert!(mixed.contains("░ too few traces"), "{mixed}");
 
+        let ratio =
+            message(json!({"series": [{"samples": [supported(100_000)]}], "estimate": {"oneIn": 64}}));
+        let ratio = charts(&ratio, View { has_zeros: false, ..view() }, Terminal::default());
+        assert!(ratio.contains("about 12300 spans in 1 of 8 steps"), "{ratio}");
+
         let doubtful = drawn(json!([{"samples": [weak]}]));
         assert!(doubtful.starts_with("all spans  too few traces in the sample\n"), "{doubtful}");
         assert_eq!(drawn(json!([])), "no data in the sample\n");
@@ -460,6 +467,7 @@ mod tests {
             estimated: Some(Estimated {
                 margin: None,
                 missed_steps: 0,
+                has_zeros: false,
                 too_few: too_few.iter().copied().collect(),
             }),
         };

@@ -52,8 +52,7 @@ const OVERSIZED_TRACES: &str =
     "the estimate may be too low: stored samples lack some traces of over a thousand spans";
 
 /// What an answer says of [`Warnings::split_traces`].
-const SPLIT_TRACES: &str =
-    "the estimate may lack rare errors: stored samples have only a part of their traces";
+const SPLIT_TRACES: &str = "the estimate may lack rare errors, or misjudge them: stored samples may have only a part of their traces";
 
 /// A message names at most this many damaged files.
 const NAMED_FILES_MAX: usize = 3;

@@ -19,7 +19,8 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::header::TIERS;
 use super::roster::{
-    Member, Roster, SMALL_TRACE_ROWS_MAX, SpanSummary, TRACE_ROWS_MAX, UsualFragment, random_number,
+    Member, OUTCOME_BITS, Roster, SMALL_TRACE_ROWS_MAX, SpanSummary, TRACE_ROWS_MAX, UsualFragment,
+    random_number,
 };
 
 const SERVICE_KEY: &str = "service.name";
@@ -113,7 +114,9 @@ pub(super) fn roster(
         let is_large = rows > SMALL_TRACE_ROWS_MAX;
         let traits = [u8::from(rarest.failed), rarest.slowness, rarest.length, u8::from(is_large)];
         let class = xxh3_64_with_seed(&traits, operation);
-        let spans = columns.summary(runs.rows_of(trace));
+        let mut spans = columns.summary(runs.rows_of(trace));
+        spans.entry =
+            spans.entry << OUTCOME_BITS | u32::from(spans.failed > 0) << 1 | u32::from(rarest.slowness > 0);
         let value_rows = value_rows.map_or(0.0, |by_row| by_row[runs.rows_of(trace)].iter().sum()) as u32;
         let member = |handicap| Member::new(*id, rows, class as u32, handicap, spans).with_values(value_rows);
 

@@ -2,11 +2,11 @@
 //! Only the usual chance draws all fragments of a trace. So the traces that it draws show which kinds of fragments have
 //! others, as a late consumer and its request do. A rare one of such a kind would pass for a whole trace.
 
-use hashbrown::{HashMap, HashSet};
+use hashbrown::HashMap;
 use vivace_traceql::{RareFragment, TraceContext};
 
 use super::read::OpenTier;
-use super::roster::{Member, is_drawn};
+use super::roster::{Member, OUTCOME_BITS, is_drawn};
 
 /// A kind of fragment counts as whole if at most one in so many has another.
 const SPLIT_ONE_IN: usize = 20;
@@ -16,23 +16,44 @@ const SPLIT_ONE_IN: usize = 20;
 pub struct RareFragments {
     /// Those that have the context which the query needs.
     pub usable: Vec<RareFragment>,
-    /// Whether all sampled errors of a service are in the others.
+    /// Whether rare errors may be missing, or lack spans that the query needs.
     pub lacks_errors: bool,
+}
+
+/// What the usual traces show of each kind of fragment.
+#[derive(Default)]
+struct Kinds {
+    by_operation: HashMap<u32, Tally>,
+    by_outcome: HashMap<u32, Tally>,
+    has_splits: bool,
+}
+
+/// Fragments, and those of them whose trace has another.
+#[derive(Default)]
+struct Tally {
+    all: usize,
+    split: usize,
 }
 
 impl RareFragments {
     /// Those of tiers whose usual weight is `one_in`. CPU-bound.
     #[must_use]
     pub fn of(tiers: &[&OpenTier], one_in: u32, context: TraceContext) -> Self {
-        let split = if context == TraceContext::Near { HashSet::new() } else { split_entries(tiers) };
+        let kinds = if context == TraceContext::Near { Kinds::default() } else { Kinds::of(tiers) };
         let has_context = |member: &&Member| {
             let has_ancestors = context == TraceContext::Ancestors && !member.spans.lacks_root;
-            has_ancestors || !split.contains(&member.spans.entry)
+            has_ancestors || !kinds.is_split(member.spans.entry)
         };
         let members = || tiers.iter().flat_map(|tier| &tier.roster.rare);
 
-        let counted = members().filter(|member| has_context(member) || is_drawn(&member.id(), one_in));
-        let lacks_errors = failed_services(counted) != failed_services(members());
+        let lacks_errors = if context == TraceContext::Whole {
+            let mut only_rare =
+                members().filter(|member| member.spans.failed > 0 && !is_drawn(&member.id(), one_in));
+            only_rare.any(|member| !has_context(&member) || kinds.is_doubtful(member.spans.entry))
+        } else {
+            let counted = members().filter(|member| has_context(member) || is_drawn(&member.id(), one_in));
+            failed_services(counted) != failed_services(members())
+        };
 
         let usable = members().filter(has_context).filter(|member| member.weight < one_in).map(|member| {
             let first_start = member.spans.start_min;
@@ -51,20 +72,36 @@ fn failed_services<'a>(members: impl Iterator<Item = &'a Member>) -> u64 {
     members.fold(0, |bits, member| bits | member.spans.failed_services)
 }
 
-/// The kinds of fragments whose traces often have another one.
-fn split_entries(tiers: &[&OpenTier]) -> HashSet<u32> {
-    let mut usual: Vec<_> = tiers.iter().flat_map(|tier| &tier.roster.usual).copied().collect();
-    usual.sort_unstable();
+impl Kinds {
+    fn of(tiers: &[&OpenTier]) -> Self {
+        let mut usual: Vec<_> = tiers.iter().flat_map(|tier| &tier.roster.usual).copied().collect();
+        usual.sort_unstable();
 
-    let mut by_entry = HashMap::<u32, (usize, usize)>::new();
-    for of_trace in usual.chunk_by(|fragment, next| fragment.trace == next.trace) {
-        for fragment in of_trace {
-            let (split, all) = by_entry.entry(fragment.entry).or_default();
-            *split += usize::from(of_trace.len() > 1);
-            *all += 1;
+        let mut kinds = Self::default();
+        for of_trace in usual.chunk_by(|fragment, next| fragment.trace == next.trace) {
+            let is_split = of_trace.len() > 1;
+            kinds.has_splits |= is_split;
+
+            for fragment in of_trace {
+                let by_outcome = kinds.by_outcome.entry(fragment.entry).or_default();
+                let by_operation = kinds.by_operation.entry(fragment.entry >> OUTCOME_BITS).or_default();
+                for tally in [by_outcome, by_operation] {
+                    tally.split += usize::from(is_split);
+                    tally.all += 1;
+                }
+            }
         }
+        kinds
     }
 
-    by_entry.retain(|_, (split, all)| *split > *all / SPLIT_ONE_IN);
-    by_entry.into_keys().collect()
+    /// Only the failed requests of an operation may go on later, as in a queue of retries.
+    fn is_split(&self, entry: u32) -> bool {
+        let tallies = [self.by_outcome.get(&entry), self.by_operation.get(&(entry >> OUTCOME_BITS))];
+        tallies.into_iter().flatten().any(|tally| tally.split > tally.all / SPLIT_ONE_IN)
+    }
+
+    /// Whether too few usual traces are of this kind to tell, while others are split.
+    fn is_doubtful(&self, entry: u32) -> bool {
+        self.has_splits && self.by_outcome.get(&entry).is_none_or(|tally| tally.all < SPLIT_ONE_IN)
+    }
 }

@@ -23,6 +23,9 @@ const ROWS_PER_HANDICAP: u32 = 16;
 /// A trace takes at most one part in this many of a budget for its large values, so that a single error always fits.
 const BUDGET_PARTS: u64 = 4;
 
+/// The last bits of a [kind of fragment](SpanSummary::entry) say whether it has failed, and whether it is slow.
+pub(super) const OUTCOME_BITS: u32 = 2;
+
 /// Any seed that neither partitions nor senders sample by.
 const SEED: u64 = 0x7361_6d70_6c65_7331;
 
@@ -117,7 +120,7 @@ pub(super) struct SpanSummary {
     pub(super) nanos: u64,
     #[prost(bool, tag = "8")]
     pub(super) lacks_root: bool,
-    /// The kind of fragment: a hash of the operation of its first span, and of whether it lacks the root.
+    /// The kind of fragment: a hash of the operation of its first span and of its lack of a root, then its outcome.
     #[prost(fixed32, tag = "9")]
     pub(super) entry: u32,
 }

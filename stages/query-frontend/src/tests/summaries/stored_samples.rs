@@ -357,6 +357,23 @@ async fn a_rare_error_stays_if_roots_are_never_sent_and_is_missed_aloud_if_they_
 }
 
 #[tokio::test]
+async fn failed_requests_are_no_whole_traces_if_only_they_go_on_later() {
+    let has_failed = |number: &u64| number.is_multiple_of(30);
+    let root = |number: u64| Span {
+        status: has_failed(&number).then(|| Status { code: 2, ..Status::default() }),
+        ..spans(number)[0].clone()
+    };
+    let retries = (0..TRACES).filter(has_failed).map(|number| spans(number)[1].clone());
+
+    let blocks = [(0..TRACES).map(root).collect(), retries.collect()];
+    let blocks = blocks.map(|spans| TracesData { resource_spans: vec![of_service("shop", spans)] });
+    let caller = with_digests(blocks, Options::default()).await;
+
+    let not_retried = "{ name = `child` } !< { name = `root` && status = error } | count_over_time()";
+    assert_eq!(caller.sum_of(&format!("{not_retried} {STORED}")).await, 0.0);
+}
+
+#[tokio::test]
 async fn one_span_from_the_future_does_not_make_a_search_inspect_its_neighbours() {
     let at = |number: u64, start: u64| Span {
         start_time_unix_nano: start,
