@@ -89,6 +89,9 @@ fn fit(record: &Record, incident: &Change) -> Option<Fit> {
     {
         // The errors were the beginning of this outage.
         Some(Fit::Absorbed)
+    } else if is_same_service && record.kind == ChangeKind::Silent && incident.kind == ChangeKind::Errors {
+        // It has come back, and fails.
+        Some(Fit::Absorbed)
     } else if is_silent && is_open && record.ending.is_none() && !record.kind.is_absence() {
         Some(Fit::Silenced)
     } else if is_affected && apart_ms <= TOGETHER_MS {

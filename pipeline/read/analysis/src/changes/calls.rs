@@ -80,11 +80,11 @@ struct SampledSpan<'a> {
     symptoms: Vec<usize>,
 }
 
-/// The weights of the traces in which a symptom has failed, and of those in which its call of another has, too.
+/// By caller and callee: the weights of the traces in which the caller has failed, and of those in which its call has.
 #[derive(Default)]
 struct Failures {
-    all: BTreeMap<usize, f64>,
-    with_callee: BTreeMap<(usize, usize), f64>,
+    of_callers: BTreeMap<(usize, usize), f64>,
+    of_calls: BTreeMap<(usize, usize), f64>,
 }
 
 type SpansById<'a> = HashMap<&'a [u8], SampledSpan<'a>>;
@@ -354,34 +354,36 @@ impl Calls {
 impl Failures {
     fn add_trace(&mut self, spans: &SpansById<'_>, weight: f64) {
         let is_failed = |sampled: &&SampledSpan<'_>| has_failed(sampled.span);
-        let failed: BTreeSet<_> =
-            spans.values().filter(is_failed).flat_map(|sampled| &sampled.symptoms).collect();
-        for symptom in failed {
-            *self.all.entry(*symptom).or_default() += weight;
-        }
 
-        // After a timeout, only the client span fails.
-        let mut pairs = BTreeSet::new();
-        for callee in spans.values() {
+        let mut pairs = BTreeMap::<(usize, usize), bool>::new();
+        for callee in spans.values().filter(|sampled| !sampled.symptoms.is_empty()) {
+            // After a timeout, only the client span fails.
             let client = spans.get(&*callee.span.parent_span_id).filter(|parent| !parent.is_request);
-            if is_failed(&callee) || client.as_ref().is_some_and(is_failed) {
-                for caller in
-                    requests_above(spans, callee.span).filter(is_failed).flat_map(|request| &request.symptoms)
-                {
-                    pairs.extend(callee.symptoms.iter().map(|symptom| (*caller, *symptom)));
+            let has_call_failed = is_failed(&callee) || client.as_ref().is_some_and(is_failed);
+
+            for caller in
+                requests_above(spans, callee.span).filter(is_failed).flat_map(|request| &request.symptoms)
+            {
+                for symptom in &callee.symptoms {
+                    *pairs.entry((*caller, *symptom)).or_default() |= has_call_failed;
                 }
             }
         }
-        for pair in pairs {
-            *self.with_callee.entry(pair).or_default() += weight;
+
+        for (pair, has_call_failed) in pairs {
+            *self.of_callers.entry(pair).or_default() += weight;
+            if has_call_failed {
+                *self.of_calls.entry(pair).or_default() += weight;
+            }
         }
     }
 
+    /// Failures without a call do not count: a circuit breaker makes those.
     fn passed_on(&self) -> impl Iterator<Item = (usize, usize)> {
         let most = self
-            .with_callee
+            .of_calls
             .iter()
-            .filter(|((caller, _), weight)| **weight >= PASSED_ON_SHARE_MIN * self.all[caller]);
+            .filter(|(pair, weight)| **weight >= PASSED_ON_SHARE_MIN * self.of_callers[pair]);
         most.map(|(pair, _)| *pair)
     }
 }

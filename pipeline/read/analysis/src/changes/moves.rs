@@ -10,8 +10,9 @@ use super::shifts::BASELINE_STEPS_MIN;
 use super::steps::Steps;
 use crate::namesakes::{Namesakes, ServiceKey};
 
-/// An old and a new name may be in use for so long, during a rollout.
-pub(super) const OVERLAP_MAX: u64 = 30 * MINUTE;
+/// During a move, both namespaces may be in use for so long, or neither for so long.
+const OVERLAP_MAX: u64 = 10 * MINUTE;
+const PAUSE_MAX: u64 = 2 * MINUTE;
 
 /// The services that have run beside another of their name. Each may have a series for each tier.
 pub(super) fn namesakes<'a>(
@@ -36,6 +37,10 @@ pub(super) fn namesakes<'a>(
 
 /// Whether one run of steps began when another ended.
 pub(super) fn follows(next: &Range<usize>, former: &Range<usize>, steps: &Steps) -> bool {
+    let pause = steps.nanos(&(former.end..next.start));
     let overlap = steps.nanos(&(next.start..former.end.saturating_sub(1)));
-    next.start >= former.start + BASELINE_STEPS_MIN && next.end > former.end && overlap <= OVERLAP_MAX
+    next.start >= former.start + BASELINE_STEPS_MIN
+        && next.end > former.end
+        && overlap <= OVERLAP_MAX
+        && pause <= PAUSE_MAX
 }

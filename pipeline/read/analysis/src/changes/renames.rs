@@ -6,13 +6,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use vivace_model::time_units::MINUTE;
 
 use super::counts::Counts;
-use super::moves::{OVERLAP_MAX, follows};
+use super::moves::follows;
 use super::series::{Frame, Series};
 use super::shifts::BASELINE_STEPS_MIN;
 use crate::name::Name;
 use crate::namesakes::ServiceKey;
 
-/// Neither name may be in use for so long, or for the time of so many requests.
+/// Both names may be in use for so long, during a rollout.
+const OVERLAP_MAX: u64 = 30 * MINUTE;
+/// Neither may be in use for so long, or for the time of so many requests.
 const PAUSE_MAX: u64 = 5 * MINUTE;
 const PAUSE_REQUESTS_MAX: f64 = 3.0;
 /// The rate of the former name is that of so many steps with requests.

@@ -259,6 +259,9 @@ fn reported_steps(evidence: &Evidence<'_>, episode: &Episode) -> Range<usize> {
     let may_jump =
         !episode.is_gradual && matches!(levels.signal, Signal::Errors | Signal::Refusals | Signal::Mean);
     let jump = may_jump.then(|| evidence.last_jump(present.clone())).flatten();
+
+    // After a pause, only the relapse counts.
+    let jump = jump.and_then(|step| (step..all.end).find(|step| is_high(*step..step + 1)));
     jump.map(|step| without_onset(&(step..all.end))).filter(|steps| is_high(steps.clone())).unwrap_or(present)
 }
 

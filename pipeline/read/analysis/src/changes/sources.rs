@@ -16,8 +16,11 @@ const OUTAGE_ERROR_SHARE: f64 = 0.9;
 
 /// Services that fall silent within this time do so together.
 const TOGETHER: u64 = 2 * MINUTE;
-/// One fault may take so long to show everywhere, as pools and caches run out, or to kill its service.
+/// One fault may take so long to show everywhere, as pools and caches run out. Its error rates differ by less.
 const SPREAD_MAX: u64 = 30 * MINUTE;
+const UNLIKE_FACTOR: f64 = 2.0;
+/// So many requests fail before or after a crash, if their errors belong to it.
+const CRASH_ERROR_SHARE_MIN: f64 = 0.25;
 
 /// Says whether the one symptom of a pair follows from the other.
 type Rule = fn(&Pair<'_>) -> bool;
@@ -64,21 +67,30 @@ pub(super) fn sources(symptoms: &[Symptom], calls: &Calls) -> Vec<usize> {
     sources
 }
 
-/// The shift of a symptom. A silence begins with the errors after which its service died.
+/// The shift of a symptom. That of a crash begins with the errors or the silence before it.
 fn with_forerunners(symptom: &Symptom, all: &[Symptom]) -> Shift {
     let mut shift = symptom.shift.clone();
-    for forerunner in all.iter().filter(|other| is_forerunner(other, symptom)) {
+    for forerunner in all.iter().filter(|other| are_one_crash(other, symptom)) {
         shift.time.start = shift.time.start.min(forerunner.shift.time.start);
     }
     shift
 }
 
-fn is_forerunner(errors: &Symptom, silence: &Symptom) -> bool {
-    let death = silence.shift.time.start;
-    let leads_to_it =
-        errors.shift.time.end.abs_diff(death) <= TOGETHER && errors.shift.time.start + SPREAD_MAX >= death;
-    let is_dead = silence.shift.kind == Silent && silence.shift.shape != Shape::Gap;
-    is_dead && errors.shift.kind == Errors && errors.service == silence.service && leads_to_it
+/// Whether errors and a silence of one service adjoin, and the first symptom is the one that ended earlier.
+fn are_one_crash(earlier: &Symptom, later: &Symptom) -> bool {
+    let (errors, silence) = match (earlier.shift.kind, later.shift.kind) {
+        (Errors, Silent) => (&earlier.shift, &later.shift),
+        (Silent, Errors) => (&later.shift, &earlier.shift),
+        _ => return false,
+    };
+    let adjoin =
+        errors.time.start <= silence.time.end + TOGETHER && silence.time.start <= errors.time.end + TOGETHER;
+
+    // After a restart, it takes some requests to show that the errors are over, too.
+    let errors_are_later =
+        errors.time.start > silence.time.start || errors.time.end > silence.time.end + TOGETHER;
+    let is_crash = errors.after >= CRASH_ERROR_SHARE_MIN && silence.shape != Shape::Gap;
+    earlier.service == later.service && is_crash && adjoin && errors_are_later == (later.shift.kind == Errors)
 }
 
 /// Two symptoms of the same time, by their positions.
@@ -105,8 +117,16 @@ impl Pair<'_> {
         let effect = &self.effect().shift;
         let cause = &self.cause().shift;
         let is_shown = match (effect.kind, cause.kind) {
-            (Errors | Slower, Silent) => true,
-            (Errors, Errors | Refusals | Slower) => self.calls.fails_by(self.effect, self.cause),
+            _ if are_one_crash(self.effect(), self.cause()) => true,
+            (Errors | Slower, Silent) => effect.time.start <= cause.time.start,
+            (Errors, Errors | Refusals | Slower) => {
+                let has_own_culprit =
+                    self.calls.culprit_of(self.effect).is_some_and(|culprit| culprit.dependency().is_some())
+                        && !self.shares_culprit();
+                let is_older = effect.time.start <= cause.time.start
+                    && self.symptoms.iter().any(|other| are_one_crash(other, self.cause()));
+                is_older || (self.calls.fails_by(self.effect, self.cause) && !has_own_culprit)
+            }
             (Slower, Slower) => self.waits_for_cause() && cause.excess >= SHARE_MIN * effect.excess,
             _ => is_passed_on(self),
         };
@@ -120,7 +140,14 @@ impl Pair<'_> {
     }
 
     fn is_within_spread(&self) -> bool {
-        self.effect().shift.time.start.abs_diff(self.cause().shift.time.start) <= SPREAD_MAX
+        let effect = &self.effect().shift;
+        let cause = &self.cause().shift;
+
+        // A few timeouts and an outage are two troubles, also of one database.
+        let are_errors = effect.kind == Errors && cause.kind == Errors;
+        let are_unlike =
+            are_errors && effect.after.max(cause.after) > UNLIKE_FACTOR * effect.after.min(cause.after);
+        effect.time.start.abs_diff(cause.time.start) <= SPREAD_MAX && !are_unlike
     }
 
     fn waits_for_cause(&self) -> bool {
@@ -164,7 +191,7 @@ fn is_passed_on(pair: &Pair<'_>) -> bool {
 fn is_side_effect(pair: &Pair<'_>) -> bool {
     let calls = pair.calls;
     match (pair.effect().shift.kind, pair.cause().shift.kind) {
-        (Errors, Silent) if is_forerunner(pair.effect(), pair.cause()) => true,
+        _ if are_one_crash(pair.effect(), pair.cause()) => true,
         (Errors | Slower, Silent) => pair.waits_for_cause() && calls.unanswered.contains(&pair.effect),
         (Errors, Slower) => pair.waits_for_cause() && pair.is_cause_a_source,
         (Slower, Errors | Refusals) => pair.has_same_requests() || pair.waits_for_cause(),

@@ -398,11 +398,14 @@ impl Survey {
         symptoms.push(Symptom::new(service.clone(), None, silence));
     }
 
-    /// Whether a service has run beside its namesake only for a short time, as for a pull request.
+    /// Whether a service has run beside a busier namesake only for a short time, as for a pull request.
     fn is_preview(&self, service: &ServiceKey, requests: &Series) -> bool {
         let active = requests.active();
         let came_later = active.start >= self.frame.active.start + BASELINE_STEPS_MIN;
-        service.namespace.is_some() && came_later && self.frame.steps.nanos(&active) < PREVIEW_AGE_MAX
+        let mut namesakes = self.counts.requests.iter().filter(|(other, _)| other.name == service.name);
+        let is_smaller =
+            namesakes.any(|(_, other)| other.count(active.clone()) > requests.count(active.clone()));
+        is_smaller && came_later && self.frame.steps.nanos(&active) < PREVIEW_AGE_MAX
     }
 
     /// Spans per second in the steps of a time.

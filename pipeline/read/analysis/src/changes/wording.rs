@@ -244,7 +244,7 @@ fn level_before(shift: &Shift) -> String {
         Shape::Ramp => return format!("The mean rose gradually {}.", rise()),
         Shape::FromTheStart => return "Its earliest spans have failed, too.".into(),
         Shape::Survived => return "Its requests succeed all the same.".into(),
-        Shape::Tail => return format!("The 99th percentile rose {}, while the mean hardly moved.", rise()),
+        Shape::Tail => return format!("The 99th percentile rose {}.", rise()),
         Shape::Period(nanos) => return format!("It ran about every {} before.", estimated_duration(*nanos)),
         Shape::Gap => {
             let advice = "All services are missing at once, so check the collectors and the way to Vivace.";

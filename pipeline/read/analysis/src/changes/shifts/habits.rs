@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use vivace_model::time_units::{DAY, HOUR};
 
+use super::BASELINE_STEPS_MIN;
 use super::episodes::Episode;
 use super::evidence::Evidence;
 use super::levels::Signal;
@@ -18,6 +19,8 @@ const CALM_INTERVALS_MIN: usize = 3;
 const HARMFUL_ONE_IN: usize = 10;
 /// What lasts longer fills a whole step of an earlier day.
 const BLURRED_MAX: u64 = 4 * HOUR;
+/// Daily work may have ended so much earlier yesterday.
+const DAILY_SLACK: u64 = HOUR / 4;
 
 /// The episodes within a day of one that are about as long and as large, with itself.
 pub(super) fn like_episodes<'a>(
@@ -76,6 +79,16 @@ pub(super) fn is_daily(evidence: &Evidence<'_>, episode: &Episode) -> bool {
     let nanos = steps.nanos(&episode.steps);
     let is_young = episode.state == State::Open && nanos < HOUR;
     if !matches!(levels.signal, Signal::Mean | Signal::Tail) || nanos > BLURRED_MAX || is_young {
+        return false;
+    }
+
+    // Long steps hold other work, too, so yesterday's short ones have the last word.
+    let latest =
+        episode.steps.end.saturating_sub(BASELINE_STEPS_MIN).max(episode.steps.start)..episode.steps.end;
+    let Range { start, end } = steps.times(&latest);
+    let yesterday = steps.during(&(start.saturating_sub(DAY + DAILY_SLACK)..end.saturating_sub(DAY)));
+    let was_alike = |step: usize| !levels.exceeds(levels.mean(episode.steps.clone()), levels.at(step));
+    if steps.length(yesterday.start) < HOUR && !levels.with_data(yesterday).any(was_alike) {
         return false;
     }
 

@@ -75,3 +75,17 @@ async fn neither_a_move_nor_a_missing_namespace_hides_an_incident() {
         ["api has sent no spans"]
     );
 }
+
+#[tokio::test]
+async fn a_preview_may_go_but_does_not_stand_in_for_production() {
+    let during = |namespace, minutes| (Some(namespace), operation("GET /", minutes, 20, 0));
+    let told = async |services| {
+        let answer = overview_of_namesakes(services).await;
+        json!([answer["changes"][0]["summary"], answer["changes"][0]["urgent"]])
+    };
+
+    let dead = vec![during("prod", 25..120), during("pr-7", 0..12)];
+    assert_eq!(told(dead).await, json!(["prod/api has sent no spans", true]));
+    let removed = vec![during("prod", 0..120), during("prod", 0..120), during("pr-7", 20..90)];
+    assert_eq!(told(removed).await, json!(["pr-7/api has sent no spans", false]));
+}

@@ -16,6 +16,16 @@ async fn a_service_that_fails_and_then_dies_is_one_incident() {
     );
 }
 
+#[tokio::test]
+async fn so_is_one_that_comes_back_failing() {
+    let fault = |ago, _| match ago {
+        ..6 => Fault::Errors,
+        6..20 => Fault::Unanswered,
+        _ => Fault::None,
+    };
+    assert_eq!(only_change(&shop(120, fault).await).await["summary"], "orders work has 100 % errors");
+}
+
 /// The incidents of two services. `spans` gets the number of a request, one in two seconds back from now.
 async fn incidents_of(spans: impl Fn(u64) -> [Vec<Span>; 2]) -> usize {
     let service = |(position, name): (usize, &str)| {
@@ -53,4 +63,29 @@ async fn old_errors_of_a_callee_explain_new_ones_only_if_they_are_in_the_same_tr
         });
         assert_eq!(incidents.await, expected);
     }
+}
+
+#[tokio::test]
+async fn a_callee_that_has_long_been_dead_does_not_hide_a_new_outage_of_its_caller() {
+    let incidents = incidents_of(|number| {
+        let is_dead = number < 1500;
+        let caller = vec![
+            failing(span(1, 0, 2, vec![]), number < 300, "bug"),
+            failing(span(2, 1, 3, vec![]), is_dead, "refused"),
+        ];
+        [caller, Vec::from_iter((!is_dead).then(|| span(3, 2, 2, vec![])))]
+    });
+    assert_eq!(incidents.await, 2);
+}
+
+#[tokio::test]
+async fn some_timeouts_of_a_database_do_not_hide_its_outage_for_another_service() {
+    let incidents = incidents_of(|number| {
+        [(1, number < 900 && number % 4 == 0), (3, number < 200)].map(|(id, has_failed)| {
+            let spans =
+                [span(id, 0, 2, vec![]), span(id + 1, id, 3, vec![attribute("server.address", "pg")])];
+            spans.map(|span| failing(span, has_failed, "no")).into()
+        })
+    });
+    assert_eq!(incidents.await, 2);
 }
