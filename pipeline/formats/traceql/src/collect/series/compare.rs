@@ -154,10 +154,7 @@ impl CompareCollector {
         for (name, intrinsic) in INTRINSICS {
             let attribute =
                 Attribute { parent: false, target: Target::Intrinsic(intrinsic), written: name.into() };
-            // The rare traces of a sample may lack their late children, which would look like a difference.
-            let is_biased = self.reads_sample && intrinsic == Intrinsic::ChildCount;
-            let is_left_out = is_biased || (self.facets && attribute.needs_trace());
-            if !is_left_out {
+            if !(self.facets && attribute.needs_trace()) {
                 self.count_property((None, name), &batch.values(&attribute, Lists::Whole)?, &mut compared);
             }
         }
