@@ -62,6 +62,7 @@ impl RareFragments {
                 starts: first_start..=first_start.saturating_add_unsigned(member.spans.start_spread),
                 weight: member.weight,
                 is_drawn_anyway: is_drawn(&member.id(), one_in),
+                is_whole: !kinds.is_split(member.spans.entry),
             }
         });
         Self { usable: usable.collect(), lacks_errors }

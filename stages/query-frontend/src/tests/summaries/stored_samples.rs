@@ -1,5 +1,7 @@
 //! Metrics from the stored samples of digests are near the exact ones, and scans step in where samples cannot.
 
+use std::collections::BTreeSet;
+
 use vivace_digest::DigestFolder;
 use vivace_digest::samples::is_drawn;
 use vivace_digest::testing::digest_blocks;
@@ -331,6 +333,16 @@ async fn a_rare_fragment_does_not_pass_for_its_whole_trace() {
 
     let failed_roots = "{ status = error && name = `root` } | count_over_time() by (rootName)";
     assert_eq!(caller.sum_of(&format!("{failed_roots} {STORED}")).await, 40.0, "they need no later span");
+
+    let compared =
+        caller.instant(&format!("{{ name = `root` }} | compare({{ status = error }}) {STORED}")).await;
+    let mut child_counts = BTreeSet::new();
+    for label in list(&compared, "series").iter().flat_map(|series| list(series, "labels")) {
+        if label["key"] == "span:childCount" {
+            child_counts.extend(label["value"]["intValue"].as_str());
+        }
+    }
+    assert_eq!(child_counts, ["1"].into(), "every root has a child");
 }
 
 #[tokio::test]

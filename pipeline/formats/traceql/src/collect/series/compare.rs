@@ -8,6 +8,7 @@ mod groups;
 mod new_values;
 mod variances;
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use ahash::RandomState;
@@ -113,6 +114,29 @@ struct OverflowKey<'a> {
     new: NewValues<'a>,
 }
 
+impl Compared {
+    /// `cells` has one for each row of the batch.
+    fn new(rows: Vec<u32>, mut cells: Vec<Cell>, weights: Option<&RowWeights>) -> Self {
+        let tallies = match weights {
+            Some(weights) => number_weights(weights, &mut cells),
+            None => vec![Tally::single()],
+        };
+        Self { grouper: Grouper::new(&rows, cells), rows, tallies }
+    }
+
+    /// The same rows in the same cells, as far as they count by these weights.
+    fn reweighed(&self, weights: &RowWeights) -> Self {
+        let rows = weights.counted(Cow::Borrowed(&self.rows)).into_owned();
+
+        let mut cells = vec![Cell::default(); weights.counts.len()];
+        for &row in &rows {
+            let cell = self.grouper.cell(row);
+            cells[row as usize] = Cell::new(cell.part(), cell.interval());
+        }
+        Self::new(rows, cells, Some(weights))
+    }
+}
+
 impl OverflowKey<'_> {
     /// Whether this is the first value of the key in the row: if a key repeats, only its first value counts.
     fn is_first(&mut self, row: u32) -> bool {
@@ -154,10 +178,21 @@ impl CompareCollector {
         for (name, intrinsic) in INTRINSICS {
             let attribute =
                 Attribute { parent: false, target: Target::Intrinsic(intrinsic), written: name.into() };
-            if !(self.facets && attribute.needs_trace()) {
-                self.count_property((None, name), &batch.values(&attribute, Lists::Whole)?, &mut compared);
+            if self.facets && attribute.needs_trace() {
+                continue;
+            }
+
+            let values = batch.values(&attribute, Lists::Whole)?;
+            // A rare fragment may lack its late children, which would look like a difference.
+            let own_weights = weights.filter(|_| intrinsic == Intrinsic::ChildCount);
+            match own_weights.and_then(RowWeights::in_whole_traces) {
+                Some(weights) => {
+                    self.count_property((None, name), &values, &mut compared.reweighed(&weights))
+                }
+                None => self.count_property((None, name), &values, &mut compared),
             }
         }
+
         let service = Attribute::new(Target::Scoped(SERVICE.0, SERVICE.1.into()));
         let services = batch.values(&service, Lists::Whole)?;
         self.count_property((Some(SERVICE.0), SERVICE.1), &services, &mut compared);
@@ -224,12 +259,7 @@ impl CompareCollector {
                 self.exemplars.offer_span(SELECTION, interval, batch, row, f64::NAN)?;
             }
         }
-
-        let tallies = match weights {
-            Some(weights) => number_weights(weights, &mut cells),
-            None => vec![Tally::single()],
-        };
-        Ok(Compared { grouper: Grouper::new(&counted, cells), rows: counted, tallies })
+        Ok(Compared::new(counted, cells, weights))
     }
 
     /// Index of the counts of an attribute; none if there are too many attributes.
