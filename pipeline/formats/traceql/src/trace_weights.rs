@@ -22,8 +22,6 @@ pub struct RareFragment {
     pub weight: u32,
     /// Whether the usual chance draws its trace, too.
     pub is_drawn_anyway: bool,
-    /// Whether fragments of its kind have no others, such as a late consumer.
-    pub is_whole: bool,
 }
 
 impl TraceWeights {
@@ -57,18 +55,12 @@ impl TraceWeights {
     /// The weight of a span of a trace with these rare fragments. It is 0 for a span that only came along with them:
     /// a sample lacks such spans of other traces, so those that the usual chance draws stand for all.
     pub(crate) fn of_span(&self, fragments: &[RareFragment], start: i64) -> u32 {
-        self.lowest(fragments, |fragment| fragment.starts.contains(&start))
+        let own = fragments.iter().filter(|fragment| fragment.starts.contains(&start));
+        own.map(|fragment| fragment.weight).min().unwrap_or_else(|| self.by_usual_chance(fragments))
     }
 
-    /// The same for a value that depends on later spans, which a rare fragment may lack.
-    pub(crate) fn of_span_in_whole_trace(&self, fragments: &[RareFragment], start: i64) -> u32 {
-        self.lowest(fragments, |fragment| fragment.is_whole && fragment.starts.contains(&start))
-    }
-
-    fn lowest(&self, fragments: &[RareFragment], applies: impl Fn(&RareFragment) -> bool) -> u32 {
-        let own = fragments.iter().filter(|fragment| applies(fragment));
-        let is_drawn = fragments.iter().all(|fragment| fragment.is_drawn_anyway);
-
-        own.map(|fragment| fragment.weight).min().unwrap_or(if is_drawn { self.usual } else { 0 })
+    /// The weight that a trace with these rare fragments would have without them.
+    pub(crate) fn by_usual_chance(&self, fragments: &[RareFragment]) -> u32 {
+        if fragments.iter().all(|fragment| fragment.is_drawn_anyway) { self.usual } else { 0 }
     }
 }

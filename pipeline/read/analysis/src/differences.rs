@@ -28,6 +28,7 @@ use crate::Scope;
 
 /// At least so many values of each attribute are ranked: those with the largest share on either side.
 const VALUES_MIN: usize = 20;
+const CHILD_COUNT: &str = "span:childCount";
 
 /// As [`differences`], but only among the main operations of the selection. A selection by time has all operations.
 pub async fn among_alike(
@@ -103,10 +104,15 @@ async fn compare(
     compute(move || {
         // Only the spans that were read are evidence, so the ranking needs their weights.
         let weights = side_weights(&answer.value.finished, answer.warnings.sampled.unwrap_or(1));
-        let attributes = read_counts(&answer.value.finished);
+        let mut attributes = read_counts(&answer.value.finished);
 
         // Every span has a name.
         let all_spans = attributes.get("name").map(|counts| counts.total).unwrap_or_default();
+
+        // An estimate counts children without its rare traces, so their shares and weights are others.
+        let is_of_other_spans = |name: &str, total: Sides| name == CHILD_COUNT && total != all_spans;
+        attributes.retain(|name, counts| !is_of_other_spans(name, counts.total));
+
         let differences = rank(attributes, all_spans, weights, selection);
         let summary = summary(differences.first(), all_spans, among.as_ref());
 

@@ -25,7 +25,6 @@ pub struct RareFragments {
 struct Kinds {
     by_operation: HashMap<u32, Tally>,
     by_outcome: HashMap<u32, Tally>,
-    has_splits: bool,
 }
 
 /// Fragments, and those of them whose trace has another.
@@ -62,7 +61,6 @@ impl RareFragments {
                 starts: first_start..=first_start.saturating_add_unsigned(member.spans.start_spread),
                 weight: member.weight,
                 is_drawn_anyway: is_drawn(&member.id(), one_in),
-                is_whole: !kinds.is_split(member.spans.entry),
             }
         });
         Self { usable: usable.collect(), lacks_errors }
@@ -81,8 +79,6 @@ impl Kinds {
         let mut kinds = Self::default();
         for of_trace in usual.chunk_by(|fragment, next| fragment.trace == next.trace) {
             let is_split = of_trace.len() > 1;
-            kinds.has_splits |= is_split;
-
             for fragment in of_trace {
                 let by_outcome = kinds.by_outcome.entry(fragment.entry).or_default();
                 let by_operation = kinds.by_operation.entry(fragment.entry >> OUTCOME_BITS).or_default();
@@ -101,8 +97,8 @@ impl Kinds {
         tallies.into_iter().flatten().any(|tally| tally.split > tally.all / SPLIT_ONE_IN)
     }
 
-    /// Whether too few usual traces are of this kind to tell, while others are split.
+    /// Whether too few usual traces are of this kind to tell. The few that fail may be the only ones that go on later.
     fn is_doubtful(&self, entry: u32) -> bool {
-        self.has_splits && self.by_outcome.get(&entry).is_none_or(|tally| tally.all < SPLIT_ONE_IN)
+        self.by_outcome.get(&entry).is_none_or(|tally| tally.all < SPLIT_ONE_IN)
     }
 }

@@ -334,8 +334,11 @@ async fn a_rare_fragment_does_not_pass_for_its_whole_trace() {
     let failed_roots = "{ status = error && name = `root` } | count_over_time() by (rootName)";
     assert_eq!(caller.sum_of(&format!("{failed_roots} {STORED}")).await, 40.0, "they need no later span");
 
-    let compared =
-        caller.instant(&format!("{{ name = `root` }} | compare({{ status = error }}) {STORED}")).await;
+    let comparison = format!("{{ name = `root` }} | compare({{ status = error }}) {STORED}");
+    let differences = caller.get(&format!("/api/metrics/differences?q={}", encoded(&comparison))).await;
+    assert!(list(&differences, "differences").is_empty(), "{differences}");
+
+    let compared = caller.instant(&comparison).await;
     let mut child_counts = BTreeSet::new();
     for label in list(&compared, "series").iter().flat_map(|series| list(series, "labels")) {
         if label["key"] == "span:childCount" {
@@ -383,6 +386,14 @@ async fn failed_requests_are_no_whole_traces_if_only_they_go_on_later() {
 
     let not_retried = "{ name = `child` } !< { name = `root` && status = error } | count_over_time()";
     assert_eq!(caller.sum_of(&format!("{not_retried} {STORED}")).await, 0.0);
+}
+
+#[tokio::test]
+async fn a_rare_failure_may_go_on_later_although_no_usual_trace_does() {
+    let caller = with_samples(Options::default()).await;
+    let lengths =
+        caller.instant(&format!("{{ status = error }} | max_over_time(trace:duration) {STORED}")).await;
+    assert!(lengths["message"].to_string().contains("or misjudge them"), "{lengths}");
 }
 
 #[tokio::test]

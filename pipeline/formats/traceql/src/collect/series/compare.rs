@@ -185,7 +185,7 @@ impl CompareCollector {
             let values = batch.values(&attribute, Lists::Whole)?;
             // A rare fragment may lack its late children, which would look like a difference.
             let own_weights = weights.filter(|_| intrinsic == Intrinsic::ChildCount);
-            match own_weights.and_then(RowWeights::in_whole_traces) {
+            match own_weights.and_then(RowWeights::by_usual_chance) {
                 Some(weights) => {
                     self.count_property((None, name), &values, &mut compared.reweighed(&weights))
                 }

@@ -37,8 +37,8 @@ pub(crate) struct RowWeights {
     pub(super) unit: f64,
     /// The trace of each row; empty unless the job reads a sample.
     pub(super) traces: Vec<SampledTrace>,
-    /// The rows whose rare fragment may lack later spans, each with the weight that it has in whole traces.
-    in_fragments: Vec<(usize, u32)>,
+    /// The rows of rare fragments, each with the weight that the usual chance gives it.
+    rare_rows: Vec<(usize, u32)>,
 }
 
 /// A trace of a sample, or a whole batch if that is the [`SamplingUnit`].
@@ -59,20 +59,20 @@ impl RowWeights {
         rows
     }
 
-    /// The weights for a value that depends on later spans; none if they are the same.
-    pub(super) fn in_whole_traces(&self) -> Option<Self> {
-        if self.in_fragments.is_empty() {
+    /// The weights by the usual chance alone, which draws only whole traces; none if they are the same.
+    pub(super) fn by_usual_chance(&self) -> Option<Self> {
+        if self.rare_rows.is_empty() {
             return None;
         }
 
         let mut counts = self.counts.clone();
         let mut traces = self.traces.clone();
-        for &(row, weight) in &self.in_fragments {
+        for &(row, weight) in &self.rare_rows {
             let by_sender = counts[row] / u64::from(traces[row].weight.max(1));
             counts[row] = by_sender.saturating_mul(weight.into());
             traces[row].weight = weight;
         }
-        Some(Self { counts, unit: self.unit, traces, in_fragments: Vec::new() })
+        Some(Self { counts, unit: self.unit, traces, rare_rows: Vec::new() })
     }
 
     /// What these rows add to a count.
@@ -102,19 +102,19 @@ impl Weigher {
         };
         self.is_extrapolated |= counts.iter().any(|count| *count != unit);
 
-        let mut in_fragments = Vec::new();
+        let mut rare_rows = Vec::new();
         let traces = match (&self.traces, self.sampling_unit) {
             (None, _) => Vec::new(),
             (Some(weights), Some(SamplingUnit::Batch)) => {
                 vec![SampledTrace { number: 0, weight: weights.usual() }; batch.rows()]
             }
-            (Some(weights), _) => traces_of_rows(batch, weights, &mut in_fragments)?,
+            (Some(weights), _) => traces_of_rows(batch, weights, &mut rare_rows)?,
         };
         for (count, trace) in counts.iter_mut().zip(&traces) {
             *count = count.saturating_mul(trace.weight.into());
         }
 
-        Ok(Some(RowWeights { counts, unit: unit as f64, traces, in_fragments }))
+        Ok(Some(RowWeights { counts, unit: unit as f64, traces, rare_rows }))
     }
 
     /// What the counts of the job are.
@@ -130,7 +130,7 @@ impl Weigher {
 fn traces_of_rows(
     batch: &Batch<'_>,
     weights: &TraceWeights,
-    in_fragments: &mut Vec<(usize, u32)>,
+    rare_rows: &mut Vec<(usize, u32)>,
 ) -> Result<Vec<SampledTrace>, EvalError> {
     let runs = batch.filter_runs().ok_or_else(|| EvalError::Batch("a sample lacks its trace ids".into()))?;
 
@@ -148,9 +148,9 @@ fn traces_of_rows(
         }
 
         let weight = weights.of_span(rare_fragments, *start);
-        let in_whole_trace = weights.of_span_in_whole_trace(rare_fragments, *start);
-        if in_whole_trace != weight {
-            in_fragments.push((row, in_whole_trace));
+        let usual_weight = weights.by_usual_chance(rare_fragments);
+        if usual_weight != weight {
+            rare_rows.push((row, usual_weight));
         }
         traces.push(SampledTrace { number: number as u32, weight });
     }

@@ -155,7 +155,6 @@ impl Stored {
                 starts: 0..=i64::MAX,
                 weight: trace.weight(favours_rare),
                 is_drawn_anyway: false,
-                is_whole: true,
             });
             let rare = fragments.filter(|fragment| fragment.weight != USUAL_WEIGHT).collect();
             Self::new(traces, Some(TraceWeights::new(USUAL_WEIGHT, rare)))
