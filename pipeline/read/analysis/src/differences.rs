@@ -103,17 +103,23 @@ async fn compare(
 
     compute(move || {
         // Only the spans that were read are evidence, so the ranking needs their weights.
-        let weights = side_weights(&answer.value.finished, answer.warnings.sampled.unwrap_or(1));
+        let weights_of = |attribute: &str| {
+            side_weights(&answer.value.finished, attribute, answer.warnings.sampled.unwrap_or(1))
+        };
         let mut attributes = read_counts(&answer.value.finished);
 
         // Every span has a name.
         let all_spans = attributes.get("name").map(|counts| counts.total).unwrap_or_default();
 
-        // An estimate counts children without its rare traces, so their shares and weights are others.
-        let is_of_other_spans = |name: &str, total: Sides| name == CHILD_COUNT && total != all_spans;
-        attributes.retain(|name, counts| !is_of_other_spans(name, counts.total));
+        // An estimate counts children without its rare traces, so they have other totals and weights.
+        if answer.warnings.sampled.is_some()
+            && let Some(counts) = attributes.remove(CHILD_COUNT)
+            && let Some(counts) = counts.standing_for(all_spans, weights_of(CHILD_COUNT))
+        {
+            attributes.insert(CHILD_COUNT.to_owned(), counts);
+        }
 
-        let differences = rank(attributes, all_spans, weights, selection);
+        let differences = rank(attributes, all_spans, weights_of("name"), selection);
         let summary = summary(differences.first(), all_spans, among.as_ref());
 
         let mut comparison = Comparison {
@@ -136,9 +142,9 @@ async fn compare(
 
 /// The spans that a sampled one stands for, on each side. Failed and slow traces have better chances than one in
 /// `one_in`, and are often just what is selected.
-fn side_weights(finished: &Finished, one_in: u64) -> SpanWeights {
+fn side_weights(finished: &Finished, attribute: &str, one_in: u64) -> SpanWeights {
     let weight_of = |series_type: &str| {
-        let total = finished.series.iter().find(|series| counts_all_spans(series, series_type))?;
+        let total = finished.series.iter().find(|series| is_total(series, attribute, series_type))?;
         let spans = *total.samples.first()?;
 
         // An exact count has no margin.
@@ -150,11 +156,11 @@ fn side_weights(finished: &Finished, one_in: u64) -> SpanWeights {
     }
 }
 
-/// Whether it is the total of this type for an attribute that every span has.
-fn counts_all_spans(series: &Series, series_type: &str) -> bool {
+/// Whether it is the total of this type for an attribute.
+fn is_total(series: &Series, attribute: &str, series_type: &str) -> bool {
     let is_of_type =
         series.labels.iter().any(|(name, value)| &**name == "__meta_type" && value.plain() == series_type);
-    is_of_type && series.labels.iter().any(|(name, _)| &**name == "name")
+    is_of_type && series.labels.iter().any(|(name, _)| &**name == attribute)
 }
 
 /// A value of an attribute. Values are ordered by their literals.

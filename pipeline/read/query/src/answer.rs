@@ -52,7 +52,7 @@ const OVERSIZED_TRACES: &str =
     "the estimate may be too low: stored samples lack some traces of over a thousand spans";
 
 /// What an answer says of [`Warnings::split_traces`].
-const SPLIT_TRACES: &str = "the estimate may lack rare errors, or misjudge them: stored samples may have only a part of their traces";
+const SPLIT_TRACES: &str = "the estimate may lack rare errors and other rare traces, or misjudge them: stored samples may have only a part of each";
 
 /// A message names at most this many damaged files.
 const NAMED_FILES_MAX: usize = 3;
@@ -117,7 +117,7 @@ pub struct Warnings {
     pub doubtful_points: DoubtfulPoints,
     /// The stored samples of the estimate do not stand for some traces, which are too large.
     pub oversized_traces: bool,
-    /// Nor for some rare errors, whose traces go on in other blocks.
+    /// Nor for some rare traces, which may go on in other blocks.
     pub split_traces: bool,
     /// Files whose spans are missing.
     pub damaged: BTreeSet<DamagedFile>,

@@ -84,6 +84,28 @@ pub struct AttributeCounts {
     pub values: Vec<ValueCount>,
     /// Whether the counts of values may be too low.
     pub truncated: bool,
+    /// Its own, if it was counted in fewer spans than the other attributes.
+    pub weights: Option<SpanWeights>,
+}
+
+impl AttributeCounts {
+    /// The counts of an attribute that all spans have, scaled to `all` of them. They were read with these weights.
+    /// None if a side lacks it.
+    pub(super) fn standing_for(mut self, all: Sides, weights: SpanWeights) -> Option<Self> {
+        if self.total.selected == 0 || self.total.others == 0 {
+            return None;
+        }
+
+        let selected = all.selected as f64 / self.total.selected as f64;
+        let others = all.others as f64 / self.total.others as f64;
+        for ValueCount { spans, .. } in &mut self.values {
+            spans.selected = (spans.selected as f64 * selected).round() as u64;
+            spans.others = (spans.others as f64 * others).round() as u64;
+        }
+
+        let weights = SpanWeights { selected: weights.selected * selected, others: weights.others * others };
+        Some(Self { total: all, weights: Some(weights), ..self })
+    }
 }
 
 /// How many spans each one that was read stands for, on each side. Only those that were read are evidence.
@@ -217,7 +239,9 @@ fn difference(
     all: Sides,
     weights: SpanWeights,
 ) -> Option<Difference> {
-    let AttributeCounts { total, mut values, truncated } = counts;
+    let weights = counts.weights.unwrap_or(weights);
+    let AttributeCounts { total, mut values, truncated, .. } = counts;
+
     let listed_spans: u64 = values.iter().map(|value| sum(value.spans)).sum();
     let has_unlisted_values = listed_spans < sum(total);
     let looks_like_id = listed_spans < sum(total) / 2;

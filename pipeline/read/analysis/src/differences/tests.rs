@@ -10,7 +10,7 @@ type Counted = (String, AttributeCounts);
 fn attribute(name: &str, selected: u64, others: u64, unlisted: u64) -> Counted {
     let value = ValueCount { text: "1".into(), literal: Some("1".into()), spans: Sides { selected, others } };
     let total = Sides { selected, others: others + unlisted };
-    (name.into(), AttributeCounts { total, values: vec![value], truncated: false })
+    (name.into(), AttributeCounts { total, values: vec![value], ..AttributeCounts::default() })
 }
 
 /// Compares `selected` spans with 1,000 others.

@@ -352,7 +352,11 @@ impl KeyTallies<'_> {
             literal: Some(feature.value.literal().to_string()),
             spans: tally.rounded(),
         });
-        AttributeCounts { total: self.total.rounded(), values: values.collect(), truncated: false }
+        AttributeCounts {
+            total: self.total.rounded(),
+            values: values.collect(),
+            ..AttributeCounts::default()
+        }
     }
 }
 

@@ -16,7 +16,7 @@ const SPLIT_ONE_IN: usize = 20;
 pub struct RareFragments {
     /// Those that have the context which the query needs.
     pub usable: Vec<RareFragment>,
-    /// Whether rare errors may be missing, or lack spans that the query needs.
+    /// Whether rare errors may be missing, or any rare traces lack spans that the query needs.
     pub lacks_errors: bool,
 }
 
@@ -46,8 +46,7 @@ impl RareFragments {
         let members = || tiers.iter().flat_map(|tier| &tier.roster.rare);
 
         let lacks_errors = if context == TraceContext::Whole {
-            let mut only_rare =
-                members().filter(|member| member.spans.failed > 0 && !is_drawn(&member.id(), one_in));
+            let mut only_rare = members().filter(|member| !is_drawn(&member.id(), one_in));
             only_rare.any(|member| !has_context(&member) || kinds.is_doubtful(member.spans.entry))
         } else {
             let counted = members().filter(|member| has_context(member) || is_drawn(&member.id(), one_in));
@@ -97,7 +96,7 @@ impl Kinds {
         tallies.into_iter().flatten().any(|tally| tally.split > tally.all / SPLIT_ONE_IN)
     }
 
-    /// Whether too few usual traces are of this kind to tell. The few that fail may be the only ones that go on later.
+    /// Whether too few usual traces are of this kind to tell. The few that fail or time out may be the only ones that go on later.
     fn is_doubtful(&self, entry: u32) -> bool {
         self.by_outcome.get(&entry).is_none_or(|tally| tally.all < SPLIT_ONE_IN)
     }

@@ -389,11 +389,41 @@ async fn failed_requests_are_no_whole_traces_if_only_they_go_on_later() {
 }
 
 #[tokio::test]
-async fn a_rare_failure_may_go_on_later_although_no_usual_trace_does() {
-    let caller = with_samples(Options::default()).await;
-    let lengths =
-        caller.instant(&format!("{{ status = error }} | max_over_time(trace:duration) {STORED}")).await;
-    assert!(lengths["message"].to_string().contains("or misjudge them"), "{lengths}");
+async fn a_rare_trace_may_go_on_later_although_no_usual_one_does() {
+    let timed_out = |number: u64| {
+        let [mut root, child] = spans(number);
+        root.end_time_unix_nano += if number == failed() { 30 * S } else { 0 };
+        [root, Span { status: None, ..child }]
+    };
+
+    for caller in
+        [with_samples(Options::default()).await, with_samples_of(timed_out, Options::default()).await]
+    {
+        let lengths = caller.instant(&format!("{{ }} | max_over_time(trace:duration) {STORED}")).await;
+        assert!(lengths["message"].to_string().contains("or misjudge them"), "{lengths}");
+    }
+}
+
+#[tokio::test]
+async fn an_estimate_finds_that_failed_requests_have_more_children() {
+    let block = |numbers: Range<u64>| {
+        let mut all = Vec::new();
+        for number in numbers {
+            let [mut root, child] = spans(number);
+            if number.is_multiple_of(5) {
+                root.status = Some(Status { code: 2, ..Status::default() });
+                all.push(Span { span_id: vec![3; 8], ..child.clone() });
+            }
+            all.extend([root, child]);
+        }
+        TracesData { resource_spans: vec![of_service("shop", all)] }
+    };
+    let caller = with_digests([block(0..TRACES / 2), block(TRACES / 2..TRACES)], Options::default()).await;
+
+    let comparison = format!("{{ name = `root` }} | compare({{ status = error }}) {STORED}");
+    let answer = caller.get(&format!("/api/metrics/differences?q={}", encoded(&comparison))).await;
+    let summary = answer["summary"].as_str().unwrap();
+    assert!(summary.starts_with("100 % of the selected spans have span:childCount = 2, and 0 %"), "{answer}");
 }
 
 #[tokio::test]
