@@ -7,7 +7,7 @@ export PATH := $(PATH):$(HOME)/.cargo/bin
 # turn it off. Plain `cargo test` stays incremental.
 export CARGO_INCREMENTAL ?= 0
 
-.PHONY: help setup run demo test test-all nightly drill matrix zones scaling upgrades golden limits check chart cluster image package test-package chart-pages pages simulate fairness bench bench-stack bench-month bench-search bench-long-traces bench-look-back bench-beside bench-formats bench-merge bench-parts bench-web web pictures
+.PHONY: help setup run demo test test-all nightly drill matrix zones scaling upgrades golden limits check chart cluster image package test-package chart-pages pages simulate fairness bench bench-stack bench-month bench-watch bench-search bench-long-traces bench-look-back bench-beside bench-formats bench-merge bench-parts bench-web web pictures
 
 help: ## list these commands
 	@sed -n 's/^\([a-z-]*\):.*## /\1	/p' $(MAKEFILE_LIST) | expand -t 19
@@ -112,6 +112,10 @@ bench-month: setup ## first answers over a whole day and a month, and what diges
 	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
 	scripts/service-tools.sh
 	target/dist/vivace-bench month $(if $(BASELINE),--baseline $(BASELINE)) $(OPTIONS)
+
+bench-watch: setup ## what watching for incidents costs, about 16 minutes: docs/reference/performance.md
+	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
+	target/dist/vivace-bench watch
 
 bench-search: setup ## what TraceQL queries take over blocks of three million spans: docs/reference/performance.md
 	cargo build --profile dist --locked --package vivace --package vivace-bench --bins

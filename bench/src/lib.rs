@@ -17,6 +17,7 @@ mod send;
 mod stack;
 mod stored;
 mod traffic;
+mod watch;
 
 pub use beside::Beside;
 pub use caches::{CacheReport, copy_to_s3, measure_caches};
@@ -32,6 +33,7 @@ pub use search::{Cost, Needles, SearchCase, SearchReport, cases};
 pub use send::{LoadOptions, LoadReport, Payload, send};
 pub use stack::{Month, Stack};
 pub use stored::{Stored, stored, wait_stored};
+pub use watch::Watch;
 
 /// The value at a share (0 to 1) of sorted values; zero if there are none.
 #[must_use]

@@ -13,8 +13,8 @@ use vivace_api::Client;
 use vivace_api::messages::TagsResponse;
 use vivace_bench::{
     Beside, Cost, Formats, LoadOptions, LongTraces, LookBack, LookFor, Lookups, Merges, MetricsReceiver,
-    Month, NOISY, Needles, Noise, Payload, QUIET, SearchCase, SearchReport, Server, Stack, cases, copy_to_s3,
-    fresh, freshness, measure_caches, send, settings, stored, wait_stored,
+    Month, NOISY, Needles, Noise, Payload, QUIET, SearchCase, SearchReport, Server, Stack, Watch, cases,
+    copy_to_s3, fresh, freshness, measure_caches, send, settings, stored, wait_stored,
 };
 use vivace_model::{Clock, SystemClock};
 
@@ -50,6 +50,8 @@ enum Command {
     Stack(Stack),
     /// Measures first answers over a whole day and a month of a team, and what digests cost; prints tables.
     Month(Month),
+    /// Measures what watching for incidents costs under a steady load; prints the share of a core.
+    Watch(Watch),
     /// Merges blocks in a local folder, as a compactor does, in its own process; prints the cost.
     Merge(Merges),
     /// Runs the same queries on blocks that are there already, copied to a slow S3 server, with each kind of cache;
@@ -145,6 +147,7 @@ async fn main() -> Result<()> {
         }
         Command::Stack(arguments) => arguments.run(|text| print!("{text}")).await?,
         Command::Month(arguments) => arguments.run(|text| print!("{text}")).await?,
+        Command::Watch(arguments) => print!("{}", arguments.run().await?),
         Command::Merge(arguments) => print!("{}", arguments.run().await?),
         Command::Whole { binary, data, load } => whole(&binary, &data, &load).await?,
         Command::Caches { binary, data, latency } => {

@@ -83,6 +83,11 @@ impl Traffic {
         Self { batches, ..self }
     }
 
+    /// About when its next spans start.
+    pub(crate) const fn time(&self) -> u64 {
+        self.start + self.spans * self.span_nanos
+    }
+
     /// The next requests, until they have `spans` spans; none at the end.
     pub(crate) fn next_payload(&mut self, spans: u64) -> Option<Payload> {
         if self.spans >= self.spans_wanted {
@@ -92,7 +97,7 @@ impl Traffic {
         let until = self.spans_wanted.min(self.spans + spans);
         while self.spans < until {
             // The shop's own pace is random, and would miss the end by minutes.
-            self.shop.set_time(self.start + self.spans * self.span_nanos);
+            self.shop.set_time(self.time());
             let request = self.shop.next_request();
             self.add(request, &mut payload);
         }
