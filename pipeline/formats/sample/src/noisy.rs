@@ -42,7 +42,7 @@ pub struct Operation {
     error_share: f64,
     refusal_share: f64,
     /// How much slower it is at the peak of the day than at night.
-    peak_factor: f64,
+    pub peak_factor: f64,
     /// The minute of the day at which a job slows it down for half an hour.
     nightly_job: Option<u64>,
     /// What happens to the whole service, such as a deploy, is drawn from this seed.
@@ -141,12 +141,10 @@ impl Operation {
 
     /// Its requests of one minute. They depend only on the arguments.
     #[must_use]
-    pub fn requests(&self, minute: u64, fault: Option<&Fault>) -> Vec<Request> {
+    pub fn requests(&self, minute: u64, faults: &[Fault]) -> Vec<Request> {
         let mut random = Random::seed_from_u64(mixed(self.seed, minute));
         let healthy = self.conditions(minute);
-        let faulty = fault.map(|fault| fault.applied_to(&healthy, minute));
-        let is_faulty =
-            |second: f64| fault.is_some_and(|fault| fault.holds_at(minute as f64 + second / 60.0));
+        let faults: Vec<_> = faults.iter().filter(|fault| fault.overlaps(&(minute..minute + 1))).collect();
 
         let mut requests = Vec::new();
         let mut second = 0.0;
@@ -160,9 +158,14 @@ impl Operation {
                 return requests;
             }
 
-            let conditions = faulty.as_ref().filter(|_| is_faulty(second)).unwrap_or(&healthy);
-            if conditions.requests > 0.0 {
-                requests.push(self.request(second, conditions, &mut random));
+            let mut conditions = healthy.clone();
+            for fault in faults.iter().filter(|fault| fault.holds_at(minute as f64 + second / 60.0)) {
+                fault.apply(&mut conditions, minute);
+            }
+            if conditions.requests >= healthy.requests
+                || random.random_bool(conditions.requests / healthy.requests)
+            {
+                requests.push(self.request(second, &conditions, &mut random));
             }
         }
     }

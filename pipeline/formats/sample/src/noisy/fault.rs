@@ -26,17 +26,30 @@ pub enum FaultKind {
     Ramp(f64),
     /// The process stops for a second at intervals of so many seconds.
     Pauses(u32),
+    /// Only this share of the requests comes.
+    Fewer(f64),
     /// No requests come.
     Absence,
 }
 
 impl Fault {
+    /// One that holds in these whole minutes.
+    #[must_use]
+    pub const fn new(kind: FaultKind, minutes: Range<u64>) -> Self {
+        Self { kind, minutes: minutes.start as f64..minutes.end as f64 }
+    }
+
+    /// Whether it holds at any time of these minutes.
+    #[must_use]
+    pub const fn overlaps(&self, minutes: &Range<u64>) -> bool {
+        self.minutes.start < minutes.end as f64 && (minutes.start as f64) < self.minutes.end
+    }
+
     pub(super) fn holds_at(&self, minute: f64) -> bool {
         self.minutes.contains(&minute)
     }
 
-    pub(super) fn applied_to(&self, healthy: &Conditions, minute: u64) -> Conditions {
-        let mut faulty = healthy.clone();
+    pub(super) fn apply(&self, faulty: &mut Conditions, minute: u64) {
         match self.kind {
             FaultKind::Errors(share) => faulty.error_share = share,
             FaultKind::Refusals(share) => faulty.refusal_share = share,
@@ -46,10 +59,10 @@ impl Fault {
                 faulty.slowdown *= 1.0 + (factor - 1.0) * progress.clamp(0.0, 1.0);
             }
             FaultKind::Pauses(seconds) => {
-                faulty.pauses = (0..60).step_by(seconds as usize).map(f64::from).collect()
+                faulty.pauses = (0..60).step_by(seconds as usize).map(f64::from).collect();
             }
+            FaultKind::Fewer(share) => faulty.requests *= share,
             FaultKind::Absence => faulty.requests = 0.0,
         }
-        faulty
     }
 }

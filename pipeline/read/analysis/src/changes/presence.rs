@@ -75,7 +75,7 @@ pub(super) fn paused_last_week(spans: &Series, time: &Range<u64>, frame: &Frame)
 }
 
 /// The nanoseconds of the longest run of empty steps between two that have spans. None if there are too few steps.
-pub(super) fn longest_usual_pause(spans: &Series, frame: &Frame) -> Option<u64> {
+fn longest_usual_pause(spans: &Series, frame: &Frame) -> Option<u64> {
     let mut pauses: Vec<_> = pauses(spans).map(|pause| frame.steps.nanos(&pause)).collect();
     pauses.sort_unstable();
 

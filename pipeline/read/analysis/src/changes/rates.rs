@@ -1,131 +1,22 @@
 //! How often faults are found in noisy systems, how soon, and how often a healthy one would send a message.
 //! Run it with `--nocapture` for the figures.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
+mod courses;
+mod recording;
+
+use std::collections::BTreeSet;
 
 use vivace_api::changes::ChangeKind;
-use vivace_model::time_units::{DAY, MINUTE, SECOND};
-use vivace_query::Stats;
-use vivace_sample::noisy::{Fault, FaultKind, Operation, Outcome, Schedule, Service, system};
-use vivace_traceql::LabelKey;
+use vivace_model::time_units::{MINUTE, SECOND};
+use vivace_sample::noisy::{Fault, FaultKind, Operation, Schedule, Service, system};
 
-use super::counts::Counts;
-use super::history::tiers;
-use super::series::{Frame, Series};
+use self::recording::{BEGIN, MINUTES_PER_DAY, Recording, SERVICES};
 use super::shifts::{Shape, Shift, State};
-use super::steps::Steps;
-use super::survey::Survey;
-use crate::name::Name;
-use crate::namesakes::ServiceKey;
-
-const MINUTES_PER_DAY: u64 = 1440;
-/// The first minute of all data.
-const BEGIN: u64 = 100 * MINUTES_PER_DAY;
-const SERVICES: usize = 50;
-/// Spans arrive so long after their end.
-const EXPORT_DELAY: u64 = 5 * SECOND;
-
-/// The requests of an operation in one step, and the refused ones among them.
-type Cell = (Stats, u64);
-
-/// The requests of a service, by operation. Steps are made when they are first asked for.
-struct Recording<'a> {
-    service: &'a Service,
-    /// It holds for the operations at these positions.
-    fault: Option<(Fault, Range<usize>)>,
-    cells: BTreeMap<(usize, u64, u64), Cell>,
-}
-
-impl<'a> Recording<'a> {
-    fn new(service: &'a Service, fault: Option<(Fault, Range<usize>)>) -> Self {
-        Self { service, fault, cells: BTreeMap::new() }
-    }
-
-    /// The requests of some minutes that have arrived by now.
-    fn count(&self, position: usize, minutes: Range<u64>, now: u64) -> Cell {
-        let operation: &Operation = &self.service.operations[position];
-        let fault = self.fault.as_ref().filter(|(_, positions)| positions.contains(&position));
-
-        let mut nanos = Vec::new();
-        let mut outcomes = Vec::new();
-        for minute in minutes {
-            for request in operation.requests(minute, fault.map(|(fault, _)| fault)) {
-                let end = minute * MINUTE + (request.second * 1e9 + request.millis * 1e6) as u64;
-                if end + EXPORT_DELAY <= now {
-                    nanos.push(request.millis * 1e6);
-                    outcomes.push(request.outcome);
-                }
-            }
-        }
-
-        let with = |wanted: Outcome| outcomes.iter().filter(|outcome| **outcome == wanted).count() as u64;
-        let mut stats = Stats::of_durations(&nanos);
-        stats.errors = with(Outcome::Failure);
-        (stats, with(Outcome::Refusal))
-    }
-
-    fn series(&mut self, position: usize, steps: &Steps) -> Series {
-        let now = steps.end();
-        let mut series = Series::default();
-        let mut refused = BTreeMap::new();
-
-        for step in 0..steps.len() {
-            let time = steps.times(&(step..step + 1));
-            let minutes = (time.start / MINUTE).max(BEGIN)..time.end.div_ceil(MINUTE);
-            let key = (position, minutes.start, minutes.end);
-            let cell = self.cells.get(&key).cloned().unwrap_or_else(|| self.count(position, minutes, now));
-            if time.end + 2 * MINUTE < now {
-                self.cells.entry(key).or_insert_with(|| cell.clone());
-            }
-
-            if cell.0.count > 0 {
-                series.steps.insert(step, cell.0);
-                refused.insert(step, cell.1);
-            }
-        }
-
-        series.refusals.counted.push(0..steps.len());
-        series.refusals.add("429", &refused);
-        series
-    }
-
-    /// The shifts that a look at this time finds, as one of [`SERVICES`] services of which the others go on sending.
-    fn look(&mut self, now: u64) -> Vec<Shift> {
-        let name = |text: &str| Name::of(&LabelKey::Text(text.into()));
-        let service = ServiceKey::new(name(&self.service.name), None);
-        let steps = Steps::of(&tiers(&(now - 10 * DAY..now)));
-
-        let mut counts = Counts::default();
-        let mut requests = Series::default();
-        for position in 0..self.service.operations.len() {
-            let series = self.series(position, &steps);
-            for (step, stats) in &series.steps {
-                let sum = requests.steps.entry(*step).or_default();
-                sum.count += stats.count;
-                sum.errors += stats.errors;
-                sum.sum += stats.sum;
-                sum.max = Some(sum.max().max(stats.max()));
-            }
-
-            let operation = name(&self.service.operations[position].name);
-            counts.operations.entry(service.clone()).or_default().insert(operation, series);
-        }
-        counts.spans.insert(service.clone(), Series::sum_of([&requests].into_iter()));
-        counts.requests.insert(service, requests);
-
-        let active = steps.step_of(BEGIN * MINUTE)..steps.len();
-        let frame =
-            Frame { active, series: SERVICES, ..Frame::at(now, now - MINUTE..now, steps, [].into_iter()) };
-        let symptoms = Survey::new(frame, counts).symptoms().into_iter().map(|symptom| symptom.shift);
-        symptoms.filter(|shift| shift.kind != ChangeKind::MoreTraffic).collect()
-    }
-}
 
 /// The messages that a service sends in its first week, and the share of the looks at which it has an open incident.
 fn healthy_week(service: &Service, look_minutes: usize) -> (usize, f64) {
     let looks: Vec<_> = (BEGIN + 53..BEGIN + 7 * MINUTES_PER_DAY).step_by(look_minutes).collect();
-    let mut recording = Recording::new(service, None);
+    let mut recording = Recording::new(service);
     let mut urgent_hours = BTreeSet::new();
     let mut open_looks = 0;
 
@@ -186,10 +77,11 @@ fn hit_rate(fault: FaultKind, minutes: f64, is_hit: impl Fn(&Shift, u64) -> bool
     let hits = busy_services().filter(|(service, age)| {
         let start = (BEGIN + age) as f64 + (age % 60) as f64 / 60.0;
         let positions = if fault == FaultKind::Absence { 0..usize::MAX } else { 0..1 };
-        let fault = Fault { kind: fault, minutes: start..start + minutes };
+        let mut recording = Recording::new(service);
+        recording.set_faults(vec![Fault { kind: fault, minutes: start..start + minutes }], positions);
 
         let nanos = |minutes: f64| (minutes * MINUTE as f64) as u64;
-        let shifts = Recording::new(service, Some((fault, positions))).look(nanos(start + minutes));
+        let shifts = recording.look(nanos(start + minutes));
         let is_found = shifts.iter().any(|shift| shift.is_open() && is_hit(shift, nanos(start)));
         if !is_found {
             println!("  missed in {} from {}: {shifts:?}", service.name, nanos(start));
@@ -260,17 +152,9 @@ fn a_mild_ramp_is_taken_for_the_drift_of_the_day() {
 fn an_incident_of_yesterday_does_not_excuse_that_of_today() {
     let start = BEGIN + 8 * MINUTES_PER_DAY + 700;
     for (service, _) in busy_services().take(2) {
-        let fault = |start: u64, minutes: u64| {
-            Some((
-                Fault { kind: FaultKind::Slower(60.0), minutes: start as f64..(start + minutes) as f64 },
-                0..1,
-            ))
-        };
-
-        // The recording keeps the steps of a look, so the second one has both faults.
-        let mut recording = Recording::new(&service, fault(start - MINUTES_PER_DAY, 35));
-        recording.look((start - 5) * MINUTE);
-        recording.fault = fault(start, 20);
+        let fault = |start: u64, minutes: u64| Fault::new(FaultKind::Slower(60.0), start..start + minutes);
+        let mut recording = Recording::new(&service);
+        recording.set_faults(vec![fault(start - MINUTES_PER_DAY, 35), fault(start, 20)], 0..1);
 
         let shifts = recording.look((start + 20) * MINUTE);
         let is_slower =
@@ -287,8 +171,8 @@ fn a_job_has_stopped_after_three_missed_runs() {
             continue;
         };
         let start = BEGIN + 2 * MINUTES_PER_DAY + 600;
-        let fault = Fault { kind: FaultKind::Absence, minutes: start as f64..f64::MAX };
-        let mut recording = Recording::new(&service, Some((fault, 1..2)));
+        let mut recording = Recording::new(&service);
+        recording.set_faults(vec![Fault::new(FaultKind::Absence, start..u64::MAX)], 1..2);
 
         let mut has_stopped = |minutes: u64| {
             recording.look((start + minutes) * MINUTE).iter().any(|shift| shift.kind == ChangeKind::Stopped)
@@ -301,8 +185,9 @@ fn a_job_has_stopped_after_three_missed_runs() {
 fn an_incident_ends_at_its_recovery_and_a_lasting_level_becomes_the_norm_without_one() {
     let start = BEGIN + MINUTES_PER_DAY + 700;
     let states_after = |service: &Service, lasting: u64, minutes: u64| {
-        let fault = Fault { kind: FaultKind::Slower(4.0), minutes: start as f64..(start + lasting) as f64 };
-        let shifts = Recording::new(service, Some((fault, 0..1))).look((start + minutes) * MINUTE);
+        let mut recording = Recording::new(service);
+        recording.set_faults(vec![Fault::new(FaultKind::Slower(4.0), start..start + lasting)], 0..1);
+        let shifts = recording.look((start + minutes) * MINUTE);
 
         let is_fault = |shift: &&Shift| {
             let is_at_its_time =

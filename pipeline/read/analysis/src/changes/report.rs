@@ -14,7 +14,7 @@ use super::incident::Incident;
 use super::incident_id::incident_id;
 use super::question::question;
 use super::series::{Series, rounded};
-use super::shifts::{Shape, State, WINDOW_MAX};
+use super::shifts::{Shape, Shift, State, WINDOW_MAX};
 use super::sources::sources;
 use super::survey::{Release, Symptom};
 use super::wording;
@@ -88,6 +88,7 @@ impl Report<'_> {
         for (position, Symptom { service: own, shift, .. }) in self.findings.symptoms.iter().enumerate() {
             if own.name == *service && shift.is_open() && !matches!(shift.shape, Shape::Gap | Shape::Survived)
             {
+                let shift = Shift { window: self.window_to_explain(position), ..shift.clone() };
                 let trend = shift.trend(&self.requests_to_explain(position, &[]));
                 trends.push(wording::in_namespace(trend, own.namespace_text()));
             }

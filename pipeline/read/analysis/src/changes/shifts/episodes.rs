@@ -24,6 +24,8 @@ const REFINEMENTS: usize = 2;
 const RECOVERY_SCORE_MIN: f64 = 14.0;
 /// Or there must be more of them than it had, or so many.
 const AMPLE_RECOVERY_STEPS: usize = 30;
+/// So many of its last steps have the level from which it recovers.
+const LATEST_STEPS: usize = 8;
 /// An episode goes on after a pause of up to a quarter of its length, within these bounds.
 const PAUSE_MIN: u64 = 2 * MINUTE;
 const PAUSE_MAX: u64 = 30 * MINUTE;
@@ -41,6 +43,8 @@ pub(super) const RAMP_FACTOR: f64 = 1.8;
 const RAMP_FOOT_FACTOR: f64 = 1.1;
 /// It must stay there for so many steps, since chance lifts a single one far above the lowest level.
 const RAMP_STEPS_MIN: usize = 4;
+/// A rise by this factor within a few steps is no ramp, although it may happen on the way to the daily peak.
+const JUMP_FACTOR: f64 = 2.5;
 
 /// A time in which a series was at another level.
 #[derive(Clone, Debug)]
@@ -234,7 +238,8 @@ impl Walk<'_> {
         let mut ending = None;
         for step in levels.with_data(onset.end..norm_step) {
             let level = levels.at(step);
-            let boundary = self.patterns(&baseline).calm_boundary(step, onset_level);
+            let latest = levels.mean(levels.with_data(start..calm_start).rev().take(LATEST_STEPS));
+            let boundary = self.patterns(&baseline).calm_boundary(step, onset_level, latest.value);
             calm_sum += levels.lead(boundary, level.value) * level.weight;
 
             if calm_sum <= 0.0 {
@@ -289,6 +294,11 @@ impl Walk<'_> {
         // Noise may take a single step down to the floor, so the walk back goes by a few.
         let foot = levels.beyond(floor.level.value, RAMP_FOOT_FACTOR);
         let before = &self.usual[..self.usual.partition_point(|step| *step < episode.steps.start)];
+        let patterns = Patterns { usual: before, ..self.patterns(floor) };
+        if patterns.is_abrupt(&episode.steps, JUMP_FACTOR) {
+            return episode;
+        }
+
         let is_on_ramp =
             |steps: &&[usize]| steps[0] >= earliest && levels.mean(steps.iter().copied()).value > foot;
         let on_ramp: usize =

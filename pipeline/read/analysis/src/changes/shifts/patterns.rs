@@ -6,7 +6,7 @@ use vivace_model::time_units::{DAY, HOUR, MINUTE};
 
 use super::BASELINE_STEPS_MIN;
 use super::evidence::Evidence;
-use super::levels::{Baseline, Level, SLOWER_FACTOR, Signal};
+use super::levels::{Baseline, Level, Levels, SLOWER_FACTOR, Signal};
 use super::shift::without_onset;
 
 /// Another time is like a window if it has this share of its difference.
@@ -33,6 +33,8 @@ const OFF_PEAK_HOURS: [u64; 3] = [6, 12, 18];
 /// A change must jump by these factors within a few steps.
 const ABRUPT_TRAFFIC_FACTOR: f64 = 1.6;
 const ABRUPT_DURATION_FACTOR: f64 = 1.2;
+/// Traffic that falls by this factor within a few steps is not on its way to the night.
+const STEEP_FALL_FACTOR: f64 = 6.0;
 /// A level is new if at most one in so many usual steps reached it.
 const NEW_LEVEL_ONE_IN: usize = 30;
 /// A level is frequent if so many of so many last usual steps had this share of its difference.
@@ -56,14 +58,14 @@ impl Patterns<'_> {
         let Evidence { levels, series, frame } = self.evidence;
         let is_unusual = match levels.signal {
             Signal::Errors | Signal::Refusals => true,
-            Signal::Tail => self.is_new_level(window),
+            Signal::Tail => self.is_new_level(window) && !self.rises_with_daily_mean(window),
             Signal::Mean => {
                 (is_large && !self.is_frequent_level(window))
                     || (self.is_abrupt(window, ABRUPT_DURATION_FACTOR) && self.is_new_level(window))
             }
             Signal::LessTraffic | Signal::MoreTraffic => {
                 self.is_abrupt(window, ABRUPT_TRAFFIC_FACTOR)
-                    && self.is_new_level(window)
+                    && (self.is_new_level(window) || self.is_new_fall(window))
                     && frame.was_steady(series.active().start..window.start)
             }
         };
@@ -85,14 +87,15 @@ impl Patterns<'_> {
     }
 
     /// The value that tells a calm step from one of an episode. What was usual at this time of yesterday is calm, too.
-    pub(super) fn calm_boundary(&self, step: usize, episode_level: f64) -> f64 {
+    /// An episode rises with the daily peak, so its `latest_level` may be far above its first.
+    pub(super) fn calm_boundary(&self, step: usize, first_level: f64, latest_level: f64) -> f64 {
         let Evidence { levels, frame, .. } = self.evidence;
-        let boundary_from = |usual: f64| {
+        let boundary_from = |usual: f64, episode_level: f64| {
             let threshold = levels.threshold(usual);
             let halfway = levels.boundary(usual, episode_level);
             if levels.lead(halfway, threshold) < 0.0 { halfway } else { threshold }
         };
-        let boundary = boundary_from(self.baseline.level.value);
+        let boundary = boundary_from(self.baseline.level.value, first_level);
 
         let has_daily_cycle = !matches!(levels.signal, Signal::Errors | Signal::Refusals);
         let yesterday = frame.steps.time(step).checked_sub(DAY).filter(|_| has_daily_cycle);
@@ -103,11 +106,13 @@ impl Patterns<'_> {
         };
 
         let steps = self.usual[position..].iter().copied().take(BASELINE_STEPS_MIN);
-        let mut of_yesterday = boundary_from(levels.mean(steps).value);
+        let episode_level =
+            if levels.signal == Signal::Mean { first_level.max(latest_level) } else { first_level };
+        let mut of_yesterday = boundary_from(levels.mean(steps).value, episode_level);
 
         // A large slowdown has not recovered just because the daily peak has come up to it.
         if levels.signal == Signal::Mean
-            && episode_level > levels.beyond(self.baseline.level.value, LARGE_FACTOR)
+            && first_level > levels.beyond(self.baseline.level.value, LARGE_FACTOR)
         {
             of_yesterday = of_yesterday.min(episode_level - SLOWER_FACTOR.ln());
         }
@@ -115,7 +120,7 @@ impl Patterns<'_> {
     }
 
     /// Whether the level has jumped between the last usual steps and the first ones of a window.
-    fn is_abrupt(&self, window: &Range<usize>, factor: f64) -> bool {
+    pub(super) fn is_abrupt(&self, window: &Range<usize>, factor: f64) -> bool {
         let levels = &self.evidence.levels;
         let before = levels.mean(self.usual.iter().copied().rev().take(BASELINE_STEPS_MIN)).value;
         let after = levels.mean(without_onset(window).take(BASELINE_STEPS_MIN)).value;
@@ -133,6 +138,18 @@ impl Patterns<'_> {
         let allowed = runs.len() / NEW_LEVEL_ONE_IN;
         runs.filter(|run| levels.lead(levels.mean(run.iter().copied()).value, level) >= 0.0).count()
             <= allowed
+    }
+
+    /// Whether traffic has fallen more steeply than ever. At noon, the level of the night is an outage.
+    fn is_new_fall(&self, window: &Range<usize>) -> bool {
+        let levels = &self.evidence.levels;
+        if levels.signal != Signal::LessTraffic || !self.is_abrupt(window, STEEP_FALL_FACTOR) {
+            return false;
+        }
+
+        let rate = |steps: &[usize]| levels.mean(steps.iter().copied()).value;
+        let is_steep = |steps: &[usize]| rate(&steps[..2]) >= STEEP_FALL_FACTOR * rate(&steps[2..]);
+        !self.usual.windows(4).any(is_steep)
     }
 
     /// Whether the last hours had it again and again. Their longer steps were too blurred to make episodes of that.
@@ -177,6 +194,18 @@ impl Patterns<'_> {
         let alike =
             other_days.into_iter().filter(|other| is_alike(self.evidence, *other, level, self.baseline));
         alike.count() >= days_min && !self.lacks_older_days(window)
+    }
+
+    /// Whether all requests are slower, as on other days. The share of the slowest then differs far more than the mean.
+    fn rises_with_daily_mean(&self, window: &Range<usize>) -> bool {
+        let Evidence { series, frame, .. } = *self.evidence;
+        let evidence = &Evidence { series, frame, levels: Levels::new(Signal::Mean, series, frame) };
+        let baseline = &evidence.levels.baseline(&self.baseline.steps);
+
+        // A tail may take long to show, and the long steps of older days would dilute such a window.
+        let first = window.start..window.end.min(window.start + BASELINE_STEPS_MIN);
+        evidence.levels.exceeds(evidence.levels.mean(first.clone()), baseline.level)
+            && Patterns { evidence, baseline, usual: self.usual }.is_seasonal(&first)
     }
 
     /// Whether most other days were as slow around this time, and quicker at another. Long steps show that, too.

@@ -50,10 +50,14 @@ pub(super) fn is_urgent(evidence: &Evidence<'_>, episode: &Episode) -> bool {
         } else {
             beyond + rule.margin
         };
-        let run = levels.best_run_beyond(level, episode.steps.clone());
-        run.is_some_and(|run| {
-            holds(evidence, &run, level) && certain_nanos(evidence, &run) >= rule.minutes * MINUTE
-        })
+
+        // The best run of a fault that comes and goes has its pauses, so each turn counts by itself, too.
+        let steps: Vec<_> = levels.with_data(episode.steps.clone()).collect();
+        let turns = steps.split(|step| levels.lead(levels.at(*step).value, level) <= 0.0);
+        let turns = turns.filter_map(|turn| Some(*turn.first()?..turn.last()? + 1));
+
+        let mut runs = levels.best_run_beyond(level, episode.steps.clone()).into_iter().chain(turns);
+        runs.any(|run| certain_nanos(evidence, &run) >= rule.minutes * MINUTE && holds(evidence, &run, level))
     };
     RULES.iter().filter(|rule| rule.signal == levels.signal).any(is_met) && !is_by_crawler(evidence, episode)
 }
