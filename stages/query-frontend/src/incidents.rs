@@ -26,4 +26,6 @@ pub use self::config::IncidentsConfig;
 pub use self::destination::{SendError, send_test};
 pub use self::metrics::IncidentMetrics;
 pub(crate) use self::records::Records;
+#[cfg(test)]
+pub(crate) use self::tests::Replica;
 pub use self::watcher::Watcher;

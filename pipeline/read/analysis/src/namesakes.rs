@@ -74,6 +74,11 @@ impl Namesakes {
         scope.read(aggregate, read).await
     }
 
+    /// Tells a service from the spans of its name that have no namespace.
+    pub(crate) fn add(&mut self, service: ServiceKey) {
+        self.0.entry(service.name.text.clone()).or_default().insert(service);
+    }
+
     /// Keeps the names whose services pass a test.
     pub(crate) fn retain(&mut self, are_apart: impl Fn(&BTreeSet<ServiceKey>) -> bool) {
         self.0.retain(|_, services| are_apart(services));

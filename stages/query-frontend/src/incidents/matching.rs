@@ -5,16 +5,20 @@ use std::cmp::Reverse;
 
 use vivace_api::changes::{Change, ChangeKind, IncidentState};
 
-use super::record::Record;
+use super::record::{Record, is_critical};
 
 /// What began this close to an incident and affects its service is the same one.
 const TOGETHER_MS: u64 = 15 * 60_000;
+/// What began later than this after the last part of an incident is news, also in one of its services.
+const ONSET_SPREAD_MS: u64 = 5 * 60_000;
 
 /// How well an incident fits a record, the best first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Fit {
     /// The same kind in the same operation, which goes on.
     Continues,
+    /// Its service has failed, and soon after that fallen silent.
+    Dies,
     /// Its service sends no spans, so nothing shows that it has recovered.
     Silenced,
     /// The same kind in the same operation, which is over or has become the norm.
@@ -24,6 +28,8 @@ enum Fit {
     EndsElsewhere,
     /// It began together with another that affects its service.
     Absorbed,
+    /// It is what is left of it in one of its services.
+    Remains,
 }
 
 /// The position of the incident of each record. Several records may have one incident, the first of which names it.
@@ -48,13 +54,34 @@ pub(super) fn incidents_of(records: &[&Record], incidents: &[Change]) -> Vec<Opt
 }
 
 /// Whether an incident only keeps a record open, and is another one.
-pub(super) fn only_silences(record: &Record, incident: &Change) -> bool {
-    fit(record, incident) == Some(Fit::Silenced)
+pub(super) fn only_keeps_open(record: &Record, incident: &Change) -> bool {
+    matches!(fit(record, incident), Some(Fit::Silenced | Fit::Remains))
 }
 
-/// Whether an incident that is over was a part of a record's.
-pub(super) fn was_part_of(record: &Record, incident: &Change) -> bool {
-    incident.state != Some(IncidentState::Open) && fit(record, incident).is_some()
+/// Whether an incident needs no record besides this one. While an outage begins, changes or ends, some looks see its
+/// parts apart. One that outlasts the record gets its own then.
+pub(super) fn is_part_of(record: &Record, incident: &Change) -> bool {
+    if fit(record, incident).is_none() {
+        return false;
+    }
+
+    let is_worse =
+        (incident.urgent && !record.is_urgent) || (is_critical(incident.kind) && !is_critical(record.kind));
+    let is_covered = record.ending.is_none() && !is_worse && began_with(record, incident);
+    incident.state != Some(IncidentState::Open) || is_covered
+}
+
+/// Whether an incident began in one of the services of a record, and at the time of one of its parts.
+fn began_with(record: &Record, incident: &Change) -> bool {
+    let onsets = record.since_ms.saturating_sub(TOGETHER_MS)..=record.last_onset_ms + ONSET_SPREAD_MS;
+    onsets.contains(&incident.since_ms)
+        && (has_same_service(record, incident) || record.other_services.contains(&incident.service))
+}
+
+fn has_same_service(record: &Record, incident: &Change) -> bool {
+    // An incident has a namespace only while its service has a namesake.
+    let namespaces = incident.namespace.as_ref().zip(record.namespace.as_ref());
+    incident.service == record.service && namespaces.is_none_or(|(found, recorded)| found == recorded)
 }
 
 fn fit(record: &Record, incident: &Change) -> Option<Fit> {
@@ -68,10 +95,7 @@ fn fit(record: &Record, incident: &Change) -> Option<Fit> {
         return None;
     }
 
-    // An incident has a namespace only while its service has a namesake.
-    let namespaces = incident.namespace.as_ref().zip(record.namespace.as_ref());
-    let is_same_service =
-        incident.service == record.service && namespaces.is_none_or(|(found, recorded)| found == recorded);
+    let is_same_service = has_same_service(record, incident);
     let is_affected = is_same_service || incident.affected.contains(&record.service);
     let is_silent = incident.kind == ChangeKind::Silent && (is_same_service || incident.service.is_empty());
     let apart_ms = incident.since_ms.abs_diff(record.since_ms);
@@ -88,7 +112,7 @@ fn fit(record: &Record, incident: &Change) -> Option<Fit> {
     } else if is_same_service && is_silent && record.kind == ChangeKind::Errors && apart_ms <= 2 * TOGETHER_MS
     {
         // The errors were the beginning of this outage.
-        Some(Fit::Absorbed)
+        Some(if is_open { Fit::Dies } else { Fit::Ends })
     } else if is_same_service && record.kind == ChangeKind::Silent && incident.kind == ChangeKind::Errors {
         // It has come back, and fails.
         Some(Fit::Absorbed)
@@ -96,8 +120,10 @@ fn fit(record: &Record, incident: &Change) -> Option<Fit> {
         Some(Fit::Silenced)
     } else if is_affected && apart_ms <= TOGETHER_MS {
         Some(Fit::Absorbed)
+    } else if is_silent && is_open && record.ending.is_none() {
+        Some(Fit::Silenced)
     } else {
-        (is_silent && is_open && record.ending.is_none()).then_some(Fit::Silenced)
+        began_with(record, incident).then_some(Fit::Remains)
     }
 }
 

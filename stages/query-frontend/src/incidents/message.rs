@@ -3,10 +3,10 @@
 
 use reqwest::Url;
 use serde_json::{Value, json};
-use vivace_api::changes::{Change, ChangeKind, IncidentState};
+use vivace_api::changes::{Change, IncidentState};
 
 use super::config::Format;
-use super::record::Record;
+use super::record::{Record, is_critical};
 
 /// Alertmanager resolves an alert by itself if no process has repeated it for this long.
 const ALERT_LIFETIME_MS: u64 = 4 * 3_600_000;
@@ -74,8 +74,7 @@ impl Message {
     /// An element of Alertmanager's list. Its labels come from the record alone, since they are its identity.
     fn alert(&self, now_ms: u64) -> Value {
         let Record { id, subject, service, namespace, kind, since_ms, ending, .. } = &self.record;
-        let severity =
-            if matches!(kind, ChangeKind::Errors | ChangeKind::Silent) { "critical" } else { "warning" };
+        let severity = if is_critical(*kind) { "critical" } else { "warning" };
 
         json!({
             "labels": {

@@ -1,7 +1,7 @@
 //! What is remembered of one incident: its id, whether it has ended, and who was told.
-//! Guarantee: of the spans, it has only a service's name and namespace, so a redaction leaves no other value here.
+//! Guarantee: of the spans, it has only the names of services and a namespace, so a redaction leaves no other value here.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use vivace_analysis::changes::pause_max;
@@ -17,6 +17,11 @@ const CALM_MS: u64 = 5 * MINUTE_MS;
 const PARTIAL_CALM_MS: u64 = 60 * MINUTE_MS;
 /// Alertmanager is told of an end for this long, in case it was down.
 const RESOLVED_REPEATED_MS: u64 = 20 * 60_000;
+
+/// Whether users get no answers, and not just late ones.
+pub(super) const fn is_critical(kind: ChangeKind) -> bool {
+    matches!(kind, ChangeKind::Errors | ChangeKind::Silent)
+}
 
 /// The spans that are watched together.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -35,6 +40,12 @@ pub(super) struct Record {
     pub(super) kind: ChangeKind,
     pub(super) since_ms: u64,
     pub(super) is_urgent: bool,
+    /// The other services that were its source, or that it has affected.
+    #[serde(default)]
+    pub(super) other_services: BTreeSet<String>,
+    /// The start of its last part, such as the silence after errors.
+    #[serde(default)]
+    pub(super) last_onset_ms: u64,
     /// Since when looks have not found it.
     missing_since_ms: Option<u64>,
     /// Since when they have not found it open.
@@ -70,6 +81,8 @@ impl Record {
             kind: incident.kind,
             since_ms: incident.since_ms,
             is_urgent: incident.urgent,
+            other_services: BTreeSet::new(),
+            last_onset_ms: incident.since_ms,
             missing_since_ms: None,
             calm_since_ms: None,
             ending: None,
@@ -107,6 +120,13 @@ impl Record {
         for destination in destinations.iter().filter(|_| self.is_urgent) {
             self.deliveries.entry((*destination).to_owned()).or_default();
         }
+    }
+
+    /// Notes the services and the start of an incident that is its own.
+    pub(super) fn cover(&mut self, incident: &Change) {
+        let services = incident.affected.iter().chain([&incident.service]);
+        self.other_services.extend(services.filter(|service| **service != self.service).cloned());
+        self.last_onset_ms = self.last_onset_ms.max(incident.since_ms);
     }
 
     /// Ends it if its incident has been over or missing for long enough.

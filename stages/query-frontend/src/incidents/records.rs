@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use vivace_api::changes::{Change, ChangeKind, IncidentState, START_SLACK_MS};
 use vivace_model::{TenantId, UnixNanos};
 
-use super::matching::{incidents_of, only_silences, was_part_of};
+use super::matching::{incidents_of, is_part_of, only_keeps_open};
 use super::record::{Delivery, MINUTE_MS, Record, Subject};
 
 /// The start page shows what has ended for a day.
@@ -58,16 +58,23 @@ impl Records {
         own.sort_by_key(|record| record.precedence());
         let positions = incidents_of(&Vec::from_iter(own.iter().map(|record| &**record)), &look.incidents);
         let mut is_recorded = vec![false; look.incidents.len()];
-        let is_earlier_part = |incident: &Change| own.iter().any(|record| was_part_of(record, incident));
-        let earlier_parts: Vec<_> = look.incidents.iter().map(is_earlier_part).collect();
+        let is_part = |incident: &Change| own.iter().any(|record| is_part_of(record, incident));
+        let parts: Vec<_> = look.incidents.iter().map(is_part).collect();
 
         for (record, position) in own.iter_mut().zip(positions) {
             let incident = position.map(|position| &look.incidents[position]);
-            let is_same = position.filter(|_| incident.is_some_and(|found| !only_silences(record, found)));
+            let is_same = position.filter(|_| incident.is_some_and(|found| !only_keeps_open(record, found)));
             let names_it =
                 is_same.is_some_and(|position| !std::mem::replace(&mut is_recorded[position], true));
 
             if record.ending.is_none() {
+                // What only remains of it must not draw in ever later incidents.
+                let has_died =
+                    |found: &Change| found.kind == ChangeKind::Silent && found.service == record.service;
+                if let Some(found) = incident.filter(|found| is_same.is_some() || has_died(found)) {
+                    record.cover(found);
+                }
+
                 record.is_urgent |= names_it && incident.is_some_and(|incident| incident.urgent);
                 record.expect_deliveries(destinations);
                 record.follow(incident, look.is_partial, now_ms);
@@ -75,7 +82,7 @@ impl Records {
         }
 
         let unknown =
-            (0..look.incidents.len()).filter(|position| !is_recorded[*position] && !earlier_parts[*position]);
+            (0..look.incidents.len()).filter(|position| !is_recorded[*position] && !parts[*position]);
         for incident in unknown.map(|position| &look.incidents[position]) {
             // What has come and gone while no process was watching is told, too.
             let is_missed = incident.urgent
@@ -83,6 +90,7 @@ impl Records {
             let is_new = incident.state == Some(IncidentState::Open) || is_missed;
             if is_new && self.incidents.len() < RECORDS_MAX {
                 let mut record = Record::new(self.free_id(look, incident), look.subject.clone(), incident);
+                record.cover(incident);
                 record.expect_deliveries(destinations);
                 record.follow(Some(incident), false, now_ms);
                 self.incidents.push(record);
@@ -192,7 +200,7 @@ impl Records {
         // The first record of an incident has the last word.
         for (record, position) in records.iter().zip(incidents_of(&records, changes)).rev() {
             let Some(change) = position.map(|position| &mut changes[position]) else { continue };
-            if change.id.is_some() && !only_silences(record, change) {
+            if change.id.is_some() && !only_keeps_open(record, change) {
                 change.id = Some(record.id.clone());
                 if change.since_ms.abs_diff(record.since_ms) <= START_SLACK_MS {
                     change.since_ms = record.since_ms;

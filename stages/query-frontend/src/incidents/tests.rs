@@ -44,19 +44,23 @@ fn ended(incident: Change, minute: u64) -> Change {
 }
 
 /// A query-frontend.
-struct Replica {
+pub(crate) struct Replica {
     journal: Journal,
     is_webhook_down: bool,
 }
 
 impl Replica {
-    fn new(store: &Arc<impl ObjectStore>) -> Self {
+    pub(crate) fn new(store: &Arc<impl ObjectStore>) -> Self {
         Self { journal: Journal::new(Arc::clone(store) as _), is_webhook_down: false }
     }
 
     /// Records a look at this minute, and returns its messages as `ID STATE`.
     async fn look(&mut self, minute: u64, incidents: &[Change]) -> Vec<String> {
-        let now_ms = BEGIN + minute * MINUTE;
+        self.look_at(BEGIN + minute * MINUTE, incidents).await
+    }
+
+    /// The same at any time.
+    pub(crate) async fn look_at(&mut self, now_ms: u64, incidents: &[Change]) -> Vec<String> {
         let look = Look { subject: subject(), incidents: incidents.to_vec(), is_partial: false };
         let update = |records: &mut Records| {
             records.update(&look, &WEBHOOK, now_ms);
@@ -69,7 +73,9 @@ impl Replica {
 
         let mut sent = Vec::new();
         for claim in claims.iter().filter(|_| !self.is_webhook_down) {
-            sent.push(format!("{} {:?}", claim.record.id, claim.record.state()));
+            let state =
+                if claim.record.is_lost() { "Lost".into() } else { format!("{:?}", claim.record.state()) };
+            sent.push(format!("{} {state}", claim.record.id));
             drop(self.journal.change(|records| records.note_told(claim)).await);
         }
         sent
@@ -149,6 +155,19 @@ async fn a_service_that_fails_and_then_dies_is_one_incident() {
     assert_eq!(replica.look(2, &[errors(0)]).await, ["0-orders Open"]);
     assert_eq!(replica.look(9, std::slice::from_ref(&dead)).await, NONE);
     assert_eq!(replica.look(20, &[ended(dead, 12)]).await, ["0-orders Ended"]);
+}
+
+#[tokio::test]
+async fn a_part_that_is_seen_apart_is_told_only_if_it_outlasts_its_incident() {
+    let mut replica = Replica::new(&Arc::new(InMemory::new()));
+    let whole = Change { affected: vec!["gateway".into()], ..errors(0) };
+    let part = open("gateway", ChangeKind::Errors, 1);
+    assert_eq!(replica.look(2, &[whole]).await, ["0-orders Open"]);
+
+    let apart = [part.clone(), ended(errors(0), 8)];
+    assert_eq!(replica.look(10, &apart).await, NONE);
+    assert_eq!(replica.look(14, &apart).await, ["0-orders Ended"]);
+    assert_eq!(replica.look(15, &apart).await, ["1-gateway Open"]);
 }
 
 #[tokio::test]

@@ -20,7 +20,7 @@ use vivace_query::{Caller, QueryError};
 use super::config::{Format, IncidentsConfig};
 use super::destination::{Destination, SendError};
 use super::journal::{Journal, JournalError};
-use super::matching::{incidents_of, only_silences};
+use super::matching::{incidents_of, only_keeps_open};
 use super::message::Message;
 use super::metrics::{DestinationLabels, IncidentMetrics, OpenLabels};
 use super::pace::Pace;
@@ -290,7 +290,7 @@ impl Watcher {
         let incident = position.map(|position| &look.incidents[position]);
         let mut message = Message::new(record, incident, &self.page, self.api.engine.has_tenants());
 
-        if let Some(incident) = incident.filter(|incident| !only_silences(&message.record, incident)) {
+        if let Some(incident) = incident.filter(|incident| !only_keeps_open(&message.record, incident)) {
             let key = (look.subject.clone(), message.record.id.clone());
             if !self.causes.contains_key(&key) {
                 let cause = self.cause_of(incident, &look.subject).await;

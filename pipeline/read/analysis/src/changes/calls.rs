@@ -54,8 +54,8 @@ pub(super) struct Calls {
     callers: BTreeMap<usize, BTreeSet<CallingOperation>>,
     /// Requests that consume messages.
     pub(super) consumers: BTreeSet<usize>,
-    /// Requests with a failed call that no span has answered.
-    pub(super) unanswered: BTreeSet<usize>,
+    /// See [`Suspects::unanswered`].
+    unanswered: BTreeSet<(usize, Option<String>)>,
     /// Requests of which some have no caller with spans.
     uncalled: BTreeSet<usize>,
     /// Silent services whose callers do well without them, as after a removal.
@@ -224,7 +224,7 @@ impl Calls {
                 for trace in &sample.traces {
                     let spans = spans_by_id(&trace.spans, &requests, &namesakes, &symptoms);
                     calls.add_trace(&spans);
-                    calls.add_outgoing(&spans, period, trace.weight, &mut suspects);
+                    Self::add_outgoing(&spans, period, trace.weight, &mut suspects);
                     if period == Period::During {
                         failures.add_trace(&spans, trace.weight);
                     }
@@ -237,7 +237,12 @@ impl Calls {
                 own.iter().any(|(position, _)| position == caller) && !suspects.has_release(*caller)
             };
             let failures = failures.passed_on().filter(|(caller, _)| is_judged(caller)).collect();
-            Ok(Self { culprits: suspects.culprits(own), failures, ..calls })
+            Ok(Self {
+                culprits: suspects.culprits(own),
+                unanswered: suspects.unanswered(),
+                failures,
+                ..calls
+            })
         })
         .await
     }
@@ -257,6 +262,16 @@ impl Calls {
         self.waits.contains(&(caller, callee))
     }
 
+    /// The symptoms that wait for a silent one, and whose failed calls may be meant for its service. Requests that fail
+    /// for another reason leave their later callees silent, too.
+    pub(super) fn calling_in_vain(&self, silent: usize, service: &str) -> impl Iterator<Item = usize> {
+        let for_it = self
+            .unanswered
+            .iter()
+            .filter(move |(_, callee)| callee.as_ref().is_none_or(|name| name == service));
+        for_it.map(|(caller, _)| *caller).filter(move |caller| self.waits_for(*caller, silent))
+    }
+
     /// Whether most failures of one symptom have a failed call of the other.
     pub(super) fn fails_by(&self, caller: usize, callee: usize) -> bool {
         self.failures.contains(&(caller, callee))
@@ -271,7 +286,7 @@ impl Calls {
     }
 
     /// Notes the client spans of a trace, and the requests that they belong to.
-    fn add_outgoing(&mut self, spans: &SpansById<'_>, period: Period, weight: f64, suspects: &mut Suspects) {
+    fn add_outgoing(spans: &SpansById<'_>, period: Period, weight: f64, suspects: &mut Suspects) {
         let children: HashMap<&[u8], &SampledSpan<'_>> =
             spans.values().map(|sampled| (&*sampled.span.parent_span_id, sampled)).collect();
 
@@ -286,10 +301,6 @@ impl Calls {
             }
 
             let child = children.get(&*span.span_id);
-            if period == Period::During && has_failed(span) && child.is_none() {
-                self.unanswered
-                    .extend(requests_above(spans, span).take(1).flat_map(|request| &request.symptoms));
-            }
 
             // Of nested client spans, the innermost is the call.
             if child.is_none_or(|child| child.is_request) {

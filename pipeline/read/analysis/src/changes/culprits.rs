@@ -105,8 +105,8 @@ struct Tally {
 /// The calls of the requests of some symptoms, which are named by their positions.
 #[derive(Default)]
 pub(super) struct Suspects {
-    /// The service that has answered such calls at any time.
-    callees: HashMap<CallKind, String>,
+    /// The services that have answered such calls at any time.
+    callees: HashMap<CallKind, Vec<String>>,
     before: HashMap<CallKind, Tally>,
     former_calls: HashMap<usize, HashSet<CallKind>>,
     during: HashMap<usize, HashMap<CallKind, Tally>>,
@@ -184,7 +184,10 @@ impl Suspects {
     ) {
         let kind = CallKind::of(call);
         if let Some(callee) = call.callee {
-            self.callees.entry(kind.clone()).or_insert_with(|| callee.to_owned());
+            let known = self.callees.entry(kind.clone()).or_default();
+            if known.iter().all(|name| name != callee) {
+                known.push(callee.to_owned());
+            }
         }
 
         let failed = if call.has_own_error { weight } else { 0.0 };
@@ -214,6 +217,23 @@ impl Suspects {
                 }
             }
         }
+    }
+
+    /// The symptoms with failed calls that no span has answered, each with a service that these are meant for. It is
+    /// none if nothing tells whom they call. A database or a host that never had spans is no such service.
+    pub(super) fn unanswered(&self) -> BTreeSet<(usize, Option<String>)> {
+        let mut unanswered = BTreeSet::new();
+        for (symptom, calls) in &self.during {
+            for (kind, _) in calls.iter().filter(|(_, tally)| tally.unanswered > 0.0) {
+                let is_database = matches!(kind.dependency, Some(Target::Dependency { system: Some(_), .. }));
+                if let Some(callees) = self.callees.get(kind) {
+                    unanswered.extend(callees.iter().map(|callee| (*symptom, Some(callee.clone()))));
+                } else if !is_database && !self.before.contains_key(kind) {
+                    unanswered.insert((*symptom, None));
+                }
+            }
+        }
+        unanswered
     }
 
     /// The culprits of those symptoms that have one.
@@ -317,7 +337,7 @@ impl Suspects {
     }
 
     fn target_of(&self, kind: &CallKind) -> Option<Target> {
-        match self.callees.get(kind) {
+        match self.callees.get(kind).and_then(|callees| callees.first()) {
             Some(callee) => (*callee != kind.service).then(|| Target::Service(callee.clone())),
             None => kind.dependency.clone(),
         }

@@ -82,7 +82,12 @@ impl<'a> Incident<'a> {
             if effect.shift.kind == self.source.shift.kind && self.source.operation.is_some() {
                 self.affected_requests += effect.shift.affected;
             }
-        } else if effect.shift.kind != self.source.shift.kind {
+        } else if self
+            .side_effects
+            .iter()
+            .chain([&&self.source.shift])
+            .all(|known| known.kind != effect.shift.kind)
+        {
             self.side_effects.push(&effect.shift);
         }
     }

@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 use std::ops::Range;
 
 use vivace_api::changes::ChangeKind;
-use vivace_model::time_units::{DAY, HOUR, SECOND};
+use vivace_model::time_units::{DAY, HOUR, SECOND, WEEK};
 use vivace_query::Stats;
 
 use self::schedule::{PERIOD_MIN, RUNS_MIN, Schedule};
@@ -23,6 +23,11 @@ const DAILY_PAUSE_SHARE_MIN: f64 = 0.6;
 const FAILING_JOB_PERIOD_MIN: u64 = HOUR / 2;
 const FAILED_RUNS_MIN: usize = 3;
 
+/// Whether an operation ran by a schedule until a time.
+pub(super) fn is_job(runs: &Series, until: u64, frame: &Frame) -> bool {
+    Schedule::of(&runs.counts_before(frame.steps.step_of(until)), frame).is_some()
+}
+
 /// The present absence of a job, and those that have ended in the last day.
 pub(super) fn stops(runs: &Series, frame: &Frame) -> Vec<Shift> {
     let steps = &frame.steps;
@@ -33,9 +38,10 @@ pub(super) fn stops(runs: &Series, frame: &Frame) -> Vec<Shift> {
     longest.sort_by_key(|pause| Reverse(steps.nanos(pause)));
 
     let ended = longest.into_iter().take(ENDED_STOPS_MAX).filter_map(|pause| {
-        let mut earlier_runs = Series::sum_of([runs].into_iter());
-        earlier_runs.steps.retain(|step, _| *step < pause.start);
-        Some(Shift { state: State::Ended, ..stop(&earlier_runs, steps.time(pause.end), frame)? })
+        Some(Shift {
+            state: State::Ended,
+            ..stop(&runs.counts_before(pause.start), steps.time(pause.end), frame)?
+        })
     });
     let open = stop(runs, frame.for_series(runs).settled, frame);
     ended.chain(open.map(|stop| Shift { time: stop.time.start..steps.end(), ..stop }.settled())).collect()
@@ -51,11 +57,11 @@ fn stop(runs: &Series, until: u64, frame: &Frame) -> Option<Shift> {
     let quiet = last_run..until;
     let schedule = Schedule::of(runs, frame)?;
     let period = schedule.period;
-    let due = schedule.due_during(&quiet, runs, steps);
+    let due = schedule.due_during(&quiet);
     let missed_runs = due.iter().map(|time| time.end - time.start).sum::<u64>() / period;
     if missed_runs < PAUSES_MIN
         || quiet_nanos < 2 * schedule.usual_pause
-        || due.iter().all(|time| pauses_daily(runs, time, &schedule, frame))
+        || due.iter().all(|time| paused_on_other_days(runs, time, &schedule, frame))
         || paused_last_week(runs, &quiet, frame)
     {
         return None;
@@ -74,20 +80,22 @@ fn stop(runs: &Series, until: u64, frame: &Frame) -> Option<Shift> {
     })
 }
 
-/// Whether about as many runs were missing at this time of the two days before. Long steps show only their number.
-fn pauses_daily(runs: &Series, time: &Range<u64>, schedule: &Schedule, frame: &Frame) -> bool {
+/// Whether about as many runs were missing around this time of the two days before, or a week ago. Long steps show only
+/// their number.
+fn paused_on_other_days(runs: &Series, time: &Range<u64>, schedule: &Schedule, frame: &Frame) -> bool {
     let steps = &frame.steps;
     let active = runs.active();
-    let Schedule { period, requests_per_run, .. } = *schedule;
+    let slack = schedule.slack_of_pauses();
 
-    [DAY, 2 * DAY].into_iter().all(|offset| {
-        let then = steps.during(&(time.start.saturating_sub(offset)..time.end.saturating_sub(offset)));
-        let paused_nanos =
-            steps.nanos(&then) as f64 - runs.count(then.clone()) as f64 / requests_per_run * period as f64;
+    let paused = |offset: u64| {
+        let then = time.start.saturating_sub(offset + slack)..time.end.saturating_sub(offset - slack);
+        let then = steps.during(&then);
+        let paused_nanos = steps.nanos(&then).saturating_sub(schedule.nanos_for(runs.count(then.clone())));
         then.start > active.start
             && then.end < active.end
-            && paused_nanos >= DAILY_PAUSE_SHARE_MIN * (time.end - time.start) as f64
-    })
+            && paused_nanos as f64 >= DAILY_PAUSE_SHARE_MIN * (time.end - time.start) as f64
+    };
+    (paused(DAY) && paused(2 * DAY)) || paused(WEEK)
 }
 
 /// The last time in which all runs of a rare job have failed.

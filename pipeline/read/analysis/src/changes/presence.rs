@@ -7,7 +7,7 @@ use vivace_api::changes::ChangeKind;
 use vivace_model::time_units::{HOUR, MINUTE, SECOND, WEEK};
 
 use super::series::{Frame, Series};
-use super::shifts::{BASELINE_STEPS_MIN, Shift, URGENT_SILENCE};
+use super::shifts::{BASELINE_STEPS_MIN, Shift, State, URGENT_SILENCE, WINDOW_MAX};
 
 /// An absence means something if so many spans were to be expected.
 pub(super) const EXPECTED_SPANS_MIN: f64 = 25.0;
@@ -16,6 +16,8 @@ const SILENCE_MIN: u64 = 45 * SECOND;
 const TOTAL_SILENCE_MIN: u64 = 3 * MINUTE;
 /// A silence is longer than so many usual pauses, and a job has missed so many runs.
 pub(super) const PAUSES_MIN: u64 = 3;
+/// The end of a loss of requests is known within this time.
+const JUST_OVER: u64 = 5 * MINUTE;
 /// The rate before a silence is that of so many steps.
 const RATE_STEPS: usize = 45;
 /// A weekly pause lasts at least so long, and the long steps of last week blur its ends by so much.
@@ -57,6 +59,23 @@ pub(super) fn silence(spans: &Series, settled: u64, frame: &Frame) -> Option<Shi
         ..Shift::new(ChangeKind::Silent, &(active.end..steps.len()), &active, frame)
     };
     Some(silence.settled())
+}
+
+/// The silence that a service has just come back from. Its loss of requests shows it only once that is known to be over.
+pub(super) fn last_silence(spans: &Series, frame: &Frame) -> Option<Shift> {
+    let steps = &frame.steps;
+    let is_recent = |pause: &Range<usize>| steps.time(pause.end) + JUST_OVER > steps.end();
+    let pause = pauses(spans).filter(is_recent).max_by_key(|pause| steps.nanos(pause))?;
+
+    let end = steps.time(pause.end);
+    let silence = silence(&spans.counts_before(pause.start), end, frame)?;
+    let window = silence.window.start.min(silence.time.start.max(end.saturating_sub(WINDOW_MAX)))..end;
+    (silence.state == State::Open).then_some(Shift {
+        time: silence.time.start..end,
+        window,
+        state: State::Ended,
+        ..silence
+    })
 }
 
 /// The steps between each two that have spans.

@@ -29,6 +29,9 @@ const CALLERS_MAX: usize = 5;
 const SIBLINGS_MAX: usize = 5;
 /// A version may take so long to reach enough requests.
 const ROLLOUT: u64 = 5 * MINUTE;
+/// Former versions have a fault, too, with so many times their usual errors, and so many more.
+const FORMER_ERRORS_FACTOR: f64 = 2.0;
+const FORMER_ERRORS_MIN: f64 = 15.0;
 
 /// All that changes are made of.
 pub(super) struct Report<'a> {
@@ -119,7 +122,9 @@ impl Report<'_> {
         let affected_namesakes: BTreeSet<_> = namesakes.map(|symptom| symptom.service.text.clone()).collect();
         let affected: BTreeSet<_> = elsewhere.map(|symptom| symptom.service.name.text.as_str()).collect();
 
-        let version = self.version_behind(service, shift.time.start);
+        let version = self
+            .version_behind(service, shift.time.start)
+            .filter(|version| !self.failed_without(version, source));
         let mut incident =
             Incident::new(source, effects, version, culprit, self.healthy_callers_if_silent(position));
         let worsening_version =
@@ -200,7 +205,7 @@ impl Report<'_> {
         let releases = survey.releases(service);
         let arrivals =
             releases.iter().filter_map(|release| Some(survey.frame.steps.time(release.arrival? + 1)));
-        let Some(release) = arrivals.filter(|time| (first + ROLLOUT..end).contains(time)).max() else {
+        let Some(release) = arrivals.filter(|time| (first + MINUTE..end).contains(time)).max() else {
             return start..end;
         };
         let blur = survey.frame.steps.length(survey.frame.steps.step_of(release - 1));
@@ -235,6 +240,32 @@ impl Report<'_> {
             |release: &Release<'_>| release.arrival.is_some_and(|step| time.contains(&steps.time(step)));
         let release = survey.releases(service).into_iter().rfind(arrived_then)?;
         Some(&release.name.text)
+    }
+
+    /// Whether the other versions of a service had its errors, too, when they began. Long steps do not show what came
+    /// first.
+    fn failed_without(&self, version: &str, Symptom { service, shift, .. }: &Symptom) -> bool {
+        let survey = &self.findings.survey;
+        let steps = &survey.frame.steps;
+        let others = survey
+            .counts
+            .versions
+            .get(service)
+            .into_iter()
+            .flatten()
+            .filter(|(name, _)| name.text != version);
+        let totals = |time: &Range<u64>| {
+            let all = others.clone().flat_map(|(_, spans)| spans.steps.range(steps.during(time)));
+            all.fold((0.0, 0.0), |(spans, errors), (_, stats)| {
+                (spans + stats.count as f64, errors + stats.errors as f64)
+            })
+        };
+
+        let (usual_spans, usual_errors) = totals(&shift.baseline);
+        let (spans, errors) =
+            totals(&(shift.time.start..shift.time.start + shift.first_step_nanos.max(ROLLOUT)));
+        let expected = spans * usual_errors / usual_spans.max(1.0);
+        shift.kind == ChangeKind::Errors && errors >= FORMER_ERRORS_MIN + FORMER_ERRORS_FACTOR * expected
     }
 
     /// If the symptom is a silence: the services that called the silent one, and have no symptom themselves.

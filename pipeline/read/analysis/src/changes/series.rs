@@ -148,6 +148,13 @@ impl Series {
         sum
     }
 
+    /// The numbers of its spans before a step.
+    pub(crate) fn counts_before(&self, end: usize) -> Self {
+        let mut earlier = Self::sum_of([self].into_iter());
+        earlier.steps.retain(|step, _| *step < end);
+        earlier
+    }
+
     /// Its spans, and the errors among those that are not in a part of them.
     pub(crate) fn without_errors_of(&self, part: &Self) -> Self {
         let mut rest = Self { steps: self.steps.clone(), weight: self.weight, ..Self::default() };

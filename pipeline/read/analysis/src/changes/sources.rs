@@ -192,7 +192,9 @@ fn is_side_effect(pair: &Pair<'_>) -> bool {
     let calls = pair.calls;
     match (pair.effect().shift.kind, pair.cause().shift.kind) {
         _ if are_one_crash(pair.effect(), pair.cause()) => true,
-        (Errors | Slower, Silent) => pair.waits_for_cause() && calls.unanswered.contains(&pair.effect),
+        (Errors | Slower, Silent) => {
+            calls.calling_in_vain(pair.cause, &pair.cause().service.text).any(|caller| caller == pair.effect)
+        }
         (Errors, Slower) => pair.waits_for_cause() && pair.is_cause_a_source,
         (Slower, Errors | Refusals) => pair.has_same_requests() || pair.waits_for_cause(),
         (MoreTraffic, Errors | Refusals) => {
@@ -206,7 +208,7 @@ fn is_side_effect(pair: &Pair<'_>) -> bool {
         (Silent, Errors | Refusals) => {
             // If its callers get no answers, the silent service is down, and their errors are the effect.
             let is_called_in_vain =
-                calls.unanswered.iter().any(|caller| calls.waits_for(*caller, pair.effect));
+                calls.calling_in_vain(pair.effect, &pair.effect().service.text).next().is_some();
             pair.is_called_by_cause() && pair.cause().shift.after > OUTAGE_ERROR_SHARE && !is_called_in_vain
         }
         _ => false,

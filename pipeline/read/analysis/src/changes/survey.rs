@@ -13,7 +13,7 @@ use super::counts::{Counts, Wanted, unless_given_up};
 use super::history::History;
 use super::jobs;
 use super::operations::Costs;
-use super::presence::{EXPECTED_SPANS_MIN, PAUSES_MIN, arrival, silence};
+use super::presence::{EXPECTED_SPANS_MIN, PAUSES_MIN, arrival, last_silence, silence};
 use super::renames::{former_services, join_operations};
 use super::series::{Frame, Series};
 use super::shifts::{
@@ -217,7 +217,8 @@ impl Survey {
         };
         let silence = silence(&self.all_spans, self.frame.settled, &self.frame);
         let losses = shifts(&self.all_spans, &self.frame).into_iter().filter(is_gap);
-        silence.into_iter().chain(losses.map(|loss| self.as_silence(&loss, &self.all_spans).unwrap_or(loss)))
+        let losses = losses.map(|loss| self.as_silence(&loss, &self.all_spans).unwrap_or(loss));
+        silence.into_iter().chain(last_silence(&self.all_spans, &self.frame)).chain(losses)
     }
 
     /// Whether a service sends about as much as before during a loss of spans, which shows that their way works.
@@ -269,10 +270,31 @@ impl Survey {
         let present_silence = silence(spans, self.frame.for_series(requests).settled, &self.frame);
         let losses: Vec<_> =
             symptoms.iter().filter_map(|symptom| self.as_silence(&symptom.shift, spans)).collect();
-        for silence in present_silence.into_iter().chain(losses) {
+        for silence in present_silence.into_iter().chain(losses).chain(last_silence(spans, &self.frame)) {
             self.add_silence(service, requests, silence, &mut symptoms);
         }
+
+        symptoms.retain(|symptom| !self.is_pause_of_jobs(symptom));
         symptoms
+    }
+
+    /// Whether only jobs are missing, and none of them was due.
+    fn is_pause_of_jobs(&self, Symptom { service, operation, shift, .. }: &Symptom) -> bool {
+        if !matches!(shift.kind, ChangeKind::Silent | ChangeKind::LessTraffic) {
+            return false;
+        }
+
+        let day_before = self.frame.steps.during(&(shift.time.start.saturating_sub(DAY)..shift.time.start));
+        let is_missing = |(name, runs): &(&Name, &Series)| {
+            operation.as_ref().is_none_or(|own| own == *name) && runs.count(day_before.clone()) > 0
+        };
+        let only_pauses = |(_, runs): (&Name, &Series)| {
+            jobs::is_job(runs, shift.time.start, &self.frame)
+                && !jobs::stops(runs, &self.frame).iter().any(|stop| stop.coincides_with(shift))
+        };
+
+        let mut missing = self.operations_of(service).filter(is_missing).peekable();
+        missing.peek().is_some() && missing.all(only_pauses)
     }
 
     fn shifts_of_operation(&self, requests: &Series) -> Vec<Shift> {

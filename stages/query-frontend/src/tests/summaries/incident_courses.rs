@@ -233,3 +233,38 @@ async fn the_link_of_a_stopped_job_shows_no_other_incident_of_its_service() {
     let found = caller.get(&format!("/api/incidents?id={}", changes[0]["id"].as_str().unwrap())).await;
     assert_eq!(texts(list(&found, "incidents"), "summary"), ["shop export has stopped running"]);
 }
+
+#[tokio::test]
+async fn a_service_that_is_only_a_job_may_pause_each_night_or_each_week_but_not_stop() {
+    let told = async |is_paused: fn(u64) -> bool| {
+        let job = Request { service: "cron", ..JOB };
+        urgent(&system(9 * DAY, 1, |ago, _| [Some(USUAL), (!is_paused(ago)).then_some(job)]).await).await
+    };
+
+    assert_eq!(told(|ago| (ago + 20) % DAY < HOUR).await, NONE);
+    assert_eq!(told(|ago| (ago + HOUR) % (7 * DAY) < 4 * HOUR).await, NONE);
+    assert_eq!(told(|ago| ago < 40 || (300..360).contains(&(ago % DAY))).await, ["cron has sent no spans"]);
+}
+
+#[tokio::test]
+async fn a_nightly_batch_may_be_done_early() {
+    let is_running = |ago: u64| {
+        let minutes = [90, 180, 215, 240, 192, 228, 170, 200, 250][(ago / DAY) as usize];
+        (5 * HOUR - minutes..5 * HOUR).contains(&(ago % DAY))
+    };
+    let caller = system(9 * DAY, 1, |ago, _| [Some(USUAL), is_running(ago).then_some(JOB)]);
+    assert_eq!(urgent(&caller.await).await, NONE);
+}
+
+#[tokio::test]
+async fn a_release_within_the_first_step_is_blamed_only_if_the_former_version_did_well() {
+    let version_after = async |minutes: u64| {
+        let caller = system(400, 20, |ago, _| {
+            let version = if ago + minutes < 180 { "2" } else { "1" };
+            [Some(Request { version, ..PAY.failing_if(ago < 180) })]
+        });
+        urgent_changes(&caller.await).await[0]["version"].clone()
+    };
+    assert_eq!(version_after(0).await, "2");
+    assert_eq!(version_after(2).await, Json::Null);
+}

@@ -1,5 +1,6 @@
 //! Incidents of a gateway that calls a service, which calls a database: how long they last, and who is their source.
 
+mod messages;
 mod namesakes;
 mod overlaps;
 

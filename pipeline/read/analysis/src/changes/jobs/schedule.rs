@@ -23,17 +23,25 @@ const DRIFT_MAX: f64 = 1.5;
 const RARE_DRIFT_MAX: f64 = 0.35;
 /// Daylight saving time moves a break by so much.
 const BREAK_SLACK: u64 = HOUR;
+/// Breaks begin at the same time of the day if they differ by at most this and two periods.
+const BREAK_JITTER: u64 = 5 * MINUTE;
 
 /// When a job runs.
 pub(super) struct Schedule {
     /// The nanoseconds between two runs.
     pub(super) period: u64,
     /// A run has the same number of requests each time.
-    pub(super) requests_per_run: f64,
-    /// Its pauses that come back each day, or last a day and more.
-    breaks: Pauses,
+    requests_per_run: f64,
+    breaks: Vec<Break>,
     /// The longest of its other pauses, but for one that may have been an outage.
     pub(super) usual_pause: u64,
+}
+
+/// A pause that belongs to a schedule.
+struct Break {
+    time: Range<u64>,
+    /// It comes back after a day, or after a week.
+    cycle: u64,
 }
 
 /// A step, and its requests.
@@ -49,22 +57,27 @@ impl Schedule {
         let mut latest: Vec<_> = latest.collect();
         latest.reverse();
 
-        let (breaks, others) = breaks_and_other_pauses(runs, &latest, steps)?;
+        let (breaks, mut others) = breaks_and_other_pauses(runs, &latest, steps)?;
         let short = &latest[latest.partition_point(|(step, _)| steps.length(*step) > STEP_MAX)..];
-        let (period, requests_per_run) =
-            rhythm(short, &breaks, steps).or_else(|| rhythm(&latest, &breaks, steps))?;
+        let found = rhythm(short, &breaks, steps).or_else(|| rhythm(&latest, &breaks, steps));
+        let (period, requests_per_run) = found.filter(|(period, _)| *period >= PERIOD_MIN)?;
+        let mut schedule = Self { period, requests_per_run, breaks: Vec::new(), usual_pause: 0 };
+
+        let times: Vec<_> = breaks.iter().map(|pause| schedule.time_of(pause, runs, steps)).collect();
+        schedule.breaks = schedule.with_cycles(&times);
+        if schedule.breaks.is_empty() {
+            others.extend(breaks);
+        }
 
         let mut pauses: Vec<_> = others.iter().map(|pause| steps.nanos(pause)).collect();
         pauses.sort_unstable();
-        let usual_pause = pauses.into_iter().nth_back(1).unwrap_or(0);
-        (period >= PERIOD_MIN).then_some(Self { period, requests_per_run, breaks, usual_pause })
+        Some(Self { usual_pause: pauses.into_iter().nth_back(1).unwrap_or(0), ..schedule })
     }
 
     /// The parts of a time without runs in which some were due.
-    pub(super) fn due_during(&self, quiet: &Range<u64>, runs: &Series, steps: &Steps) -> Vec<Range<u64>> {
+    pub(super) fn due_during(&self, quiet: &Range<u64>) -> Vec<Range<u64>> {
         let mut expected = Vec::new();
-        for time in self.breaks.iter().map(|pause| self.time_of(pause, runs, steps)) {
-            let cycle = if time.end - time.start < DAY { DAY } else { WEEK };
+        for Break { time, cycle } in &self.breaks {
             let repeats = (1..).map(|turns| time.start + turns * cycle..time.end + turns * cycle);
 
             // A job that has run in the second half of a break has ended that one.
@@ -84,13 +97,40 @@ impl Schedule {
         due
     }
 
+    /// How much earlier or later a short pause may come than on other days. Breaks have had their slack.
+    pub(super) const fn slack_of_pauses(&self) -> u64 {
+        if self.breaks.is_empty() { BREAK_SLACK } else { 0 }
+    }
+
+    /// The time in which it makes so many requests.
+    pub(super) fn nanos_for(&self, requests: u64) -> u64 {
+        (requests as f64 / self.requests_per_run * self.period as f64) as u64
+    }
+
     /// The time of a break. The counts of the steps at its ends tell how much of them it took.
     fn time_of(&self, pause: &Range<usize>, runs: &Series, steps: &Steps) -> Range<u64> {
-        let idle_nanos = |step: usize| {
-            let busy_nanos = runs.count(step..step + 1) as f64 / self.requests_per_run * self.period as f64;
-            steps.length(step).saturating_sub(busy_nanos as u64)
-        };
+        let idle_nanos =
+            |step: usize| steps.length(step).saturating_sub(self.nanos_for(runs.count(step..step + 1)));
         steps.time(pause.start) - idle_nanos(pause.start - 1)..steps.time(pause.end) + idle_nanos(pause.end)
+    }
+
+    /// The breaks at these times. There are none unless most begin alike: a batch ends whenever its work is done.
+    fn with_cycles(&self, times: &[Range<u64>]) -> Vec<Break> {
+        let begin_alike = |one: &Range<u64>, other: &Range<u64>| {
+            let apart = one.start.abs_diff(other.start) % DAY;
+            apart.min(DAY - apart) <= BREAK_JITTER + 2 * self.period
+        };
+        let is_usual = |time: &&Range<u64>| {
+            let alike = times.iter().filter(|other| begin_alike(time, other)).count();
+            alike > 1 && 2 * alike >= times.len()
+        };
+        let Some(usual) = times.iter().rfind(is_usual) else { return Vec::new() };
+
+        let with_cycle = |time: &Range<u64>| {
+            let is_daily = begin_alike(time, usual) && time.end - time.start < DAY;
+            Break { time: time.clone(), cycle: if is_daily { DAY } else { WEEK } }
+        };
+        times.iter().map(with_cycle).collect()
     }
 }
 

@@ -13,8 +13,9 @@ use crate::changes::series::Frame;
 pub(crate) const BASELINE_NANOS_MIN: u64 = 10 * MINUTE;
 /// Of a long shift, this last time is explained.
 pub(crate) const WINDOW_MAX: u64 = HOUR;
-/// A shift that goes on for longer than this after another one has ended does not belong to that.
-const OUTLASTING_MAX: u64 = 2 * MINUTE;
+/// A shift that goes on for longer than this after another one has ended does not belong to that. Its own recovery
+/// takes some minutes to show.
+const OUTLASTING_MAX: u64 = 4 * MINUTE;
 /// The shifts of one cause begin within this time.
 const ONSET_SPREAD_MAX: u64 = 2 * MINUTE;
 /// A shift of few requests may show only after the time of so many.
