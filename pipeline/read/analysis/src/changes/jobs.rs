@@ -10,7 +10,7 @@ use vivace_api::changes::ChangeKind;
 use vivace_model::time_units::{DAY, HOUR, SECOND, WEEK};
 use vivace_query::Stats;
 
-use self::schedule::{PERIOD_MIN, RUNS_MIN, Schedule};
+use self::schedule::{BREAK_SLACK, PERIOD_MIN, RUNS_MIN, Schedule};
 use super::presence::{PAUSES_MIN, paused_last_week, pauses};
 use super::series::{Frame, Series};
 use super::shifts::{Shape, Shift, State, URGENT_SILENCE};
@@ -85,12 +85,12 @@ fn stop(runs: &Series, until: u64, frame: &Frame) -> Option<Shift> {
 fn paused_on_other_days(runs: &Series, time: &Range<u64>, schedule: &Schedule, frame: &Frame) -> bool {
     let steps = &frame.steps;
     let active = runs.active();
-    let slack = schedule.slack_of_pauses();
 
     let paused = |offset: u64| {
-        let then = time.start.saturating_sub(offset + slack)..time.end.saturating_sub(offset - slack);
+        let then =
+            time.start.saturating_sub(offset + BREAK_SLACK)..time.end.saturating_sub(offset - BREAK_SLACK);
         let then = steps.during(&then);
-        let paused_nanos = steps.nanos(&then).saturating_sub(schedule.nanos_for(runs.count(then.clone())));
+        let paused_nanos = schedule.missing_nanos(&steps.times(&then), runs.count(then.clone()));
         then.start > active.start
             && then.end < active.end
             && paused_nanos as f64 >= DAILY_PAUSE_SHARE_MIN * (time.end - time.start) as f64

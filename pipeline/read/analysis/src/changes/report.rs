@@ -201,6 +201,14 @@ impl Report<'_> {
             return first..end.min(first + WINDOW_MAX);
         }
 
+        // Only its first step may still have the errors of the version before.
+        let version = self.version_behind(service, shift.time.start);
+        if shift.first_step_nanos >= ROLLOUT
+            && version.is_some_and(|version| self.failed_without(version, &symptoms[position]))
+        {
+            return shift.time.start..shift.time.start + shift.first_step_nanos;
+        }
+
         // A quarter lies before a later release, and shows that the former version had it, too.
         let releases = survey.releases(service);
         let arrivals =

@@ -21,8 +21,8 @@ const RARE_PERIOD_STEPS_MIN: u64 = 8;
 /// The runs so far may differ from their schedule by so many, from the earliest to the latest.
 const DRIFT_MAX: f64 = 1.5;
 const RARE_DRIFT_MAX: f64 = 0.35;
-/// Daylight saving time moves a break by so much.
-const BREAK_SLACK: u64 = HOUR;
+/// Daylight saving time moves a pause by so much.
+pub(super) const BREAK_SLACK: u64 = HOUR;
 /// Breaks begin at the same time of the day if they differ by at most this and two periods.
 const BREAK_JITTER: u64 = 5 * MINUTE;
 
@@ -97,13 +97,15 @@ impl Schedule {
         due
     }
 
-    /// How much earlier or later a short pause may come than on other days. Breaks have had their slack.
-    pub(super) const fn slack_of_pauses(&self) -> u64 {
-        if self.breaks.is_empty() { BREAK_SLACK } else { 0 }
+    /// The nanoseconds of a past time for which runs are missing, outside of its breaks.
+    pub(super) fn missing_nanos(&self, time: &Range<u64>, requests: u64) -> u64 {
+        let shared = |other: &Range<u64>| other.end.min(time.end).saturating_sub(other.start.max(time.start));
+        let in_breaks: u64 = self.breaks.iter().map(|pause| shared(&pause.time)).sum();
+        (time.end - time.start).saturating_sub(in_breaks + self.nanos_for(requests))
     }
 
     /// The time in which it makes so many requests.
-    pub(super) fn nanos_for(&self, requests: u64) -> u64 {
+    fn nanos_for(&self, requests: u64) -> u64 {
         (requests as f64 / self.requests_per_run * self.period as f64) as u64
     }
 
