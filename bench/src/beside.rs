@@ -1,5 +1,15 @@
 //! Vivace beside the other tracing backends that are installed: the same spans, lookups and searches for each in turn.
 //! Guarantee: it installs nothing, and a system that fails ends only its own column.
+//!
+//! Each system is one process with a local folder and nearly default settings. It gets the same spans at full speed and
+//! time to merge, and is restarted before lookups and searches.
+//!
+//! The systems do not do the same work:
+//!
+//! - An acknowledgement may mean that spans are on disk, or only in memory.
+//! - Vivace returns summaries of the newest 20 traces. Tempo may stop at any 20, and Jaeger's API returns full traces as JSON.
+//! - Vivace's repeated searches use its result cache. Tempo's would need memcached or Redis.
+//! - Tempo cuts blocks by the clock, so ingest at full speed gives it unusual blocks.
 
 mod api;
 mod instance;

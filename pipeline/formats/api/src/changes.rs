@@ -85,6 +85,9 @@ pub struct Timeline {
 pub struct Change {
     /// Set if it is an incident: any change but a harmless version or more traffic. `/incident?id=ID` is its link.
     pub id: Option<String>,
+    /// How the ids of its symptoms would end if they were incidents of their own. Only the server knows them.
+    #[serde(skip)]
+    pub parts: Vec<String>,
     /// Set if it is an incident.
     pub state: Option<IncidentState>,
     /// What changed.

@@ -13,6 +13,7 @@ mod calls;
 mod counts;
 mod culprits;
 mod findings;
+mod glance;
 mod history;
 mod incident;
 mod incident_id;
@@ -38,20 +39,18 @@ mod survey;
 mod tests;
 pub(crate) mod wording;
 
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
-use vivace_api::changes::{Change, ChangeKind, IncidentState, Incidents, NOTHING_COMPARED, Overview};
+use vivace_api::changes::{Change, IncidentState, Incidents, NOTHING_COMPARED, Overview};
 use vivace_model::time_units::DAY;
 use vivace_query::{QueryError, compute};
 
 use self::findings::Findings;
-use self::history::History;
+pub use self::glance::glance;
 pub use self::incident_id::IncidentId;
 use self::overview::Shown;
 use self::report::Report;
 pub use self::shifts::pause_max;
-use self::survey::{Survey, Symptom};
 use crate::Scope;
 use crate::timeline::Axis;
 
@@ -86,24 +85,6 @@ pub async fn incidents(scope: Scope) -> Result<Incidents, QueryError> {
         let mut incidents = Report { scope: &scope, findings: &findings, axis }.changes();
         incidents.retain(|change| change.id.is_some());
         Ok(Incidents { timeline: axis.timeline(), incidents, message: None })
-    })
-    .await
-}
-
-/// A fingerprint of what is wrong now, judged by the last hour or two alone. It costs a small part of [`incidents`],
-/// and changes when a sudden incident opens, becomes urgent or ends.
-pub async fn glance(scope: Scope) -> Result<u64, QueryError> {
-    let scope = scope.knowing_requests(None).await;
-    let survey = Box::pin(Survey::of(&History::of_last_minutes(&scope), None)).await?;
-
-    compute(move || {
-        let mut hasher = DefaultHasher::new();
-        for Symptom { service, operation, shift, .. } in survey.symptoms() {
-            if shift.is_open() && shift.kind != ChangeKind::MoreTraffic {
-                (service.text, operation, shift.kind as u8, shift.is_urgent).hash(&mut hasher);
-            }
-        }
-        Ok(hasher.finish())
     })
     .await
 }

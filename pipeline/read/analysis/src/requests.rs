@@ -11,6 +11,7 @@ mod learning;
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
 use vivace_proto::otlp::trace::Span;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr};
 
@@ -19,7 +20,7 @@ use self::exceptions::{Exception, Operation};
 pub(crate) use self::learning::{learn, miscounted};
 
 /// What is known about the requests of some services.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Requests {
     /// Only the services that have any.
     exceptions: BTreeMap<String, Vec<Exception>>,

@@ -9,7 +9,7 @@ use super::record::{Record, is_critical};
 
 /// What began this close to an incident and affects its service is the same one.
 const TOGETHER_MS: u64 = 15 * 60_000;
-/// What began later than this after the last part of an incident is news, also in one of its services.
+/// What began later than this after the last part of an incident is news, also if it is one of its symptoms.
 const ONSET_SPREAD_MS: u64 = 5 * 60_000;
 
 /// How well an incident fits a record, the best first.
@@ -28,7 +28,7 @@ enum Fit {
     EndsElsewhere,
     /// It began together with another that affects its service.
     Absorbed,
-    /// It is what is left of it in one of its services.
+    /// It is one of its symptoms, which is left over.
     Remains,
 }
 
@@ -59,7 +59,7 @@ pub(super) fn only_keeps_open(record: &Record, incident: &Change) -> bool {
 }
 
 /// Whether an incident needs no record besides this one. While an outage begins, changes or ends, some looks see its
-/// parts apart. One that outlasts the record gets its own then.
+/// parts apart.
 pub(super) fn is_part_of(record: &Record, incident: &Change) -> bool {
     if fit(record, incident).is_none() {
         return false;
@@ -71,17 +71,11 @@ pub(super) fn is_part_of(record: &Record, incident: &Change) -> bool {
     incident.state != Some(IncidentState::Open) || is_covered
 }
 
-/// Whether an incident began in one of the services of a record, and at the time of one of its parts.
+/// Whether an incident is a symptom that a record has had, and began at the time of one.
 fn began_with(record: &Record, incident: &Change) -> bool {
     let onsets = record.since_ms.saturating_sub(TOGETHER_MS)..=record.last_onset_ms + ONSET_SPREAD_MS;
     onsets.contains(&incident.since_ms)
-        && (has_same_service(record, incident) || record.other_services.contains(&incident.service))
-}
-
-fn has_same_service(record: &Record, incident: &Change) -> bool {
-    // An incident has a namespace only while its service has a namesake.
-    let namespaces = incident.namespace.as_ref().zip(record.namespace.as_ref());
-    incident.service == record.service && namespaces.is_none_or(|(found, recorded)| found == recorded)
+        && incident.id.as_deref().is_some_and(|id| record.parts.contains(last_part(id)))
 }
 
 fn fit(record: &Record, incident: &Change) -> Option<Fit> {
@@ -95,7 +89,10 @@ fn fit(record: &Record, incident: &Change) -> Option<Fit> {
         return None;
     }
 
-    let is_same_service = has_same_service(record, incident);
+    // An incident has a namespace only while its service has a namesake.
+    let namespaces = incident.namespace.as_ref().zip(record.namespace.as_ref());
+    let is_same_service =
+        incident.service == record.service && namespaces.is_none_or(|(found, recorded)| found == recorded);
     let is_affected = is_same_service || incident.affected.contains(&record.service);
     let is_silent = incident.kind == ChangeKind::Silent && (is_same_service || incident.service.is_empty());
     let apart_ms = incident.since_ms.abs_diff(record.since_ms);

@@ -1,5 +1,5 @@
 //! What is remembered of one incident: its id, whether it has ended, and who was told.
-//! Guarantee: of the spans, it has only the names of services and a namespace, so a redaction leaves no other value here.
+//! Guarantee: of the spans, it has only a service's name and namespace, so a redaction leaves no other value here.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -40,9 +40,9 @@ pub(super) struct Record {
     pub(super) kind: ChangeKind,
     pub(super) since_ms: u64,
     pub(super) is_urgent: bool,
-    /// The other services that were its source, or that it has affected.
+    /// The hashes of the symptoms that it has had, as ids end with them.
     #[serde(default)]
-    pub(super) other_services: BTreeSet<String>,
+    pub(super) parts: BTreeSet<String>,
     /// The start of its last part, such as the silence after errors.
     #[serde(default)]
     pub(super) last_onset_ms: u64,
@@ -81,7 +81,7 @@ impl Record {
             kind: incident.kind,
             since_ms: incident.since_ms,
             is_urgent: incident.urgent,
-            other_services: BTreeSet::new(),
+            parts: BTreeSet::new(),
             last_onset_ms: incident.since_ms,
             missing_since_ms: None,
             calm_since_ms: None,
@@ -122,10 +122,9 @@ impl Record {
         }
     }
 
-    /// Notes the services and the start of an incident that is its own.
+    /// Notes the symptoms and the start of an incident that is its own.
     pub(super) fn cover(&mut self, incident: &Change) {
-        let services = incident.affected.iter().chain([&incident.service]);
-        self.other_services.extend(services.filter(|service| **service != self.service).cloned());
+        self.parts.extend(incident.parts.iter().cloned());
         self.last_onset_ms = self.last_onset_ms.max(incident.since_ms);
     }
 

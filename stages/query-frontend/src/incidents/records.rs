@@ -77,7 +77,12 @@ impl Records {
 
                 record.is_urgent |= names_it && incident.is_some_and(|incident| incident.urgent);
                 record.expect_deliveries(destinations);
-                record.follow(incident, look.is_partial, now_ms);
+
+                // It lasts as long as any of its urgent parts.
+                let is_open = |found: &&Change| found.state == Some(IncidentState::Open);
+                let mut urgent = look.incidents.iter().filter(|found| found.urgent).filter(is_open);
+                let open = incident.filter(is_open).or_else(|| urgent.find(|part| is_part_of(record, part)));
+                record.follow(open.or(incident), look.is_partial, now_ms);
             }
         }
 

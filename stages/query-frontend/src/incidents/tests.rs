@@ -158,16 +158,18 @@ async fn a_service_that_fails_and_then_dies_is_one_incident() {
 }
 
 #[tokio::test]
-async fn a_part_that_is_seen_apart_is_told_only_if_it_outlasts_its_incident() {
+async fn a_part_that_is_seen_apart_keeps_its_incident_open_and_hides_no_other_fault() {
     let mut replica = Replica::new(&Arc::new(InMemory::new()));
-    let whole = Change { affected: vec!["gateway".into()], ..errors(0) };
+    let whole = Change { affected: vec!["gateway".into()], parts: vec!["gateway".into()], ..errors(0) };
     let part = open("gateway", ChangeKind::Errors, 1);
-    assert_eq!(replica.look(2, &[whole]).await, ["0-orders Open"]);
+    let login = Change { id: Some("3-login".into()), ..open("gateway", ChangeKind::Errors, 3) };
 
-    let apart = [part.clone(), ended(errors(0), 8)];
-    assert_eq!(replica.look(10, &apart).await, NONE);
-    assert_eq!(replica.look(14, &apart).await, ["0-orders Ended"]);
-    assert_eq!(replica.look(15, &apart).await, ["1-gateway Open"]);
+    assert_eq!(replica.look(2, std::slice::from_ref(&whole)).await, ["0-orders Open"]);
+    assert_eq!(replica.look(5, &[whole, login.clone()]).await, ["3-login Open"]);
+
+    let over = [ended(errors(0), 8), ended(login, 6)];
+    assert_eq!(replica.look(14, &[&over[..], std::slice::from_ref(&part)].concat()).await, ["3-login Ended"]);
+    assert_eq!(replica.look(20, &[&over[..], &[ended(part, 15)]].concat()).await, ["0-orders Ended"]);
 }
 
 #[tokio::test]

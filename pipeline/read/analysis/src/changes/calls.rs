@@ -231,18 +231,18 @@ impl Calls {
                 }
             }
 
+            let unanswered = suspects.unanswered(|service| {
+                let mut of_service = symptoms.iter().filter(|(_, symptom)| symptom.service.text == service);
+                of_service.any(|(_, symptom)| symptom.shift.kind == ChangeKind::Silent)
+            });
+
             // A release of its own is as good a reason as a callee that has long been failing.
             let own = &symptoms[..own];
             let is_judged = |caller: &usize| {
                 own.iter().any(|(position, _)| position == caller) && !suspects.has_release(*caller)
             };
             let failures = failures.passed_on().filter(|(caller, _)| is_judged(caller)).collect();
-            Ok(Self {
-                culprits: suspects.culprits(own),
-                unanswered: suspects.unanswered(),
-                failures,
-                ..calls
-            })
+            Ok(Self { culprits: suspects.culprits(own), unanswered, failures, ..calls })
         })
         .await
     }
@@ -292,7 +292,10 @@ impl Calls {
 
         let has_other_origin = has_origin_besides_cancellations(spans);
 
-        for sampled in spans.values() {
+        let mut in_order: Vec<_> = spans.values().collect();
+        in_order.sort_by_key(|sampled| sampled.span.start_time_unix_nano);
+
+        for sampled in in_order {
             let span = sampled.span;
             suspects.add_version(period, &sampled.symptoms, sampled.version);
             suspects.add_request(period, &sampled.symptoms, span, weight);

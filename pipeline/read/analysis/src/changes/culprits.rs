@@ -105,7 +105,7 @@ struct Tally {
 /// The calls of the requests of some symptoms, which are named by their positions.
 #[derive(Default)]
 pub(super) struct Suspects {
-    /// The services that have answered such calls at any time.
+    /// The services that have answered such calls at any time, in the order of their first ones.
     callees: HashMap<CallKind, Vec<String>>,
     before: HashMap<CallKind, Tally>,
     former_calls: HashMap<usize, HashSet<CallKind>>,
@@ -219,16 +219,22 @@ impl Suspects {
         }
     }
 
-    /// The symptoms with failed calls that no span has answered, each with a service that these are meant for. It is
-    /// none if nothing tells whom they call. A database or a host that never had spans is no such service.
-    pub(super) fn unanswered(&self) -> BTreeSet<(usize, Option<String>)> {
+    /// The symptoms with failed calls that no span has answered, each with the silent service that these are meant for.
+    /// That is none if nothing tells whom they call. Of several behind one address, it is the first that was called.
+    pub(super) fn unanswered(&self, is_silent: impl Fn(&str) -> bool) -> BTreeSet<(usize, Option<String>)> {
         let mut unanswered = BTreeSet::new();
         for (symptom, calls) in &self.during {
             for (kind, _) in calls.iter().filter(|(_, tally)| tally.unanswered > 0.0) {
-                let is_database = matches!(kind.dependency, Some(Target::Dependency { system: Some(_), .. }));
-                if let Some(callees) = self.callees.get(kind) {
-                    unanswered.extend(callees.iter().map(|callee| (*symptom, Some(callee.clone()))));
-                } else if !is_database && !self.before.contains_key(kind) {
+                // A call that cannot connect may have another name.
+                let has_same_host =
+                    |other: &CallKind| kind.dependency.is_some() && other.dependency == kind.dependency;
+                let of_host = self.callees.iter().filter(|(other, _)| has_same_host(other));
+                let mut callees =
+                    self.callees.get(kind).into_iter().chain(of_host.map(|(_, callees)| callees)).flatten();
+
+                if let Some(callee) = callees.find(|callee| is_silent(callee)) {
+                    unanswered.insert((*symptom, Some(callee.clone())));
+                } else if kind.dependency.is_none() && !self.before.contains_key(kind) {
                     unanswered.insert((*symptom, None));
                 }
             }

@@ -76,9 +76,14 @@ pub(super) fn incident_id(
     operation: Option<&str>,
 ) -> String {
     let time = jiff::Timestamp::from_nanosecond(start.into()).expect("64 bits end in the year 2554");
+    format!("{}-{}", time.strftime(MINUTE_FORMAT), hashes(service, kind, operation))
+}
+
+/// The last part of an id.
+pub(super) fn hashes(service: &ServiceKey, kind: ChangeKind, operation: Option<&str>) -> String {
     let namespace = service.namespace_text().unwrap_or_default();
     let rest = xxh3_64(format!("{namespace}{kind:?} {}", operation.unwrap_or_default()).as_bytes()) & 0xff;
-    format!("{}-{}{rest:02x}", time.strftime(MINUTE_FORMAT), hash_of_service(&service.name.text))
+    format!("{}{rest:02x}", hash_of_service(&service.name.text))
 }
 
 fn hash_of_service(service: &str) -> String {

@@ -19,6 +19,8 @@ use super::shifts::{Shape, Shift, State, URGENT_SILENCE};
 const ENDED_STOPS_MAX: usize = 2;
 /// The pauses of other days have this share of a daily one.
 const DAILY_PAUSE_SHARE_MIN: f64 = 0.6;
+/// The time before such a pause that tells the rate of its day.
+const RATE_NANOS: u64 = 2 * HOUR;
 /// Jobs with this period have too few runs for statistics. So many failures count, after as many successes.
 const FAILING_JOB_PERIOD_MIN: u64 = HOUR / 2;
 const FAILED_RUNS_MIN: usize = 3;
@@ -90,10 +92,17 @@ fn paused_on_other_days(runs: &Series, time: &Range<u64>, schedule: &Schedule, f
         let then =
             time.start.saturating_sub(offset + BREAK_SLACK)..time.end.saturating_sub(offset - BREAK_SLACK);
         let then = steps.during(&then);
-        let paused_nanos = schedule.missing_nanos(&steps.times(&then), runs.count(then.clone()));
+
+        // The job may have had another period then, or other requests in a run.
+        let start = steps.time(then.start);
+        let before = steps.during(&(start.saturating_sub(RATE_NANOS.max(2 * schedule.period))..start));
+        let nanos_per_request = steps.nanos(&before) as f64 / runs.count(before) as f64;
+
+        let busy_nanos = runs.count(then.clone()) as f64 * nanos_per_request;
+        let paused_nanos = schedule.working_nanos(&steps.times(&then)) as f64 - busy_nanos;
         then.start > active.start
             && then.end < active.end
-            && paused_nanos as f64 >= DAILY_PAUSE_SHARE_MIN * (time.end - time.start) as f64
+            && paused_nanos >= DAILY_PAUSE_SHARE_MIN * (time.end - time.start) as f64
     };
     (paused(DAY) && paused(2 * DAY)) || paused(WEEK)
 }

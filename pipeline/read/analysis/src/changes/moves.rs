@@ -14,9 +14,9 @@ use crate::namesakes::{Namesakes, ServiceKey};
 /// During a move, both namespaces may be in use for so long, or neither for so long.
 const OVERLAP_MAX: u64 = 10 * MINUTE;
 const PAUSE_MAX: u64 = 2 * MINUTE;
-/// So many steps before and after the end of a service show whether another has taken over. It must have had this
-/// share of that one's spans, and the difference so many standard deviations.
-const COMPARED_STEPS: usize = 30;
+/// This time before and after the end of a service shows whether another has taken over. In a longer one, the evening
+/// would hide that. It must have had this share of that one's spans, and the difference so many standard deviations.
+const COMPARED: u64 = 20 * MINUTE;
 const GONE_SHARE_MIN: f64 = 0.25;
 const DEVIATIONS_MIN: f64 = 3.0;
 
@@ -52,9 +52,10 @@ pub(super) fn namesakes<'a>(
 /// Whether one series has ended beside another, which has clearly not taken over its spans.
 fn has_gone_beside(gone: &Series, other: &Series, steps: &Steps) -> bool {
     let end = gone.active().end;
-    let before = end.saturating_sub(COMPARED_STEPS + 1).max(other.active().start)..end.saturating_sub(1);
-    let after = end..(end + COMPARED_STEPS).min(other.active().end.saturating_sub(1));
-    if steps.nanos(&before) <= OVERLAP_MAX || after.is_empty() {
+    let last = end.saturating_sub(1);
+    let before = steps.step_of(steps.time(last).saturating_sub(COMPARED)).max(other.active().start)..last;
+    let after = end..steps.step_of(steps.time(end) + COMPARED).min(other.active().end.saturating_sub(1));
+    if steps.nanos(&before) <= OVERLAP_MAX || steps.length(last) > COMPARED || after.is_empty() {
         return false;
     }
 

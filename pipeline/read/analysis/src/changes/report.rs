@@ -11,7 +11,7 @@ use vivace_traceql::ast::{FieldExpr, Pipeline};
 use super::culprits::Culprit;
 use super::findings::{Findings, NOT_ALL_LISTED};
 use super::incident::Incident;
-use super::incident_id::incident_id;
+use super::incident_id::{hashes, incident_id};
 use super::question::question;
 use super::series::{Series, rounded};
 use super::shifts::{Shape, Shift, State, WINDOW_MAX};
@@ -108,14 +108,9 @@ impl Report<'_> {
         let source = &self.findings.symptoms[position];
         let shift = &source.shift;
         let culprit = self.findings.calls.culprit_of(position);
+        let (service, operation) = self.subject_of(position);
+        let service = &service;
 
-        // Calls that fail at a service count for it, although it has no error to show.
-        let namesakes = &self.findings.survey.counts.namesakes;
-        let (service, operation) = match culprit.and_then(Culprit::service) {
-            _ if shift.shape == Shape::Gap => (&namesakes.with_text(""), None),
-            Some(callee) => (&namesakes.with_text(callee), None),
-            None => (&source.service, source.operation.as_ref().map(|name| name.text.as_str())),
-        };
         let changed = effects.iter().copied().chain((shift.shape != Shape::Gap).then_some(source));
         let elsewhere = changed.filter(|symptom| symptom.service != *service);
         let namesakes = elsewhere.clone().filter(|symptom| symptom.service.namespace.is_some());
@@ -141,6 +136,7 @@ impl Report<'_> {
         let is_incident = shift.kind != ChangeKind::MoreTraffic;
         Change {
             id: is_incident.then(|| incident_id(shift.time.start, service, shift.kind, operation)),
+            parts: others.iter().chain([&position]).flat_map(|part| self.hashes_of(*part)).collect(),
             state: is_incident.then_some(shift.state),
             kind: shift.kind,
             trouble: is_incident && shift.is_open(),
@@ -174,6 +170,26 @@ impl Report<'_> {
         }
     }
 
+    /// The service and the operation of a symptom's incident. Calls that fail at a service count for it, although it has
+    /// no error to show.
+    fn subject_of(&self, position: usize) -> (ServiceKey, Option<&str>) {
+        let symptom = &self.findings.symptoms[position];
+        let namesakes = &self.findings.survey.counts.namesakes;
+        match self.findings.calls.culprit_of(position).and_then(Culprit::service) {
+            _ if symptom.shift.shape == Shape::Gap => (namesakes.with_text(""), None),
+            Some(callee) => (namesakes.with_text(callee), None),
+            None => (symptom.service.clone(), symptom.operation.as_ref().map(|name| name.text.as_str())),
+        }
+    }
+
+    /// How the id of a symptom would end, with its culprit and without.
+    fn hashes_of(&self, position: usize) -> [String; 2] {
+        let Symptom { service, operation, shift, .. } = &self.findings.symptoms[position];
+        let (blamed, blamed_operation) = self.subject_of(position);
+        let operation = operation.as_ref().map(|name| name.text.as_str());
+        [hashes(&blamed, shift.kind, blamed_operation), hashes(service, shift.kind, operation)]
+    }
+
     /// The window of a symptom, without the times in which something else would get the blame.
     fn window_to_explain(&self, position: usize) -> Range<u64> {
         let Findings { survey, symptoms, calls } = self.findings;
@@ -203,9 +219,7 @@ impl Report<'_> {
 
         // Only its first step may still have the errors of the version before.
         let version = self.version_behind(service, shift.time.start);
-        if shift.first_step_nanos >= ROLLOUT
-            && version.is_some_and(|version| self.failed_without(version, &symptoms[position]))
-        {
+        if version.is_some_and(|version| self.failed_without(version, &symptoms[position])) {
             return shift.time.start..shift.time.start + shift.first_step_nanos;
         }
 
@@ -255,13 +269,9 @@ impl Report<'_> {
     fn failed_without(&self, version: &str, Symptom { service, shift, .. }: &Symptom) -> bool {
         let survey = &self.findings.survey;
         let steps = &survey.frame.steps;
-        let others = survey
-            .counts
-            .versions
-            .get(service)
-            .into_iter()
-            .flatten()
-            .filter(|(name, _)| name.text != version);
+        let others = survey.counts.versions.get(service).into_iter().flatten().filter(|(name, spans)| {
+            name.text != version && spans.active().start < steps.step_of(shift.time.start)
+        });
         let totals = |time: &Range<u64>| {
             let all = others.clone().flat_map(|(_, spans)| spans.steps.range(steps.during(time)));
             all.fold((0.0, 0.0), |(spans, errors), (_, stats)| {
@@ -270,10 +280,12 @@ impl Report<'_> {
         };
 
         let (usual_spans, usual_errors) = totals(&shift.baseline);
-        let (spans, errors) =
-            totals(&(shift.time.start..shift.time.start + shift.first_step_nanos.max(ROLLOUT)));
+        let (spans, errors) = totals(&(shift.time.start..shift.time.start + shift.first_step_nanos));
         let expected = spans * usual_errors / usual_spans.max(1.0);
-        shift.kind == ChangeKind::Errors && errors >= FORMER_ERRORS_MIN + FORMER_ERRORS_FACTOR * expected
+        let is_blurred = shift.first_step_nanos >= ROLLOUT;
+        shift.kind == ChangeKind::Errors
+            && is_blurred
+            && errors >= FORMER_ERRORS_MIN + FORMER_ERRORS_FACTOR * expected
     }
 
     /// If the symptom is a silence: the services that called the silent one, and have no symptom themselves.

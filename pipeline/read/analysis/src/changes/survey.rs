@@ -159,7 +159,7 @@ impl Survey {
         Ok(Self { by_operation: Some(chosen), ..survey })
     }
 
-    async fn of_wanted(history: &History, wanted: Wanted<'_>) -> Result<Self, QueryError> {
+    pub(super) async fn of_wanted(history: &History, wanted: Wanted<'_>) -> Result<Self, QueryError> {
         let counts = Box::pin(Counts::of(history, wanted)).await?;
 
         let scope = history.scope.clone();

@@ -268,3 +268,12 @@ async fn a_release_within_the_first_step_is_blamed_only_if_the_former_version_di
     assert_eq!(version_after(0).await, "2");
     assert_eq!(version_after(2).await, Json::Null);
 }
+
+#[tokio::test]
+async fn a_job_that_ran_less_often_last_week_did_not_pause_then() {
+    let caller = system(9 * DAY, 1, |ago, _| {
+        let runs = ago >= 40 && (ago < 4 * DAY || ago % 5 == 0);
+        [Some(USUAL), runs.then_some(Request { service: "cron", ..JOB })]
+    });
+    assert_eq!(urgent(&caller.await).await, ["cron has sent no spans"]);
+}

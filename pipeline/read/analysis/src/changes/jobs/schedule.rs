@@ -97,22 +97,19 @@ impl Schedule {
         due
     }
 
-    /// The nanoseconds of a past time for which runs are missing, outside of its breaks.
-    pub(super) fn missing_nanos(&self, time: &Range<u64>, requests: u64) -> u64 {
+    /// The nanoseconds of a past time that lie outside of its breaks.
+    pub(super) fn working_nanos(&self, time: &Range<u64>) -> u64 {
         let shared = |other: &Range<u64>| other.end.min(time.end).saturating_sub(other.start.max(time.start));
         let in_breaks: u64 = self.breaks.iter().map(|pause| shared(&pause.time)).sum();
-        (time.end - time.start).saturating_sub(in_breaks + self.nanos_for(requests))
-    }
-
-    /// The time in which it makes so many requests.
-    fn nanos_for(&self, requests: u64) -> u64 {
-        (requests as f64 / self.requests_per_run * self.period as f64) as u64
+        (time.end - time.start).saturating_sub(in_breaks)
     }
 
     /// The time of a break. The counts of the steps at its ends tell how much of them it took.
     fn time_of(&self, pause: &Range<usize>, runs: &Series, steps: &Steps) -> Range<u64> {
-        let idle_nanos =
-            |step: usize| steps.length(step).saturating_sub(self.nanos_for(runs.count(step..step + 1)));
+        let idle_nanos = |step: usize| {
+            let busy_nanos = runs.count(step..step + 1) as f64 / self.requests_per_run * self.period as f64;
+            steps.length(step).saturating_sub(busy_nanos as u64)
+        };
         steps.time(pause.start) - idle_nanos(pause.start - 1)..steps.time(pause.end) + idle_nanos(pause.end)
     }
 

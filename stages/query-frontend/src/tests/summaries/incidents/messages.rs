@@ -1,7 +1,8 @@
 //! The messages of whole outages, with a look twice a minute. The analysis sees each outage otherwise as it goes on.
 
 use object_store::memory::InMemory;
-use vivace_api::changes::Change;
+use vivace_analysis::{Scope, changes};
+use vivace_model::{TenantId, UnixNanos};
 
 use super::*;
 use crate::incidents::Replica;
@@ -57,22 +58,20 @@ async fn with_course(course: Course<'_>) -> Caller {
 
 /// The states of the messages, in their order.
 async fn messages(course: Course<'_>) -> Vec<String> {
-    let mut caller = with_course(course).await;
+    let caller = with_course(course).await;
+    let watcher = vivace_query::Caller::new(vec![TenantId::default()], None);
     let mut replica = Replica::new(&Arc::new(InMemory::new()));
 
     let mut states = Vec::new();
     for now in (NOW.0 - WATCHED * MINUTE + 20 * S..NOW.0).step_by(30 * S as usize) {
-        caller.range = now - 60 * MINUTE..now;
-        let answer = caller.get("/api/incidents?").await;
-        let incidents: Vec<Change> = serde_json::from_value(answer["incidents"].clone()).unwrap();
+        let range = UnixNanos(now - 60 * MINUTE)..UnixNanos(now);
+        let scope = Scope::new(&caller.fixture.engine, &watcher, range);
+        let incidents = scope.run("incidents", changes::incidents).await.unwrap().value.incidents;
 
         let sent = replica.look_at(now / MILLISECOND, &incidents).await;
-        let minutes_ago = (NOW.0 - now) as f64 / MINUTE as f64;
-        println!(
-            "{:.1}: {:?} {sent:?}",
-            WATCHED as f64 - minutes_ago,
-            texts(list(&answer, "incidents"), "summary")
-        );
+        let summaries: Vec<_> =
+            incidents.iter().map(|incident| (incident.state, &incident.summary)).collect();
+        println!("{} s ago: {summaries:?} {sent:?}", (NOW.0 - now) / S);
         states.extend(sent.iter().filter_map(|message| Some(message.split_once(' ')?.1.to_owned())));
     }
     states
