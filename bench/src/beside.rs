@@ -7,7 +7,8 @@
 //! The systems do not do the same work:
 //!
 //! - An acknowledgement may mean that spans are on disk, or only in memory.
-//! - Vivace returns summaries of the newest 20 traces. Tempo may stop at any 20, and Jaeger's API returns full traces as JSON.
+//! - Vivace returns summaries of the newest 20 traces. Tempo may stop at any 20, and Jaeger's API returns full
+//!   traces as JSON.
 //! - Vivace's repeated searches use its result cache. Tempo's would need memcached or Redis.
 //! - Tempo cuts blocks by the clock, so ingest at full speed gives it unusual blocks.
 

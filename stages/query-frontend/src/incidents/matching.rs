@@ -58,17 +58,18 @@ pub(super) fn only_keeps_open(record: &Record, incident: &Change) -> bool {
     matches!(fit(record, incident), Some(Fit::Silenced | Fit::Remains))
 }
 
-/// Whether an incident needs no record besides this one. While an outage begins, changes or ends, some looks see its
-/// parts apart.
+/// Whether an incident needs no record besides this one.
 pub(super) fn is_part_of(record: &Record, incident: &Change) -> bool {
-    if fit(record, incident).is_none() {
-        return false;
-    }
+    let is_over = incident.state != Some(IncidentState::Open);
+    covers(record, incident) || (is_over && fit(record, incident).is_some())
+}
 
+/// Whether an open record stands for an incident. While an outage begins, changes or ends, some looks see its parts
+/// apart.
+pub(super) fn covers(record: &Record, incident: &Change) -> bool {
     let is_worse =
         (incident.urgent && !record.is_urgent) || (is_critical(incident.kind) && !is_critical(record.kind));
-    let is_covered = record.ending.is_none() && !is_worse && began_with(record, incident);
-    incident.state != Some(IncidentState::Open) || is_covered
+    record.ending.is_none() && !is_worse && began_with(record, incident)
 }
 
 /// Whether an incident is a symptom that a record has had, and began at the time of one.

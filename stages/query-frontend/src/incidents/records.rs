@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use vivace_api::changes::{Change, ChangeKind, IncidentState, START_SLACK_MS};
 use vivace_model::{TenantId, UnixNanos};
 
-use super::matching::{incidents_of, is_part_of, only_keeps_open};
+use super::matching::{covers, incidents_of, is_part_of, only_keeps_open};
 use super::record::{Delivery, MINUTE_MS, Record, Subject};
 
 /// The start page shows what has ended for a day.
@@ -61,6 +61,11 @@ impl Records {
         let is_part = |incident: &Change| own.iter().any(|record| is_part_of(record, incident));
         let parts: Vec<_> = look.incidents.iter().map(is_part).collect();
 
+        // A part may have got a record of its own before it was known as one.
+        let is_news =
+            |incident: &Change| incident.urgent && !own.iter().any(|record| covers(record, incident));
+        let news: Vec<_> = look.incidents.iter().map(is_news).collect();
+
         for (record, position) in own.iter_mut().zip(positions) {
             let incident = position.map(|position| &look.incidents[position]);
             let is_same = position.filter(|_| incident.is_some_and(|found| !only_keeps_open(record, found)));
@@ -75,13 +80,13 @@ impl Records {
                     record.cover(found);
                 }
 
-                record.is_urgent |= names_it && incident.is_some_and(|incident| incident.urgent);
+                record.is_urgent |= names_it && position.is_some_and(|position| news[position]);
                 record.expect_deliveries(destinations);
 
                 // It lasts as long as any of its urgent parts.
                 let is_open = |found: &&Change| found.state == Some(IncidentState::Open);
                 let mut urgent = look.incidents.iter().filter(|found| found.urgent).filter(is_open);
-                let open = incident.filter(is_open).or_else(|| urgent.find(|part| is_part_of(record, part)));
+                let open = incident.filter(is_open).or_else(|| urgent.find(|part| covers(record, part)));
                 record.follow(open.or(incident), look.is_partial, now_ms);
             }
         }

@@ -173,6 +173,20 @@ async fn a_part_that_is_seen_apart_keeps_its_incident_open_and_hides_no_other_fa
 }
 
 #[tokio::test]
+async fn a_part_that_was_first_seen_apart_is_not_told_when_it_is_apart_again() {
+    let mut replica = Replica::new(&Arc::new(InMemory::new()));
+    let part = open("catalog", ChangeKind::Silent, 1);
+    let whole = Change { affected: vec!["catalog".into()], parts: vec!["catalog".into()], ..errors(0) };
+
+    assert_eq!(
+        replica.look(2, &[errors(0), Change { urgent: false, ..part.clone() }]).await,
+        ["0-orders Open"]
+    );
+    assert_eq!(replica.look(5, &[whole]).await, NONE);
+    assert_eq!(replica.look(9, &[part, ended(errors(0), 8)]).await, NONE);
+}
+
+#[tokio::test]
 async fn a_mild_forerunner_does_not_tell_an_incident_again() {
     let mut replica = Replica::new(&Arc::new(InMemory::new()));
     let mild = Change { urgent: false, ..open("orders", ChangeKind::Slower, 0) };

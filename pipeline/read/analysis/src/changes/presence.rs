@@ -61,7 +61,7 @@ pub(super) fn silence(spans: &Series, settled: u64, frame: &Frame) -> Option<Shi
     Some(silence.settled())
 }
 
-/// The silence that a service has just come back from. Its loss of requests shows it only once that is known to be over.
+/// The silence that a service has just come back from. Its loss of requests shows it only minutes later.
 pub(super) fn last_silence(spans: &Series, frame: &Frame) -> Option<Shift> {
     let steps = &frame.steps;
     let is_recent = |pause: &Range<usize>| steps.time(pause.end) + JUST_OVER > steps.end();

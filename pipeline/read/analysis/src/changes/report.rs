@@ -170,8 +170,8 @@ impl Report<'_> {
         }
     }
 
-    /// The service and the operation of a symptom's incident. Calls that fail at a service count for it, although it has
-    /// no error to show.
+    /// The service and the operation of a symptom's incident. Calls that fail at a service count for it, although it
+    /// has no error to show.
     fn subject_of(&self, position: usize) -> (ServiceKey, Option<&str>) {
         let symptom = &self.findings.symptoms[position];
         let namesakes = &self.findings.survey.counts.namesakes;

@@ -96,7 +96,7 @@ impl Kinds {
         tallies.into_iter().flatten().any(|tally| tally.split > tally.all / SPLIT_ONE_IN)
     }
 
-    /// Whether too few usual traces are of this kind to tell. The few that fail or time out may be the only ones that go on later.
+    /// Whether too few usual traces are of this kind to tell. Only the few that fail or time out may go on later.
     fn is_doubtful(&self, entry: u32) -> bool {
         self.by_outcome.get(&entry).is_none_or(|tally| tally.all < SPLIT_ONE_IN)
     }

@@ -1,4 +1,4 @@
-//! The schedule of a job, as far as the counts of its runs show one: its period, and its breaks at night or on weekends.
+//! The schedule of a job, as far as its runs show one: its period, and its breaks at night or on weekends.
 
 use std::ops::Range;
 

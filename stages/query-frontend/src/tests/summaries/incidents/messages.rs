@@ -91,19 +91,16 @@ async fn so_is_one_that_fails_before_and_after_that() {
 }
 
 #[tokio::test]
-async fn so_is_one_whose_errors_were_few() {
-    assert_eq!(messages(&[(-8.0..3.0, Trouble::Errors(2)), (3.0..10.0, Trouble::Dead)]).await, ONCE);
-}
-
-#[tokio::test]
 async fn so_is_a_relapse_just_before_the_end_would_be_told() {
     assert_eq!(messages(&[(0.0..3.5, Trouble::Errors(7)), (7.7..11.0, Trouble::Errors(7))]).await, ONCE);
 }
 
 #[tokio::test]
-async fn a_death_after_long_errors_is_news_and_both_end() {
-    let sent = messages(&[(-45.0..2.5, Trouble::Errors(4)), (2.5..8.0, Trouble::Dead)]).await;
-    assert_eq!(sent, ["Open", "Open", "Ended", "Ended"]);
+async fn a_death_after_few_errors_or_long_ones_is_news_and_both_end() {
+    for errors in [(-8.0..2.5, Trouble::Errors(2)), (-45.0..2.5, Trouble::Errors(4))] {
+        let sent = messages(&[errors, (2.5..8.0, Trouble::Dead)]).await;
+        assert_eq!(sent, ["Open", "Open", "Ended", "Ended"]);
+    }
 }
 
 #[tokio::test]
