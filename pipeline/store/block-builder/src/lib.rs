@@ -39,7 +39,7 @@ pub use error::{BuildError, FailedSet, SetError};
 pub use frozen::FrozenSet;
 pub use list::{ListedSet, notify};
 pub use metrics::{Metrics, RejectReason};
-pub use originals::{REMEMBERED_FOR, RecentBlocks};
+pub use originals::{REMEMBERED_FOR, RecentBlocks, has_damaged_fingerprints};
 pub use range_reader::RangeReader;
 pub use recent::{
     BufferMemory, FollowedTopic, Follower, RecentBuffer, RecentBuffers, RecentCounters, RecentData,

@@ -81,7 +81,15 @@ impl RecentBlocks {
                 stored_from,
                 fingerprints: Arc::new(fingerprints),
             };
-            read_fingerprints(store, &block).await.map(|fingerprints| fingerprints.map(closed))
+            read_fingerprints(store, &block).await.map(|stored| match stored {
+                StoredFingerprints::Sound(fingerprints) => Some(closed(fingerprints)),
+                StoredFingerprints::Absent => None,
+                StoredFingerprints::Damaged => {
+                    let path = block.path();
+                    warn!(%path, "the fingerprints of a block are damaged, so resent spans count twice until they are merged");
+                    None
+                }
+            })
         };
 
         let reads: Vec<_> = self.blocks.into_iter().rev().map(read).collect();
@@ -90,14 +98,32 @@ impl RecentBlocks {
     }
 }
 
+/// Whether the file of a block has fingerprints whose checksum is wrong. That does not affect its spans.
+///
+/// # Errors
+/// If the store does not answer.
+pub async fn has_damaged_fingerprints(
+    store: &dyn ObjectStore,
+    block: &BlockMeta,
+) -> Result<bool, object_store::Error> {
+    Ok(matches!(read_fingerprints(store, block).await?, StoredFingerprints::Damaged))
+}
+
+enum StoredFingerprints {
+    Sound(BlockFingerprints),
+    /// Merges, replays and earlier releases store none.
+    Absent,
+    Damaged,
+}
+
 async fn read_fingerprints(
     store: &dyn ObjectStore,
     block: &BlockMeta,
-) -> Result<Option<BlockFingerprints>, object_store::Error> {
+) -> Result<StoredFingerprints, object_store::Error> {
     let spans = block.rows as usize;
     let range = PREAMBLE_START..PREAMBLE_START.saturating_add(BlockFingerprints::bytes_for(spans) as u64);
-    if range.end > block.bytes {
-        return Ok(None);
+    if block.level > 0 || range.end > block.bytes {
+        return Ok(StoredFingerprints::Absent);
     }
 
     let path = block.path();
@@ -105,20 +131,16 @@ async fn read_fingerprints(
     let bytes = loop {
         match store.get_range(&path, range.clone()).await {
             Ok(bytes) => break bytes,
-            Err(object_store::Error::NotFound { .. }) => return Ok(None),
+            Err(object_store::Error::NotFound { .. }) => return Ok(StoredFingerprints::Absent),
             Err(error) => tokio::time::sleep(pauses.next().ok_or(error)?).await,
         }
     };
 
-    // Earlier releases and replays store none.
     if !BlockFingerprints::are_in(&bytes) {
-        return Ok(None);
+        return Ok(StoredFingerprints::Absent);
     }
-    let fingerprints = BlockFingerprints::decode(&bytes, spans);
-    if fingerprints.is_none() {
-        warn!(%path, "the fingerprints of a block are damaged, so resent spans count twice until they are merged");
-    }
-    Ok(fingerprints)
+    Ok(BlockFingerprints::decode(&bytes, spans)
+        .map_or(StoredFingerprints::Damaged, StoredFingerprints::Sound))
 }
 
 /// Whether the ledger still has the spans of these blocks, and all those of the blocks with records at `offsets`.

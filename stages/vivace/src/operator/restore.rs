@@ -125,6 +125,7 @@ fn announce(backup: &Backup) -> Result<()> {
     for omission in backup.omissions() {
         print_error(&format!("warning: it was made without {omission}"));
     }
+    warn_of(&backup.copied_damage());
     if backup.points().last().is_some_and(|newest| newest.number == backup.point().number) {
         warn_of(describe_loss(backup).as_slice());
     }
@@ -155,9 +156,16 @@ async fn check(backup: &Backup) -> Result<()> {
         bail!("the backup is damaged: delete these files and make it again, or restore with --skip-damaged");
     }
 
-    print("All its files are intact.\n")?;
+    let is_intact = backup.copied_damage().is_empty();
+    if is_intact {
+        print("All its files are intact.\n")?;
+    }
     match backup.omissions() {
-        [] => Ok(()),
+        [] if is_intact => Ok(()),
+        [] => {
+            Err(PartlyDone("the restore point has all spans, but some of them in damaged files".into())
+                .into())
+        }
         _ => Err(PartlyDone("the restore point lacks data that was damaged when it was made".into()).into()),
     }
 }

@@ -139,6 +139,28 @@ async fn after_a_loss_the_operator_chooses_the_restore_point() {
 }
 
 #[tokio::test]
+async fn damaged_fingerprints_are_reported_and_cost_no_span() {
+    let root = tempfile::tempdir().unwrap();
+    let [data, backup, new] = ["data", "backup", "new"].map(|name| root.path().join(name));
+    with_a_span(&data).await.stop().await;
+
+    let block = only_block(&data);
+    let mut content = fs::read(&block).unwrap();
+    assert!(content.starts_with(b"PAR1VVCFPR01"));
+    content[100] ^= 1;
+    fs::write(&block, content).unwrap();
+
+    ends(vivace(&data).args(["audit", "--deep"]), 1, "its fingerprints are damaged");
+    // The second run does not read the block again.
+    for _ in 0..2 {
+        ends(vivace(&data).arg("backup").arg(&backup), 0, "damaged fingerprints");
+        ends(vivace(&data).args(["restore", "--check"]).arg(&backup), 3, "damaged fingerprints");
+    }
+    ends(vivace(&new).arg("restore").arg(&backup), 0, "Restored 1 spans");
+    has_the_trace(&mut vivace(&new)).await;
+}
+
+#[tokio::test]
 async fn only_a_complete_backup_exits_with_0_and_sets_the_metric() {
     const NEVER: &str = "vivace_backup_last_success_timestamp_seconds 0\n";
     let root = tempfile::tempdir().unwrap();

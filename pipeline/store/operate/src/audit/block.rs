@@ -2,6 +2,7 @@
 
 use object_store::{Error, ObjectStoreExt};
 use vivace_block::{BlockError, BlockReader, BlockScan};
+use vivace_block_builder::has_damaged_fingerprints;
 use vivace_ledger::BlockMeta;
 use vivace_model::causes;
 
@@ -28,11 +29,21 @@ pub(super) async fn look(
     }
     let read = async { problems(&reader.open(&block.path(), block.bytes).await?, block, deep).await };
     match read.await {
+        Ok(problems) if deep && problems.is_empty() => fingerprint_problems(bucket, block).await,
         Ok(problems) => Ok(problems),
         Err(error @ (BlockError::Read { .. } | BlockError::Write { .. } | BlockError::TooNew { .. })) => {
             Err(error.into())
         }
         Err(error) => Ok(vec![causes(&error)]),
+    }
+}
+
+/// These are not among the [`problems`], for which a backup leaves the block out.
+async fn fingerprint_problems(bucket: &Bucket, block: &BlockMeta) -> Result<Vec<String>, OperateError> {
+    match has_damaged_fingerprints(&*bucket.store, block).await {
+        Ok(true) => Ok(vec!["its fingerprints are damaged, but its spans are sound".into()]),
+        Ok(false) => Ok(Vec::new()),
+        Err(source) => Err(OperateError::Store { action: "read a block's fingerprints", source }),
     }
 }
 

@@ -115,6 +115,15 @@ impl Backup {
         &self.manifest.omissions
     }
 
+    /// The damage that the point has copied from its installation. It costs no span.
+    #[must_use]
+    pub fn copied_damage(&self) -> Vec<String> {
+        let damaged = self.manifest.files.iter().filter(|(_, checksum)| checksum.has_damaged_fingerprints);
+        damaged
+            .map(|(name, _)| format!("{name} was copied with damaged fingerprints, but its spans are sound"))
+            .collect()
+    }
+
     /// Reads every file of the point, and returns an error for each that is missing or damaged.
     ///
     /// # Errors

@@ -96,6 +96,7 @@ pub async fn create(
 
     let deleted_bytes = freed_bytes + unneeded.values().sum::<u64>();
     let backup = Backup::new(Arc::clone(&to.store), manifest.number, manifest);
+    warnings.extend(backup.copied_damage());
     Ok(Created { backup, deleted_bytes, warnings })
 }
 

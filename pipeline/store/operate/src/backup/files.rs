@@ -35,6 +35,15 @@ pub(super) struct Checksum {
     /// Whether that content is known to be sound. Version 0.4 copies blocks without looking into them.
     #[serde(default, rename = "verified")]
     pub(super) is_verified: bool,
+    /// Whether it is a block that was copied for its spans, although its fingerprints were damaged.
+    #[serde(default, rename = "damaged_fingerprints", skip_serializing_if = "std::ops::Not::not")]
+    pub(super) has_damaged_fingerprints: bool,
+}
+
+impl Checksum {
+    const fn verified(bytes: u64, crc32c: u32) -> Self {
+        Self { bytes, crc32c, is_verified: true, has_damaged_fingerprints: false }
+    }
 }
 
 /// A file to read. Its checksum is unknown unless it is in a backup.
@@ -92,7 +101,7 @@ impl SourceFile {
 
     fn compare(&self, crc32c: u32) -> Result<Checksum> {
         if self.crc32c.is_none_or(|expected| expected == crc32c) {
-            return Ok(Checksum { bytes: self.bytes, crc32c, is_verified: true });
+            return Ok(Checksum::verified(self.bytes, crc32c));
         }
         Err(BackupError::Damaged(self.path.clone(), "its checksum is wrong".into()))
     }
@@ -132,8 +141,7 @@ impl Copier {
     }
 
     pub(super) async fn put(&self, to: &dyn ObjectStore, path: &Path, content: Bytes) -> Result<Checksum> {
-        let checksum =
-            Checksum { bytes: content.len() as u64, crc32c: crc32c::crc32c(&content), is_verified: true };
+        let checksum = Checksum::verified(content.len() as u64, crc32c::crc32c(&content));
         to.put(path, content.into()).await.map_err(failed("write", path))?;
         self.written_bytes.fetch_add(checksum.bytes, Ordering::Relaxed);
         Ok(checksum)
