@@ -46,10 +46,23 @@ const SPAN_MARKS: [&str; 18] = [
     r#"\"localEndpoint\""#,
 ];
 
-/// Whether the start of a text has a line that a container runtime wrote.
+/// Whether the start of a text has a line that a container runtime, a logger or a console exporter wrote.
 pub(crate) fn is_container_log(head: &[u8]) -> bool {
     let mut lines = head.split(|byte| matches!(byte, b'\n' | b'\r'));
-    lines.any(|line| Prefixed::of(line).is_of_container() || DockerLine::of(line).is_some())
+    lines.any(|line| {
+        Prefixed::of(line).is_of_container() || DockerLine::of(line).is_some() || is_logged_span(line)
+    })
+}
+
+/// Without flags, `kubectl logs` and `docker logs` write no prefix, so only the spans tell that it is a log.
+fn is_logged_span(line: &[u8]) -> bool {
+    let has = |mark: &str| memmem::find(line, mark.as_bytes()).is_some();
+    let is_of_python = line.starts_with(br#"    "kind": "SpanKind."#)
+        || (line.starts_with(br#"{"name": "#) && has(r#""kind": "SpanKind."#));
+    let is_of_go =
+        line == b"\t\"SpanContext\": {" || (line.starts_with(br#"{"Name":"#) && has(r#""SpanContext":"#));
+
+    is_of_python || is_of_go || without_logger(line).len() < line.len()
 }
 
 pub(crate) fn read(text: &mut Window<'_>, layer: usize, output: &mut Output<'_>) {
@@ -173,7 +186,18 @@ fn may_be_span(text: &[u8]) -> bool {
     let is_unbalanced = memchr_iter(b'{', text).count() != memchr_iter(b'}', text).count();
     let is_cut = is_unbalanced && (has("\"") || has("}]"));
     let is_member = text.trim_ascii_start().starts_with(b"\"") && has("\":");
-    is_cut || is_member || has_span_mark(text)
+    is_cut || is_member || has_span_mark(text) || has_span_fields(text)
+}
+
+/// A span in a team's own format has an id, a start and an end. A log line has one time.
+fn has_span_fields(text: &[u8]) -> bool {
+    let letters = lowercase_letters(text);
+    ["spanid", "starttime", "endtime"].into_iter().all(|field| letters.contains(field))
+}
+
+/// The letters alone are the same in `traceId`, `trace_id` and `Trace ID`, also in UTF-16.
+pub(crate) fn lowercase_letters(text: &[u8]) -> String {
+    text.iter().map(u8::to_ascii_lowercase).filter(u8::is_ascii_lowercase).map(char::from).collect()
 }
 
 pub(crate) fn has_span_mark(text: &[u8]) -> bool {

@@ -39,7 +39,10 @@ impl<'a> Prefixed<'a> {
 
         take(bom);
         take(colour);
-        let container = take(|line| pod(line).or_else(|| compose_service(line)));
+        let container = match take(journal_time) {
+            [] => take(|line| pod(line).or_else(|| compose_service(line))),
+            _ => take(journal_process),
+        };
         take(colour);
         let time = take(timestamp);
         let (stream, tag) = take(stream_and_tag).split_at_checked("stdout ".len()).unwrap_or_default();
@@ -115,6 +118,25 @@ fn compose_service(line: &[u8]) -> Option<&[u8]> {
     let rest = line[name_bytes..].trim_ascii_start().strip_prefix(b"|")?;
     let rest = colour(rest).unwrap_or(rest);
     (name_bytes > 0).then(|| rest.strip_prefix(b" ").unwrap_or(rest))
+}
+
+/// `Jan 05 08:00:00 ` or a timestamp, if a process follows as in the lines of `journalctl` and syslog.
+fn journal_time(line: &[u8]) -> Option<&[u8]> {
+    let rest = match line {
+        [b'A'..=b'Z', _, _, b' ', _, b'0'..=b'9', b' ', _, _, b':', rest @ ..] => after(b' ', rest)?,
+        _ => timestamp(line)?,
+    };
+    journal_process(rest).map(|_| rest)
+}
+
+/// `host shop[4711]: `.
+fn journal_process(line: &[u8]) -> Option<&[u8]> {
+    let mut words = line.splitn(3, |byte| *byte == b' ');
+    let host = words.next()?;
+    let process_id = after(b'[', words.next()?)?.strip_suffix(b"]:")?;
+
+    let is_process = !host.contains(&b'"') && process_id.iter().all(u8::is_ascii_digit);
+    is_process.then(|| words.next().unwrap_or_default())
 }
 
 /// `2026-01-05T08:00:00.123Z `. The collector and Lambda write a tab in place of the space.

@@ -4,7 +4,7 @@ use std::io::{self, Read};
 
 use memchr::memmem;
 
-use crate::container_log::has_span_mark;
+use crate::container_log::{has_span_mark, lowercase_letters};
 
 /// How archives begin.
 const ARCHIVES: [(&[u8], &str); 6] = [
@@ -88,9 +88,7 @@ impl Unread {
 }
 
 fn hints_at_spans(text: &[u8]) -> bool {
-    // The letters alone match `traceId`, `trace_id` and `Trace ID`, also in UTF-16.
-    let letters: String = text.iter().copied().filter(u8::is_ascii_alphabetic).map(char::from).collect();
-    letters.to_ascii_lowercase().contains("traceid") || has_span_mark(text)
+    lowercase_letters(text).contains("traceid") || has_span_mark(text)
 }
 
 /// The name of the format, if a file is an archive.

@@ -6,7 +6,7 @@ use std::io::{self, BufRead, Read};
 
 use flate2::CrcReader;
 use flate2::bufread::DeflateDecoder;
-use memchr::memchr;
+use memchr::{memchr, memmem};
 
 use crate::output::{Output, Place};
 use crate::unread::Unread;
@@ -44,7 +44,7 @@ struct Header {
 pub(crate) fn read(archive: &mut Window<'_>, layer: usize, output: &mut Output<'_>, read_layer: ReadLayer) {
     let outer_entry = output.entry.clone();
 
-    while !archive.ahead(DIRECTORY.len()).starts_with(DIRECTORY) && output.limits.allows(0) {
+    while output.limits.allows(0) && skip_directory(archive) {
         let place = Place::Byte(archive.offset);
         if let Err(reason) = read_file(archive, layer, output, read_layer) {
             output.problem(place, reason);
@@ -53,6 +53,23 @@ pub(crate) fn read(archive: &mut Window<'_>, layer: usize, output: &mut Output<'
         output.entry.clone_from(&outer_entry);
     }
     output.entry = outer_entry;
+}
+
+/// Returns whether a file should follow. After a directory, that is the first of the next archive, as in `cat *.zip`.
+fn skip_directory(archive: &mut Window<'_>) -> bool {
+    if !archive.ahead(DIRECTORY.len()).starts_with(DIRECTORY) {
+        return true;
+    }
+
+    loop {
+        let ahead = archive.ahead(FILE.len());
+        if let Some(start) = memmem::find(ahead, FILE) {
+            archive.consume(start);
+            return true;
+        }
+        let Some(last_start) = ahead.len().checked_sub(FILE.len()) else { return false };
+        archive.consume(last_start + 1);
+    }
 }
 
 /// After an error, it is not known where the next file begins.

@@ -30,8 +30,8 @@ const TELLING_KEYS: [&str; 10] = [
     "StartTime",
 ];
 /// A log line may have `traceId` and `id`, too. A span of Zipkin has one of these keys, or only those of the next list.
-const ONLY_ZIPKIN_KEYS: [&str; 4] = ["localEndpoint", "remoteEndpoint", "annotations", "binaryAnnotations"];
-const OTHER_ZIPKIN_KEYS: [&str; 12] = [
+const ONLY_ZIPKIN_KEYS: [&str; 3] = ["localEndpoint", "remoteEndpoint", "binaryAnnotations"];
+const OTHER_ZIPKIN_KEYS: [&str; 13] = [
     "traceId",
     "traceIdHigh",
     "id",
@@ -42,11 +42,12 @@ const OTHER_ZIPKIN_KEYS: [&str; 12] = [
     "timestamp_millis",
     "duration",
     "tags",
+    "annotations",
     "debug",
     "shared",
 ];
 /// The keys under which a JSON logger writes its message.
-const MESSAGE_KEYS: [&str; 4] = ["msg", "message", "event", "log"];
+const MESSAGE_KEYS: [&str; 6] = ["msg", "message", "event", "log", "body", "textPayload"];
 /// A span id has 16 digits, of which senders may leave out leading zeros.
 const QUOTED_ID_BYTES: Range<usize> = 13..19;
 
@@ -239,8 +240,10 @@ fn format_of(object: &[u8]) -> Result<Format, JsonError> {
     let has = |name: &str| names.contains(&name);
     let has_any = |keys: &[&str]| keys.iter().copied().any(has);
     let is_sparse_span = !has_foreign_key && (has_long_id || has("timestamp"));
-    let suits_zipkin = has_any(&ONLY_ZIPKIN_KEYS) || is_sparse_span;
     let mentions = |text: &str| memmem::find(object, text.as_bytes()).is_some();
+    let has_zipkin_annotation = has("annotations") && mentions("\"timestamp\"") && mentions("\"value\"");
+    let suits_zipkin = has_any(&ONLY_ZIPKIN_KEYS) || has_zipkin_annotation || is_sparse_span;
+
     Ok(if is_empty {
         Format::NoSpans
     } else if has("spans") && (has("traceID") || has("processes")) {

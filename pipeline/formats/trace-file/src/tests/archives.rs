@@ -87,3 +87,14 @@ fn a_name_with_a_leading_dot_hides_no_spans() {
     let report = open(zip(&files, (DEFLATED, true))).1;
     assert_eq!((report.spans, report.problem_count), (1, 0), "{report:?}");
 }
+
+#[test]
+fn concatenated_archives_are_all_read() {
+    let [first, second] = [1, 2].map(|number| zip(&[("a", &protobuf([number]))], (DEFLATED, true)));
+
+    for directory_bytes in [0, 1, 200_000] {
+        let directory = vec![0; directory_bytes];
+        let report = open([&first[..], &directory, &second, &directory].concat()).1;
+        assert_eq!((report.spans, report.problem_count), (2, 0), "{report:?}");
+    }
+}

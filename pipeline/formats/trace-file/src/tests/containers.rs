@@ -37,6 +37,7 @@ fn indented_json_of_several_containers_may_be_interleaved() {
     for [shop, mail] in [
         ["shop-1  | ", "mail-1  | "],
         ["\x1b[36mshop-1  | \x1b[0m", "\x1b[33mmail-1  | \x1b[0m"],
+        ["Jan  5 08:00:00 web-1 shop[41]: ", "2026-01-05T08:00:00+0100 web-1 shop[42]: "],
         ["[pod/shop-1/app] ", "[pod/shop-2/app] "],
     ] {
         let mut lines = interleaved([prefixed_lines(shop, &texts[0]), prefixed_lines(mail, &texts[1])]);
@@ -176,4 +177,36 @@ fn a_log_line_that_counts_batches_is_no_problem() {
     let logged = json!({"msg": "flushed", "batches": 3});
     let report = open(format!("shop-1 | {}\nshop-1 | {logged}\n", otlp([1]))).1;
     assert_eq!((report.problem_count, report.log_lines), (0, 1), "{report:?}");
+}
+
+#[test]
+fn a_span_in_an_unknown_format_is_no_log_line() {
+    let span = json!({"trace_id": TRACE, "span_id": id(2), "start_time": TIME, "end_time": TIME});
+    let access_line = json!({"trace_id": TRACE, "span_id": id(2), "start_time": TIME, "duration": 12});
+
+    let report = open(format!("shop-1 | {}\nshop-1 | {span}\nshop-1 | {access_line}\n", otlp([1]))).1;
+    assert_eq!((report.problem_count, report.log_lines), (1, 1), "{report:?}");
+}
+
+#[test]
+fn log_lines_between_console_spans_are_no_problem_without_a_prefix() {
+    let python = format!(
+        r#"{{
+    "name": "pay",
+    "context": {{"trace_id": "{TRACE}", "span_id": "{}"}},
+    "kind": "SpanKind.SERVER",
+    "parent_id": null,
+    "start_time": "{TIME}"
+}}"#,
+        id(1)
+    );
+    let go = json!({"Name": "pay", "SpanContext": {"TraceID": TRACE, "SpanID": id(1)}, "StartTime": TIME});
+
+    for span in [python, go.to_string(), format!("{go:#}").replace("  ", "\t")] {
+        let report = open(format!(" * Serving\n{span}\n{{'sum': 1}}\n[INFO] \"GET /\" 200\n")).1;
+        assert_eq!((report.spans, report.problem_count, report.log_lines), (1, 0, 3), "{span}: {report:?}");
+
+        let cut = open(format!("{span}\n{}", &span[..span.len() - 9])).1;
+        assert_eq!((cut.spans, cut.problem_count), (1, 1), "{span}: {cut:?}");
+    }
 }
