@@ -6,14 +6,14 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use prost::Message;
 use vivace_model::scan::ran_during;
-use vivace_model::{SpanId, TraceId, UnixNanos, WorkBudget};
+use vivace_model::{SpanId, TraceId, UnixNanos, WorkBudget, counted};
 use vivace_otlp::decoded;
 use vivace_proto::otlp::trace::TracesData;
 use vivace_spans::{Combined, Excerpt, TraceCombiner};
 
 use super::filter::{Hierarchy, TraceFilter, columns_bytes};
 use super::gather::EncodedTrace;
-use super::mask::mask;
+use super::mask::{filter_of, mask};
 use super::{Trace, TraceRequest, map_values, retain};
 use crate::answer::Reply;
 use crate::memory_budget::MemoryBudget;
@@ -123,9 +123,12 @@ impl Engine {
         let budget = WorkBudget::new(self.config.query_timeout);
         let _cancel_guard = budget.cancel_on_drop();
         let memory = self.dispatcher.budget.clone();
-        let id = request.trace_id;
+        let TraceRequest { trace_id: id, as_stored, .. } = *request;
 
         compute(move || {
+            if as_stored {
+                return without_hidden(found, &filter_of(&visible, &budget)?, &id, &memory);
+            }
             rewrite(&mut found, &memory, |trace| Ok((mask(trace, &id, &visible, &budget)?, ())))?;
             Ok(found)
         })
@@ -171,6 +174,25 @@ fn apply_filter(
     let left_out = spans_before.saturating_sub(found.value.spans);
     if left_out > 0 {
         let message = format!("{left_out} spans that the filter does not match are left out");
+        found.warnings.truncated.get_or_insert(message);
+    }
+    Ok(found)
+}
+
+/// Removes hidden spans, and says so in a warning. An import would store their stripped form beside the originals.
+fn without_hidden(
+    mut found: Answer<Trace>,
+    visible: &TraceFilter,
+    id: &TraceId,
+    memory: &MemoryBudget,
+) -> Result<Answer<Trace>, QueryError> {
+    let hidden = rewrite(&mut found, memory, |trace| visible.split(trace, id))?;
+    let scopes = hidden.resource_spans.iter().flat_map(|resource| &resource.scope_spans);
+    let hidden_spans: usize = scopes.map(|scope| scope.spans.len()).sum();
+
+    found.value.spans -= hidden_spans;
+    if hidden_spans > 0 {
+        let message = format!("your mask leaves out {}", counted(hidden_spans, "span"));
         found.warnings.truncated.get_or_insert(message);
     }
     Ok(found)

@@ -55,7 +55,8 @@ function keepInAddress(view: TraceView): void {
 function Download(props: { id: string }): JSX.Element {
   const [problem, setProblem] = createSignal<string>();
   const save = async (): Promise<void> => {
-    const address = URL.createObjectURL(await (await request("/api/v2/traces/{id}", { id: props.id })).blob());
+    const response = await request("/api/v2/traces/{id}", { id: props.id, stored: true });
+    const address = URL.createObjectURL(await response.blob());
     Object.assign(document.createElement("a"), { href: address, download: `${props.id}.json` }).click();
     URL.revokeObjectURL(address);
   };
