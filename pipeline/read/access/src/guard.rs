@@ -238,8 +238,8 @@ impl Inner {
     async fn identify_by_login(&self, request: &Parts, sealed: &str) -> Result<Arc<Permissions>, Refusal> {
         match BrowserKey::unseal(&request.headers, sealed) {
             Some(Content::Authorization(header)) => self.identify_by(&header).await,
-            Some(Content::IdToken(token)) if self.config.has_oidc() => {
-                self.oidc.provider().await.map_err(|_| Reason::Provider)?.permissions(&token).await
+            Some(Content::Identity(identity)) if self.config.has_oidc() => {
+                self.oidc.provider().await.map_err(|_| Reason::Provider)?.permissions(&identity).await
             }
             _ => Err(Reason::Unknown.into()),
         }

@@ -9,16 +9,15 @@ use std::sync::Arc;
 
 use jsonwebtoken::errors::{Error, ErrorKind};
 use jsonwebtoken::{Algorithm, Validation, decode, decode_header};
-use serde_json::{Map, Value};
+use serde_json::Value;
 use vivace_traceql::VisibleSpans;
 
 use self::keys::{Keys, key_of};
 use crate::Config;
+use crate::claims::{Claims, claim_at, words};
 use crate::permissions::{ALL, Mask, Permissions, Reason, Refusal, Tenants, Verb};
 
 pub(crate) use self::keys::KeysError;
-
-pub(crate) type Claims = Map<String, Value>;
 
 /// The refusals that name a setting.
 #[derive(Debug)]
@@ -114,12 +113,12 @@ impl Tokens {
     }
 
     pub(crate) fn permissions_of(&self, claims: &Claims) -> Result<Arc<Permissions>, Refusal> {
-        let verbs = words(claims.get(&self.verbs_claim));
+        let verbs = words(claim_at(claims, &self.verbs_claim));
         let verbs: BTreeSet<_> = Verb::ALL.into_iter().filter(|verb| verbs.contains(verb.name())).collect();
-        let tenants = tenants(claims.get(&self.tenants_claim)).ok_or(Reason::NoTenant)?;
+        let tenants = tenants(claim_at(claims, &self.tenants_claim)).ok_or(Reason::NoTenant)?;
 
         let is_reader = verbs.contains(&Verb::Read) && !verbs.contains(&Verb::Admin);
-        let mask = match claims.get(&self.mask_claim) {
+        let mask = match claim_at(claims, &self.mask_claim) {
             _ if self.mask_claim.is_empty() => None,
             // A mistake at the provider must not show more.
             None | Some(Value::Null) if is_reader => {
@@ -187,15 +186,6 @@ fn mask(claim: &Value) -> Result<Option<Mask>, Refusal> {
     let visible = filter.and_then(|filter| VisibleSpans::parse(filter).ok());
     let visible = visible.ok_or(Refusal::of_token("the mask of the token is not valid"))?;
     Ok(Some(Mask(Arc::new(visible))))
-}
-
-/// The words of a claim: a list, or one text.
-pub(crate) fn words(claim: Option<&Value>) -> BTreeSet<&str> {
-    match claim {
-        Some(Value::String(text)) => text.split([' ', ',']).filter(|word| !word.is_empty()).collect(),
-        Some(Value::Array(items)) => items.iter().filter_map(Value::as_str).collect(),
-        _ => BTreeSet::new(),
-    }
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@
 //! Guarantee: a request that passes names only tenants that its caller may use. A route cannot be added without
 //! saying what it needs.
 
+mod claims;
 mod config;
 mod credentials;
 mod credentials_file;

@@ -85,7 +85,7 @@ async fn take_step(
     }
 
     let of_other_browser = || SignInError::invalid("the browser has not kept the cookie of this sign-in");
-    let Grant { name, id_token, refresh_token } = match step {
+    let Grant { name, identity, refresh_token } = match step {
         Step::End => return Ok(json!({})),
         Step::Secret { authorization } => {
             // Why a token is not valid would help an attacker.
@@ -119,7 +119,7 @@ async fn take_step(
     };
 
     let renewal = refresh_token.map(|token| key.seal(&Content::RefreshToken(token)));
-    Ok(json!({"login": key.seal(&Content::IdToken(id_token)), "renewal": renewal, "account": name}))
+    Ok(json!({"login": key.seal(&Content::Identity(identity)), "renewal": renewal, "account": name}))
 }
 
 async fn provider(access: &Inner) -> Result<Arc<Provider>, SignInError> {

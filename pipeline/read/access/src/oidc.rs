@@ -5,6 +5,7 @@ pub(crate) mod admission;
 pub(crate) mod google;
 pub(crate) mod http;
 pub(crate) mod provider;
+mod user_info;
 
 use std::future::pending;
 use std::sync::Arc;

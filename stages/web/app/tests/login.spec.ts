@@ -1,5 +1,6 @@
 // Single sign-on against a real provider, and how long a login lasts.
 
+import { readFileSync } from "node:fs";
 import type { Page } from "@playwright/test";
 import { test as base, credential, expect, expectAccessible, settled } from "./fixtures";
 import { IdentityProvider } from "./provider";
@@ -130,6 +131,58 @@ test("an account at the provider is not enough, and the next try can use another
   await click(page, "Use single sign-on");
   await click(page, "member");
   await expectTrace(page);
+});
+
+test("an address that only UserInfo has admits a person, also at a replica", async ({ page, open, provider }) => {
+  provider.offersClaimsParameter = false;
+  const { link, server } = await open();
+
+  await signOn(page, link, "unverified");
+  await expect(page.getByRole("alert")).toContainText(/unverified@shop.example.*email_verified/);
+  provider.falsifyNext = () => ({ sub: "stranger" });
+  await signOn(page, link, "member");
+  await expect(page.getByRole("alert")).toContainText("(sub)");
+
+  await page.context().clearCookies();
+  await signOn(page, link, "member");
+  await expectTrace(page);
+  await settled(page);
+
+  await server.stop();
+  await open({ HTTP_LISTEN: `127.0.0.1:${new URL(link).port}` });
+  await page.goto(link);
+  await expectTrace(page);
+  expect(provider.grants).not.toContain("refresh_token");
+});
+
+test("the claims of tenants, verbs and masks may be nested", async ({ page, open, provider }) => {
+  const { link } = await open({
+    MULTITENANCY_ENABLED: "true",
+    ACCESS_JWT_TENANTS_CLAIM: "app.tenants",
+    ACCESS_JWT_VERBS_CLAIM: "app.roles",
+    ACCESS_JWT_MASK_CLAIM: "app.mask",
+  });
+
+  provider.falsifyNext = () => ({ app: { tenants: ["a"], roles: ["write"] } });
+  await signOn(page, link, "member");
+  await expect(page.getByRole("alert")).toContainText("lack the verb read");
+
+  provider.falsifyNext = () => ({ app: { tenants: ["a"], roles: ["read"], mask: '{ name = "GET /pay" }' } });
+  await signOn(page, link, "member");
+  await expect(page.getByRole("treegrid")).toContainText("hidden bank");
+});
+
+test("a saved trace has only stored spans, and counts those that a mask hides", async ({ page, open }) => {
+  const { link } = await open({ MULTITENANCY_ENABLED: "true", ACCESS_JWT_MASK_CLAIM: "mask" });
+  await signOn(page, link, "contractor");
+
+  const download = page.waitForEvent("download");
+  await click(page, "Save JSON");
+  const saved = readFileSync(await (await download).path(), "utf8");
+
+  expect(saved).toContain("GET /pay");
+  expect(saved).not.toContain("bank");
+  expect(saved).toContain("your mask leaves out 1 span");
 });
 
 test("claims give tenants, verbs and a mask", async ({ page, open, provider }) => {

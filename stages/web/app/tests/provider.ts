@@ -64,7 +64,7 @@ async function interact(provider: Provider, request: IncomingMessage, response: 
 
   const grant = new provider.Grant({ accountId, clientId: String(params.client_id) });
   grant.addOIDCScope(String(params.scope));
-  grant.addOIDCClaims(Object.keys(JSON.parse(String(params.claims)).id_token));
+  grant.addOIDCClaims(Object.keys(JSON.parse(String(params.claims ?? "{}")).id_token ?? {}));
   await provider.interactionFinished(request, response, {
     login: { accountId },
     consent: { grantId: await grant.save() },
@@ -75,6 +75,8 @@ export class IdentityProvider {
   /** The claims that replace those of the next ID token. */
   falsifyNext: (() => object) | undefined;
   issuesRefreshTokens = true;
+  /** Without the `claims` parameter, only its UserInfo endpoint has a person's claims. */
+  offersClaimsParameter = true;
   /** The grant types of the tokens that it has issued. */
   readonly grants: unknown[] = [];
   private readonly server = createServer();
@@ -101,6 +103,13 @@ export class IdentityProvider {
       if (this.falsifyNext) body.id_token = withClaims(body.id_token, this.falsifyNext());
       this.falsifyNext = undefined;
       this.grants.push(context.oidc.params?.grant_type);
+    });
+
+    provider.use(async (context, next) => {
+      await next();
+      if (context.path.startsWith("/.well-known/")) {
+        Object.assign(context.body ?? {}, { claims_parameter_supported: this.offersClaimsParameter });
+      }
     });
 
     const serve = provider.callback();

@@ -11,7 +11,7 @@ use reqwest::Url;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use serde::{Deserialize, Serialize};
 
-use crate::oidc::provider::Attempt;
+use crate::oidc::provider::{Attempt, Identity};
 use crate::random::random_bytes;
 
 /// The port follows, because all ports of a host share their cookies.
@@ -29,7 +29,7 @@ pub(crate) struct BrowserKey {
 pub(crate) enum Content {
     /// The value of that header.
     Authorization(String),
-    IdToken(String),
+    Identity(Identity),
     RefreshToken(RefreshToken),
     Attempt(Attempt),
 }
@@ -115,9 +115,9 @@ mod tests {
         keys.iter().map(|key| (COOKIE, line(key).parse().unwrap())).collect()
     }
 
-    fn id_token(keys: &[&BrowserKey], sealed: &str) -> Option<String> {
+    fn unsealed(keys: &[&BrowserKey], sealed: &str) -> Option<String> {
         match BrowserKey::unseal(&with_cookies(keys), sealed) {
-            Some(Content::IdToken(token)) => Some(token),
+            Some(Content::Authorization(token)) => Some(token),
             _ => None,
         }
     }
@@ -125,13 +125,13 @@ mod tests {
     #[test]
     fn only_the_browser_with_the_key_can_use_a_login() {
         let [own, other] = [(); 2].map(|()| BrowserKey::for_browser(&from_page("https://traces.example")));
-        let sealed = own.seal(&Content::IdToken("token".into()));
+        let sealed = own.seal(&Content::Authorization("token".into()));
 
-        assert_eq!(id_token(&[&own], &sealed).as_deref(), Some("token"));
-        assert_eq!(id_token(&[&other], &sealed), None);
-        assert_eq!(id_token(&[], &sealed), None);
+        assert_eq!(unsealed(&[&own], &sealed).as_deref(), Some("token"));
+        assert_eq!(unsealed(&[&other], &sealed), None);
+        assert_eq!(unsealed(&[], &sealed), None);
         for damaged in [&sealed[..sealed.len() - 4], &sealed[4..], "443.", ""] {
-            assert_eq!(id_token(&[&own], damaged), None, "{damaged}");
+            assert_eq!(unsealed(&[&own], damaged), None, "{damaged}");
         }
     }
 
@@ -148,7 +148,7 @@ mod tests {
             second.removing_cookie(&pages[1]),
             "vivace_login_3200=; Max-Age=0; HttpOnly; SameSite=Strict"
         );
-        let sealed = second.seal(&Content::IdToken("token".into()));
-        assert_eq!(id_token(&[&first, &second], &sealed).as_deref(), Some("token"));
+        let sealed = second.seal(&Content::Authorization("token".into()));
+        assert_eq!(unsealed(&[&first, &second], &sealed).as_deref(), Some("token"));
     }
 }

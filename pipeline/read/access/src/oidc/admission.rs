@@ -4,6 +4,7 @@
 use serde_json::{Map, Value};
 
 use super::google::has_foreign_address;
+use crate::claims::claim_at;
 
 /// All accounts have the same value in these claims, or can choose their own.
 const OPEN_CLAIMS: [&str; 15] = [
@@ -76,12 +77,9 @@ impl Admission {
             Rule::Domain(allowed) => {
                 address.split_once('@').is_some_and(|(_, domain)| domain.eq_ignore_ascii_case(allowed))
             }
-            Rule::Claim { name, value } => match claim_at(claims, name) {
-                Some(Value::Array(items)) => items.iter().any(|item| item == value),
-                Some(Value::Bool(flag)) => value.parse() == Ok(*flag),
-                Some(Value::Number(number)) => number.to_string() == *value,
-                claim => claim.is_some_and(|claim| claim == value),
-            },
+            Rule::Claim { name, value } => {
+                claim_at(claims, name).is_some_and(|claim| has_value(claim, value))
+            }
         })
     }
 
@@ -102,12 +100,14 @@ impl Admission {
     }
 }
 
-/// The claim with this name, or at this path, such as Keycloak's `realm_access.roles`.
-fn claim_at<'a>(claims: &'a Map<String, Value>, name: &str) -> Option<&'a Value> {
-    claims.get(name).or_else(|| {
-        let (outer, rest) = name.split_once('.')?;
-        claim_at(claims.get(outer)?.as_object()?, rest)
-    })
+fn has_value(claim: &Value, value: &str) -> bool {
+    match claim {
+        Value::Array(items) => items.iter().any(|item| has_value(item, value)),
+        Value::String(text) => text == value,
+        Value::Bool(flag) => value.parse() == Ok(*flag),
+        Value::Number(number) => number.to_string() == value,
+        Value::Null | Value::Object(_) => false,
+    }
 }
 
 impl Rule {
@@ -221,6 +221,7 @@ mod tests {
         let admission = Admission::parse(&["org=42".to_owned()]).unwrap();
         let admits = |claims: Value| admission.admits(claims.as_object().unwrap());
         assert!(admits(json!({"org": 42})) && !admits(json!({"org": 421})));
+        assert!(admits(json!({"org": [7, 42]})) && !admits(json!({"org": [421]})));
     }
 
     #[test]

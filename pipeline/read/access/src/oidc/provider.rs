@@ -9,9 +9,9 @@ use oauth2::basic::{
     BasicTokenIntrospectionResponse, BasicTokenType,
 };
 use oauth2::{
-    AuthType, AuthUrl, AuthorizationCode, ClientId, ClientSecret, CsrfToken, EndpointNotSet, EndpointSet,
-    ExtraTokenFields, PkceCodeChallenge, PkceCodeVerifier, RedirectUrl, RefreshToken, RequestTokenError,
-    Scope, StandardRevocableToken, StandardTokenResponse, TokenResponse, TokenUrl,
+    AccessToken, AuthType, AuthUrl, AuthorizationCode, ClientId, ClientSecret, CsrfToken, EndpointNotSet,
+    EndpointSet, ExtraTokenFields, PkceCodeChallenge, PkceCodeVerifier, RedirectUrl, RefreshToken,
+    RequestTokenError, Scope, StandardRevocableToken, StandardTokenResponse, TokenResponse, TokenUrl,
 };
 use reqwest::Url;
 use serde::{Deserialize, Serialize};
@@ -22,8 +22,10 @@ use vivace_model::{TenantId, causes};
 use super::admission::Admission;
 use super::google;
 use super::http::{Http, HttpError, is_secure};
+use super::user_info::{ADDRESS_CLAIMS, UserInfo};
 use crate::Config;
-use crate::jwt::{Claims, Tokens, words};
+use crate::claims::{Claims, claim_at, words};
+use crate::jwt::Tokens;
 use crate::permissions::{Permissions, Reason, Refusal, Verb};
 
 const DISCOVERY_PATH: &str = "/.well-known/openid-configuration";
@@ -52,6 +54,7 @@ pub(crate) struct Provider {
     client: Client,
     http: Http,
     admission: Admission,
+    user_info: Option<UserInfo>,
     multitenancy_enabled: bool,
     exchanges: Semaphore,
 }
@@ -63,6 +66,7 @@ struct Metadata {
     authorization_endpoint: AuthUrl,
     token_endpoint: TokenUrl,
     jwks_uri: Url,
+    userinfo_endpoint: Option<Url>,
     token_endpoint_auth_methods_supported: Option<Vec<String>>,
     scopes_supported: Option<Vec<String>>,
     claims_parameter_supported: Option<bool>,
@@ -92,10 +96,18 @@ pub(crate) struct Callback {
     iss: Option<String>,
 }
 
+/// What proves who a person is, with each request.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Identity {
+    id_token: String,
+    /// It is kept only if the UserInfo endpoint has to be asked.
+    access_token: Option<AccessToken>,
+}
+
 /// The tokens of a person who may enter.
 pub(crate) struct Grant {
     pub(crate) name: String,
-    pub(crate) id_token: String,
+    pub(crate) identity: Identity,
     pub(crate) refresh_token: Option<RefreshToken>,
 }
 
@@ -127,6 +139,7 @@ impl Provider {
         Ok(Self {
             tokens: tokens.map_err(|error| causes(&error))?,
             config: config.clone(),
+            user_info: metadata.userinfo_endpoint.clone().filter(is_secure).map(UserInfo::new),
             metadata,
             client,
             http,
@@ -197,19 +210,40 @@ impl Provider {
     }
 
     /// Each request is judged again, so a change of the rules also holds for those who have signed in.
-    pub(crate) async fn permissions(&self, id_token: &str) -> Result<Arc<Permissions>, Refusal> {
-        self.permissions_of(self.tokens.claims(id_token).await?)
+    pub(crate) async fn permissions(&self, identity: &Identity) -> Result<Arc<Permissions>, Refusal> {
+        let mut claims = self.tokens.claims(&identity.id_token).await?;
+        self.add_address(&mut claims, identity).await?;
+        self.permissions_of(claims)
+    }
+
+    /// The standard lets a provider leave the mail address out of the ID token.
+    fn needs_address(&self, claims: &Claims) -> bool {
+        let is_lacking = |name: &str| ADDRESS_CLAIMS.contains(&name) && !claims.contains_key(name);
+        !self.admission.admits(claims) && self.admission.claims().any(is_lacking)
+    }
+
+    async fn add_address(&self, claims: &mut Claims, identity: &Identity) -> Result<(), Refusal> {
+        match (&self.user_info, &identity.access_token) {
+            (Some(user_info), Some(access_token)) if self.needs_address(claims) => {
+                Box::pin(user_info.complete(claims, &identity.id_token, access_token, &self.http)).await
+            }
+            _ => Ok(()),
+        }
     }
 
     async fn grant(&self, response: Response, nonce: Option<&str>) -> Result<Grant, SignInError> {
         let id_token = response.extra_fields().id_token.clone();
         let id_token = id_token.ok_or_else(|| SignInError::invalid("the provider has sent no ID token"))?;
-        let claims = self.tokens.claims(&id_token).await?;
-        let text = |name: &str| claims.get(name).and_then(Value::as_str);
-        if nonce.is_some() && text("nonce") != nonce {
+        let mut claims = self.tokens.claims(&id_token).await?;
+        if nonce.is_some() && claims.get("nonce").and_then(Value::as_str) != nonce {
             return Err(SignInError::invalid("the token belongs to another sign-in (nonce)"));
         }
 
+        let access_token = self.needs_address(&claims).then(|| response.access_token().clone());
+        let identity = Identity { id_token, access_token };
+        self.add_address(&mut claims, &identity).await?;
+
+        let text = |name: &str| claims.get(name).and_then(Value::as_str);
         let name =
             ["email", "preferred_username", "sub"].into_iter().find_map(text).unwrap_or_default().to_owned();
         if !self.admission.admits(&claims) {
@@ -222,13 +256,13 @@ impl Provider {
         }
 
         self.check_permissions(claims)?;
-        Ok(Grant { name, id_token, refresh_token: response.refresh_token().cloned() })
+        Ok(Grant { name, identity, refresh_token: response.refresh_token().cloned() })
     }
 
     /// Refuses a person whose requests would all be refused, and says which claim is the cause.
     fn check_permissions(&self, claims: Claims) -> Result<(), SignInError> {
         let Config { jwt_tenants_claim, jwt_verbs_claim, .. } = &self.config;
-        let tenants = words(claims.get(jwt_tenants_claim));
+        let tenants = words(claim_at(&claims, jwt_tenants_claim));
 
         let checked = self.permissions_of(claims.clone());
         let Err(refusal) =
@@ -255,9 +289,12 @@ impl Provider {
         }
 
         // Most providers know nothing of verbs and tenants.
-        claims.entry(&self.config.jwt_verbs_claim).or_insert(Verb::Read.name().into());
-        if !self.multitenancy_enabled {
-            claims.entry(&self.config.jwt_tenants_claim).or_insert(TenantId::default().as_str().into());
+        let Config { jwt_tenants_claim, jwt_verbs_claim, .. } = &self.config;
+        if claim_at(&claims, jwt_verbs_claim).is_none() {
+            claims.insert(jwt_verbs_claim.clone(), Verb::Read.name().into());
+        }
+        if claim_at(&claims, jwt_tenants_claim).is_none() && !self.multitenancy_enabled {
+            claims.insert(jwt_tenants_claim.clone(), TenantId::default().as_str().into());
         }
         self.tokens.permissions_of(&claims)
     }
