@@ -48,11 +48,6 @@ async fn sampling_strategy(State(intake): State<Arc<Intake>>) -> Response {
     ([(header::CONTENT_TYPE, "application/json")], strategy.to_json()).into_response()
 }
 
-async fn export(State(intake): State<Arc<Intake>>, endpoint: &Endpoint, request: Request) -> Response {
-    let (head, mut body) = request.into_parts();
-    answer(&intake, endpoint, &head, &mut body).await
-}
-
 /// The collector takes Zipkin's formats at every path, and senders have come to rely on it.
 async fn any_zipkin(intake: State<Arc<Intake>>, request: Request) -> Response {
     let (head, body) = request.into_parts();
@@ -74,7 +69,8 @@ async fn elsewhere(State(intake): State<Arc<Intake>>, request: Request) -> Respo
     }
 }
 
-async fn answer(intake: &Intake, endpoint: &Endpoint, head: &Parts, body: &mut Body) -> Response {
+async fn export(State(intake): State<Arc<Intake>>, endpoint: &Endpoint, request: Request) -> Response {
+    let (head, mut body) = request.into_parts();
     let headers = &head.headers;
     // With a list of origins, the server has answered a CORS preflight before it gets here.
     if let Some(origin) = headers.get(header::ORIGIN).filter(|_| head.method == Method::OPTIONS)
@@ -90,20 +86,20 @@ async fn answer(intake: &Intake, endpoint: &Endpoint, head: &Parts, body: &mut B
         return (StatusCode::METHOD_NOT_ALLOWED, allow, "405 method not allowed, supported: [POST]\n")
             .into_response();
     }
-    let assumed = || endpoint.assumed_for(headers).filter(|_| !is_of_unknown_page(intake, head));
+    let assumed = || endpoint.assumed_for(headers).filter(|_| !is_of_unknown_page(&intake, &head));
     let Some(format) = endpoint.named_by(headers).or_else(assumed) else {
         let text = format!("415 unsupported media type, supported: [{}]\n", endpoint.content_types());
         return (StatusCode::UNSUPPORTED_MEDIA_TYPE, text).into_response();
     };
     let count = intake.metrics.request(format.protocol());
-    match handle(intake, format, head, body).await {
+    match handle(&intake, format, &head, &mut body).await {
         Ok(response) => {
             count.finish(Outcome::of(&response));
-            (retention(intake, headers), format.accepted(&response)).into_response()
+            (retention(&intake, headers), format.accepted(&response)).into_response()
         }
         Err(error) => {
             count.finish(error.outcome());
-            failure(intake, &error, format)
+            failure(&intake, &error, format)
         }
     }
 }
