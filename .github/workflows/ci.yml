@@ -9,9 +9,9 @@ permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
-  # A release needs the result of its own commit, so a later push to main must not cancel that run.
-  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+  # A release needs the result of its own commit, so each push to main has a group of its own.
+  group: ${{ github.workflow }}-${{ github.event.pull_request.number || github.sha }}
+  cancel-in-progress: true
 
 jobs:
   checks:
