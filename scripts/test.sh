@@ -12,6 +12,7 @@ source scripts/lanes.sh
 basic=(rust examples page main-job)
 extended=(browser cluster simulation chart containers packages services)
 
+cores="$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)"
 binaries="${CARGO_TARGET_DIR:-target}/debug"
 nextest=(.tools/nextest/bin/cargo-nextest nextest run --workspace --locked --color never)
 with_services=("${nextest[@]}" --profile services --run-ignored only)
@@ -31,7 +32,8 @@ install_tools() {
 run_tests() {
     install_tools "$1"
     case "$1" in
-    rust) "${nextest[@]}" ;;
+    # Many tests wait for a process or a timer, so one test for each core would leave the cores idle.
+    rust) "${nextest[@]}" --test-threads "${NEXTEST_TEST_THREADS:-$((cores + 2))}" ;;
     examples) cargo test --workspace --doc --locked --no-fail-fast --quiet | sed -E '/^$|^running 0 |^test result: ok. 0 passed/d' ;;
     page) scripts/web.sh unit ;;
     main-job) "${with_services[@]}" --filterset 'test(/^main_job::/)' ;;
