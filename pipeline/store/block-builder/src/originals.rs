@@ -24,6 +24,8 @@ use self::lineage::Lineages;
 pub const REMEMBERED_FOR: Duration = RESEND_WINDOW.saturating_add(Duration::from_mins(1));
 /// Files that are read concurrently. Hundreds of tenants have a thousand small ones, and a query may wait for them.
 const READS_AT_ONCE: usize = 64;
+/// A file without fingerprints begins with a page of Parquet. A missing magic number could be damage, too.
+const PAGE_HEADER_START: u8 = 0x15;
 /// How often a read is retried, and after which pauses.
 const RETRIES: usize = 4;
 const RETRY_PAUSES: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
@@ -136,7 +138,7 @@ async fn read_fingerprints(
         }
     };
 
-    if !BlockFingerprints::are_in(&bytes) {
+    if bytes.first() == Some(&PAGE_HEADER_START) {
         return Ok(StoredFingerprints::Absent);
     }
     Ok(BlockFingerprints::decode(&bytes, spans)

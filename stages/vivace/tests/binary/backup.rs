@@ -147,10 +147,12 @@ async fn damaged_fingerprints_are_reported_and_cost_no_span() {
     let block = only_block(&data);
     let mut content = fs::read(&block).unwrap();
     assert!(content.starts_with(b"PAR1VVCFPR01"));
-    content[100] ^= 1;
-    fs::write(&block, content).unwrap();
+    for position in [100, 6] {
+        content[position] ^= 1;
+        fs::write(&block, &content).unwrap();
+        ends(vivace(&data).args(["audit", "--deep"]), 1, "its fingerprints are damaged");
+    }
 
-    ends(vivace(&data).args(["audit", "--deep"]), 1, "its fingerprints are damaged");
     // The second run does not read the block again.
     for _ in 0..2 {
         ends(vivace(&data).arg("backup").arg(&backup), 0, "damaged fingerprints");

@@ -83,12 +83,6 @@ impl BlockFingerprints {
         bytes
     }
 
-    /// Whether these bytes begin like an encoding. If not, their block has no fingerprints.
-    #[must_use]
-    pub fn are_in(bytes: &[u8]) -> bool {
-        bytes.starts_with(MAGIC)
-    }
-
     /// Reads the encoding for so many spans; none if it is damaged.
     #[must_use]
     pub fn decode(bytes: &[u8], spans: usize) -> Option<Self> {
