@@ -5,7 +5,7 @@
 use std::collections::HashMap;
 use std::iter::repeat_n;
 
-use memchr::{memchr_iter, memchr2, memmem};
+use memchr::{memchr, memchr_iter, memchr2, memmem};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
@@ -46,12 +46,30 @@ const SPAN_MARKS: [&str; 18] = [
     r#"\"localEndpoint\""#,
 ];
 
-/// Whether the start of a text has a line that a container runtime, a logger or a console exporter wrote.
+/// The JSON of a span has all fields of one of these lists, in any spelling. A log line has only some.
+const SPAN_FIELDS: [&[&str]; 3] = [
+    &["spanid", "starttime", "endtime"],
+    &["spanid", "starttime", "operationname"],
+    &["spanid", "start", "duration", "parent"],
+];
+const ZIPKIN_KEYS: [&str; 4] = ["\"traceId\"", "\"id\"", "\"timestamp\"", "\"duration\""];
+
+/// Whether the start of a text has a line that a container runtime wrote, or logged spans among other text.
 pub(crate) fn is_container_log(head: &[u8]) -> bool {
-    let mut lines = head.split(|byte| matches!(byte, b'\n' | b'\r'));
-    lines.any(|line| {
-        Prefixed::of(line).is_of_container() || DockerLine::of(line).is_some() || is_logged_span(line)
-    })
+    let lines = || head.split(|byte| matches!(byte, b'\n' | b'\r'));
+    let is_of_runtime = |line: &[u8]| Prefixed::of(line).is_of_container() || DockerLine::of(line).is_some();
+
+    lines().any(is_of_runtime) || (lines().any(is_logged_span) && !is_only_json(lines()))
+}
+
+/// Such a text needs no lines, so it may be indented in any way. Its last value may be cut.
+fn is_only_json<'a>(lines: impl Iterator<Item = &'a [u8]>) -> bool {
+    let messages: Vec<_> = lines.map(|line| without_logger(Prefixed::of(line).message)).collect();
+    let text = messages.join(&b'\n');
+
+    let first_error =
+        serde_json::Deserializer::from_slice(&text).into_iter::<IgnoredAny>().find_map(Result::err);
+    first_error.is_none_or(|error| error.is_eof())
 }
 
 /// Without flags, `kubectl logs` and `docker logs` write no prefix, so only the spans tell that it is a log.
@@ -126,7 +144,7 @@ impl ContainerLog<'_, '_> {
     /// Exporters indent all but the first and the last line of a span, so log lines may come between them.
     fn add_joined(&mut self, source: Vec<u8>, line: Lines) {
         let goes_on = matches!(line.bytes.trim_ascii_end(), [.., b'{' | b'[' | b',']);
-        match line.bytes.first() {
+        match without_logger(&line.bytes).first() {
             Some(b'{' | b'[') if goes_on => {
                 if let Some(truncated) = self.documents.take(&source) {
                     self.read_lines(&truncated);
@@ -184,15 +202,19 @@ impl ContainerLog<'_, '_> {
 fn may_be_span(text: &[u8]) -> bool {
     let has = |mark: &str| memmem::find(text, mark.as_bytes()).is_some();
     let is_unbalanced = memchr_iter(b'{', text).count() != memchr_iter(b'}', text).count();
-    let is_cut = is_unbalanced && (has("\"") || has("}]"));
+    let is_cut = is_unbalanced && (has("\"") || has("}]") || text.trim_ascii() == b"{");
     let is_member = text.trim_ascii_start().starts_with(b"\"") && has("\":");
-    is_cut || is_member || has_span_mark(text) || has_span_fields(text)
+    let has_gzip = memmem::find(text, b"\x1f\x8b\x08").is_some();
+
+    is_cut || is_member || has_gzip || has_span_mark(text) || has_span_fields(text)
 }
 
-/// A span in a team's own format has an id, a start and an end. A log line has one time.
 fn has_span_fields(text: &[u8]) -> bool {
-    let letters = lowercase_letters(text);
-    ["spanid", "starttime", "endtime"].into_iter().all(|field| letters.contains(field))
+    let Some(start) = memchr(b'{', text) else { return false };
+    let letters = lowercase_letters(&text[start..]);
+
+    SPAN_FIELDS.iter().any(|fields| fields.iter().all(|field| letters.contains(field)))
+        || ZIPKIN_KEYS.iter().all(|key| memmem::find(text, key.as_bytes()).is_some())
 }
 
 /// The letters alone are the same in `traceId`, `trace_id` and `Trace ID`, also in UTF-16.

@@ -41,7 +41,7 @@ impl<'a> Prefixed<'a> {
         take(colour);
         let container = match take(journal_time) {
             [] => take(|line| pod(line).or_else(|| compose_service(line))),
-            _ => take(journal_process),
+            _ => take(|line| journal_process(line).map(|rest| compose_service(rest).unwrap_or(rest))),
         };
         take(colour);
         let time = take(timestamp);

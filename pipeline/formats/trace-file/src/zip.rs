@@ -15,6 +15,9 @@ use crate::window::Window;
 const FILE: &[u8] = b"PK\x03\x04";
 const DESCRIPTOR: &[u8] = b"PK\x07\x08";
 const DIRECTORY: &[u8] = b"PK\x01\x02";
+const END: &[u8] = b"PK\x05\x06";
+/// The record that ends a directory. Its last two bytes are the length of a comment that follows.
+const END_BYTES: usize = 22;
 const HEADER_BYTES: usize = 30;
 /// A checksum and two sizes, of four bytes each or of eight.
 const DESCRIPTOR_BYTES: [usize; 2] = [12, 20];
@@ -61,15 +64,23 @@ fn skip_directory(archive: &mut Window<'_>) -> bool {
         return true;
     }
 
-    loop {
-        let ahead = archive.ahead(FILE.len());
-        if let Some(start) = memmem::find(ahead, FILE) {
-            archive.consume(start);
-            return true;
-        }
-        let Some(last_start) = ahead.len().checked_sub(FILE.len()) else { return false };
-        archive.consume(last_start + 1);
+    // All files have been read, so a truncated directory loses nothing.
+    while !archive.ahead(END_BYTES).starts_with(END) {
+        let ahead = archive.ahead(END_BYTES);
+        let Some(last_start) = ahead.len().checked_sub(END.len()) else { return false };
+        let skipped = memmem::find(ahead, END).unwrap_or(last_start + 1);
+        archive.consume(skipped);
     }
+
+    let comment_bytes = archive.ahead(END_BYTES).get(END_BYTES - 2..END_BYTES).map_or(0, number);
+    let mut end = archive.by_ref().take(END_BYTES as u64 + comment_bytes);
+    io::copy(&mut end, &mut io::sink()).expect("a window keeps its error");
+
+    // Some programs pad an archive.
+    while matches!(archive.ahead(1), [0 | b'\n' | b'\r' | b' ', ..]) {
+        archive.consume(1);
+    }
+    !archive.ahead(1).is_empty()
 }
 
 /// After an error, it is not known where the next file begins.

@@ -47,7 +47,7 @@ const OTHER_ZIPKIN_KEYS: [&str; 13] = [
     "shared",
 ];
 /// The keys under which a JSON logger writes its message.
-const MESSAGE_KEYS: [&str; 6] = ["msg", "message", "event", "log", "body", "textPayload"];
+const MESSAGE_KEYS: [&str; 4] = ["msg", "message", "event", "log"];
 /// A span id has 16 digits, of which senders may leave out leading zeros.
 const QUOTED_ID_BYTES: Range<usize> = 13..19;
 
@@ -241,8 +241,8 @@ fn format_of(object: &[u8]) -> Result<Format, JsonError> {
     let has_any = |keys: &[&str]| keys.iter().copied().any(has);
     let is_sparse_span = !has_foreign_key && (has_long_id || has("timestamp"));
     let mentions = |text: &str| memmem::find(object, text.as_bytes()).is_some();
-    let has_zipkin_annotation = has("annotations") && mentions("\"timestamp\"") && mentions("\"value\"");
-    let suits_zipkin = has_any(&ONLY_ZIPKIN_KEYS) || has_zipkin_annotation || is_sparse_span;
+    let is_annotated_span = has("annotations") && (has("duration") || mentions("\"value\""));
+    let suits_zipkin = has_any(&ONLY_ZIPKIN_KEYS) || is_annotated_span || is_sparse_span;
 
     Ok(if is_empty {
         Format::NoSpans

@@ -93,8 +93,11 @@ fn concatenated_archives_are_all_read() {
     let [first, second] = [1, 2].map(|number| zip(&[("a", &protobuf([number]))], (DEFLATED, true)));
 
     for directory_bytes in [0, 1, 200_000] {
-        let directory = vec![0; directory_bytes];
+        let directory = [&vec![0; directory_bytes][..], b"PK\x05\x06", &[0; 16], b"\x04\0note\0\0"].concat();
         let report = open([&first[..], &directory, &second, &directory].concat()).1;
         assert_eq!((report.spans, report.problem_count), (2, 0), "{report:?}");
+
+        let report = open([&first[..], &directory, &second[1..]].concat()).1;
+        assert_eq!((report.spans, report.problem_count), (1, 1), "{report:?}");
     }
 }

@@ -38,6 +38,7 @@ fn indented_json_of_several_containers_may_be_interleaved() {
         ["shop-1  | ", "mail-1  | "],
         ["\x1b[36mshop-1  | \x1b[0m", "\x1b[33mmail-1  | \x1b[0m"],
         ["Jan  5 08:00:00 web-1 shop[41]: ", "2026-01-05T08:00:00+0100 web-1 shop[42]: "],
+        ["Jan 05 08:00:00 web-1 docker[7]: shop-1  | ", "Jan 05 08:00:00 web-1 docker[7]: mail-1  | "],
         ["[pod/shop-1/app] ", "[pod/shop-2/app] "],
     ] {
         let mut lines = interleaved([prefixed_lines(shop, &texts[0]), prefixed_lines(mail, &texts[1])]);
@@ -206,7 +207,27 @@ fn log_lines_between_console_spans_are_no_problem_without_a_prefix() {
         let report = open(format!(" * Serving\n{span}\n{{'sum': 1}}\n[INFO] \"GET /\" 200\n")).1;
         assert_eq!((report.spans, report.problem_count, report.log_lines), (1, 0, 3), "{span}: {report:?}");
 
-        let cut = open(format!("{span}\n{}", &span[..span.len() - 9])).1;
+        let list = open(format!("[\n{span},\n{span}\n]")).1;
+        assert_eq!((list.spans, list.problem_count), (2, 0), "{span}: {list:?}");
+
+        let cut = open(format!("ready\n{span}\n{}", &span[..span.len() - 9])).1;
         assert_eq!((cut.spans, cut.problem_count), (1, 1), "{span}: {cut:?}");
+    }
+}
+
+#[test]
+fn a_plain_log_reports_what_may_be_spans() {
+    let log = format!("GET /report?span_id=1&start_time=1&end_time=2\nINFO {}\n", otlp([1]));
+    let unread: [&[u8]; 5] = [
+        br#"INFO {"data":[{"spans":[{"spanID":"2","operationName":"pay","startTime":1}]}]}"#,
+        br#"INFO [{"traceId":"1","id":"2","timestamp":1,"duration":2}]"#,
+        br#"{"span_id":"2","parent_id":"1","start":1,"duration_ms":2}"#,
+        b"\x1f\x8b\x08\x01",
+        b"{",
+    ];
+
+    for text in unread {
+        let report = open([log.as_bytes(), text].concat()).1;
+        assert_eq!((report.spans, report.problem_count, report.log_lines), (1, 1, 1), "{text:?}: {report:?}");
     }
 }

@@ -45,10 +45,9 @@ fn spans_are_found_among_log_lines_which_are_no_spans() {
         format!("INFO: {}", otlp([2])),
         format!(r#"{{"Message":{},"data":{{}}}}"#, json!(otlp([3]).to_string())),
         json!({"name": "basket", "traceId": TRACE, "id": "4711"}).to_string(),
-        json!({"severity": "INFO", "body": otlp([4]).to_string()}).to_string(),
     ];
     let report = open(lines.join("\n")).1;
-    assert_eq!((report.spans, report.problem_count, report.log_lines), (4, 0, 3), "{report:?}");
+    assert_eq!((report.spans, report.problem_count, report.log_lines), (3, 0, 3), "{report:?}");
 }
 
 #[test]
@@ -142,6 +141,7 @@ fn only_the_keys_of_zipkin_make_a_span_without_an_endpoint() {
         (json!({"traceId": TRACE, "id": "1767600000000", "name": "shop", "lvl": 30}), 0),
         (json!({"traceId": TRACE, "id": id(1), "msg": "saved", "annotations": []}), 0),
         (json!({"traceId": TRACE, "id": id(1), "annotations": []}), 1),
+        (json!({"traceId": TRACE, "id": id(1), "duration": 12, "annotations": [], "zone": "a"}), 1),
     ] {
         assert_eq!(open(line.to_string()).1.spans, spans, "{line}");
     }
