@@ -12,7 +12,7 @@ use std::process::ExitCode;
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use futures::{StreamExt, stream};
-use vivace_api::messages::SearchResponse;
+use vivace_api::messages::{MASKED_TRACE, SearchResponse};
 use vivace_api::{Request, Response};
 use vivace_model::{TraceId, UnixNanos, counted};
 use vivace_proto::otlp::trace::TracesData;
@@ -192,7 +192,10 @@ impl Export<'_> {
             let trace = TracesData { resource_spans: trace.unwrap_or_default().resource_spans };
             let scopes = trace.resource_spans.iter().flat_map(|resource| &resource.scope_spans);
             let spans: usize = scopes.map(|scope| scope.spans.len()).sum();
-            if status != 0 || spans == 0 {
+            if message == MASKED_TRACE {
+                // It holds for most traces, and must not crowd out other reasons.
+                self.partial(message);
+            } else if status != 0 || spans == 0 {
                 self.partial(format!("trace {id}: {message}"));
             } else {
                 gaps(&response).for_each(|gap| self.partial(gap));

@@ -12,6 +12,8 @@ use crate::value::{KeyValue, Number};
 
 /// The service name of a trace that lacks its root span.
 pub const NO_ROOT: &str = "<root span not yet received>";
+/// The message of a trace that is asked for as stored, and lacks the spans that the caller may not see.
+pub const MASKED_TRACE: &str = "the spans that your mask hides are left out";
 /// Why a trace may not be found, although all spans were read.
 pub const NO_TRACE_ADVICE: &str = "check that the id has all its digits, and the tenant. \
     The trace may also not have been sampled, still be on its way, or have expired";

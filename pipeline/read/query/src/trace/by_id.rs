@@ -5,8 +5,9 @@
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use prost::Message;
+use vivace_api::messages::MASKED_TRACE;
 use vivace_model::scan::ran_during;
-use vivace_model::{SpanId, TraceId, UnixNanos, WorkBudget, counted};
+use vivace_model::{SpanId, TraceId, UnixNanos, WorkBudget};
 use vivace_otlp::decoded;
 use vivace_proto::otlp::trace::TracesData;
 use vivace_spans::{Combined, Excerpt, TraceCombiner};
@@ -192,8 +193,7 @@ fn without_hidden(
 
     found.value.spans -= hidden_spans;
     if hidden_spans > 0 {
-        let message = format!("your mask leaves out {}", counted(hidden_spans, "span"));
-        found.warnings.truncated.get_or_insert(message);
+        found.warnings.truncated.get_or_insert_with(|| MASKED_TRACE.to_owned());
     }
     Ok(found)
 }
