@@ -13,6 +13,7 @@ const ACCOUNTS: Record<string, object> = {
   member: { email: "member@shop.example", email_verified: true },
   stranger: { email: "stranger@other.example", email_verified: true },
   unverified: { email: "unverified@shop.example", email_verified: false },
+  auditor: { groups: ["guests"], app: { tenants: ["a"], roles: ["read"], mask: '{ name = "GET /pay" }' } },
   contractor: { groups: ["guests"], tenants: ["a"], mask: '{ resource.service.name = "shop" }' },
 };
 
@@ -34,7 +35,7 @@ const CONFIGURATION: Configuration = {
     },
   ],
   jwks: { keys: [privateKey.export({ format: "jwk" })] },
-  claims: { email: ["email", "email_verified"], groups: ["groups"], profile: ["tenants", "mask"] },
+  claims: { email: ["email", "email_verified"], groups: ["groups"], app: ["app"], profile: ["tenants", "mask"] },
   features: { devInteractions: { enabled: false }, claimsParameter: { enabled: true } },
   findAccount: (_, accountId) => ({ accountId, claims: () => ({ sub: accountId, ...ACCOUNTS[accountId] }) }),
   pkce: { required: () => true },

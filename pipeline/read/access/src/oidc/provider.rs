@@ -153,8 +153,12 @@ impl Provider {
     pub(crate) fn begin(&self, redirect_uri: RedirectUrl, asks_again: bool) -> (Url, Attempt) {
         let Config { jwt_tenants_claim, jwt_verbs_claim, jwt_mask_claim, oidc_scopes, .. } = &self.config;
         let of_permissions = [jwt_tenants_claim, jwt_verbs_claim, jwt_mask_claim].map(String::as_str);
-        let claims: BTreeSet<_> =
+        let mut claims: BTreeSet<_> =
             self.admission.claims().chain(of_permissions).filter(|name| !name.is_empty()).collect();
+
+        // A provider knows `realm_access.roles` as `realm_access`. The dots of a URL nest nothing.
+        let outer_claims: Vec<_> = claims.iter().copied().filter_map(|name| name.split('.').next()).collect();
+        claims.extend(outer_claims.into_iter().filter(|name| !name.contains("://")));
 
         // Many providers give a claim such as `groups` only for the scope of that name.
         let of_claims =
@@ -248,7 +252,9 @@ impl Provider {
             ["email", "preferred_username", "sub"].into_iter().find_map(text).unwrap_or_default().to_owned();
         if !self.admission.admits(&claims) {
             let lacking = self.admission.lacking_claim(&claims);
-            let lacking = lacking.map(|claim| format!(", whose ID token lacks {claim}")).unwrap_or_default();
+            let is_address = lacking.is_some_and(|claim| ADDRESS_CLAIMS.contains(&claim));
+            let source = if is_address { "account" } else { "ID token" };
+            let lacking = lacking.map(|claim| format!(", whose {source} lacks {claim}")).unwrap_or_default();
             return Err(SignInError {
                 reason: Reason::NotAllowed,
                 detail: format!("you are {name}{lacking}"),
