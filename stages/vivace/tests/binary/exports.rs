@@ -94,3 +94,42 @@ async fn each_export_of_a_trace_is_stored_as_the_same_trace() {
     }
     process.stop().await;
 }
+
+#[tokio::test]
+async fn an_export_leaves_out_hidden_spans_and_mentions_the_mask_once() {
+    let data = tempfile::tempdir().unwrap();
+    let guarded = || {
+        let mut command = vivace(data.path());
+        command.env("VIVACE_ACCESS_CREDENTIALS_FILE", data.path().join("credentials.yaml"));
+        command
+    };
+    let add_login = |arguments: &[&str]| {
+        let output = guarded().args(["access", "add"]).args(arguments).output().unwrap();
+        String::from_utf8(output.stdout).unwrap().trim().to_owned()
+    };
+    let sender = add_login(&["sender", "--verbs", "write"]);
+    let reader = add_login(&["reader", "--verbs", "read", "--mask", r#"{ resource.service.name = "shop" }"#]);
+
+    let process = Running::start(&mut guarded()).await;
+    let ports = process.ports();
+    for id in [TRACE, &TRACE.replace('5', "6")] {
+        let body = request().to_string().replace(TRACE, id);
+        let post = http().post(format!("http://{}/v1/traces", ports["otlp_http"].address)).body(body);
+        assert_eq!(
+            post.bearer_auth(&sender).header("content-type", JSON).send().await.unwrap().status(),
+            200
+        );
+    }
+
+    let address = &ports["http"].address;
+    let mut export = vivace(data.path());
+    let output =
+        export.env("VIVACE_TOKEN", &reader).args(["export", "--endpoint", address]).output().unwrap();
+    let [lines, notes] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
+    assert_eq!((output.status.code(), notes.matches("your mask hides").count()), (Some(3), 1), "{notes}");
+    assert_eq!((lines.matches("shop").count(), lines.matches("stock").count()), (2, 0), "{lines}");
+
+    let filtered = http().get(format!("http://{address}/api/v2/traces/{TRACE}?stored=true&q={{status=ok}}"));
+    let answer = filtered.bearer_auth(&reader).send().await.unwrap().text().await.unwrap();
+    assert!(answer.contains("your mask hides") && answer.contains("the filter does not match"), "{answer}");
+}

@@ -76,7 +76,8 @@ impl Engine {
             let id = request.trace_id;
             compute(move || {
                 let _meter = budget.meter();
-                apply_filter(found, &filter, &id, &memory)
+                let warning = |spans| format!("{spans} spans that the filter does not match are left out");
+                apply_filter(found, &filter, &id, &memory, warning)
             })
             .await
         })
@@ -128,7 +129,9 @@ impl Engine {
 
         compute(move || {
             if as_stored {
-                return without_hidden(found, &filter_of(&visible, &budget)?, &id, &memory);
+                // An import would store the stripped form of hidden spans beside the originals.
+                let filter = filter_of(&visible, &budget)?;
+                return apply_filter(found, &filter, &id, &memory, |_| MASKED_TRACE.to_owned());
             }
             rewrite(&mut found, &memory, |trace| Ok((mask(trace, &id, &visible, &budget)?, ())))?;
             Ok(found)
@@ -162,38 +165,23 @@ fn decoding_growth(parts: &[Bytes], decoded_sizes: &[usize]) -> usize {
     growth
 }
 
-/// Removes the spans that the filter does not return, and says so in a warning.
+/// Removes the spans that the filter does not return, and adds the warning for their number.
 fn apply_filter(
     mut found: Answer<Trace>,
     filter: &TraceFilter,
     id: &TraceId,
     memory: &MemoryBudget,
+    warning: fn(usize) -> String,
 ) -> Result<Answer<Trace>, QueryError> {
     let spans_before = found.value.spans;
     found.value.spans = rewrite(&mut found, memory, |trace| filter.apply(trace, id))?;
 
     let left_out = spans_before.saturating_sub(found.value.spans);
     if left_out > 0 {
-        let message = format!("{left_out} spans that the filter does not match are left out");
-        found.warnings.truncated.get_or_insert(message);
-    }
-    Ok(found)
-}
-
-/// Removes hidden spans, and says so in a warning. An import would store their stripped form beside the originals.
-fn without_hidden(
-    mut found: Answer<Trace>,
-    visible: &TraceFilter,
-    id: &TraceId,
-    memory: &MemoryBudget,
-) -> Result<Answer<Trace>, QueryError> {
-    let hidden = rewrite(&mut found, memory, |trace| visible.split(trace, id))?;
-    let scopes = hidden.resource_spans.iter().flat_map(|resource| &resource.scope_spans);
-    let hidden_spans: usize = scopes.map(|scope| scope.spans.len()).sum();
-
-    found.value.spans -= hidden_spans;
-    if hidden_spans > 0 {
-        found.warnings.truncated.get_or_insert_with(|| MASKED_TRACE.to_owned());
+        found.warnings.truncated = Some(match found.warnings.truncated.take() {
+            Some(earlier) => format!("{earlier}; {}", warning(left_out)),
+            None => warning(left_out),
+        });
     }
     Ok(found)
 }
