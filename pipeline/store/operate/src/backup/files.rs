@@ -8,16 +8,18 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
+use object_store::memory::InMemory;
 use object_store::path::Path;
 use object_store::{GetOptions, ObjectStore, ObjectStoreExt};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tracing::warn;
+use vivace_block_builder::has_damaged_fingerprints;
 use vivace_ledger::BlockMeta;
 
 use super::error::{BackupError, Result, failed, unread};
-use super::verify::{verify_block, verify_content};
+use super::verify::verify_block;
 use super::window::{self, Window};
 
 /// Larger files are copied in parts of this size. S3 needs at least 5 MiB.
@@ -204,14 +206,15 @@ impl Copier {
         to: Option<&dyn ObjectStore>,
     ) -> Result<Checksum> {
         let content = file.read(from).await?;
-        if file.needs_verifying {
-            let _verifying = self.verifying.acquire().await.expect("the semaphore is never closed");
-            verify_content(&file.path, &content, file.listed.as_deref()).await?;
-        }
-        match to {
-            Some(to) => self.put(to, &file.path, content).await,
-            None => file.compare(crc32c::crc32c(&content)),
-        }
+        let in_memory = InMemory::new();
+        in_memory.put(&file.path, content.clone().into()).await.map_err(failed("write", &file.path))?;
+        let has_damaged_fingerprints = self.verify(file, Arc::new(in_memory)).await?;
+
+        let checksum = match to {
+            Some(to) => self.put(to, &file.path, content).await?,
+            None => file.compare(crc32c::crc32c(&content))?,
+        };
+        Ok(Checksum { has_damaged_fingerprints, ..checksum })
     }
 
     async fn copy_in_parts(
@@ -223,10 +226,7 @@ impl Copier {
         let path = &file.path;
         // Stores refuse a range beyond the end of a truncated file, with an error that does not tell of damage.
         file.compare_size(from.head(path).await.map_err(unread(path))?.size)?;
-        if file.needs_verifying {
-            let _verifying = self.verifying.acquire().await.expect("the semaphore is never closed");
-            verify_block(Arc::clone(from), path, file.bytes, file.listed.as_deref()).await?;
-        }
+        let has_damaged_fingerprints = self.verify(file, Arc::clone(from)).await?;
 
         let mut upload = match to {
             Some(to) => Some(to.put_multipart(path).await.map_err(failed("write", path))?),
@@ -254,7 +254,20 @@ impl Copier {
                 warn!(%path, %error, "the parts of an unfinished copy were not deleted");
             }
         }
-        copied
+        Ok(Checksum { has_damaged_fingerprints, ..copied? })
+    }
+
+    /// Decodes the file if it needs that. Returns whether it has damaged fingerprints beside its sound spans.
+    async fn verify(&self, file: &SourceFile, store: Arc<dyn ObjectStore>) -> Result<bool> {
+        if !file.needs_verifying {
+            return Ok(false);
+        }
+
+        let _verifying = self.verifying.acquire().await.expect("the semaphore is never closed");
+        verify_block(Arc::clone(&store), &file.path, file.bytes, file.listed.as_deref()).await?;
+
+        let Some(block) = &file.listed else { return Ok(false) };
+        has_damaged_fingerprints(&*store, block).await.map_err(unread(&file.path))
     }
 }
 
@@ -289,8 +302,6 @@ pub(crate) async fn sizes(store: &dyn ObjectStore, folder: &str) -> Result<HashM
 
 #[cfg(test)]
 mod tests {
-    use object_store::memory::InMemory;
-
     use super::*;
 
     #[tokio::test]

@@ -6,12 +6,11 @@ use std::sync::Arc;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::path::Path;
-use vivace_block_builder::has_damaged_fingerprints;
 use vivace_ledger::{BlockMeta, Chain, LedgerError, PartitionState};
 use vivace_log::LogError;
 use vivace_model::{Offset, Partition, UnixNanos, causes, counted};
 
-use super::error::{BackupError, Result, failed};
+use super::error::{BackupError, Result};
 use super::files::{Checksum, FILES_AT_ONCE, SourceFile, read, sizes};
 use super::manifest::Manifest;
 use super::point_writer::{PointWriter, Saved};
@@ -189,11 +188,7 @@ impl Run<'_> {
         let is_damaged = self.scrubbed.damage.iter().any(|damage| damage.unusable_file() == Some(&file.path));
         let is_present = self.present.get(&file.path) == Some(&file.bytes) && !is_damaged;
         let to = (!is_present).then_some(self.writer.to);
-        let mut checksum = self.writer.copier.copy(&file, &self.from.store, to).await?;
-
-        checksum.has_damaged_fingerprints =
-            has_damaged_fingerprints(&*self.from.store, block).await.map_err(failed("read", &file.path))?;
-        Ok(checksum)
+        self.writer.copier.copy(&file, &self.from.store, to).await
     }
 
     fn already_saved(&self, path: &Path) -> Option<Checksum> {

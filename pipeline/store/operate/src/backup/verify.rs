@@ -3,15 +3,13 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
-use object_store::memory::InMemory;
+use object_store::ObjectStore;
 use object_store::path::Path;
-use object_store::{ObjectStore, ObjectStoreExt};
 use vivace_block::{BlockError, BlockReader, BlockScan, Metrics, ReaderConfig};
 use vivace_ledger::BlockMeta;
 use vivace_model::BlockId;
 
-use super::error::{BackupError, Result, failed};
+use super::error::{BackupError, Result};
 use crate::audit;
 
 /// Reads the block one row group at a time, and compares it with what a ledger has `listed`.
@@ -34,13 +32,6 @@ pub(crate) async fn verify_block(
         Some(problem) => Err(BackupError::Damaged(path.clone(), problem)),
         None => Ok(()),
     }
-}
-
-/// As [`verify_block`], for a file that is in memory.
-pub(super) async fn verify_content(path: &Path, content: &Bytes, listed: Option<&BlockMeta>) -> Result<()> {
-    let store = InMemory::new();
-    store.put(path, content.clone().into()).await.map_err(failed("write", path))?;
-    verify_block(Arc::new(store), path, content.len() as u64, listed).await
 }
 
 /// What the file says of itself, for a block that is read without its ledger.
