@@ -6,7 +6,7 @@ use std::io::{self, BufRead, Read};
 
 use flate2::CrcReader;
 use flate2::bufread::DeflateDecoder;
-use memchr::{memchr, memmem};
+use memchr::memchr;
 
 use crate::output::{Output, Place};
 use crate::unread::Unread;
@@ -64,17 +64,22 @@ fn skip_directory(archive: &mut Window<'_>) -> bool {
         return true;
     }
 
-    // All files have been read, so a truncated directory loses nothing.
-    while !archive.ahead(END_BYTES).starts_with(END) {
+    // All files have been read, so a truncated directory loses nothing. The next archive may begin anywhere in it.
+    let mut end = u64::MAX;
+    while archive.offset < end {
+        let offset = archive.offset;
         let ahead = archive.ahead(END_BYTES);
-        let Some(last_start) = ahead.len().checked_sub(END.len()) else { return false };
-        let skipped = memmem::find(ahead, END).unwrap_or(last_start + 1);
-        archive.consume(skipped);
-    }
+        if ahead.is_empty() || ahead.starts_with(FILE) {
+            break;
+        }
+        if ahead.starts_with(END) {
+            let comment_bytes = ahead.get(END_BYTES - 2..END_BYTES).map_or(0, number);
+            end = offset + END_BYTES as u64 + comment_bytes;
+        }
 
-    let comment_bytes = archive.ahead(END_BYTES).get(END_BYTES - 2..END_BYTES).map_or(0, number);
-    let mut end = archive.by_ref().take(END_BYTES as u64 + comment_bytes);
-    io::copy(&mut end, &mut io::sink()).expect("a window keeps its error");
+        let next_candidate = memchr(FILE[0], &ahead[1..]).map_or(ahead.len(), |at| at + 1);
+        archive.consume((next_candidate as u64).min(end - offset) as usize);
+    }
 
     // Some programs pad an archive.
     while matches!(archive.ahead(1), [0 | b'\n' | b'\r' | b' ', ..]) {

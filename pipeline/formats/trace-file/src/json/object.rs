@@ -29,7 +29,8 @@ const TELLING_KEYS: [&str; 10] = [
     "SpanContext",
     "StartTime",
 ];
-/// A log line may have `traceId` and `id`, too. A span of Zipkin has one of these keys, or only those of the next list.
+/// A log line may have `traceId` and `id`, too. A span of Zipkin has one of these keys, or annotations, or only
+/// the keys of the next list.
 const ONLY_ZIPKIN_KEYS: [&str; 3] = ["localEndpoint", "remoteEndpoint", "binaryAnnotations"];
 const OTHER_ZIPKIN_KEYS: [&str; 13] = [
     "traceId",

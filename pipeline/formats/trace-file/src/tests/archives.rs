@@ -101,3 +101,14 @@ fn concatenated_archives_are_all_read() {
         assert_eq!((report.spans, report.problem_count), (1, 1), "{report:?}");
     }
 }
+
+#[test]
+fn a_truncated_directory_does_not_hide_the_next_archive() {
+    let [first, second] = [1, 2].map(|number| zip(&[("a", &protobuf([number]))], (DEFLATED, true)));
+    let directory = [&[0; 42][..], b"PK\x05\x06", &[0; 16], b"\x04\0note"].concat();
+
+    for cut in 0..directory.len() {
+        let report = open([&first[..], &directory[..cut], &second, &directory].concat()).1;
+        assert_eq!((report.spans, report.problem_count), (2, 0), "cut at {cut}: {report:?}");
+    }
+}
