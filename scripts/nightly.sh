@@ -6,10 +6,10 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 # As scripts/test.sh builds, which runs last.
-export RUSTC_WORKSPACE_WRAPPER="$PWD/scripts/compile-tests.sh"
+export RUSTC_WORKSPACE_WRAPPER="${RUSTC_WORKSPACE_WRAPPER:-$PWD/scripts/compile-tests.sh}"
 scripts/setup.sh
 scripts/service-tools.sh
-cargo build --workspace --bins --tests --locked
+cargo build --workspace --all-targets --locked
 .tools/nextest/bin/cargo-nextest nextest run --workspace --locked --profile services --run-ignored only --no-capture \
     --ignore-default-filter --filterset 'not default() and not test(/^drill::/)'
 VIVACE_ZONES=all .tools/nextest/bin/cargo-nextest nextest run --workspace --locked --profile services --run-ignored only \
