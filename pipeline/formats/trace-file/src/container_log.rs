@@ -59,17 +59,26 @@ pub(crate) fn is_container_log(head: &[u8]) -> bool {
     let lines = || head.split(|byte| matches!(byte, b'\n' | b'\r'));
     let is_of_runtime = |line: &[u8]| Prefixed::of(line).is_of_container() || DockerLine::of(line).is_some();
 
-    lines().any(is_of_runtime) || (lines().any(is_logged_span) && !is_only_json(lines()))
+    lines().any(is_of_runtime) || (lines().any(is_logged_span) && !is_reformatted_json(lines()))
 }
 
-/// Such a text needs no lines, so it may be indented in any way. Its last value may be cut.
-fn is_only_json<'a>(lines: impl Iterator<Item = &'a [u8]>) -> bool {
+/// Whether it is all JSON, but not laid out as exporters and loggers do it: they begin each object on a new line, and
+/// indent its members. Such a text cannot be read by lines. Its last value may be cut.
+fn is_reformatted_json<'a>(lines: impl Iterator<Item = &'a [u8]>) -> bool {
     let messages: Vec<_> = lines.map(|line| without_logger(Prefixed::of(line).message)).collect();
     let text = messages.join(&b'\n');
 
-    let first_error =
-        serde_json::Deserializer::from_slice(&text).into_iter::<IgnoredAny>().find_map(Result::err);
-    first_error.is_none_or(|error| error.is_eof())
+    let mut values = 0;
+    for value in serde_json::Deserializer::from_slice(&text).into_iter::<IgnoredAny>() {
+        if value.is_err_and(|error| !error.is_eof()) {
+            return false;
+        }
+        values += 1;
+    }
+
+    let first_lines = messages.iter().filter(|line| line.starts_with(b"{")).count();
+    first_lines != values
+        || !messages.iter().all(|line| matches!(line, [] | [b'}'] | [b'{' | b' ' | b'\t', ..]))
 }
 
 /// Without flags, `kubectl logs` and `docker logs` write no prefix, so only the spans tell that it is a log.
@@ -181,6 +190,11 @@ impl ContainerLog<'_, '_> {
     /// What cannot be read is a problem only if it may be a span.
     fn read_lines(&mut self, lines: &Lines) {
         let output = &mut *self.output;
+        if lines.bytes.ends_with(b" blob data]") {
+            let reason = "journalctl has left out this message, which may have spans: run it with --all";
+            return output.problem(Place::Lines(lines.first, 0), reason);
+        }
+
         let spans = output.report.spans;
         let problems = output.report.problem_count;
         let was_recognised = std::mem::take(&mut output.report.is_recognised);

@@ -41,7 +41,10 @@ impl<'a> Prefixed<'a> {
         take(colour);
         let container = match take(journal_time) {
             [] => take(|line| pod(line).or_else(|| compose_service(line))),
-            _ => take(|line| journal_process(line).map(|rest| compose_service(rest).unwrap_or(rest))),
+            _ => take(|line| {
+                journal_process(line)
+                    .map(|rest| compose_service(colour(rest).unwrap_or(rest)).unwrap_or(rest))
+            }),
         };
         take(colour);
         let time = take(timestamp);

@@ -47,7 +47,16 @@ struct Header {
 pub(crate) fn read(archive: &mut Window<'_>, layer: usize, output: &mut Output<'_>, read_layer: ReadLayer) {
     let outer_entry = output.entry.clone();
 
-    while output.limits.allows(0) && skip_directory(archive) {
+    // After a directory, the next archive may begin, as in `cat *.zip`.
+    while output.limits.allows(0) {
+        if matches!(archive.ahead(END.len()).get(..END.len()), Some(DIRECTORY | END)) {
+            skip_directory(archive);
+            if archive.ahead(1).is_empty() {
+                break;
+            }
+            continue;
+        }
+
         let place = Place::Byte(archive.offset);
         if let Err(reason) = read_file(archive, layer, output, read_layer) {
             output.problem(place, reason);
@@ -58,13 +67,8 @@ pub(crate) fn read(archive: &mut Window<'_>, layer: usize, output: &mut Output<'
     output.entry = outer_entry;
 }
 
-/// Returns whether a file should follow. After a directory, that is the first of the next archive, as in `cat *.zip`.
-fn skip_directory(archive: &mut Window<'_>) -> bool {
-    if !archive.ahead(DIRECTORY.len()).starts_with(DIRECTORY) {
-        return true;
-    }
-
-    // All files have been read, so a truncated directory loses nothing. The next archive may begin anywhere in it.
+/// All files have been read, so a truncated directory loses nothing. The next archive may begin anywhere in it.
+fn skip_directory(archive: &mut Window<'_>) {
     let mut end = u64::MAX;
     while archive.offset < end {
         let offset = archive.offset;
@@ -85,7 +89,6 @@ fn skip_directory(archive: &mut Window<'_>) -> bool {
     while matches!(archive.ahead(1), [0 | b'\n' | b'\r' | b' ', ..]) {
         archive.consume(1);
     }
-    !archive.ahead(1).is_empty()
 }
 
 /// After an error, it is not known where the next file begins.

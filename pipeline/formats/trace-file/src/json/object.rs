@@ -208,6 +208,7 @@ fn format_of(object: &[u8]) -> Result<Format, JsonError> {
     let mut inner = Format::Unknown;
     let mut has_foreign_key = false;
     let mut has_long_id = false;
+    let mut has_message = false;
     json.expect(b'{')?;
     while json.next_member(b'}')? {
         let name = json.name()?;
@@ -225,6 +226,7 @@ fn format_of(object: &[u8]) -> Result<Format, JsonError> {
 
         has_foreign_key |= !OTHER_ZIPKIN_KEYS.iter().any(|key| *key.as_bytes() == *name);
         let is_message = MESSAGE_KEYS.iter().any(|key| key.as_bytes().eq_ignore_ascii_case(&name));
+        has_message |= is_message;
 
         let value = json.raw()?;
         has_long_id |= *name == *b"id" && QUOTED_ID_BYTES.contains(&value.len());
@@ -242,7 +244,8 @@ fn format_of(object: &[u8]) -> Result<Format, JsonError> {
     let has_any = |keys: &[&str]| keys.iter().copied().any(has);
     let is_sparse_span = !has_foreign_key && (has_long_id || has("timestamp"));
     let mentions = |text: &str| memmem::find(object, text.as_bytes()).is_some();
-    let is_annotated_span = has("annotations") && (has("duration") || mentions("\"value\""));
+    let is_annotated_span =
+        has("annotations") && ((has("duration") && !has_message) || mentions("\"value\""));
     let suits_zipkin = has_any(&ONLY_ZIPKIN_KEYS) || is_annotated_span || is_sparse_span;
 
     Ok(if is_empty {

@@ -94,7 +94,8 @@ fn concatenated_archives_are_all_read() {
 
     for directory_bytes in [0, 1, 200_000] {
         let directory = [&vec![0; directory_bytes][..], b"PK\x05\x06", &[0; 16], b"\x04\0note\0\0"].concat();
-        let report = open([&first[..], &directory, &second, &directory].concat()).1;
+        let empty = &directory[directory_bytes..];
+        let report = open([&first[..], &directory, empty, &second, &directory].concat()).1;
         assert_eq!((report.spans, report.problem_count), (2, 0), "{report:?}");
 
         let report = open([&first[..], &directory, &second[1..]].concat()).1;

@@ -39,6 +39,10 @@ fn indented_json_of_several_containers_may_be_interleaved() {
         ["\x1b[36mshop-1  | \x1b[0m", "\x1b[33mmail-1  | \x1b[0m"],
         ["Jan  5 08:00:00 web-1 shop[41]: ", "2026-01-05T08:00:00+0100 web-1 shop[42]: "],
         ["Jan 05 08:00:00 web-1 docker[7]: shop-1  | ", "Jan 05 08:00:00 web-1 docker[7]: mail-1  | "],
+        [
+            "Jan 05 08:00:00 a b[7]: \x1b[36mshop-1  | \x1b[0m",
+            "Jan 05 08:00:00 a b[7]: \x1b[33mmail-1  | \x1b[0m",
+        ],
         ["[pod/shop-1/app] ", "[pod/shop-2/app] "],
     ] {
         let mut lines = interleaved([prefixed_lines(shop, &texts[0]), prefixed_lines(mail, &texts[1])]);
@@ -207,6 +211,13 @@ fn log_lines_between_console_spans_are_no_problem_without_a_prefix() {
         let report = open(format!(" * Serving\n{span}\n{{'sum': 1}}\n[INFO] \"GET /\" 200\n")).1;
         assert_eq!((report.spans, report.problem_count, report.log_lines), (1, 0, 3), "{span}: {report:?}");
 
+        let log_line = json!({"level": "info", "msg": "ready"});
+        let structured = open(format!("{log_line}\n{span}\n{log_line}\n")).1;
+        assert_eq!((structured.spans, structured.problem_count, structured.log_lines), (1, 0, 2), "{span}");
+
+        let late = open(format!("{span}\n").repeat(1000) + "stopped\n").1;
+        assert_eq!((late.spans, late.problem_count, late.log_lines), (1000, 0, 1), "{span}");
+
         let list = open(format!("[\n{span},\n{span}\n]")).1;
         assert_eq!((list.spans, list.problem_count), (2, 0), "{span}: {list:?}");
 
@@ -230,4 +241,13 @@ fn a_plain_log_reports_what_may_be_spans() {
         let report = open([log.as_bytes(), text].concat()).1;
         assert_eq!((report.spans, report.problem_count, report.log_lines), (1, 1, 1), "{text:?}: {report:?}");
     }
+}
+
+#[test]
+fn a_message_that_journalctl_has_left_out_is_reported() {
+    let prefix = "Jan 05 08:00:00 web-1 shop[41]:";
+    let report = open(format!("{prefix} {}\n{prefix} [358B blob data]\n", otlp([1]))).1;
+
+    assert_eq!((report.spans, report.problem_count), (1, 1), "{report:?}");
+    assert!(report.problems()[0].contains("--all"), "{report:?}");
 }

@@ -140,6 +140,7 @@ fn only_the_keys_of_zipkin_make_a_span_without_an_endpoint() {
         ),
         (json!({"traceId": TRACE, "id": "1767600000000", "name": "shop", "lvl": 30}), 0),
         (json!({"traceId": TRACE, "id": id(1), "msg": "saved", "annotations": []}), 0),
+        (json!({"traceId": TRACE, "id": "4711", "msg": "saved", "duration": 12, "annotations": []}), 0),
         (json!({"traceId": TRACE, "id": id(1), "annotations": []}), 1),
         (json!({"traceId": TRACE, "id": id(1), "duration": 12, "annotations": [], "zone": "a"}), 1),
     ] {
