@@ -100,6 +100,7 @@ async fn an_export_leaves_out_hidden_spans_and_mentions_the_mask_once() {
     let data = tempfile::tempdir().unwrap();
     let guarded = || {
         let mut command = vivace(data.path());
+        command.env("VIVACE_ACCESS_MODES", "tokens");
         command.env("VIVACE_ACCESS_CREDENTIALS_FILE", data.path().join("credentials.yaml"));
         command
     };
