@@ -178,7 +178,7 @@ def test_in_an_upgrade_all_that_change_nothing_are_notes(stack: Path) -> None:
 OTHER_VALUES = {
     "digest": "sha256:" + "0" * 64,
     "until": "2026-03-01T12:00:00Z",
-    **dict.fromkeys(["url", "endpoint", "serverAddress"], "https://other.example.com"),
+    **dict.fromkeys(["url", "endpoint", "serverAddress", "issuer"], "https://other.example.com"),
     **dict.fromkeys(["retention", "timeout", "searchRangeMax", "metricsRangeMax", "duration", "every", "keep"], "9h"),
     **dict.fromkeys(["config", "secretConfig"], {"VIVACE_A": {"name": "a", "key": "a"}}),
     **dict.fromkeys(["extraEnv", "parentRefs", "extraObjects"], [{"name": "other"}]),
@@ -191,6 +191,7 @@ OTHER_VALUES = {
     "credentials": {"a": {"verbs": ["read"]}},
     "timeouts": {"request": "1m"},
     "modes": ["tokens"],
+    "allow": ["@example.com"],
     "restorePoint": 7,
     "ipFamilies": ["IPv6"],
 }
@@ -209,6 +210,20 @@ def another(key: str, default: Any) -> Any:
     return OTHER_VALUES.get(name, {list: ["other"], dict: {"other": "other"}}.get(type(default), "other"))
 
 
+def other_values(values: Values) -> dict[str, Any]:
+    """Another value for each key that the chart interprets."""
+    given = dict(walk(values))
+    leaves = {key: given.get(key, value) for key, value in walk(DEFAULTS) if not (value and isinstance(value, dict))}
+    keys = [key for key in leaves if not any(part in key for part in (*VERBATIM, "annotations."))]
+    return {key: another(key, leaves[key]) for key in keys}
+
+
+def test_the_schema_allows_the_values_of_the_nightly_test() -> None:
+    """A new value with a pattern needs an entry in OTHER_VALUES."""
+    done = helm("template", "x", CHART, values=having(EVERYTHING, other_values(EVERYTHING)))
+    assert "specifications of the schema" not in done.stderr, done.stderr
+
+
 @pytest.mark.nightly
 def test_every_value_changes_something_or_is_named(stack: Path) -> None:
     def outcome(values: Values) -> str:
@@ -218,14 +233,13 @@ def test_every_value_changes_something_or_is_named(stack: Path) -> None:
 
     more = {"defaults.autoscaling.minReplicas": 2, "querier.autoscaling.enabled": False}
     values = having(EVERYTHING, more)
-    given, usual = dict(walk(values)), outcome(values)
-    leaves = {key: given.get(key, value) for key, value in walk(DEFAULTS) if not (value and isinstance(value, dict))}
-    keys = [key for key in leaves if not any(part in key for part in (*VERBATIM, "annotations."))]
-    same = [key for key in keys if outcome(having(values, {key: another(key, leaves[key])})) == usual]
+    usual = outcome(values)
+    changes = other_values(values)
+    same = [key for key, value in changes.items() if outcome(having(values, {key: value})) == usual]
     one = example("standalone")
     for key in same:
         assert key.startswith("standalone."), key
-        assert outcome(having(one, {key: another(key, leaves[key])})) != outcome(one), key
+        assert outcome(having(one, {key: changes[key]})) != outcome(one), key
 
 
 @pytest.mark.parametrize("name", ["minimal", "production", "operators", "ipv6"])
