@@ -5,13 +5,13 @@
 use std::collections::HashMap;
 use std::iter::repeat_n;
 
-use memchr::{memchr, memchr_iter, memchr2, memmem};
+use memchr::{memchr, memchr_iter, memchr2, memchr3, memmem};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
 use crate::json;
 use crate::limits::UNDIVIDED_MAX;
-use crate::log_prefixes::{Prefixed, without_logger};
+use crate::log_prefixes::{Prefixed, begins_console_span, without_logger};
 use crate::output::{Output, Place};
 use crate::window::Window;
 
@@ -45,6 +45,9 @@ const SPAN_MARKS: [&str; 18] = [
     r#"\"SpanContext\""#,
     r#"\"localEndpoint\""#,
 ];
+/// How gzip, zstd and zip begin, and the tags of a span id in the protobuf of OTLP and Zipkin.
+const BINARY_MARKS: [&[u8]; 5] =
+    [b"\x1f\x8b\x08", b"\x28\xb5\x2f\xfd", b"PK\x03\x04", b"\x12\x08", b"\x1a\x08"];
 
 /// The JSON of a span has all fields of one of these lists, in any spelling. A log line has only some.
 const SPAN_FIELDS: [&[&str]; 3] = [
@@ -83,13 +86,10 @@ fn is_reformatted_json<'a>(lines: impl Iterator<Item = &'a [u8]>) -> bool {
 
 /// Without flags, `kubectl logs` and `docker logs` write no prefix, so only the spans tell that it is a log.
 fn is_logged_span(line: &[u8]) -> bool {
-    let has = |mark: &str| memmem::find(line, mark.as_bytes()).is_some();
-    let is_of_python = line.starts_with(br#"    "kind": "SpanKind."#)
-        || (line.starts_with(br#"{"name": "#) && has(r#""kind": "SpanKind."#));
-    let is_of_go =
-        line == b"\t\"SpanContext\": {" || (line.starts_with(br#"{"Name":"#) && has(r#""SpanContext":"#));
+    let is_of_indented_span =
+        line.starts_with(br#"    "kind": "SpanKind."#) || line == b"\t\"SpanContext\": {";
 
-    is_of_python || is_of_go || without_logger(line).len() < line.len()
+    is_of_indented_span || begins_console_span(line) || without_logger(line).len() < line.len()
 }
 
 pub(crate) fn read(text: &mut Window<'_>, layer: usize, output: &mut Output<'_>) {
@@ -170,6 +170,9 @@ impl ContainerLog<'_, '_> {
                     self.read_lines(&document);
                 }
             }
+            _ if from_late_brace(&line.bytes).is_some() && !self.documents.has(&source) => {
+                self.documents.put(source, line);
+            }
             _ => self.read_lines(&line),
         }
     }
@@ -192,6 +195,7 @@ impl ContainerLog<'_, '_> {
         let output = &mut *self.output;
         if lines.bytes.ends_with(b" blob data]") {
             let reason = "journalctl has left out this message, which may have spans: run it with --all";
+            output.report.is_recognised = true;
             return output.problem(Place::Lines(lines.first, 0), reason);
         }
 
@@ -199,7 +203,7 @@ impl ContainerLog<'_, '_> {
         let problems = output.report.problem_count;
         let was_recognised = std::mem::take(&mut output.report.is_recognised);
 
-        let mut text = without_logger(&lines.bytes);
+        let mut text = from_late_brace(&lines.bytes).unwrap_or_else(|| without_logger(&lines.bytes));
         json::read(&mut Window::new(&mut text, output.limits, self.layer + 1), lines.first, output);
 
         let report = &mut output.report;
@@ -212,15 +216,23 @@ impl ContainerLog<'_, '_> {
     }
 }
 
+/// The text from its first brace on, if that ends a line of other output, as in `^C{` or pytest's `test_pay.py .{`.
+fn from_late_brace(text: &[u8]) -> Option<&[u8]> {
+    let (before, rest) = text.split_at(memchr3(b'{', b'"', b'\n', text)?);
+    let is_after_output = before.iter().any(|byte| !b" \t[]},".contains(byte));
+
+    (is_after_output && matches!(rest, [b'{'] | [b'{', b'\n', ..])).then_some(rest)
+}
+
 /// Whether it has a mark of spans, or is a part of some JSON whose rest is missing.
 fn may_be_span(text: &[u8]) -> bool {
     let has = |mark: &str| memmem::find(text, mark.as_bytes()).is_some();
     let is_unbalanced = memchr_iter(b'{', text).count() != memchr_iter(b'}', text).count();
     let is_cut = is_unbalanced && (has("\"") || has("}]") || text.trim_ascii() == b"{");
     let is_member = text.trim_ascii_start().starts_with(b"\"") && has("\":");
-    let has_gzip = memmem::find(text, b"\x1f\x8b\x08").is_some();
+    let is_binary = BINARY_MARKS.iter().any(|mark| memmem::find(text, mark).is_some());
 
-    is_cut || is_member || has_gzip || has_span_mark(text) || has_span_fields(text)
+    is_cut || is_member || is_binary || has_span_mark(text) || has_span_fields(text)
 }
 
 fn has_span_fields(text: &[u8]) -> bool {
@@ -324,6 +336,10 @@ impl Unfinished {
     fn put(&mut self, source: Vec<u8>, lines: Lines) {
         self.bytes += ENTRY_BYTES + source.len() + lines.bytes.len();
         self.by_source.insert(source, lines);
+    }
+
+    fn has(&self, source: &[u8]) -> bool {
+        self.by_source.contains_key(source)
     }
 
     fn take(&mut self, source: &[u8]) -> Option<Lines> {

@@ -172,7 +172,15 @@ fn logger(line: &[u8]) -> Option<&[u8]> {
 }
 
 pub(crate) fn begins_spans(message: &[u8]) -> bool {
-    SPAN_STARTS.iter().any(|start| message.starts_with(start))
+    SPAN_STARTS.iter().any(|start| message.starts_with(start)) || begins_console_span(message)
+}
+
+/// Whether it is a span of Python's or Go's console exporter without indentation.
+pub(crate) fn begins_console_span(message: &[u8]) -> bool {
+    let has = |mark: &str| memmem::find(message, mark.as_bytes()).is_some();
+
+    (message.starts_with(br#"{"name": "#) && has(r#""kind": "SpanKind."#))
+        || (message.starts_with(br#"{"Name":"#) && has(r#""SpanContext":"#))
 }
 
 fn after(end: u8, text: &[u8]) -> Option<&[u8]> {

@@ -218,6 +218,19 @@ fn log_lines_between_console_spans_are_no_problem_without_a_prefix() {
         let late = open(format!("{span}\n").repeat(1000) + "stopped\n").1;
         assert_eq!((late.spans, late.problem_count, late.log_lines), (1000, 0, 1), "{span}");
 
+        for output in ["^C", "test_pay.py .", "[main] INFO "] {
+            let report =
+                open(format!("Config {{\n  port: 1\n}}\nopen {{\n{output}{span}\n{output}{span}\n")).1;
+            assert_eq!(
+                (report.spans, report.problem_count, report.log_lines),
+                (2, 0, 4),
+                "{span}: {report:?}"
+            );
+
+            let cut = open(format!("{output}{}\n{output}{span}\n", &span[..span.len() - 9])).1;
+            assert!(cut.problem_count > 0, "{span}: {cut:?}");
+        }
+
         let list = open(format!("[\n{span},\n{span}\n]")).1;
         assert_eq!((list.spans, list.problem_count), (2, 0), "{span}: {list:?}");
 
@@ -229,11 +242,14 @@ fn log_lines_between_console_spans_are_no_problem_without_a_prefix() {
 #[test]
 fn a_plain_log_reports_what_may_be_spans() {
     let log = format!("GET /report?span_id=1&start_time=1&end_time=2\nINFO {}\n", otlp([1]));
-    let unread: [&[u8]; 5] = [
+    let unread: [&[u8]; 8] = [
         br#"INFO {"data":[{"spans":[{"spanID":"2","operationName":"pay","startTime":1}]}]}"#,
         br#"INFO [{"traceId":"1","id":"2","timestamp":1,"duration":2}]"#,
         br#"{"span_id":"2","parent_id":"1","start":1,"duration_ms":2}"#,
         b"\x1f\x8b\x08\x01",
+        b"\x28\xb5\x2f\xfd\x01",
+        b"PK\x03\x04\x14",
+        b"\x100123456789abcdef\x12\x0801234567",
         b"{",
     ];
 
@@ -250,4 +266,7 @@ fn a_message_that_journalctl_has_left_out_is_reported() {
 
     assert_eq!((report.spans, report.problem_count), (1, 1), "{report:?}");
     assert!(report.problems()[0].contains("--all"), "{report:?}");
+
+    let only_blob = open(format!("{prefix} [358B blob data]\n")).1;
+    assert!(only_blob.is_recognised, "a folder or archive must not skip it: {only_blob:?}");
 }
