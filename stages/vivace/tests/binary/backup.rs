@@ -160,6 +160,10 @@ async fn damaged_fingerprints_are_reported_and_cost_no_span() {
     }
     ends(vivace(&new).arg("restore").arg(&backup), 0, "Restored 1 spans");
     has_the_trace(&mut vivace(&new)).await;
+
+    let bucket = tempfile::tempdir().unwrap();
+    ends(on_bucket(&data, bucket.path()).arg("move"), 0, "damaged fingerprints");
+    has_the_trace(&mut on_bucket(&data, bucket.path())).await;
 }
 
 #[tokio::test]

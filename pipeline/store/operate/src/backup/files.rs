@@ -158,6 +158,10 @@ impl Copier {
     ) -> Result<Vec<BackupError>> {
         let copies = stream::iter(files).map(async |file| match self.copy(&file, from, to).await {
             Err(error) if error.unusable_file().is_some() => Ok(Some(error)),
+            Ok(checksum) if checksum.has_damaged_fingerprints => {
+                warn!(path = %file.path, "a block has damaged fingerprints, but its spans are sound");
+                Ok(None)
+            }
             copied => copied.map(|_| None),
         });
         copies.buffer_unordered(FILES_AT_ONCE).try_filter_map(|found| ready(Ok(found))).try_collect().await
