@@ -32,6 +32,8 @@ pub struct Chunk {
     pub offset_index: Range<u64>,
     /// The format's number of the compression.
     pub(crate) codec: u64,
+    /// A bit for each encoding of its data pages, or 0 if the footer does not list them.
+    encodings: u32,
     /// Where the start of the bloom filter is written in the footer.
     pub(super) filter_field: Range<usize>,
 }
@@ -76,7 +78,7 @@ impl Chunk {
         thrift.fields(kind, |thrift, id, kind| match id {
             4..=7 | 9 | 11 | 15 => integers.read(thrift, id, kind),
             12 => chunk.read_statistics(thrift, kind, footer),
-            13 => all_in_dictionary(thrift, kind).map(|all| chunk.all_in_dictionary = all),
+            13 => chunk.read_encodings(thrift, kind),
             14 => {
                 let start = thrift.position();
                 integers.read(thrift, id, kind).map(|()| chunk.filter_field = start..thrift.position())
@@ -103,6 +105,31 @@ impl Chunk {
         })
     }
 
+    /// Reads a list of `PageEncodingStats`.
+    fn read_encodings(&mut self, thrift: &mut Thrift<'_>, kind: Kind) -> Option<()> {
+        thrift.elements(kind, |thrift, kind| {
+            let mut integers = Integers::default();
+            thrift.fields(kind, |thrift, id, kind| match id {
+                1 | 2 => integers.read(thrift, id, kind),
+                _ => thrift.skip(kind),
+            })?;
+            let (page, encoding) = (integers.0[1]?, integers.0[2]?);
+            if page != PageType::DICTIONARY_PAGE as u64 {
+                self.encodings |= 1_u32.checked_shl(u32::try_from(encoding).ok()?)?;
+            }
+            Some(())
+        })?;
+
+        let of_dictionary = bit(Encoding::RLE_DICTIONARY) | bit(Encoding::PLAIN_DICTIONARY);
+        self.all_in_dictionary = self.encodings != 0 && self.encodings & !of_dictionary == 0;
+        Some(())
+    }
+
+    /// Whether a data page may have this encoding. A page names it in its header, which its checksum does not cover.
+    pub(crate) const fn allows_encoding(&self, encoding: Encoding) -> bool {
+        self.encodings == 0 || self.encodings & bit(encoding) != 0
+    }
+
     /// The least and the greatest value of a type of `N` bytes; none if they are unknown.
     #[must_use]
     pub fn bounds<const N: usize, T>(&self, value: impl Fn([u8; N]) -> T) -> Option<(T, T)> {
@@ -111,22 +138,6 @@ impl Chunk {
     }
 }
 
-/// Reads a list of `PageEncodingStats`.
-fn all_in_dictionary(thrift: &mut Thrift<'_>, kind: Kind) -> Option<bool> {
-    let (mut any, mut all) = (false, true);
-    thrift.elements(kind, |thrift, kind| {
-        let mut integers = Integers::default();
-        thrift.fields(kind, |thrift, id, kind| match id {
-            1 | 2 => integers.read(thrift, id, kind),
-            _ => thrift.skip(kind),
-        })?;
-        let (page, encoding) = (integers.0[1]?, integers.0[2]?);
-        if page != PageType::DICTIONARY_PAGE as u64 {
-            any = true;
-            all &=
-                encoding == Encoding::RLE_DICTIONARY as u64 || encoding == Encoding::PLAIN_DICTIONARY as u64;
-        }
-        Some(())
-    })?;
-    Some(any && all)
+const fn bit(encoding: Encoding) -> u32 {
+    1 << encoding as u32
 }

@@ -32,7 +32,8 @@ pub fn check_leaf(fetched: &Arc<Fetched>, index: &LeafIndex) -> Decoded<()> {
             return wrong("it has more pages than its index");
         };
         let rows = index.rows_of(number);
-        if !is_complete(&page, max_rep, max_def, rows.len()) {
+        if !index.chunk.allows_encoding(page.encoding()) || !is_complete(&page, max_rep, max_def, rows.len())
+        {
             return wrong("a data page is damaged");
         }
         let rows = PageRows::new(slice::from_ref(&rows), &rows);

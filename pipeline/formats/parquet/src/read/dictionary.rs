@@ -121,6 +121,10 @@ fn strings<T: ByteArrayType<Offset = i32>>(bytes: &[u8], count: usize) -> Decode
         texts.extend_from_slice(take_string(&mut rest).ok_or("a dictionary is cut off")?);
         offsets.push(i32::try_from(texts.len())?);
     }
+    // The count is in the page's header, which its checksum does not cover.
+    if !rest.is_empty() {
+        return Err("a dictionary has more than its values".into());
+    }
     let offsets = OffsetBuffer::new(ScalarBuffer::from(offsets));
     Ok(GenericByteArray::try_new(offsets, Buffer::from_vec(texts), None)?)
 }

@@ -199,7 +199,10 @@ impl<'a> Pages<'a> {
                     None => {
                         let page = reader.get_next_page()?.ok_or_else(|| wrong("a page is missing"))?;
                         let page = inflate(index, page)?;
-                        if !page.is_data_page() || !fits(&page, max_rep, page_rows.len()) {
+                        if !page.is_data_page()
+                            || !index.chunk.allows_encoding(page.encoding())
+                            || !fits(&page, max_rep, page_rows.len())
+                        {
                             return Err(wrong("a data page is damaged"));
                         }
                         if let Some(kept) = kept {

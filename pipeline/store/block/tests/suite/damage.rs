@@ -254,6 +254,33 @@ async fn a_flipped_byte_in_any_page_is_found() {
     }
 }
 
+/// A page's checksum does not cover its header, which has its encoding and its number of values.
+#[test]
+fn a_damaged_page_header_gives_no_wrong_answer() {
+    const ZSTD_MAGIC: &[u8] = b"\x28\xb5\x2f\xfd";
+    /// As Thrift writes it. Any bytes are valid values in this encoding.
+    const BYTE_STREAM_SPLIT: u8 = 18;
+
+    let metadata = ParquetMetaDataReader::new().parse_and_finish(&Bytes::from_static(intact())).unwrap();
+    let columns = metadata.row_group(1).columns();
+    let column = |path: &str| columns.iter().find(|column| column.column_path().string() == path).unwrap();
+
+    for start in [
+        column("name").dictionary_page_offset().unwrap(),
+        column("start_time").data_page_offset(),
+        column("span_id").data_page_offset(),
+        column("events.list.element.time").data_page_offset(),
+    ] {
+        for at in (start as usize..).take_while(|at| !intact()[*at..].starts_with(ZSTD_MAGIC)) {
+            for value in [0, BYTE_STREAM_SPLIT] {
+                let mut bytes = intact().to_vec();
+                bytes[at] = value;
+                look_up(bytes, intact().len() as u64);
+            }
+        }
+    }
+}
+
 /// Without checksums, these damaged ids were returned as data.
 #[tokio::test]
 async fn flipped_ids_are_not_served() {
