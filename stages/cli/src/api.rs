@@ -373,7 +373,9 @@ mod tests {
 
     #[tokio::test]
     async fn errors_are_one_line_that_says_what_to_do() {
-        let nobody = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+        let not_listening = tokio::net::TcpSocket::new_v4().unwrap();
+        not_listening.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let nobody = not_listening.local_addr().unwrap();
         let endpoint = Some(format!("http://me:secret@{nobody}"));
         let options = Options { endpoint, ..Options::default() };
         let api = Api::new(QUERY_API, &options).unwrap();

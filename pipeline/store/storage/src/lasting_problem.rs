@@ -347,7 +347,9 @@ mod tests {
         ] {
             assert_eq!(answered(status, body).await, None, "{status} {body}");
         }
-        let nobody = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
+        let not_listening = tokio::net::TcpSocket::new_v4().unwrap();
+        not_listening.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let nobody = not_listening.local_addr().unwrap();
         let error = client(format!("http://{nobody}"), true).list_with_delimiter(None).await.unwrap_err();
         assert_eq!(find(STORAGE_URL, URL, &error), None, "{error}");
     }

@@ -150,7 +150,9 @@ fn a_stage_of_its_own_needs_kafka() {
 
 #[test]
 fn a_kafka_that_is_not_there_is_waited_for_and_named() {
-    let nobody = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let not_listening = tokio::net::TcpSocket::new_v4().unwrap();
+    not_listening.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let nobody = not_listening.local_addr().unwrap().to_string();
     let settings = [
         ("VIVACE_KAFKA_BROKERS", nobody.as_str()),
         ("VIVACE_STORAGE_URL", "file:///tmp"),

@@ -1,12 +1,13 @@
 //! A process whose output nobody reads goes on.
 
 use std::io::{PipeReader, Read, Write, pipe};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpStream};
 use std::process::{Child, Command};
 use std::sync::mpsc::sync_channel;
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
+use tokio::net::TcpSocket;
 
 /// What a pipe takes on Linux before it is full.
 const PIPE_BYTES: usize = 64 << 10;
@@ -15,6 +16,8 @@ const PIPE_BYTES: usize = 64 << 10;
 struct Process {
     child: Child,
     http: SocketAddr,
+    /// Keeps the kernel from giving the port to another test.
+    _reserved: TcpSocket,
     _unread: PipeReader,
     _data: tempfile::TempDir,
 }
@@ -29,7 +32,10 @@ impl Drop for Process {
 
 fn start() -> Process {
     let data = tempfile::tempdir().unwrap();
-    let http = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let reserved = TcpSocket::new_v4().unwrap();
+    reserved.set_reuseaddr(true).unwrap();
+    reserved.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let http = reserved.local_addr().unwrap();
     let (unread, mut full) = pipe().unwrap();
     full.write_all(&vec![b'x'; PIPE_BYTES]).unwrap();
     let child = Command::new(env!("CARGO_BIN_EXE_vivace"))
@@ -45,7 +51,7 @@ fn start() -> Process {
         .stderr(full)
         .spawn()
         .unwrap();
-    Process { child, http, _unread: unread, _data: data }
+    Process { child, http, _reserved: reserved, _unread: unread, _data: data }
 }
 
 /// The answer to a GET; none while the port is closed.

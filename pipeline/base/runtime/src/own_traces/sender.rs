@@ -240,8 +240,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_receiver_that_is_down_has_the_right_port() {
-        let (listener, address) = listen().await;
-        drop(listener);
+        let not_listening = tokio::net::TcpSocket::new_v4().unwrap();
+        not_listening.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let address = format!("http://{}", not_listening.local_addr().unwrap());
         assert_eq!(failure(address).await, "SETTING did not take spans");
     }
 }
