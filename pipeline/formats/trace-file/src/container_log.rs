@@ -96,6 +96,7 @@ pub(crate) fn read(text: &mut Window<'_>, layer: usize, output: &mut Output<'_>)
     let before = (output.report.spans, output.report.problem_count);
     let mut log = ContainerLog {
         partial_lines: Unfinished::default(),
+        openings: Unfinished::default(),
         documents: Unfinished::default(),
         layer,
         output,
@@ -122,6 +123,8 @@ pub(crate) fn read(text: &mut Window<'_>, layer: usize, output: &mut Output<'_>)
 
 struct ContainerLog<'r, 'o> {
     partial_lines: Unfinished,
+    /// Other output that ends with a brace. It begins JSON only if a member follows.
+    openings: Unfinished,
     /// Indented JSON whose last line has not come yet.
     documents: Unfinished,
     layer: usize,
@@ -152,6 +155,14 @@ impl ContainerLog<'_, '_> {
 
     /// Exporters indent all but the first and the last line of a span, so log lines may come between them.
     fn add_joined(&mut self, source: Vec<u8>, line: Lines) {
+        if let Some(opening) = self.openings.take(&source) {
+            if line.bytes.trim_ascii_start().starts_with(b"\"") {
+                self.documents.put(source.clone(), opening);
+            } else {
+                self.read_lines(&opening);
+            }
+        }
+
         let goes_on = matches!(line.bytes.trim_ascii_end(), [.., b'{' | b'[' | b',']);
         match without_logger(&line.bytes).first() {
             Some(b'{' | b'[') if goes_on => {
@@ -171,22 +182,22 @@ impl ContainerLog<'_, '_> {
                 }
             }
             _ if from_late_brace(&line.bytes).is_some() && !self.documents.has(&source) => {
-                self.documents.put(source, line);
+                self.openings.put(source, line);
             }
             _ => self.read_lines(&line),
         }
     }
 
     const fn unfinished_bytes(&self) -> usize {
-        self.partial_lines.bytes + self.documents.bytes
+        self.partial_lines.bytes + self.openings.bytes + self.documents.bytes
     }
 
     fn read_unfinished(&mut self) {
         for (source, line) in self.partial_lines.take_all() {
             self.add_joined(source, line);
         }
-        for (_, document) in self.documents.take_all() {
-            self.read_lines(&document);
+        for (_, lines) in self.openings.take_all().into_iter().chain(self.documents.take_all()) {
+            self.read_lines(&lines);
         }
     }
 

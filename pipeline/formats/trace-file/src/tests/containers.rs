@@ -227,6 +227,9 @@ fn log_lines_between_console_spans_are_no_problem_without_a_prefix() {
                 "{span}: {report:?}"
             );
 
+            let traceback = open(format!("    x = {{\n  File \"b.py\", line 2\n{output}{span}\n")).1;
+            assert_eq!((traceback.spans, traceback.problem_count), (1, 0), "{span}: {traceback:?}");
+
             let cut = open(format!("{output}{}\n{output}{span}\n", &span[..span.len() - 9])).1;
             assert!(cut.problem_count > 0, "{span}: {cut:?}");
         }
