@@ -22,8 +22,6 @@ pub struct Chunk {
     pub max: Option<Bytes>,
     /// Number of nulls.
     pub nulls: Option<u64>,
-    /// Whether all pages are known to refer to the dictionary.
-    pub all_in_dictionary: bool,
     /// Its bloom filter.
     pub filter: Range<u64>,
     /// Its column index.
@@ -113,16 +111,20 @@ impl Chunk {
                 1 | 2 => integers.read(thrift, id, kind),
                 _ => thrift.skip(kind),
             })?;
-            let (page, encoding) = (integers.0[1]?, integers.0[2]?);
+            let page = integers.0[1]?;
+            let encoding = integers.0[2]?;
             if page != PageType::DICTIONARY_PAGE as u64 {
                 self.encodings |= 1_u32.checked_shl(u32::try_from(encoding).ok()?)?;
             }
             Some(())
-        })?;
+        })
+    }
 
+    /// Whether all pages are known to refer to the dictionary.
+    #[must_use]
+    pub const fn all_in_dictionary(&self) -> bool {
         let of_dictionary = bit(Encoding::RLE_DICTIONARY) | bit(Encoding::PLAIN_DICTIONARY);
-        self.all_in_dictionary = self.encodings != 0 && self.encodings & !of_dictionary == 0;
-        Some(())
+        self.encodings != 0 && self.encodings & !of_dictionary == 0
     }
 
     /// Whether a data page may have this encoding. A page names it in its header, which its checksum does not cover.

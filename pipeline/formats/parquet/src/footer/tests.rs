@@ -66,7 +66,7 @@ fn a_walk_finds_what_the_library_finds() {
         assert_eq!(chunk.max.as_deref(), statistics.max_bytes_opt());
         assert_eq!(chunk.nulls, statistics.null_count_opt());
         let encodings = column.page_encoding_stats_mask().unwrap();
-        assert_eq!(chunk.all_in_dictionary, encodings.is_only(Encoding::RLE_DICTIONARY));
+        assert_eq!(chunk.all_in_dictionary(), encodings.is_only(Encoding::RLE_DICTIONARY));
         assert_eq!(chunk.filter.start, column.bloom_filter_offset().unwrap_or(0).unsigned_abs());
         assert_eq!(chunk.filter.clone().count(), column.bloom_filter_length().unwrap_or(0) as usize);
     }

@@ -89,7 +89,7 @@ impl Group {
     /// The dictionary of a string chunk, if it includes all values.
     pub(super) fn dictionary(&self, leaf: usize) -> Decoded<Option<FilterKey>> {
         let index = self.index.leaf(leaf)?;
-        let found = index.chunk.all_in_dictionary && !index.dictionary().is_empty();
+        let found = index.chunk.all_in_dictionary() && !index.dictionary().is_empty();
         let found = found && index.column.physical_type() == Type::BYTE_ARRAY;
         Ok(found.then_some(FilterKey { group: self.number, leaf, kind: FilterKind::Dictionary }))
     }
