@@ -4,9 +4,9 @@
 Usage: scripts/golden.py BINARY [RELEASE]
 
 Runs the binary with a few traces until its folder has each format in it: records, ledger entries and snapshots, blocks,
-merged and replayed ones too, digests, and checkpoints of the metrics-generator. The newest traces are only in the log when
-it is killed. A backup of all this goes into the archive, too. The tests in stages/vivace/tests/binary/releases then want
-the same answers and names of the current code.
+merged and replayed ones too, digests, checkpoints of the metrics-generator, and an open incident in the journal. The newest
+traces are only in the log when it is killed. A backup of all this goes into the archive, too, as does the incident's message.
+The tests in stages/vivace/tests/binary/releases then want the same answers and names of the current code.
 
 RELEASE names the files; by default it is the commit. Run it in the checkout of the binary: metrics are those of its docs.
 """
@@ -38,6 +38,10 @@ TRACE_AGE_SECONDS = 16 * 60 * 60
 # The calls of a small day are counted once it spans twelve hours, or is over. This trace is the one that ends it.
 LATE_TRACE = 9
 LATE_SECONDS = 14 * 60 * 60
+# An outage follows a healthy time, and lasts until now.
+HEALTHY_SECONDS = 30 * 60
+OUTAGE_SECONDS = 8 * 60
+WEBHOOK_PATH = "/incidents"
 # The compactor takes the day as settled, and its one block as large enough for rollups.
 SETTLED = {
     "VIVACE_COMPACTOR_SETTLE_AFTER": "1s",
@@ -47,10 +51,14 @@ SETTLED = {
 
 
 class Receiver(BaseHTTPRequestHandler):
-    """Takes samples like Prometheus, and forgets them."""
+    """Takes samples like Prometheus, and forgets them. As a webhook, it keeps the messages."""
+
+    messages: list[bytes] = []
 
     def do_POST(self):
-        self.rfile.read(int(self.headers["Content-Length"]))
+        body = self.rfile.read(int(self.headers["Content-Length"]))
+        if self.path == WEBHOOK_PATH:
+            self.messages.append(body)
         self.send_response(204)
         self.end_headers()
 
@@ -79,6 +87,8 @@ class Vivace:
             "VIVACE_TOPICS_PARTITIONS": "1",
             "VIVACE_COMPACTOR_GRACE": "0s",
             "VIVACE_METRICS_GENERATOR_REMOTE_WRITE_URL": "http://127.0.0.1:%d" % receiver.server_port,
+            "VIVACE_INCIDENTS_WEBHOOK_URL": f"http://127.0.0.1:{receiver.server_port}{WEBHOOK_PATH}",
+            "VIVACE_INCIDENTS_PAGE_URL": "https://traces.example.com",
             "VIVACE_LOG_LEVEL": "warn",
         }
         # Early releases lack some of them.
@@ -86,6 +96,7 @@ class Vivace:
         self.settings = {name: value for name, value in self.settings.items() if name in known}
         self.builds_digests = "VIVACE_COMPACTOR_DIGESTS_ENABLED" in known
         self.generates_metrics = "VIVACE_METRICS_GENERATOR_REMOTE_WRITE_URL" in known
+        self.sends_incidents = "VIVACE_INCIDENTS_WEBHOOK_URL" in known
 
     def start(self, block_age, log=None, more_settings=None):
         settings = self.settings | {"VIVACE_INGESTER_BLOCK_AGE_MAX": block_age} | (more_settings or {})
@@ -176,6 +187,32 @@ def trace(number, started):
     return {"resourceSpans": [front, service("stock", span(3, "reserve", 2, 2, **failed))]}
 
 
+def outage(now: int) -> dict[str, object]:
+    """Requests of one operation, of which the latest ones all fail."""
+    spans = []
+    for age in range(1, HEALTHY_SECONDS + OUTAGE_SECONDS, 2):
+        start = (now - age) * 1_000_000_000
+        span = {"traceId": f"f{age:031x}", "spanId": f"{1:016x}", "name": "pay", "kind": 2}
+        span |= {"startTimeUnixNano": str(start), "endTimeUnixNano": str(start + 20_000_000)}
+        if age < OUTAGE_SECONDS:
+            span["status"] = {"code": 2, "message": "card declined"}
+        spans.append(span)
+
+    resource = {"attributes": attributes(**{"service.name": {"stringValue": "checkout"}})}
+    return {"resourceSpans": [{"resource": resource, "scopeSpans": [{"spans": spans}]}]}
+
+
+def record_incident(vivace: Vivace) -> None:
+    """Leaves an open incident in the journal, and the message about it in incident.json."""
+    vivace.start("50ms")
+    vivace.send(outage(int(time.time())))
+    vivace.until(lambda: Receiver.messages)
+    # The gauge is set after the delivery is in the journal.
+    vivace.until(lambda: b'urgent="true"} 1' in vivace.get("/metrics"))
+    vivace.stop(signal.SIGTERM)
+    (vivace.folder / "incident.json").write_bytes(Receiver.messages[0])
+
+
 def requests(started):
     """What is asked: one path per kind of answer."""
     first = started // 1_000_000_000
@@ -257,6 +294,8 @@ def write_data(binary: str, archive: pathlib.Path) -> None:
             # One has indexes and rollups, and one the calls.
             vivace.until(lambda: len(vivace.files("store/digests/**/*.digest")) >= 2)
             vivace.stop(signal.SIGTERM)
+        if vivace.sends_incidents:
+            record_incident(vivace)
         vivace.start("1h")
         for number in range(STORED_TRACES, STORED_TRACES + UNSTORED_TRACES):
             vivace.send(trace(number, started))

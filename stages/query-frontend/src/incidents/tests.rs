@@ -1,7 +1,9 @@
 //! Which messages a series of looks leads to, also with several replicas and restarts; and what they say.
 
+use std::process::Command;
 use std::sync::Arc;
 
+use object_store::local::LocalFileSystem;
 use object_store::memory::InMemory;
 use object_store::{ObjectStore, ObjectStoreExt};
 use vivace_api::changes::{Change, ChangeKind, IncidentState, Worsening};
@@ -410,4 +412,25 @@ async fn a_mild_fragment_does_not_end_an_outage() {
     ];
     assert_eq!(replica.look(14, &over).await, NONE);
     assert_eq!(replica.look(19, &over).await, ["0-orders Ended"]);
+}
+
+#[tokio::test]
+async fn an_incident_that_release_0_5_has_sent_is_not_sent_again_and_ends_under_its_id() {
+    let data = tempfile::tempdir().unwrap();
+    let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/../vivace/tests/golden/ac80255b.tar.gz");
+    assert!(Command::new("tar").args(["-xzf", archive, "-C"]).arg(data.path()).status().unwrap().success());
+    let message = std::fs::read(data.path().join("incident.json")).unwrap();
+    let message: serde_json::Value = serde_json::from_slice(&message).unwrap();
+    let id = message["id"].as_str().unwrap();
+
+    let store = LocalFileSystem::new_with_prefix(data.path().join("store")).unwrap();
+    let mut replica = Replica::new(&Arc::new(store));
+    replica.journal.refresh().await.unwrap();
+    let since_ms = replica.journal.records().incidents[0].since_ms;
+
+    let open = Change { id: Some(id.into()), service: "checkout".into(), since_ms, ..errors(0) };
+    assert_eq!(replica.look_at(since_ms + 15 * MINUTE, std::slice::from_ref(&open)).await, NONE);
+
+    let over = Change { state: Some(IncidentState::Ended), until_ms: Some(since_ms + 20 * MINUTE), ..open };
+    assert_eq!(replica.look_at(since_ms + 60 * MINUTE, &[over]).await, [format!("{id} Ended")]);
 }
