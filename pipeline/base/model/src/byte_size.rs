@@ -118,9 +118,7 @@ impl<'de> Deserialize<'de> for ByteSize {
             }
             /// `30e6` is a float in YAML.
             fn visit_f64<E: de::Error>(self, bytes: f64) -> Result<ByteSize, E> {
-                // Floats are exact only up to 2^53.
-                let is_whole = bytes.fract() == 0.0 && (0.0..9e15).contains(&bytes);
-                if is_whole { Ok(ByteSize(bytes as u64)) } else { Err(E::custom(ByteSizeError)) }
+                crate::count::of_float(bytes).map(ByteSize).ok_or_else(|| E::custom(ByteSizeError))
             }
             fn visit_str<E: de::Error>(self, text: &str) -> Result<ByteSize, E> {
                 text.parse().map_err(E::custom)

@@ -20,10 +20,13 @@ overridable! {
         /// Which metrics are generated.
         processors: BTreeSet<Processor> = BTreeSet::from([Processor::ServiceGraphs, Processor::SpanMetrics]),
         /// Series per slot; the excess is counted with `metric_overflow="true"`. 0: no limit.
+        #[serde(deserialize_with = "crate::count::deserialize")]
         max_active_series: u32 = 1_000_000,
         /// Label combinations per slot, with the same overflow. 0: no limit.
+        #[serde(deserialize_with = "crate::count::deserialize")]
         max_active_entities: u32 = 100_000,
         /// Most values of a label; others become `__cardinality_overflow__`. 0: no limit.
+        #[serde(deserialize_with = "crate::count::deserialize")]
         max_cardinality_per_label: u32 = 0,
         /// Interval of samples, a multiple of 15 s. Zero: the default.
         #[serde(with = "crate::duration_text")]
@@ -35,6 +38,7 @@ overridable! {
         /// Largest growth from one bucket to the next.
         native_histogram_bucket_factor: f64 = 1.1,
         /// Most buckets; beyond it, resolution is halved. 0: no limit.
+        #[serde(deserialize_with = "crate::count::deserialize")]
         native_histogram_max_bucket_number: u32 = 100,
         /// Reset a histogram of reduced resolution after this time. Zero: never.
         #[serde(with = "crate::duration_text")]
@@ -82,6 +86,7 @@ overridable! {
         #[serde(with = "crate::duration_text")]
         wait: Duration = Duration::from_secs(10),
         /// Most spans that wait, in a slot. With more, they wait for a shorter time. 0: no limit.
+        #[serde(deserialize_with = "crate::count::deserialize")]
         max_items: u32 = 100_000,
         /// Upper bounds of buckets, in seconds.
         histogram_buckets: Vec<f64> = doubled(0.1, 8),

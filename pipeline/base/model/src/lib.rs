@@ -7,11 +7,13 @@ pub mod block;
 mod byte_size;
 mod clock;
 pub mod conventions;
+mod count;
 pub mod duration_text;
 mod error;
 mod generator_settings;
 mod ids;
 pub mod indexed_keys;
+mod indirect_sort;
 mod labels;
 mod metrics;
 mod named_enum;
@@ -46,6 +48,7 @@ pub use generator_settings::{
     SpanNameSanitization,
 };
 pub use ids::{IdError, SpanId, TraceId};
+pub use indirect_sort::IndirectSort;
 pub use labels::{PartitionLabel, ReasonLabel, TenantLabel, TopicLabel};
 pub use metrics::{NamedTenants, histogram, register_metric};
 pub use offset::{Offset, OffsetRange, Partition};

@@ -74,6 +74,7 @@ struct OverridesFile {
 #[serde(default)]
 pub struct TenantOverrides {
     /// Number of partitions that the tenant's traces are hashed over, so that a small tenant makes few blocks; 0: all.
+    #[serde(deserialize_with = "crate::count::deserialize")]
     pub shard_size: Option<u32>,
     /// How long traces are kept.
     #[serde(deserialize_with = "or_default")]

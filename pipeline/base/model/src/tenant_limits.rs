@@ -96,8 +96,10 @@ overridable! {
         /// Burst; 0: one second's rate, at least 64 MiB.
         bytes_burst as "burst_size_bytes": ByteSize = ByteSize(0),
         /// Spans per second; 0: no limit.
+        #[serde(deserialize_with = "crate::count::deserialize")]
         spans_rate as "rate_limit_spans": u64 = 0,
         /// Burst; 0: one second's rate, at least 250,000.
+        #[serde(deserialize_with = "crate::count::deserialize")]
         spans_burst as "burst_size_spans": u64 = 0,
         /// Longest attribute key or value; 0: no limit.
         attribute_bytes_max as "max_attribute_bytes": ByteSize = ByteSize(0),
@@ -140,6 +142,7 @@ overridable! {
     QueryLimits, QueryOverrides
     {
         /// Queries at the same time; 0: no limit.
+        #[serde(deserialize_with = "crate::count::deserialize")]
         concurrent_max as "max_concurrent_queries": usize = 0,
         /// Total size of the blocks in a query's range; 0: as `VIVACE_QUERY_FRONTEND_SEARCH_BYTES_MAX`.
         bytes_max as "max_bytes_per_query": ByteSize = ByteSize(0),
@@ -165,6 +168,7 @@ overridable! {
         /// Attributes to count usage by, with optional label names: `{resource.service.name: service}`.
         dimensions: BTreeMap<String, Option<String>> = BTreeMap::new(),
         /// Most combinations of values; others are counted together.
+        #[serde(deserialize_with = "crate::count::deserialize")]
         series_max as "max_cardinality": usize = 10_000,
     }
     {}

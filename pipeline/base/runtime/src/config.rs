@@ -177,15 +177,17 @@ impl Environment {
             let Some(value) = self.given.get(&variable).or(other) else {
                 continue;
             };
-            pairs.push((field.clone(), value.clone()));
             // Each variable is parsed alone, because envy's errors do not always name it.
-            read::<T>(&pairs[pairs.len() - 1..]).map_err(|problem| ConfigError::Value {
-                variable,
-                value: value.clone(),
-                problem,
-                default: default.clone(),
-                unit: about.iter().find(|[name, ..]| name == field).map_or("", |[_, unit, _]| *unit),
+            let pair = readable(field, value, |pairs| read::<T>(pairs).map(drop)).map_err(|problem| {
+                ConfigError::Value {
+                    variable,
+                    value: value.clone(),
+                    problem,
+                    default: default.clone(),
+                    unit: about.iter().find(|[name, ..]| name == field).map_or("", |[_, unit, _]| *unit),
+                }
             })?;
+            pairs.push(pair);
         }
         let config: T = read(&pairs).map_err(declaration)?;
         let values = fields_of(&config).map_err(declaration)?;
@@ -255,7 +257,29 @@ fn variable_of(prefix: &str, field: &str) -> String {
     format!("{prefix}{}", field.to_ascii_uppercase())
 }
 
-fn read<T: DeserializeOwned>(pairs: &[(String, String)]) -> Result<T, String> {
+/// The name of a field, and its value.
+type Pair = (String, String);
+
+/// The field with a spelling of the value that passes the check: `true` for `TRUE`, and `2000000` for `2e+06`. The
+/// value as it is written comes first, so that a string never changes.
+fn readable(field: &str, value: &str, check: fn(&[Pair]) -> Result<(), String>) -> Result<Pair, String> {
+    let written = (field.to_owned(), value.to_owned());
+    let Err(problem) = check(std::slice::from_ref(&written)) else { return Ok(written) };
+
+    let lower_case = value.trim().to_ascii_lowercase();
+    let canonical = match lower_case.parse::<f64>() {
+        // A float prints without an exponent, and a whole one without a point.
+        Ok(number) => number.to_string(),
+        Err(_) if lower_case.parse::<bool>().is_ok() => lower_case,
+        Err(_) => return Err(problem),
+    };
+
+    let respelled = (field.to_owned(), canonical);
+    check(std::slice::from_ref(&respelled))?;
+    Ok(respelled)
+}
+
+fn read<T: DeserializeOwned>(pairs: &[Pair]) -> Result<T, String> {
     envy::from_iter(pairs.iter().cloned()).map_err(|error| match error {
         envy::Error::MissingValue(field) => format!("{field} has no default"),
         envy::Error::Custom(text) => {

@@ -308,6 +308,13 @@ pub fn from_yaml<T: DeserializeOwned>(text: &str) -> Result<T, String> {
             };
             format!("expected {expected} at line {}, column {}", location.line(), location.column())
         }
+        serde_saphyr::Error::NullIntoString { location } => {
+            format!(
+                "a value is missing at line {}, column {}: write one, or remove its entry",
+                location.line(),
+                location.column()
+            )
+        }
         _ => error.to_string(),
     })
 }

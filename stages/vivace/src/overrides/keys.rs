@@ -119,7 +119,9 @@ impl Known {
             }
             self.compare(&below, value, unused)?;
         }
-        let has = |path: &str| group.pointer(&format!("/{}", path.replace('.', "/"))).is_some();
+        let has = |path: &str| {
+            group.pointer(&format!("/{}", path.replace('.', "/"))).is_some_and(|value| !value.is_null())
+        };
         match TenantOverrides::MOVED.iter().find(|[tempo, ours]| has(tempo) && has(ours)) {
             Some([tempo, ours]) => Err(format!("`{tempo}` and `{ours}` are the same limit: set one of them")),
             None => Ok(()),

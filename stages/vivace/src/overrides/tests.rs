@@ -8,7 +8,7 @@ use axum::http::Request;
 use object_store::memory::InMemory;
 use serde_json::json;
 use tower::ServiceExt;
-use vivace_model::{ByteSize, Processor, TenantId};
+use vivace_model::{ByteSize, Key, Processor, TenantId};
 
 use super::*;
 
@@ -153,6 +153,45 @@ tenants:
     assert_eq!(limits.of(&TenantId::default()).shard_size, 4);
 }
 
+/// For each key and group, its type and a file that sets it to `VALUE`.
+fn templates(outer: &str, keys: &[Key]) -> Vec<(&'static str, String)> {
+    let mut all = Vec::new();
+    for key in keys {
+        let template = outer.replace("VALUE", &format!("{{ {}: VALUE }}", key.name));
+        all.extend(templates(&template, key.keys));
+        all.push((key.value, template));
+    }
+    all
+}
+
+#[test]
+fn every_count_and_size_may_have_an_exponent() {
+    let mut counts = templates("defaults: VALUE", TenantOverrides::KEYS);
+    counts.retain(|(value, _)| value.starts_with(['u', 'i']) || *value == "ByteSize");
+    assert!(counts.len() > 10);
+
+    for (_, template) in counts {
+        let read = |value: &str| OverridesFile::parse(&template.replace("VALUE", value));
+        for value in ["1e+02", "1.0E2", "'100'"] {
+            assert_eq!(read(value), Ok(read("100").unwrap()), "{value} in {template}");
+        }
+        for value in ["1.5", "-1e2", "1e30"] {
+            assert!(read(value).is_err(), "{value} in {template}");
+        }
+    }
+}
+
+#[test]
+fn every_empty_key_and_section_is_not_set() {
+    for (_, template) in templates("defaults: VALUE", TenantOverrides::KEYS) {
+        for value in ["", "null"] {
+            let file = template.replace("VALUE", value);
+            assert_eq!(OverridesFile::parse(&file), Ok(OverridesFile::default()), "{file}");
+        }
+    }
+    OverridesFile::parse("defaults: {compaction: {block_retention: }, retention: {keep: 2h}}").unwrap();
+}
+
 #[test]
 fn problems_name_what_was_meant() {
     for (file, text) in [
@@ -182,6 +221,7 @@ fn problems_name_what_was_meant() {
         ("overrides: {a: {retention: {matching: {query: '{ nonsense', keep: 1h}}}}", "a: retention: "),
         ("overrides: {a: {metrics_generator: {collection_interval: 1h}}}", "a: metrics_generator: "),
         ("overrides: {a: {ingestion: {rate_limit_bytes: many}}}", "expected a number of bytes"),
+        ("defaults:\n retention:\n  matching:\n   query:\n   keep: 1h", "a value is missing at line 4"),
         ("overrides: {a: {}, b: {}, a: {}}", "duplicate key `a`"),
     ] {
         assert!(problem(file).contains(text), "{file}: {}", problem(file));

@@ -76,6 +76,22 @@ fn every_kind_of_value_is_read() {
 }
 
 #[test]
+fn booleans_have_any_case_and_counts_an_exponent_but_strings_stay() {
+    for (value, expected) in [("TRUE", true), ("False", false)] {
+        let (config, _) = load(&[("VIVACE_TEST_STRICT", value), ("VIVACE_TEST_USER", value)]).unwrap();
+        assert_eq!((config.strict, config.user.as_deref()), (expected, Some(value)));
+    }
+    for value in ["2e+06", "2E6", "0.2e7"] {
+        let (config, _) =
+            load(&[("VIVACE_TEST_BLOCK_ROWS_MAX", value), ("VIVACE_TEST_USER", value)]).unwrap();
+        assert_eq!((config.block_rows_max, config.user.as_deref()), (2_000_000, Some(value)));
+    }
+    for value in ["1.5", "-2e6", "1e10", "inf", "NaN", "TRUE"] {
+        assert!(load(&[("VIVACE_TEST_BLOCK_ROWS_MAX", value)]).is_err(), "{value}");
+    }
+}
+
+#[test]
 fn nothing_given_means_defaults_and_so_does_an_empty_value() {
     let (config, _) = load(&[("VIVACE_TEST_BLOCK_ROWS_MAX", ""), ("VIVACE_TEST_USER", "")]).unwrap();
     assert_eq!((config.block_rows_max, config.user), (500_000, None));
