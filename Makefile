@@ -3,10 +3,6 @@
 # Where rustup puts cargo, for shells that have not heard of it yet.
 export PATH := $(PATH):$(HOME)/.cargo/bin
 
-# Incremental code is not inlined: it is quick to build again and slow to run. These commands run many tests, so they
-# turn it off. Plain `cargo test` stays incremental.
-export CARGO_INCREMENTAL ?= 0
-
 .PHONY: help setup run demo test test-all nightly drill matrix zones scaling upgrades golden limits check chart cluster image package test-package chart-pages pages simulate fairness bench bench-stack bench-month bench-watch bench-search bench-beside bench-formats bench-merge bench-web web pictures
 
 help: ## list these commands
@@ -27,7 +23,7 @@ test: ## tests of the Rust code and the page, and the main job on Kafka and S3; 
 test-all: ## also browser, chart, cluster, containers, packages and services; uses sudo. LANES="chart browser" runs only these
 	@scripts/test.sh $(or $(LANES),basic extended)
 
-nightly: ## the tests that are too long for each change: limits of containers, scaling, rolling restarts; as root
+nightly: ## the tests that are too long for each change: cluster, containers, packages, limits, scaling; as root
 	scripts/nightly.sh
 
 drill: ## stop each stage and dependency while Prometheus watches, about 20 minutes: the table in bench/reports/drill.md
@@ -46,7 +42,7 @@ upgrades: ## the previous version beside the current one under load, some minute
 	scripts/upgrades.sh
 
 golden: setup ## keep what this release writes, for the tests of later ones (packaging/README.md)
-	cargo build --locked --package vivace
+	cargo build --locked
 	scripts/golden.py $${CARGO_TARGET_DIR:-target}/debug/vivace
 
 limits: ## each stage at the limits of its container under the heaviest loads, an hour or two, as root: bench/reports/limits.md, bench/reports/throughput.md
@@ -57,20 +53,20 @@ check: ## format, spelling, dependencies, lints and documentation
 
 chart: setup ## tests of the Helm chart alone, about a minute
 	scripts/chart-tools.sh
-	cargo build --locked --package vivace
+	cargo build --locked
 	.tools/chart/venv/bin/python -m pytest -q k8s/tests -m "not cluster"
 
 cluster: setup ## tests of the Helm chart on a Kubernetes of their own, some minutes; as root
-	cargo build --locked --package vivace
+	cargo build --locked
 	scripts/cluster.sh test
 
 web: setup ## tests of the web page alone, some minutes
-	cargo build --locked --package vivace
+	cargo build --locked
 	scripts/web.sh unit
 	scripts/web.sh browser
 
 pictures: setup ## take the pictures of the guides again
-	cargo build --locked --package vivace
+	cargo build --locked
 	PICTURES=1 scripts/web.sh browser looks
 
 image: setup ## the container image vivace:VERSION, made by podman, and its tests

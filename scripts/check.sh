@@ -18,7 +18,7 @@ tools=.tools/check/bin
 step "format" cargo fmt --all --check
 step "spelling" "$tools/typos"
 step "licences, sources, duplicate versions" "$tools/cargo-deny" --locked check -D unmatched-skip licenses sources bans
-step "unused dependencies" "$tools/cargo-shear" --locked
+step "unused dependencies" "$tools/cargo-shear" --locked --exclude vivace-workspace-hack
 step "workflows and scripts that package" check_scripts
 step "format, lints and types of the web page" scripts/web.sh check
 if [ "${1:-all}" != quick ]; then

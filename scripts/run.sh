@@ -4,7 +4,8 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-if [ ! -e "${CARGO_TARGET_DIR:-target}/release/vivace" ]; then
+target="${CARGO_TARGET_DIR:-target}"
+if [ ! -e "$target/debug/vivace" ]; then
     # The processor time of packaging/README.md#what-it-takes, and an estimate of the longest chain of crates.
     work_minutes=24 chain_minutes=4
     cores="$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)"
@@ -12,4 +13,9 @@ if [ ! -e "${CARGO_TARGET_DIR:-target}/release/vivace" ]; then
     echo "The first build takes $minutes to $((2 * minutes)) minutes on this $cores-core machine. Later starts take seconds." >&2
 fi
 scripts/setup.sh
-exec cargo run --release --config scripts/quick-build.toml --locked -- "$@"
+cargo build --locked
+
+# The build is optimised, but Cargo names its folder `debug`. People's scripts have this path.
+mkdir -p "$target/release"
+ln -f "$target/debug/vivace" "$target/release/vivace"
+exec "$target/release/vivace" "$@"

@@ -1,11 +1,10 @@
 #!/usr/bin/env bash
 # `make test` and `make test-all`: installs what the chosen lanes need, builds once, and runs them.
 # Usage: scripts/test.sh [basic | extended | LANE]...
-# With EXTENDED_FOLLOWS=1, the tools of the extended lanes are installed beside the build, too.
+# NEXT_LANES names the lanes of a later run, whose tools are installed beside this build, too.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 PATH="$PATH:${CARGO_HOME:-$HOME/.cargo}/bin"
-export RUSTC_WORKSPACE_WRAPPER="${RUSTC_WORKSPACE_WRAPPER:-$PWD/scripts/compile-tests.sh}"
 source scripts/steps.sh
 source scripts/lanes.sh
 
@@ -54,10 +53,10 @@ run_tests() {
 # Installing is mostly waiting, so it runs beside the build. If it fails, the lane tries again and shows the error.
 build() {
     local status=0
-    for name in "${lanes[@]}" ${EXTENDED_FOLLOWS:+"${extended[@]}"}; do
+    for name in "${lanes[@]}" ${NEXT_LANES:-}; do
         install_tools "$name" || true
     done >/dev/null 2>&1 &
-    cargo build --workspace --all-targets --locked || status=$?
+    cargo build --workspace --bins --tests --locked || status=$?
     wait
     return "$status"
 }
@@ -83,8 +82,6 @@ trap 'rm -rf "$early"' EXIT
 for name in "${lanes[@]}"; do
     if [ "$name" = cluster ] && [[ "${lanes[*]}" == *"cluster simulation chart"* ]]; then
         start_early "$early/simulation" run_tests simulation
-        start_early "$early/chart" run_tests chart
-    elif [ "$name" = containers ] && [[ "${lanes[*]}" == *"containers packages chart"* ]]; then
         start_early "$early/chart" run_tests chart
     fi
     if [ -e "$early/$name" ]; then

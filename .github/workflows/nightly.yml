@@ -35,6 +35,9 @@ jobs:
           node-version: 22 # for the web page
       - uses: Swatinem/rust-cache@c19371144df3bb44fab255c43d04cbc2ab54d1c4 # v2.9.1
       - run: make ${{ matrix.target }}
+        env:
+          # For debug assertions and overflow checks. `upgrades` also builds a commit with other lints.
+          RUSTC_WORKSPACE_WRAPPER: ${{ matrix.target != 'upgrades' && format('{0}/scripts/lint-and-compile.sh', github.workspace) || '' }}
       - uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
         if: always() && (matrix.target == 'matrix' || matrix.target == 'drill')
         with:

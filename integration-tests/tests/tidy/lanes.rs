@@ -36,3 +36,20 @@ fn a_lane_that_started_early_ends_as_any_other() {
         lane a replay $folder/a; lane b replay $folder/b; rm -r $folder";
     assert_eq!(run(lanes), (false, "FAILED: a. Passed: 2 tests (b 2).".into()));
 }
+
+/// The words on the rest of the line that begins with `start`.
+fn words_after<'a>(script: &'a str, start: &str) -> Vec<&'a str> {
+    let rest = script.lines().find_map(|line| line.strip_prefix(start)).unwrap();
+    rest.trim_matches(['"', '(', ')']).split(' ').collect()
+}
+
+#[test]
+fn ci_runs_the_simulation_and_each_other_lane_runs_there_or_at_night() {
+    let in_ci = words_after(include_str!("../../../.ci/run"), "lanes=");
+    let at_night = words_after(include_str!("../../../scripts/nightly.sh"), "scripts/test.sh ");
+
+    assert!(in_ci.contains(&"simulation"));
+    for lane in words_after(include_str!("../../../scripts/test.sh"), "extended=") {
+        assert!(in_ci.contains(&lane) || at_night.contains(&lane), "nothing runs the lane {lane}");
+    }
+}

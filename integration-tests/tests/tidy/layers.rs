@@ -34,7 +34,7 @@ const LAYERS: &[&[&str]] = &[
         "vivace-web",
     ],
     &["vivace", "vivace-integration-tests"],
-    &["vivace-bench"],
+    &["vivace-bench", "vivace-workspace-hack"],
 ];
 
 /// The folders of `pipeline/`, lowest first.
@@ -49,7 +49,7 @@ struct Metadata {
 /// A crate of the workspace.
 #[derive(Deserialize)]
 pub(crate) struct Package {
-    name: String,
+    pub(crate) name: String,
     manifest_path: String,
     dependencies: Vec<Dependency>,
 }

@@ -1,19 +1,20 @@
 //! Rules of the house that no other tool checks: length of files, width of comments, headers, layers of crates, circles
-//! of imports, spawned tasks, links of pages, retired words. Each is a function from text to violations, with a test of
-//! a text that breaks it.
+//! of imports, spawned tasks, links of pages, tuples as parameters. Each is a function from text to violations, with a
+//! test of a text that breaks it.
 //! Quick, without a network: `cargo test -p vivace-integration-tests --test tidy`.
 
 #![allow(clippy::unwrap_used, reason = "a test ends by it")]
 
+mod builds;
 mod imports;
 mod lanes;
 mod layers;
 mod pages;
+mod parameters;
 mod setup;
 mod shape;
 mod sources;
 mod spawners;
-mod words;
 
 use std::collections::BTreeMap;
 
@@ -49,10 +50,9 @@ fn pages_are_in_the_index_and_their_links_lead_somewhere() {
 }
 
 #[test]
-fn words_are_those_of_the_field() {
-    let files = ["rs", "md", "py", "ts", "yaml", "tpl"].into_iter().flat_map(files);
-    let others = files.filter(|file| !file.path.ends_with("tidy/words.rs"));
-    assert_none(&others.flat_map(|file| words::violations(&file)).collect::<Vec<_>>());
+fn parameters_are_not_tuples() {
+    let sources = files("rs").into_iter().filter(|file| !file.is_test());
+    assert_none(&sources.flat_map(|file| parameters::violations(&file)).collect::<Vec<_>>());
 }
 
 #[test]

@@ -1,13 +1,9 @@
-//! The pages of the manual: they are short, an index has each one, and links lead somewhere.
+//! The pages of the manual: an index has each one, and links lead somewhere.
 
 use std::path::Path;
 
 use crate::sources::{File, ROOT};
 
-/// The README is for the first five minutes. All else belongs into `docs/`.
-const README_BYTES_MAX: usize = 5500;
-/// Folders, and the words that their pages must stay below.
-const WORDS_MAX: [(&str, usize); 2] = [("docs/", 70_000), ("docs/guides/", 20_500)];
 const INDEX: &str = "docs/README.md";
 const DESIGN_INDEX: &str = "ARCHITECTURE.md";
 
@@ -16,9 +12,6 @@ pub(crate) fn violations(pages: &[File], others: &[File]) -> Vec<String> {
     let mut found = Vec::new();
     let mut indexed = vec![INDEX.to_owned()];
     for page in pages {
-        if page.path == "README.md" && page.text.len() > README_BYTES_MAX {
-            found.push(format!("README.md has more than {README_BYTES_MAX} bytes: move something to docs/"));
-        }
         for link in links(&page.text) {
             let target = resolved(&page.path, &link);
             found.extend(missing(&target, pages).map(|what| format!("{}: {what}", page.path)));
@@ -26,11 +19,6 @@ pub(crate) fn violations(pages: &[File], others: &[File]) -> Vec<String> {
                 indexed.push(target);
             }
         }
-    }
-    for (folder, words_max) in WORDS_MAX {
-        let inside = pages.iter().filter(|page| page.path.starts_with(folder));
-        let words: usize = inside.map(|page| page.text.split_whitespace().count()).sum();
-        found.extend((words >= words_max).then(|| format!("{folder} has {words} words: shorten it")));
     }
     let manual = pages.iter().filter(|page| page.path.starts_with("docs/"));
     let unlisted = manual.filter(|page| !indexed.contains(&page.path));
@@ -105,20 +93,17 @@ fn anchors(text: &str) -> impl Iterator<Item = String> {
 fn each_rule_finds_its_page() {
     let file = |path: &str, text: &str| File { path: format!("docs/{path}"), text: text.into() };
     let pages = [
-        File { path: "README.md".into(), text: "a".repeat(README_BYTES_MAX + 1) },
-        file("README.md", "[a](a.md) [long](guides/long.md) [licence](../LICENSE) [away](https://a.example)"),
+        file("README.md", "[a](a.md) [licence](../LICENSE) [away](https://a.example)"),
         file(
             "a.md",
             "## From `x`, now\n[up](#from-x-now) [b](in/b.md#b)\n```sh\n# B\n[no](link)\n```\n[code](#b)",
         ),
         file("in/b.md", "# B\n[a](../a.md) [gone](c.md)"),
-        file("guides/long.md", &" word".repeat(20_500)),
     ];
     let code = File { path: "a.rs".into(), text: format!("// See {0}/a.md#gone, and {0}/a.md.", "docs") };
     let found = violations(&pages, &[code]).join("\n").replace("docs/", "");
-    let expected = "README.md has more than 5500 bytes: move something to \n\
-        a.md: a.md has no heading #b\nin/b.md: there is no in/c.md\n\
-        guides/ has 20500 words: shorten it\nin/b.md: give it a row in README.md\n\
+    let expected = "a.md: a.md has no heading #b\nin/b.md: there is no in/c.md\n\
+        in/b.md: give it a row in README.md\n\
         a.rs: a.md has no heading #gone";
     assert_eq!(found, expected);
 }

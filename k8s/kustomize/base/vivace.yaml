@@ -255,7 +255,7 @@ spec:
             app.kubernetes.io/component: compactor
       containers:
       - name: compactor
-        image: vivace:0.5.0
+        image: vivace:0.6.0
         imagePullPolicy: IfNotPresent
         args:
         - compactor
@@ -388,7 +388,7 @@ spec:
             app.kubernetes.io/component: distributor
       containers:
       - name: distributor
-        image: vivace:0.5.0
+        image: vivace:0.6.0
         imagePullPolicy: IfNotPresent
         args:
         - distributor
@@ -533,7 +533,7 @@ spec:
             app.kubernetes.io/component: ingester
       containers:
       - name: ingester
-        image: vivace:0.5.0
+        image: vivace:0.6.0
         imagePullPolicy: IfNotPresent
         args:
         - ingester
@@ -680,7 +680,7 @@ spec:
             app.kubernetes.io/component: prober
       containers:
       - name: prober
-        image: vivace:0.5.0
+        image: vivace:0.6.0
         imagePullPolicy: IfNotPresent
         args:
         - probe
@@ -789,7 +789,7 @@ spec:
             app.kubernetes.io/component: querier
       containers:
       - name: querier
-        image: vivace:0.5.0
+        image: vivace:0.6.0
         imagePullPolicy: IfNotPresent
         args:
         - querier
@@ -924,7 +924,7 @@ spec:
             app.kubernetes.io/component: query-frontend
       containers:
       - name: query-frontend
-        image: vivace:0.5.0
+        image: vivace:0.6.0
         imagePullPolicy: IfNotPresent
         args:
         - query-frontend
