@@ -123,6 +123,7 @@ async fn select(api: &Api, words: &[String], period: Period) -> Result<Selection
         return Ok(Selection::Ids(meaning.traces));
     }
 
+    meaning.ignore_order();
     let (search, range) = query::search_of(api, &meaning, period).await?;
     let trial = Page { range: range.clone(), limit: 1 };
     let response = request(api, &search, &trial).send().await.map_err(|error| api.explain(error))?;

@@ -4,7 +4,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use vivace_api::messages::TagsResponse;
 use vivace_api::resolve::{Resolution, TypedKind};
 use vivace_input::{KnownNames, NamedTrace, Typed, Words};
@@ -54,18 +54,18 @@ impl Meaning {
             Typed::Condition(query) => Self::of_traceql(&query),
             // A long list of ids would not fit into a URL, and is no text to search for.
             Typed::Traces(traces) if Words::in_place_of_id(text).is_none() => {
-                return Self::with_lookups(api, text, &traces).await;
+                return Self::with_lookups(api, text, &traces, &search).await;
             }
             Typed::Traces(traces) => {
                 return match Self::resolved(api, text, &search).await {
-                    Err(error) if error.is::<UnknownRoute>() => Self::with_lookups(api, text, &traces).await,
+                    Err(error) if error.is::<UnknownRoute>() => {
+                        Self::with_lookups(api, text, &traces, &search).await
+                    }
                     meaning => meaning,
                 };
             }
             Typed::Words => match Self::resolved(api, text, &search).await {
-                Err(error) if error.is::<UnknownRoute>() => {
-                    Self::with_services(api, text, search.range.as_ref()).await?
-                }
+                Err(error) if error.is::<UnknownRoute>() => Self::with_services(api, text, &search).await?,
                 meaning => meaning?,
             },
         };
@@ -76,11 +76,23 @@ impl Meaning {
 
     /// Its condition, if it is one span filter.
     pub(super) fn condition(&self) -> Result<FieldExpr> {
-        filter::single(&self.query)
+        let condition = filter::single(&self.query);
+        ensure!(
+            condition.is_ok() || self.kind != TypedKind::Words,
+            "these words exclude full traces, but a condition on one span is needed here: leave out the negation"
+        );
+        condition
+    }
+
+    /// Says so if the words ask for an order that the command does not have.
+    pub(super) fn ignore_order(&self) {
+        if self.slowest {
+            print_note("\"slow\" sorts nothing here: give a duration, such as \"> 1s\"");
+        }
     }
 
     /// Tempo and Vivace 0.4 do not read ids, but they look up traces.
-    async fn with_lookups(api: &Api, text: &str, traces: &[NamedTrace]) -> Result<Self> {
+    async fn with_lookups(api: &Api, text: &str, traces: &[NamedTrace], search: &Search<'_>) -> Result<Self> {
         let ids: Vec<_> = traces.iter().map(|trace| trace.trace_id).collect();
         for id in &ids {
             if may_exist(api, *id).await? {
@@ -92,7 +104,7 @@ impl Meaning {
         let words = Words::in_place_of_id(text);
         let words =
             words.with_context(|| format!("there is no trace {}: check the id and the tenant", ids[0]))?;
-        Ok(Self { absent_trace: Some(ids[0]), ..Self::of_words(&words) })
+        Ok(Self { absent_trace: Some(ids[0]), ..Self::of_words(words, search) })
     }
 
     async fn resolved(api: &Api, text: &str, search: &Search<'_>) -> Result<Self> {
@@ -101,11 +113,14 @@ impl Meaning {
         question.push(("q", text.to_owned()));
         question.extend(search.environment.map(|name| ("environment", name.to_owned())));
 
-        let Resolution { kind, query, slowest, last_seconds, traces, message } =
+        let Resolution { kind, query, slowest, last_seconds, traces, message, note } =
             api.json(&["api", "search", "resolve"], &question).await?;
 
+        if let Some(note) = note {
+            print_note(&note);
+        }
         if let Some(message) = message {
-            crate::print_error(&format!("vivace: {}", printable(&message)));
+            print_note(&message);
             api.note_partial();
         }
 
@@ -122,19 +137,30 @@ impl Meaning {
     }
 
     /// Tempo and Vivace 0.4 do not read words, but they list their services.
-    async fn with_services(api: &Api, text: &str, range: Option<&Range<UnixNanos>>) -> Result<Self> {
+    async fn with_services(api: &Api, text: &str, search: &Search<'_>) -> Result<Self> {
         let path = ["api", "v2", "search", "tag", "resource.service.name", "values"];
-        let services: TagsResponse = api.json(&path, &parameters(range)).await?;
+        let services: TagsResponse = api.json(&path, &parameters(search.range.as_ref())).await?;
 
         let mut known = KnownNames::default();
         known.set_values(Attribute::service(), services.tag_values.into_iter().map(|service| service.value));
-        Ok(Self::of_words(&Words::read(text, &known)?))
+        Ok(Self::of_words(Words::read(text, &known)?, search))
     }
 
-    fn of_words(words: &Words) -> Self {
+    fn of_words(mut words: Words, search: &Search<'_>) -> Self {
+        if search.keeps_range {
+            words.ignore_range();
+        }
+        if let Some(note) = words.note() {
+            print_note(&note);
+        }
+
         let query = words.to_string();
         Self { kind: TypedKind::Words, query, slowest: words.slowest, last: words.last, ..Self::default() }
     }
+}
+
+fn print_note(note: &str) {
+    crate::print_error(&format!("vivace: {}", printable(note)));
 }
 
 async fn may_exist(api: &Api, id: TraceId) -> Result<bool> {

@@ -269,6 +269,7 @@ async fn translate(
 
     let mut traceql = narrow(&meaning.query, conditions)?;
     if let Some(selection) = &options.compare {
+        meaning.ignore_order();
         traceql = comparison::query(api, &traceql, selection, &range, environment).await?;
     }
 

@@ -22,6 +22,9 @@ pub struct Resolution {
     /// Which lookup has failed, so that the words may be misunderstood.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
+    /// Which words were ignored, and how ambiguous ones were read. Clients show it beside the results.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
 }
 
 /// What a search takes.

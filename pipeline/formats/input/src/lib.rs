@@ -16,7 +16,7 @@ pub use self::id::{NamedTrace, PastedError, PastedTrace, PrefixError, read_span_
 pub use self::simple_search::{SimpleSearch, SimpleSearchError, narrow};
 pub use self::time::{TimeError, read_time, time_of_number};
 pub use self::typed::Typed;
-pub use self::words::{KnownNames, Lookup, TooManyWords, Words};
+pub use self::words::{KnownNames, Lookup, Words, WordsError};
 
 /// A section of `cases.json`.
 #[cfg(test)]

@@ -40,10 +40,10 @@ impl SimpleSearch {
         *self == Self::default()
     }
 
-    /// The query, with the conditions added to the filter that it begins with. Without conditions it stays as it is.
+    /// The query, with the conditions added to its first stage that is a filter. Without conditions it stays as it is.
     ///
     /// # Errors
-    /// If the query is wrong, or begins with something else.
+    /// If the query is wrong, or has no such stage.
     pub fn narrow(&self, query: &str) -> Result<String, SimpleSearchError> {
         narrow(query, self.conditions())
     }
@@ -64,7 +64,7 @@ impl SimpleSearch {
 /// Like [`SimpleSearch::narrow`], for any conditions.
 ///
 /// # Errors
-/// If the query is wrong, or does not begin with a single filter.
+/// If the query is wrong, or no stage is a single filter.
 pub fn narrow(query: &str, conditions: Vec<FieldExpr>) -> Result<String, SimpleSearchError> {
     if conditions.is_empty() {
         return Ok(query.to_owned());
@@ -90,10 +90,10 @@ fn first_filter(query: &mut Query) -> Option<&mut FieldExpr> {
             }
         }
     };
-    match spans.stages.first_mut()? {
+    spans.stages.iter_mut().find_map(|stage| match stage {
         Stage::Spansets(SpansetExpr::Filter(filter)) => Some(filter),
         _ => None,
-    }
+    })
 }
 
 #[cfg(test)]
@@ -130,6 +130,7 @@ mod tests {
         let narrowed = |query| SimpleSearch { errors: true, ..SimpleSearch::default() }.narrow(query);
         assert_eq!(narrowed("{ .a = 1 || .b = 2 }").unwrap(), "{ status = error && (.a = 1 || .b = 2) }");
         assert_eq!(narrowed("{} | rate() | topk(3)").unwrap(), "{ status = error } | rate() | topk(3)");
+        assert!(narrowed("{} >> {} | {}").unwrap().ends_with(" | { status = error }"));
         assert!(narrowed("{} >> {}").unwrap_err().to_string().ends_with("into it: status = error"));
         assert!(matches!(narrowed("{"), Err(SimpleSearchError::Query(_))));
         assert_eq!(SimpleSearch::default().narrow("{}>>{}").unwrap(), "{}>>{}");

@@ -7,6 +7,7 @@ use std::sync::LazyLock;
 use regex::Regex;
 
 use crate::id::NamedTrace;
+use crate::words::clauses::negates_one_word;
 use crate::words::syntax::{PHRASE, regex};
 
 static PHRASES: LazyLock<Regex> = LazyLock::new(|| regex(PHRASE));
@@ -55,7 +56,8 @@ impl Typed {
         if text.is_empty() || (TRACEQL_START.is_match(text) && !JSON_START.is_match(text)) {
             return Self::TraceQl;
         }
-        if let Some(traces) = traces(text) {
+        // `not trace_id=…` must not open that trace.
+        if let Some(traces) = traces(text).filter(|_| !negates_one_word(text)) {
             return Self::Traces(traces);
         }
 
@@ -134,8 +136,15 @@ mod tests {
 
     #[test]
     fn guesses_numbers_and_paths_are_something_to_search_for() {
-        let others =
-            ["decade", "500", "1700000000000", &"0".repeat(32), "GET /api/traces/17"].map(String::from);
+        let others = [
+            "decade",
+            "500",
+            "1700000000000",
+            &"0".repeat(32),
+            "GET /api/traces/17",
+            &format!("not trace_id={TRACE}"),
+        ]
+        .map(String::from);
 
         for text in crate::id_cases("guesses").into_iter().chain(others) {
             assert_eq!(Typed::read(&text), Typed::Words, "{text}");

@@ -1,17 +1,21 @@
 //! Searches in words, such as `checkout slow`: a pure function of the words and of the names that spans have.
 //!
 //! ```text
-//! words ─► rules, from left to right ─► terms ─► reading ─► conditions on one span, an order, a time range
+//! words ─► rules ─► terms ─► clauses: `or`, `not` ─► reading ─► conditions, exclusions, an order, a time range
+//!            │                                          └─ negation
 //!            └─ single_word, comparison ─► matching ─► known names
 //! ```
 //!
 //! Does not own: looking up names. A reading says which it has missed, and the caller reads again with those.
 //! Guarantee: conditions are built as trees, so a word or a name stays a string whatever characters it has.
+//! Each word takes effect, is named in a note, or makes the reading fail.
 
+pub(crate) mod clauses;
 mod comparison;
 mod conditions;
 mod known;
 mod matching;
+mod negation;
 mod reading;
 mod rules;
 mod single_word;
@@ -22,10 +26,12 @@ mod tests;
 use std::fmt;
 use std::time::Duration;
 
+use vivace_model::duration_text::format_duration;
 use vivace_model::time_units::{MILLISECOND, MINUTE};
 use vivace_traceql::ast::{Attribute, BinaryOp, FieldExpr, Literal};
 
 pub use self::known::{KnownNames, Lookup};
+use self::negation::complement;
 use self::reading::Reading;
 
 /// Each word is compared with all known names, so these two limits bound the work.
@@ -37,6 +43,10 @@ const BYTES_MAX: usize = 4 << 10;
 pub struct Words {
     /// The conditions that one span has to meet.
     pub conditions: Vec<FieldExpr>,
+    /// The conditions that no span of its trace may meet.
+    pub exclusions: Vec<FieldExpr>,
+    /// For the user: which words were ignored, and how ambiguous ones were read.
+    pub notes: Vec<String>,
     /// Whether some word names nothing, so that it is searched as text.
     pub has_unknown_words: bool,
     /// Whether the slowest come first.
@@ -47,23 +57,39 @@ pub struct Words {
     pub missing: Option<Lookup>,
 }
 
-/// There are too many words.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a search takes at most {WORDS_MAX} words and {BYTES_MAX} bytes: give a part of the message")]
-pub struct TooManyWords;
+/// Why words are refused.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum WordsError {
+    /// There are too many.
+    #[error("a search takes at most {WORDS_MAX} words and {BYTES_MAX} bytes: give a part of the message")]
+    TooMany,
+    /// This word negates nothing, an order, a time range, or brackets.
+    #[error(
+        "\"{0}\" needs one condition after it, as in \"not /healthz\" or \"not > 1s\". Quote it to search for text"
+    )]
+    Negation(String),
+    /// A side of `or` is missing, negated, an order or a time range.
+    #[error(
+        "\"or\" needs a plain condition on each side, as in \"errors or > 1s\". Quote it to search for text"
+    )]
+    Alternative,
+    /// They name different time ranges.
+    #[error("the words name two time ranges: leave one out")]
+    TwoRanges,
+}
 
 impl Words {
     /// Reads a string that is [`Typed::Words`](crate::Typed::Words). What no rule knows is searched as text.
     ///
     /// # Errors
-    /// If the string is too long.
-    pub fn read(text: &str, known: &KnownNames) -> Result<Self, TooManyWords> {
+    /// If the string is too long, or a word cannot take effect.
+    pub fn read(text: &str, known: &KnownNames) -> Result<Self, WordsError> {
         if text.len() > BYTES_MAX || text.split_whitespace().count() > WORDS_MAX {
-            return Err(TooManyWords);
+            return Err(WordsError::TooMany);
         }
 
         let mut reading = Reading::new(known);
-        rules::apply(text, &mut reading);
+        clauses::read(text, &mut reading)?;
         Ok(reading.finish())
     }
 
@@ -72,6 +98,20 @@ impl Words {
     pub fn in_place_of_id(text: &str) -> Option<Self> {
         let words = Self::read(text, &KnownNames::default()).ok()?;
         vivace_traceql::parse(&words.to_string()).is_ok().then_some(words)
+    }
+
+    /// All notes in one line.
+    #[must_use]
+    pub fn note(&self) -> Option<String> {
+        (!self.notes.is_empty()).then(|| self.notes.join("; "))
+    }
+
+    /// Gives up the time range of the words, because the search has its own.
+    pub fn ignore_range(&mut self) {
+        if let Some(length) = self.last.take() {
+            let length = format_duration(length);
+            self.notes.push(format!("ignored \"last {length}\", as the search has its own time range"));
+        }
     }
 
     /// The service, if the only condition is that a span belongs to it.
@@ -92,9 +132,18 @@ impl Words {
 /// People learn TraceQL from this line and edit it, so it is easier to read than the canonical form of the same tree.
 impl fmt::Display for Words {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if !self.exclusions.is_empty() {
+            // TraceQL has no "no span matches". This takes the traces whose top span neither matches nor is above a
+            // match. The top is the span below no other, as the root may be missing, or hidden from the caller.
+            let excluded = FieldExpr::any(self.exclusions.iter().cloned());
+            let others = complement(&excluded);
+            write!(f, "({{ {excluded} }} !<< ({{ }} !>> {{ {others} }})) && {{ }} | ")?;
+        }
+
         f.write_str("{")?;
 
-        for (index, condition) in self.conditions.iter().enumerate() {
+        let conditions = self.conditions.iter().flat_map(|condition| condition.operands(BinaryOp::And));
+        for (index, condition) in conditions.enumerate() {
             f.write_str(if index == 0 { " " } else { " && " })?;
             match condition {
                 // `||` binds like `&&` in TraceQL, which few readers expect.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use vivace_api::resolve::{Resolution, TraceReference, TypedKind};
-use vivace_input::{KnownNames, Lookup, NamedTrace, Typed, Words};
+use vivace_input::{KnownNames, Lookup, NamedTrace, Typed, Words, WordsError};
 use vivace_model::UnixNanos;
 use vivace_model::schema::AttributeScope;
 use vivace_proto::internal::label_value::Value;
@@ -103,13 +103,22 @@ async fn of_ids(
         }
     }
 
-    Ok(Resolution {
+    Ok(Resolution { traces: named.traces, ..resolution(words, search.keeps_range) })
+}
+
+fn resolution(mut words: Words, keeps_range: bool) -> Resolution {
+    if keeps_range {
+        words.ignore_range();
+    }
+
+    Resolution {
         kind: TypedKind::Words,
         query: words.to_string(),
         slowest: words.slowest,
-        last_seconds: words.last.filter(|_| !search.keeps_range).map(|length| length.as_secs()),
-        ..named
-    })
+        last_seconds: words.last.map(|length| length.as_secs()),
+        note: words.note(),
+        ..Resolution::default()
+    }
 }
 
 async fn of_words(
@@ -121,7 +130,8 @@ async fn of_words(
 
     // The words may name the time range, which is needed before any name is looked up.
     let owned_text = text.to_owned();
-    let mut words = compute(move || read(&owned_text, &KnownNames::default())).await?;
+    let mut words =
+        compute(move || Words::read(&owned_text, &KnownNames::default()).map_err(refused)).await?;
     let last = words.last.filter(|_| !keeps_range);
     let now = engine.now();
     let range = last.map(|length| now.before(length)..now).or(range);
@@ -129,34 +139,33 @@ async fn of_words(
     let latency_range = range.clone().unwrap_or_else(|| now.before(LATENCY_LOOKBACK)..now);
     let scope = Scope::new(engine, caller, latency_range).in_environment(environment).extrapolating(true);
     let understand = |scope: Scope| async move {
-        scope.optional(WITHOUT_NAMES, read_with_names(&scope, range, text, &mut words)).await;
+        let refusal = scope.optional(WITHOUT_NAMES, read_with_names(&scope, range, text, &mut words)).await;
+        if let Some(Some(error)) = refusal {
+            return Err(refused(error));
+        }
+
         scope.optional(WITHOUT_P95, narrow_to_slow_spans(&scope, &mut words)).await;
         Ok(words)
     };
     let Answer { value: words, warnings, .. } = scope.run("resolve", understand).await?;
 
-    Ok(Resolution {
-        kind: TypedKind::Words,
-        query: words.to_string(),
-        slowest: words.slowest,
-        last_seconds: last.map(|length| length.as_secs()),
-        traces: Vec::new(),
-        // The search itself reports the other warnings, such as damaged blocks.
-        message: Warnings { omitted: warnings.omitted, ..Warnings::default() }.message(),
-    })
+    // The search itself reports the other warnings, such as damaged blocks.
+    let message = Warnings { omitted: warnings.omitted, ..Warnings::default() }.message();
+    Ok(Resolution { message, ..resolution(words, keeps_range) })
 }
 
-fn read(text: &str, known: &KnownNames) -> Result<Words, QueryError> {
-    Words::read(text, known).map_err(|error| QueryError::Invalid(error.to_string()))
+fn refused(error: WordsError) -> QueryError {
+    QueryError::Invalid(error.to_string())
 }
 
 /// Reads the words again with each lookup that they miss. If one fails, `words` has the last reading.
+/// Returns why the words are refused, if the names show that.
 async fn read_with_names(
     scope: &Scope,
     range: Option<Range<UnixNanos>>,
     text: &str,
     words: &mut Words,
-) -> Result<(), QueryError> {
+) -> Result<Option<WordsError>, QueryError> {
     let mut known = KnownNames::default();
 
     while let Some(lookup) = words.missing.clone() {
@@ -179,13 +188,15 @@ async fn read_with_names(
                     known.set_values(attribute, values.into_iter().filter_map(|value| string(value.value?)));
                 }
             }
-            let words = read(&text, &known)?;
-            Ok((known, words))
+            Ok(Words::read(&text, &known).map(|words| (known, words)))
         };
-        (known, *words) = compute(read_again).await?;
+        (known, *words) = match compute(read_again).await? {
+            Ok(reading) => reading,
+            Err(error) => return Ok(Some(error)),
+        };
     }
 
-    Ok(())
+    Ok(None)
 }
 
 /// Those of spans come first, as a word most likely means them.

@@ -1,14 +1,15 @@
 //! Tells people why their query failed or found nothing, and what they may have meant.
 //!
 //! ```text
-//! invalid   ─► syntax_errors ─► repair: syntax of other languages ─► misspellings: names and values that exist
-//! an answer ─► lints: valid but suspicious ─► empty: which part matches nothing ─► misspellings
+//! invalid   ─► syntax_errors ─► repair: the same query in valid syntax
+//! an answer ─► lints: valid but suspicious ─► empty: which part matches nothing ─► misspellings: what exists
 //! ```
 //!
 //! Owns: the sentences, and the queries that they suggest. The checks collect `findings` as data, and `reasons` words
 //! them at the end. Does not own: where an API shows them.
 //! Guarantee: it knows only what `lookups` finds as the caller, within a limit of queries and of time. It never fails:
-//! what it cannot find out, it does not say. A query that it suggests is valid.
+//! what it cannot find out, it does not say. A query that it suggests is valid. A repair keeps the meaning; any other
+//! suggested query follows the sentence that explains its change.
 
 pub(crate) mod conditions;
 mod empty;

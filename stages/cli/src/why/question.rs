@@ -131,6 +131,9 @@ impl WhyOptions {
             None => Meaning::of_traceql("{ }"),
         };
         let range = window(meaning.last)?;
+        if self.has_baseline() {
+            meaning.ignore_order();
+        }
 
         let service = service.map(str::to_owned);
         let options = SimpleSearch { service, operation: self.operation.clone(), ..SimpleSearch::default() };
@@ -147,7 +150,9 @@ impl WhyOptions {
         question.push(("q", query(&meaning)?));
         if let Some(text) = &self.baseline_query {
             let search = Search { range: Some(range.clone()), keeps_range: true, environment };
-            question.push(("baselineQuery", query(&Meaning::read(api, text, search).await?)?));
+            let baseline = Meaning::read(api, text, search).await?;
+            baseline.ignore_order();
+            question.push(("baselineQuery", query(&baseline)?));
         }
         question.extend(self.slower_than.map(|least| ("minDuration", go_duration(least))));
 
@@ -193,7 +198,11 @@ fn narrow_spans(spans: &mut Pipeline, conditions: &[FieldExpr]) {
 
 /// Whether an argument has several words or a namespace, or a word that means something without the names in the data.
 fn may_be_words(argument: &str) -> bool {
-    let is_known = |words: Words| words.slowest || !(words.conditions.is_empty() || words.has_unknown_words);
+    let is_known = |words: Words| {
+        words.slowest
+            || !words.exclusions.is_empty()
+            || !(words.conditions.is_empty() || words.has_unknown_words)
+    };
     argument.contains([' ', '/']) || Words::read(argument, &KnownNames::default()).is_ok_and(is_known)
 }
 

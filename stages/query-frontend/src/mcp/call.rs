@@ -54,6 +54,9 @@ impl Call {
             if let Some(absent) = resolution.traces.first().filter(|_| resolution.kind == TypedKind::Words) {
                 output.add(&format!("There is no trace {}, so this was searched as text.", absent.trace_id));
             }
+            if let Some(note) = &resolution.note {
+                output.add(&format!("Note: {}", sentence(note)));
+            }
             if let Some(message) = &resolution.message {
                 output.note_partial(message.clone());
             }
@@ -155,7 +158,7 @@ impl Call {
             return Ok(filter.clone());
         }
         Err(QueryError::Invalid(format!(
-            "{} must be a single filter, such as {{ status = error }}",
+            "{} must be a single filter, such as {{ status = error }}. Words that leave out traces are none",
             parameter.name
         )))
     }

@@ -8,8 +8,17 @@ use vivace_query::QueryError;
 use super::arguments::Parameter;
 use super::call::{Call, END, ENVIRONMENT, START};
 
+/// The parameters whose default `slow` changes.
+const SET_BY_SLOW: [&str; 2] = ["order", "baseline"];
+const SLOW_NOTE: &str = "\"slow\" sorts nothing here: give a duration, such as \"> 1s\"";
+
 /// Replaces words and ids in the arguments, and notes in the call what they meant.
 pub(super) async fn translate(call: &mut Call, parameters: &[Parameter]) -> Result<(), QueryError> {
+    let has_order = parameters.iter().any(|&parameter| {
+        SET_BY_SLOW.contains(&parameter.name)
+            && matches!(call.arguments.text(parameter), None | Some("slowest" | "usual"))
+    });
+
     for &parameter in parameters.iter().filter(|parameter| parameter.takes_words()) {
         let Some(text) = call.arguments.text(parameter) else { continue };
 
@@ -19,11 +28,15 @@ pub(super) async fn translate(call: &mut Call, parameters: &[Parameter]) -> Resu
             keeps_range: call.arguments.text(START).or(call.arguments.text(END)).is_some(),
             environment: call.arguments.text(ENVIRONMENT),
         };
-        let resolution = resolve(&call.api.engine, &call.caller, search).await?;
+        let mut resolution = resolve(&call.api.engine, &call.caller, search).await?;
         if resolution.kind == TypedKind::Traceql {
             continue;
         }
 
+        if resolution.slowest && !has_order {
+            let others = resolution.note.map(|note| note + "; ").unwrap_or_default();
+            resolution.note = Some(others + SLOW_NOTE);
+        }
         if let Some(seconds) = resolution.last_seconds {
             call.arguments.set(START, format!("now-{seconds}s"));
         }

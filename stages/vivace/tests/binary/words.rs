@@ -77,13 +77,17 @@ fn by_terminal(server: &str, text: &str) -> Spans {
     spans_of_search(&serde_json::from_slice(&output.stdout).unwrap())
 }
 
-async fn by_agent(server: &str, text: &str) -> Spans {
-    let call = json!({"name": "search", "arguments": {"query": text}});
+async fn tool_answer(server: &str, tool: &str, text: &str) -> String {
+    let call = json!({"name": tool, "arguments": {"query": text}});
     let message = json!({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": call});
     let response = http().post(format!("{server}/api/mcp")).json(&message).send().await.unwrap();
     let answer: Value = response.json().await.unwrap();
-    let answer = answer["result"]["content"][0]["text"].as_str().unwrap();
-    assert!(answer.contains("\nSearched as query: «{ "), "{answer}");
+    answer["result"]["content"][0]["text"].as_str().unwrap().to_owned()
+}
+
+async fn by_agent(server: &str, text: &str) -> Spans {
+    let answer = tool_answer(server, "search", text).await;
+    assert!(answer.contains("\nSearched as query: «"), "{answer}");
 
     let mut spans = Spans::new();
     let mut trace_id = 0;
@@ -149,4 +153,66 @@ async fn words_and_ids_mean_the_same_everywhere() {
     assert_eq!(requests_of_why(&server, &["5xx"]), 1);
     assert_eq!(requests_of_why(&server, &["{ duration > 1s } >> { }", "--service", "payment"]), 1);
     assert_eq!(requests_of_why(&server, &["{ duration > 1s } >> { }", "--service", "checkout"]), 0);
+}
+
+/// 1: a health check. 2: a failed request of a customer. 3: a job without attributes. 4: a health check, and 5: a
+/// request, whose roots are missing.
+fn mixed_requests() -> Vec<Value> {
+    let spans = [
+        (1, 1, "GET", json!({"url.path": "/healthz", "http.status_code": "200"})),
+        (1, 2, "ping", json!({"error": "timeout"})),
+        (2, 1, "GET /cart", json!({"http.status_code": "503"})),
+        (2, 2, "load", json!({"customer.id": "acme", "error": "refused", "http.status_code": "200"})),
+        (3, 1, "job", json!({})),
+        (4, 2, "GET /healthz", json!({})),
+        (4, 3, "ping", json!({})),
+        (5, 2, "GET /pay", json!({"customer.id": "globex"})),
+    ];
+
+    Vec::from(spans.map(|(trace, id, name, tags): (u64, u64, &str, Value)| {
+        json!({"traceId": format!("{:032x}", trace_id(trace)), "id": format!("{id:016x}"), "name": name,
+            "parentId": (id > 1).then(|| format!("{:016x}", id - 1)), "duration": 1000, "tags": tags,
+            "timestamp": (SystemClock.now().as_secs() - 120) * 1_000_000, "localEndpoint": {"serviceName": "shop"}})
+    }))
+}
+
+fn traces_of(spans: &Spans) -> Vec<u128> {
+    let numbers: BTreeSet<_> = spans.iter().map(|(trace, _)| trace - trace_id(0)).collect();
+    numbers.into_iter().collect()
+}
+
+#[tokio::test]
+async fn negations_find_the_other_requests_and_no_word_is_lost() {
+    let data = tempfile::tempdir().unwrap();
+    let process = Running::start(vivace(data.path()).env("VIVACE_QUERY_FRONTEND_MCP_ENABLED", "true")).await;
+    let server = format!("http://{}", process.ports()["http"].address);
+    let zipkin = format!("http://{}/api/v2/spans", process.ports()["zipkin"].address);
+    assert_eq!(http().post(zipkin).json(&mixed_requests()).send().await.unwrap().status(), 202);
+
+    for (text, expected) in [
+        ("not /healthz", vec![2, 3, 5]),
+        ("errors not /healthz", vec![2]),
+        ("not /healthz or /cart", vec![3, 5]),
+        ("not customer.id=acme", vec![1, 3, 4, 5]),
+        ("not 5xx", vec![1, 3, 4, 5]),
+        ("not 200", vec![2]),
+        ("errors without refused", vec![1]),
+        ("503 or job", vec![2, 3]),
+    ] {
+        assert_eq!(traces_of(&by_route(&server, text).await), expected, "{text} by the route");
+        assert_eq!(traces_of(&by_terminal(&server, text)), expected, "{text} in the terminal");
+        assert_eq!(traces_of(&by_agent(&server, text).await), expected, "{text} for agents");
+    }
+
+    for (text, said, succeeds) in
+        [("show errors", "ignored \"show\"", true), ("not slow", "needs one condition", false)]
+    {
+        let output =
+            vivace(Path::new("unused")).args(["query", "--endpoint", &server, text]).output().unwrap();
+        assert!(String::from_utf8_lossy(&output.stderr).contains(said), "{output:?}");
+        assert_eq!(output.status.success(), succeeds, "{output:?}");
+
+        let answer = tool_answer(&server, "search", text).await;
+        assert!(answer.contains(said), "{answer}");
+    }
 }

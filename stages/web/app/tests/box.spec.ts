@@ -133,3 +133,18 @@ test("an id that no trace has is searched as text, and the box says so", async (
   await expect(page.getByRole("banner")).toContainText(/no trace 0+4000123412341234, so this was searched as text/);
   expect(asked(page)).toMatchObject({ q: expect.stringContaining(".*4000123412341234.*"), words: "4000123412341234" });
 });
+
+test("a negation finds the other requests, and the box names ignored and refused words", async ({ page, demo }) => {
+  await open(page, `${demo.server.url}/search?${demo.times}`);
+  const wrong = page.getByRole("region", { name: "What is wrong" });
+
+  await type(page, "show frontend not /product\n");
+  await expect(wrong).toHaveText('Ignored "show"');
+  await expect(page.locator("[data-state=loading]")).toHaveCount(0);
+  await expect(page.locator("[data-row]").first()).toBeVisible();
+  await expect(page.locator("[data-row]", { hasText: "/product" })).toHaveCount(0);
+
+  await box(page).fill("not slow");
+  await page.keyboard.press("Enter");
+  await expect(wrong).toContainText('"not" needs one condition after it');
+});

@@ -29,6 +29,21 @@ pub(super) fn is_mentioned(word: &str, meant: Option<&str>, names: &Names<'_>) -
     values.any(|value| value.lower_case.contains(&word) && meant != Some(&value.text))
 }
 
+/// Whether a known name or message has these whole words. `not authorized` does not have `not auth`.
+pub(super) fn is_in_known_text(words: &str, names: &Names<'_>) -> bool {
+    let words = words.to_lowercase();
+    let attributes = text_attributes(names);
+
+    let mut texts =
+        attributes.iter().flat_map(|attribute| names.values(attribute)).map(|value| &value.lower_case);
+    texts.any(|text| {
+        text.match_indices(&words).any(|(start, _)| {
+            !text[..start].ends_with(char::is_alphanumeric)
+                && !text[start + words.len()..].starts_with(char::is_alphanumeric)
+        })
+    })
+}
+
 /// The attribute has the value that a word names. If other strings have the word, too, their spans are not lost.
 pub(super) fn equals_or_mentions(
     attribute: &Attribute,
@@ -51,8 +66,8 @@ pub(super) fn in_order<'a>(parts: impl Iterator<Item = &'a str>) -> String {
     parts.map(escaped).collect::<Vec<_>>().join(".*")
 }
 
-/// For `503` or `5xx`. Both generations of the HTTP conventions count, and from Zipkin a code is a string.
-pub(super) fn status_code(code: &str, names: &Names<'_>) -> Option<FieldExpr> {
+/// For `503` or `5xx`: a condition for each generation of the HTTP conventions. From Zipkin a code is a string.
+pub(super) fn status_code(code: &str, names: &Names<'_>) -> Option<Vec<FieldExpr>> {
     let [current, older] = ["http.response.status_code", "http.status_code"].map(Attribute::span);
     let mut attributes = names.possible([current.clone(), older]);
     if attributes.is_empty() {
@@ -68,7 +83,7 @@ pub(super) fn status_code(code: &str, names: &Names<'_>) -> Option<FieldExpr> {
             [FieldExpr::all([from, below]), attribute.op(BinaryOp::Matches, format!("{class}..").as_str())]
         }
     };
-    Some(FieldExpr::any(attributes.iter().flat_map(alternatives)))
+    Some(attributes.iter().map(alternatives).map(FieldExpr::any).collect())
 }
 
 /// The attributes in which words are searched as text.

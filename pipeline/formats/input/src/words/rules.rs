@@ -8,22 +8,24 @@ use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Lite
 use super::comparison::{comparison, operator};
 use super::conditions::{contains, equals_or_mentions, has_failed, mentions, status_code};
 use super::known::{Names, Value};
-use super::matching::{attribute_named, key, services_for};
+use super::matching::{attribute_named, key};
 use super::reading::{Reading, Term};
 use super::single_word::single_word;
 use super::syntax::{DURATION, PHRASE, duration, literals, regex, unquoted};
 use crate::read_duration;
 
 const FAILED: &str = "(?:errors?|errored|err|fail(?:s|ed|ing|ures?)?|broken|exceptions?)";
-const STATUS_CODE: &str = "[1-5](?:[0-9]{2}|xx)";
-const FILLERS: &str = "&&|a|all|an|and|any|are|at|by|calls?|find|for|from|in|is|me|not|of|on|or|requests?|services?|\
-                       show|spans?|that|the|to|took|traces?|was|what|where|which|why|with";
+pub(super) const STATUS_CODE: &str = "[1-5](?:[0-9]{2}|xx)";
+const FILLERS: &str = "a|all|an|any|anything|are|at|by|calls?|everything|find|for|from|in|is|me|of|on|\
+                       requests?|services?|show|spans?|that|the|to|took|traces?|was|what|where|which|why|with";
 /// The name of an attribute. It begins with a digit only if it has several parts, so that it is no number.
 const KEY: &str = r"(?:[\p{L}_.]|[0-9][a-z0-9]*[._][a-z])[\p{L}0-9_.:-]*";
 /// What follows the words of a rule. `errors>1s` needs no blank; the group `next` belongs to the next rule.
 const END: &str = r"[,;:?!.]*(?:\s+|$|(?<next>[<>]=?\s*[0-9]))";
 /// After so many unknown words, a duration may be a part of a message.
 const MESSAGE_WORDS_MIN: usize = 2;
+/// The groups of patterns that no rule uses: the parts of a URL around its path.
+const IGNORED_GROUPS: [&str; 2] = ["origin", "query"];
 
 /// Gets the groups of its pattern. Returns none if the words are not for it after all.
 type Rule = fn(&Captures<'_>, &Reading<'_>) -> Option<Term>;
@@ -49,9 +51,7 @@ static RULES: LazyLock<Vec<(Regex, Rule)>> = LazyLock::new(|| {
             takes(BinaryOp::Greater, &groups[1]).map(Term::Condition)
         }),
         rule(&format!("({DURATION})"), bare_duration),
-        rule(&format!(r"(?:(?:http|status|code)[\s=:]+)*({STATUS_CODE})"), |groups, reading| {
-            status_code(&groups[1], &reading.names).map(Term::Condition)
-        }),
+        rule(&format!(r"(?:(?:http|status|code)[\s=:]+)*({STATUS_CODE})"), http_status),
         rule(&format!(r"({KEY})\s*(=~|!~|[!<>=]=|[=<>])\s*({PHRASE}|{DURATION}|[^\s,]+)"), with_operator),
         rule(&format!(r"([a-z0-9_.]+):({PHRASE}|[^\s,]+)"), with_colon),
         rule(
@@ -59,49 +59,89 @@ static RULES: LazyLock<Vec<(Regex, Rule)>> = LazyLock::new(|| {
             id_of_owner,
         ),
         rule("slow(?:est|er|ly|ness)?|longest|latency", |_, _| Some(Term::Slowest)),
-        rule(&format!(r"(?:no|not|without)\s+{FAILED}|ok|success(?:ful)?"), |_, _| {
+        rule("ok|success(?:ful)?", |_, _| {
             Some(Term::Condition(Intrinsic::Status.op(BinaryOp::NotEqual, Status::Error)))
         }),
         rule(FAILED, |_, _| Some(Term::Condition(has_failed()))),
-        rule(r"(?:(?:not|without|except)\s+|[-!])(\S+?)", other_services),
-        rule(FILLERS, |_, _| Some(Term::Filler)),
-        rule(r"(?:(GET|POST|PUT|PATCH|DELETE|HEAD)\s+)?(?:https?://[^/\s]+)?(/[^\s?]*?)(?:\?\S*)?", request),
+        rule("and|but|&&", |_, _| Some(Term::And)),
+        rule(&format!("({FILLERS})"), |groups, reading| {
+            (!is_service(&groups[1], &reading.names)).then_some(Term::Filler)
+        }),
+        rule(
+            r"(?:(GET|POST|PUT|PATCH|DELETE|HEAD)\s+)?(?<origin>https?://[^/\s]+)?(?<path>/[^\s?]*?)(?<query>\?\S+)?",
+            request,
+        ),
         rule(r"((?:span|resource)?\.[a-z][a-z0-9_.]*?)", flag),
         rule(r"(\S+?)", |groups, reading| Some(single_word(&groups[1], reading))),
     ]
 });
 
+static FILLER: LazyLock<Regex> = LazyLock::new(|| regex(&format!("(?i)^(?:{FILLERS}){END}")));
 static SLOW_OR_FAILED: LazyLock<Regex> = LazyLock::new(|| regex(&format!("(?i)^(?:slow|{FAILED})$")));
 
-/// Adds the terms of all words to the reading.
-pub(super) fn apply(text: &str, reading: &mut Reading<'_>) {
-    let mut rest = text.trim();
-    let may_name_span = rest.contains(' ') && !is_about_services(rest, &reading.names);
+/// A cursor over the terms of a string. A copy of it looks ahead.
+#[derive(Clone)]
+pub(super) struct Terms<'a> {
+    /// The words that are not taken yet.
+    pub(super) rest: &'a str,
+    pub(super) may_name_span: bool,
+    /// What was taken and has no effect.
+    pub(super) ignored: Vec<&'a str>,
+}
 
-    while !rest.is_empty() {
-        let span_name = if may_name_span { long_span_name(rest, &reading.names) } else { None };
+impl<'a> Terms<'a> {
+    /// Takes the next term. There must be a word left.
+    pub(super) fn take(&mut self, reading: &Reading<'_>) -> Term {
+        let start = self.rest;
+        let span_name = if self.may_name_span { long_span_name(start, &reading.names) } else { None };
         let (length, term) =
-            span_name.or_else(|| first_rule(rest, reading)).expect("the last rule fits any word");
+            span_name.or_else(|| self.first_rule(reading)).expect("the last rule fits any word");
 
-        reading.add(term);
-        rest = rest[length..].trim_start();
+        self.rest = start[length..].trim_start();
+        if matches!(term, Term::Filler) {
+            self.ignored.push(self.taken_since(start));
+        }
+        term
+    }
+
+    pub(super) fn skip_fillers(&mut self, reading: &Reading<'_>) {
+        // The word may still begin another term, as in `service = cart`.
+        while FILLER.is_match(self.rest) {
+            let mut ahead = self.clone();
+            if !matches!(ahead.take(reading), Term::Filler) {
+                return;
+            }
+            *self = ahead;
+        }
+    }
+
+    /// The words between an earlier `rest` and the present one, without the punctuation at their end.
+    pub(super) fn taken_since(&self, start: &'a str) -> &'a str {
+        start[..start.len() - self.rest.len()].trim_end().trim_end_matches([',', ';', ':', '?', '!', '.'])
+    }
+
+    /// The term of the first rule that fits, and how many bytes it takes.
+    fn first_rule(&mut self, reading: &Reading<'_>) -> Option<(usize, Term)> {
+        for (pattern, rule) in &*RULES {
+            let Some(groups) = pattern.captures(self.rest) else { continue };
+            let Some(term) = rule(&groups, reading) else { continue };
+
+            self.ignored.extend(
+                IGNORED_GROUPS.iter().filter_map(|name| groups.name(name)).map(|group| group.as_str()),
+            );
+            return Some((groups.name("next").map_or(groups[0].len(), |next| next.start()), term));
+        }
+        None
     }
 }
 
 /// The commonest searches, such as `checkout errors`, need not wait for the names of spans.
-fn is_about_services(text: &str, names: &Names<'_>) -> bool {
-    let is_service =
-        |word: &str| names.values(&Attribute::service()).iter().any(|service| service.text == word);
-    text.split_whitespace().all(|word| SLOW_OR_FAILED.is_match(word) || is_service(word))
+pub(super) fn is_about_services(text: &str, names: &Names<'_>) -> bool {
+    text.split_whitespace().all(|word| SLOW_OR_FAILED.is_match(word) || is_service(word, names))
 }
 
-/// The term of the first rule that fits, and how many bytes it takes.
-fn first_rule(rest: &str, reading: &Reading<'_>) -> Option<(usize, Term)> {
-    RULES.iter().find_map(|(pattern, rule)| {
-        let groups = pattern.captures(rest)?;
-        let length = groups.name("next").map_or(groups[0].len(), |next| next.start());
-        Some((length, rule(&groups, reading)?))
-    })
+fn is_service(text: &str, names: &Names<'_>) -> bool {
+    names.values(&Attribute::service()).iter().any(|service| service.text == text)
 }
 
 /// The longest name of a span that has several words and begins the rest.
@@ -124,7 +164,7 @@ fn phrase(groups: &Captures<'_>, reading: &Reading<'_>) -> Option<Term> {
     if text.is_empty() {
         return Some(Term::Filler);
     }
-    if names.values(&Attribute::service()).iter().any(|service| service.text == text) {
+    if is_service(&text, names) {
         return Some(Term::Services(vec![text]));
     }
 
@@ -196,10 +236,10 @@ fn id_of_owner(groups: &Captures<'_>, reading: &Reading<'_>) -> Option<Term> {
     Some(Term::Condition(FieldExpr::any(literals(id).into_iter().map(|value| attribute.equals(value)))))
 }
 
-fn other_services(groups: &Captures<'_>, reading: &Reading<'_>) -> Option<Term> {
-    let services = services_for(&groups[1], &reading.names);
-    let is_other = |name: &String| Attribute::service().op(BinaryOp::NotEqual, name.as_str());
-    (!services.is_empty()).then(|| Term::Conditions(services.iter().map(is_other).collect()))
+fn http_status(groups: &Captures<'_>, reading: &Reading<'_>) -> Option<Term> {
+    let alternatives = status_code(&groups[1], &reading.names)?;
+    let is_failure = groups[1].starts_with(['4', '5']);
+    Some(if is_failure { Term::Condition(FieldExpr::any(alternatives)) } else { Term::Success(alternatives) })
 }
 
 /// A path or a URL, perhaps after a method.
@@ -211,6 +251,6 @@ fn request(groups: &Captures<'_>, reading: &Reading<'_>) -> Option<Term> {
     }
 
     let attributes = [Intrinsic::Name.into(), Attribute::span("url.path"), Attribute::span("http.target")];
-    conditions.push(contains(&reading.names.possible(attributes), &[&groups[2]]));
+    conditions.push(contains(&reading.names.possible(attributes), &[&groups["path"]]));
     Some(Term::Conditions(conditions))
 }

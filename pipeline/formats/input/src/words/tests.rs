@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use vivace_traceql::ast::{Attribute, Pipeline, Query};
+use vivace_traceql::ast::{Attribute, FieldExpr, Pipeline, Query};
 
-use super::{KnownNames, Lookup, TooManyWords, Words};
+use super::{KnownNames, Lookup, Words, WordsError};
 use crate::Typed;
 
 const ATTRIBUTES: [&str; 8] = [
@@ -242,6 +242,191 @@ fn other_words_are_text() {
 }
 
 #[test]
+fn what_each_span_has_is_negated_on_the_span() {
+    Shop::new().assert_meanings(&[
+        ("not in chekout", r#"SERVICE != "checkout""#),
+        ("neither cart nor checkout", r#"SERVICE != "cart" && SERVICE != "checkout""#),
+        ("errors but not service = cart", r#"status = error && SERVICE != "cart""#),
+        ("errors in all services but cart", r#"status = error && SERVICE != "cart""#),
+        ("ok but > 1s", "status != error && duration > 1s"),
+        ("not ok", "status = error"),
+        ("not slower than 1s", "duration <= 1s"),
+        ("not between 1s and 2s", "(duration < 1s || duration > 2s)"),
+        ("-kind:client", "kind != client"),
+        ("not user.id=nil", "!(span.user.id = nil)"),
+        ("not service.version=a", r#"(resource.service.version = nil || !(resource.service.version = "a"))"#),
+        ("status is not 200", r#"!(CODE = 200 || CODE = "200")"#),
+        ("not>1s", "duration <= 1s"),
+        ("non-200", r#"!(CODE = 200 || CODE = "200")"#),
+    ]);
+}
+
+#[test]
+fn other_negated_terms_exclude_what_they_would_find() {
+    let shop = Shop::new();
+    let terms = [
+        "/healthz",
+        "GET /cart",
+        "POST /pay",
+        "5xx",
+        "http 404",
+        "user.id=17",
+        "user u-17",
+        "u-17",
+        "route=/a*",
+        "postgres",
+        "placeorder",
+        "CardDeclined",
+        "timeout",
+        "\"timed out\"",
+        "event:name=retry",
+        "/healthz or /ready",
+    ];
+
+    for term in terms {
+        let found = flat(&tree(&shop.read(term).0));
+        for not in [
+            "not ",
+            "NOT ",
+            "without ",
+            "except for ",
+            "excluding ",
+            "everything but ",
+            "other than ",
+            "! ",
+            "-",
+        ] {
+            let (words, _) = shop.read(&format!("cart {not}{term}"));
+            let excluded = Pipeline::filter([FieldExpr::any(words.exclusions.clone())]);
+
+            assert_eq!(flat(&excluded.into()), found, "{not}{term}");
+            assert_eq!(words.only_service(), Some("cart"), "{not}{term}");
+            assert!(vivace_traceql::parse(&words.to_string()).is_ok(), "{words}");
+        }
+    }
+}
+
+#[test]
+fn operators_in_a_message_are_text() {
+    let messages = vec!["cart not found", "Cannot GET /cart", "ended without errors", "item not in cart"];
+    let shop = Shop { messages, ..Shop::new() };
+    shop.assert_meanings(&[
+        ("cart not found", r#"SERVICE = "cart" && TEXT(not found)"#),
+        ("could not connect", "TEXT(could) && TEXT(not connect)"),
+        ("errors not in cart", r#"status = error && SERVICE != "cart""#),
+        ("item not in cart", "TEXT(item) && TEXT(not in cart)"),
+        ("exit -1", "TEXT(exit) && TEXT(-1)"),
+        ("without errors", "status != error"),
+    ]);
+
+    for text in [
+        "not \"found\"",
+        "timeout -upstream",
+        "timeout except upstream",
+        "timeout but not upstream",
+        "not GET /cart",
+    ] {
+        assert_eq!(shop.read(text).0.exclusions.len(), 1, "{text}");
+    }
+}
+
+#[test]
+fn or_joins_its_neighbours() {
+    Shop::new().assert_meanings(&[
+        ("cart failed requests or > 1s", r#"SERVICE = "cart" && (status = error || duration > 1s)"#),
+        (
+            "cart or postgres errors",
+            r#"(SERVICE = "cart" || span.db.system.name = "postgresql") && status = error"#,
+        ),
+        (
+            "errors service=checkout or cart",
+            r#"status = error && (SERVICE = "checkout" || SERVICE = "cart")"#,
+        ),
+        ("500 or 503", r#"(CODE = 500 || CODE = "500" || (CODE = 503 || CODE = "503"))"#),
+    ]);
+}
+
+#[test]
+fn or_joins_searches_that_begin_alike() {
+    let either = r#"(SERVICE = "cart" && status = error || (SERVICE = "checkout" && status = error))"#;
+    Shop::new().assert_meanings(&[
+        ("cart errors or checkout errors", either),
+        ("errors in cart or errors in checkout", either),
+    ]);
+}
+
+#[test]
+fn a_negated_number_keeps_the_conditions_before_it() {
+    let (words, _) = Shop::new().read("errors not service.version=2");
+    assert_eq!(
+        shortened(&words).replace("resource.service.version", "V"),
+        r#"status = error && (V = nil || !(V = 2)) && (V = nil || !(V = "2"))"#
+    );
+}
+
+#[test]
+fn a_negation_covers_a_list_of_like_terms() {
+    let shop = Shop::new();
+    shop.assert_meanings(&[
+        ("without cart and checkout", r#"SERVICE != "cart" && SERVICE != "checkout""#),
+        ("not cart and errors", r#"SERVICE != "cart" && status = error"#),
+    ]);
+
+    let (words, _) = shop.read("except /healthz, /live and /ready");
+    assert_eq!((words.exclusions.len(), words.conditions.len()), (3, 0));
+}
+
+#[test]
+fn words_without_their_usual_effect_are_named() {
+    for (text, note) in [
+        ("cart and errors", ""),
+        ("slow cart or slow checkout", ""),
+        ("not user.id=ann or bob", r#""bob" was searched as text, not as a service or a value"#),
+        ("show me errors", r#"ignored "show", "me""#),
+        ("https://a.example/pay?id=7", r#"ignored "https://a.example", "?id=7""#),
+        ("user not found", r#""not found" was searched as the text of a message"#),
+        ("not /healthz, /ready", r#"the negation also covers "/ready""#),
+        ("not /healthz /ready", r#"the negation does not cover "/ready""#),
+        ("cart not found", r#"left out traces that mention "found": quote "not found" to search for it"#),
+    ] {
+        assert_eq!(Shop::new().read(text).0.note().unwrap_or_default(), note, "{text}");
+    }
+}
+
+#[test]
+fn words_that_cannot_take_effect_are_refused() {
+    let error = |text| Words::read(text, &KnownNames::default()).unwrap_err();
+
+    for text in ["not", "errors not", "not slow", "not in the last hour", "not not errors", "not (a or b)"] {
+        assert_eq!(error(text), WordsError::Negation("not".into()), "{text}");
+    }
+    for text in ["or errors", "errors or", "slow or errors", "errors or slow", "errors or not 200"] {
+        assert_eq!(error(text), WordsError::Alternative, "{text}");
+    }
+    assert_eq!(error("last hour last 2 days"), WordsError::TwoRanges);
+}
+
+#[test]
+fn leaving_out_any_word_changes_the_answer() {
+    let words = ["not", "no", "or", "the", "errors", "slow", "200", "/pay", "timeout", "user.id=7"];
+    let answer = |words: &[&str]| {
+        let words = Words::read(&words.join(" "), &KnownNames::default()).ok()?;
+        Some((words.to_string(), words.slowest, words.notes))
+    };
+
+    for first in words {
+        for second in words.into_iter().filter(|word| *word != first) {
+            for third in words.into_iter().filter(|word| ![first, second].contains(word)) {
+                let Some(full) = answer(&[first, second, third]) else { continue };
+                for fewer in [[first, second], [first, third], [second, third]] {
+                    assert_ne!(answer(&fewer).as_ref(), Some(&full), "{first} {second} {third}");
+                }
+            }
+        }
+    }
+}
+
+#[test]
 fn slow_is_an_order_and_the_last_hours_are_a_time_range() {
     let (words, _) = Shop::new().read("checkout slow");
     assert_eq!((words.only_service(), words.slowest, words.last), (Some("checkout"), true, None));
@@ -301,6 +486,6 @@ fn any_characters_stay_text() {
 #[test]
 fn long_strings_are_refused() {
     for text in ["word ".repeat(129), "w".repeat(4097)] {
-        assert_eq!(Words::read(&text, &KnownNames::default()).unwrap_err(), TooManyWords);
+        assert_eq!(Words::read(&text, &KnownNames::default()).unwrap_err(), WordsError::TooMany);
     }
 }

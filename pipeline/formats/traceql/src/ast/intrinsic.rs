@@ -176,7 +176,8 @@ impl Intrinsic {
     }
 
     /// Whether a span may have no value. It has none if its first column is null.
-    pub(crate) const fn is_optional(self) -> bool {
+    #[must_use]
+    pub const fn is_optional(self) -> bool {
         self.is_of_records() || matches!(self, Self::ParentId)
     }
 }

@@ -15,7 +15,7 @@ use super::lookups::Lookups;
 use super::misspellings::{check_name, check_value, correct_names, names_if_unknown};
 use super::reasons::{Age, Reason};
 use super::values::PART_BYTES_MIN;
-use super::written::containing_text;
+use super::written::matching;
 
 /// How far back a query is tried again.
 const LOOK_BACK: Duration = Duration::from_hours(24);
@@ -138,7 +138,7 @@ async fn why_unmatched(lookups: &mut Lookups<'_>, expr: &FieldExpr) -> Option<Fi
         && condition.op == BinaryOp::Equal
         && let Literal::Text(text) = &condition.value
         && text.len() >= PART_BYTES_MIN
-        && let Some(contains) = containing_text(&condition.attribute, BinaryOp::Equal, text)
+        && let Some(contains) = matching(&condition.attribute, BinaryOp::Equal, &format!("*{text}*"), '*')
         && let Some(partial) = if_matching(lookups, contains, Reason::PartialText).await
     {
         return Some(partial);

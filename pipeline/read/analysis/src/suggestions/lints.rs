@@ -5,7 +5,7 @@ use std::sync::Arc;
 use vivace_query::SAMPLE_HINTS;
 use vivace_traceql::Series;
 use vivace_traceql::ast::{
-    Attribute, FieldExpr, Intrinsic, Literal, MetricsExpr, Query, ScalarExpr, Stage, Target,
+    Attribute, Field, FieldExpr, Intrinsic, Literal, MetricsExpr, Query, ScalarExpr, Stage, Target,
 };
 
 use super::conditions::{Condition, comparisons, functions, pipelines};
@@ -18,6 +18,8 @@ use super::written::{Written, duration};
 
 /// A larger duration without a unit is meant as nanoseconds.
 const UNITLESS_MAX: f64 = 100_000.0;
+/// A duration without a unit is likely in seconds up to this number, and in milliseconds above.
+const SECONDS_MAX: f64 = 10.0;
 
 /// Durations without a unit, HTTP status codes as a status, and samples that are no share.
 pub(super) async fn check(lookups: &mut Lookups<'_>, findings: &mut Findings) {
@@ -59,20 +61,17 @@ async fn check_condition(lookups: &mut Lookups<'_>, expr: &FieldExpr) -> Option<
     let is_http_code_as_status =
         attribute.target == Target::Intrinsic(Intrinsic::Status) && matches!(value, Literal::Int(100..600));
 
-    let reason = if is_http_code_as_status {
-        Reason::HttpCodeAsStatus
-    } else if attribute.is_duration() && lacks_unit(&value) {
-        Reason::DurationWithoutUnit(value.clone())
-    } else {
+    if is_http_code_as_status {
+        let names = lookups.names().await.unwrap_or_else(|| Arc::new(Names::of(&[])));
+        let better = computed(move || Written::of(&value).compared(&attribute, op, &names)).await;
+        return Some(Finding { reason: Reason::HttpCodeAsStatus, better });
+    }
+    if !attribute.is_duration() {
         return None;
-    };
+    }
 
-    // Only a code of HTTP needs the names, to find its attribute.
-    let names = if is_http_code_as_status { lookups.names().await } else { None };
-    let names = names.unwrap_or_else(|| Arc::new(Names::of(&[])));
-
-    let better = computed(move || Written::of(&value).compared(&attribute, op, &names)).await;
-    Some(Finding { reason, better })
+    let better = attribute.op(op, with_likely_unit(&value)?);
+    Some(Finding { reason: Reason::DurationWithoutUnit(value), better: Some(better) })
 }
 
 /// Gives a unit to those such as `avg(duration) > 1`, and returns the reasons.
@@ -85,23 +84,28 @@ fn correct_aggregate(stage: &mut Stage) -> Option<Reason> {
     let Stage::ScalarFilter { left, right, .. } = stage else { return None };
     let ScalarExpr::Aggregate(_, Some(FieldExpr::Attribute(attribute))) = left else { return None };
     let ScalarExpr::Literal(value) = right else { return None };
-    if !attribute.is_duration() || !lacks_unit(value) {
+    if !attribute.is_duration() {
         return None;
     }
 
-    let with_unit = duration(&value.plain())?;
+    let with_unit = with_likely_unit(value)?;
     let without_unit = std::mem::replace(value, with_unit);
     Some(Reason::DurationWithoutUnit(without_unit))
 }
 
-/// Whether a value is a number that is too small to be meant as nanoseconds.
-fn lacks_unit(value: &Literal) -> bool {
+/// The duration for a number that is too small to be meant as nanoseconds.
+fn with_likely_unit(value: &Literal) -> Option<Literal> {
     let number = match value {
         Literal::Int(number) => *number as f64,
         Literal::Float(number) => *number,
-        _ => return false,
+        _ => return None,
     };
-    number > 0.0 && number < UNITLESS_MAX
+    if number <= 0.0 || number >= UNITLESS_MAX {
+        return None;
+    }
+
+    let unit = if number <= SECONDS_MAX { "s" } else { "ms" };
+    duration(&format!("{number}{unit}"))
 }
 
 /// Corrects names if no series has a value for an attribute of `by (…)`.

@@ -1,5 +1,7 @@
-//! Guesses the query that a string was meant to be: TraceQL with typos, SQL, PromQL, Lucene, or a few words.
-//! Does not own: answering it. A guess is only shown, so TraceQL stays what Tempo's clients know.
+//! Writes a string in valid TraceQL: one with slips of syntax, SQL, Lucene, or a few names.
+//! Does not own: answering it. A repair is only shown, so TraceQL stays what Tempo's clients know.
+//! Guarantee: the meaning stays. If a part would be lost or has to be invented, there is no repair. Only an order or a
+//! limit is left out, and reported.
 
 mod filters;
 mod functions;
@@ -10,7 +12,7 @@ use vivace_traceql::ast::{BinaryOp, Query};
 use vivace_traceql::parse;
 
 use self::functions::{BY, function};
-use self::tokens::{Token, TokenKind, bracketed, cut, find, source, starts_with, tokenize};
+use self::tokens::{Token, TokenKind, bracketed, cut, find, source, split, starts_with, tokenize};
 pub(super) use self::vocabulary::Vocabulary;
 use super::conditions::{ALWAYS, joined};
 use super::names::similar;
@@ -56,12 +58,12 @@ fn disguise_repetitions(text: &str) -> String {
 }
 
 fn repair_without_repetitions(text: &str, vocabulary: &Vocabulary) -> Option<Repaired> {
-    if let Some(query) = with_quoted_hints(text) {
+    if let Some(query) = with_quoted_hints(text).or_else(|| with_bracketed_series(text)) {
         return Some(Repaired { query, drops_order_or_limit: false });
     }
 
     let text = unescape_quotes(text);
-    let mut tokens = tokenize(text.trim().trim_end_matches([';', '?']));
+    let mut tokens = tokenize(text.trim().trim_end_matches(';'));
     correct_keywords(&mut tokens);
 
     // The whole query may be in quotes.
@@ -73,16 +75,18 @@ fn repair_without_repetitions(text: &str, vocabulary: &Vocabulary) -> Option<Rep
     }
 
     let order_or_limit = find(&tokens, |index, _| index > 0 && is_order_or_limit(&tokens[index - 1..]));
-    let kept = &tokens[..order_or_limit.unwrap_or(tokens.len())];
-    if kept.len() > TOKENS_MAX {
+    let (mut kept, dropped) = tokens.split_at(order_or_limit.unwrap_or(tokens.len()));
+    if let [before @ .., last] = kept
+        && last.is(&["|"])
+    {
+        kept = before;
+    }
+    if kept.len() > TOKENS_MAX || !has_only_order_and_limit(dropped) {
         return None;
     }
 
     let traceql = match kept {
         [first, rest @ ..] if first.is(&["select"]) => vocabulary.sql(rest)?,
-        [first, second, ..] if function(first).is_some() && second.is(&["(", "by"]) => {
-            vocabulary.promql(kept)?
-        }
         _ => vocabulary.traceql(kept)?,
     };
     Some(Repaired { query: parse(&traceql).ok()?, drops_order_or_limit: order_or_limit.is_some() })
@@ -96,6 +100,27 @@ fn with_quoted_hints(text: &str) -> Option<Query> {
 
     let is_word = value.chars().all(char::is_alphabetic);
     (is_word && !query.hints.is_empty()).then_some(query)
+}
+
+/// The query, if all that it lacks are the brackets around series in arithmetic: `{ } | rate() * 60`.
+fn with_bracketed_series(text: &str) -> Option<Query> {
+    let tokens = tokenize(text);
+    let operator = find(&tokens, |index, token| {
+        index > 0 && tokens[index - 1].is(&[")"]) && token.written.starts_with(['+', '-', '*', '/'])
+    })?;
+
+    let (left, rest) = tokens.split_at(operator);
+    let left = source(left);
+    if let Ok(query) = parse(&format!("({left}) {}", source(rest))) {
+        return Some(query);
+    }
+
+    // A threshold or `topk` at the end may be meant for the right side or for the result.
+    let (operator, right) = rest.split_first()?;
+    if !right.last()?.is(&[")"]) || right.iter().any(|token| token.is(&["topk", "bottomk"])) {
+        return None;
+    }
+    parse(&format!("({left}) {} ({})", operator.written, source(right))).ok()
 }
 
 /// If all quotes are escaped, the text was copied from JSON or from a shell.
@@ -119,30 +144,29 @@ impl Vocabulary {
     /// Translates what follows `select`.
     fn sql(&self, tokens: &[Token<'_>]) -> Option<String> {
         let (selection, group_by) = cut(tokens, &BY);
-        let (columns, where_clause) = cut(selection, &["where"]);
+        let (projection, where_clause) = cut(selection, &["where"]);
         let filter = self.filter(where_clause.get(1..).unwrap_or_default())?;
 
-        let Some(call) = calls(columns).next() else { return Some(format!("{{ {filter} }}")) };
-        let metrics = self.metrics(call.name, call.arguments)?;
-        let grouping = self.grouping(group_by)?;
-        Some(format!("{{ {filter} }} | {metrics} {grouping}"))
-    }
+        // Another table, or a join, would choose spans too.
+        let (columns, [_, table]) = cut(projection, &["from"]) else { return None };
+        if !table.is(&["spans", "traces"]) {
+            return None;
+        }
 
-    /// Translates `sum by (a) (rate(metric{b="c"}[5m]))`. The name of the metric says nothing about spans.
-    fn promql(&self, tokens: &[Token<'_>]) -> Option<String> {
-        let brace = tokens.iter().position(|token| token.is(&["{"]));
-        let matchers = brace.and_then(|brace| bracketed(&tokens[brace..])).map(|(inside, _)| inside);
-        let filter = self.filter(matchers.unwrap_or_default())?;
+        // The columns of `group by` become the labels of series.
+        let mut outputs = split(columns, &[","]);
+        outputs.retain(|output| !group_by.iter().any(|token| token.written == source(output)));
 
-        // A quantile is the outermost function. Otherwise, the innermost one says what is measured.
-        let quantile = calls(tokens).find(|call| function(call.name) == Some("quantile"));
-        let call = quantile.or_else(|| calls(tokens).last())?;
-        let (first_argument, _) = cut(call.arguments, &[",", "{", "(", "["]);
-        let metrics = self.metrics(call.name, first_argument)?;
-
-        let attributes = self.attributes(&grouping_labels(tokens))?;
-        let grouping = if attributes.is_empty() { String::new() } else { format!("by ({attributes})") };
-        Some(format!("{{ {filter} }} | {metrics} {grouping}"))
+        let stage = match outputs[..] {
+            [[name, call @ ..]] if starts_with(call, &["("]) && table.is(&["spans"]) => {
+                let (arguments, []) = bracketed(call)? else { return None };
+                format!("| {} {}", self.metrics(name, arguments)?, self.grouping(group_by)?)
+            }
+            _ if !group_by.is_empty() => return None,
+            [[all]] if all.is(&["*"]) => String::new(),
+            _ => format!("| select({})", self.attributes(columns)?),
+        };
+        Some(format!("{{ {filter} }} {stage}"))
     }
 
     /// Translates filters in braces with operators between them, and stages.
@@ -152,9 +176,12 @@ impl Vocabulary {
         let first_unbracketed = tokens.iter().position(|token| !token.is(&["("]))?;
         let mut rest = match &tokens[first_unbracketed..] {
             [brace, ..] if brace.is(&["{"]) => tokens,
-            // `q={…}` of a URL, or the name of a metric.
-            [_, equals, brace, ..] if equals.is(&["="]) && brace.is(&["{"]) => &tokens[2..],
-            [_, brace, ..] if brace.is(&["{"]) => &tokens[1..],
+            // `q={…}` of a URL.
+            [name, equals, brace, ..]
+                if name.is(&["q", "query"]) && equals.is(&["="]) && brace.is(&["{"]) =>
+            {
+                &tokens[2..]
+            }
             _ => self.add_filter(tokens, &mut text)?,
         };
 
@@ -162,10 +189,9 @@ impl Vocabulary {
         while let Some((first, after)) = rest.split_first() {
             rest = match first.written.to_lowercase().as_str() {
                 "{" => self.add_filter(after, &mut text)?,
-                // These three are superfluous.
+                // These two are superfluous.
                 "}" => after,
                 ")" if open_brackets == 0 => after,
-                "|" if after.is_empty() => after,
 
                 "|" if !begins_filter(after) => self.add_stage(after, &mut text)?,
                 _ if begins_stage(rest) => self.add_stage(rest, &mut text)?,
@@ -228,22 +254,12 @@ impl Vocabulary {
     }
 }
 
-/// The labels of PromQL's `by`, without the buckets of a histogram.
-fn grouping_labels<'a>(tokens: &[Token<'a>]) -> Vec<Token<'a>> {
-    let Some(by) = tokens.iter().position(|token| token.is(&["by"])) else { return Vec::new() };
-    let after = &tokens[by + 1..];
-    let labels = bracketed(after).map_or(after, |(inside, _)| inside);
-    labels.iter().filter(|token| !token.is(&["le"])).copied().collect()
-}
-
 /// The operator of TraceQL for a word between filters, if it is spelt otherwise. `after` has the following tokens.
 fn spanset_operator(word: &str, after: &[Token<'_>]) -> Option<&'static str> {
     match word {
-        "and" | "," => Some("&&"),
+        "and" => Some("&&"),
         "&" if begins_filter(after) => Some("&&"),
         "or" => Some("||"),
-        // With the `>` that follows: `->` for descendants.
-        "-" if starts_with(after, &[">"]) => Some(">"),
         _ => None,
     }
 }
@@ -272,6 +288,21 @@ fn is_order_or_limit(tokens: &[Token<'_>]) -> bool {
     is_order || is_limit || is_such_stage
 }
 
+/// Whether no condition and no other stage follows an order or a limit.
+fn has_only_order_and_limit(tokens: &[Token<'_>]) -> bool {
+    let stages = split(tokens, &["|"]);
+    let all_are_such = stages
+        .iter()
+        .all(|stage| starts_with(stage, &["order", "sort", "sort_desc", "limit", "head", "take"]));
+
+    all_are_such
+        && tokens.iter().all(|token| match token.kind {
+            TokenKind::Word => !token.is(&["and", "or", "not", "where", "group", "having", "with"]),
+            TokenKind::Symbol => token.is(&["|", ",", "(", ")"]),
+            TokenKind::Quoted => false,
+        })
+}
+
 /// Whether the tokens are valid as they are after a metrics function.
 fn is_second_stage(tokens: &[Token<'_>]) -> bool {
     parse(&format!("{{ }} | rate() | {}", source(tokens))).is_ok()
@@ -286,23 +317,4 @@ fn begins_filter(tokens: &[Token<'_>]) -> bool {
 fn begins_stage(tokens: &[Token<'_>]) -> bool {
     let Some(first) = tokens.first() else { return false };
     first.is(&BY) || first.is(&["stats", "compare"]) || function(first).is_some()
-}
-
-/// A function and what is in its brackets.
-struct Call<'t, 'a> {
-    name: &'t Token<'a>,
-    arguments: &'t [Token<'a>],
-}
-
-/// The calls of functions among the tokens, also those within others.
-fn calls<'t, 'a>(tokens: &'t [Token<'a>]) -> impl Iterator<Item = Call<'t, 'a>> {
-    tokens.iter().enumerate().filter_map(|(index, name)| {
-        let after = &tokens[index + 1..];
-        if !starts_with(after, &["("]) || function(name).is_none() {
-            return None;
-        }
-
-        let (arguments, _) = bracketed(after)?;
-        Some(Call { name, arguments })
-    })
 }

@@ -3,14 +3,13 @@
 use std::sync::Arc;
 
 use vivace_api::Suggestion;
-use vivace_traceql::ast::{Attribute, Intrinsic, Query};
+use vivace_traceql::ast::{Attribute, Intrinsic};
 
-use super::conditions::{Condition, comparisons};
-use super::findings::{Findings, printed};
+use super::findings::{Correction, Findings, printed};
+use super::lints;
 use super::lookups::{Lookups, QUERY_BYTES_MAX, computed};
 use super::names::Names;
 use super::repair::{Repaired, Vocabulary, repair};
-use super::{lints, misspellings};
 
 /// What is said of a guess that lacks the order or the limit of the text.
 const ORDER_OR_LIMIT_NOTE: &str = "Order and limit are options of a search, not parts of its query.";
@@ -34,55 +33,45 @@ const USUAL_EXAMPLE: &str = r#"{ resource.service.name = "checkout" && duration 
 /// The query that was probably meant.
 pub(super) struct Guess {
     query: String,
-    /// The text also had an order or a limit.
-    drops_order_or_limit: bool,
+    /// A sentence for each difference from the text that is more than spelling.
+    notes: Vec<String>,
 }
 
-/// Repairs the syntax, then names and values.
+/// Repairs the syntax. Misspelt values stay: the repaired query gets its own suggestion for them, with the reason.
 pub(super) async fn guess(lookups: &mut Lookups<'_>, text: String) -> Option<Guess> {
     let names = lookups.names().await;
     let vocabulary = Vocabulary {
-        names: names.clone().unwrap_or_else(|| Arc::new(Names::of(&[]))),
+        names: names.unwrap_or_else(|| Arc::new(Names::of(&[]))),
         services: lookups.values(&Attribute::service()).await.unwrap_or_default(),
         operations: lookups.values(&Attribute::from(Intrinsic::Name)).await.unwrap_or_default(),
     };
+
     let Repaired { query, drops_order_or_limit } = computed(move || repair(&text, &vocabulary)).await?;
 
-    // Otherwise the suggested query would need a correction itself.
-    let mut findings = Findings::new(query);
+    // `latency > 500` would mean nanoseconds in TraceQL.
+    let mut findings = Findings::new(query.clone());
     lints::check(lookups, &mut findings).await;
-    if let Some(names) = &names {
-        correct_conditions(lookups, names, &mut findings.meant).await;
-    }
-    misspellings::correct_names(lookups, &mut findings).await;
 
-    computed(move || Some(Guess { query: printed(&findings.meant)?, drops_order_or_limit })).await
-}
-
-/// Corrects the names and values of conditions by the sample alone, without asking whether spans match.
-async fn correct_conditions(lookups: &mut Lookups<'_>, names: &Arc<Names>, query: &mut Query) {
-    for expr in comparisons(query) {
-        let Some(condition) = Condition::of(expr) else { continue };
-        let finding = if names.has(&condition.attribute) {
-            misspellings::check_value(lookups, expr).await
-        } else {
-            Some(misspellings::check_name(lookups, Arc::clone(names), &condition).await)
+    computed(move || {
+        let mut guess = match findings.correction() {
+            Some(Correction { problem, query }) => Guess { query, notes: vec![problem] },
+            None => Guess { query: printed(&query)?, notes: Vec::new() },
         };
-
-        if let Some(better) = finding.and_then(|finding| finding.better) {
-            *expr = better;
+        if drops_order_or_limit {
+            guess.notes.push(ORDER_OR_LIMIT_NOTE.to_owned());
         }
-    }
+        Some(guess)
+    })
+    .await
 }
 
 /// What to write instead of the text: the guess, or else an example.
 pub(super) fn advice(text: &str, guess: Option<Guess>) -> Suggestion {
-    let Some(Guess { query, drops_order_or_limit }) = guess else {
+    let Some(Guess { query, notes }) = guess else {
         return Suggestion { example: Some(example_for(text).to_owned()), ..Suggestion::default() };
     };
 
-    let note = if drops_order_or_limit { ORDER_OR_LIMIT_NOTE } else { "" };
-    Suggestion { text: note.to_owned(), query: Some(query), example: None }
+    Suggestion { text: notes.join(" "), query: Some(query), example: None }
 }
 
 /// The first example that has one of its words in the start of the text.

@@ -16,6 +16,16 @@ const TOKENS: &str = r#"{ } { } ( ) [ ] | | && || and or not , ; : = = == != <> 
     service checkout http.status_code span.a span."a b" resource. . @a -a status kind duration name error 5xx 500 1 1,5s
     sec * "x" 'y' “z” " ' ` \" \ "a\.b" "(" é select from where group by order limit rate count avg p99 sum topk le with"#;
 
+static CONDITIONS: [&str; 7] = [
+    r#"name =~ "cart""#,
+    r#"name !~ "a*""#,
+    r#".a = "5xx""#,
+    r#".a != "*""#,
+    "duration = 500",
+    ".a = nil",
+    "!(status = error)",
+];
+
 fn values(texts: &[&str]) -> Values {
     Values { all: texts.iter().map(|text| Literal::Text((*text).into())).collect(), complete: true }
 }
@@ -56,6 +66,21 @@ proptest! {
             let suggested = printed(&repaired.query).unwrap();
             prop_assert_eq!(parse(&suggested), Ok(repaired.query));
         }
+    }
+
+    #[test]
+    fn a_slip_of_syntax_keeps_the_meaning(
+        parts in prop::collection::vec((prop::sample::select(&CONDITIONS[..]), any::<bool>()), 1..5),
+    ) {
+        let mut valid = String::from("{ kind = server");
+        for (condition, is_alternative) in parts {
+            valid.push_str(if is_alternative { " || " } else { " && " });
+            valid.push_str(condition);
+        }
+        valid.push_str(" }");
+
+        let slipped = valid.replace('"', "'").replace(" = ", " == ");
+        prop_assert_eq!(repair(&slipped, &vocabulary()).map(|repaired| repaired.query), parse(&valid).ok());
     }
 
     #[test]

@@ -9,9 +9,13 @@ use super::{FOREIGN, Guarded, HIDDEN, SHOWN, query};
 #[tokio::test(start_paused = true)]
 async fn hints_know_only_what_the_caller_sees() {
     let guarded = Guarded::new("").await;
-    for text in
-        ["{ span.note = \"none\" }", "{ name = \"name\" }", "{ span.key = 1 }", "{ key = 1 }", "note = block"]
-    {
+    for text in [
+        "{ span.note = \"none\" }",
+        "{ name = \"name\" }",
+        "{ span.key = 1 }",
+        "{ key = 1 }",
+        "{ resource.note = \"block\" }",
+    ] {
         for (caller, forbidden) in [("some-of-one", [HIDDEN, FOREIGN]), ("other", [SHOWN, HIDDEN])] {
             let request = Request::get(format!("/api/search?hints=true&{}", query(text))).body(Body::empty());
             let (_, answer) = guarded.ask(Port::Http, request.unwrap(), Some(caller)).await;

@@ -24,7 +24,7 @@ const TABLE: &str = r#"
 { name =~ "\d{3}" }
     { name =~ "\\d{3}" }
 status = error | rate() by (span.http.rout)
-    { status = error } | rate() by(span.http.route)
+    { status = error } | rate() by(span.http.rout)
 { } | cuont() > 2
     { } | count() > 2
 { knd = server } | comapre({ status = failing }, 5)
@@ -33,6 +33,63 @@ status = error | rate() by (span.http.rout)
     { .x + 1 = .y } &>> { }
 { status = error }) | coalese()
     { status = error } | coalesce()
+
+# Only the spelling changes
+{ } | rate() * 60
+    ({ } | rate()) * 60
+{ status = error } | rate() / { } | rate()
+    ({ status = error } | rate()) / ({ } | rate())
+{ name =~ 'cart' }
+    { name =~ "cart" }
+{ name == "checkout" }
+    { name = "checkout" }
+{ name == "a\tb" }
+    { name = "a\tb" }
+{ kind = server || kind = client && name = 'a' }
+    { kind = server || kind = client && name = "a" }
+{ name ilike 'a_b*%' }
+    { name =~ "(?i)a.b\\*.*" }
+{ name contains 'a*' }
+    { name =~ ".*a\\*.*" }
+{ name =~ /cart/i }
+    { name =~ "(?i).*cart.*" }
+{ -db.statement:a }
+    { span.db.query.text = nil || !(span.db.query.text = "a") }
+{ .a != * }
+    { .a = nil }
+name = a not kind = client
+    { name = "a" && !(kind = client) }
+{ } | p1(duration)
+    { } | quantile_over_time(duration, 0.01)
+select name from spans where status = error
+    { status = error } | select(name)
+
+# A part would be lost or invented
+not { status = error }
+{ status = error } and not { name = "a" }
+not status = error kind = server
+{ span.http.response.status_code not between 200 and 299 }
+{ http.status_code > 4xx }
+{ size > 5 * 2 }
+{ kind > servr }
+{ duration > 0,250s }
+{ duration > 5 decades }
+{ name =~ "(a|b" }
+http.status_code != [400 TO 499]
+status = error | name = "a"
+{ kind = server } -> { status = error }
+slow checkout requests
+{ } | rate(5m)
+{ } | max(rate())
+{ } | avg()
+{ } | quantile_over_time(duration)
+{ } | count(distinct name) > 2
+{ } | limit 10 | count() > 2
+{ status = error } | rate() / { } | rate() > 0.5
+select count(*), avg(duration) from spans
+select * from errors
+sum(rate(errors_total{job="cart"}[5m]))
+{app="checkout"} |= "error"
 
 # Valid, but suspicious
 { span.service.name = "cart" }

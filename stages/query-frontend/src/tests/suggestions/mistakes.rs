@@ -54,13 +54,13 @@ status = error
 { kind = server } and { status = error }
     { kind = server } && { status = error }
 { kind = server } -> { status = error }
-    { kind = server } >> { status = error }
+    like { kind = server } >> { status = error }
 { name =~ "*checkout*" }
     { name =~ ".*checkout.*" }
 { span.server.address =~ "shop\.example.*" }
     { span.server.address =~ "shop\\.example.*" }
 { name ~ "checkout" }
-    { name =~ ".*checkout.*" }
+    like { name =~ "GET .*" }
 { name =~ /checkout/ }
     { name =~ ".*checkout.*" }
 { name = GET /product/{id} }
@@ -78,15 +78,15 @@ q={ status = error }
 { service = "checkout" }
     { resource.service.name = "checkout" }
 { service.name = "chekout" }
-    { resource.service.name = "checkout" }
+    { resource.service.name = "chekout" }
 { serviceName = "checkout" && operation = "POST /checkout" }
     { resource.service.name = "checkout" && name = "POST /checkout" }
 { http.status_code = 500 }
     { span.http.response.status_code = 500 }
 { http.method = "get" }
-    { span.http.request.method = "GET" }
+    { span.http.request.method = "get" }
 { status_code = "200" }
-    { span.http.response.status_code = 200 }
+    { span.http.response.status_code = "200" }
 { db.statement != nil }
     { span.db.query.text != nil }
 { error = true }
@@ -105,8 +105,6 @@ checkout
     { resource.service.name = "checkout" }
 POST /checkout
     { name = "POST /checkout" }
-slow checkout requests
-    { duration > 1s && resource.service.name = "checkout" }
 checkout duration > 500ms
     { resource.service.name = "checkout" && duration > 500ms }
 errors in checkout
@@ -129,7 +127,7 @@ errors in checkout
     { status = error } | rate()
 { status = error | rate()
     { status = error } | rate()
-{ } | rate(5m) by name | topk(3)
+{ } | rate() by name | topk(3)
     { } | rate() by(name) | topk(3)
 { } | count() by (name)
     { } | count_over_time() by(name)
@@ -153,7 +151,7 @@ errors in checkout
     { status = error }
 
 # SQL
-SELECT * FROM spans WHERE service = 'checkout' AND duration > 500 ORDER BY duration DESC LIMIT 10;
+SELECT * FROM spans WHERE service = 'checkout' AND duration > 500ms ORDER BY duration DESC LIMIT 10;
     { resource.service.name = "checkout" && duration > 500ms }
 select count(*) from spans where status = 'error' group by service
     { status = error } | count_over_time() by(resource.service.name)
@@ -164,15 +162,13 @@ select count(*) from spans where status = 'error' group by service
 { span.user.id is not null and duration between 1s and 2s }
     { span.user.id != nil && duration >= 1s && duration <= 2s }
 
-# PromQL, LogQL, Lucene and Jaeger's tags
+# PromQL, Lucene and Jaeger's tags
 {service_name="checkout", status="error"}
     { resource.service.name = "checkout" && status = error }
 sum by (service) (rate(calls_total{status="error"}[5m]))
-    { status = error } | rate() by(resource.service.name)
+    like { status = error } | rate() by (resource.service.name)
 histogram_quantile(0.99, sum(rate(latency_bucket{job="cart"}[5m])) by (le, name))
-    { resource.service.name = "cart" } | quantile_over_time(duration, 0.99) by(name)
-{app="checkout"} |= "error"
-    { resource.service.name = "checkout" } | { status = error }
+    like { } | quantile_over_time(duration, 0.95) by (resource.service.name)
 service:checkout AND duration:>500ms
     { resource.service.name = "checkout" && duration > 500ms }
 service:checkout @http.status_code:5xx

@@ -89,6 +89,7 @@ async fn names_come_from_the_time_range_that_the_words_name() {
     let answer = resolve(&caller, "checkout in the last hour", "&keepRange=true").await;
     assert!(answer["query"].as_str().unwrap().starts_with("{ (name =~ "), "{answer}");
     assert_eq!(answer["lastSeconds"], Json::Null);
+    assert!(answer["note"].as_str().unwrap().contains("ignored \"last 1h\""), "{answer}");
 }
 
 #[tokio::test]

@@ -150,7 +150,7 @@ export function Understood(): JSX.Element {
         </section>
       </Show>
       <Switch>
-        <Match when={doubt()?.text === (words() || query()) && doubt()}>
+        <Match when={[words() || query(), draft().trim()].some((text) => text === doubt()?.text) && doubt()}>
           {(shown) => (
             <section class="understood" aria-label="What is wrong">
               <p role="status">{capitalized(shown().message)}</p>

@@ -2,6 +2,7 @@
 
 import { createEffect, createMemo, createSignal, on } from "solid-js";
 import { amend, type Changes, go, href, hrefWith, param, path, refresh, spelled } from "../address";
+import { ApiError } from "../api/errors";
 import { challenge } from "../api/http";
 import { resolve } from "../api/resolve";
 import type { Resolution } from "../api/types";
@@ -24,8 +25,9 @@ function unread(text: string, error: Error): Resolution {
   return { kind: "traceql", query: text, slowest: false, traces: [], message };
 }
 
-function doubtOf({ kind, traces: [absent], message }: Resolution): string | undefined {
-  return kind === "words" && absent ? `there is no trace ${absent.traceId}, so this was searched as text` : message;
+function doubtOf({ kind, traces: [absent], message, note }: Resolution): string {
+  const asText = kind === "words" && absent && `there is no trace ${absent.traceId}, so this was searched as text`;
+  return [asText, message, note].filter(Boolean).join("; ");
 }
 
 /** What a string means, unless the user has gone on meanwhile. With `keepRange`, words do not name the time range. */
@@ -36,10 +38,17 @@ async function meaningOf(text: string, keepRange: boolean): Promise<Resolution |
   setDoubt(undefined);
 
   const question = { q: text, keepRange };
-  const meaning = await resolve(present(), question).catch((error: Error) => unread(text, error));
+  const answer = await resolve(present(), question).catch((error: Error) => error);
   if (search !== searches) return undefined;
 
   setWaiting(false);
+  // Words that were just typed stay in the box. A view would report them again, as a syntax error of TraceQL.
+  if (answer instanceof ApiError && answer.status === 400 && isWords(text) && !keepRange) {
+    setDoubt({ text, message: answer.message });
+    return undefined;
+  }
+
+  const meaning = answer instanceof Error ? unread(text, answer) : answer;
   const message = doubtOf(meaning);
   if (message) setDoubt({ text, message });
   if (meaning.kind === "traceql") setVerbatim(text);

@@ -12,7 +12,14 @@ const VIEWS = [
   ["services", "Map", "Who calls whom?"],
 ] as const;
 
-const SEARCHES = ["error", "5xx", "> 500ms", "{ kind = server && duration > 1s }", "{ } | rate() by (name)"];
+const SEARCHES = [
+  "error",
+  "5xx",
+  "> 500ms",
+  "not /healthz",
+  "{ kind = server && duration > 1s }",
+  "{ } | rate() by (name)",
+];
 
 const KEYS = [
   ["/", "Search"],

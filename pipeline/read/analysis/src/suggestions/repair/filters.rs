@@ -5,49 +5,48 @@ use vivace_traceql::ast::BinaryOp::{
 };
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Literal, Status, Target};
 
-use super::tokens::{Token, TokenKind, bracketed, find, source, split};
+use super::tokens::{Token, TokenKind, bracketed, find, source, split, starts_with};
 use super::vocabulary::Vocabulary;
-use crate::pattern::containing;
+use crate::pattern::escaped;
 use crate::suggestions::conditions::{ALWAYS, Condition, joined, parse_filter};
-use crate::suggestions::names::{similar, without_scope};
-use crate::suggestions::written::{Written, containing_text, matching};
+use crate::suggestions::names::without_scope;
+use crate::suggestions::written::{Written, literal};
 
-/// `slow` stands for spans that take more nanoseconds than this.
-const SLOW_NANOS: i64 = 1_000_000_000;
 const TRACE_ID_DIGITS: usize = 32;
-/// Shorter words are in too many names of operations.
-const WORD_BYTES_MIN: usize = 3;
 
 /// How a condition compares.
 #[derive(Clone, Copy)]
 enum Operator {
     Plain(BinaryOp),
-    /// With `%` for anything.
+    /// With `%` for anything, and `_` for one character.
     Like(BinaryOp),
+    LikeInAnyCase(BinaryOp),
     Contains(BinaryOp),
     Between,
 }
 
 /// Each operator, with the spellings of each of its tokens. Those of two tokens come first.
-const OPERATORS: [(&[&[&str]], Operator); 19] = [
+const OPERATORS: [(&[&[&str]], Operator); 21] = [
     (&[&[":"], &[">"]], Operator::Plain(Greater)),
     (&[&[":"], &[">="]], Operator::Plain(GreaterOrEqual)),
     (&[&[":"], &["<"]], Operator::Plain(Less)),
     (&[&[":"], &["<="]], Operator::Plain(LessOrEqual)),
     (&[&["is"], &["not"]], Operator::Plain(NotEqual)),
     (&[&["not"], &["in"]], Operator::Plain(NotEqual)),
-    (&[&["not"], &["like", "ilike"]], Operator::Like(NotEqual)),
-    (&[&["not"], &["contains"]], Operator::Contains(NotEqual)),
+    (&[&["not"], &["like"]], Operator::Like(NotMatches)),
+    (&[&["not"], &["ilike"]], Operator::LikeInAnyCase(NotMatches)),
+    (&[&["not"], &["contains"]], Operator::Contains(NotMatches)),
     (&[&["=", "==", "===", ":", "is", "eq", "equals", "in"]], Operator::Plain(Equal)),
     (&[&["!=", "!==", "<>", "ne"]], Operator::Plain(NotEqual)),
     (&[&[">", "gt"]], Operator::Plain(Greater)),
     (&[&[">=", "=>", "≥"]], Operator::Plain(GreaterOrEqual)),
     (&[&["<", "lt"]], Operator::Plain(Less)),
     (&[&["<=", "=<", "≤"]], Operator::Plain(LessOrEqual)),
-    (&[&["=~", "~", "~=", "matches", "regexp"]], Operator::Plain(Matches)),
+    (&[&["=~", "~=", "matches"]], Operator::Plain(Matches)),
     (&[&["!~", "!=~"]], Operator::Plain(NotMatches)),
-    (&[&["like", "ilike"]], Operator::Like(Equal)),
-    (&[&["contains"]], Operator::Contains(Equal)),
+    (&[&["like"]], Operator::Like(Matches)),
+    (&[&["ilike"]], Operator::LikeInAnyCase(Matches)),
+    (&[&["contains"]], Operator::Contains(Matches)),
     (&[&["between"]], Operator::Between),
 ];
 
@@ -58,24 +57,46 @@ const FILLERS: &[&str] = &[
 ];
 
 impl Vocabulary {
-    /// What belongs between braces. `and` binds more tightly than `or`, as in most languages.
+    /// What belongs between braces. `and` binds more tightly than `or`, as in most languages, but not more tightly than
+    /// `||`, as in TraceQL.
     pub(super) fn filter(&self, tokens: &[Token<'_>]) -> Option<FieldExpr> {
+        // It may be half of `||`, or begin a stage.
+        if find(tokens, |_, token| token.is(&["|"])).is_some() {
+            return None;
+        }
+
         let mut alternatives = Vec::new();
-        for alternative in split(tokens, &["or", "||", "|"]) {
-            let mut terms = Vec::new();
-            for term in split(alternative, &["and", "&&", "&", ",", ";"]) {
-                terms.push(self.term(term)?);
-            }
-            alternatives.push(joined(And, terms)?);
+        for alternative in split(tokens, &["or"]) {
+            alternatives.push(self.chain(alternative)?);
         }
         Some(joined(Or, alternatives).unwrap_or(ALWAYS))
+    }
+
+    /// Terms with `&&` and `||` between them, from left to right.
+    fn chain(&self, tokens: &[Token<'_>]) -> Option<FieldExpr> {
+        let mut chain: Option<FieldExpr> = None;
+        for part in split(tokens, &["||"]) {
+            for (index, term) in split(part, &["and", "&&", "&", ",", ";"]).into_iter().enumerate() {
+                let op = if index == 0 { Or } else { And };
+                chain = joined(op, chain.into_iter().chain([self.term(term)?]));
+            }
+        }
+        chain
     }
 
     /// One condition, or several with nothing between them.
     fn term(&self, tokens: &[Token<'_>]) -> Option<FieldExpr> {
         let (first, rest) = tokens.split_first()?;
         if first.is(&["not", "!"]) {
-            return Some(FieldExpr::Not(Box::new(self.term(rest)?)));
+            // `not { a }` may be about the span or about its trace.
+            if starts_with(rest, &["{"]) {
+                return None;
+            }
+
+            // `not a b` may negate one condition or both.
+            let negated = self.term(rest)?;
+            let is_clear = matches!(bracketed(rest), Some((_, []))) || negated.operands(And).len() == 1;
+            return is_clear.then(|| FieldExpr::Not(Box::new(negated)));
         }
         if let Some((inside, [])) = bracketed(tokens) {
             return self.filter(inside);
@@ -121,10 +142,15 @@ impl Vocabulary {
         }
 
         let (value, following) = after.split_at(value_length(after));
-        let condition = self.condition(&self.attribute(name)?, operator, value)?;
+
         // Lucene negates with a minus.
+        let mut name = name.to_vec();
         let is_negated = name[0].written.starts_with('-');
-        conditions.push(if is_negated { FieldExpr::Not(Box::new(condition)) } else { condition });
+        name[0].written = name[0].written.trim_start_matches('-');
+
+        let attribute = self.attribute(&name)?;
+        let condition = self.condition(&attribute, operator, value)?;
+        conditions.push(if is_negated { excluding(&attribute, condition) } else { condition });
 
         if !following.is_empty() {
             conditions.push(self.term(following)?);
@@ -135,12 +161,17 @@ impl Vocabulary {
     /// `span.a`, `http.method`, `service name`, `attributes["a.b"]`.
     pub(super) fn attribute(&self, tokens: &[Token<'_>]) -> Option<Attribute> {
         let name = match tokens {
-            [_, open, key, _] if open.is(&["["]) => key.text(),
-            [name] => name.text(),
-            _ if tokens.iter().all(|token| token.kind == TokenKind::Word) => source(tokens),
+            [map, open, key, _] if open.is(&["["]) && key.kind == TokenKind::Quoted => {
+                if map.written.starts_with("resource") {
+                    return Some(Attribute::resource(&key.text()));
+                }
+                key.text()
+            }
+            [name] if !name.written.starts_with('-') => name.text(),
+            [_, _, ..] if tokens.iter().all(is_part_of_name) => source(tokens),
             _ => return None,
         };
-        let name = name.trim_start_matches('-');
+        let name = name.as_str();
         if let Some(attribute) = Attribute::parse(name).ok().or_else(|| self.names.like(name)) {
             return Some(attribute);
         }
@@ -156,13 +187,19 @@ impl Vocabulary {
             Operator::Plain(op) => match bracketed(value) {
                 // `[1 to 5]`
                 Some((range, [])) if range.iter().any(|token| token.is(&["to"])) => {
-                    self.between(attribute, &split(range, &["to"]))
+                    let includes_bounds = starts_with(value, &["["]) && value.last()?.is(&["]"]);
+                    self.between(attribute, &split(range, &["to"])).filter(|_| op == Equal && includes_bounds)
                 }
-                Some((list, [])) => self.in_list(attribute, op, list),
+                Some((list, [])) if matches!(op, Equal | NotEqual) => self.in_list(attribute, op, list),
                 _ => self.compared(attribute, op, value),
             },
-            Operator::Like(op) => matching(attribute, op, &written(value)?.text.replace('*', "%"), '%'),
-            Operator::Contains(op) => containing_text(attribute, op, &written(value)?.text),
+            Operator::Like(op) => Some(attribute.op(op, like_pattern(value)?.as_str())),
+            Operator::LikeInAnyCase(op) => {
+                Some(attribute.op(op, format!("(?i){}", like_pattern(value)?).as_str()))
+            }
+            Operator::Contains(op) => {
+                Some(attribute.op(op, format!(".*{}.*", escaped(&written(value)?.text)).as_str()))
+            }
             Operator::Between => self.between(attribute, &split(value, &["and"])),
         }
     }
@@ -188,14 +225,17 @@ impl Vocabulary {
         joined(if op == NotEqual { And } else { Or }, conditions)
     }
 
-    /// Words without an operator: `checkout`, `slow checkout requests`, the id of a trace. None without tokens.
+    /// Words without an operator: `checkout`, `failed checkout requests`, the id of a trace. None without tokens.
     fn words(&self, tokens: &[Token<'_>]) -> Option<FieldExpr> {
         if tokens.is_empty() {
             return None;
         }
 
         let meaningful: Vec<_> = tokens.iter().filter(|token| !token.is(FILLERS)).copied().collect();
-        let Some(phrase) = written(&meaningful) else { return Some(ALWAYS) };
+        if meaningful.is_empty() {
+            return Some(ALWAYS);
+        }
+        let phrase = written(&meaningful)?;
 
         // The name of an operation may have several words.
         if let Some(condition) = self.word(&phrase.text) {
@@ -221,7 +261,6 @@ impl Vocabulary {
             "error" | "errors" | "failed" | "failing" | "failures" => {
                 Some(Intrinsic::Status.equals(Status::Error))
             }
-            "slow" => Some(Intrinsic::Duration.op(Greater, Literal::Duration(SLOW_NANOS))),
             _ if is_status_code => {
                 let code = Written { text: lower, quoted: false };
                 code.compared(&Attribute::from(Intrinsic::Status), Equal, &self.names)
@@ -230,24 +269,12 @@ impl Vocabulary {
         }
     }
 
-    /// The condition for the service, the operations or the attribute that a word names.
+    /// The condition for the service or the operation that has exactly this name.
     fn named_by(&self, word: &str) -> Option<FieldExpr> {
-        if let Some(service) = similar(word, &self.services.texts()) {
-            return Some(Attribute::service().equals(service));
+        if self.services.texts().contains(&word) {
+            return Some(Attribute::service().equals(word));
         }
-
-        let operations = self.operations.texts();
-        if let Some(operation) = similar(word, &operations) {
-            return Some(Intrinsic::Name.equals(operation));
-        }
-
-        let lower = word.to_lowercase();
-        if word.len() >= WORD_BYTES_MIN && operations.iter().any(|name| name.to_lowercase().contains(&lower))
-        {
-            return Some(Intrinsic::Name.op(Matches, &*containing(word)));
-        }
-
-        Some(self.names.with_key(word)?.is_present())
+        self.operations.texts().contains(&word).then(|| Intrinsic::Name.equals(word))
     }
 }
 
@@ -260,6 +287,26 @@ fn respelled_expression(tokens: &[Token<'_>]) -> Option<FieldExpr> {
 
     // The value of a simple condition may still need to be read as people write it.
     parse_filter(&respelled.collect::<String>()).filter(|expr| Condition::of(expr).is_none())
+}
+
+/// Lucene's minus keeps the spans that lack the attribute, which TraceQL's `!` alone would lose.
+fn excluding(attribute: &Attribute, condition: FieldExpr) -> FieldExpr {
+    let differs = FieldExpr::Not(Box::new(condition));
+    if matches!(attribute.target, Target::Intrinsic(_)) || *attribute == Attribute::service() {
+        return differs;
+    }
+    FieldExpr::any([attribute.is_absent(), differs])
+}
+
+/// Names are compared in spite of typos, so a long one would swallow an operator beside it.
+fn is_part_of_name(token: &Token<'_>) -> bool {
+    token.written.chars().all(char::is_alphabetic) && !token.is(&["not", "no"])
+}
+
+/// The regular expression for a pattern of SQL's `like`. Databases differ in what a backslash means.
+fn like_pattern(value: &[Token<'_>]) -> Option<String> {
+    let text = written(value)?.text;
+    (!text.contains('\\')).then(|| escaped(&text).replace('%', ".*").replace('_', "."))
 }
 
 /// The name in `name exists` or in `has(name)`.
@@ -287,16 +334,25 @@ fn value_length(tokens: &[Token<'_>]) -> usize {
             token.spaced && token.kind == TokenKind::Word && operator(&tokens[index + 1..]).is_some();
         // After a quoted value, only the `and` of `between` goes on with it.
         let follows_quotes = index == 1 && tokens[0].kind == TokenKind::Quoted && !token.is(&["and"]);
-        index > 0 && (is_name || follows_quotes)
+        index > 0 && (is_name || follows_quotes || token.is(&["not", "!"]))
     };
     find(tokens, begins_condition).unwrap_or(tokens.len())
 }
 
-/// The tokens as one value; none without tokens.
+/// The tokens as one value; none without tokens, or with an operator among them.
 fn written(tokens: &[Token<'_>]) -> Option<Written> {
     match tokens {
         [] => None,
-        [token] => Some(Written { text: token.text(), quoted: token.kind == TokenKind::Quoted }),
+        [token] if token.kind == TokenKind::Quoted => Some(match literal(token.written) {
+            // A valid string keeps all its escapes.
+            Some(valid @ Literal::Text(_)) => Written::of(&valid),
+            _ => Written { text: token.text(), quoted: true },
+        }),
+        [_, _, ..] if tokens.iter().any(is_operator) => None,
         _ => Some(Written { text: source(tokens), quoted: false }),
     }
+}
+
+fn is_operator(token: &Token<'_>) -> bool {
+    token.is(&["+", "-", "*", "not"]) || token.written.starts_with(['=', '!', '<', '>', '~'])
 }

@@ -1,6 +1,6 @@
 //! Reads the stages after a filter, with the names that functions have in other languages.
 
-use vivace_traceql::ast::{Attribute, Intrinsic};
+use vivace_traceql::ast::Intrinsic;
 use vivace_traceql::parse;
 
 use super::tokens::{Token, bracketed, cut, source, split};
@@ -10,7 +10,7 @@ use crate::suggestions::written::duration;
 
 /// Each function of TraceQL, and what it is called in any language.
 const FUNCTIONS: [(&str, &[&str]); 11] = [
-    ("rate", &["rate", "irate"]),
+    ("rate", &["rate"]),
     ("count", &["count", "count_over_time", "increase"]),
     ("avg", &["avg", "avg_over_time", "average", "mean"]),
     ("min", &["min", "min_over_time"]),
@@ -25,9 +25,9 @@ const FUNCTIONS: [(&str, &[&str]); 11] = [
 /// The first words of a grouping.
 pub(super) const BY: [&str; 3] = ["by", "group", "groupby"];
 const COMPARISONS: [&str; 6] = [">", ">=", "<", "<=", "=", "!="];
-/// The quantile of a function that names none.
-const DEFAULT_QUANTILE: f64 = 0.95;
 const MEDIAN: f64 = 0.5;
+/// A quantile from this number on is a percentage. `1.5` is more likely a slip than 1.5 %.
+const PERCENTAGE_MIN: f64 = 2.0;
 
 /// The function that a word stands for.
 pub(super) fn function(token: &Token<'_>) -> Option<&'static str> {
@@ -56,22 +56,22 @@ fn percentile(word: &str) -> Option<f64> {
     number.parse().ok()
 }
 
-/// The quantiles that the name and the arguments of a function ask for, each from 0 to 1.
-fn quantiles(name: &Token<'_>, arguments: &[Token<'_>]) -> Vec<f64> {
-    let mut numbers = Vec::from_iter(percentile(&name.written.to_lowercase()));
-    numbers
-        .extend(arguments.iter().filter_map(|token| token.written.trim_end_matches('%').parse::<f64>().ok()));
-    if numbers.is_empty() {
-        numbers.push(if name.is(&["median"]) { MEDIAN } else { DEFAULT_QUANTILE });
-    }
+/// The quantile that an argument of the function `name` stands for.
+fn quantile(name: &Token<'_>, argument: &str) -> Option<f64> {
+    let number: f64 = argument.trim_end_matches('%').parse().ok()?;
+    let is_percentage =
+        argument.ends_with('%') || number >= PERCENTAGE_MIN || (name.is(&["percentile"]) && number >= 1.0);
+    Some(if is_percentage { share(number) } else { number })
+}
 
-    for number in &mut numbers {
-        if *number > 1.0 {
-            // A percentage is rounded to six places, as 99.9 / 100 is not 0.999.
-            *number = (*number * 1e4).round() / 1e6;
-        }
-    }
-    numbers
+/// It is rounded to six places, as 99.9 / 100 is not 0.999.
+fn share(percentage: f64) -> f64 {
+    (percentage * 1e4).round() / 1e6
+}
+
+/// Whether the arguments of `count` or `rate` leave out no span.
+fn counts_all(arguments: &[Token<'_>]) -> bool {
+    arguments.iter().all(|token| token.is(&["*"]))
 }
 
 impl Vocabulary {
@@ -96,14 +96,13 @@ impl Vocabulary {
             return self.call(function, first, rest);
         }
 
-        // `| where …`, and LogQL's `|= "error"`.
-        let condition = if first.is(&["where", "filter", "=", "~"]) { rest } else { tokens };
+        let condition = if first.is(&["where", "filter"]) { rest } else { tokens };
         Some(format!("{{ {} }}", self.filter(condition)?))
     }
 
     /// Translates what follows `compare`. Its selection may lack its braces.
     fn comparison(&self, tokens: &[Token<'_>]) -> Option<String> {
-        if let Some((arguments, _)) = bracketed(tokens)
+        if let Some((arguments, [])) = bracketed(tokens)
             && tokens.get(1).is_some_and(|token| token.is(&["{"]))
             && let Some((selection, other_arguments)) = bracketed(arguments)
         {
@@ -115,7 +114,7 @@ impl Vocabulary {
     /// Translates a stage that begins with `name`, which stands for `function`. `rest` has the other tokens.
     fn call(&self, function: &str, name: &Token<'_>, rest: &[Token<'_>]) -> Option<String> {
         let (call, after) = cut(rest, &[&BY[..], &COMPARISONS].concat());
-        let arguments = bracketed(call).map_or(call, |(inside, _)| inside);
+        let (arguments, []) = bracketed(call).unwrap_or((call, &[])) else { return None };
         let is_over_time = name.written.contains('_');
 
         match (function, after) {
@@ -139,10 +138,10 @@ impl Vocabulary {
         value: &str,
     ) -> Option<String> {
         if function == "count" {
-            return Some(format!("count() {op} {value}"));
+            return counts_all(arguments).then(|| format!("count() {op} {value}"));
         }
 
-        let attribute = self.measured(arguments);
+        let attribute = self.attribute(arguments)?;
         if attribute.is_duration() {
             return Some(format!("{function}({attribute}) {op} {}", duration(value)?));
         }
@@ -153,28 +152,39 @@ impl Vocabulary {
     pub(super) fn metrics(&self, name: &Token<'_>, arguments: &[Token<'_>]) -> Option<String> {
         // Series are summed already: `sum(rate())`.
         if let [inner_name, rest @ ..] = arguments
-            && function(inner_name).is_some()
-            && let Some((inner_arguments, _)) = bracketed(rest)
+            && function(name) == Some("sum")
+            && matches!(function(inner_name), Some("rate" | "count" | "sum"))
+            && let Some((inner_arguments, [])) = bracketed(rest)
         {
             return self.metrics(inner_name, inner_arguments);
         }
 
-        let attribute = self.measured(arguments);
-        Some(match function(name)? {
-            "rate" => "rate()".to_owned(),
-            "count" => "count_over_time()".to_owned(),
-            "quantile" => {
-                let quantiles: Vec<_> = quantiles(name, arguments).iter().map(f64::to_string).collect();
-                format!("quantile_over_time({attribute}, {})", quantiles.join(", "))
-            }
-            other => format!("{other}_over_time({attribute})"),
-        })
+        match function(name)? {
+            "rate" => counts_all(arguments).then(|| "rate()".to_owned()),
+            "count" => counts_all(arguments).then(|| "count_over_time()".to_owned()),
+            "quantile" => self.quantiles(name, arguments),
+            other => Some(format!("{other}_over_time({})", self.attribute(arguments)?)),
+        }
     }
 
-    /// The attribute among the arguments of a function; by default the duration.
-    fn measured(&self, arguments: &[Token<'_>]) -> Attribute {
-        let named = split(arguments, &[","]).into_iter().find_map(|argument| self.attribute(argument));
-        named.unwrap_or_else(|| Attribute::from(Intrinsic::Duration))
+    /// Translates `p99(duration)`, or a function with one attribute and its quantiles in any order.
+    fn quantiles(&self, name: &Token<'_>, arguments: &[Token<'_>]) -> Option<String> {
+        let mut quantiles = Vec::from_iter(percentile(&name.written.to_lowercase()).map(share));
+        if name.is(&["median"]) {
+            quantiles.push(MEDIAN);
+        }
+
+        let mut attributes = Vec::new();
+        for argument in split(arguments, &[","]) {
+            match quantile(name, &source(argument)) {
+                Some(number) => quantiles.push(number),
+                None => attributes.push(self.attribute(argument)?),
+            }
+        }
+
+        let ([attribute], [_, ..]) = (&attributes[..], &quantiles[..]) else { return None };
+        let quantiles: Vec<_> = quantiles.iter().map(f64::to_string).collect();
+        Some(format!("quantile_over_time({attribute}, {})", quantiles.join(", ")))
     }
 
     /// Translates `by (a, b)` and what follows it, or what follows a function that has none.
