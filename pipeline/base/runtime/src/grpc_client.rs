@@ -83,7 +83,12 @@ impl GrpcClient {
     /// # Errors
     /// If the address is not valid.
     pub fn channel(&self, address: impl Display) -> Result<StageChannel, Error> {
-        let endpoint = Endpoint::from_shared(format!("http://{address}"))?
+        self.channel_to(format!("http://{address}"))
+    }
+
+    /// Not generic, or each caller's crate would compile the client of HTTP/2 again.
+    fn channel_to(&self, url: String) -> Result<StageChannel, Error> {
+        let endpoint = Endpoint::from_shared(url)?
             .http2_keep_alive_interval(PROBE_EVERY)
             .keep_alive_timeout(PROBE_TIMEOUT)
             .initial_stream_window_size(STREAM_WINDOW_BYTES)

@@ -23,7 +23,7 @@ mod tests;
 
 use std::sync::Arc;
 
-use vivace_model::Weight;
+use vivace_model::{IndirectSort, Weight};
 use vivace_proto::internal::{Exemplar, FoundSeries, PartialSeries, Weighting};
 
 use self::estimator::Estimator;
@@ -380,7 +380,7 @@ impl SeriesMerger {
 
         lines.iter_mut().for_each(Line::drop_unsupported);
         lines.retain(|line| !line.is_empty());
-        lines.sort_by(|a, b| a.labels.cmp(&b.labels));
+        lines.indirect_sort_by(|a, b| a.labels.cmp(&b.labels));
         let truncated = self.truncated || lines.len() > self.series_max;
         lines.truncate(self.series_max);
 
@@ -410,7 +410,7 @@ impl Line {
         });
         let mut exemplars: Vec<_> = exemplars.collect();
         // Ties in time are broken, so that the order does not depend on that of the jobs.
-        exemplars.sort_by(|a, b| order_of(a).cmp(&order_of(b)));
+        exemplars.indirect_sort_by(|a, b| order_of(a).cmp(&order_of(b)));
         let labels = labels.into_iter().map(|(name, value)| (name, value.literal())).collect();
         Series { labels, samples, margins, exemplars }
     }

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use vivace_api::changes::{Breakdown, Row};
-use vivace_model::UnixNanos;
 use vivace_model::time_units::HOUR;
+use vivace_model::{IndirectSort, UnixNanos};
 use vivace_query::{Group, Groups, Measures, QueryError, compute};
 use vivace_traceql::ast::{Attribute, Field, Intrinsic, Pipeline, Relation};
 use vivace_traceql::{Accuracy, LabelKey};
@@ -333,7 +333,7 @@ fn rank<'a>(rows: &'a Rows, frame: &Frame) -> Vec<RankedRow<'a>> {
         ranked.push(RankedRow { key, series, shifts: lasting });
     }
 
-    ranked.sort_by_key(|row| {
+    ranked.indirect_sort_by_key(|row| {
         let first_kind = row.shifts.first().map(|shift| shift.kind);
         (row.shifts.is_empty(), first_kind, Reverse(row.series.total.count))
     });

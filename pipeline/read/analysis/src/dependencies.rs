@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::Serialize;
+use vivace_model::IndirectSort;
 use vivace_query::{Aggregate, Group, GroupingId, Groups, Measures, QueryError, Stats};
 use vivace_traceql::ast::{Attribute, FieldExpr, Pipeline};
 
@@ -86,7 +87,7 @@ pub async fn named(scope: Scope, name: &str) -> Result<Dependencies, QueryError>
         for (identity, own) in calls.by_dependency.iter().filter(|(identity, _)| is_named(identity)) {
             found.push((identity, sent(own)));
         }
-        found.sort_by_key(|(identity, sent)| {
+        found.indirect_sort_by_key(|(identity, sent)| {
             (identity.host.as_ref() != Some(&name), identity.host.is_some(), Reverse(sent.count))
         });
         if found.len() > FOUND_MAX {

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 
 use schemars::JsonSchema;
 use serde::Serialize;
+use vivace_model::IndirectSort;
 use vivace_query::{Group, Groups, QueryError};
 use vivace_traceql::LabelKey;
 use vivace_traceql::ast::{Attribute, Pipeline};
@@ -43,7 +44,7 @@ pub async fn environments(scope: Scope) -> Result<Environments, QueryError> {
             environments.push(Environment { name, spans: stats.count, condition });
         }
 
-        environments.sort_by_key(|environment| Reverse(environment.spans));
+        environments.indirect_sort_by_key(|environment| Reverse(environment.spans));
         Environments { environments }
     };
     scope.read(aggregate, read).await

@@ -15,6 +15,7 @@ use vivace_digest::origins::{
     failed, generalize, healed_origins, is_rest, origins, template_of,
 };
 use vivace_memory::{Part, Permit};
+use vivace_model::IndirectSort;
 use vivace_model::conventions::{Description, SpanFields};
 use vivace_proto::internal::OriginFilter;
 use vivace_query::{Group, Groups, Measures, QueryError, Stats, compute};
@@ -275,7 +276,7 @@ impl Collector {
 
     fn finish(self, scope: &Scope, limit: usize) -> Errors {
         let mut ranked: Vec<_> = self.groups.iter().collect();
-        ranked.sort_by_cached_key(|(key, occurrences)| {
+        ranked.indirect_sort_by_key(|(key, occurrences)| {
             (
                 ReasonTexts::of(key, &occurrences.variables).are_of_cancellation(),
                 Reverse(occurrences.stats.count),

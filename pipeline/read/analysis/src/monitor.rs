@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use vivace_model::UnixNanos;
 use vivace_model::time_units::{MILLISECOND, SECOND};
+use vivace_model::{IndirectSort, UnixNanos};
 use vivace_query::{Groups, Measures, QueryError, Stats};
 use vivace_traceql::ast::{Attribute, Intrinsic, Pipeline};
 use vivace_traceql::{Grid, quantile};
@@ -99,7 +99,7 @@ impl Monitor {
                 let labels = by.iter().map(|attribute| group.value(attribute).plain().into_owned());
                 let intervals = by_labels.entry(labels.collect()).or_default();
                 intervals.extend_from_slice(group.intervals);
-                intervals.sort_by_key(|(interval, _)| *interval);
+                intervals.indirect_sort_by_key(|(interval, _)| *interval);
             }
 
             by_labels

@@ -165,7 +165,7 @@ impl Scope {
     }
 
     /// Runs an analysis as one query. `name` is what Vivace's own traces show of it.
-    pub async fn run<T, F>(
+    pub async fn run<T: Send, F>(
         &self,
         name: &str,
         analysis: impl FnOnce(Self) -> F + Send,

@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures::future::Either;
 use schemars::JsonSchema;
 use serde::Serialize;
+use vivace_model::IndirectSort;
 use vivace_query::{Aggregate, Groups, Measures, QueryError, Stats};
 use vivace_traceql::ast::{FieldExpr, Pipeline, Relation};
 
@@ -181,7 +182,7 @@ pub async fn dependencies(scope: Scope) -> Result<Vec<Edge>, QueryError> {
     for (services, calls) in &children.calls {
         edges.push(Edge::between(&scope, services, calls, &children));
     }
-    edges.sort_by_key(|edge| Reverse(edge.latency.requests));
+    edges.indirect_sort_by_key(|edge| Reverse(edge.latency.requests));
     Ok(edges)
 }
 
@@ -269,7 +270,7 @@ impl<'a> MapBuilder<'a> {
             }
         }
 
-        shown.sort_by_key(|(_, sent)| Reverse(sent.count));
+        shown.indirect_sort_by_key(|(_, sent)| Reverse(sent.count));
         if shown.len() > DEPENDENCIES_MAX {
             self.scope.note_truncated();
             shown.truncate(DEPENDENCIES_MAX);
@@ -317,8 +318,8 @@ impl<'a> MapBuilder<'a> {
     }
 
     fn finish(mut self, children: &Children) -> ServiceMap {
-        self.nodes.sort_by_key(|node| (node.kind != SERVICE, Reverse(node.latency.requests)));
-        self.edges.sort_by_key(|edge| Reverse(edge.latency.requests));
+        self.nodes.indirect_sort_by_key(|node| (node.kind != SERVICE, Reverse(node.latency.requests)));
+        self.edges.indirect_sort_by_key(|edge| Reverse(edge.latency.requests));
 
         let unjoined = children.arrivals.values().map(|arrivals| arrivals.unjoined).sum();
         ServiceMap { seconds: self.scope.seconds(), nodes: self.nodes, edges: self.edges, unjoined }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::Serialize;
+use vivace_model::IndirectSort;
 use vivace_model::time_units::MINUTE;
 use vivace_query::{Aggregate, Group, GroupingId, Groups, Measures, QueryError, Stats};
 use vivace_traceql::Grid;
@@ -145,7 +146,7 @@ pub async fn operations(scope: Scope, spans: Pipeline) -> Result<Vec<(Operation,
             rows.push((operation_of(group), Latency::of(&group.total())));
         }
 
-        rows.sort_by_cached_key(|((name, kind), latency)| {
+        rows.indirect_sort_by_key(|((name, kind), latency)| {
             (Reverse(latency.requests), name.clone(), kind.name())
         });
         rows
@@ -251,7 +252,7 @@ impl ServiceGroupings {
             .into_iter()
             .map(|(value, requests)| self.service(value, requests, names))
             .collect();
-        services.sort_by_key(|service| Reverse(service.latency.requests));
+        services.indirect_sort_by_key(|service| Reverse(service.latency.requests));
         services
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use tokio::time::{Instant, timeout};
 use tracing::field::Empty;
-use tracing::{Instrument, info_span};
+use tracing::{Instrument, Span, info_span};
 use vivace_compute::{ANY_SIZE, FairPermit};
 use vivace_model::duration_text::format_duration;
 use vivace_runtime::shortened;
@@ -34,7 +34,7 @@ impl Engine {
         work: impl FnOnce(Caller) -> F + Send + 'a,
     ) -> BoxFuture<'a, Result<T, QueryError>>
     where
-        T: 'a,
+        T: Send + 'a,
         F: Future<Output = Result<T, QueryError>> + Send + 'a,
     {
         // A caller with a deadline is admitted already.
@@ -42,9 +42,7 @@ impl Engine {
             return Box::pin(work(caller.clone()));
         }
 
-        // The planner records the other fields.
-        let span = info_span!("query", text = shortened(text), jobs = Empty, blocks = Empty, bytes = Empty);
-        Box::pin(self.admit(caller, work).instrument(span))
+        Box::pin(self.admit(caller, query_span(text), work))
     }
 
     /// Parses a user's query.
@@ -74,31 +72,51 @@ impl Engine {
 
         let may_take_long = work_bytes == ANY_SIZE;
         if may_take_long && caller.deadline.is_none() {
-            self.admit(caller, |_| parsing).await
+            self.admit(caller, Span::none(), |_| parsing).await
         } else {
             parsing.await
         }
     }
 
-    async fn admit<T, F>(&self, caller: &Caller, work: impl FnOnce(Caller) -> F) -> Result<T, QueryError>
+    async fn admit<T: Send, F>(
+        &self,
+        caller: &Caller,
+        span: Span,
+        work: impl FnOnce(Caller) -> F + Send,
+    ) -> Result<T, QueryError>
     where
-        F: Future<Output = Result<T, QueryError>>,
+        F: Future<Output = Result<T, QueryError>> + Send,
     {
         let limit = self.query_timeout(caller);
-        let deadline = Some(Deadline { began: Instant::now(), limit });
+        let admitted = Caller { deadline: Some(Deadline { began: Instant::now(), limit }), ..caller.clone() };
 
-        let run = async {
+        let mut result = None;
+        let work = Box::pin(async { result = Some(work(admitted).await) });
+        self.run_with_permit(caller, span, limit, work).await?;
+        result.expect("the work has ended, since it got a permit and did not time out")
+    }
+
+    /// Not generic, so that it is compiled once for all kinds of queries.
+    fn run_with_permit<'a>(
+        &'a self,
+        caller: &'a Caller,
+        span: Span,
+        limit: Duration,
+        work: BoxFuture<'a, ()>,
+    ) -> BoxFuture<'a, Result<(), QueryError>> {
+        let run = async move {
             let _permit = self.permit(self.concurrent_max(caller)).await?;
             let _running = RunningGuard::new(&self.dispatcher.metrics);
-
-            // The future is boxed, because the state of a query is large.
-            Box::pin(work(Caller { deadline, ..caller.clone() })).await
+            work.await;
+            Ok(())
         };
 
-        match caller.tenant_context().run(timeout(limit, run)).await {
-            Ok(result) => result,
-            Err(_) => Err(QueryError::Timeout(format_duration(limit))),
-        }
+        Box::pin(async move {
+            match caller.tenant_context().run(timeout(limit, run)).instrument(span).await {
+                Ok(result) => result,
+                Err(_) => Err(QueryError::Timeout(format_duration(limit))),
+            }
+        })
     }
 
     /// Waits for the permit of a query whose tenant may run `concurrent_max` queries at the same time.
@@ -112,6 +130,11 @@ impl Engine {
             Err(_) => Err(QueryError::Busy(WAITED_TOO_LONG)),
         }
     }
+}
+
+/// The span of a query in Vivace's own traces. The planner records the empty fields.
+fn query_span(text: &str) -> Span {
+    info_span!("query", text = shortened(text), jobs = Empty, blocks = Empty, bytes = Empty)
 }
 
 /// Counts a running query until it is dropped.

@@ -3,7 +3,9 @@
 
 use std::sync::Arc;
 
+use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get};
+use futures::future::BoxFuture;
 use schemars::JsonSchema;
 
 use crate::api::Api;
@@ -20,6 +22,8 @@ pub(crate) struct Endpoint {
     pub(crate) operations: Vec<Operation>,
 }
 
+type BoxedHandler = Arc<dyn Fn(ApiRequest) -> BoxFuture<'static, Response> + Send + Sync>;
+
 impl Endpoint {
     /// A route for GET. The type that its handler returns becomes the response in the document.
     pub(crate) fn json<T, F>(operation: Operation, handler: fn(ApiRequest) -> F) -> Self
@@ -27,7 +31,16 @@ impl Endpoint {
         T: JsonSchema + 'static,
         F: Future<Output = Result<Reply<T>, ApiError>> + Send + 'static,
     {
-        Self::new(Operation { response: Some(Content::json::<T>()), ..operation }, get(handler))
+        let operation = Operation { response: Some(Content::json::<T>()), ..operation };
+        Self::boxed(
+            operation,
+            Arc::new(move |request| Box::pin(async move { handler(request).await.into_response() })),
+        )
+    }
+
+    /// Not generic, so that axum's service and extractor are compiled once for all routes.
+    fn boxed(operation: Operation, handler: BoxedHandler) -> Self {
+        Self::new(operation, get(move |request: ApiRequest| handler(request)))
     }
 
     /// A route whose handler writes the body itself, so that its operation must name the response.

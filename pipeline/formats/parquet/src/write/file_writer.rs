@@ -130,7 +130,7 @@ impl<W: Write + Send> RowGroupWriter<'_, W> {
     pub fn column(&mut self, field: &Field, column: &Column) -> Result<(), ParquetError> {
         let count = list_levels::leaf_count(field.data_type());
         let leaves: Vec<ColumnDescPtr> = self.leaves.by_ref().take(count).collect();
-        let chunks = match self.encode(&leaves, column) {
+        let chunks = match encode(self.encoder, &leaves, column) {
             Ok(chunks) => chunks,
             Err(EncodeError::Unsupported) => self.encode_by_library(field, &leaves, column)?,
             Err(EncodeError::Failed(error)) => return Err(error),
@@ -148,25 +148,6 @@ impl<W: Write + Send> RowGroupWriter<'_, W> {
             self.group.append_column(&*stored.bytes, chunk)?;
         }
         Ok(true)
-    }
-
-    fn encode(
-        &mut self,
-        leaves: &[ColumnDescPtr],
-        column: &Column,
-    ) -> Result<Vec<EncodedChunk>, EncodeError> {
-        let leaf = leaves.first().ok_or_else(missing)?;
-        if let Column::Array(array) = column
-            && array.data_type().is_nested()
-        {
-            return list_levels::encode(self.encoder, leaves, array);
-        }
-        let rows = FlatLeaf::new(leaf, column, self.encoder.page_size(leaf));
-        let chunk = match column {
-            Column::Array(array) => self.encoder.encode(leaf, array, &rows)?,
-            Column::Encoded(encoded) => self.encoder.encode_numbers(leaf, encoded, &rows)?,
-        };
-        Ok(vec![chunk])
     }
 
     fn encode_by_library(
@@ -199,6 +180,26 @@ impl<W: Write + Send> RowGroupWriter<'_, W> {
     pub fn close(self) -> Result<(), ParquetError> {
         self.group.close().map(drop)
     }
+}
+
+/// Not a method of the generic writer, so that the encoders are compiled once, in this crate.
+fn encode(
+    encoder: &mut Encoder,
+    leaves: &[ColumnDescPtr],
+    column: &Column,
+) -> Result<Vec<EncodedChunk>, EncodeError> {
+    let leaf = leaves.first().ok_or_else(missing)?;
+    if let Column::Array(array) = column
+        && array.data_type().is_nested()
+    {
+        return list_levels::encode(encoder, leaves, array);
+    }
+    let rows = FlatLeaf::new(leaf, column, encoder.page_size(leaf));
+    let chunk = match column {
+        Column::Array(array) => encoder.encode(leaf, array, &rows)?,
+        Column::Encoded(encoded) => encoder.encode_numbers(leaf, encoded, &rows)?,
+    };
+    Ok(vec![chunk])
 }
 
 fn missing() -> ParquetError {

@@ -3,6 +3,8 @@
 
 use std::sync::Arc;
 
+use vivace_model::IndirectSort;
+
 use super::arithmetic::{compare, compute, negated as negate};
 use super::leaf::{Leaf, LeafTest};
 use super::node::Node;
@@ -72,7 +74,7 @@ fn join(all: bool, left: Node, right: Node) -> Node {
             other => nodes.push(other),
         }
     }
-    nodes.sort_by_cached_key(Node::cost);
+    nodes.indirect_sort_by_key(Node::cost);
     match nodes.len() {
         0 => Node::Constant(all),
         1 => nodes.remove(0),

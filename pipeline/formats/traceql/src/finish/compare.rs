@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use ahash::RandomState;
 use hashbrown::HashMap;
+use vivace_model::IndirectSort;
 use vivace_proto::internal::Exemplar;
 
 use super::estimator::Estimator;
@@ -89,7 +90,7 @@ impl AttributeParts<'_> {
             ranked.select_nth_unstable_by_key(top_n, |(order, _)| *order);
             ranked.truncate(top_n);
         }
-        ranked.sort_unstable_by_key(|(order, _)| *order);
+        ranked.indirect_sort_by_key(|(order, _)| *order);
         for ((_, value), parts) in ranked {
             for (partial, kind) in parts.iter().zip(TYPES) {
                 if let Some(partial) = partial {

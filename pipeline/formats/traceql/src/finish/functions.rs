@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::f64::consts::SQRT_2;
 use std::sync::Arc;
 
+use vivace_model::IndirectSort;
 use vivace_proto::internal::Exemplar;
 
 use super::estimator::{Estimator, Item, Resolution};
@@ -73,7 +74,7 @@ fn each(
     let mut partials: Vec<_> = merged.partials.iter().zip(exemplars(merged)).collect();
     let most = series_max.saturating_add(1);
     if partials.len() > most {
-        partials.sort_by(|(a, _), (b, _)| a.labels.cmp(&b.labels));
+        partials.indirect_sort_by(|(a, _), (b, _)| a.labels.cmp(&b.labels));
         partials.truncate(most);
     }
     memory.reserve(partials.len(), merged.grid.intervals)?;
@@ -202,7 +203,7 @@ fn quantile_lines(
     let name: Arc<str> = QUANTILE.into();
     let mut lines = Vec::with_capacity(series.len() * quantiles.len());
     for (labels, mut series) in series {
-        series.edges.sort_by(|a, b| a.0.total_cmp(&b.0));
+        series.edges.indirect_sort_by(|a, b| a.0.total_cmp(&b.0));
         let start = lines.len();
         for quantile in quantiles {
             let mut labels = labels.clone();

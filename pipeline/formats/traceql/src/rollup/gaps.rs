@@ -3,6 +3,8 @@
 
 use std::ops::Range;
 
+use vivace_model::IndirectSort;
+
 /// Gaps and counted periods, in any order. Times are Unix nanoseconds.
 #[derive(Debug, Default)]
 pub(super) struct Gaps {
@@ -22,7 +24,7 @@ impl Gaps {
 
     /// The gaps, ascending. Two are joined unless a period between them was counted: no span started there.
     pub(super) fn finish(mut self) -> Vec<Range<u64>> {
-        self.gaps.sort_unstable_by_key(|gap| gap.start);
+        self.gaps.indirect_sort_by_key(|gap| gap.start);
         self.counted_starts.sort_unstable();
         let counted_before = |time: u64| self.counted_starts.partition_point(|start| *start < time);
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use futures::{StreamExt, TryStreamExt, stream};
 use serde::{Deserialize, Serialize};
 use vivace_api::changes::ChangeKind;
+use vivace_model::IndirectSort;
 use vivace_model::time_units::{HOUR, MINUTE};
 use vivace_proto::otlp::trace::span::SpanKind;
 use vivace_proto::otlp::trace::{Span, TracesData};
@@ -294,7 +295,7 @@ impl Calls {
         let has_other_origin = has_origin_besides_cancellations(spans);
 
         let mut in_order: Vec<_> = spans.values().collect();
-        in_order.sort_by_key(|sampled| sampled.span.start_time_unix_nano);
+        in_order.indirect_sort_by_key(|sampled| sampled.span.start_time_unix_nano);
 
         for sampled in in_order {
             let span = sampled.span;

@@ -6,6 +6,7 @@ use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
 use vivace_api::changes::ChangeKind;
+use vivace_model::IndirectSort;
 use vivace_model::time_units::MINUTE;
 use vivace_proto::otlp::trace::Span;
 use vivace_traceql::ast::Status;
@@ -316,7 +317,7 @@ impl Suspects {
         });
 
         let mut suspects: Vec<_> = suspects.collect();
-        suspects.sort_by(|(left, _), (right, _)| left.total_cmp(right));
+        suspects.indirect_sort_by(|(left, _), (right, _)| left.total_cmp(right));
         let (evidence, culprit) = suspects.pop()?;
         suspects.last().is_none_or(|(second, _)| evidence >= LEAD_FACTOR_MIN * second).then_some(culprit)
     }

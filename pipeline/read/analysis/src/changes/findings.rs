@@ -4,6 +4,7 @@
 use std::cmp::Reverse;
 
 use vivace_api::changes::ChangeKind;
+use vivace_model::IndirectSort;
 use vivace_model::time_units::MINUTE;
 use vivace_query::{QueryError, compute};
 
@@ -96,6 +97,6 @@ fn is_told(shift: &Shift, range_start: u64, ended_since: u64) -> bool {
 
 /// Those that are open come first, then the worse kinds, then the larger ones.
 fn sort_worst_first(symptoms: &mut [Symptom]) {
-    symptoms.sort_by(|left, right| right.shift.excess.total_cmp(&left.shift.excess));
-    symptoms.sort_by_key(|Symptom { shift, .. }| (Reverse(shift.is_open()), shift.kind));
+    symptoms.indirect_sort_by(|left, right| right.shift.excess.total_cmp(&left.shift.excess));
+    symptoms.indirect_sort_by_key(|Symptom { shift, .. }| (Reverse(shift.is_open()), shift.kind));
 }

@@ -7,6 +7,7 @@ use std::cmp::Reverse;
 use std::ops::Range;
 
 use vivace_api::changes::ChangeKind;
+use vivace_model::IndirectSort;
 use vivace_model::time_units::{DAY, HOUR, MINUTE, SECOND, WEEK};
 use vivace_query::Stats;
 
@@ -39,7 +40,7 @@ pub(super) fn stops(runs: &Series, frame: &Frame) -> Vec<Shift> {
         steps.nanos(pause) >= PAUSES_MIN * PERIOD_MIN && steps.time(pause.end) + DAY > steps.end()
     };
     let mut longest: Vec<_> = runs.pauses().filter(is_candidate).collect();
-    longest.sort_by_key(|pause| Reverse(steps.nanos(pause)));
+    longest.indirect_sort_by_key(|pause| Reverse(steps.nanos(pause)));
 
     let ended = longest.into_iter().take(ENDED_STOPS_MAX).filter_map(|pause| {
         Some(Shift {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use vivace_model::IndirectSort;
 use vivace_model::time_units::MINUTE;
 use vivace_traceql::LabelKey;
 
@@ -35,7 +36,7 @@ pub(super) fn namesakes<'a>(
     let mut namesakes = Namesakes::among(all.keys().copied().cloned());
     namesakes.retain(|services| {
         let mut times: Vec<_> = services.iter().map(|service| all[service].active()).collect();
-        times.sort_by_key(|time| time.start);
+        times.indirect_sort_by_key(|time| time.start);
         !times.windows(2).all(|pair| follows(&pair[1], &pair[0], steps))
     });
 

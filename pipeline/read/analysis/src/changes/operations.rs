@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use vivace_model::UnixNanos;
 use vivace_model::time_units::{DAY, HOUR};
+use vivace_model::{IndirectSort, UnixNanos};
 use vivace_query::{Groups, QueryError};
 use vivace_traceql::ast::{Attribute, Intrinsic, Pipeline};
 
@@ -85,10 +85,10 @@ impl Costs {
         let uncounted = changed.iter().filter(|service| !self.0.contains_key(service));
 
         let mut ranking: Vec<_> = self.0.iter().chain(uncounted.map(|service| (*service, &usual))).collect();
-        ranking.sort_by(|(_, left), (_, right)| {
+        ranking.indirect_sort_by(|(_, left), (_, right)| {
             (right.requests / right.steps).total_cmp(&(left.requests / left.steps))
         });
-        ranking.sort_by_key(|(service, _)| (!slower.contains(service), !changed.contains(service)));
+        ranking.indirect_sort_by_key(|(service, _)| (!slower.contains(service), !changed.contains(service)));
 
         let mut steps_left = CHOSEN_STEPS_MAX;
         let mut chosen = Vec::new();

@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use vivace_api::changes::{Change, ChangeKind, Overview, Service, Version};
-use vivace_model::UnixNanos;
 use vivace_model::time_units::{DAY, MINUTE};
+use vivace_model::{IndirectSort, UnixNanos};
 use vivace_query::{Groups, QueryError};
 use vivace_traceql::ast::{Attribute, Field, Pipeline};
 
@@ -102,7 +102,7 @@ impl Shown {
     fn services(&self, report: &Report<'_>, changes: &[Change]) -> Vec<Service> {
         let symptoms = &report.findings.symptoms;
         let mut ranked: Vec<_> = self.last_seen(report).into_iter().collect();
-        ranked.sort_by_cached_key(|(name, _)| {
+        ranked.indirect_sort_by_key(|(name, _)| {
             let as_source = changes.iter().position(|change| change.trouble && change.service == name.text);
             let as_affected =
                 symptoms.iter().position(|symptom| symptom.shift.is_open() && symptom.service.name == *name);
@@ -166,7 +166,7 @@ impl Shown {
                 });
             }
         }
-        versions.sort_by_key(|version| version.since_ms);
+        versions.indirect_sort_by_key(|version| version.since_ms);
 
         Service {
             name: names.give(&name.text, "service"),

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use vivace_model::IndirectSort;
 use vivace_model::time_units::MINUTE;
 
 use super::counts::Counts;
@@ -36,7 +37,7 @@ pub(super) fn join_operations(
 
     // The oldest first, so that a name may change several times.
     let mut renames = successors(operations, frame, shares_a_word);
-    renames.sort_by_key(|(former, _)| operations[former].active().start);
+    renames.indirect_sort_by_key(|(former, _)| operations[former].active().start);
 
     let mut formers = BTreeMap::new();
     for (former, next) in renames {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use vivace_api::changes::{Change, ChangeKind, ExplainParameters, Trend, Worsening};
+use vivace_model::IndirectSort;
 use vivace_model::time_units::MINUTE;
 use vivace_traceql::ast::{FieldExpr, Pipeline};
 
@@ -49,13 +50,13 @@ impl Report<'_> {
         positions.retain(|source| {
             symptoms[*source].shift.shape != Shape::Survived || calls.culprit_of(*source).is_some()
         });
-        positions.sort_by_key(|position| {
+        positions.indirect_sort_by_key(|position| {
             let shift = &symptoms[*position].shift;
             (!shift.is_open()).then_some(Reverse(shift.time.end))
         });
         let mut changes: Vec<_> =
             positions.into_iter().map(|source| self.change(source, &effects_of(source, &sources))).collect();
-        changes.sort_by_key(|change| !(change.trouble && change.urgent));
+        changes.indirect_sort_by_key(|change| !(change.trouble && change.urgent));
 
         let mut deploys = Vec::new();
         for service in survey.counts.spans.keys() {
@@ -70,7 +71,7 @@ impl Report<'_> {
                 deploys.extend(self.deploy(service, &newest));
             }
         }
-        deploys.sort_by_key(|deploy| Reverse(deploy.since_ms));
+        deploys.indirect_sort_by_key(|deploy| Reverse(deploy.since_ms));
         changes.append(&mut deploys);
 
         if changes.len() > CHANGES_MAX {

@@ -11,6 +11,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use vivace_digest::origins::template_of;
 use vivace_memory::{Part, Permit};
+use vivace_model::IndirectSort;
 use vivace_model::conventions::{CLIENT, Description, SpanFields, path_of};
 use vivace_query::{Group, Groups, Measures, QueryError, Stats, compute};
 use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Pipeline};
@@ -188,7 +189,7 @@ impl Collector {
 /// Those that take most time come first.
 fn by_time(statements: BTreeMap<String, Executions>) -> Vec<(String, Executions)> {
     let mut ranked = Vec::from_iter(statements);
-    ranked.sort_by(|(_, one), (_, other)| other.stats.sum.total_cmp(&one.stats.sum));
+    ranked.indirect_sort_by(|(_, one), (_, other)| other.stats.sum.total_cmp(&one.stats.sum));
     ranked
 }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::Serialize;
+use vivace_model::IndirectSort;
 use vivace_traceql::ast::Status;
 
 use super::pairs::Tree;
@@ -112,7 +113,7 @@ impl<'a> Summary<'a> {
         let changed_services = by_service.keys().copied().collect();
         let mut services: Vec<_> =
             by_service.into_iter().map(|(name, totals)| Service { name, totals }).collect();
-        services.sort_by_key(|service| Reverse(service.totals.self_time_change()));
+        services.indirect_sort_by_key(|service| Reverse(service.totals.self_time_change()));
 
         let duration_ms = Sides { base: duration(base), compare: duration(compare) };
         Self { duration_ms, totals, changed_services, services }

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use vivace_model::IndirectSort;
 use vivace_query::{Group, GroupingId, Groups, QueryError, Stats};
 use vivace_traceql::ast::{Attribute, FieldExpr, Intrinsic, Pipeline};
 
@@ -68,7 +69,7 @@ fn choose(groups: &Groups, selected: GroupingId, all: GroupingId) -> Option<Main
         let spans = all_operations.get(&operation).map(|stats| stats.count);
         candidates.push(Candidate { operation, selected_spans: stats.count, spans });
     }
-    candidates.sort_by_key(|candidate| Reverse(candidate.selected_spans));
+    candidates.indirect_sort_by_key(|candidate| Reverse(candidate.selected_spans));
     candidates.truncate(needed_for_share(&candidates, selected_spans)?);
 
     // An operation whose spans are all selected sets no standard for the others.

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use vivace_api::differences::{Difference, Sides, ValueCount};
+use vivace_model::IndirectSort;
 use vivace_traceql::ast::{Attribute, FieldExpr, Intrinsic, Target};
 
 use crate::suggestions::conditions::attributes_of;
@@ -164,7 +165,7 @@ pub fn rank(
         }
     }
 
-    ranked.sort_by(|left, right| {
+    ranked.indirect_sort_by(|left, right| {
         let by_score = weighted_score(right, all).total_cmp(&weighted_score(left, all));
         by_score.then_with(|| familiarity(&left.attribute).cmp(&familiarity(&right.attribute)))
     });
@@ -260,7 +261,7 @@ fn difference(
         values.push(ValueCount { text: "any value".into(), literal: None, spans: total });
     }
 
-    values.sort_by(|left, right| score(right.spans, all).total_cmp(&score(left.spans, all)));
+    values.indirect_sort_by(|left, right| score(right.spans, all).total_cmp(&score(left.spans, all)));
     values.truncate(VALUES_MAX);
     Some(Difference { attribute, values, everywhere: total == all, truncated, alike: Vec::new() })
 }

@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use vivace_api::explain::FindingKind;
+use vivace_model::IndirectSort;
 use vivace_trace::span_tree::{CLOCK_RESOLUTION, CONSUMER};
 
 use super::call_site::CallSite;
@@ -80,7 +81,7 @@ fn edges<'a, 'r>(
         .into_iter()
         .map(|(target, calls)| Edge { requests, children, runs, target, calls })
         .collect();
-    edges.sort_by_key(|edge| Reverse(edge.calls.len()));
+    edges.indirect_sort_by_key(|edge| Reverse(edge.calls.len()));
     edges.truncate(CALLEES_MAX);
     edges
 }

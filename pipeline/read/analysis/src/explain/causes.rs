@@ -4,6 +4,7 @@ use std::collections::{HashMap, HashSet};
 
 use vivace_api::changes::ChangeKind;
 use vivace_api::explain::FindingKind;
+use vivace_model::IndirectSort;
 
 use super::candidate::{Candidate, NEGLIGIBLE};
 use super::fact::{CallPattern, Fact};
@@ -86,7 +87,7 @@ pub(super) fn raise_causes(requests: &Requests<'_>, candidates: &mut [Candidate<
 fn largest(candidates: &[Candidate<'_>], is_such: impl Fn(&Candidate<'_>) -> bool) -> Vec<usize> {
     let mut positions: Vec<_> = (0..candidates.len()).collect();
     positions.retain(|position| candidates[*position].is_significant && is_such(&candidates[*position]));
-    positions.sort_by(|left, right| candidates[*right].impact.total_cmp(&candidates[*left].impact));
+    positions.indirect_sort_by(|left, right| candidates[*right].impact.total_cmp(&candidates[*left].impact));
     positions.truncate(PAIRED_MAX);
     positions
 }

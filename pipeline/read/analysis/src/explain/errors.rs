@@ -4,6 +4,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashSet};
 
+use vivace_model::IndirectSort;
 use vivace_traceql::ast::{Field, Intrinsic, Status};
 
 use super::candidate::{Candidate, Cohorts, MINOR};
@@ -54,7 +55,7 @@ pub(super) fn changes<'a>(requests: &Requests<'a>, is_of_selection: bool) -> Vec
     }
 
     let mut groups: Vec<_> = origins_by_target.into_iter().collect();
-    groups.sort_by_key(|(_, origins)| Reverse(origins.len()));
+    groups.indirect_sort_by_key(|(_, origins)| Reverse(origins.len()));
     groups.truncate(SITES_MAX);
 
     let mut candidates = Vec::new();

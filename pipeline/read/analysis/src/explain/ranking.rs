@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 
 use vivace_api::changes::ChangeKind;
 use vivace_api::explain::{FindingKind, Suspect};
+use vivace_model::IndirectSort;
 use vivace_model::time_units::MINUTE;
 
 use super::candidate::{Candidate, Cohorts};
@@ -34,7 +35,7 @@ pub(super) fn candidates<'a>(
     }
     causes::raise_causes(requests, &mut candidates);
 
-    candidates.sort_by(|left, right| {
+    candidates.indirect_sort_by(|left, right| {
         let by_significance = right.is_significant.cmp(&left.is_significant);
         by_significance.then(right.evidence().total_cmp(&left.evidence()))
     });
@@ -89,11 +90,11 @@ pub(super) fn doubt_brief_evidence(requests: &Requests<'_>, candidates: &mut [Ca
         if matches!(candidate.fact, Fact::TimeChange(_) | Fact::CallCount(_) | Fact::EarlyEnd(_)) {
             let Cohorts { affected, unaffected, baseline } = &candidate.cohorts;
             let mut window = [affected.as_slice(), unaffected].concat();
-            window.sort_by_key(|call| call.request);
+            window.indirect_sort_by_key(|call| call.request);
             candidate.is_significant = shows_what_is_usual(&window) && shows_what_is_usual(baseline);
         }
     }
-    candidates.sort_by_key(|candidate| !candidate.is_significant);
+    candidates.indirect_sort_by_key(|candidate| !candidate.is_significant);
 }
 
 /// A service that fails or refuses fast has not become faster.
@@ -120,7 +121,7 @@ pub(super) fn suspects(candidates: &[Candidate<'_>]) -> Vec<Suspect> {
         .into_iter()
         .map(|(service, evidence)| Suspect { service: service.into(), score: ratio(evidence, total) })
         .collect();
-    suspects.sort_by(|left, right| right.score.total_cmp(&left.score));
+    suspects.indirect_sort_by(|left, right| right.score.total_cmp(&left.score));
     suspects.truncate(SUSPECTS_MAX);
     suspects
 }

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use vivace_model::IndirectSort;
 use vivace_trace::span_tree::SERVER;
 
 use super::candidate::{Candidate, Cohorts};
@@ -38,7 +39,7 @@ pub(super) fn changes<'a>(requests: &Requests<'a>) -> Vec<Candidate<'a>> {
     }
 
     let mut groups: Vec<_> = groups.into_iter().collect();
-    groups.sort_by_key(|(_, origins)| Reverse(origins.len()));
+    groups.indirect_sort_by_key(|(_, origins)| Reverse(origins.len()));
     groups.truncate(GROUPS_MAX);
 
     groups.into_iter().filter_map(|((_, _, code), origins)| change(requests, code, origins)).collect()

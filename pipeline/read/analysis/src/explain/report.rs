@@ -3,7 +3,7 @@
 use vivace_api::changes::ChangeKind;
 use vivace_api::differences::Comparison;
 use vivace_api::explain::{Example, Explanation, Finding, Side};
-use vivace_model::UnixNanos;
+use vivace_model::{IndirectSort, UnixNanos};
 use vivace_query::Sample;
 use vivace_traceql::ast::Query;
 
@@ -212,7 +212,7 @@ impl<'a> Report<'a, '_> {
         // Among calls with the same value, the duration of their requests decides.
         let mut of_operation = calls.to_vec();
         of_operation.retain(|call| Some(request_of(call).operation) == operation);
-        of_operation.sort_by(|left, right| request_of(left).ms.total_cmp(&request_of(right).ms));
+        of_operation.indirect_sort_by(|left, right| request_of(left).ms.total_cmp(&request_of(right).ms));
 
         let median = quantile(&of_operation, MEDIAN).or_else(|| quantile(calls, MEDIAN))?;
         Some(Example {

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::Range;
 
 use vivace_api::explain::NodeKind;
+use vivace_model::IndirectSort;
 use vivace_model::time_units::{MILLISECOND, SECOND};
 use vivace_trace::span_tree::{CLIENT, CONSUMER, PRODUCER, SERVER};
 
@@ -582,7 +583,7 @@ fn request_roots<'a>(question: &Question, traces: &'a [OutlinedTrace<'a>]) -> Ve
     if let Some(breadth) = breadth(&question.requests) {
         roots = without_housekeeping(roots, breadth);
     }
-    roots.sort_by_key(|root| (root.trace.side, root.start));
+    roots.indirect_sort_by_key(|root| (root.trace.side, root.start));
     roots
 }
 

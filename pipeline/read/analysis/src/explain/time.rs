@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use vivace_api::explain::{FindingKind, NodeKind};
+use vivace_model::IndirectSort;
 use vivace_model::time_units::MILLISECOND;
 use vivace_traceql::ast::{BinaryOp, Field, FieldExpr, Intrinsic, Literal};
 
@@ -250,7 +251,7 @@ fn blame_links(candidates: &mut [Candidate<'_>]) {
         }
     }
     for delays_of_service in delays.values_mut() {
-        delays_of_service.sort_by(|left, right| right.total_cmp(left));
+        delays_of_service.indirect_sort_by(|left, right| right.total_cmp(left));
     }
 
     for candidate in candidates {
@@ -305,7 +306,7 @@ fn suspect_pools(candidates: &mut [Candidate<'_>]) {
 /// A queue grows if its consumer is slow, so it gets the consumer's largest slowdown as its cause, and ranks above it.
 fn explain_queues(candidates: &mut [Candidate<'_>]) {
     // In this order, the largest slowdown of each service is inserted last.
-    candidates.sort_by(|left, right| left.impact.total_cmp(&right.impact));
+    candidates.indirect_sort_by(|left, right| left.impact.total_cmp(&right.impact));
     let mut largest_slowdowns = BTreeMap::new();
     for candidate in &*candidates {
         let Fact::TimeChange(change) = &candidate.fact else { continue };

@@ -4,6 +4,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use vivace_api::explain::{Node, NodeChanges, NodeKind, NodeValues};
+use vivace_model::IndirectSort;
 
 use super::requests::Requests;
 use super::statistics::{BASELINE, WINDOW};
@@ -67,7 +68,8 @@ impl Tree {
 
             // The stack returns the last child first.
             let mut below = children.remove(&position).unwrap_or_default();
-            below.sort_by(|left, right| branches[*right].order().total_cmp(&branches[*left].order()));
+            below
+                .indirect_sort_by(|left, right| branches[*right].order().total_cmp(&branches[*left].order()));
             let child_depth = if position == ROOT { 0 } else { depth + 1 };
             stack.extend(below.into_iter().map(|child| (child, child_depth)));
         }
@@ -170,7 +172,7 @@ fn add_sizes_to_parents(branches: &mut [Branch]) {
 fn prune(branches: &mut Vec<Branch>) -> Children {
     let below_root = ROOT + 1..branches.len();
     let mut largest_first: Vec<usize> = below_root.clone().collect();
-    largest_first.sort_by(|left, right| branches[*right].size.total_cmp(&branches[*left].size));
+    largest_first.indirect_sort_by(|left, right| branches[*right].size.total_cmp(&branches[*left].size));
     let kept: BTreeSet<usize> = largest_first.into_iter().take(ROWS_MAX).collect();
 
     let mut children = Children::new();

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use vivace_api::differences::{Comparison, Difference, Sides, ValueCount};
 use vivace_api::explain::FindingKind;
+use vivace_model::IndirectSort;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Status};
 
 use super::candidate::Candidate;
@@ -265,7 +266,8 @@ fn with_same_entries(
 fn subsample(cohort: &[Observation]) -> Vec<Observation> {
     let mut chosen: Vec<_> = first_per_request(cohort).collect();
     // Every n-th request could be that of one pod, behind a balancer that takes turns. So a hash chooses.
-    chosen.sort_by_key(|observation| (observation.request as u64).wrapping_mul(FIBONACCI_MULTIPLIER));
+    chosen
+        .indirect_sort_by_key(|observation| (observation.request as u64).wrapping_mul(FIBONACCI_MULTIPLIER));
     chosen.truncate(REQUESTS_MAX);
 
     let scale = ratio(chosen.len() as f64, total_weight(&chosen));

@@ -4,6 +4,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use vivace_model::IndirectSort;
 use vivace_traceql::ast::{Attribute, Literal, Target};
 
 /// Floats up to this are exact as integers.
@@ -45,7 +46,7 @@ impl Counts {
 
     /// Puts the most frequent values first. Equally frequent ones keep their order.
     pub(super) fn sort(&mut self) {
-        self.values.sort_by_key(|(_, count)| Reverse(*count));
+        self.values.indirect_sort_by_key(|(_, count)| Reverse(*count));
     }
 
     /// Keeps the first values.

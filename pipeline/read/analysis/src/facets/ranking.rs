@@ -2,6 +2,7 @@
 
 use std::cmp::Ordering;
 
+use vivace_model::IndirectSort;
 use vivace_traceql::FACET_VALUES_MAX;
 use vivace_traceql::ast::Literal;
 
@@ -41,12 +42,12 @@ pub(super) fn best(attributes: Vec<Counts>, spans: u64, limit: usize) -> Vec<Cou
             candidates.push(Candidate { score: score(&counts, spans), counts });
         }
     }
-    chosen.sort_by_key(pinned_position);
+    chosen.indirect_sort_by_key(pinned_position);
     chosen.truncate(limit);
 
     while chosen.len() < limit {
         candidates.retain(|candidate| !chosen.iter().any(|counts| divide_alike(&candidate.counts, counts)));
-        candidates.sort_by(worst_first);
+        candidates.indirect_sort_by(worst_first);
         let Some(Candidate { counts: next, .. }) = candidates.pop() else { break };
 
         for candidate in &mut candidates {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use schemars::JsonSchema;
 use serde::Serialize;
+use vivace_model::IndirectSort;
 use vivace_query::QueryError;
 use vivace_traceql::ast::{FieldExpr, Pipeline};
 
@@ -83,7 +84,7 @@ pub async fn sessions(
                 found.push((name, group));
             }
         }
-        found.sort_unstable_by(|(left_name, left), (right_name, right)| {
+        found.indirect_sort_by(|(left_name, left), (right_name, right)| {
             right.last.cmp(&left.last).then_with(|| left_name.cmp(right_name))
         });
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use schemars::JsonSchema;
 use serde::Serialize;
+use vivace_model::IndirectSort;
 use vivace_query::QueryError;
 use vivace_traceql::ast::Pipeline;
 
@@ -77,7 +78,7 @@ pub async fn usage(
     let finish = move |groups: CallGroups, _: &Dialect| {
         let mut ranked: Vec<_> =
             groups.finish().into_iter().map(|(name, group)| (name, group.totals)).collect();
-        ranked.sort_unstable_by(|(left_name, left), (right_name, right)| {
+        ranked.indirect_sort_by(|(left_name, left), (right_name, right)| {
             most_used_first(left, right).then_with(|| left_name.cmp(right_name))
         });
 

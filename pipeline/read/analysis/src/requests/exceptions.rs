@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use serde::{Deserialize, Serialize};
+use vivace_model::IndirectSort;
 use vivace_proto::otlp::trace::span::SpanKind;
 use vivace_proto::otlp::trace::{Span, TracesData};
 use vivace_traceql::ast::{BinaryOp, Field, FieldExpr, Intrinsic, Kind};
@@ -147,7 +148,7 @@ impl Observed<'_> {
         let found =
             self.operations.iter().filter(|(operation, tally)| is_short(operation) && is_exception(tally));
         let mut found: Vec<_> = found.collect();
-        found.sort_by_key(|(_, tally)| Reverse(tally.all));
+        found.indirect_sort_by_key(|(_, tally)| Reverse(tally.all));
 
         let exception = |Operation { kind, is_root, name }: Operation<'_>| Exception {
             kind: kind.into(),

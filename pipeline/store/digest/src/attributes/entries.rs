@@ -5,6 +5,7 @@
 //! suggests ids has its own, up to a bound for all of them. The other keys share a smaller one. If the values of an
 //! attribute exceed what is left, they are not indexed.
 
+use vivace_model::IndirectSort;
 use vivace_model::scan::is_id_key;
 
 use super::distinct::{Attributes, DistinctValues, Scalar};
@@ -67,7 +68,7 @@ fn by_priority<'a, 'b>(attributes: &'a Attributes<'b>) -> Vec<(AttributeName, &'
         }
     }
 
-    named.sort_by_cached_key(|(name, distinct)| (is_measurement(name, distinct), distinct.values.len()));
+    named.indirect_sort_by_key(|(name, distinct)| (is_measurement(name, distinct), distinct.values.len()));
     named
 }
 

@@ -19,6 +19,7 @@ use ahash::RandomState;
 use arrow::array::RecordBatch;
 use arrow::datatypes::{Int32Type, TimestampNanosecondType};
 use hashbrown::HashMap;
+use vivace_model::IndirectSort;
 use vivace_model::scan::TraceRuns;
 use vivace_model::schema::{KIND, NESTED_SET_PARENT, START_TIME, STATUS_CODE};
 use vivace_model::time_units::SECOND;
@@ -183,7 +184,7 @@ impl Durations {
         }
 
         let mut services = Vec::from_iter(tuples_by_service);
-        services.sort_by_key(|(_, tuples)| Reverse(*tuples));
+        services.indirect_sort_by_key(|(_, tuples)| Reverse(*tuples));
         for (service, tuples) in services {
             if named_tuples > TUPLES_MAX / 2 {
                 self.nameless_services.insert(service);

@@ -18,7 +18,7 @@ use vivace_block::{BlockError, BlockReader};
 use vivace_ledger::BlockMeta;
 use vivace_model::scan::{TimeRange, widened};
 use vivace_model::time_units::HOUR;
-use vivace_model::{BlockId, UnixNanos, causes};
+use vivace_model::{BlockId, IndirectSort, UnixNanos, causes};
 
 use super::count::count;
 use super::day::{Day, HOURS_PER_DAY, HourWithPages};
@@ -203,7 +203,7 @@ impl<'a> Update<'a> {
         }
 
         hours.extend(self.new_hours().map(|number| HourWithPages::pending(number, self.now)));
-        hours.sort_by_key(|entry| entry.hour.number);
+        hours.indirect_sort_by_key(|entry| entry.hour.number);
 
         let blocks = TenantBlocks { live: self.blocks, reader, folder, catalog };
         let failure = self.count_next_hours(&mut hours, &blocks, bytes_max).await?;

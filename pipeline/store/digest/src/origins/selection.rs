@@ -6,6 +6,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use vivace_model::IndirectSort;
+
 use super::Template;
 
 /// What the choice needs to know of a group.
@@ -31,10 +33,10 @@ pub fn choose_groups<Service: Ord>(groups: &[GroupSummary<'_, Service>], kept_ma
     }
 
     let mut ranking: Vec<usize> = (0..groups.len()).collect();
-    ranking.sort_by_key(|position| Reverse(groups[*position].count));
+    ranking.indirect_sort_by_key(|position| Reverse(groups[*position].count));
 
     let less_frequent = &mut ranking[groups.len().min(kept_max / 2)..];
-    less_frequent.sort_by_cached_key(|position| {
+    less_frequent.indirect_sort_by_key(|position| {
         let group = &groups[*position];
         in_operation[&(group.service, group.operation)]
     });
@@ -46,7 +48,8 @@ pub fn choose_groups<Service: Ord>(groups: &[GroupSummary<'_, Service>], kept_ma
         turn_of[*position] = *turn;
         *turn += 1;
     }
-    less_frequent.sort_by_key(|position| (turn_of[*position], in_service[groups[*position].service]));
+    less_frequent
+        .indirect_sort_by_key(|position| (turn_of[*position], in_service[groups[*position].service]));
 
     let mut chosen = vec![false; groups.len()];
     for position in ranking.into_iter().take(kept_max) {

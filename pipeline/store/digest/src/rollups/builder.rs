@@ -6,6 +6,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use arrow::datatypes::TimestampNanosecondType;
+use vivace_model::IndirectSort;
 use vivace_model::scan::Projection;
 use vivace_model::schema::START_TIME;
 use vivace_model::time_units::HOUR;
@@ -129,7 +130,7 @@ impl RollupsBuilder {
             }
         }
 
-        pages.sort_by_key(|page| (page.shards.first(), page.hour));
+        pages.indirect_sort_by_key(|page| (page.shards.first(), page.hour));
         Ok(pages)
     }
 }
@@ -163,7 +164,7 @@ impl OpenHour {
 
     /// Replaces the most burdensome sum by those of the layers that only it covers.
     fn coarsen(&mut self) {
-        self.sums.sort_by_key(LayerRollup::burden);
+        self.sums.indirect_sort_by_key(LayerRollup::burden);
         let Some(dropped) = self.sums.pop() else { return };
 
         for layer in LAYERS {

@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use vivace_model::IndirectSort;
 use vivace_model::time_units::{HOUR, MINUTE};
 use vivace_traceql::rollup::Rollup;
 
@@ -101,7 +102,7 @@ impl Directory {
         let busiest = self.hours.iter().max_by_key(|(_, entry)| entry.spans).map_or(0, |(hour, _)| *hour);
 
         let mut hours: Vec<u64> = self.hours.keys().copied().collect();
-        hours.sort_by_cached_key(|hour| {
+        hours.indirect_sort_by_key(|hour| {
             let distance = hour.abs_diff(busiest);
             (distance > NEAR_HOURS, Reverse(self.hours[hour].spans), distance)
         });
@@ -110,7 +111,7 @@ impl Directory {
 
     /// Joins strays that no hour with pages separates, so that there are no more of them than of those.
     fn join_strays(&mut self) {
-        self.strays.sort_by_key(|stray| stray.start);
+        self.strays.indirect_sort_by_key(|stray| stray.start);
 
         for stray in std::mem::take(&mut self.strays) {
             match self.strays.last_mut() {

@@ -6,6 +6,7 @@ use std::ops::Range;
 
 use prost::Message;
 use prost::encoding::decode_varint;
+use vivace_model::IndirectSort;
 use vivace_model::time_units::{HOUR, MINUTE};
 
 use super::directory::{Directory, HourEntry, PageRef};
@@ -103,7 +104,7 @@ pub(super) fn decode(bytes: &[u8], kind: SectionKind) -> Option<Directory> {
 fn place_pages(directory: &mut Directory, layers: &[Layer]) -> Option<()> {
     let mut pages: Vec<&mut PageRef> =
         directory.hours.values_mut().flat_map(|entry| &mut entry.pages).collect();
-    pages.sort_by_cached_key(|page| (number_of(page.layer, layers), page.shards.first()));
+    pages.indirect_sort_by_key(|page| (number_of(page.layer, layers), page.shards.first()));
 
     let mut offset = 0_u64;
     for page in pages {

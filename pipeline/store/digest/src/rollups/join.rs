@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use bytes::Bytes;
+use vivace_model::IndirectSort;
 use vivace_traceql::rollup::Rollup;
 
 use super::directory::{Directory, PageRef, PageSet, divide_into_runs};
@@ -122,7 +123,7 @@ fn targets(inputs: &[Input], joined: &Directory, layer: Layer) -> Vec<Target> {
         }));
     }
 
-    targets.sort_by_key(|target| (target.shards.first(), target.hour));
+    targets.indirect_sort_by_key(|target| (target.shards.first(), target.hour));
     targets
 }
 

@@ -11,6 +11,7 @@ use prost::Message;
 use vivace_block::{BlockReader, BlockScan};
 use vivace_ledger::BlockMeta;
 use vivace_merge::{ExtractInput, ExtractedBlock, SelectTraces, extract};
+use vivace_model::IndirectSort;
 use vivace_model::block::Description;
 use vivace_model::scan::TraceRuns;
 use vivace_spans::BlockConfig;
@@ -167,7 +168,7 @@ impl Draft {
         };
 
         // Neighbours in time share a file.
-        self.sources.sort_by_key(Source::latest_start);
+        self.sources.indirect_sort_by_key(Source::latest_start);
         let (_, scratch_reader) = DigestFolder::in_memory();
 
         for (position, one_in) in TIERS.into_iter().enumerate() {

@@ -92,7 +92,7 @@ pub(super) fn find<'a>(
         let mut potential = compute(evaluation.plan().budget(), gather).await?;
         Box::pin(finder.add_slack(&mut potential)).await?;
 
-        let near = Box::pin(finder.choose(potential, |_| true)).await?;
+        let near = Box::pin(finder.choose(potential, &|_| true)).await?;
         Box::pin(finder.with_far(near)).await
     })
 }
@@ -348,7 +348,7 @@ impl<'a> CandidateFinder<'a> {
     pub(super) async fn choose(
         &mut self,
         mut potential: PotentialCandidates,
-        is_included: impl Fn(&ScanUnit) -> bool + Send,
+        is_included: &(dyn Fn(&ScanUnit) -> bool + Sync),
     ) -> Result<Vec<u128>, JobError> {
         let plan = self.evaluation.plan();
 
@@ -367,7 +367,7 @@ impl<'a> CandidateFinder<'a> {
         };
         let (new_ids, chosen) = compute(plan.budget(), gather).await?;
 
-        self.near.locate(&new_ids, |_| true).await?;
+        self.near.locate(&new_ids, &|_| true).await?;
         let units = self.near.having(Arc::clone(&new_ids)).await?;
 
         let range = plan.range().clone();
@@ -388,7 +388,7 @@ impl<'a> CandidateFinder<'a> {
     async fn resolve_others(
         &mut self,
         potential: &mut PotentialCandidates,
-        is_included: impl Fn(&ScanUnit) -> bool + Send,
+        is_included: &(dyn Fn(&ScanUnit) -> bool + Sync),
     ) -> Result<(), JobError> {
         let others = std::mem::take(&mut potential.others);
         let others = compute(self.evaluation.plan().budget(), move || Ok(Arc::new(sorted(others)))).await?;
@@ -413,7 +413,7 @@ impl<'a> CandidateFinder<'a> {
         self.evaluation.ids.reserve_candidates(matching.len())?;
 
         let potential = PotentialCandidates { matching, ..PotentialCandidates::default() };
-        let near = Box::pin(self.choose(potential, |_| true)).await?;
+        let near = Box::pin(self.choose(potential, &|_| true)).await?;
         Box::pin(self.with_far(near)).await
     }
 

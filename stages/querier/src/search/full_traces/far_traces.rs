@@ -2,9 +2,9 @@
 //! Owns: looking for them in out-of-range blocks, and in the units of near blocks that lie outside the slack.
 //! Does not own: how far a trace reaches (`vivace_model::reach`).
 
-use vivace_model::UnixNanos;
 use vivace_model::reach::{Extent, Reach, ReachRule};
 use vivace_model::scan::TimeRange;
+use vivace_model::{IndirectSort, UnixNanos};
 
 use super::indexed_unit::{IndexedUnit, index, sorted};
 use crate::JobError;
@@ -107,7 +107,7 @@ impl OutOfRangeUnits<'_> {
         if !self.can_follow(without_root.len(), &slack) {
             self.blocks.skip_traces();
             // Candidates come first.
-            without_root.sort_by_key(|trace| !trace.is_candidate);
+            without_root.indirect_sort_by_key(|trace| !trace.is_candidate);
             without_root.truncate(WITHOUT_ROOT_MAX);
         }
 

@@ -98,7 +98,7 @@ impl<'a> NearUnits<'a> {
     pub(super) async fn locate(
         &mut self,
         ids: &Ids,
-        is_included: impl Fn(&ScanUnit) -> bool + Send,
+        is_included: &(dyn Fn(&ScanUnit) -> bool + Sync),
     ) -> Result<(), JobError> {
         if ids.is_empty() {
             return Ok(());

@@ -144,7 +144,7 @@ impl<'a> NewestSearch<'a> {
         self.deferred.others.extend(&potential.others);
 
         let range_end = plan.range().end;
-        let ids = Box::pin(self.finder.choose(potential, |unit| unit.latest_start() >= range_end)).await?;
+        let ids = Box::pin(self.finder.choose(potential, &|unit| unit.latest_start() >= range_end)).await?;
         let candidates = self.finder.candidates(ids).await?;
 
         let evaluated = assembly::evaluate(self.evaluation, collector, candidates).await?;
@@ -197,7 +197,7 @@ impl<'a> NewestSearch<'a> {
         }
 
         Box::pin(finder.add_slack(&mut deferred)).await?;
-        let ids = Box::pin(finder.choose(deferred, is_before)).await?;
+        let ids = Box::pin(finder.choose(deferred, &is_before)).await?;
         let candidates = Box::pin(finder.with_far(ids)).await?;
         let evaluated = assembly::evaluate(evaluation, collector, candidates).await?;
 

@@ -18,8 +18,8 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use vivace_model::UnixNanos;
 use vivace_model::scan::{TimeRange, TraceShare};
+use vivace_model::{IndirectSort, UnixNanos};
 use vivace_proto::internal::{SUBJOB_ROW_GROUPS, Subjob};
 
 use self::fragments::{Fragments, TracesInUnits};
@@ -126,7 +126,7 @@ pub(super) async fn split(
             parts.retain(|part| part.units.iter().any(|unit| window.contains(&unit.latest_start())));
         }
 
-        parts.sort_by_key(|part| Reverse(part.latest_start));
+        parts.indirect_sort_by_key(|part| Reverse(part.latest_start));
         Ok(Some(Split { kept: restriction.apply(kept), parts }))
     })
     .await

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use vivace_model::IndirectSort;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{FoundTrace, FoundTraces};
 use vivace_traceql::{ScanPlan, merge_summary};
@@ -39,7 +40,7 @@ impl Search<'_> {
         }
 
         // An added fragment may have moved the start of its trace.
-        found.traces.sort_by(|left, right| newest_first(left).cmp(&newest_first(right)));
+        found.traces.indirect_sort_by(|left, right| newest_first(left).cmp(&newest_first(right)));
         Ok(())
     }
 }

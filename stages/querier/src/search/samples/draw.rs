@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use vivace_model::IndirectSort;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{DrawnTrace, DrawnTraces, RowGroupPicks, ScanBlock, SearchJobMetrics};
 
@@ -29,7 +30,7 @@ impl Search<'_> {
         let blocks = self.open_all(blocks).await?;
         let mut units: Vec<_> = blocks.iter().flat_map(Block::units).collect();
         units.retain(|unit| unit.may_start_in(self.plan.range()));
-        units.sort_by_key(ScanUnit::latest_start);
+        units.indirect_sort_by_key(ScanUnit::latest_start);
 
         let state = self.begin();
         let evaluation = &state.evaluation;

@@ -15,7 +15,7 @@ use vivace_block::{BlockError, BlockReader, BlockScan, PinnedGroup};
 use vivace_memory::Governor;
 use vivace_model::reach::Extent;
 use vivace_model::scan::{Condition, Projection, TimeRange, TraceRuns};
-use vivace_model::{UnixNanos, WorkBudget};
+use vivace_model::{IndirectSort, UnixNanos, WorkBudget};
 use vivace_proto::internal::{BlockRef, JobCosts, ScanBlock, SearchJobMetrics};
 use vivace_spans::trace_extents;
 use vivace_traceql::EvalError;
@@ -340,7 +340,7 @@ impl ScanUnit {
 /// shortest come first: they have most of the newest traces.
 pub(crate) fn sort_newest_first(units: &mut [ScanUnit], end: UnixNanos) {
     // Recent data has no bounds, and `None` comes first.
-    units.sort_by_cached_key(|unit| {
+    units.indirect_sort_by_key(|unit| {
         let (first, last) = unit.start_bounds()?;
         Some(Reverse((last.min(end), first)))
     });

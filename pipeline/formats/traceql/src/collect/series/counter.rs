@@ -1,6 +1,7 @@
 //! Counts or aggregates the spans of one metrics pipeline by labels and interval.
 //! Owns: the steps for a chunk of rows: intervals, numbers, series, table cells, exemplars.
 
+use vivace_model::IndirectSort;
 use vivace_proto::internal::FoundSeries;
 
 use super::dictionary::{DROPPED, DictionaryEncoder};
@@ -279,7 +280,7 @@ impl Counter {
         let packs = packs_sketches && self.sketches.is_some() && self.moments.is_none();
         found.truncated |= self.sketches.as_ref().map_or(self.table.full, |sketches| sketches.full);
         let mut exemplars: Vec<_> = self.exemplars.iter().collect();
-        exemplars.sort_by_key(|kept| kept.slot);
+        exemplars.indirect_sort_by_key(|kept| kept.slot);
         let counted = (0..self.table.slots())
             .filter_map(|slot| Some((slot, partial(pipeline, Vec::new(), &self.table, slot)?)));
         for (slot, mut series) in counted.chain(self.sketches.into_iter().flat_map(SketchTable::finish)) {

@@ -3,6 +3,8 @@
 //! are joined by "and" must hold for the same event; the same goes for links. If all of them test that something is
 //! missing, it must be missing in every record.
 
+use vivace_model::IndirectSort;
+
 use super::Node;
 use super::operand::Operand;
 use crate::ast::{Attribute, Target};
@@ -28,7 +30,7 @@ fn grouped(node: Node, kind: RecordKind) -> Node {
             } else {
                 rest.extend(about.into_iter().map(|node| grouped(node, kind)));
             }
-            rest.sort_by_cached_key(Node::cost);
+            rest.indirect_sort_by_key(Node::cost);
             if rest.len() == 1 { rest.remove(0) } else { Node::All(rest) }
         }
         other => {

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use vivace_model::IndirectSort;
 use vivace_model::time_units::{DAY, MINUTE, SECOND, WEEK};
 
 use crate::changes::presence::PAUSES_MIN;
@@ -83,7 +84,7 @@ impl Schedule {
             let is_ahead = |time: &Range<u64>| time.start.midpoint(time.end) > quiet.start;
             expected.extend(repeats.take_while(|time| time.start < quiet.end + BREAK_SLACK).filter(is_ahead));
         }
-        expected.sort_by_key(|time| time.start);
+        expected.indirect_sort_by_key(|time| time.start);
 
         let mut due = Vec::new();
         let mut start = quiet.start;

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use vivace_api::changes::ChangeKind;
+use vivace_model::IndirectSort;
 use vivace_model::time_units::{MINUTE, SECOND};
 
 use super::{Survey, Symptom};
@@ -35,7 +36,7 @@ impl Survey {
         }
 
         let mut dips: Vec<_> = symptoms.iter().filter_map(|symptom| self.as_dip(&symptom.shift)).collect();
-        dips.sort_by_key(|dip| Reverse(dip.time.end - dip.time.start));
+        dips.indirect_sort_by_key(|dip| Reverse(dip.time.end - dip.time.start));
         for dip in dips {
             let explains_it = |Symptom { shift, .. }: &Symptom| match shift.kind {
                 ChangeKind::Errors | ChangeKind::Refusals => dip.began_with(shift),

@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use vivace_api::changes::ChangeKind;
+use vivace_model::IndirectSort;
 use vivace_model::time_units::MINUTE;
 use vivace_query::Stats;
 
@@ -47,7 +48,7 @@ impl Survey {
 
         let mut releases: Vec<_> =
             self.counts.versions.get(service).into_iter().flatten().map(release).collect();
-        releases.sort_by_key(|release| (release.arrival, release.spans.active().end));
+        releases.indirect_sort_by_key(|release| (release.arrival, release.spans.active().end));
         releases
     }
 

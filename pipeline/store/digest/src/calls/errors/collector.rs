@@ -10,6 +10,7 @@ use std::ops::Range;
 use ahash::RandomState;
 use hashbrown::HashMap;
 use vivace_block::merge_ranges;
+use vivace_model::IndirectSort;
 use vivace_model::time_units::MINUTE;
 use vivace_proto::internal::{Exemplar, FoundSeries, Label, OriginFilter, PartialSeries, Weighting};
 use vivace_traceql::ast::{Attribute, Intrinsic, MetricsFunction};
@@ -128,7 +129,7 @@ impl ErrorCollector {
     fn fold_rare_groups(&mut self) {
         // The order decides ties.
         let mut groups = Vec::from_iter(self.groups.drain());
-        groups.sort_unstable_by(|(templates, _), (other, _)| templates.cmp(other));
+        groups.indirect_sort_by(|(templates, _), (other, _)| templates.cmp(other));
 
         let service = position_of(&Attribute::service());
         let operation = position_of(&Intrinsic::Name.into());
@@ -229,7 +230,7 @@ impl ErrorCollector {
     #[must_use]
     pub fn finish(mut self) -> (FoundSeries, Vec<Range<u64>>) {
         self.add_gap(self.end..self.range.end);
-        self.gaps.sort_unstable_by_key(|gap| gap.start);
+        self.gaps.indirect_sort_by_key(|gap| gap.start);
 
         // The list is partial anyway, and the query-frontend has to hold the groups of all partitions.
         if self.rest.is_some() {
@@ -256,7 +257,7 @@ impl ErrorCollector {
             }
         }
 
-        series.sort_by_key(|series| series.pipeline);
+        series.indirect_sort_by_key(|series| series.pipeline);
         (FoundSeries { series, ..FoundSeries::default() }, merge_ranges(self.gaps))
     }
 }

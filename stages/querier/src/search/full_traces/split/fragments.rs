@@ -3,6 +3,7 @@
 
 use std::collections::HashSet;
 
+use vivace_model::IndirectSort;
 use vivace_model::reach::Extent;
 use vivace_model::scan::TimeRange;
 
@@ -62,7 +63,7 @@ impl Fragments {
 
     /// `repeated` has the traces that are in several units, and some false positives.
     fn new(mut units: Vec<UnitSummary>, repeated: &[u128], range: &TimeRange) -> Self {
-        units.sort_by(|left, right| stable_order(&left.unit).cmp(&stable_order(&right.unit)));
+        units.indirect_sort_by(|left, right| stable_order(&left.unit).cmp(&stable_order(&right.unit)));
 
         let mut occurrences = vec![Occurrences::default(); repeated.len()];
         for summary in &units {
