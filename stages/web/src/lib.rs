@@ -36,32 +36,62 @@ const SECURITY: [(HeaderName, &str); 3] = [
 ];
 /// The encodings that the build makes, best first, with the endings of their files.
 const ENCODINGS: [(&str, &str); 2] = [("br", ".br"), ("gzip", ".gz")];
+/// The header in which a proxy names the prefix that it has stripped.
+const FORWARDED_PREFIX: &str = "x-forwarded-prefix";
 
 /// The routes of the page, below `prefix`, which is empty or begins with a slash. They are open to everybody: they
 /// have no data, and one of them asks for credentials.
 pub fn routes(prefix: &str) -> Routes {
     let mut routes = Routes::default().route(&format!("{prefix}/assets/{{name}}"), Need::Nothing, get(asset));
     for view in VIEWS {
-        // A relative base also holds behind a proxy that takes a prefix away.
-        let base = format!("./{}", "../".repeat(view.matches('/').count() - 1));
-        let page = INDEX.replace("<base href=\"/\"", &format!("<base href=\"{base}\""));
-        let answer = move |headers: HeaderMap| std::future::ready(index(page, &headers));
-        routes = routes.route(&format!("{prefix}{view}"), Need::Nothing, get(answer));
+        let path = format!("{prefix}{view}");
+        let is_root = path == "/";
+        let answer = move |headers: HeaderMap| {
+            // A relative base also holds behind a proxy that takes a prefix away.
+            let start = if is_root { root(&headers) } else { ".".to_owned() };
+            let base = format!("{start}/{}", "../".repeat(view.matches('/').count() - 1));
+            std::future::ready(index(&base, &headers))
+        };
+        routes = routes.route(&path, Need::Nothing, get(answer));
     }
+
     if let Some((_, last)) = prefix.rsplit_once('/') {
-        for (path, address) in [("/", format!(".{prefix}/")), (prefix, format!("./{last}/"))] {
-            routes = routes.route(path, Need::Nothing, get(Redirect::temporary(&address)));
-        }
+        let own_prefix = prefix.to_owned();
+        let to_prefix = move |headers: HeaderMap| {
+            let redirect = Redirect::temporary(&format!("{}{own_prefix}/", root(&headers)));
+            std::future::ready(([(header::VARY, FORWARDED_PREFIX)], redirect))
+        };
+        routes = routes.route("/", Need::Nothing, get(to_prefix));
+        routes = routes.route(prefix, Need::Nothing, get(Redirect::temporary(&format!("./{last}/"))));
     }
     routes
 }
 
+/// The address of `/` for the browser that has asked for it, without the last slash. A proxy may turn both `/traces`
+/// and `/traces/` into `/`, and no relative address suits both.
+fn root(headers: &HeaderMap) -> String {
+    // Each proxy of a chain adds its prefix.
+    let prefixes = items(headers, HeaderName::from_static(FORWARDED_PREFIX));
+    let path: String = prefixes.map(|prefix| prefix.trim_end_matches('/')).collect();
+
+    let is_plain_path = path.strip_prefix('/').is_some_and(|rest| rest.split('/').all(is_plain_segment));
+    if is_plain_path { path } else { ".".to_owned() }
+}
+
+/// Any client can send the header, so it must not lead to another host, or out of an HTML attribute.
+fn is_plain_segment(segment: &str) -> bool {
+    !matches!(segment, "" | "." | "..")
+        && segment.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte))
+}
+
 /// The document of all views. Browsers ask each time whether it is still the same.
-fn index(page: String, headers: &HeaderMap) -> Response {
+fn index(base: &str, headers: &HeaderMap) -> Response {
+    let page = INDEX.replace("<base href=\"/\"", &format!("<base href=\"{base}\""));
     let tag = format!("\"{:016x}\"", xxh3_64(page.as_bytes()));
     // A proxy that compresses makes the tag weak.
     let is_known = items(headers, header::IF_NONE_MATCH).any(|known| known.trim_start_matches("W/") == tag);
-    let caching = [(header::ETAG, tag.as_str()), (header::CACHE_CONTROL, "no-cache")];
+    let caching =
+        [(header::ETAG, tag.as_str()), (header::CACHE_CONTROL, "no-cache"), (header::VARY, FORWARDED_PREFIX)];
     if is_known {
         return (StatusCode::NOT_MODIFIED, caching).into_response();
     }
@@ -140,6 +170,35 @@ mod tests {
         assert_eq!(ask("/a/b", "/", ANY).await.0.headers[header::LOCATION], "./a/b/");
         assert_eq!(ask("/a/b", "/a/b", ANY).await.0.headers[header::LOCATION], "./b/");
         assert_eq!(ask("/a/b", "/search", ANY).await.0.status, 404);
+    }
+
+    #[tokio::test]
+    async fn a_forwarded_prefix_counts_only_if_it_is_a_plain_path() {
+        let plain = [("/traces", "/traces/"), ("/traces/", "/traces/"), ("/tools, /v1.2", "/tools/v1.2/")];
+        let ignored = [
+            "",
+            "/",
+            "a",
+            "//a.example",
+            "/\\a.example",
+            "https://a.example",
+            "/\"><b",
+            "/a/..",
+            "/%2e",
+            "/a?b",
+        ];
+
+        for (forwarded, base) in plain.into_iter().chain(ignored.map(|forwarded| (forwarded, "./"))) {
+            let (head, body) = ask("", "/", (FORWARDED_PREFIX, forwarded)).await;
+            assert!(
+                String::from_utf8_lossy(&body).contains(&format!("<base href=\"{base}\"")),
+                "{forwarded}"
+            );
+            assert_eq!(head.headers[header::VARY], FORWARDED_PREFIX);
+
+            let (head, _) = ask("/own", "/", (FORWARDED_PREFIX, forwarded)).await;
+            assert_eq!(head.headers[header::LOCATION], format!("{base}own/"));
+        }
     }
 
     #[tokio::test]

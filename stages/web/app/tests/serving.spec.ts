@@ -92,6 +92,20 @@ test("it works below a prefix of its own, behind a proxy that takes another away
   }
 });
 
+test("a prefix that the proxy names needs no slash after it", async ({ page, plain }) => {
+  const proxy = new ReverseProxy();
+  proxy.namesPrefix = true;
+  proxy.routes.set("/traces", plain);
+  await proxy.start();
+  try {
+    await page.goto(`${proxy.url}/traces`);
+    await page.getByRole("link", { name: "Map", exact: true }).click();
+    await expect(page).toHaveURL(/\/traces\/services/);
+  } finally {
+    proxy.stop();
+  }
+});
+
 test("the first load is below 200 KiB, with the editor, for the largest views", async ({ browser, plain }) => {
   await plain.send(otlp(traceId(9), SPANS));
   for (const view of ["search", `trace/${traceId(9)}`]) {
