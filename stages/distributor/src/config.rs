@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use vivace_model::{ByteSize, TenantId, settings};
-use vivace_runtime::{ServerOptions, WebPages, is_origin};
+use vivace_runtime::{ServerOptions, WebPages, is_origin_pattern};
 
 use crate::external_topic::ExternalTopic;
 use crate::listen::{AutoPorts, Listen, Receiver};
@@ -12,9 +12,9 @@ use crate::listen::{AutoPorts, Listen, Receiver};
 settings! {
     /// Settings of the distributor.
     pub struct Config: "VIVACE_DISTRIBUTOR_" {
-        /// Address for OTLP over gRPC.
+        /// Address for OTLP over gRPC. It takes HTTP, too.
         grpc_listen: SocketAddr = SocketAddr::from(([127, 0, 0, 1], 4317)),
-        /// Address for OTLP over HTTP.
+        /// Address for OTLP over HTTP. It takes gRPC, too.
         http_listen: SocketAddr = SocketAddr::from(([127, 0, 0, 1], 4318)),
         /// Address for Zipkin, or `off`. `auto`: port 9411, if free, at the IP address of OTLP over HTTP; off on
         /// Kafka.
@@ -102,7 +102,7 @@ impl Config {
         if !(1..=u64::from(u32::MAX)).contains(&self.request_bytes_max.0) {
             return wrong("REQUEST_BYTES_MAX", "must be at least one byte and below 4GiB");
         }
-        if !self.cors_origins.iter().all(|origin| is_origin(origin)) {
+        if !self.cors_origins.iter().all(|origin| is_origin_pattern(origin)) {
             return wrong("CORS_ORIGINS", "must be a list of origins, such as https://shop.example, or *");
         }
         if !(0.0..=1.0).contains(&self.jaeger_sampling_probability) {
@@ -213,13 +213,14 @@ impl Config {
             routes_reserve_bodies: true,
             http2_window: HTTP2_WINDOW,
             http2_frame_max: Some(HTTP2_FRAME_MAX),
+            pages: self.pages(),
             ..process
         }
     }
 
-    /// The web pages that may send to the HTTP ports.
+    /// The web pages that may send spans.
     pub(crate) fn pages(&self) -> Option<WebPages> {
-        WebPages::new(&self.cors_origins, ["/".to_owned()])
+        WebPages::new(&self.cors_origins, ["/".to_owned()]).map(WebPages::with_credentials)
     }
 
     /// The largest request that is allowed and fits into an idle distributor.

@@ -65,9 +65,9 @@ pub(crate) enum RequestError {
     /// No span of the request can be stored.
     #[error("{0}")]
     Rejected(String),
-    /// The request has no traces, or came to the wrong port.
+    /// The request has no traces, or came to an unknown path.
     #[error("{0}")]
-    Misdirected(String),
+    Misdirected(&'static str),
     #[error("request body ended early")]
     Disconnected(#[source] axum::Error),
     #[error("request did not arrive within {}s", .0.as_secs_f64())]

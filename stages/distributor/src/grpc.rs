@@ -11,6 +11,7 @@ use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
 use bytes::BytesMut;
+use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use http_body_util::{BodyExt, Full};
 use prost::Message;
@@ -36,8 +37,8 @@ pub(crate) const SERVICES: [&str; 3] = ["", OTLP, JAEGER];
 /// Most of a remote sampling request that is read. It has the name of a service.
 const SAMPLING_REQUEST_BYTES_MAX: usize = 64 << 10;
 
-/// The services of a gRPC port.
-pub(crate) fn router(intake: Arc<Intake>, health: HealthReporter) -> Router {
+/// The gRPC services.
+pub(crate) fn routes(health: HealthReporter) -> Router<Arc<Intake>> {
     let health = HealthServer::new(HealthService::from_health_reporter(health));
     let taking = |format| any(move |intake, request| export(intake, format, request));
     Router::new()
@@ -45,8 +46,6 @@ pub(crate) fn router(intake: Arc<Intake>, health: HealthReporter) -> Router {
         .route(&format!("/{JAEGER}/PostSpans"), taking(Format::Foreign(Foreign::JaegerGrpc)))
         .route(sampling::METHOD, any(sampling_strategy))
         .route_service("/grpc.health.v1.Health/{method}", health)
-        .fallback(elsewhere)
-        .with_state(intake)
 }
 
 async fn sampling_strategy(State(intake): State<Arc<Intake>>, request: Request) -> Response {
@@ -55,21 +54,15 @@ async fn sampling_strategy(State(intake): State<Arc<Intake>>, request: Request) 
     success(&Strategy::new(intake.config.jaeger_sampling_probability))
 }
 
-async fn elsewhere(State(intake): State<Arc<Intake>>, request: Request) -> Response {
-    let error = intake.misdirected(request.method(), request.uri().path());
-    if is_grpc(request.headers()) {
-        return failure(&intake, &error);
-    }
-    (error.status(), format!("{error}\n")).into_response()
-}
-
 async fn export(State(intake): State<Arc<Intake>>, format: Format, request: Request) -> Response {
-    if request.method() != Method::POST || !is_grpc(request.headers()) {
+    let (head, mut body) = request.into_parts();
+    if head.method != Method::POST || !is_grpc(&head.headers) {
+        intake.report_content_type(&head);
         return StatusCode::UNSUPPORTED_MEDIA_TYPE.into_response();
     }
     let is_otlp = format == Format::OtlpProtobuf;
     let count = intake.metrics.request(if is_otlp { Protocol::Grpc } else { format.protocol() });
-    match handle(&intake, format, request).await {
+    match handle(&intake, format, &head, &mut body).await {
         Ok(response) => {
             count.finish(Outcome::of(&response));
             // Jaeger's answer has no fields.
@@ -77,6 +70,7 @@ async fn export(State(intake): State<Arc<Intake>>, format: Format, request: Requ
         }
         Err(error) => {
             count.finish(error.outcome());
+            intake.report_error(&head, &error);
             failure(&intake, &error)
         }
     }
@@ -85,14 +79,14 @@ async fn export(State(intake): State<Arc<Intake>>, format: Format, request: Requ
 async fn handle(
     intake: &Intake,
     format: Format,
-    request: Request,
+    head: &Parts,
+    body: &mut Body,
 ) -> Result<ExportTraceServiceResponse, RequestError> {
-    let (head, mut body) = request.into_parts();
     let tenant = intake.tenant(&head.headers)?;
     let encoding = Encoding::of_header(head.headers.get("grpc-encoding"))?;
     let pause = head.extensions.get().copied().unwrap_or_default();
     let head = Head { format, encoding, framing: Framing::Grpc, pause };
-    intake.ingest(head, tenant, &mut body).await
+    intake.ingest(head, tenant, body).await
 }
 
 fn success(response: &impl Message) -> Response {
@@ -104,12 +98,14 @@ fn success(response: &impl Message) -> Response {
     let mut trailers = HeaderMap::new();
     trailers.insert(Status::GRPC_STATUS, HeaderValue::from(Code::Ok as i32));
     let body = Full::new(frame.freeze()).with_trailers(std::future::ready(Some(Ok(trailers))));
+    // This hides the size. With a `Content-Length`, some clients stop reading before the trailers.
+    let body = body.map_frame(|frame| frame);
     let mut response = Response::new(Body::new(body));
     response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
     response
 }
 
-fn failure(intake: &Intake, error: &RequestError) -> Response {
+pub(crate) fn failure(intake: &Intake, error: &RequestError) -> Response {
     let refusal = intake.refusal(error);
     let mut status = match refusal.retry_delay {
         Some(_) => Status::with_details(refusal.code, &refusal.message, refusal.to_protobuf().into()),

@@ -1,5 +1,6 @@
 //! Spans over HTTP: a `POST` to a path of [`PATHS`], in one of its formats.
-//! Owns: methods, HTTP statuses and headers. Does not own: the bodies of requests and responses (`format`).
+//! Owns: the routes of a port, methods, HTTP statuses and headers.
+//! Does not own: the bodies of requests and responses (`format`), gRPC (`grpc`).
 
 use std::sync::Arc;
 
@@ -10,22 +11,27 @@ use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::response::{AppendHeaders, IntoResponse, Response};
 use axum::routing::{any, get};
+use tonic_health::server::HealthReporter;
 use tracing::warn;
 use vivace_otlp::ExpiredSpans;
-use vivace_runtime::{Anonymous, is_health_probe};
+use vivace_runtime::is_grpc;
 
 use crate::body::Framing;
 use crate::encoding::Encoding;
 use crate::error::{ACCEPTED_ENCODINGS, RequestError};
 use crate::format::{Endpoint, Format, OTLP, PATHS, ZIPKIN_V1, ZIPKIN_V2};
+use crate::grpc;
 use crate::intake::{Head, Intake};
 use crate::listen::Receiver;
 use crate::metrics::{Misdirected, Outcome};
+use crate::refusals::RefusalCause;
+use crate::report::is_unchecked;
 use crate::rpc::ExportTraceServiceResponse;
 use crate::sampling::{self, Strategy};
 
-/// The paths of an HTTP port. Each takes all formats, so that one route of an ingress is enough.
-pub(crate) fn router(intake: Arc<Intake>, receiver: Receiver) -> Router {
+/// The routes of a TCP port. Each takes all protocols and formats: SDKs differ in their default protocol, and one route
+/// of an ingress is enough.
+pub(crate) fn router(intake: Arc<Intake>, receiver: Receiver, health: HealthReporter) -> Router {
     let mut router = Router::new();
     for path in sampling::PATHS {
         router = router.route(path, get(sampling_strategy));
@@ -35,6 +41,7 @@ pub(crate) fn router(intake: Arc<Intake>, receiver: Receiver) -> Router {
         let router = router.route(sampling::FORMER_PATH, get(sampling_strategy));
         return router.fallback((StatusCode::NOT_FOUND, advice)).with_state(intake);
     }
+    router = router.merge(grpc::routes(health));
     for &(path, endpoint) in PATHS {
         router = router.route(path, any(move |intake, request| export(intake, endpoint, request)));
     }
@@ -51,19 +58,25 @@ async fn sampling_strategy(State(intake): State<Arc<Intake>>) -> Response {
 /// The collector takes Zipkin's formats at every path, and senders have come to rely on it.
 async fn any_zipkin(intake: State<Arc<Intake>>, request: Request) -> Response {
     let (head, body) = request.into_parts();
-    // Paths of health checks are let in without a credential or certificate.
-    let is_unchecked = is_health_probe(&head) || head.extensions.get::<Anonymous>().is_some();
     let path = head.uri.path();
-    let is_zipkin =
-        head.method == Method::POST && !is_unchecked && Misdirected::of(path) == Misdirected::Other;
+    let is_zipkin = head.method == Method::POST
+        && !is_unchecked(&head)
+        && !is_grpc(&head.headers)
+        && Misdirected::of(path) == Misdirected::Other;
     let endpoint = if path.contains("api/v1/spans") { &ZIPKIN_V1 } else { &ZIPKIN_V2 };
     let request = Request::from_parts(head, body);
     if is_zipkin { export(intake, endpoint, request).await } else { elsewhere(intake, request).await }
 }
 
 async fn elsewhere(State(intake): State<Arc<Intake>>, request: Request) -> Response {
-    let error = intake.misdirected(request.method(), request.uri().path());
-    match OTLP.named_by(request.headers()) {
+    let (head, _body) = request.into_parts();
+    let error = intake.misdirected(&head.method, head.uri.path());
+    intake.report_error(&head, &error);
+
+    if is_grpc(&head.headers) {
+        return grpc::failure(&intake, &error);
+    }
+    match OTLP.named_by(&head.headers) {
         Some(format) => failure(&intake, &error, format),
         None => (error.status(), format!("{error}\n")).into_response(),
     }
@@ -82,12 +95,18 @@ async fn export(State(intake): State<Arc<Intake>>, endpoint: &Endpoint, request:
         );
     }
     if head.method != Method::POST {
+        intake.report(&head, RefusalCause::Method, head.method.as_str());
         let allow = [(header::ALLOW, HeaderValue::from_static("POST"))];
         return (StatusCode::METHOD_NOT_ALLOWED, allow, "405 method not allowed, supported: [POST]\n")
             .into_response();
     }
     let assumed = || endpoint.assumed_for(headers).filter(|_| !is_of_unknown_page(&intake, &head));
     let Some(format) = endpoint.named_by(headers).or_else(assumed) else {
+        if is_of_unknown_page(&intake, &head) {
+            intake.report(&head, RefusalCause::Origin, "");
+        } else {
+            intake.report_content_type(&head);
+        }
         let text = format!("415 unsupported media type, supported: [{}]\n", endpoint.content_types());
         return (StatusCode::UNSUPPORTED_MEDIA_TYPE, text).into_response();
     };
@@ -99,6 +118,7 @@ async fn export(State(intake): State<Arc<Intake>>, endpoint: &Endpoint, request:
         }
         Err(error) => {
             count.finish(error.outcome());
+            intake.report_error(&head, &error);
             failure(&intake, &error, format)
         }
     }

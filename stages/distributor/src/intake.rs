@@ -16,7 +16,7 @@ use http::{HeaderMap, Method};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, timeout};
 use tracing::field::Empty;
-use tracing::{Instrument, Span, info_span, warn};
+use tracing::{Instrument, Span, info, info_span, warn};
 use vivace_disk::Room;
 use vivace_log::{LogError, NewRecord, RecordLimit, SharedLog};
 use vivace_memory::Governor;
@@ -35,6 +35,7 @@ use crate::fail_points;
 use crate::format::Format;
 use crate::hold::Holds;
 use crate::metrics::{Metrics, Misdirected, MisdirectedLabels, RepairKind};
+use crate::refusals::SenderRefusals;
 use crate::request_memory::{self, RequestPermit};
 use crate::rpc::{ExportTraceServiceResponse, PartialSuccess, RpcStatus};
 use crate::shards::{LayoutHistory, Layouts, Placement, Shards};
@@ -50,6 +51,7 @@ static REFUSED: RefusalLog = RefusalLog::new("requests with spans refused");
 pub(crate) struct Intake {
     pub(crate) config: Config,
     pub(crate) metrics: Metrics,
+    pub(crate) refusals: SenderRefusals,
     log: SharedLog,
     pub(crate) topic: String,
     pub(crate) partitions: watch::Receiver<u32>,
@@ -122,6 +124,7 @@ impl Intake {
         Self {
             config,
             metrics,
+            refusals: SenderRefusals::default(),
             log,
             topic,
             partitions: watch::channel(partitions).1,
@@ -477,21 +480,27 @@ impl Intake {
         }
     }
 
-    /// The error for a request that this port does not take. It is logged, too, because few senders show responses.
+    /// The error for a request at a path without a route. It is logged, too, because few senders show responses.
     pub(crate) fn misdirected(&self, method: &Method, path: &str) -> RequestError {
         let what = Misdirected::of(path);
         self.metrics.misdirected.get_or_create(&MisdirectedLabels { what }).inc();
-        let [grpc, http] = [self.config.grpc_listen, self.config.http_listen].map(|at| at.port().to_string());
-        let advice = what.advice().replace("{grpc}", &grpc).replace("{http}", &http);
-        if method == Method::POST && self.warnings.is_due(what.advice()) {
-            warn!(path, "{advice}");
+        let advice = what.advice();
+        if method == Method::POST && self.warnings.is_due(advice) {
+            // SDKs export metrics and logs by default, and lose no span by that.
+            if what == Misdirected::Other {
+                warn!(path, "{advice}");
+            } else {
+                info!(path, "{advice}");
+            }
         }
         RequestError::Misdirected(advice)
     }
 
     /// The status for the sender, for all protocols.
     pub(crate) fn refusal(&self, error: &RequestError) -> RpcStatus {
-        REFUSED.note(error.status().as_u16(), &error.to_string());
+        if !matches!(error, RequestError::Misdirected(_)) {
+            REFUSED.note(error.status().as_u16(), &error.to_string());
+        }
         let retry = matches!(error.kind(), ErrorKind::Unavailable);
         let retry_delay = retry.then(|| error.retry_delay().unwrap_or(self.config.retry_delay));
         RpcStatus { code: error.code(), message: error.to_string(), retry_delay }

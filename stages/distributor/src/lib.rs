@@ -24,6 +24,8 @@ mod metrics;
 mod misdirected;
 mod ports;
 mod rates;
+mod refusals;
+mod report;
 mod request_memory;
 mod rpc;
 mod sampling;
@@ -57,6 +59,7 @@ pub use fail_points::FAIL_POINTS;
 pub use listen::{AutoPorts, Listen, Receiver};
 pub use metrics::Metrics;
 pub use ports::try_ports;
+pub use refusals::{RefusalCause, RefusalExample, RefusalTally, SenderRefusals};
 pub use usage::UsageMetrics;
 
 use crate::exchange::Exchange;
@@ -167,6 +170,13 @@ impl Distributor {
         self
     }
 
+    /// Sets where refusals of senders are recorded.
+    #[must_use]
+    pub fn refusals(mut self, refusals: SenderRefusals) -> Self {
+        self.intake.refusals = refusals;
+        self
+    }
+
     /// Sets the governor that request memory is reserved from. By default there is a separate one of the configured
     /// size.
     #[must_use]
@@ -206,14 +216,6 @@ impl Distributor {
             Box::pin(inherit_layouts(&intake, topic)).await;
         }
         let ports = ports::open(&intake.config, auto).await?;
-        // Advice to senders names the ports, which the system may have chosen.
-        for port in &ports {
-            match port.receiver {
-                Receiver::OtlpGrpc => intake.config.grpc_listen = port.address,
-                Receiver::OtlpHttp => intake.config.http_listen = port.address,
-                _ => {}
-            }
-        }
         let largest = intake.config.largest_request();
         if largest < intake.config.request_bytes_max {
             info!(
@@ -222,8 +224,9 @@ impl Distributor {
                  VIVACE_DISTRIBUTOR_INFLIGHT_BYTES_MAX or the memory of the process"
             );
         }
-        let options = intake.config.server(process);
         let intake = Arc::new(intake);
+        let mut options = intake.config.server(process);
+        options.observer = Some(Arc::<Intake>::clone(&intake));
         let consumers = match source {
             Some(source) => TopicConsumer::all(&intake, &source, topics),
             None if topics.is_empty() => Vec::new(),
@@ -331,15 +334,14 @@ impl BoundDistributor {
             let intake = Arc::clone(&intake);
             match socket {
                 Socket::Tcp(listener) => {
-                    let (router, pages) = match receiver {
-                        Receiver::OtlpGrpc | Receiver::JaegerGrpc => {
-                            (grpc::router(intake, health.clone()), None)
-                        }
-                        _ => (http::router(intake, receiver), config.pages()),
-                    };
-                    let options = ServerOptions { pages, ..options.clone() };
-                    let server =
-                        Server::new(receiver.name(), listener, traced(router), options, connections.clone());
+                    let router = http::router(intake, receiver, health.clone());
+                    let server = Server::new(
+                        receiver.name(),
+                        listener,
+                        traced(router),
+                        options.clone(),
+                        connections.clone(),
+                    );
                     servers.spawn(server.run(stop.clone()));
                 }
                 Socket::Udp(socket) => {

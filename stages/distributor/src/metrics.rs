@@ -59,7 +59,7 @@ metrics! {
         repairs: Family<RepairLabels, Counter>,
         #[metric(skip)]
         tenants: NamedTenants,
-        /// Requests that are not traces, or came to the wrong port, by what they are.
+        /// Requests that are not traces, or came to an unknown path, by what they are.
         pub(crate) misdirected as "misdirected_requests": Family<MisdirectedLabels, Counter>,
         /// Memory of requests in progress.
         pub(crate) inflight_bytes: Gauge,
@@ -275,10 +275,6 @@ named_enum! {
         Metrics = "metrics",
         Logs = "logs",
         Profiles = "profiles",
-        Zipkin = "zipkin",
-        Jaeger = "jaeger",
-        Http = "http",
-        Grpc = "grpc",
         Other = "other",
     }
 }

@@ -39,6 +39,7 @@ mod store_check;
 mod tls;
 mod topics;
 mod version;
+mod wrong_port;
 
 use std::error::Error;
 use std::io;

@@ -103,7 +103,7 @@ struct PartitionReadiness {
 pub(crate) fn operations() -> Vec<Operation> {
     let mut operations = vivace_query_frontend::operations();
     operations.extend(overrides::OPERATIONS);
-    operations.extend([status::OVERVIEW, status::receivers::RECEIVERS]);
+    operations.extend([status::OVERVIEW, status::receivers::RECEIVERS, status::senders::REFUSALS]);
     operations.extend([DOCUMENT, LIVE, READY, METRICS, VERSION]);
     operations
 }

@@ -10,7 +10,7 @@ use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use tracing::info;
 use vivace_access::{Access, Port};
-use vivace_distributor::Receiver;
+use vivace_distributor::{Receiver, SenderRefusals};
 use vivace_ledger::{LayoutKeeper, LedgerMemory};
 use vivace_memory::{Governor, MemoryCollector};
 use vivace_model::SystemClock;
@@ -34,6 +34,7 @@ use crate::start_gates::StartGates;
 use crate::status::receivers;
 use crate::store_check::open_stores;
 use crate::version::BUILD;
+use crate::wrong_port::WrongPort;
 use crate::{access, demo, disk, memory, servers, start, start_checks};
 
 /// Arguments of a process.
@@ -119,7 +120,8 @@ impl Process {
             offers: Offers::default(),
         };
         start_stages(&mut wiring, has_answered).await?;
-        let supervisor = serve_offers(wiring, http, grpc, demo.then_some(log_writer), &routes).await;
+        let supervisor =
+            Box::pin(serve_offers(wiring, http, grpc, demo.then_some(log_writer), &routes)).await;
         starting.ready();
         supervisor.run_until(signal).await?;
         info!("stopped");
@@ -223,6 +225,7 @@ fn common(
     let connections_max = connections_per_listener(listeners(settings, stages));
     let hosts = settings.allowed_hosts();
     let memory = Arc::new(memory::PortMemory(Arc::clone(memory)));
+    let refusals = SenderRefusals::default();
     Ports {
         metrics: ConnectionMetrics::new(&mut registry),
         options: ServerOptions {
@@ -230,10 +233,13 @@ fn common(
             memory,
             hosts,
             tls: tls.clone(),
+            // The distributor replaces it on its own ports.
+            observer: Some(Arc::new(WrongPort { refusals: refusals.clone(), clock: Arc::new(SystemClock) })),
             ..ServerOptions::default()
         },
         access: access.clone(),
         pages: web_pages(&settings.query_frontend),
+        refusals,
     }
 }
 
@@ -302,15 +308,16 @@ async fn serve_offers(
     let page = page_address(&wiring, http);
     log_endpoints(&wiring, http, &page);
     let Wiring { settings, mut supervisor, clock, ports, queries, offers, limits, .. } = wiring;
+    let otlp = offers.otlp.map(|otlp| [otlp.grpc.port(), otlp.http.port()]);
+    let wrong_port = WrongPort { refusals: ports.refusals.clone(), clock: Arc::clone(&clock) };
     if let (Some(say), Some(otlp)) = (demo, offers.otlp) {
         supervisor.spawn_ordered(Phase::Intake as u8, "demo", move |shutdown| {
             demo::run(otlp.grpc, page, clock, say, shutdown)
         });
     }
-    let otlp = offers.otlp.map(|otlp| [otlp.grpc.port(), otlp.http.port()]);
     if let Some(listener) = grpc {
         let options = settings.process.server(ports.guarded(Port::Grpc)).for_bursts();
-        let router = servers::with_advice_for_senders(servers::grpc_router(offers.grpc).await, otlp);
+        let router = wrong_port.advise(servers::grpc_router(offers.grpc).await, otlp);
         let server = Server::new("grpc", listener, router, options, ports.metrics);
         // This port serves only queries, so it uses their runtime.
         let serve = |shutdown| servers::serve(server, shutdown);
@@ -321,7 +328,7 @@ async fn serve_offers(
     let elsewhere = (StatusCode::NOT_FOUND, no_such_path(&settings, api.is_some()));
     let login = api.as_ref().map(|_| ports.access.login_route()).unwrap_or_default();
     let all = api.unwrap_or_default().layered(traced).merge(offers.pages).merge(login);
-    routes.http.set(servers::with_advice_for_senders(ports.access.serve(all).fallback(elsewhere), otlp));
+    routes.http.set(wrong_port.advise(ports.access.serve(all).fallback(elsewhere), otlp));
     routes.admin.set(offers.admin.merge(status_pages(limits)));
     supervisor
 }

@@ -2,19 +2,15 @@
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
-use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use axum::Router;
-use axum::extract::{Request, State};
-use axum::http::StatusCode;
-use axum::middleware::{Next, from_fn_with_state};
-use axum::response::{IntoResponse, Response};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tonic::service::RoutesBuilder;
 use vivace_access::{Access, Port};
-use vivace_runtime::{ConnectionMetrics, RefusalLog, Server, ServerOptions, WebPages, traced};
+use vivace_distributor::SenderRefusals;
+use vivace_runtime::{ConnectionMetrics, Server, ServerOptions, WebPages, traced};
 
 /// What all ports of the process have in common, those of its stages included.
 #[derive(Clone, Debug)]
@@ -25,6 +21,8 @@ pub(crate) struct Ports {
     pub(crate) access: Access,
     /// The web pages that may use the query API.
     pub(crate) pages: Option<WebPages>,
+    /// The senders that any port has refused.
+    pub(crate) refusals: SenderRefusals,
 }
 
 impl Ports {
@@ -46,33 +44,6 @@ pub(crate) async fn grpc_router(mut services: RoutesBuilder) -> Router {
     reporter.set_service_status("", tonic_health::ServingStatus::Serving).await;
     services.add_service(health);
     traced(services.routes().into_axum_router())
-}
-
-/// Tells those who send spans to a port for queries where to send them. `otlp` has the ports for gRPC and HTTP, if the
-/// distributor is in this process.
-pub(crate) fn with_advice_for_senders(router: Router, otlp: Option<[u16; 2]>) -> Router {
-    let advice: Arc<str> = match otlp {
-        Some([grpc, http]) => format!(
-            "this port is for queries: OTLP is taken over gRPC on port {grpc}, over HTTP on port {http}"
-        )
-        .into(),
-        None => "this port takes no spans: send OTLP to a distributor".into(),
-    };
-    router.layer(from_fn_with_state(advice, advise_sender))
-}
-
-async fn advise_sender(State(advice): State<Arc<str>>, request: Request, next: Next) -> Response {
-    // Log the advice, too: few senders show the response.
-    static REFUSED: RefusalLog = RefusalLog::of_lost_data("spans were sent to the wrong port");
-    let response = match request.uri().path() {
-        "/v1/traces" => (StatusCode::NOT_FOUND, format!("{advice}\n")).into_response(),
-        "/opentelemetry.proto.collector.trace.v1.TraceService/Export" => {
-            tonic::Status::unimplemented(&*advice).into_http()
-        }
-        _ => return next.run(request).await,
-    };
-    REFUSED.note(StatusCode::NOT_FOUND.as_u16(), &advice);
-    response
 }
 
 /// Serves until shutdown; running calls are finished.

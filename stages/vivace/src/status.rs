@@ -8,6 +8,7 @@ mod log_state;
 mod overview;
 pub(crate) mod receivers;
 mod samples;
+pub(crate) mod senders;
 mod sources;
 
 use std::sync::Arc;
@@ -27,6 +28,7 @@ use tokio::time::{Instant, timeout_at};
 use vivace_access::{Need, Routes};
 use vivace_compactor::describe_holds;
 use vivace_disk::DiskReport;
+use vivace_distributor::SenderRefusals;
 use vivace_log::{SharedLog, TopicsConfig};
 use vivace_model::Clock;
 use vivace_query_frontend::QueryFrontend;
@@ -35,11 +37,10 @@ use vivace_runtime::{GrpcClient, Readiness, SharedRegistry};
 
 use self::overview::{Inputs, Overview};
 use self::samples::Samples;
-use self::sources::Sources;
+use self::senders::Senders;
+use self::sources::{Sources, TIMEOUT};
 use crate::settings::Settings;
 
-/// How long the log and other processes may take to answer, all together.
-const TIMEOUT: Duration = Duration::from_secs(3);
 /// How long an answer is given again, so that many callers cost as much as one.
 const KEEP: Duration = Duration::from_secs(3);
 const SWITCHED_OFF: &str = "the overview tells about all tenants, and is switched off: set \
@@ -67,6 +68,7 @@ pub(crate) struct Observed {
     pub(crate) stages: Vec<&'static str>,
     /// The number of partitions of the spans topic.
     pub(crate) partitions: watch::Receiver<u32>,
+    pub(crate) refusals: SenderRefusals,
     pub(crate) log: SharedLog,
     pub(crate) registry: SharedRegistry,
     pub(crate) readiness: Readiness,
@@ -83,21 +85,30 @@ struct Status {
     last: Mutex<Option<(Instant, Bytes)>>,
 }
 
-/// The route, below the prefix of the query API.
+/// The routes of the overview and of refusals, below the prefix of the query API.
 pub(crate) fn routes(settings: &Settings, observed: Observed) -> Routes {
     let Settings { query_frontend: config, process, access, topics, .. } = settings;
     let path = format!("{}{}", config.http_api_prefix, OVERVIEW.path);
-    // A proxy that checks callers lets each of them use the whole API.
-    if !config.status_enabled.unwrap_or(access.is_on() || !process.multitenancy_enabled) {
-        return Routes::default().route(&path, OVERVIEW.need, get((StatusCode::FORBIDDEN, SWITCHED_OFF)));
-    }
     let sources = Sources {
         names: config.status_sources.clone(),
         client: observed.client.clone(),
         own: process.http_listen,
     };
+    let senders = Senders {
+        own: observed.refusals.clone(),
+        sources: sources.clone(),
+        multitenancy_enabled: process.multitenancy_enabled,
+        clock: Arc::clone(&observed.clock),
+        cache: Mutex::default(),
+    };
+    let routes = senders.routes(&config.http_api_prefix);
+
+    // A proxy that checks callers lets each of them use the whole API.
+    if !config.status_enabled.unwrap_or(access.is_on() || !process.multitenancy_enabled) {
+        return routes.route(&path, OVERVIEW.need, get((StatusCode::FORBIDDEN, SWITCHED_OFF)));
+    }
     let status = Status { observed, topics: topics.clone(), sources, last: Mutex::default() };
-    Routes::default().route(&path, OVERVIEW.need, get(show).with_state(Arc::new(status)))
+    routes.route(&path, OVERVIEW.need, get(show).with_state(Arc::new(status)))
 }
 
 async fn show(State(status): State<Arc<Status>>) -> Response {
@@ -144,6 +155,8 @@ impl Status {
             Vec::new()
         });
         let disk = self.observed.disk.borrow().clone();
+        let mut refusals = senders::tallies_in(&samples);
+        refusals.extend(self.observed.refusals.tallies());
         Inputs {
             now,
             disk,
@@ -153,6 +166,7 @@ impl Status {
             states,
             log,
             samples,
+            refusals,
             missing,
         }
     }

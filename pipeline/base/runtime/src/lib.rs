@@ -40,8 +40,9 @@ pub use process_metrics::resident_bytes;
 pub use readiness::{CheckReport, PartitionReport, Readiness, ReadinessCheck, ReadinessReport};
 pub use refusal_log::RefusalLog;
 pub use server::{
-    AllowedHosts, Anonymous, BufferMemory, ClientCertificate, ConnectionMetrics, Guard, Pause, Reservation,
-    Server, ServerOptions, Timeouts, WebPages, connections_per_listener, is_origin, log_routes, route_paths,
+    AllowedHosts, Anonymous, BufferMemory, ClientCertificate, ConnectionMetrics, ConnectionRefusal, Guard,
+    Pause, RefusalObserver, RequestRefusal, Reservation, Server, ServerOptions, Timeouts, WebPages,
+    connections_per_listener, is_origin, is_origin_pattern, log_routes, route_paths,
 };
 pub use supervisor::{BoxError, Supervisor, SupervisorError, shutdown_signal};
 pub use telemetry::{LogFormat, LogWriter, TelemetryConfig, TelemetryError, has_colors, init_telemetry};

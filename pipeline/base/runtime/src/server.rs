@@ -16,6 +16,7 @@ mod guard;
 mod handshake;
 mod hosts;
 mod metrics;
+mod observer;
 mod options;
 mod unread;
 
@@ -33,10 +34,11 @@ use tracing::{debug, warn};
 
 pub use self::activity::Pause;
 pub use self::buffers::{BufferMemory, Reservation};
-pub use self::cors::{WebPages, is_origin};
+pub use self::cors::{WebPages, is_origin, is_origin_pattern};
 pub use self::guard::{Anonymous, ClientCertificate, Guard};
 pub use self::hosts::AllowedHosts;
 pub use self::metrics::ConnectionMetrics;
+pub use self::observer::{ConnectionRefusal, RefusalObserver, RequestRefusal};
 pub use self::options::{ServerOptions, Timeouts, connections_per_listener};
 
 use self::buffers::{CONNECTION_BYTES, Uncounted};
@@ -184,6 +186,7 @@ impl Server {
         }
         if refused {
             self.metrics.refused(self.name, Refusal::Address);
+            self.settings.report(Some(accepted.peer), ConnectionRefusal::TooMany);
             return None;
         }
         Some(accepted)

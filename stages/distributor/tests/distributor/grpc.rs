@@ -199,9 +199,25 @@ async fn collectors_may_send_snappy() {
 }
 
 #[tokio::test]
-async fn http_on_the_grpc_port_is_told_so() {
-    let stage = Stage::start().await;
-    let response = reqwest::get(format!("http://{}/v1/traces", stage.grpc)).await.unwrap();
-    assert_eq!(response.status(), 404);
-    assert!(response.text().await.unwrap().contains("gRPC port"));
+async fn both_ports_take_both_protocols_by_the_same_rules() {
+    let mut stage =
+        Stage::start_with(Config { request_bytes_max: ByteSize::kib(64), ..Config::default() }).await;
+    for port in [stage.grpc, stage.http] {
+        stage.grpc = port;
+        stage.http = port;
+        let mut client = stage.client().await;
+
+        let response = client.export(many(1)).await.unwrap();
+        assert!(!response.metadata().contains_key("content-length"));
+        assert_eq!(stage.post(many(1).encode_to_vec()).send().await.unwrap().status(), 200);
+        assert_eq!(stage.log.take_records().await.len(), 2);
+
+        let mut large = span(1);
+        large.name = "x".repeat(65 << 10);
+        let large = request(vec![large]);
+        assert_eq!(stage.post(large.encode_to_vec()).send().await.unwrap().status(), 413);
+        assert_eq!(client.export(large).await.unwrap_err().code(), Code::ResourceExhausted);
+    }
+    assert_eq!(stage.metric(r#"requests_total{protocol="grpc",outcome="accepted"}"#), 2);
+    assert_eq!(stage.metric(r#"requests_total{protocol="http_protobuf",outcome="accepted"}"#), 2);
 }

@@ -156,11 +156,9 @@ async fn other_methods_types_and_paths_are_refused() {
 async fn what_is_no_trace_in_otlp_is_told_where_to_go() {
     let stage = Stage::start().await;
     let client = reqwest::Client::new();
-    for (path, what, advice) in [
-        ("v1/metrics", "metrics", "OTEL_METRICS_EXPORTER=none"),
-        ("jaeger.api_v2.CollectorService/PostSpans", "jaeger", "VIVACE_DISTRIBUTOR_JAEGER_GRPC_LISTEN"),
-        ("nowhere", "other", "/v1/traces"),
-    ] {
+    for (path, what, advice) in
+        [("v1/metrics", "metrics", "OTEL_METRICS_EXPORTER=none"), ("nowhere", "other", "/v1/traces")]
+    {
         let response = client.post(format!("http://{}/{path}", stage.http)).body("x").send().await.unwrap();
         assert_eq!(response.status(), 404);
         let text = response.text().await.unwrap();
@@ -186,6 +184,33 @@ async fn web_pages_may_send_if_that_is_set() {
     let post = stage.post(many(1).encode_to_vec()).header("origin", "https://shop.example");
     let response = post.send().await.unwrap();
     assert_eq!(header(response.headers(), "access-control-allow-origin"), "https://shop.example");
+}
+
+#[tokio::test]
+async fn beacons_pass_from_the_origins_that_the_collector_allows() {
+    let client = reqwest::Client::new();
+    for (pattern, origin, is_allowed) in [
+        ("*", "https://shop.example", true),
+        ("HTTPS://*.Shop.example", "https://eu.shop.example", true),
+        ("*.shop.example", "http://eu.shop.example", true),
+        ("http://localhost:*", "http://localhost:5173", true),
+        ("capacitor://localhost", "capacitor://localhost", true),
+        ("null", "null", true),
+        ("*.shop.example", "https://workshop.example", false),
+        ("https://*", "null", false),
+    ] {
+        let stage =
+            Stage::start_with(Config { cors_origins: vec![pattern.into()], ..Config::default() }).await;
+        let expected = if is_allowed { [origin, "true"] } else { ["", ""] };
+        for port in [stage.grpc, stage.http] {
+            for method in [reqwest::Method::OPTIONS, reqwest::Method::POST] {
+                let request = client.request(method, format!("http://{port}/v1/traces"));
+                let response = request.header("origin", origin).json(&json!({})).send().await.unwrap();
+                let names = ["access-control-allow-origin", "access-control-allow-credentials"];
+                assert_eq!(names.map(|name| header(response.headers(), name)), expected, "{pattern}");
+            }
+        }
+    }
 }
 
 #[tokio::test]

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use anyhow::Result;
 use futures::FutureExt;
 use vivace_access::{Need, Port};
-use vivace_distributor::{AutoPorts, Distributor, FAIL_POINTS, Metrics, UsageMetrics, try_ports};
+use vivace_distributor::{
+    AutoPorts, Distributor, FAIL_POINTS, Metrics, SenderRefusals, UsageMetrics, try_ports,
+};
 use vivace_log::{KafkaConfig, KafkaLog, SharedLog};
 use vivace_memory::{Claim, Demand, Part};
 use vivace_model::{ByteSize, Random};
@@ -37,7 +39,7 @@ pub(super) static DISTRIBUTOR: StageSpec = StageSpec {
         let bytes = &mut settings.distributor.inflight_bytes_max;
         *bytes = ByteSize(bytes.0.min(shares.of(Part::InFlight).ceiling as u64));
     },
-    register_metrics: |registry| drop(Metrics::new(registry)),
+    register_metrics: |registry| drop((Metrics::new(registry), SenderRefusals::new(registry))),
     preflight: Some(|settings| async { Ok(try_ports(&settings.distributor).await?) }.boxed_local()),
     start: |wiring| start(wiring).boxed_local(),
     dry_run: None,
@@ -91,6 +93,7 @@ async fn start(wiring: &mut Wiring) -> Result<()> {
     let [spans, ..] = topics.specs();
     drop(wiring.log.weaknesses(&spans).await);
     let metrics = Metrics::new(&mut wiring.registry.lock());
+    wiring.ports.refusals.register(&mut wiring.registry.lock());
     let distributor = Distributor::new(
         distributor.clone(),
         Arc::clone(&wiring.log),
@@ -105,6 +108,7 @@ async fn start(wiring: &mut Wiring) -> Result<()> {
         .multitenancy(process.multitenancy_enabled)
         .clock(Arc::clone(&wiring.clock))
         .memory(Arc::clone(&wiring.memory))
+        .refusals(wiring.ports.refusals.clone())
         .room(wiring.room.clone())
         .connections(wiring.ports.metrics.clone(), wiring.ports.guarded(Port::Otlp));
     let usage = SharedRegistry::default();

@@ -115,6 +115,7 @@ fn start(wiring: &mut Wiring) -> anyhow::Result<()> {
     let observed = Observed {
         frontend: frontend.clone(),
         disk: wiring.offers.disk.subscribe(),
+        refusals: wiring.ports.refusals.clone(),
         store: Arc::clone(&wiring.queries_store),
         stages: stages.iter().map(|stage| stage.name).filter(runs).collect(),
         partitions: wiring.partitions.clone(),

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use schemars::JsonSchema;
 use serde::Serialize;
+use vivace_distributor::{RefusalCause, RefusalTally};
 
 use super::samples::{self as metrics, Samples};
 
@@ -34,7 +35,7 @@ pub(super) struct Backlog {
 /// How often something was refused for one reason.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(super) struct Refusal {
-    /// `spans`, `queries`, `access` or `memory`.
+    /// `spans`, `senders`, `queries`, `access` or `memory`.
     what: &'static str,
     /// The reason. One that ends in `(whole requests)` counts requests, not spans.
     reason: String,
@@ -86,7 +87,22 @@ pub(super) fn backlog(samples: &Samples) -> Option<Backlog> {
     Some(Backlog { blocks: samples.series(metrics::BACKLOG_BLOCKS).map(|(_, blocks)| blocks).sum(), seconds })
 }
 
-pub(super) fn refusals(samples: &Samples) -> Vec<Refusal> {
+/// The causes that none of the other counters of this table includes.
+const UNCOUNTED_CAUSES: [RefusalCause; 11] = [
+    RefusalCause::UnknownPath,
+    RefusalCause::QueryPort,
+    RefusalCause::Method,
+    RefusalCause::ContentType,
+    RefusalCause::Origin,
+    RefusalCause::Host,
+    RefusalCause::UnexpectedTls,
+    RefusalCause::MissingTls,
+    RefusalCause::Handshake,
+    RefusalCause::MissingCertificate,
+    RefusalCause::Connections,
+];
+
+pub(super) fn refusals(samples: &Samples, senders: &[RefusalTally]) -> Vec<Refusal> {
     let mut refusals = Vec::new();
     for (what, metric) in [
         ("spans", metrics::DISCARDED_SPANS),
@@ -101,6 +117,10 @@ pub(super) fn refusals(samples: &Samples) -> Vec<Refusal> {
         if !NOT_REFUSED.contains(&outcome) {
             refusals.push(Refusal { what: "spans", reason: format!("{outcome} (whole requests)"), count });
         }
+    }
+    for cause in UNCOUNTED_CAUSES {
+        let count = senders.iter().filter(|tally| tally.cause == cause).map(|tally| tally.count).sum();
+        refusals.push(Refusal { what: "senders", reason: cause.name().to_owned(), count });
     }
     for (status, reason) in REFUSED_QUERIES {
         let count = samples.get(metrics::QUERIES, status).unwrap_or(0);

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use schemars::JsonSchema;
 use serde::Serialize;
 use vivace_disk::DiskReport;
+use vivace_distributor::RefusalTally;
 use vivace_ledger::{BlockMeta, PartitionState};
 use vivace_model::UnixNanos;
 use vivace_runtime::ReadinessReport;
@@ -14,6 +15,7 @@ use vivace_runtime::ReadinessReport;
 use super::counts::{self, Backlog, Cache, Quantiles, Refusal, Repair};
 use super::log_state::LogState;
 use super::samples::{self as metrics, Samples};
+use super::senders::{self, RefusedSenders};
 use super::sources::SETTING;
 use crate::version::BUILD;
 
@@ -33,6 +35,8 @@ pub(super) struct Inputs {
     pub(super) states: Vec<PartitionState>,
     pub(super) log: LogState,
     pub(super) samples: Samples,
+    /// Of senders, in all processes.
+    pub(super) refusals: Vec<RefusalTally>,
     /// Sentences about processes that are not in the samples.
     pub(super) missing: Vec<String>,
 }
@@ -62,6 +66,8 @@ pub(super) struct Overview {
     disk: Option<DiskReport>,
     /// What was refused, by reason.
     refusals: Vec<Refusal>,
+    /// Why senders were refused in the last ten minutes.
+    refused_senders: Vec<RefusedSenders>,
     /// What was repaired in spans, by reason.
     repairs: Option<Vec<Repair>>,
     /// The caches of results and of blocks.
@@ -145,7 +151,7 @@ struct TenantRow {
 
 impl Overview {
     pub(super) fn new(inputs: Inputs) -> Self {
-        let Inputs { now, disk, holds, stages, readiness, states, log, samples, missing } = inputs;
+        let Inputs { now, disk, holds, stages, readiness, states, log, samples, refusals, missing } = inputs;
         let blocks = || states.iter().flat_map(|state| state.live().iter());
         let mut overview = Self {
             version: BUILD.version,
@@ -157,7 +163,8 @@ impl Overview {
             blocks: (!states.is_empty()).then(|| size_classes(blocks())),
             backlog: counts::backlog(&samples),
             disk,
-            refusals: counts::refusals(&samples),
+            refusals: counts::refusals(&samples, &refusals),
+            refused_senders: senders::recent(&refusals, now),
             repairs: counts::repairs(&samples),
             caches: counts::caches(&samples),
             tenants: (!states.is_empty()).then(|| tenants(blocks(), &samples)),
@@ -310,6 +317,7 @@ mod tests {
             states,
             log,
             samples,
+            refusals: Vec::new(),
             missing: Vec::new()
         }))
     }

@@ -25,6 +25,8 @@ metrics! {
     RECEIVED_BYTES = "vivace_distributor_acknowledged_bytes_total" ["tenant"];
     DISCARDED_SPANS = "vivace_distributor_discarded_spans_total" ["reason"];
     SPAN_REQUESTS = "vivace_distributor_requests_total" ["outcome"];
+    SENDER_REFUSALS = "vivace_distributor_refusals_total" ["tenant", "cause"];
+    LAST_REFUSAL = "vivace_distributor_last_refusal_timestamp_seconds" ["tenant", "cause"];
     REPAIRS = "vivace_distributor_repairs_total" ["kind"];
     LAG = "vivace_ingester_lag_records" ["partition"];
     BACKLOG_BLOCKS = "vivace_compactor_backlog_blocks" ["partition"];
@@ -66,8 +68,9 @@ impl Samples {
 
     fn add(&mut self, metric: Metric, labels: String, value: f64) {
         let known = self.0.entry(metric).or_default().entry(labels).or_default();
-        // While a partition moves, two processes report it.
-        *known = if metric.labels == ["partition"] { known.max(value) } else { *known + value };
+        // While a partition moves, two processes report it. Times do not add up either.
+        let takes_largest = metric.labels == ["partition"] || metric == LAST_REFUSAL;
+        *known = if takes_largest { known.max(value) } else { *known + value };
     }
 
     /// Whether any process has the metric.

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, UdpSocket};
+use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
 use axum::body::Body;
@@ -17,6 +18,8 @@ use vivace_runtime::GrpcClient;
 
 use super::samples::Samples;
 
+/// How long the log and other processes may take to answer, all together.
+pub(super) const TIMEOUT: Duration = Duration::from_secs(3);
 /// Processes that are asked.
 const PROCESSES_MAX: usize = 512;
 /// Of these, how many at the same time.
@@ -30,7 +33,7 @@ const PLAIN: &str = "http://";
 pub(super) const SETTING: &str = "VIVACE_QUERY_FRONTEND_STATUS_SOURCES";
 
 /// The other processes.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Sources {
     /// As the setting has them.
     pub(super) names: Vec<String>,

@@ -38,7 +38,7 @@ async fn senders_at_the_wrong_port_learn_the_right_one() {
         let post = async |at: &str, path: &str| {
             http().post(format!("http://{}{path}", ports[at].address)).send().await.unwrap()
         };
-        for wrong in ["otlp_grpc", "http", "grpc"] {
+        for wrong in ["http", "grpc"] {
             let text = post(wrong, "/v1/traces").await.text().await.unwrap();
             assert!(text.contains(&port("otlp_http")), "{wrong}: {text}");
         }

@@ -18,6 +18,7 @@ mod plan;
 mod real_traces;
 mod receivers;
 mod redact;
+mod refusals;
 mod releases;
 mod resent;
 mod retention;

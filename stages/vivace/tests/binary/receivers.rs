@@ -90,11 +90,11 @@ async fn with_access_control_no_path_takes_spans_of_strangers_and_udp_is_off() {
     let mut command = vivace(&data.path().join("data"));
     command.env("VIVACE_ACCESS_MODES", "tokens").env("VIVACE_ACCESS_CREDENTIALS_FILE", credentials);
     let process = Running::start(&mut command).await;
-    for (path, status) in
-        [("/api/v2/spans", 401), ("/", 401), ("/ready", 404), ("/grpc.health.v1.Health/a", 404)]
-    {
+    for (path, status) in [("/api/v2/spans", 401), ("/", 401), ("/ready", 404)] {
         assert_eq!(post(&process, path).send().await.unwrap().status(), status, "{path}");
     }
+    let unimplemented = post(&process, "/grpc.health.v1.Health/a").send().await.unwrap();
+    assert_eq!(unimplemented.headers()["grpc-status"], "12");
     assert_eq!(post(&process, "/").bearer_auth(secret).send().await.unwrap().status(), 202);
     assert!(
         process.log().contains("by Jaeger: gRPC") && !process.log().contains("UDP "),
@@ -138,7 +138,7 @@ async fn with_tls_all_speak_it_and_udp_is_off() {
         process.wait_a_moment().await;
     }
     let ports = process.ports();
-    for (port, status) in TCP_PORTS.into_iter().zip([202, 404, 202, 404]) {
+    for (port, status) in TCP_PORTS.into_iter().zip([202, 202, 202, 404]) {
         let send = |scheme| {
             client.post(format!("{scheme}://{}/api/v2/spans", ports[port].address)).body(ZIPKIN).send()
         };

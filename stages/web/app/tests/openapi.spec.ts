@@ -222,7 +222,7 @@ const EXAMPLES: Example[] = [
   { operation: "patch /api/overrides", body: { metrics_generator: { processors: null } } },
   { operation: "delete /api/overrides", headers: { "If-Match": "2" } },
 
-  ...["overview", "buildinfo", "page", "receivers", "services"].map((name) => get(`/api/status/${name}`)),
+  ...["overview", "buildinfo", "page", "receivers", "refusals", "services"].map((name) => get(`/api/status/${name}`)),
   ...["/api/echo", "/api/openapi.json", "/status/services", "/status/version"].map((path) => get(path)),
   ...["/live", "/ready", "/metrics"].map((path) => get(path)),
   get("/ready", { detail: "" }),

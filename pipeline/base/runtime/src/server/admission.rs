@@ -6,12 +6,14 @@ use std::sync::Arc;
 use axum::Router;
 use axum::extract::{ConnectInfo, Request};
 use axum::http::StatusCode;
+use axum::http::request::Parts;
 use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse, Response};
 use tonic::Status;
 
 use super::guard::{ClientCertificate, Guard};
 use super::hosts::AllowedHosts;
+use super::observer::{RefusalObserver, RequestRefusal};
 use super::options::ServerOptions;
 use crate::RefusalLog;
 use crate::admin::is_health_probe;
@@ -27,7 +29,8 @@ pub(super) fn admit_all(router: Router, options: &ServerOptions) -> Router {
         return router;
     }
     let refusals = RefusalLog::new("requests without a client certificate refused");
-    let rules = Arc::new(Rules { hosts: options.hosts.clone(), required, guard, refusals });
+    let observer = options.observer.clone();
+    let rules = Arc::new(Rules { hosts: options.hosts.clone(), required, guard, refusals, observer });
     router.layer(from_fn(move |request: Request, next: Next| admit(Arc::clone(&rules), request, next)))
 }
 
@@ -39,6 +42,15 @@ struct Rules {
     required: bool,
     guard: Option<Arc<dyn Guard>>,
     refusals: RefusalLog,
+    observer: Option<Arc<dyn RefusalObserver>>,
+}
+
+impl Rules {
+    fn report(&self, request: &Parts, refusal: RequestRefusal<'_>) {
+        if let Some(observer) = &self.observer {
+            observer.request_refused(request, refusal);
+        }
+    }
 }
 
 async fn admit(rules: Arc<Rules>, request: Request, next: Next) -> Response {
@@ -51,12 +63,14 @@ async fn admit(rules: Arc<Rules>, request: Request, next: Next) -> Response {
             "the host name \"{host:.253}\" is not allowed: use localhost, or add it to VIVACE_ALLOWED_HOSTS"
         );
         FOREIGN_HOSTS.warn(&reason);
+        rules.report(&parts, RequestRefusal::Host(&host));
         return (StatusCode::FORBIDDEN, format!("{reason}\n")).into_response();
     }
     if rules.required && parts.extensions.get::<ClientCertificate>().is_none() && !is_health_probe(&parts) {
         if let Some(ConnectInfo(peer)) = parts.extensions.get::<ConnectInfo<SocketAddr>>() {
             rules.refusals.warn(&format!("{} shows no certificate", peer.ip()));
         }
+        rules.report(&parts, RequestRefusal::MissingCertificate);
         return match is_grpc(&parts.headers) {
             true => Status::permission_denied(NO_CERTIFICATE).into_http(),
             false => (StatusCode::FORBIDDEN, format!("{NO_CERTIFICATE}\n")).into_response(),
@@ -65,6 +79,7 @@ async fn admit(rules: Arc<Rules>, request: Request, next: Next) -> Response {
     if let Some(guard) = &rules.guard
         && let Err(refusal) = guard.admit(&mut parts).await
     {
+        rules.report(&parts, RequestRefusal::Guard(&refusal));
         return refusal;
     }
     next.run(Request::from_parts(parts, body)).await
@@ -75,7 +90,6 @@ mod tests {
     use async_trait::async_trait;
     use axum::body::Body;
     use axum::http::HeaderMap;
-    use axum::http::request::Parts;
     use axum::routing::get;
     use tower::ServiceExt;
 

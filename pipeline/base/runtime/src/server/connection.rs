@@ -31,6 +31,7 @@ use super::buffers::{BufferMemory, RequestMemory, Reservation, Uncounted};
 use super::guard::ClientCertificate;
 use super::handshake::{Stream, certificate_problem, shake_hands};
 use super::metrics::{ConnectionMetrics, Refusal};
+use super::observer::{ConnectionRefusal, RefusalObserver, RequestRefusal};
 use super::options::{ServerOptions, Timeouts};
 use super::unread::Unread;
 use crate::admin::is_health_probe;
@@ -58,6 +59,7 @@ pub(super) struct Settings {
     metrics: ConnectionMetrics,
     /// Clients whose handshake failed for a certificate.
     refused_clients: RefusalLog,
+    observer: Option<Arc<dyn RefusalObserver>>,
 }
 
 impl Settings {
@@ -82,9 +84,10 @@ impl Settings {
             .keep_alive_interval(options.keepalive_interval)
             .keep_alive_timeout(options.keepalive_timeout);
         let router = catch_panics(admit_all(router, options));
+        let checks_logins = options.guard.is_some() || options.tls.requires_certificate();
         // Around all others, so that pages can read refusals, too.
         let router = match &options.pages {
-            Some(pages) => router.layer(pages.layer()),
+            Some(pages) => router.layer(pages.layer(checks_logins, options.observer.clone())),
             None => router,
         };
         let router = TowerToHyperService::new(router);
@@ -103,7 +106,42 @@ impl Settings {
             routes_reserve_bodies,
             metrics,
             refused_clients,
+            observer: options.observer.clone(),
         }
+    }
+
+    pub(super) fn report(&self, peer: Option<SocketAddr>, refusal: ConnectionRefusal<'_>) {
+        if let Some(observer) = &self.observer {
+            observer.connection_refused(peer.map(|peer| peer.ip()), refusal);
+        }
+    }
+
+    /// Does the handshake, if the port has TLS. Counts, logs and reports a failure.
+    async fn shake_hands(
+        &self,
+        stream: TcpStream,
+        peer: Option<SocketAddr>,
+    ) -> Option<(Stream, Option<ClientCertificate>)> {
+        let mut first_byte = [0];
+        let has_spoken = self.tls.is_on() && matches!(stream.peek(&mut first_byte).await, Ok(1));
+        let error = match shake_hands(&self.tls, stream).await {
+            Ok(ready) => return Some(ready),
+            Err(error) => error,
+        };
+
+        self.metrics.refused(self.name, Refusal::Tls);
+        if let (Some(problem), Some(peer)) = (certificate_problem(&error), peer) {
+            self.refused_clients.warn(&format!("{} at the port {}: {problem}", peer.ip(), self.name));
+        }
+        debug!(server = self.name, %error, "TLS handshake failed");
+
+        // Senders begin with `POST`, `PRI` or `OPTIONS`. The probe of a load balancer is silent, or says `GET`.
+        if first_byte[0] == TLS_HANDSHAKE[0] {
+            self.report(peer, ConnectionRefusal::Handshake(&error.to_string()));
+        } else if has_spoken && matches!(first_byte[0], b'P' | b'O') {
+            self.report(peer, ConnectionRefusal::MissingTls);
+        }
+        None
     }
 }
 
@@ -133,7 +171,12 @@ impl Connection {
         let Settings { name, builder, timeouts, metrics, .. } = &*settings;
         let service =
             Requests { settings: Arc::clone(&settings), activity: Arc::clone(&activity), client, peer };
-        let io = TokioIo::new(Socket { stream, activity: Arc::clone(&activity), unread_port: Some(name) });
+        let io = TokioIo::new(Socket {
+            stream,
+            activity: Arc::clone(&activity),
+            peer,
+            unread_port: Some(Arc::clone(&settings)),
+        });
         let mut connection = pin!(builder.serve_connection(io, service));
         let old = settings.age_max.map(|age| Instant::now() + jittered(age, number));
         // Once the connection is being closed: the deadline for that.
@@ -188,19 +231,10 @@ impl Connection {
         stream: TcpStream,
         peer: Option<SocketAddr>,
     ) -> Option<(Stream, Option<ClientCertificate>)> {
-        let Settings { name, timeouts, metrics, tls, refused_clients, .. } = &*self.settings;
+        let Settings { name, timeouts, metrics, .. } = &*self.settings;
         tokio::select! {
             biased;
-            shaken = shake_hands(tls, stream) => match shaken {
-                Ok(ready) => return Some(ready),
-                Err(error) => {
-                    metrics.refused(name, Refusal::Tls);
-                    if let (Some(problem), Some(peer)) = (certificate_problem(&error), peer) {
-                        refused_clients.warn(&format!("{} at the port {name}: {problem}", peer.ip()));
-                    }
-                    debug!(server = name, %error, "TLS handshake failed");
-                }
-            },
+            ready = self.settings.shake_hands(stream, peer) => return ready,
             () = self.evicted.cancelled() => {}
             () = self.stop.cancelled() => {}
             owed = timed_out(&self.activity, timeouts) => {
@@ -269,6 +303,9 @@ impl Service<Request<hyper::body::Incoming>> for Requests {
         let memory = match RequestMemory::new(&memory) {
             Ok(memory) => memory,
             Err(short) => {
+                if let Some(observer) = &self.settings.observer {
+                    observer.request_refused(&head, RequestRefusal::Memory);
+                }
                 // Clients of gRPC take this status for `UNAVAILABLE`, and retry.
                 let refusal = (StatusCode::SERVICE_UNAVAILABLE, format!("{short}\n")).into_response();
                 return Box::pin(async move { Ok(AnswerBody::of(refusal, running, None)) });
@@ -313,8 +350,9 @@ impl Service<Request<hyper::body::Incoming>> for Requests {
 struct Socket {
     stream: Stream,
     activity: Arc<Activity>,
-    /// The name of the port, until the first read.
-    unread_port: Option<&'static str>,
+    peer: Option<SocketAddr>,
+    /// The settings of the port, until the first read.
+    unread_port: Option<Arc<Settings>>,
 }
 
 /// How a record of a TLS handshake begins. No request of HTTP does.
@@ -334,7 +372,8 @@ impl AsyncRead for Socket {
         ready!(Pin::new(&mut self.stream).poll_read(cx, buffer))?;
         let received = &buffer.filled()[before..];
         if let Some(port) = self.unread_port.take().filter(|_| received.starts_with(&TLS_HANDSHAKE)) {
-            UNEXPECTED_TLS.warn(&format!("at the port {port}"));
+            UNEXPECTED_TLS.warn(&format!("at the port {}", port.name));
+            port.report(self.peer, ConnectionRefusal::UnexpectedTls);
         }
         self.activity.received(received);
         Poll::Ready(Ok(()))

@@ -10,6 +10,7 @@ use super::buffers::{BufferMemory, Uncounted};
 use super::cors::WebPages;
 use super::guard::Guard;
 use super::hosts::AllowedHosts;
+use super::observer::RefusalObserver;
 use crate::Tls;
 
 /// Largest head of a request, including its query.
@@ -102,6 +103,8 @@ pub struct ServerOptions {
     pub guard: Option<Arc<dyn Guard>>,
     /// Web pages whose scripts may use the port; none: no page may.
     pub pages: Option<WebPages>,
+    /// Learns of the refusals that no route sees.
+    pub observer: Option<Arc<dyn RefusalObserver>>,
 }
 
 impl ServerOptions {
@@ -141,6 +144,7 @@ impl Default for ServerOptions {
             hosts: None,
             guard: None,
             pages: None,
+            observer: None,
         }
     }
 }

@@ -1,11 +1,30 @@
-// The start while there are no spans: how to send the first.
+// The start while there are no spans: how to send the first, and why senders were refused.
 
-import { type JSX, Show } from "solid-js";
+import { createSignal, type JSX, onCleanup, Show } from "solid-js";
 import { param } from "../address";
 import { getJson } from "../api/http";
 import { isSignedIn } from "../api/login";
+import type { RecentRefusals, RefusedSenders } from "../api/types";
 import { createLoad } from "../load";
 import { Copy } from "../ui/parts";
+import { Refused, refusesSpans } from "../ui/Refused";
+
+const REFRESH_MILLIS = 2000;
+
+/** Asks again and again. It is no `Load`, which would hold up the polling for the first span. */
+function watchRefusals(): () => RecentRefusals | undefined {
+  const [refusals, setRefusals] = createSignal<RecentRefusals>();
+  const control = new AbortController();
+  onCleanup(() => control.abort());
+
+  async function ask(): Promise<void> {
+    if (!document.hidden)
+      setRefusals(await getJson("/api/status/refusals", {}, control.signal).catch(() => refusals()));
+    if (!control.signal.aborted) setTimeout(ask, REFRESH_MILLIS);
+  }
+  void ask();
+  return refusals;
+}
 
 function Lines(props: { title: string; text: string }): JSX.Element {
   return (
@@ -24,6 +43,10 @@ export function Welcome(): JSX.Element {
     () => true,
     (_, signal) => getJson("/api/status/receivers", {}, signal),
   );
+  const refusals = watchRefusals();
+  const isOwn = ({ tenant }: RefusedSenders): boolean => !refusals()?.multitenant || Boolean(tenant);
+  const own = (): RefusedSenders[] | undefined => refusals()?.refusedSenders.filter(isOwn);
+  const unknown = (): RefusedSenders[] | undefined => refusals()?.refusedSenders.filter((entry) => !isOwn(entry));
   const port = (): number | null | undefined => receivers.value()?.httpPort;
   // Where stages run apart, a gateway has both behind one address.
   const endpoint = (): string => (port() ? `${location.protocol}//${location.hostname}:${port()}` : location.origin);
@@ -46,7 +69,8 @@ export function Welcome(): JSX.Element {
     [
       "export OTEL_SERVICE_NAME=my-service",
       `export OTEL_EXPORTER_OTLP_ENDPOINT=${endpoint()}`,
-      "export OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf",
+      // A gateway may pass no gRPC.
+      ...(port() ? [] : ["export OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf"]),
       ...(headers().length
         ? [`export OTEL_EXPORTER_OTLP_HEADERS=${headers().map(([name, value]) => `${name}=${encodeURI(value)}`)}`]
         : []),
@@ -54,9 +78,20 @@ export function Welcome(): JSX.Element {
   return (
     <div class="welcome" data-state="empty">
       <div>
-        <h2>Vivace runs, and waits for the first span</h2>
-        <p class="soft">This page shows it as soon as it arrives.</p>
+        <h2 aria-live="polite">
+          {refusesSpans(own())
+            ? "Senders reached Vivace, but were refused"
+            : "Vivace runs, and waits for the first span"}
+        </h2>
+        <p class="soft">This page shows the first span as soon as it arrives.</p>
       </div>
+      <Refused senders={own()} />
+      <Show when={refusesSpans(unknown())}>
+        <details>
+          <summary>Some senders were refused before their tenant was known. Yours may be among them.</summary>
+          <Refused senders={unknown()} />
+        </details>
+      </Show>
       <Show when={!receivers.loading()}>
         <Lines title="From a program with an OpenTelemetry SDK" text={variables()} />
         <Lines title="Or one span from a terminal, to try it" text={command()} />
@@ -67,7 +102,8 @@ export function Welcome(): JSX.Element {
           >
             {(port) => (
               <>
-                OTLP over gRPC goes to port {port()}. For traces to look at, start Vivace as <code>vivace demo</code>.
+                Ports {port()} and {receivers.value()?.httpPort} both take gRPC and HTTP. For traces to look at, start
+                Vivace as <code>vivace demo</code>.
               </>
             )}
           </Show>

@@ -7,6 +7,7 @@ import type { DiskReport, PartitionStatus, StatusOverview, TenantDeletions, Tena
 import { bytes, count, counted, duration, percent } from "../format";
 import { createLoad, poll } from "../load";
 import { Failed, Time, useTitle } from "../ui/parts";
+import { Refused } from "../ui/Refused";
 import { withCode } from "../ui/Suggestions";
 import { Empty, Loaded, Partial } from "../ui/states";
 import { gaps, overview, verdict } from "./overview";
@@ -114,6 +115,7 @@ function Report(props: { overview: StatusOverview }): JSX.Element {
         )}
       </Index>
       <Partial message={gaps(props.overview).join(" ")} />
+      <Refused senders={props.overview.refusedSenders?.filter(({ harmless }) => !harmless)} />
       <Facts overview={props.overview} />
       <Table title="Tenants" rows={props.overview.tenants} columns={TENANTS} none="None has sent spans yet." />
       <Show when={props.overview.disk?.deleted?.length}>
@@ -124,6 +126,7 @@ function Report(props: { overview: StatusOverview }): JSX.Element {
           none=""
         />
       </Show>
+      <Refused senders={props.overview.refusedSenders?.filter(({ harmless }) => harmless)} />
       <Counts overview={props.overview} />
       <Table title="Partitions" rows={props.overview.partitions} columns={PARTITIONS} none="None is known yet." />
       <p class="soft">Refusals, repairs, hits, deletions and what was received count from the start of each process.</p>

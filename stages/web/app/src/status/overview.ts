@@ -3,6 +3,7 @@
 import { getJson } from "../api/http";
 import type { StatusOverview } from "../api/types";
 import { counted } from "../format";
+import { refusesSpans } from "../ui/Refused";
 
 export function overview(signal: AbortSignal): Promise<StatusOverview> {
   return getJson("/api/status/overview", {}, signal);
@@ -21,6 +22,8 @@ export function verdict(overview: StatusOverview): { text: string; bad: boolean 
     return { text: `${counted(problems.length, "problem needs", "problems need")} attention`, bad: true };
   if (unowned > 0) return { text: `${counted(unowned, "partition has", "partitions have")} no known owner`, bad: true };
   if (overview.disk?.warning) return { text: "The disk needs attention", bad: false };
+  if (refusesSpans(overview.refusedSenders))
+    return { text: "Senders were refused in the last ten minutes", bad: false };
   return {
     text: gaps(overview).length > 0 ? "No problem is known, but some facts are missing" : "All is well",
     bad: false,

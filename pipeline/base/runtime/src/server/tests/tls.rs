@@ -1,13 +1,14 @@
 //! Encrypted connections: who is let in, which certificate is served, and clients that never finish their handshake.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
 use axum::extract::Request;
+use axum::http::request::Parts;
 use axum::http::{StatusCode, Version};
 use axum::routing::get;
 use parking_lot::Mutex;
@@ -26,7 +27,10 @@ use tracing::subscriber::DefaultGuard;
 
 use super::clients::to_end;
 use super::{Server, start_with};
-use crate::{ClientCertificate, ClientCertificates, GrpcClient, ServerOptions, Tls, TlsOptions};
+use crate::{
+    ClientCertificate, ClientCertificates, ConnectionRefusal, GrpcClient, RefusalObserver, RequestRefusal,
+    ServerOptions, Tls, TlsOptions,
+};
 
 /// The name that the certificates of all stages have.
 const STAGE: &str = "vivace";
@@ -272,4 +276,38 @@ async fn an_expired_certificate_is_logged_once() {
     // Many checks of the files.
     assert!(tokio::time::timeout(Duration::from_secs(600), follow).await.is_err());
     assert_eq!(lines.with("has expired").await.len(), 1);
+}
+
+/// Logs what it learns.
+#[derive(Debug)]
+struct LoggingObserver;
+
+impl RefusalObserver for LoggingObserver {
+    fn connection_refused(&self, _: Option<IpAddr>, refusal: ConnectionRefusal<'_>) {
+        tracing::info!("observed {refusal:?}");
+    }
+
+    fn request_refused(&self, _: &Parts, refusal: RequestRefusal<'_>) {
+        tracing::info!("observed {refusal:?}");
+    }
+}
+
+#[tokio::test]
+async fn the_observer_learns_of_mistakes_but_not_of_probes() {
+    let (lines, _recording) = Lines::record();
+    let files = Files::new();
+    let tls = files.open(ClientCertificates::Required);
+    let options =
+        ServerOptions { tls, observer: Some(Arc::new(LoggingObserver)), ..ServerOptions::default() };
+    let server = start_with(Router::new(), None, options).await;
+
+    drop(TcpStream::connect(server.address).await.unwrap());
+    let mut plain = TcpStream::connect(server.address).await.unwrap();
+    plain.write_all(b"POST / HTTP/1.1\r\n\r\n").await.unwrap();
+    assert!(fetch(&Files::new().client(None), server.address, "/").await.is_err());
+    assert!(fetch(&files.client(None), server.address, "/").await.is_ok());
+
+    for refusal in ["MissingTls", "Handshake", "MissingCertificate"] {
+        assert_eq!(lines.with(&format!("observed {refusal}")).await.len(), 1, "{refusal}");
+    }
 }
