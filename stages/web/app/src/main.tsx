@@ -8,7 +8,7 @@ import { back, followLinks, href, hrefWith, param, path } from "./address";
 import { challenge } from "./api/http";
 import { followLogin } from "./api/login";
 import { QUERY_VIEWS } from "./box/check";
-import { Understood } from "./box/SearchBox";
+import { RefusedWords, Understood } from "./box/SearchBox";
 import { Drop, FILE_PATH } from "./file/Drop";
 import Home from "./home/Home";
 import { moveAmongRows, onKeys } from "./keys";
@@ -67,6 +67,7 @@ function Page(): JSX.Element {
   return (
     <>
       <Header view={name()}>
+        <RefusedWords />
         <Show when={QUERY_VIEWS.includes(name())}>
           <Understood />
         </Show>

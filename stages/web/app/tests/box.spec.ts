@@ -144,7 +144,7 @@ test("a negation finds the other requests, and the box names ignored and refused
   await expect(page.locator("[data-row]").first()).toBeVisible();
   await expect(page.locator("[data-row]", { hasText: "/product" })).toHaveCount(0);
 
-  await box(page).fill("not slow");
-  await page.keyboard.press("Enter");
-  await expect(wrong).toContainText('"not" needs one condition after it');
+  await open(page, `${demo.server.url}/`);
+  await type(page, "not slow\n");
+  await expect(page.getByRole("alert")).toContainText('"not" needs one condition after it');
 });

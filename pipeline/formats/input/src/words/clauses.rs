@@ -15,8 +15,6 @@ use super::syntax::regex;
 /// These always negate, unless they are in a message.
 const NEGATING_WORDS: [&str; 7] =
     ["not", "without", "except", "exclude", "excluding", "neither", "other than"];
-/// After one of these, `but` means `except`. Elsewhere it means `and`.
-const QUANTIFIERS: [&str; 4] = ["all", "any", "anything", "everything"];
 /// The negating words that are common in messages.
 const MESSAGE_WORDS: [&str; 2] = ["not", "without"];
 
@@ -28,6 +26,7 @@ static NOT: LazyLock<Regex> = LazyLock::new(|| {
     let before_code = format!(r"(?:(?:http|status|code)\s+)+(?:is\s+)?(not)\s+{code}");
     regex(&format!("(?i)^(?:{word}|{prefix}|{before_code})"))
 });
+static CODE_OR_PATH: LazyLock<Regex> = LazyLock::new(|| regex(&format!(r"^(?:/|{STATUS_CODE}(?:[\s,]|$))")));
 static AND: LazyLock<Regex> = LazyLock::new(|| regex(r"(?i)^and\s+"));
 static OR: LazyLock<Regex> = LazyLock::new(|| regex(r"(?i)^n?or(?:\s+|$)"));
 static OR_SLOW: LazyLock<Regex> = LazyLock::new(|| regex(r"(?i)^or\s+slow\s+"));
@@ -66,6 +65,7 @@ fn outer_or(terms: &mut Terms<'_>, reading: &mut Reading<'_>) -> Result<(), Word
     terms.rest = rest.trim_start();
 
     if next.is_some_and(|(next, _)| reading.begins_like(&next)) {
+        reading.notes.push(format!("\"{}\" was read as a search of its own", terms.rest));
         reading.end_alternative();
         return Ok(());
     }
@@ -77,13 +77,16 @@ fn outer_or(terms: &mut Terms<'_>, reading: &mut Reading<'_>) -> Result<(), Word
 }
 
 fn plain_clause(terms: &mut Terms<'_>, reading: &mut Reading<'_>) -> Result<(), WordsError> {
+    let start = terms.rest;
     let first = terms.take(reading);
     if !first.is_condition() {
         return reading.add(first);
     }
 
     let mut all = vec![first];
-    while let Some((term, after)) = alternative(terms, reading) {
+    while let Some((term, after)) =
+        alternative(terms, reading).or_else(|| listed_alternative(&all[0], start, terms, reading))
+    {
         if !term.is_like(&all[0], &reading.names) && reading.begins_like(&term) {
             break;
         }
@@ -96,8 +99,28 @@ fn plain_clause(terms: &mut Terms<'_>, reading: &mut Reading<'_>) -> Result<(), 
         return all.into_iter().try_for_each(|term| reading.add(term));
     }
 
+    if reading.first_condition.is_some() && !terms.rest.is_empty() {
+        reading.notes.push(format!("\"or\" joins only \"{}\"", terms.taken_since(start)));
+    }
     let any = FieldExpr::any(all.iter().filter_map(|term| term.condition(&reading.names)));
     reading.add(Term::Condition(any))
+}
+
+/// The next item of a list that began at `start`, as in `500, 503`: a span has only one code and one path.
+fn listed_alternative<'a>(
+    first: &Term,
+    start: &str,
+    terms: &Terms<'a>,
+    reading: &Reading<'_>,
+) -> Option<(Term, Terms<'a>)> {
+    if !follows_comma(start, terms) || !CODE_OR_PATH.is_match(start) || !CODE_OR_PATH.is_match(terms.rest) {
+        return None;
+    }
+    operand(terms, 0, reading).filter(|(term, _)| term.is_like(first, &reading.names))
+}
+
+fn follows_comma(start: &str, terms: &Terms<'_>) -> bool {
+    start[..start.len() - terms.rest.len()].trim_end().ends_with(',')
 }
 
 /// Returns whether the words begin with a negation, which it has then taken.
@@ -109,11 +132,6 @@ fn negated_clause(terms: &mut Terms<'_>, reading: &mut Reading<'_>) -> Result<bo
     let word = operator.as_str().to_lowercase();
     let is_negating_word = NEGATING_WORDS.contains(&word.as_str());
     let is_sign = word == "-" || word == "!";
-    let has_quantifier =
-        terms.ignored.iter().any(|filler| QUANTIFIERS.contains(&filler.to_lowercase().as_str()));
-    if word == "but" && !has_quantifier {
-        return Ok(false);
-    }
 
     let Some((first, after)) = operand(terms, operator.end(), reading) else {
         if !is_negating_word {
@@ -126,6 +144,16 @@ fn negated_clause(terms: &mut Terms<'_>, reading: &mut Reading<'_>) -> Result<bo
         reading.add_operator_as_text(operator.as_str());
         return Ok(true);
     };
+
+    // Compare `all requests but 404` with `ok but > 1s`.
+    if word == "but" {
+        let negates = reading.follows_filler && !reading.follows_text;
+        let meaning = if negates { "except" } else { "and" };
+        reading.notes.push(format!("\"but\" was read as \"{meaning}\""));
+        if !negates {
+            return Ok(false);
+        }
+    }
 
     // `no answer` and `non-empty` are plain text.
     let is_unknown = first.is_text();
@@ -193,8 +221,7 @@ fn list_item<'a>(
     let (term, after) =
         operand(terms, and_bytes, reading).filter(|(term, _)| term.is_like(first, &reading.names))?;
 
-    let follows_comma = start[..start.len() - terms.rest.len()].trim_end().ends_with(',');
-    let is_listed = and_bytes > 0 || follows_comma;
+    let is_listed = and_bytes > 0 || follows_comma(start, terms);
     let verb = if is_listed { "also covers" } else { "does not cover" };
     reading.notes.push(format!("the negation {verb} \"{}\"", after.taken_since(&terms.rest[and_bytes..])));
     is_listed.then_some((term, after))

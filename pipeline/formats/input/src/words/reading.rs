@@ -91,7 +91,8 @@ pub(super) struct Reading<'a> {
     pub(super) notes: Vec<String>,
     /// Whether the last term, fillers aside, was plain text.
     pub(super) follows_text: bool,
-    first_condition: Option<Term>,
+    pub(super) follows_filler: bool,
+    pub(super) first_condition: Option<Term>,
     /// The finished sides of an `or` between whole searches.
     alternatives: Vec<FieldExpr>,
     has_unknown_words: bool,
@@ -109,6 +110,7 @@ impl<'a> Reading<'a> {
             unknown_words: Vec::new(),
             notes: Vec::new(),
             follows_text: false,
+            follows_filler: false,
             first_condition: None,
             alternatives: Vec::new(),
             has_unknown_words: false,
@@ -126,7 +128,8 @@ impl<'a> Reading<'a> {
     }
 
     pub(super) fn add(&mut self, term: Term) -> Result<(), WordsError> {
-        if !matches!(term, Term::Filler) {
+        self.follows_filler = matches!(term, Term::Filler);
+        if !self.follows_filler {
             self.follows_text = term.is_text();
         }
         if term.is_condition() && self.first_condition.is_none() {
@@ -152,6 +155,7 @@ impl<'a> Reading<'a> {
     /// Adds the opposite of a term that is a condition.
     pub(super) fn add_negated(&mut self, term: &Term) {
         self.follows_text = false;
+        self.follows_filler = false;
 
         // Most failed requests also have a call that succeeded, so `not 200` must not exclude their traces.
         if let Term::Success(alternatives) = term {
@@ -172,6 +176,7 @@ impl<'a> Reading<'a> {
         self.notes.push(format!("\"{words}\" was searched as the text of a message"));
         self.unknown_words.push(words.to_owned());
         self.follows_text = true;
+        self.follows_filler = false;
     }
 
     /// Whether the term is like the first of this search, and so may begin a parallel one.

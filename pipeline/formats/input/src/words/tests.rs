@@ -248,7 +248,7 @@ fn what_each_span_has_is_negated_on_the_span() {
         ("neither cart nor checkout", r#"SERVICE != "cart" && SERVICE != "checkout""#),
         ("errors but not service = cart", r#"status = error && SERVICE != "cart""#),
         ("errors in all services but cart", r#"status = error && SERVICE != "cart""#),
-        ("ok but > 1s", "status != error && duration > 1s"),
+        ("all ok but > 1s", "status != error && duration > 1s"),
         ("not ok", "status = error"),
         ("not slower than 1s", "duration <= 1s"),
         ("not between 1s and 2s", "(duration < 1s || duration > 2s)"),
@@ -342,6 +342,7 @@ fn or_joins_its_neighbours() {
             "errors service=checkout or cart",
             r#"status = error && (SERVICE = "checkout" || SERVICE = "cart")"#,
         ),
+        ("500, 503", r#"(CODE = 500 || CODE = "500" || (CODE = 503 || CODE = "503"))"#),
         ("500 or 503", r#"(CODE = 500 || CODE = "500" || (CODE = 503 || CODE = "503"))"#),
     ]);
 }
@@ -382,6 +383,9 @@ fn words_without_their_usual_effect_are_named() {
         ("cart and errors", ""),
         ("slow cart or slow checkout", ""),
         ("not user.id=ann or bob", r#""bob" was searched as text, not as a service or a value"#),
+        ("errors but cart", r#""but" was read as "and""#),
+        ("postgres errors or cart errors", r#""or" joins only "errors or cart""#),
+        ("cart 500 or checkout 503", r#""checkout 503" was read as a search of its own"#),
         ("show me errors", r#"ignored "show", "me""#),
         ("https://a.example/pay?id=7", r#"ignored "https://a.example", "?id=7""#),
         ("user not found", r#""not found" was searched as the text of a message"#),

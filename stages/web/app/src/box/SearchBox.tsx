@@ -13,7 +13,7 @@ import { withCode } from "../ui/Suggestions";
 import "./box.css";
 import { finding, query, words } from "./check";
 import type { Editor } from "./editor";
-import { doubt, draft, followAddress, search, setDraft, waiting } from "./state";
+import { doubt, draft, followAddress, refusal, search, setDraft, waiting } from "./state";
 
 /** Milliseconds. */
 const EDITOR_DELAY = 700;
@@ -132,6 +132,20 @@ function edit(): void {
   queueMicrotask(() => focus(query().replace(/\s*\}$/, "").length));
 }
 
+export function RefusedWords(): JSX.Element {
+  return (
+    <Show when={refusal()?.text === draft().trim() && refusal()}>
+      {(shown) => (
+        <section class="understood" aria-label="Why nothing was searched">
+          <p role="alert">
+            <span class="error">{capitalized(shown().message)}</span>
+          </p>
+        </section>
+      )}
+    </Show>
+  );
+}
+
 export function Understood(): JSX.Element {
   return (
     <>
@@ -150,7 +164,7 @@ export function Understood(): JSX.Element {
         </section>
       </Show>
       <Switch>
-        <Match when={[words() || query(), draft().trim()].some((text) => text === doubt()?.text) && doubt()}>
+        <Match when={doubt()?.text === (words() || query()) && doubt()}>
           {(shown) => (
             <section class="understood" aria-label="What is wrong">
               <p role="status">{capitalized(shown().message)}</p>

@@ -14,6 +14,8 @@ import { present } from "./names";
 export const [draft, setDraft] = createSignal("");
 /** The text that was searched last, and why it may be misunderstood. */
 export const [doubt, setDoubt] = createSignal<{ text: string; message: string }>();
+/** The words that the server refused last, and why. */
+export const [refusal, setRefusal] = createSignal<{ text: string; message: string }>();
 /** Whether a search waits for the names in the data. */
 export const [waiting, setWaiting] = createSignal(false);
 
@@ -36,6 +38,7 @@ async function meaningOf(text: string, keepRange: boolean): Promise<Resolution |
   const from = path();
   setWaiting(isWords(text));
   setDoubt(undefined);
+  setRefusal(undefined);
 
   const question = { q: text, keepRange };
   const answer = await resolve(present(), question).catch((error: Error) => error);
@@ -44,7 +47,7 @@ async function meaningOf(text: string, keepRange: boolean): Promise<Resolution |
   setWaiting(false);
   // Words that were just typed stay in the box. A view would report them again, as a syntax error of TraceQL.
   if (answer instanceof ApiError && answer.status === 400 && isWords(text) && !keepRange) {
-    setDoubt({ text, message: answer.message });
+    setRefusal({ text, message: answer.message });
     return undefined;
   }
 
