@@ -23,7 +23,7 @@ test: ## tests of the Rust code and the page, and the main job on Kafka and S3; 
 test-all: ## also browser, chart, cluster, containers, packages and services; uses sudo. LANES="chart browser" runs only these
 	@scripts/test.sh $(or $(LANES),basic extended)
 
-nightly: ## the tests that are too long for each change: cluster, containers, packages, limits, scaling; as root
+nightly: ## the tests that are too long for each change: services, cluster, containers, packages, limits, scaling; as root
 	scripts/nightly.sh
 
 drill: ## stop each stage and dependency while Prometheus watches, about 20 minutes: the table in bench/reports/drill.md

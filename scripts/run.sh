@@ -6,7 +6,7 @@ cd "$(dirname "$0")/.."
 
 target="${CARGO_TARGET_DIR:-target}"
 if [ ! -e "$target/debug/vivace" ]; then
-    # The processor time of packaging/README.md#what-it-takes, and an estimate of the longest chain of crates.
+    # On fast cores: the work of packaging/README.md#what-it-takes, and an estimate of the longest chain of crates.
     work_minutes=24 chain_minutes=4
     cores="$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)"
     minutes=$((work_minutes / cores > chain_minutes ? work_minutes / cores : chain_minutes))
