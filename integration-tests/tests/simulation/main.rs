@@ -153,8 +153,8 @@ fn a_volume_without_records_repairs_a_damaged_identity() {
 
 #[test]
 fn a_seed_of_mistakes_gives_the_same_run() {
-    // Seed 1 has two courses: its full volume wakes both partitions by a watch channel, whose order is random.
-    assert_eq!(mistakes::journal(2), mistakes::journal(2));
+    // In this seed, a full volume wakes both partitions at once.
+    assert_eq!(mistakes::journal(1), mistakes::journal(1));
 }
 
 #[test]

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
@@ -15,6 +15,7 @@ use tracing::debug;
 use vivace_block_builder::{
     BufferMemory, BuildError, Content, FrozenSet, Poison, RecentBuffer, Segment, decode, try_decode,
 };
+use vivace_disk::SealRequests;
 use vivace_ledger::PartitionState;
 use vivace_log::{LogError, Reader, Record};
 use vivace_model::{Backoff, ErrorKind, Partition};
@@ -63,10 +64,10 @@ pub(crate) struct Fetcher {
     /// Fetched records that did not fit into the open segment.
     ahead: Vec<Record>,
     memory: PartitionMemory,
-    /// A segment that was opened before this time is sealed, to make room on the disk.
-    seal_requests: watch::Receiver<Option<Instant>>,
+    /// A segment that was opened before the newest request is sealed, to make room on the disk.
+    seal_requests: SealRequests,
     /// The same for an operator's command.
-    flush_requests: watch::Receiver<Option<Instant>>,
+    flush_requests: SealRequests,
     /// One permit per set that is being stored.
     slots: Arc<Semaphore>,
     sets: mpsc::Sender<WaitingSet>,
@@ -180,8 +181,8 @@ impl Fetcher {
             }
             () = sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => Step::Look,
             () = self.memory.changed() => Step::Look,
-            Ok(()) = self.seal_requests.changed() => Step::Look,
-            Ok(()) = self.flush_requests.changed() => Step::Look,
+            () = self.seal_requests.changed() => Step::Look,
+            () = self.flush_requests.changed() => Step::Look,
             () = self.buffer.stored() => Step::Look,
             records = next_records(self.reader.as_mut(), &mut self.ahead, self.retry_at, bytes_max), if fetching => {
                 Step::Ingest(records)
@@ -219,9 +220,9 @@ impl Fetcher {
             Some(SealCause::Memory)
         } else if content.tenant_count() >= TENANTS_MAX {
             Some(SealCause::Tenants)
-        } else if self.seal_requests.borrow().is_some_and(|requested| opened < requested) {
+        } else if self.seal_requests.newest().is_some_and(|requested| opened < requested) {
             Some(SealCause::Disk)
-        } else if self.flush_requests.borrow().is_some_and(|requested| opened < requested) {
+        } else if self.flush_requests.newest().is_some_and(|requested| opened < requested) {
             Some(SealCause::Command)
         } else if opened.elapsed() >= self.shared.config.block_age_max {
             Some(SealCause::Age)

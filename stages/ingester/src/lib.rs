@@ -31,8 +31,6 @@ mod upkeep;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use tokio::sync::watch;
-use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 pub use vivace_block_builder::RecentData;
 use vivace_block_builder::{BlockBuilder, RecentBuffers, RecentCounters, RecentStore};
@@ -90,7 +88,7 @@ impl Ingester {
             ),
             buffers: RecentBuffers::default(),
             commits: Commits::default(),
-            flush_requests: watch::Sender::default(),
+            flush_requests: vivace_disk::SealRequests::default(),
             status,
             undrained: Undrained::default(),
             config,
@@ -136,9 +134,7 @@ impl Ingester {
     /// A function that makes the ingester store its open blocks now, however small they are.
     pub fn flusher(&self) -> impl Fn() + Send + Sync + use<> {
         let requests = self.shared.flush_requests.clone();
-        move || {
-            requests.send_replace(Some(Instant::now()));
-        }
+        move || requests.request()
     }
 
     /// Takes part in the consumer group until `shutdown`; then stores and lists the open segments and leaves.

@@ -4,8 +4,6 @@ use std::error::Error;
 use std::sync::Arc;
 
 use object_store::ObjectStore;
-use tokio::sync::watch;
-use tokio::time::Instant;
 use tracing::{debug, warn};
 use vivace_block_builder::{BlockBuilder, RecentBuffers, RetryObserver};
 use vivace_ledger::LayoutKeeper;
@@ -77,7 +75,7 @@ pub(crate) struct Shared {
     pub(crate) buffers: RecentBuffers,
     pub(crate) commits: Commits,
     /// When an operator's command last asked for the open blocks to be stored.
-    pub(crate) flush_requests: watch::Sender<Option<Instant>>,
+    pub(crate) flush_requests: vivace_disk::SealRequests,
     pub(crate) undrained: Undrained,
     pub(crate) status: Arc<Status>,
 }

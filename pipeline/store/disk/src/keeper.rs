@@ -152,7 +152,7 @@ impl DiskKeeper {
         tokio::select! {
             biased;
             () = sleep(pause) => {}
-            Ok(()) = seal_requests.changed() => {}
+            () = seal_requests.changed() => {}
         }
     }
 

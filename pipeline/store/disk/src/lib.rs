@@ -18,6 +18,7 @@ mod preview;
 mod record;
 mod report;
 mod room;
+mod seal_requests;
 mod survey;
 #[cfg(test)]
 mod testing;
@@ -32,4 +33,5 @@ pub use preview::{LimitPreview, preview_limit};
 pub use record::{HOLD_TIME, confirm_limit, forget_limit, held_limit, largest_volume};
 pub use report::DiskReport;
 pub use room::{BlockRoom, Room};
+pub use seal_requests::SealRequests;
 pub use usage::{Measurement, Volume};

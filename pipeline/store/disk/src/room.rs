@@ -5,17 +5,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::sync::watch;
-use tokio::time::Instant;
 use vivace_model::UnixNanos;
 
 use crate::budget::Sizes;
+use crate::seal_requests::SealRequests;
 
 /// Room in the data folder. Clones share it. The default has no limit.
 #[derive(Clone, Debug, Default)]
 pub struct Room {
     state: Arc<Mutex<State>>,
-    seal_requests: watch::Sender<Option<Instant>>,
+    seal_requests: SealRequests,
 }
 
 #[derive(Debug, Default)]
@@ -98,9 +97,9 @@ impl Room {
         true
     }
 
-    /// Ingesters seal the blocks that they opened before this time, so that the log can delete their records.
+    /// Ingesters seal the blocks that they opened before a request, so that the log can delete their records.
     #[must_use]
-    pub fn seal_requests(&self) -> watch::Receiver<Option<Instant>> {
+    pub fn seal_requests(&self) -> SealRequests {
         self.seal_requests.subscribe()
     }
 
@@ -142,7 +141,7 @@ impl Room {
     }
 
     pub(crate) fn request_seal(&self) {
-        self.seal_requests.send_replace(Some(Instant::now()));
+        self.seal_requests.request();
     }
 
     pub(crate) fn taken(&self) -> u64 {

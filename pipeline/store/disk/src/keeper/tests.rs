@@ -186,10 +186,10 @@ async fn the_oldest_blocks_of_equal_tenants_go_in_all_partitions() {
     assert_eq!(fixture.files().len(), 7, "there is room for one to have its grace period");
     assert_eq!(fixture.problem(), "");
 
-    let requests = fixture.room.seal_requests();
+    let mut requests = fixture.room.seal_requests();
     assert!(!fixture.room.take(60 << 20), "merges leave room for spans");
     assert!(fixture.room.take_for_spans(60 << 20));
-    assert!(requests.has_changed().unwrap());
+    tokio::time::timeout(Duration::ZERO, requests.changed()).await.expect("the request is not lost");
     assert!(!fixture.room.take_for_spans(10 << 20) && !fixture.room.take(10 << 20));
 }
 
