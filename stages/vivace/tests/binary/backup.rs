@@ -198,6 +198,18 @@ async fn only_a_complete_backup_exits_with_0_and_sets_the_metric() {
 }
 
 #[tokio::test]
+async fn restoring_a_point_that_lacks_a_block_exits_with_3() {
+    let root = tempfile::tempdir().unwrap();
+    let [data, backup, new, pod] = ["data", "backup", "new", "pod"].map(|name| root.path().join(name));
+    with_a_span(&data).await.stop().await;
+    fs::remove_file(only_block(&data)).unwrap();
+    ends(vivace(&data).arg("backup").arg(&backup), 3, "is missing");
+
+    ends(vivace(&new).arg("restore").arg(&backup), 3, "the restored point lacks data");
+    ends(vivace(&pod).args(["restore", "--if-empty"]).arg(&backup), 0, "it was made without");
+}
+
+#[tokio::test]
 async fn a_schedule_begins_at_once_after_a_restore() {
     let root = tempfile::tempdir().unwrap();
     let [old, new, backup] = ["old", "new", "backup"].map(|name| root.path().join(name));
