@@ -141,3 +141,31 @@ async fn old_files_that_nobody_needs_are_outdated() {
     files.extend(vec![old; 9999]);
     assert_eq!(outdated(&files).len(), DELETED_MAX, "the slot does not wait for long");
 }
+
+#[tokio::test]
+async fn a_flipped_bit_is_damage_or_changes_nothing() {
+    let store: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
+    let checkpoints = of_slot(&store, 0);
+    assert!(checkpoints.store_snapshot(state(1)).await.1);
+    checkpoints.record(&tick(2, "a")).await.unwrap();
+
+    for path in [checkpoints.path(SNAPSHOT, 1), checkpoints.path(TICK, 2)] {
+        let sound = checkpoints.read(&path).await.unwrap();
+        for bit in 0..sound.len() * 8 {
+            let mut flipped = sound.to_vec();
+            flipped[bit / 8] ^= 1 << (bit % 8);
+            store.put(&path, flipped.clone().into()).await.unwrap();
+
+            match checkpoints.check().await {
+                Err(error) => assert!(matches!(error, SlotError::Damaged { .. }), "bit {bit}: {error}"),
+                // Some bits of a zstd frame, such as its window size, do not affect the content.
+                Ok(()) => assert_eq!(
+                    zstd::decode_all(&flipped[..]).unwrap(),
+                    zstd::decode_all(&sound[..]).unwrap(),
+                    "bit {bit} of {path}"
+                ),
+            }
+        }
+        store.put(&path, sound.into()).await.unwrap();
+    }
+}

@@ -146,3 +146,32 @@ impl Journal {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use object_store::ObjectStoreExt;
+    use object_store::memory::InMemory;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_file_with_a_flipped_bit_is_skipped() {
+        let store = Arc::new(InMemory::new());
+        let mut journal =
+            Journal { writer: 7, is_ahead: true, ..Journal::new(Arc::<InMemory>::clone(&store)) };
+        assert!(journal.store(&Records::default()).await.unwrap());
+        assert_eq!(journal.read(1).await.unwrap().unwrap().writer, 7);
+
+        let records = Arc::clone(journal.records());
+        let path = journal.files.path(1);
+        let sound = store.get(&path).await.unwrap().bytes().await.unwrap();
+        for bit in 0..sound.len() * 8 {
+            let mut damaged = sound.to_vec();
+            damaged[bit / 8] ^= 1 << (bit % 8);
+            store.put(&path, damaged.into()).await.unwrap();
+
+            journal.read(1).await.unwrap();
+            assert!(Arc::ptr_eq(journal.records(), &records), "bit {bit}");
+        }
+    }
+}

@@ -311,6 +311,22 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn every_flipped_bit_is_damage() {
+        let store = Arc::new(InMemory::new());
+        let stored = StoredOverrides::new(Arc::<InMemory>::clone(&store));
+        add(&stored, &TenantId::default(), "a").await.unwrap();
+        let sound = store.get(&path(1)).await.unwrap().bytes().await.unwrap();
+        assert!(stored.read(1).await.unwrap().is_some());
+
+        for bit in 0..sound.len() * 8 {
+            let mut damaged = sound.to_vec();
+            damaged[bit / 8] ^= 1 << (bit % 8);
+            store.put(&path(1), damaged.into()).await.unwrap();
+            assert!(stored.read(1).await.is_err(), "bit {bit}");
+        }
+    }
+
+    #[tokio::test]
     async fn a_broken_file_changes_nothing_and_an_older_one_can_replace_it() {
         let store = Arc::new(InMemory::new());
         let (stored, tenant) = (StoredOverrides::new(Arc::<InMemory>::clone(&store)), TenantId::default());

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
-use vivace_model::{Clock, Random, SystemClock};
+use vivace_model::{Clock, Random, SystemClock, checked_json};
 
 use crate::running::{Running, vivace};
 
@@ -101,6 +101,13 @@ async fn a_deep_audit_finds_a_flip_in_every_file() {
         .output()
         .unwrap();
     assert!(redaction.status.success(), "{redaction:?}");
+
+    // This run writes none of these files. The audit ignores their meaning, and each reader has its own test.
+    for folder in ["incidents", "metrics-generator", "overrides"] {
+        let folder = data.path().join("store").join(folder);
+        fs::create_dir_all(&folder).unwrap();
+        fs::write(folder.join("sample.json"), checked_json::to_vec(&json!({"version": 1})).unwrap()).unwrap();
+    }
 
     let (is_clean, report) = deep_audit(data.path());
     assert!(is_clean, "{report}");

@@ -70,6 +70,34 @@ async fn damage_to_any_other_file_is_reported_and_costs_nothing() {
 }
 
 #[tokio::test]
+async fn the_check_finds_flipped_bits_throughout_each_file() {
+    let to = memory();
+    let server = Server::empty().await.filled().await;
+    server.redact(&[5]).await;
+    server.back_up(&to).await.unwrap();
+
+    for folder in ["blocks", "manifests", "redactions", "runs"] {
+        for path in files(&to, folder).await {
+            let sound = content(&to, &path).await;
+            for step in 0..=16 {
+                let bit = (sound.len() * 8 - 1) * step / 16;
+                let mut damaged = sound.to_vec();
+                damaged[bit / 8] ^= 1 << (bit % 8);
+                to.put(&path, damaged.clone().into()).await.unwrap();
+
+                let backup = Backup::open(Arc::clone(&to)).await.unwrap().unwrap();
+                let problems = backup.check(&Copier::default()).await.unwrap();
+                // Some bits of a zstd frame do not affect the content.
+                let is_harmless = zstd::decode_all(&damaged[..])
+                    .is_ok_and(|json| json == zstd::decode_all(&sound[..]).unwrap());
+                assert!(!problems.is_empty() || is_harmless, "bit {bit} of {path}");
+            }
+            to.put(&path, sound.into()).await.unwrap();
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_newer_format_is_not_taken_for_damage() {
     let to = memory();
     Server::empty().await.filled().await.back_up(&to).await.unwrap();
