@@ -25,11 +25,12 @@ use std::process::ExitCode;
 use anyhow::{Context, Result, bail, ensure};
 use clap::Subcommand;
 use vivace_cli::times::shown;
-use vivace_log::{Log, SharedLog};
+use vivace_log::SharedLog;
 use vivace_model::{Clock, Partition, SystemClock, TenantId, UnixNanos};
 use vivace_operate::Bucket;
 use vivace_operate::backup::Unfinished;
-use vivace_operate::installation::{Conflict, Pairing, Site};
+use vivace_operate::commands::pairing;
+use vivace_operate::installation::{Conflict, Site};
 
 pub(crate) use self::audit::CODE_UNKNOWN;
 use crate::installation::{self, bucket_of};
@@ -134,13 +135,9 @@ async fn require_own_topics(site: &Site, settings: &Settings) -> Result<()> {
     site.refuse_claim_on_other_log().await?;
     if site.is_on_kafka {
         let log = log(settings)?;
-        pairing(site, &*log, settings).check().await?;
+        pairing(&host::LocalHost { settings }, site, &*log).check().await?;
     }
     Ok(())
-}
-
-fn pairing<'a>(site: &'a Site, log: &'a dyn Log, settings: &'a Settings) -> Pairing<'a> {
-    Pairing { site, log, topics: &settings.topics, group: Some(&settings.ingester.group) }
 }
 
 /// The log of the settings. Only one process can open the embedded log, so Vivace must be stopped.

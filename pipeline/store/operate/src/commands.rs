@@ -10,7 +10,7 @@ mod redacting;
 mod restoring;
 
 pub use backing_up::back_up;
-pub use host::{Host, HostResult, MoveHost, RedactHost, RestoreHost};
+pub use host::{Host, HostResult, MoveHost, RedactHost, RestoreHost, pairing};
 pub use moving::{MoveOptions, MoveOutcome, move_data};
 pub use redacting::{RedactOutcome, RedactPreview, RedactRequest};
 pub use restoring::{RestoreOptions, RestoreOutcome, restore};

@@ -10,11 +10,13 @@ use serde_json::json;
 use vivace_log::SharedLog;
 use vivace_model::quantity::bytes;
 use vivace_model::{OffsetRange, Partition, causes};
+use vivace_operate::commands::pairing;
 use vivace_operate::{
     AuditOptions, Auditor, Bucket, FilesReport, Findings, Orphans, PartitionReport, Quarantined, Verdict,
 };
 
-use super::{bucket_in_use, log, pairing, print};
+use super::host::LocalHost;
+use super::{bucket_in_use, log, print};
 use crate::installation::site;
 use crate::settings::Settings;
 
@@ -88,7 +90,7 @@ async fn look(arguments: &Arguments, settings: &Settings) -> Result<Verdict> {
     };
     if let Some(log) = &log {
         let site = site(settings, std::sync::Arc::clone(&bucket.store))?;
-        Box::pin(pairing(&site, &**log, settings).check()).await?;
+        Box::pin(pairing(&LocalHost { settings }, &site, &**log).check()).await?;
     }
     let topic = bucket.topic.clone();
     let promised =

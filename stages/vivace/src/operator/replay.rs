@@ -9,13 +9,15 @@ use vivace_block_builder::{Dependencies, Metrics};
 use vivace_cli::{CODE_PARTIAL, PartlyDone, times};
 use vivace_model::quantity::bytes;
 use vivace_model::{BlockId, Offset, Partition, Random, UnixNanos, counted};
+use vivace_operate::commands::pairing;
 use vivace_operate::installation::{InstallationId, Site};
 use vivace_operate::repair::{self, Discard, Outcome, Position, Repair, ReplayTask, Task};
 use vivace_operate::{
     Bucket, DiscardOptions, Discarded, Readmitted, ReplayLimits, ReplayPlan, Replayed, Replayer, Salvaged,
 };
 
-use super::{ago, bucket, log, pairing, print, require_partition};
+use super::host::LocalHost;
+use super::{ago, bucket, log, print, require_partition};
 use crate::settings::Settings;
 use crate::stages::INGESTER;
 use crate::{installation, memory};
@@ -126,7 +128,8 @@ pub(crate) async fn run(arguments: &Arguments, settings: &Settings) -> Result<Ex
     }
 
     let log = log(settings)?;
-    let pairing = pairing(&site, &*log, settings);
+    let host = LocalHost { settings };
+    let pairing = pairing(&host, &site, &*log);
     let replayer = replayer(settings, &site.bucket, Arc::clone(&log));
     if arguments.rejected {
         report_readmitted(&repair::readmit(&pairing, &replayer, only, dry_run).await?, dry_run)?;
@@ -191,7 +194,8 @@ async fn discard(
     settings: &Settings,
 ) -> Result<ExitCode> {
     let kafka = site.is_on_kafka.then(|| log(settings)).transpose()?;
-    let pairing = kafka.as_ref().map(|log| pairing(site, &**log, settings));
+    let host = LocalHost { settings };
+    let pairing = kafka.as_ref().map(|log| pairing(&host, site, &**log));
     let discard = Discard::prepare(site, pairing.as_ref(), only, options).await?;
 
     if discard.partitions().is_empty() {

@@ -8,8 +8,9 @@ use tracing::warn;
 use vivace_log::{KafkaLog, LogError, Retention, TopicSpec};
 use vivace_model::duration_text::format_duration;
 use vivace_operate::backup::BackupError;
+use vivace_operate::commands::pairing;
 
-use super::pairing;
+use super::host::LocalHost;
 use super::transfer::{open_site, require_owner, target_log};
 use crate::settings::Settings;
 use crate::topics::{ensure_all, warn_of_weaknesses};
@@ -49,7 +50,8 @@ async fn adopt(is_confirmed: bool, settings: &Settings) -> Result<()> {
 
     let partitions = site.bucket.partitions().await?.last().map_or(0, |last| last.0 + 1);
     let log = if is_confirmed { target_log(settings, partitions).await? } else { super::log(settings)? };
-    let pairing = pairing(&site, &*log, settings);
+    let host = LocalHost { settings };
+    let pairing = pairing(&host, &site, &*log);
     let pair = format!(
         "{} and the topic {} at {}",
         vivace_storage::base(&settings.process.storage_url, &settings.process.data_dir)?,

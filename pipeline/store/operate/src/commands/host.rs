@@ -81,6 +81,8 @@ pub trait RedactHost: Host {
     fn say(&self, line: &str) -> HostResult<()>;
 }
 
-pub(super) fn pairing<'a>(host: &'a impl Host, site: &'a Site, log: &'a dyn Log) -> Pairing<'a> {
+/// Pairs the bucket of a site with the host's topics and consumer group.
+#[must_use]
+pub fn pairing<'a>(host: &'a impl Host, site: &'a Site, log: &'a dyn Log) -> Pairing<'a> {
     Pairing { site, log, topics: host.topics(), group: Some(host.ingester_group()) }
 }
