@@ -92,9 +92,10 @@ pub(crate) async fn run(arguments: &Arguments, settings: &Settings) -> Result<()
             ))
             .into())
         }
-        0 if !backup.omissions().is_empty() && !arguments.if_empty => {
-            Err(PartlyDone("the restored point lacks data that was damaged when it was made".into()).into())
-        }
+        0 if !backup.omissions().is_empty() && !arguments.if_empty => Err(PartlyDone(
+            "the restore has finished, but the restored point lacks data that was damaged".into(),
+        )
+        .into()),
         0 => Ok(()),
         files => {
             Err(PartlyDone(format!("the restore has left out {}", counted(files, "damaged file"))).into())

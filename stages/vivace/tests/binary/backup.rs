@@ -167,6 +167,23 @@ async fn damaged_fingerprints_are_reported_and_cost_no_span() {
 }
 
 #[tokio::test]
+async fn damaged_settings_stop_a_move_before_it_begins() {
+    let root = tempfile::tempdir().unwrap();
+    let [data, bucket] = ["data", "bucket"].map(|name| root.path().join(name));
+    with_a_span(&data).await.stop().await;
+    let overrides = data.join("store/overrides/00000000000000000001.json");
+    fs::create_dir_all(data.join("store/overrides")).unwrap();
+    fs::write(&overrides, "{").unwrap();
+
+    ends(on_bucket(&data, &bucket).arg("move"), 1, "Replace the file with a sound copy");
+    assert!(!data.join("store.moved").exists());
+
+    fs::remove_file(overrides).unwrap();
+    ends(on_bucket(&data, &bucket).arg("move"), 0, "1 span");
+    has_the_trace(&mut on_bucket(&data, &bucket)).await;
+}
+
+#[tokio::test]
 async fn only_a_complete_backup_exits_with_0_and_sets_the_metric() {
     const NEVER: &str = "vivace_backup_last_success_timestamp_seconds 0\n";
     let root = tempfile::tempdir().unwrap();

@@ -105,6 +105,7 @@ pub async fn move_store(
         on_embedded_log.refuse_conflict().await?;
     }
 
+    refuse_damaged_settings(site).await?;
     let unfinished = claim(site, &from, destination.as_deref()).await?;
     let states = from.states_of_all_topics().await?;
     let blocks =
@@ -126,6 +127,20 @@ pub async fn move_store(
     unfinished.finish(to).await?;
     finish(site, record).await?;
     Ok(StoreMove::Done { spans, skipped, unlisted })
+}
+
+/// Runs before anything is marked, so that a refusal leaves the folder in use.
+async fn refuse_damaged_settings(site: &Site) -> Result<()> {
+    for (path, content) in settings_files(&*site.folder.own_store()).await? {
+        if let Err(damage) = check_setting(&path, &content) {
+            return Err(BackupError::Refused(format!(
+                "{}/store/{damage}. Nothing is moved. Replace the file with a sound copy, or delete it and set its \
+                 values again",
+                site.folder.name
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Copies the files of blocks that no ledger names, and returns their number.
@@ -238,7 +253,6 @@ async fn copy_ledger(
     }
 
     for (path, content) in settings_files(&*from.store).await? {
-        check_setting(&path, &content)?;
         install(to, &path, content).await?;
     }
     for path in [RETENTION_FILE, RETENTION_CONFIRMATION_FILE].map(Path::from) {
