@@ -1,16 +1,21 @@
 //! Opens what the settings name, for the commands of `vivace_operate`.
 
+use std::sync::Arc;
+
+use vivace_block_builder::{Dependencies, Metrics};
 use vivace_log::{LocalLog, SharedLog, TopicsConfig};
+use vivace_model::Random;
 use vivace_operate::backup::LogSource;
 use vivace_operate::commands::{Host, HostResult};
 use vivace_operate::installation::{Moved, Site};
-use vivace_operate::{Bucket, Replayer};
+use vivace_operate::{Bucket, ReplayLimits, Replayer};
 
 use super::log;
-use super::replay::replayer;
 use super::transfer::{open_site, require_owner, target_log};
+use crate::memory;
 use crate::moved::folder_of;
 use crate::settings::Settings;
+use crate::stages::INGESTER;
 
 /// This machine, with the settings of a command.
 pub(super) struct LocalHost<'a> {
@@ -58,6 +63,24 @@ impl Host for LocalHost<'_> {
     }
 
     fn replayer(&self, bucket: &Bucket, log: SharedLog) -> Replayer {
-        replayer(self.settings, bucket, log)
+        let (settings, memory) = memory::share_out(self.settings.clone(), &[&INGESTER]);
+        let dependencies = Dependencies {
+            log,
+            store: Arc::clone(&bucket.store),
+            layout: vivace_ledger::LayoutKeeper::default(),
+            clock: Arc::clone(&bucket.clock),
+            random: Arc::new(Random::from_system()),
+            memory,
+            metrics: Metrics::default(),
+            ledger_metrics: vivace_ledger::Metrics::default(),
+            ledger_memory: vivace_ledger::LedgerMemory::default(),
+        };
+        let Settings { ingester, block, topics, .. } = settings;
+        let limits = ReplayLimits {
+            rows_max: ingester.rows_max,
+            memory_bytes_max: ingester.memory_bytes_max,
+            fetch_bytes_max: ingester.fetch_bytes_max,
+        };
+        Replayer::new(limits, block, topics, dependencies)
     }
 }

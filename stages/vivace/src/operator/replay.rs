@@ -5,22 +5,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use vivace_block_builder::{Dependencies, Metrics};
 use vivace_cli::{CODE_PARTIAL, PartlyDone, times};
 use vivace_model::quantity::bytes;
-use vivace_model::{BlockId, Offset, Partition, Random, UnixNanos, counted};
-use vivace_operate::commands::pairing;
+use vivace_model::{BlockId, Offset, Partition, UnixNanos, counted};
+use vivace_operate::commands::{Host, pairing};
 use vivace_operate::installation::{InstallationId, Site};
 use vivace_operate::repair::{self, Discard, Outcome, Position, Repair, ReplayTask, Task};
-use vivace_operate::{
-    Bucket, DiscardOptions, Discarded, Readmitted, ReplayLimits, ReplayPlan, Replayed, Replayer, Salvaged,
-};
+use vivace_operate::{DiscardOptions, Discarded, Readmitted, ReplayPlan, Replayed, Salvaged};
 
 use super::host::LocalHost;
 use super::{ago, bucket, log, print, require_partition};
+use crate::installation;
 use crate::settings::Settings;
-use crate::stages::INGESTER;
-use crate::{installation, memory};
 
 /// Arguments of a replay.
 #[derive(clap::Args, Clone, Debug)]
@@ -130,7 +126,7 @@ pub(crate) async fn run(arguments: &Arguments, settings: &Settings) -> Result<Ex
     let log = log(settings)?;
     let host = LocalHost { settings };
     let pairing = pairing(&host, &site, &*log);
-    let replayer = replayer(settings, &site.bucket, Arc::clone(&log));
+    let replayer = host.replayer(&site.bucket, Arc::clone(&log));
     if arguments.rejected {
         report_readmitted(&repair::readmit(&pairing, &replayer, only, dry_run).await?, dry_run)?;
         return Ok(ExitCode::SUCCESS);
@@ -163,28 +159,6 @@ async fn for_each(partitions: &[Partition], work: impl AsyncFn(Partition) -> Res
         _ if failed == partitions.len() => bail!(unchanged),
         _ => bail!(PartlyDone(unchanged)),
     }
-}
-
-pub(super) fn replayer(settings: &Settings, bucket: &Bucket, log: vivace_log::SharedLog) -> Replayer {
-    let (settings, memory) = memory::share_out(settings.clone(), &[&INGESTER]);
-    let dependencies = Dependencies {
-        log,
-        store: Arc::clone(&bucket.store),
-        layout: vivace_ledger::LayoutKeeper::default(),
-        clock: Arc::clone(&bucket.clock),
-        random: Arc::new(Random::from_system()),
-        memory,
-        metrics: Metrics::default(),
-        ledger_metrics: vivace_ledger::Metrics::default(),
-        ledger_memory: vivace_ledger::LedgerMemory::default(),
-    };
-    let Settings { ingester, block, topics, .. } = settings;
-    let limits = ReplayLimits {
-        rows_max: ingester.rows_max,
-        memory_bytes_max: ingester.memory_bytes_max,
-        fetch_bytes_max: ingester.fetch_bytes_max,
-    };
-    Replayer::new(limits, block, topics, dependencies)
 }
 
 async fn discard(
