@@ -11,6 +11,7 @@ use std::collections::HashSet;
 use std::fmt::Display;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
 use vivace_block_builder::find_start;
@@ -105,7 +106,8 @@ pub async fn move_store(
         on_embedded_log.refuse_conflict().await?;
     }
 
-    refuse_damaged_settings(site).await?;
+    let settings = settings_files(&*from.store).await?;
+    refuse_damaged_settings(site, &settings)?;
     let unfinished = claim(site, &from, destination.as_deref()).await?;
     let states = from.states_of_all_topics().await?;
     let blocks =
@@ -123,16 +125,16 @@ pub async fn move_store(
     };
 
     site.folder.mark(Moved::Store, &site.store_url).await?;
-    let spans = copy_ledger(site, &from, &states, &skipped).await?;
+    let spans = copy_ledger(site, &from, &states, &skipped, settings).await?;
     unfinished.finish(to).await?;
     finish(site, record).await?;
     Ok(StoreMove::Done { spans, skipped, unlisted })
 }
 
 /// Runs before anything is marked, so that a refusal leaves the folder in use.
-async fn refuse_damaged_settings(site: &Site) -> Result<()> {
-    for (path, content) in settings_files(&*site.folder.own_store()).await? {
-        if let Err(damage) = check_setting(&path, &content) {
+fn refuse_damaged_settings(site: &Site, settings: &[(Path, Bytes)]) -> Result<()> {
+    for (path, content) in settings {
+        if let Err(damage) = check_setting(path, content) {
             return Err(BackupError::Refused(format!(
                 "{}/store/{damage}. Nothing is moved. Replace the file with a sound copy, or delete it and set its \
                  values again",
@@ -238,6 +240,7 @@ async fn copy_ledger(
     from: &Bucket,
     states: &[PartitionState],
     skipped: &[BackupError],
+    settings: Vec<(Path, Bytes)>,
 ) -> Result<u64> {
     let to = &*site.bucket.store;
     let mut spans = 0;
@@ -252,7 +255,7 @@ async fn copy_ledger(
         }
     }
 
-    for (path, content) in settings_files(&*from.store).await? {
+    for (path, content) in settings {
         install(to, &path, content).await?;
     }
     for path in [RETENTION_FILE, RETENTION_CONFIRMATION_FILE].map(Path::from) {
