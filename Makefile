@@ -3,7 +3,7 @@
 # Where rustup puts cargo, for shells that have not heard of it yet.
 export PATH := $(PATH):$(HOME)/.cargo/bin
 
-.PHONY: help setup run demo test test-all nightly drill matrix zones scaling upgrades golden limits check chart cluster image package test-package chart-pages pages simulate fairness bench bench-stack bench-month bench-watch bench-search bench-beside bench-formats bench-merge bench-web web pictures
+.PHONY: help setup run demo test test-all nightly drill matrix zones scaling upgrades golden limits check chart cluster image package test-package chart-pages pages simulate fairness bench bench-stack bench-company bench-month bench-watch bench-search bench-beside bench-formats bench-merge bench-web web pictures
 
 help: ## list these commands
 	@sed -n 's/^\([a-z-]*\):.*## /\1	/p' $(MAKEFILE_LIST) | expand -t 19
@@ -103,6 +103,11 @@ bench-stack: setup ## ingest and queries with the stages apart, on Kafka and a d
 	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
 	scripts/service-tools.sh
 	target/dist/vivace-bench stack $(if $(BASELINE),--binary previous=$(BASELINE)) --binary current=target/dist/vivace $(OPTIONS)
+
+bench-company: setup ## what the spans of 300 services cost to store and to look at: docs/reference/performance.md
+	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
+	scripts/service-tools.sh
+	target/dist/vivace-bench company $(if $(BASELINE),--binary previous=$(BASELINE)) --binary current=target/dist/vivace $(OPTIONS)
 
 bench-month: setup ## first answers over a whole day and a month, and what digests cost; it keeps about 15 GB: docs/reference/performance.md
 	cargo build --profile dist --locked --package vivace --package vivace-bench --bins

@@ -11,7 +11,9 @@ fn main() -> Result<(), Box<dyn Error>> {
         .bytes(".vivace.internal.v1.RecentColumnsPart.arrow")
         .bytes(".vivace.internal.v1.TraceJobPart.traces_data")
         .bytes(".vivace.internal.v1.DigestSection.header")
+        .bytes(".vivace.internal.v1.CountedTail.file")
         .bytes(".vivace.internal.v1.FoundSpans.streams")
+        .bytes(".vivace.internal.v1.FoundCounts.file")
         .compile_fds(descriptors)?;
     query_api()
 }

@@ -25,7 +25,7 @@ pub use process::{CpuSeconds, Server, fresh, settings, unchanging};
 pub use receiver::MetricsReceiver;
 pub use search::{Cost, Needles, SearchCase, SearchReport, cases};
 pub use send::{LoadOptions, LoadReport, Payload, send};
-pub use stack::{Month, Stack};
+pub use stack::{Company, Month, Stack};
 pub use stored::{Stored, stored, wait_stored};
 pub use watch::Watch;
 

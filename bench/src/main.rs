@@ -12,9 +12,9 @@ use vivace_allocator as _;
 use vivace_api::Client;
 use vivace_api::messages::TagsResponse;
 use vivace_bench::{
-    Beside, Formats, LoadOptions, LookFor, Lookups, Merges, MetricsReceiver, Month, NOISY, Needles, Noise,
-    Payload, QUIET, SearchCase, SearchReport, Server, Stack, Watch, cases, fresh, freshness, send, settings,
-    stored, wait_stored,
+    Beside, Company, Formats, LoadOptions, LookFor, Lookups, Merges, MetricsReceiver, Month, NOISY, Needles,
+    Noise, Payload, QUIET, SearchCase, SearchReport, Server, Stack, Watch, cases, fresh, freshness, send,
+    settings, stored, wait_stored,
 };
 use vivace_model::{Clock, SystemClock};
 
@@ -48,6 +48,8 @@ enum Command {
     },
     /// Measures ingest and queries with a process for each stage, on Kafka and a delayed S3 server; prints tables.
     Stack(Stack),
+    /// Measures what the spans of 300 services cost to store and to look at; prints tables.
+    Company(Company),
     /// Measures first answers over a whole day and a month of a team, and what digests cost; prints tables.
     Month(Month),
     /// Measures what watching for incidents costs under a steady load; prints the share of a core.
@@ -129,6 +131,7 @@ async fn main() -> Result<()> {
             println!("{}", serde_json::to_string_pretty(&report)?);
         }
         Command::Stack(arguments) => arguments.run(|text| print!("{text}")).await?,
+        Command::Company(arguments) => arguments.run(|text| print!("{text}")).await?,
         Command::Month(arguments) => arguments.run(|text| print!("{text}")).await?,
         Command::Watch(arguments) => print!("{}", arguments.run().await?),
         Command::Merge(arguments) => print!("{}", arguments.run().await?),

@@ -1,7 +1,9 @@
 //! Measures binaries as they are deployed: a process for each stage, on Kafka and an S3 server with a delay.
 //! Owns: the order of the parts, and which of them share an installation.
 
+mod company;
 mod data_set;
+mod dice;
 mod ingest;
 mod installation;
 mod month;
@@ -16,6 +18,7 @@ mod table;
 use anyhow::{Result, ensure};
 use vivace_integration_tests::leave_for_own_network;
 
+pub use self::company::Company;
 use self::data_set::{DataSet, TEAM_RATE};
 use self::installation::Installation;
 pub use self::month::Month;

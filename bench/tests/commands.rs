@@ -71,6 +71,19 @@ fn formats_stores_the_same_spans_in_each() {
 }
 
 #[test]
+#[ignore = "needs the binary"]
+fn company_answers_each_view_and_counts_each_span() {
+    let size = ["--rate=200", "--minutes=4", "--live-minutes=0", "--partitions=2"];
+    let text = bench(&[&["company", "--late-one-in=20"], &size[..]].concat()).unwrap();
+    println!("{text}");
+
+    assert!(!text.contains("FAILED"));
+    for row in ["with merges and counts", "the start page", "map", "p95 by pod"] {
+        assert_eq!(rows(&text, row).len(), 1, "{row}");
+    }
+}
+
+#[test]
 #[ignore = "needs the binary, Kafka and S3"]
 fn month_reads_each_copy_of_a_day_and_compares_answers() {
     let baseline = format!("--baseline={}", binary().unwrap().display());
@@ -93,7 +106,7 @@ fn month_reads_each_copy_of_a_day_and_compares_answers() {
 
     // Were a copy found in a cache, it would take no request.
     let requests: u32 = rows(&text, "rate by service")[2][4].parse().unwrap();
-    assert!(requests >= 3 * 4, "{requests} requests for three days in four partitions");
+    assert!(requests >= 3, "{requests} requests for the count files of three days");
 }
 
 #[test]

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
+use vivace_counts::CountsFolder;
 use vivace_digest::DigestFolder;
 use vivace_integration_tests::Stage;
 use vivace_model::{Clock, Partition, SystemClock, TenantId};
@@ -21,7 +22,7 @@ use crate::traffic::{TRACE_SPANS, Traffic};
 use crate::{LoadOptions, Payload, send};
 
 /// The default of `VIVACE_INGESTER_BLOCK_AGE_MAX`.
-const SEAL_SECONDS: u64 = 120;
+pub(super) const SEAL_SECONDS: u64 = 120;
 const END_NANOS: u64 = END * 1_000_000_000;
 const INGESTED: &str = "vivace_ingester_spans_total";
 
@@ -64,12 +65,14 @@ pub(super) async fn full_speed(options: &Stack, binary: &Binary, rate: u64) -> R
         let catalog = DigestFolder::new(&bucket, TOPIC, partition, &tenant).catalog().await?;
         digests += catalog.digests.iter().map(|digest| digest.bytes).sum::<u64>();
     }
+    let count_files = CountsFolder::new(&bucket, TOPIC, &tenant).catalog().await?.listed();
+    let counts: u64 = count_files.values().map(|file| file.bytes).sum();
     let (_, peak) = writers.compactor.vivace.process()?.memory_bytes()?;
     let mut cells = after.since(&before, traffic.spans);
     cells.extend([
         ("PUT", (after.puts - before.puts) as f64, 0),
-        ("stored MB", (data.bytes() + digests) as f64 / 1e6, 1),
-        ("of these, digests", digests as f64 / 1e6, 1),
+        ("stored MB", (data.bytes() + digests + counts) as f64 / 1e6, 1),
+        ("of these, digests and counts", (digests + counts) as f64 / 1e6, 1),
         ("compactor, peak MiB", (peak >> 20) as f64, 0),
     ]);
     let note = format!("{} spans in {} blocks", traffic.spans, data.blocks.len());

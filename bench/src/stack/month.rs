@@ -9,7 +9,6 @@ mod answers;
 mod arrivals;
 mod blocks;
 mod bucket;
-mod dice;
 mod digests;
 mod duckdb;
 mod folder;

@@ -100,6 +100,16 @@ pub(super) struct Binary {
 }
 
 impl Stack {
+    /// The default options for a binary, with a benchmark's own settings and those of its command line.
+    pub(super) fn with_settings(
+        binary: &Binary,
+        own: &[(&str, &str)],
+        command_line: &[(String, String)],
+    ) -> Result<Self> {
+        let defaults = Self::try_parse_from(["stack", &format!("--binary={}", binary.path.display())])?;
+        Ok(Self { settings: with_settings(own, command_line), ..defaults })
+    }
+
     pub(super) fn folder_of(&self, binary: &Binary) -> PathBuf {
         self.data.join(&binary.name)
     }
@@ -109,7 +119,7 @@ impl Stack {
     }
 }
 
-fn binary(text: &str) -> Result<Binary> {
+pub(super) fn binary(text: &str) -> Result<Binary> {
     let (name, path) = text.split_once('=').unwrap_or((text.rsplit('/').next().unwrap_or(text), text));
     Ok(Binary { name: name.to_owned(), path: std::fs::canonicalize(path)? })
 }
@@ -117,4 +127,13 @@ fn binary(text: &str) -> Result<Binary> {
 pub(super) fn setting(text: &str) -> Result<(String, String)> {
     let (name, value) = text.split_once('=').context("write it as NAME=VALUE")?;
     Ok((name.to_owned(), value.to_owned()))
+}
+
+/// Those of the command line come last, so that they override the benchmark's own.
+pub(super) fn with_settings(
+    own: &[(&str, &str)],
+    command_line: &[(String, String)],
+) -> Vec<(String, String)> {
+    let own = own.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
+    own.chain(command_line.iter().cloned()).collect()
 }

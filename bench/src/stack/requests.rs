@@ -19,7 +19,7 @@ const RATE: &str = "{ } | rate() by (resource.service.name)";
 const SLOWEST: &str = "/api/search?order=slowest&limit=10&spss=1";
 
 impl Query {
-    fn new(name: &'static str, path: &str, traceql: Option<&str>) -> Self {
+    pub(super) fn new(name: &'static str, path: &str, traceql: Option<&str>) -> Self {
         Self { name, path: path.into(), traceql: traceql.map(str::to_owned) }
     }
 

@@ -28,8 +28,8 @@ pub(crate) struct ClockedStore {
     clock: Arc<dyn Clock>,
     dates: Arc<Mutex<HashMap<Path, UnixNanos>>>,
     forgets: bool,
-    /// Of blocks, and of digests.
-    reads: Arc<[AtomicU64; 2]>,
+    /// Of blocks, of digests, and of count files.
+    reads: Arc<[AtomicU64; 3]>,
 }
 
 impl ClockedStore {
@@ -49,6 +49,10 @@ impl ClockedStore {
     /// Without the reads of catalogs.
     pub(crate) fn digest_reads(&self) -> u64 {
         self.reads[1].load(Relaxed)
+    }
+
+    pub(crate) fn count_reads(&self) -> u64 {
+        self.reads[2].load(Relaxed)
     }
 
     /// Gives an object another date.
@@ -84,7 +88,13 @@ impl ObjectStore for ClockedStore {
     }
 
     async fn get_opts(&self, path: &Path, options: GetOptions) -> Result<GetResult> {
-        if let Some(kind) = ["parquet", "digest"].iter().position(|kind| path.extension() == Some(kind)) {
+        let kind = match path.extension() {
+            Some("parquet") => Some(0),
+            Some("digest") if path.as_ref().contains("/counts/") => Some(2),
+            Some("digest") => Some(1),
+            _ => None,
+        };
+        if let Some(kind) = kind {
             self.reads[kind].fetch_add(1, Relaxed);
         }
         let found = self.inner.get_opts(path, options).await?;

@@ -1,7 +1,7 @@
 //! The seeded simulation: real ingesters, compactors, querier and query-frontend on the in-memory log and a faulty
 //! store, in paused time. Ingesters crash, stall and lose partitions without noticing, clocks jump, log and store fail.
 //! In some runs the log deletes records before they are stored, and an operator replays blocks and redacts traces.
-//! In some, digests are deleted and damaged.
+//! In some, digests and counts are deleted and damaged.
 //!
 //! One invariant: acknowledged spans are queryable exactly once, except for deleted records that the ledger declares
 //! lost, and for redacted traces. It is checked at every query while faults are injected, and at the end on the blocks.
@@ -17,6 +17,7 @@ mod audit;
 mod chaos;
 mod clocked_store;
 mod compactors;
+mod counts;
 mod damage;
 mod digests;
 mod journal;
@@ -126,6 +127,7 @@ fn sabotage_is_noticed() {
         // A file that is not there is a damaged block's: answers lack its spans.
         (Sabotage::TomorrowIsNow, "missing"),
         (Sabotage::StoreForgetsAge, "of no use"),
+        (Sabotage::CountsSkipSpans, "spans are missing: Count"),
     ] {
         let notices = |seed| run_once(seed, Some(sabotage)).is_err_and(|failure| failure.contains(message));
         assert!((0..SEEDS_SABOTAGED).any(notices), "nobody noticed {sabotage:?}");

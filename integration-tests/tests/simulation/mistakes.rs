@@ -26,7 +26,7 @@ use crate::run::in_paused_time;
 use crate::seeds::{caught, on_all_cores};
 
 /// What must happen in some seed. A simulation without it would find nothing.
-const EVENTS: [&str; 22] = [
+const EVENTS: [&str; 23] = [
     "start: done",
     "start: refused",
     "backup: done",
@@ -49,6 +49,7 @@ const EVENTS: [&str; 22] = [
     "a data folder has reached its limit",
     "a retention has deleted spans",
     "a restore point has lost a redacted trace",
+    "counts were compared with blocks",
 ];
 
 /// What a run has done.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join4;
+use futures::future::join5;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use vivace_ledger::LayoutFile;
@@ -15,6 +15,7 @@ use vivace_model::block::BlockLayout;
 use crate::audit::{audit, audit_as_operators};
 use crate::chaos::Chaos;
 use crate::compactors::Compactors;
+use crate::counts::watch_counts;
 use crate::damage::damage_digests;
 use crate::node::Node;
 use crate::operator::Operator;
@@ -60,6 +61,10 @@ pub(crate) struct Outcome {
     panics: u64,
     /// Reads of digests by queriers.
     digest_reads: u64,
+    /// Their reads of count files.
+    count_reads: u64,
+    /// Spans of count files that were compared with blocks.
+    compared: usize,
     /// Digests and catalogs that were deleted or damaged.
     damaged: u64,
     /// Searches in the calm.
@@ -72,12 +77,24 @@ impl std::fmt::Debug for Outcome {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Self { acknowledged, stored_rows, entries, blocks, rejected, .. } = self;
         let Self { merges, merges_lost, copied, lost, replays, redactions, digest_reads, damaged, .. } = self;
-        let Self { conflicts, retries, panics, recent, searched, answered, failed, .. } = self;
+        let Self {
+            conflicts,
+            retries,
+            panics,
+            recent,
+            searched,
+            answered,
+            failed,
+            count_reads,
+            compared,
+            ..
+        } = self;
         write!(
             f,
             "{acknowledged} spans acknowledged, {stored_rows} rows in {blocks} blocks of {entries} entries, {rejected} \
              records rejected, {lost} lost, {conflicts} conflicts, {retries} retries, {panics} panics, {merges} merges, {merges_lost} lost, {copied} rows copied, {replays} replays, {redactions} redactions, {answered} questions answered ({recent} by \
-             ingesters), {failed} failed, {searched} searches in the calm, {digest_reads} reads of digests, {damaged} damaged"
+             ingesters), {failed} failed, {searched} searches in the calm, {digest_reads} reads of digests, {damaged} damaged, \
+             {count_reads} reads of counts, {compared} counted spans compared"
         )
     }
 }
@@ -100,6 +117,8 @@ impl Outcome {
         self.retries += other.retries;
         self.panics += other.panics;
         self.digest_reads += other.digest_reads;
+        self.count_reads += other.count_reads;
+        self.compared += other.compared;
         self.damaged += other.damaged;
         self.searched += other.searched;
         self.answered += other.answered;
@@ -113,6 +132,8 @@ impl Outcome {
         assert!(self.merges_lost > 0, "no two compactors ever did the same: {self:?}");
         assert!(self.copied > 0, "no merge ever copied a slice: {self:?}");
         assert!(self.digest_reads > 0, "no query ever read a digest: {self:?}");
+        assert!(self.count_reads > 0, "no query ever read counts: {self:?}");
+        assert!(self.compared > 0, "no counts were ever compared with blocks: {self:?}");
         assert!(self.damaged > 0, "no digest was ever damaged: {self:?}");
         assert!(self.retries > 0, "log and store never failed: {self:?}");
         assert!(self.panics > 0, "nothing ever panicked: {self:?}");
@@ -169,11 +190,12 @@ async fn simulate(world: &Arc<World>) -> Outcome {
     let mut compacting = JoinSet::new();
     compacting.spawn(Compactors::new(world).run(end));
     let (mut chaos, mut operator) = (Chaos::new(world), Operator::new(world));
-    let (.., damaged) = join4(
+    let (.., damaged, compared) = join5(
         switch(world),
         chaos.run(&mut nodes, end),
         Box::pin(operator.run(end)),
         damage_digests(world, end),
+        watch_counts(world, end),
     )
     .await;
     while let Some(ended) = writers.join_next().await {
@@ -193,6 +215,8 @@ async fn simulate(world: &Arc<World>) -> Outcome {
     outcome.merges_lost = world.jobs("lost");
     outcome.damaged = damaged;
     outcome.digest_reads = paths.iter().map(|path| path.store.digest_reads()).sum();
+    outcome.count_reads = paths.iter().map(|path| path.store.count_reads()).sum();
+    outcome.compared = compared + watch_counts(world, Instant::now()).await;
     outcome.copied = world.copied_rows();
     outcome.conflicts = world.counted("conflicts");
     outcome.retries = world.counted("retries");

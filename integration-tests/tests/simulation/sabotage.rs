@@ -38,6 +38,8 @@ pub(crate) enum Sabotage {
     TomorrowIsNow,
     /// The store reports every file as new.
     StoreForgetsAge,
+    /// Catalogs of counts forget that blocks have spans beyond the watermark.
+    CountsSkipSpans,
 }
 
 impl Sabotage {
@@ -58,7 +60,7 @@ impl Sabotage {
 
     /// Whether it only matters if compactors run.
     pub(crate) const fn needs_compactors(self) -> bool {
-        matches!(self, Self::TomorrowIsNow | Self::StoreForgetsAge)
+        matches!(self, Self::TomorrowIsNow | Self::StoreForgetsAge | Self::CountsSkipSpans)
     }
 
     /// Whether it affects readers with this purpose.
@@ -72,7 +74,8 @@ impl Sabotage {
             | Self::RedactionsMiss
             | Self::RedactionsGoTooFar
             | Self::TomorrowIsNow
-            | Self::StoreForgetsAge => false,
+            | Self::StoreForgetsAge
+            | Self::CountsSkipSpans => false,
         }
     }
 }

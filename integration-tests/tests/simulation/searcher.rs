@@ -8,6 +8,7 @@ use axum::http::request::Builder;
 use axum::http::{Request, StatusCode};
 use serde_json::Value;
 use tower::ServiceExt;
+use vivace_api::Freshness;
 use vivace_model::{Offset, TenantId, TraceId};
 
 use crate::reader::QueryPath;
@@ -65,6 +66,7 @@ impl SearchKind {
 type SpanCounts = BTreeMap<String, u64>;
 
 impl QueryPath {
+    /// The header of lagging roles becomes a field.
     pub(crate) async fn json(&self, tenant: &TenantId, request: Builder) -> Result<Value, String> {
         let request = request
             .header(TenantId::HEADER, tenant.as_str())
@@ -80,7 +82,12 @@ impl QueryPath {
         if head.status != StatusCode::OK {
             return Err(format!("{}: {}", head.status, String::from_utf8_lossy(&body)));
         }
-        serde_json::from_slice(&body).map_err(|error| error.to_string())
+
+        let mut answer: Value = serde_json::from_slice(&body).map_err(|error| error.to_string())?;
+        if head.headers.contains_key(Freshness::ROLES_HEADER) {
+            answer[Freshness::ROLES_HEADER] = true.into();
+        }
+        Ok(answer)
     }
 
     /// Runs a query, compares the result with the expected state, and returns the number of spans.

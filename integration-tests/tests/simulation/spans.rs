@@ -46,7 +46,8 @@ pub(crate) fn value_at(trace: TraceId, number: u64, time: UnixNanos) -> Bytes {
 }
 
 fn span(trace: &TraceId, number: u64) -> Span {
-    let start = START_SECONDS * 1_000_000_000 + number * 1_000;
+    // They cover several windows of counts, and watermarks cut their blocks.
+    let start = (START_SECONDS - 1100) * 1_000_000_000 + number * 500_000_000;
     Span {
         trace_id: trace.as_bytes().to_vec(),
         span_id: number.to_be_bytes().to_vec(),

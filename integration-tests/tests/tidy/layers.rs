@@ -19,6 +19,7 @@ const LAYERS: &[&[&str]] = &[
     &["vivace-storage", "vivace-log", "vivace-ledger", "vivace-block", "vivace-traceql"],
     &["vivace-block-builder", "vivace-merge", "vivace-disk", "vivace-access", "vivace-input", "vivace-job"],
     &["vivace-digest"],
+    &["vivace-counts"],
     &["vivace-query"],
     &["vivace-analysis"],
     &[

@@ -91,6 +91,8 @@ pub(super) struct Api {
     pub(super) options: Parameters,
     /// Whether any answer so far has lacked something.
     is_partial: AtomicBool,
+    /// Whether notes were printed. The further requests of a command would repeat them.
+    has_notes: AtomicBool,
 }
 
 /// The error of a request that got a 404.
@@ -135,7 +137,8 @@ impl Api {
         repeated.extend(options.tenant.clone().map(|tenant| ("--tenant", tenant)));
 
         let is_partial = AtomicBool::new(false);
-        Ok(Self { client, endpoint, name, json: options.json, options: repeated, is_partial })
+        let has_notes = AtomicBool::new(false);
+        Ok(Self { client, endpoint, name, json: options.json, options: repeated, is_partial, has_notes })
     }
 
     /// The output that was rendered from the answers so far. It is partial if any of them was.
@@ -167,6 +170,16 @@ impl Api {
         parameters: &[(&str, String)],
     ) -> Result<T> {
         memory::decode_json(&self.get(path, parameters, JSON).await?)
+    }
+
+    /// The same for a message that the command can do without. Neither a failure nor a warning is reported.
+    pub(super) async fn optional_json<T: DeserializeOwned>(
+        &self,
+        path: &[&str],
+        parameters: &Parameters,
+    ) -> Option<T> {
+        let response = self.request(path, parameters, JSON).send_unchecked().await.ok()?;
+        memory::decode_json(&response.error_for_status().ok()?).ok()
     }
 
     /// Prints the server's response for `--json`, with the fields that no type has.
@@ -229,6 +242,11 @@ impl Api {
         for gap in gaps(&response) {
             crate::print_error(&format!("vivace: {}", printable(&gap)));
             self.note_partial();
+        }
+
+        let notes: Vec<_> = response.notes().collect();
+        if !notes.is_empty() && !self.has_notes.swap(true, Relaxed) {
+            crate::print_error(&format!("note: {}", printable(&notes.join("; "))));
         }
 
         response.error_for_status().map_err(|error| self.explain(error))

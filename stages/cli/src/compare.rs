@@ -96,7 +96,12 @@ mod tests {
     fn the_counts_of_a_sample_are_marked_and_rounded() {
         let comparison = Comparison {
             spans: Sides { selected: 12_288, others: 185_567_232 },
-            estimate: Some(vivace_api::Estimate { one_in: 512, sender_weight: None, margin: Some(0.04) }),
+            estimate: Some(vivace_api::Estimate {
+                one_in: 512,
+                sender_weight: None,
+                margin: Some(0.04),
+                lacks_large_traces: false,
+            }),
             ..Comparison::default()
         };
 

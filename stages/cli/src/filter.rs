@@ -1,16 +1,21 @@
-//! The conditions that options make: of a span filter, of an environment, and for requests.
+//! The conditions that options make: of a span filter, of an environment, of an operation and of errors.
 
 use std::ops::Range;
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use serde::Deserialize;
+use vivace_api::messages::MetricsResponse;
 use vivace_model::UnixNanos;
-use vivace_traceql::ast::{Body, FieldExpr, SpansetExpr, Stage};
+use vivace_traceql::ast::{Body, Field, FieldExpr, Intrinsic, Pipeline, SpansetExpr, Stage, Status};
 use vivace_traceql::parse;
 
 use super::api::Api;
 use super::period::parameters;
 use crate::times::during;
+
+/// Maximum wait for the number of spans that only a role finds. Counts answer at once, but a scan may not.
+const ROLE_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Deserialize)]
 struct Environments {
@@ -49,4 +54,33 @@ pub(super) async fn environment(
         format!("the environment {name:?} has no spans {}; {others}", during(range))
     })?;
     single(&format!("{{ {} }}", found.condition)).map(Some)
+}
+
+/// The condition for `--operation`: the name of spans, or an operation such as `GET /users/*` whose spans have others.
+pub(super) async fn operation(api: &Api, name: &str, range: &Range<UnixNanos>) -> FieldExpr {
+    plain_or_by_role(api, Intrinsic::Name.equals(name), Intrinsic::Operation.equals(name), range).await
+}
+
+/// The condition for `--errors`.
+pub(super) async fn errors(api: &Api, range: &Range<UnixNanos>) -> FieldExpr {
+    plain_or_by_role(api, Intrinsic::Status.equals(Status::Error), Intrinsic::Outcome.equals("failed"), range)
+        .await
+}
+
+/// Takes the role only if it finds more: a plain condition skips more data, and Tempo and Vivace 0.5 know no other.
+async fn plain_or_by_role(
+    api: &Api,
+    plain: FieldExpr,
+    by_role: FieldExpr,
+    range: &Range<UnixNanos>,
+) -> FieldExpr {
+    let missed = Pipeline::filter([by_role.clone(), FieldExpr::Not(Box::new(plain.clone()))]);
+    let mut parameters = parameters(Some(range));
+    parameters.push(("q", format!("{missed} | count_over_time()")));
+
+    let counting = api.optional_json::<MetricsResponse>(&["api", "metrics", "query"], &parameters);
+    match tokio::time::timeout(ROLE_TIMEOUT, Box::pin(counting)).await {
+        Ok(Some(answer)) if answer.series.iter().any(|series| series.value.0 > 0.0) => by_role,
+        _ => plain,
+    }
 }

@@ -264,7 +264,14 @@ async fn translate(
 
     let range = options.period.range_or_hour(now)?;
     let environment = options.environment.as_deref();
-    let mut conditions = simple_search(options).conditions();
+    let mut conditions =
+        SimpleSearch { operation: None, errors: false, ..simple_search(options) }.conditions();
+    if let Some(name) = &options.operation {
+        conditions.push(filter::operation(api, name, &range).await);
+    }
+    if options.errors {
+        conditions.push(filter::errors(api, &range).await);
+    }
     conditions.extend(filter::environment(api, environment, &range).await?);
 
     let mut traceql = narrow(&meaning.query, conditions)?;

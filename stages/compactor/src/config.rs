@@ -1,5 +1,6 @@
 //! Settings of the compactor.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use vivace_ledger::RETIRED_KEEP;
@@ -35,8 +36,10 @@ settings! {
         /// Merge traces with more spans than this in parts. Other traces are in memory completely.
         #[unit = "spans"]
         trace_rows_max: usize = 500_000,
-        /// Build digests (indexes and rollups). Existing ones expire with their blocks either way.
+        /// Build digests (indexes) and counts. Existing ones expire with their blocks either way.
         digests_enabled: bool = true,
+        /// Further resource attributes to count spans by, such as `team`. After a change, all spans are counted again.
+        counted_attributes: Vec<String> = Vec::new(),
         /// Polling interval for new blocks, in case notifications are missed.
         look_every: Duration = Duration::from_mins(2),
         /// How long replaced and expired files stay for running queries. At most 45 minutes.
@@ -84,6 +87,12 @@ impl Config {
         check(self.input_rows_max > 0, "INPUT_ROWS_MAX", "must be at least 1")?;
         check(self.trace_rows_max > 0, "TRACE_ROWS_MAX", "must be at least 1")?;
         check(!self.look_every.is_zero(), "LOOK_EVERY", "must be more than 0")?;
+        let keys = self.counted_keys();
+        check(keys.len() <= 8, "COUNTED_ATTRIBUTES", "must name at most 8 attributes")?;
+        let are_keys = keys
+            .iter()
+            .all(|key| !key.is_empty() && !key.starts_with("span.") && !key.starts_with(['.', '"']));
+        check(are_keys, "COUNTED_ATTRIBUTES", "must name resource attributes, such as team")?;
         // The limit leaves room for clock skew, and for a late check.
         check(self.grace <= RETIRED_KEEP / 4 * 3, "GRACE", "must be at most 45 minutes")?;
         let needs_query = self.retention_matching.is_zero() || !self.matching.trim().is_empty();
@@ -119,6 +128,17 @@ impl Config {
         }
     }
 
+    /// The keys of the counted attributes. Their order and spelling in the setting must not cause a recount.
+    pub(crate) fn counted_keys(&self) -> Vec<String> {
+        let keys: BTreeSet<&str> = self
+            .counted_attributes
+            .iter()
+            .map(|name| name.trim())
+            .map(|name| name.strip_prefix("resource.").unwrap_or(name))
+            .collect();
+        keys.into_iter().map(str::to_owned).collect()
+    }
+
     pub(crate) const fn limits(&self) -> MergeLimits {
         MergeLimits {
             input_rows_max: self.input_rows_max,
@@ -143,6 +163,10 @@ mod tests {
         for (wrong, name) in [
             (Config { inputs_min: 1, ..Config::default() }, "INPUTS_MIN"),
             (Config { inputs_max: 7, ..Config::default() }, "INPUTS_MAX"),
+            (
+                Config { counted_attributes: vec!["span.team".into()], ..Config::default() },
+                "COUNTED_ATTRIBUTES",
+            ),
             (Config { grace: minute * 50, ..Config::default() }, "GRACE"),
             (Config { orphan_age_min: minute, ..Config::default() }, "ORPHAN_AGE_MIN"),
             (Config { retention_matching: minute, ..Config::default() }, "MATCHING"),

@@ -30,7 +30,7 @@ use crate::shared::Shared;
 const CHECK_EVERY: Duration = Duration::from_hours(6);
 /// If no block needs a digest, the catalog of an active tenant is read at every so many checks of the ledger.
 const LOOKS_PER_UPDATE: u32 = 5;
-/// A tenant is active for this time after its blocks have changed, because the calls of an hour become due later.
+/// A tenant is active for this time after its blocks have changed, so that a redaction's purge is noticed.
 const ACTIVE_FOR: Duration = Duration::from_hours(4);
 /// The pause after failures doubles from a second on, up to about an hour.
 const DOUBLINGS_MAX: u32 = 12;
@@ -95,7 +95,7 @@ impl DigestWork {
             let (partition, now) = (planned.state.partition(), self.shared.dependencies.clock.now());
             self.tenants.retain(|tenant, it| !without_blocks.contains(tenant) || !it.is_idle(now));
             self.shared
-                .metrics()
+                .count_queue
                 .set_digest_backlog(partition, self.tenants.values().map(|it| it.progress.backlog).sum());
             if self.failing && now < self.next_listing && self.tenants.values().all(|it| it.failures == 0) {
                 self.failing = false;
@@ -154,7 +154,7 @@ impl DigestWork {
             if schedule.next_check.is_some_and(|due| now >= due) {
                 checked = update.check().await.map(|()| schedule.next_check = None);
             }
-            update.run(blocks, candidates).await.and(checked)
+            update.run(candidates).await.and(checked)
         };
         let result =
             caught(update.boxed()).await.unwrap_or_else(|panicked| Err(DigestError::build(panicked)));

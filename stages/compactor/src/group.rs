@@ -87,6 +87,7 @@ impl GroupWork for Compaction {
 
     fn lost(&self, partition: Partition) {
         self.readiness.partition_gone(partition.0);
+        self.shared.count_queue.remove(partition);
         self.shared.metrics().forget(partition);
     }
 }

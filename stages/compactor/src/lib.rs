@@ -1,7 +1,7 @@
 //! The compactor merges small blocks into large ones, and removes expired data:
 //! `look at the ledger -> plan -> merge -> store -> Compacted -> delete after a grace period`.
 //! Owns: membership of the consumer group of the ledger topic, which blocks are merged, retention and its holds,
-//! deleting files, when digests are made and deleted.
+//! deleting files, when digests and counts are made and deleted.
 //! Does not own: merging (the block), the chain of entries (the ledger), what a class of traces means (TraceQL).
 //! Guarantee: readers see each span once, as one entry replaces blocks and files stay for a grace period. If two
 //! compactors do the same work, one wins and the other drops its output. No file is deleted that a ledger names or may
@@ -10,6 +10,8 @@
 mod clock_guard;
 mod config;
 mod copies;
+mod count_queue;
+mod counts;
 mod dependencies;
 mod digests;
 mod dry_run;
@@ -85,7 +87,13 @@ impl Compactor {
         readiness: ReadinessCheck,
         shutdown: CancellationToken,
     ) -> BoxFuture<'static, Result<(), CompactorError>> {
-        Box::pin(async move { group::run(self.shared, readiness, shutdown).await })
+        Box::pin(async move {
+            tokio::select! {
+                biased;
+                ended = group::run(Arc::clone(&self.shared), readiness, shutdown) => ended,
+                never = Box::pin(counts::run(&self.shared)) => match never {},
+            }
+        })
     }
 
     /// What would be merged, expired and deleted now in all partitions, one line each. Changes nothing.

@@ -1,10 +1,9 @@
-//! Remembers the inputs of recent merges: their output can get its digest from theirs, and keeps counted calls valid.
+//! Remembers the inputs of recent merges, so that their output can get its digest from theirs.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use vivace_digest::calls::LosslessMerge;
 use vivace_digest::{DigestMeta, MergedInput};
 use vivace_ledger::BlockMeta;
 use vivace_merge::MergeOutcome;
@@ -13,27 +12,17 @@ use vivace_model::BlockId;
 /// Older merges are forgotten, so the digests of their outputs are computed from rows.
 const MERGES_MAX: usize = 64;
 
-/// Older merges are forgotten, so the calls that were counted from their inputs are counted again.
-const LOSSLESS_MAX: usize = 256;
-
 /// The recent merges that dropped no span.
 #[derive(Debug, Default)]
 pub(crate) struct MergeInputs {
     /// By the output of a merge: its inputs, and how many rows it copied.
     by_output: Mutex<BTreeMap<BlockId, (Vec<MergedInput>, u64)>>,
-    /// The earliest first.
-    lossless: Mutex<VecDeque<LosslessMerge>>,
 }
 
 impl MergeInputs {
     pub(crate) fn record(&self, inputs: &[Arc<BlockMeta>], outputs: &[BlockMeta], outcome: &MergeOutcome) {
         let [output] = outputs else { return };
-        if output.rows != outcome.rows_in {
-            return;
-        }
-        self.record_lossless(LosslessMerge { inputs: inputs.to_vec(), output: output.id });
-
-        if output.level <= 1 || outcome.copied == 0 {
+        if output.rows != outcome.rows_in || output.level <= 1 || outcome.copied == 0 {
             return;
         }
         let input = |block| MergedInput { block, digest: None, copies: BTreeMap::new() };
@@ -46,19 +35,6 @@ impl MergeInputs {
         if merges.len() > MERGES_MAX {
             merges.pop_first();
         }
-    }
-
-    fn record_lossless(&self, merge: LosslessMerge) {
-        let mut merges = self.lossless.lock();
-        merges.push_back(merge);
-        if merges.len() > LOSSLESS_MAX {
-            merges.pop_front();
-        }
-    }
-
-    /// Those of all tenants and partitions, the earliest first.
-    pub(crate) fn lossless(&self) -> Vec<LosslessMerge> {
-        self.lossless.lock().iter().cloned().collect()
     }
 
     /// The inputs with their `digests`. None unless these save more rows than have to be read twice.

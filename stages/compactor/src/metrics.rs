@@ -7,6 +7,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
+use vivace_counts::Activity;
 use vivace_digest::DigestError;
 use vivace_model::{Partition, PartitionLabel, ReasonLabel, histogram, metrics, named_enum};
 
@@ -74,19 +75,23 @@ metrics! {
         pub(crate) deleted as "deleted_files": Counter,
         /// Deleted orphaned files.
         pub(crate) orphans as "orphan_files": Counter,
-        /// Digests that were built or joined.
+        /// Digests and count files that were built or joined.
         pub(crate) digests: Counter,
         /// Digests of merged blocks that were made from those of their inputs.
         pub digests_derived as "derived_digests": Counter,
-        /// Bytes of digests that were built or joined.
+        /// Bytes of digests and count files that were built or joined.
         pub(crate) digest_bytes: Counter,
-        /// Layers of rollups that new digests lack for an hour, because they would be too large.
+        /// Tables of new count files that lost detail, because they would be too large.
         pub(crate) dropped_rollup_layers: Counter,
-        /// Deleted files of digests.
+        /// Spans of new blocks that were added to the counts.
+        pub(crate) counted_spans: Counter,
+        /// Spans that were counted again, after late spans, removals, an upgrade or a loss of counts.
+        pub(crate) recounted_spans: Counter,
+        /// Deleted files of digests and counts.
         pub(crate) digests_deleted as "deleted_digests": Counter,
-        /// Failures to make or delete digests, and digests that were found missing or damaged.
+        /// Failures to make or delete digests and counts, and their files that were found missing or damaged.
         pub(crate) digest_failures: Family<ReasonLabel, Counter>,
-        /// Digests that wait to be built or joined.
+        /// Digests that wait to be built or joined, and tenants whose counts are due.
         backlog_digests: Family<PartitionLabel, Gauge>,
         /// Retries after a failure.
         pub(crate) retries: Counter,
@@ -127,6 +132,21 @@ impl Metrics {
     pub(crate) fn set_digest_backlog(&self, partition: Partition, digests: usize) {
         let label = PartitionLabel { partition: partition.0 };
         self.backlog_digests.get_or_create(&label).set(i64::try_from(digests).unwrap_or(i64::MAX));
+    }
+
+    pub(crate) fn counted(&self, activity: &Activity) {
+        for file in &activity.written {
+            self.digests.inc();
+            self.digest_bytes.inc_by(file.bytes);
+            self.dropped_rollup_layers.inc_by(file.reduced_tables.into());
+        }
+        for failure in &activity.failures {
+            self.digest_failed(failure);
+        }
+
+        self.digests_deleted.inc_by(activity.deleted);
+        self.counted_spans.inc_by(activity.added_spans);
+        self.recounted_spans.inc_by(activity.recounted_spans);
     }
 
     pub(crate) fn digest_failed(&self, error: &DigestError) {

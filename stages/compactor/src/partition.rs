@@ -1,12 +1,12 @@
 //! Compacts one partition while it is ours: plan, merge or expire, delete old files, wait.
 //! Owns: when to check for work, and which blocks a failure is blamed on. Panics are caught here.
-//! Does not own: planning (`plan`), running jobs (`job`), sending notifications (`notifier`), `digests`.
+//! Does not own: planning (`plan`), running jobs (`job`), sending notifications (`notifier`), `digests`, `counts`.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::watch;
+use tokio::sync::{SemaphorePermit, watch};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, error, info, warn};
@@ -16,6 +16,7 @@ use vivace_log::LogError;
 use vivace_model::{BlockId, ErrorKind, Offset, Partition, TenantId};
 use vivace_runtime::{ReadinessCheck, caught};
 
+use crate::count_queue::SPANS_MIN;
 use crate::digests::{DigestWork, PlannedState};
 use crate::error::{JobError, JobFailure, causes};
 use crate::failed_blocks::{FailedBlocks, FailureAction};
@@ -157,6 +158,9 @@ impl PartitionWork {
             self.shared.metrics().set_backlog(self.partition, blocks, age);
             let busy = jobs.iter().flat_map(Job::blocks).map(|block| block.id).collect();
             self.planned.send_replace(Some(Arc::new(PlannedState { state: state.clone(), busy })));
+            if !self.stop.is_cancelled() {
+                self.shared.count_queue.publish(&state);
+            }
             jobs.retain(|job| job.output_bytes() <= self.shared.dependencies.room.left());
             let mut jobs = batch(jobs);
             // Deleting must keep up with the blocks that merges retire.
@@ -175,7 +179,7 @@ impl PartitionWork {
             let permit = tokio::select! {
                 biased;
                 () = self.stop.cancelled() => return Ok(state),
-                permit = self.shared.merges.acquire() => permit.expect("the semaphore is never closed"),
+                permit = self.turn_to_run(&jobs) => permit,
             };
             if !self.shared.clock_agrees(Some(&state)).await {
                 return Ok(state);
@@ -187,9 +191,15 @@ impl PartitionWork {
             // The plan may be outdated after waiting; the append finds out.
             let (runner, before) =
                 (JobRunner { shared: &self.shared, chain: &self.chain, stop: &self.stop }, state.sequence());
+            let duplicates = self.shared.metrics().duplicates.get();
             let mut failures = Box::pin(runner.run(&mut state, &jobs, permit)).await;
             if state.sequence() != before {
                 self.newest.send_replace(state.sequence());
+            }
+            // Queries scan the whole time of a merge that dropped spans, until the counts have followed.
+            if self.shared.metrics().duplicates.get() > duplicates && !self.stop.is_cancelled() {
+                self.shared.count_queue.publish(&state);
+                self.shared.count_queue.hurry();
             }
             // The next plan is without blocks that are too new.
             failures.retain(|failure| !self.leave_too_new(failure));
@@ -197,6 +207,19 @@ impl PartitionWork {
                 return Err(failures);
             }
         }
+    }
+
+    async fn turn_to_run(&self, jobs: &[Job]) -> SemaphorePermit<'_> {
+        if self.shared.config.digests_enabled {
+            let inputs = jobs
+                .iter()
+                .filter(|job| job.spans_in_all_partitions() >= SPANS_MIN)
+                .flat_map(Job::blocks)
+                .cloned()
+                .collect();
+            self.shared.count_queue.wait_for_inputs(self.partition, inputs).await;
+        }
+        self.shared.merges.acquire().await.expect("the semaphore is never closed")
     }
 
     /// Sets a block of a newer version aside; false if the job failed for another reason.
@@ -341,6 +364,9 @@ impl PartitionWork {
             Some(_) | None => {}
         }
         self.refused = reason.is_some();
+        if self.refused {
+            self.shared.count_queue.remove(partition);
+        }
         if let Some(reason) = reason.filter(|_| !self.stop.is_cancelled()) {
             self.readiness.partition(partition.0, "refused", Some(reason.to_owned()));
         }

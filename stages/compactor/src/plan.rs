@@ -41,6 +41,12 @@ impl Job {
         blocks
     }
 
+    /// The spans that it merges, times the number of partitions that have as many.
+    pub(crate) fn spans_in_all_partitions(&self) -> u64 {
+        let Self::Merge(inputs) = self else { return 0 };
+        inputs.iter().map(|block| block.rows * u64::from(block.sharding.partition_count.max(1))).sum()
+    }
+
     /// The bytes that it writes, approximately.
     pub(crate) fn output_bytes(&self) -> u64 {
         match self {

@@ -60,6 +60,11 @@ impl TraceFilter {
         ScanPlan::new(&search).map(|plan| Self(Arc::new(plan))).map_err(|error| crate::error::causes(&error))
     }
 
+    /// Selects the traces with a failure that no status reports, such as an HTTP 503.
+    fn of_unreported_failures() -> Self {
+        Self::new(r#"{ status = unset && span:outcome = "failed" }"#).expect("it is a valid query")
+    }
+
     /// The traces that it selects.
     fn select(
         &self,
@@ -127,6 +132,9 @@ impl Retention {
     /// The columns that are needed to join fragments, and for [`Self::lifetimes`].
     pub(crate) fn columns(&self) -> Projection {
         let mut columns = self.matching.as_ref().map(|(filter, _)| filter.0.columns()).unwrap_or_default();
+        if self.errors.is_some() {
+            columns.merge(&TraceFilter::of_unreported_failures().0.columns());
+        }
         columns.fixed.extend(ASSEMBLE_COLUMNS.into_iter().chain([STATUS_CODE]));
         columns
     }
@@ -146,13 +154,20 @@ impl Retention {
             Some((filter, time)) => Some((filter.select(batch, traces)?, *time)),
             None => None,
         };
+        let fails_unreported = match self.errors {
+            Some(_) => TraceFilter::of_unreported_failures().select(batch, traces)?,
+            None => vec![false; traces.len()],
+        };
+
         let lifetimes = (0..traces.len()).map(|trace| {
             let rows = traces.rows_of(trace);
             let spans = rows.clone().map(|row| (starts[row].cast_unsigned(), durations[row].cast_unsigned()));
             let end = spans.clone().map(|(start, nanos)| start.wrapping_add(nanos).max(start)).max();
             let (first, last) = timed_range(spans);
             let mut longest = self.keep.unwrap_or(Duration::MAX);
-            if let Some(time) = self.errors.filter(|_| codes[rows].contains(&ERROR)) {
+            if let Some(time) =
+                self.errors.filter(|_| codes[rows].contains(&ERROR) || fails_unreported[trace])
+            {
                 longest = longest.max(time);
             }
             if let Some((bound, time)) = self.slow

@@ -11,6 +11,7 @@ use vivace_model::{ByteSize, Partition};
 use vivace_spans::BlockConfig;
 
 use crate::clock_guard::ClockGuard;
+use crate::count_queue::CountQueue;
 use crate::failed_blocks::SetAsideBlocks;
 use crate::hold::RetentionGuard;
 use crate::merge_inputs::MergeInputs;
@@ -36,6 +37,7 @@ pub(crate) struct Shared {
     /// Limits concurrent updates of digests.
     pub(crate) digest_updates: Semaphore,
     pub(crate) merge_inputs: MergeInputs,
+    pub(crate) count_queue: CountQueue,
     /// Blocks that are set aside.
     pub(crate) set_aside: SetAsideBlocks,
     /// Offsets below which notifications were processed.
@@ -72,6 +74,7 @@ impl Shared {
             retention: RetentionGuard::new(dependencies.clone(), chains.collect()),
             digest_updates: Semaphore::new(config.merges_max),
             merge_inputs: MergeInputs::default(),
+            count_queue: CountQueue::new(dependencies.metrics.clone()),
             config,
             block,
             topics,

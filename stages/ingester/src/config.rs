@@ -17,6 +17,7 @@ settings! {
         /// Seal a partition's open blocks at this age.
         block_age_max: Duration = Duration::from_mins(2),
         /// Memory for the spans of all partitions. Near the limit, blocks are sealed early; at it, fetching pauses.
+        /// Unless it is set, it grows to a third of the container's limit or of `VIVACE_MEMORY_LIMIT`.
         memory_bytes_max: ByteSize = ByteSize::mib(384),
         /// Sets of sealed blocks per partition that may await storage.
         #[unit = "sets"]

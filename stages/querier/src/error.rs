@@ -5,6 +5,7 @@ use std::time::Duration;
 use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::{Code, Status};
 use vivace_block::BlockError;
+use vivace_digest::DigestError;
 use vivace_job::InvalidJob;
 use vivace_log::LogError;
 use vivace_memory::MemoryExhausted;
@@ -71,6 +72,9 @@ pub enum JobError {
     /// The columns of recent data cannot be read.
     #[error("columns of recent data cannot be read: {0}")]
     Recent(String),
+    /// The spans of a tail cannot be counted.
+    #[error("failed to count spans")]
+    Counting(#[source] DigestError),
     /// The search needs more recent data than allowed.
     #[error(
         "the search needs more than {bytes_max} bytes of recent data (VIVACE_QUERIER_SEARCH_RECENT_BYTES_MAX): narrow its time or its conditions"
@@ -155,6 +159,7 @@ impl JobError {
             Self::Block { source, .. } => source.kind(),
             Self::Log { source, .. } => source.kind(),
             Self::Busy
+            | Self::Counting(_)
             | Self::TooManyIds
             | Self::Waited(_)
             | Self::NoEnd { .. }

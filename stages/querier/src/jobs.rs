@@ -5,6 +5,7 @@
 
 mod search_answer;
 mod search_job;
+mod tail_job;
 mod trace_answer;
 mod trace_job;
 

@@ -5,7 +5,7 @@
 //! ```text
 //! SearchJob ─► querier: decodes and admits the Job ─► jobs::search_job: matches on its Task
 //!                                                          │
-//!                   search::digests, search::samples ◄─────┤ Lookup, Rollups, Calls; Draw
+//!                   search::digests, search::samples ◄─────┤ Lookup, Counts; Draw
 //!                                                          │ Spans, FullTraces, Subjob, Fetch
 //!                        ┌────────── recent data ──────────┴───── blocks ─────┐
 //!                        ▼                                                    ▼

@@ -22,7 +22,7 @@ use vivace_model::WorkBudget;
 use vivace_proto::internal::querier_server::{self, QuerierServer};
 use vivace_proto::internal::trace_job::Source as JobSource;
 use vivace_proto::internal::{
-    JobCosts, PartStream, QuerierService, SearchJob, SearchJobPart, TraceJob, TraceJobPart,
+    JobCosts, MESSAGE_BYTES_MAX, PartStream, QuerierService, SearchJob, SearchJobPart, TraceJob, TraceJobPart,
 };
 use vivace_runtime::ReadinessCheck;
 
@@ -167,7 +167,8 @@ impl Querier {
     /// The querier for a gRPC server.
     #[must_use]
     pub fn server(&self) -> QuerierServer<Self> {
-        QuerierServer::new(self.clone())
+        // A job may bring the counted tail of its tenant.
+        QuerierServer::new(self.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX)
     }
 
     /// The number of jobs that panicked, and of those that run.

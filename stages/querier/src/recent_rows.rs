@@ -5,11 +5,11 @@
 //! | each span once: metrics, tags | one batch, which is searched as it arrives | `search_arriving` |
 //! | spans again, for summaries | all, which are searched with the blocks | `search_kept` |
 //! | full traces | all, or else all `compressed`, and one share of the traces after the other | `search_full_traces` |
+//! | to count the tail | all | `read_all` |
 //!
 //! `query` asks for the rows and decodes them; `sinks` has what is done with each batch.
 //! Does not own: where the rows come from (`recent`), searching them (`search`).
 
-mod active;
 mod compressed;
 mod query;
 mod sinks;
@@ -17,11 +17,12 @@ mod sinks;
 use std::sync::Arc;
 use std::time::Duration;
 
+use arrow::array::RecordBatch;
 use vivace_memory::{Governor, Part, Permit};
 use vivace_model::scan::TraceShare;
-use vivace_model::{Offset, TenantId, WorkBudget};
+use vivace_model::{Offset, TenantId};
 use vivace_proto::internal::search_job_part::Found;
-use vivace_proto::internal::{self, Calls, RecentSharding, ScanBlock, SearchJobMetrics};
+use vivace_proto::internal::{self, RecentSharding, ScanBlock, SearchJobMetrics};
 use vivace_traceql::{PlanKind, ScanPlan};
 
 use self::compressed::{KeepShare, ShareRows, halves};
@@ -29,7 +30,7 @@ use self::query::RowsQuery;
 use self::sinks::{KeepRows, KeptRows, RowSink, SearchRows};
 use crate::JobError;
 use crate::recent::{RecentAnswer, RecentCaveats, RecentSources, RecentStart};
-use crate::search::{Block, RecentSpans, Search, SearchState};
+use crate::search::{Block, ScanUnit, Search, SearchState};
 
 /// Memory for messages of a source: one that is in flight and one that is searched, of 2 MiB each. Columns that are
 /// kept count separately.
@@ -81,6 +82,15 @@ impl Progress {
         bytes_read: 0,
         spans_skipped: 0,
     };
+
+    fn add_to(&self, metrics: &mut SearchJobMetrics) {
+        metrics.lacks_log_end |= self.caveats.lacks_log_end;
+        metrics.lacks_bucket |= self.caveats.lacks_bucket;
+        metrics.is_other_topic |= self.caveats.is_other_topic;
+        metrics.recent_sharding = RecentSharding::of_both(metrics.recent_sharding, self.sharding);
+        metrics.bytes_read += self.bytes_read;
+        metrics.spans_inspected += self.spans_skipped;
+    }
 }
 
 /// Searches recent data and blocks. Also returns the offset below which the results are complete.
@@ -104,38 +114,32 @@ pub(crate) async fn search(
         rows.search_arriving(blocks).await?
     };
 
-    metrics.lacks_log_end = rows.progress.caveats.lacks_log_end;
-    metrics.lacks_bucket = rows.progress.caveats.lacks_bucket;
-    metrics.is_other_topic = rows.progress.caveats.is_other_topic;
-    metrics.recent_sharding = rows.progress.sharding;
-    metrics.bytes_read += rows.progress.bytes_read;
-    metrics.spans_inspected += rows.progress.spans_skipped;
+    rows.progress.add_to(&mut metrics);
     Ok(((found, metrics), rows.progress.through))
 }
 
-/// When the spans of recent data started, as far as they may make these calls stale.
-pub(crate) async fn active_times(
+/// All rows, with memory for them and for one copy. Adds the costs and the caveats of their source to `metrics`.
+pub(crate) async fn read_all(
+    search: &Search<'_>,
     sources: &RecentSources,
-    memory: &Arc<Governor>,
-    tenants: &[TenantId],
-    calls: &Calls,
-    budget: &WorkBudget,
-) -> Result<RecentSpans, JobError> {
-    let source =
-        calls.recent.ok_or_else(|| JobError::Invalid("a job of calls names no recent data".into()))?;
+    request: RowsRequest,
+    metrics: &mut SearchJobMetrics,
+) -> Result<(Vec<RecordBatch>, Permit), JobError> {
+    let memory = &search.memory.governor();
+    let messages = memory.reserve_waiting(Part::Tail, MESSAGES_BYTES, MESSAGES_WAIT_MAX).await?;
+    let mut rows = RecentRows { search, sources, request, messages, progress: Progress::NONE };
 
-    // It is at least 1, because it becomes the step of a series.
-    let end = calls.recent_ranges.iter().map(|range| range.end).fold(1, u64::max);
+    let bytes_max = search.config.search_recent_bytes_max.as_usize();
+    let KeptRows { units, memory: mut permit, .. } =
+        rows.read_tenants(&KeepRows { bytes_max, memory }).await?;
+    permit.grow(permit.bytes())?;
+    rows.progress.add_to(metrics);
 
-    let _messages = memory.reserve_waiting(Part::Tail, MESSAGES_BYTES, MESSAGES_WAIT_MAX).await?;
-    let mut spans = RecentSpans::default();
-    for tenant in tenants {
-        let of_tenant = active::find(sources, source.into(), tenant.as_str().to_owned(), end, budget).await?;
-        spans.starts.merge(of_tenant.starts);
-        spans.traces.extend(of_tenant.traces);
-        spans.caveats.add(of_tenant.caveats);
-    }
-    Ok(spans)
+    let batches = units.into_iter().map(|unit| match unit {
+        ScanUnit::Recent(batch, _) => batch,
+        ScanUnit::RowGroup(..) => unreachable!("only recent data is kept"),
+    });
+    Ok((batches.collect(), permit))
 }
 
 /// Whether the search makes summaries of traces.

@@ -5,7 +5,7 @@
 //!
 //! | folder | tasks | what it does |
 //! | --- | --- | --- |
-//! | `digests` | `Lookup`, `Rollups`, `Calls` | answers from indexes and rollups, and names what is left to scan |
+//! | `digests` | `Lookup`, `Counts` | answers from indexes and counts, and names what is left to scan |
 //! | `samples` | `Draw`, `Samples` | picks the row groups and rows that stand for all, or reads stored samples |
 //! | `given_traces` | `Fetch` | returns the summaries or the spans of traces whose ids are known |
 //! | `full_traces` | `FullTraces`, `Subjob` | finds the traces that may match, and joins their fragments |
@@ -42,7 +42,6 @@ use vivace_proto::internal::{SampleRate, ScanBlock, SearchJobMetrics, Subjob};
 use vivace_traceql::joins::PARENT_REACH;
 use vivace_traceql::{Collector, GroupLimit, PlanKind, ScanPlan, TraceOrder};
 
-pub(crate) use self::digests::RecentSpans;
 use self::evaluation::{Evaluation, UnitTask};
 pub(crate) use self::full_traces::{NamedTrace, RareTraces, Subset, TraceChoice};
 use self::samples::rate;
@@ -102,8 +101,8 @@ impl Search<'_> {
             return Some(named.time_within(&near));
         }
 
-        // Recent data cannot be asked for single traces later. A scan that stands in for a stale hour has to see the
-        // spans that made it stale, however far away they start.
+        // Recent data cannot be asked for single traces later. A scan that stands in for counts has to see the
+        // parents that these would join, however far away they start.
         let reaches_far = matches!(self.traces, TraceChoice::During(_)) || self.plan.limits_joins();
         Some(if reaches_far { near.start.before(PARENT_REACH)..near.end.after(PARENT_REACH) } else { near })
     }

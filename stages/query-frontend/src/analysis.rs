@@ -10,10 +10,10 @@ use std::sync::Arc;
 
 use schemars::JsonSchema;
 use serde::Serialize;
-use vivace_analysis::breakdown::{self, By};
+use vivace_analysis::breakdown::{self, By, Detail};
 use vivace_analysis::llm::{self, SessionsRequest, UsageRequest};
 use vivace_analysis::service_map::Unjoined;
-use vivace_analysis::services::{POINTS_MAX, Parts, Subject};
+use vivace_analysis::services::{POINTS_MAX, Parts, requests_of};
 use vivace_analysis::suggestions::Outcome;
 use vivace_analysis::{
     Scope, differences, environments, errors, facets, heatmap, peers, service_map, services,
@@ -21,12 +21,13 @@ use vivace_analysis::{
 use vivace_api::changes::{Breakdown, Heatmap};
 use vivace_api::differences::Comparison;
 use vivace_api::{Estimate, QueryCheck};
-use vivace_query::QueryError;
+use vivace_query::{Caller, QueryError};
 use vivace_traceql::ast::{Attribute, Body, Kind, MetricsExpr, Pipeline};
 
 use crate::error::ApiError;
 use crate::openapi::{Operation, Parameter};
 use crate::request::ApiRequest;
+use crate::request::max_age::{MAX_AGE, with_max_age};
 use crate::request::params::{END, SINCE, SINCE_OR_HOUR, START};
 use crate::request::sample::{SAMPLE, with_sample_hint};
 use crate::response::headers::describe;
@@ -217,6 +218,7 @@ const PEERS: Operation = Operation {
         START,
         END,
         SINCE_OR_HOUR,
+        MAX_AGE,
         ENVIRONMENT,
     ],
     ..Operation::GET
@@ -234,7 +236,7 @@ async fn peers(request: ApiRequest) -> Summary<peers::Peers> {
         _ => params.duration("duration")?.ok_or_else(|| missing("duration"))?.as_nanos(),
     };
     let nanos = i64::try_from(nanos).unwrap_or(i64::MAX);
-    respond(&request, "peers", |scope| peers::peers(scope, service, name, kind, nanos)).await
+    respond_from_counts(&request, "peers", |scope| peers::peers(scope, service, name, kind, nanos)).await
 }
 
 pub(crate) const SERVICES: Operation = Operation {
@@ -244,6 +246,7 @@ pub(crate) const SERVICES: Operation = Operation {
         START,
         END,
         SINCE_OR_HOUR,
+        MAX_AGE,
         ENVIRONMENT,
         EXTRAPOLATE,
         Parameter::count(
@@ -266,7 +269,10 @@ pub(crate) async fn services(request: ApiRequest) -> Summary<services::Services>
         }
         step => Parts::Step(step),
     };
-    respond(&request, "services", |scope| services::services(scope.extrapolating(extrapolate), parts)).await
+    respond_from_counts(&request, "services", |scope| {
+        services::services(scope.extrapolating(extrapolate), parts)
+    })
+    .await
 }
 
 pub(crate) const SERVICE_MAP: Operation = Operation {
@@ -276,9 +282,11 @@ pub(crate) const SERVICE_MAP: Operation = Operation {
         START,
         END,
         SINCE_OR_HOUR,
+        MAX_AGE,
         ENVIRONMENT,
         EXTRAPOLATE,
         SAMPLE,
+        Parameter::text("service", "Only the calls from and to this service."),
         Parameter::flag(
             "quiet",
             "Does not warn of `unjoined` requests, for a client that shows them itself.",
@@ -290,12 +298,13 @@ pub(crate) const SERVICE_MAP: Operation = Operation {
 pub(crate) async fn service_map(request: ApiRequest) -> Summary<service_map::ServiceMap> {
     let extrapolate = request.params.flag("extrapolate")?;
     let sample = request.params.flag("sample")?;
+    let around = request.params.get("service");
     let unjoined = if request.params.flag("quiet")? { Unjoined::Counted } else { Unjoined::WarnedOf };
 
     let run = |scope: Scope| {
-        service_map::service_map(scope.extrapolating(extrapolate).estimating(sample), unjoined)
+        service_map::service_map(scope.extrapolating(extrapolate).estimating(sample), around, unjoined)
     };
-    respond(&request, "service map", run).await
+    respond_from_counts(&request, "service map", run).await
 }
 
 pub(crate) const ERRORS: Operation = Operation {
@@ -305,6 +314,7 @@ pub(crate) const ERRORS: Operation = Operation {
         START,
         END,
         SINCE_OR_HOUR,
+        MAX_AGE,
         ENVIRONMENT,
         EXTRAPOLATE,
         SAMPLE,
@@ -322,7 +332,7 @@ pub(crate) async fn errors(request: ApiRequest) -> Summary<errors::Errors> {
 
     let run =
         |scope: Scope| errors::errors(scope.extrapolating(extrapolate).estimating(sample), service, limit);
-    respond(&request, "errors", run).await
+    respond_from_counts(&request, "errors", run).await
 }
 
 const BREAKDOWN: Operation = Operation {
@@ -334,6 +344,7 @@ const BREAKDOWN: Operation = Operation {
         START,
         END,
         SINCE_OR_HOUR,
+        MAX_AGE,
         ENVIRONMENT,
         EXTRAPOLATE,
         SAMPLE,
@@ -344,6 +355,10 @@ const BREAKDOWN: Operation = Operation {
             "`operation`, `service`, `version`, `pod`, `caller` or an attribute. `none` makes one row of all spans.",
         ),
         Parameter::count("limit", ROWS_DEFAULT, BREAKDOWN_ROWS_MAX, "The number of rows."),
+        Parameter::flag(
+            "totals",
+            "Makes one step of the whole range, and finds no trends. That is far cheaper.",
+        ),
     ],
     ..Operation::GET
 };
@@ -354,6 +369,7 @@ async fn breakdown(request: ApiRequest) -> Summary<Breakdown> {
     let limit = params.count("limit", ROWS_DEFAULT, BREAKDOWN_ROWS_MAX)? as usize;
     let extrapolate = params.flag("extrapolate")?;
     let sample = params.flag("sample")?;
+    let detail = if params.flag("totals")? { Detail::Totals } else { Detail::Trends };
 
     let default_name = params.get("by").is_none().then_some("operation");
     let names = params.all("by").filter(|name| !matches!(*name, "" | "none")).chain(default_name);
@@ -363,15 +379,15 @@ async fn breakdown(request: ApiRequest) -> Summary<Breakdown> {
     }
 
     let run = |scope: Scope| {
-        breakdown::breakdown(scope.extrapolating(extrapolate).estimating(sample), subject, by, limit)
+        breakdown::breakdown(scope.extrapolating(extrapolate).estimating(sample), subject, by, limit, detail)
     };
-    respond(&request, "breakdown", run).await
+    respond_from_counts(&request, "breakdown", run).await
 }
 
 const HEATMAP: Operation = Operation {
     path: "/api/metrics/heatmap",
     summary: "Spans by their start and duration",
-    parameters: &[SPANS, REQUESTS_OF, START, END, SINCE_OR_HOUR, ENVIRONMENT, EXTRAPOLATE, SAMPLE],
+    parameters: &[SPANS, REQUESTS_OF, START, END, SINCE_OR_HOUR, MAX_AGE, ENVIRONMENT, EXTRAPOLATE, SAMPLE],
     ..Operation::GET
 };
 
@@ -381,18 +397,21 @@ async fn heatmap(request: ApiRequest) -> Summary<Heatmap> {
     let subject = subject(&request).await?;
 
     let run = |scope: Scope| heatmap::heatmap(scope.extrapolating(extrapolate).estimating(sample), subject);
-    respond(&request, "heatmap", run).await
+    respond_from_counts(&request, "heatmap", run).await
 }
 
 const ENVIRONMENTS: Operation = Operation {
     path: "/api/metrics/environments",
     summary: "The environments that have spans",
-    parameters: &[START, END, SINCE_OR_HOUR],
+    parameters: &[START, END, SINCE_OR_HOUR, MAX_AGE],
     ..Operation::GET
 };
 
 async fn environments(request: ApiRequest) -> Summary<environments::Environments> {
-    respond(&request, "environments", |scope| environments::environments(scope.in_environment(None))).await
+    respond_from_counts(&request, "environments", |scope| {
+        environments::environments(scope.in_environment(None))
+    })
+    .await
 }
 
 const PAGE_SETTINGS: Operation = Operation {
@@ -465,7 +484,28 @@ async fn llm_usage(request: ApiRequest) -> Summary<llm::Usage> {
 
 /// Runs an analysis of the request's time range, and answers in JSON.
 async fn respond<T: Serialize + Send + 'static, F: Future<Output = Result<T, QueryError>> + Send>(
-    ApiRequest { api, caller, params, .. }: &ApiRequest,
+    request: &ApiRequest,
+    name: &str,
+    analysis: impl FnOnce(Scope) -> F + Send,
+) -> Summary<T> {
+    respond_to(&request.caller, request, name, analysis).await
+}
+
+/// The same for an analysis that counts can answer, so that its route has [`MAX_AGE`].
+async fn respond_from_counts<
+    T: Serialize + Send + 'static,
+    F: Future<Output = Result<T, QueryError>> + Send,
+>(
+    request: &ApiRequest,
+    name: &str,
+    analysis: impl FnOnce(Scope) -> F + Send,
+) -> Summary<T> {
+    respond_to(&with_max_age(&request.caller, &request.params)?, request, name, analysis).await
+}
+
+async fn respond_to<T: Serialize + Send + 'static, F: Future<Output = Result<T, QueryError>> + Send>(
+    caller: &Caller,
+    ApiRequest { api, params, .. }: &ApiRequest,
     name: &str,
     analysis: impl FnOnce(Scope) -> F + Send,
 ) -> Summary<T> {
@@ -494,11 +534,11 @@ async fn search(ApiRequest { api, caller, params, .. }: &ApiRequest) -> Result<O
 }
 
 /// The requests of `service`, or the spans of `q`; without either, all spans.
-async fn subject(request: &ApiRequest) -> Result<Subject, ApiError> {
+async fn subject(request: &ApiRequest) -> Result<Pipeline, ApiError> {
     match (request.params.get("service"), search(request).await?) {
         (Some(_), Some(_)) => Err(invalid("give either service or q".into())),
-        (Some(name), None) => Ok(Subject::Requests(name.to_owned())),
-        (None, spans) => Ok(Subject::of(spans.unwrap_or_else(|| Pipeline::filter([])))),
+        (Some(name), None) => Ok(requests_of(name)),
+        (None, spans) => Ok(spans.unwrap_or_else(|| Pipeline::filter([]))),
     }
 }
 

@@ -1,6 +1,7 @@
 //! Reads requests: their caller, parameters and trace ids.
 
 pub(crate) mod lookup;
+pub(crate) mod max_age;
 pub(crate) mod params;
 pub(crate) mod sample;
 pub(crate) mod tenants;

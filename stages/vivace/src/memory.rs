@@ -136,7 +136,11 @@ mod tests {
         let stages: Vec<_> =
             STAGES.iter().copied().filter(|stage| [ALL, stage.name].contains(&name)).collect();
         let brokers = if kafka { "kafka:9092" } else { "" };
-        let variables = [("VIVACE_KAFKA_BROKERS", brokers), ("VIVACE_TOPICS_PARTITIONS", "16")];
+        let variables = [
+            ("VIVACE_KAFKA_BROKERS", brokers),
+            ("VIVACE_TOPICS_PARTITIONS", "16"),
+            ("VIVACE_MEMORY_LIMIT", &format!("{limit_mib}MiB")),
+        ];
         let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));
         let (mut settings, _) = Settings::load(Environment::new(variables)).unwrap();
         let limit = Limit { bytes: ByteSize::mib(limit_mib), source: LimitSource::Cgroup };
@@ -173,13 +177,21 @@ mod tests {
     }
 
     #[test]
-    fn on_a_large_machine_settings_are_what_they_say() {
+    fn a_large_limit_reduces_no_setting_and_enlarges_the_open_blocks() {
         let (settings, shares) = started(ALL, 24 << 10, true);
         assert!(!shares.is_scaled());
-        assert_eq!(settings.ingester.memory_bytes_max, ByteSize::mib(384));
+        assert_eq!(settings.ingester.memory_bytes_max, ByteSize::mib(8 << 10));
         assert_eq!(shares.of(Part::Recent).setting, "VIVACE_INGESTER_MEMORY_BYTES_MAX");
         // Sixteen partitions: what their readers hold is bounded together.
         assert!(settings.kafka.fetch_bytes_max < ByteSize::mib(2));
+    }
+
+    #[test]
+    fn memory_that_is_set_does_not_grow_with_the_limit() {
+        let variables = [("VIVACE_MEMORY_LIMIT", "6GiB"), ("VIVACE_INGESTER_MEMORY_BYTES_MAX", "384MiB")];
+        let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let (settings, _) = Settings::load(Environment::new(variables)).unwrap();
+        assert_eq!(settings.ingester.memory_bytes_max, ByteSize::mib(384));
     }
 
     #[test]

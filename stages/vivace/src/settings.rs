@@ -3,7 +3,7 @@
 pub(crate) mod sections;
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context;
@@ -12,7 +12,7 @@ use tracing::warn;
 use vivace_block::ReaderConfig;
 use vivace_disk::DiskLimit;
 use vivace_log::{KafkaConfig, LocalConfig, LogConfig, TopicsConfig};
-use vivace_memory::MemoryConfig;
+use vivace_memory::{Limit, LimitSource, MemoryConfig};
 use vivace_model::settings;
 use vivace_runtime::{AllowedHosts, ConfigError, Environment, ServerOptions, Setting, TelemetryConfig};
 use vivace_spans::BlockConfig;
@@ -142,11 +142,24 @@ impl Settings {
         RETIRED.iter().for_each(|(variable, _)| environment.leave_out(variable));
         listen_by_default(&mut environment);
         name_by_prefix(&mut environment);
-        let settings = Self::read(&mut environment)?;
+        let mut settings = Self::read(&mut environment)?;
+        if environment.value("VIVACE_INGESTER_MEMORY_BYTES_MAX").is_none() {
+            settings.grow_ingester_memory();
+        }
         settings
             .agree()
             .map_err(|problem| ConfigError::Invalid { prefix: ProcessConfig::PREFIX, problem })?;
         Ok((settings, environment.finish()?))
+    }
+
+    /// An ingester that seals its blocks early for lack of memory causes more merges. A machine's memory is shared
+    /// with other programs, so only a limit of this process counts.
+    fn grow_ingester_memory(&mut self) {
+        let limit = Limit::detect(self.memory.limit, Path::new("/"));
+        if matches!(limit.source, LimitSource::Setting | LimitSource::Cgroup) {
+            let memory = &mut self.ingester.memory_bytes_max;
+            memory.0 = memory.0.max(limit.bytes.0 / 3);
+        }
     }
 
     /// The settings of the log.

@@ -10,11 +10,11 @@ use vivace_model::Partition;
 use vivace_model::time_units::{DAY, HOUR, MINUTE, SECOND};
 use vivace_proto::otlp::trace::{ResourceSpans, Span, TracesData};
 
-use super::dice::Dice;
 use super::pods::{CLOCK_ERROR, Pod, UPLOAD_DELAY_SECONDS_MAX};
 use super::team::{MIDNIGHT, PARTITIONS, Period, Team};
 use super::templates::{Ids, Template, TemplateSpan, Templates, put_field};
 use super::untidy::string;
+use crate::stack::dice::Dice;
 
 const ROOTLESS_ONE_IN: u64 = 200;
 /// These traces are slower by a factor with a Pareto distribution.

@@ -19,7 +19,7 @@ use super::team::{PARTITIONS, Period, Team};
 use crate::CpuSeconds;
 
 /// The copied day has only this partition.
-pub(super) const COPIED_PARTITION: Partition = Partition(0);
+const COPIED_PARTITION: Partition = Partition(0);
 /// Each thread has a final block in memory, which takes gigabytes.
 const THREADS_MAX: usize = 4;
 

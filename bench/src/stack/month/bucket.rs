@@ -3,7 +3,8 @@
 //! The earlier days of a month are copies of one partition's day. Blocks and digests have absolute times, so the copies
 //! cannot move to other days. Instead, each gets a partition of its own, four for each day: the ledger lists the blocks
 //! there under another date, with the same catalog. The proxy finds a file by its name, while all caches know it by its
-//! path. So a query reads each copy as it would read a partition of another day.
+//! path. So a query reads each copy as it would read a partition of another day. The four copies of a day share one
+//! count file, as a real day has. Unlike those of real days, all these files are read by one job.
 
 use std::collections::HashMap;
 use std::fs;
@@ -13,23 +14,26 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use anyhow::Result;
+use object_store::local::LocalFileSystem;
 use object_store::path::Path as Key;
 use object_store::{ObjectStore, ObjectStoreExt};
 use tokio::sync::Semaphore;
+use vivace_block::{BlockReader, ReaderConfig};
+use vivace_counts::{CountsFolder, Original};
 use vivace_integration_tests::Stage;
 use vivace_ledger::BlockMeta;
 use vivace_log::{KafkaConfig, KafkaLog, Log, NewRecord};
-use vivace_model::{Partition, Sharding, UnixNanos};
+use vivace_model::{Partition, Sharding, TenantId, UnixNanos};
 
-use super::blocks::{Blocks, COPIED_PARTITION};
-use super::digests::Digests;
+use super::blocks::Blocks;
+use super::digests::{COUNTS, Digests, FIRST_COPY, in_first_copy};
 use super::question::{Measured, Question};
-use super::subject::{files_below, list};
+use super::subject::{files_below, link_all, list};
 use super::team::{DAY_SECONDS, MIDNIGHT, PARTITIONS};
-use crate::Payload;
 use crate::stack::data_set::TOPIC;
 use crate::stack::installation::{Installation, Pod};
 use crate::stack::readers::Readers;
+use crate::{Payload, fresh};
 
 /// An installation whose bucket has all blocks and digests, and whose ingester has the recent data.
 pub(super) struct Bucket<'a> {
@@ -57,9 +61,15 @@ impl<'a> Bucket<'a> {
             let folder = if partition < PARTITIONS {
                 digests.of_all.join(TOPIC).join(partition.to_string())
             } else {
-                digests.of_copied_day.join(TOPIC).join(COPIED_PARTITION.0.to_string())
+                digests.of_copied_day.join(TOPIC).join(FIRST_COPY.0.to_string())
             };
-            add_digests(&folder, partition, &store, &mut files).await?;
+            add_digests(&folder, &partition.to_string(), &store, &mut files).await?;
+        }
+
+        // Earlier releases have no counts.
+        if digests.of_all.join(TOPIC).join(COUNTS).exists() {
+            let folder = Box::pin(counts_with_copies(blocks, digests, installation.partitions)).await?;
+            add_digests(&folder, COUNTS, &store, &mut files).await?;
         }
 
         let mut ingester = installation.start_stage(Stage::Ingester, &[]).await?;
@@ -143,10 +153,39 @@ fn with_copies(blocks: &Blocks, partitions: u32) -> Vec<BlockMeta> {
     listed
 }
 
-/// Uploads the catalogs of a folder as those of a partition, and leaves the digests to the proxy.
+/// Makes a folder with the counts of the live blocks and of the copies.
+async fn counts_with_copies(blocks: &Blocks, digests: &Digests, partitions: u32) -> Result<PathBuf> {
+    let tenant = TenantId::default();
+    let (store, folder) = store_with_counts(&digests.of_all)?;
+
+    let further = Vec::from_iter((PARTITIONS..partitions).map(Partition));
+    let (days, _) = further.as_chunks::<{ PARTITIONS as usize }>();
+    if !days.is_empty() {
+        let (of_copied_day, _) = store_with_counts(&digests.of_copied_day)?;
+        let original = Original {
+            blocks: &Vec::from_iter(blocks.copied.iter().map(in_first_copy)),
+            folder: &CountsFolder::new(&of_copied_day, TOPIC, &tenant),
+            reader: &BlockReader::new(of_copied_day, ReaderConfig::default(), Default::default()),
+        };
+        original.copy(&store, &CountsFolder::new(&store, TOPIC, &tenant), days).await?;
+    }
+    Ok(folder)
+}
+
+/// A new store with the counts among some digests, and their folder in it.
+fn store_with_counts(digests: &Path) -> Result<(Arc<dyn ObjectStore>, PathBuf)> {
+    let root = digests.with_extension("store");
+    fresh(&root)?;
+
+    let folder = root.join("digests").join(TOPIC).join(COUNTS);
+    link_all(&digests.join(TOPIC).join(COUNTS), &folder)?;
+    Ok((Arc::new(LocalFileSystem::new_with_prefix(root)?), folder))
+}
+
+/// Uploads the catalogs of a folder as those of a partition or of counts, and leaves the digests to the proxy.
 async fn add_digests(
     folder: &Path,
-    partition: u32,
+    partition: &str,
     store: &dyn ObjectStore,
     files: &mut HashMap<String, PathBuf>,
 ) -> Result<()> {

@@ -1,22 +1,33 @@
-//! Lets a binary make its digests of the blocks, and keeps them with what they have cost. It knows none of their
-//! formats.
+//! Lets a binary make its digests and counts of the blocks, and keeps them with what they have cost.
 //!
 //! They are made in two steps: those of all live blocks, and those of the day that the month copies.
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use anyhow::{Result, ensure};
+use object_store::ObjectStore;
+use object_store::local::LocalFileSystem;
 use serde::{Deserialize, Serialize};
-use vivace_ledger::BlockMeta;
-use vivace_model::BlockId;
+use vivace_block::{BlockReader, ReaderConfig};
+use vivace_counts::{Dependencies, count_all};
+use vivace_ledger::{BlockMeta, Chain};
+use vivace_memory::Governor;
+use vivace_model::{BlockId, Partition, Random, Sharding, SystemClock, TenantId};
 
-use super::subject::{Subject, files_below, link_all};
+use super::subject::{Subject, files_below, link_all, partitions_of};
+use super::team::PARTITIONS;
 use crate::fresh;
 use crate::process::{IDLE, metric, wait_idle};
+use crate::stack::data_set::TOPIC;
 use crate::stack::table::Row;
 use crate::stored::live_blocks;
 
+/// The folder of counts, beside those of the partitions' digests.
+pub(super) const COUNTS: &str = "counts";
+/// The copied day is counted in this partition, because counts tell a search where its slowest traces are.
+pub(super) const FIRST_COPY: Partition = Partition(PARTITIONS);
 /// Replaced files are deleted at once, so that the folder has only live ones.
 const NO_GRACE: [(&str, &str); 2] = [("VIVACE_COMPACTOR_GRACE", "0s"), ("VIVACE_COMPACTOR_LOOK_EVERY", "1s")];
 /// How often a compactor may be idle although it has a backlog.
@@ -44,13 +55,13 @@ impl Digests {
         if again {
             fresh(&folder)?;
         }
-        let digests = Self { of_copied_day: folder.join("copied"), of_all: folder.join("all") };
+        let digests = Self { of_copied_day: folder.join("first-copy"), of_all: folder.join("all") };
 
         let blocks = subject.blocks;
         let Step { cpu_seconds, peak_bytes, .. } =
             Step::ensure(subject, &blocks.live, &digests.of_all).await?;
         if !blocks.copied.is_empty() {
-            let copied: Vec<_> = blocks.copied.iter().chain([&blocks.stand_in]).cloned().collect();
+            let copied: Vec<_> = blocks.copied.iter().chain([&blocks.stand_in]).map(in_first_copy).collect();
             Step::ensure(subject, &copied, &digests.of_copied_day).await?;
         }
 
@@ -80,6 +91,31 @@ impl Digests {
     }
 }
 
+/// A block of the copied day, as it is counted.
+pub(super) fn in_first_copy(block: &BlockMeta) -> BlockMeta {
+    BlockMeta { partition: FIRST_COPY, sharding: Sharding::all(PARTITIONS + 1), ..block.clone() }
+}
+
+/// Merges the last count files of each day. A compactor waits with that until they are old.
+async fn settle_counts(folder: &Path, partitions: u32) -> Result<()> {
+    let store: Arc<dyn ObjectStore> = Arc::new(LocalFileSystem::new_with_prefix(folder)?);
+    let mut states = Vec::new();
+    for partition in (0..partitions).map(Partition) {
+        states.push(Chain::new(Arc::clone(&store), TOPIC, partition, Arc::new(SystemClock)).load().await?);
+    }
+
+    let dependencies = Dependencies {
+        reader: BlockReader::new(Arc::clone(&store), ReaderConfig::default(), Default::default()),
+        store,
+        clock: Arc::new(SystemClock),
+        random: Random::from_system(),
+        memory: Governor::unlimited(),
+        attributes: Vec::new(),
+    };
+    count_all(&dependencies, &TenantId::default(), &states).await?;
+    Ok(())
+}
+
 impl Step {
     /// Makes the digests of these blocks, unless the folder has them.
     async fn ensure(subject: &Subject<'_>, blocks: &[BlockMeta], folder: &Path) -> Result<Self> {
@@ -95,7 +131,9 @@ impl Step {
 
         eprintln!("making {}", folder.display());
         subject.install(blocks, None).await?;
-        let server = subject.start(&NO_GRACE).await?;
+        let partitions = partitions_of(blocks).to_string();
+        let settings = [&NO_GRACE[..], &[("VIVACE_TOPICS_PARTITIONS", partitions.as_str())]].concat();
+        let server = subject.start(&settings).await?;
 
         for pauses in 0.. {
             wait_idle(IDLE, || Ok(server.cpu()?.total())).await?;
@@ -108,6 +146,10 @@ impl Step {
         let step = Self { blocks: ids, cpu_seconds: server.cpu()?.total(), peak_bytes: server.peak_bytes()? };
         server.kill()?;
         ensure!(live_blocks(&subject.store())?.len() == blocks.len(), "the compactor has merged blocks");
+
+        if subject.store().join("digests").join(TOPIC).join(COUNTS).exists() {
+            Box::pin(settle_counts(&subject.store(), partitions_of(blocks))).await?;
+        }
 
         fresh(folder)?;
         link_all(&subject.store().join("digests"), folder)?;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use clap::{Args, Parser, ValueEnum, value_parser};
+use clap::{Args, ValueEnum, value_parser};
 
 use super::team::{PARTITIONS, RATE_MIN, Shape, Team};
 use crate::stack::data_set::TEAM_RATE;
@@ -125,17 +125,7 @@ impl Month {
 
     /// The options of `vivace-bench stack` for a binary.
     pub(super) fn stack(&self, binary: &Binary, own: &[(&str, &str)]) -> Result<Stack> {
-        let defaults = Stack::try_parse_from(["stack", &format!("--binary={}", binary.path.display())])?;
-        let settings = with_settings(own, &self.settings);
-        Ok(Stack { delay: self.delay, data: self.data.join("ingest"), settings, ..defaults })
+        let defaults = Stack::with_settings(binary, own, &self.settings)?;
+        Ok(Stack { delay: self.delay, data: self.data.join("ingest"), ..defaults })
     }
-}
-
-/// Those of the command line come last, so that they override the benchmark's own.
-pub(super) fn with_settings(
-    own: &[(&str, &str)],
-    command_line: &[(String, String)],
-) -> Vec<(String, String)> {
-    let own = own.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
-    own.chain(command_line.iter().cloned()).collect()
 }

@@ -4,7 +4,7 @@ use vivace_model::time_units::{HOUR, SECOND};
 use vivace_proto::otlp::resource::Resource;
 use vivace_testkit::attribute;
 
-use super::dice::Dice;
+use crate::stack::dice::Dice;
 
 /// The first services of each shape, so that both get the same questions.
 pub(super) const SHOP_SERVICES: [&str; 8] =

@@ -103,7 +103,11 @@ impl Question {
     pub(super) async fn ask(&self, client: &Client, whole: &Range<u64>) -> Result<Answer> {
         let mut client = client.clone();
         client.timeout = ANSWER_TIMEOUT;
-        let range = last(whole, if self.is_of_last_hour { HOUR_SECONDS } else { u64::MAX });
+        let mut range = last(whole, if self.is_of_last_hour { HOUR_SECONDS } else { u64::MAX });
+        if self.aim == Aim::Page {
+            // The page begins its ranges at a period of the counts.
+            range.start -= range.start % if self.is_of_last_hour { 60 } else { HOUR_SECONDS };
+        }
 
         let send_all = async |requests: &[Request]| {
             try_join_all(requests.iter().map(|request| request.send(&client, &range))).await

@@ -17,7 +17,7 @@ const SERIES: &str = "/api/metrics/query_range";
 const RATE: &str = "{ } | rate() by (resource.service.name)";
 const ROUTE_P95: &str = "{ kind = server } | quantile_over_time(duration, .95) by (span.http.route)";
 const OF_SERVICE: &str = r#"{ resource.service.name = "inventory" }"#;
-const FIRST_REQUESTS: &str = r#"{ nestedSetParent < 0 && span.db.system.name = nil && span.db.system = nil
+const FIRST_REQUESTS: &str = r#"{ nestedSetParent < 0 && (span:request || span:call = "remote")
     && (span.messaging.operation.type = nil || span.messaging.operation.type != "receive")
     && (span.messaging.operation = nil || span.messaging.operation != "receive") }"#;
 const QUEUES: &str = "{ kind = producer || kind = consumer } | count_over_time() \
@@ -212,43 +212,50 @@ fn pages() -> Vec<Question> {
     let get = |path| Request::new(path, None);
     let page = |name, path| Question { check: Check::None, ..question(name, path, None, Aim::Page) };
 
-    let environments = get("/api/metrics/environments");
+    let environments = get("/api/metrics/environments?maxAge=30s");
     let service_names = Request {
         seconds_max: HOUR_SECONDS,
         ..get("/api/v2/search/tag/resource.service.name/values?limit=500")
     };
-    let queues = Request { seconds_max: 15 * 60, ..Request::new("/api/metrics/query", Some(QUEUES)) };
+    let queues =
+        Request { seconds_max: 15 * 60, ..Request::new("/api/metrics/query?maxAge=30s", Some(QUEUES)) };
 
     let start_page = Question {
         beside: vec![
-            get("/api/metrics/errors?extrapolate=true&limit=100&sample=true"),
+            get("/api/metrics/errors?extrapolate=true&limit=100&sample=true&maxAge=30s"),
             Request::new(
-                "/api/metrics/breakdown?extrapolate=true&by=service&by=operation&limit=8&sample=true",
+                "/api/metrics/breakdown?extrapolate=true&by=service&by=operation&limit=8&sample=true&maxAge=30s",
                 Some(FIRST_REQUESTS),
             ),
-            Request::new("/api/explain", Some("{ nestedSetParent < 0 }")),
+            Request::new("/api/explain?maxAge=30s", Some("{ nestedSetParent < 0 }")),
             environments.clone(),
         ],
         after: vec![service_names.clone()],
-        ..page("the start page", "/api/changes?extrapolate=true")
+        ..page("the start page", "/api/changes?extrapolate=true&maxAge=30s")
     };
     let service_page = Question {
         beside: vec![
-            get("/api/metrics/errors?service=inventory&extrapolate=true&limit=100&sample=true"),
-            get("/api/metrics/service-map?extrapolate=true&quiet=true&sample=true"),
+            get("/api/metrics/errors?service=inventory&extrapolate=true&limit=100&sample=true&maxAge=30s"),
+            get(
+                "/api/metrics/service-map?extrapolate=true&quiet=true&sample=true&service=inventory&maxAge=30s",
+            ),
             environments,
         ],
         after: vec![
-            get("/api/metrics/heatmap?service=inventory&sample=true"),
-            get(
-                "/api/metrics/breakdown?extrapolate=true&service=inventory&by=operation&limit=15&sample=true",
-            ),
+            get("/api/metrics/heatmap?service=inventory&sample=true&maxAge=30s"),
+            get("/api/metrics/breakdown?extrapolate=true&service=inventory&by=operation&limit=15\
+                 &sample=true&maxAge=30s"),
             service_names,
             queues,
         ],
-        ..page("a service's page", "/api/changes?extrapolate=true&service=inventory")
+        ..page("a service's page", "/api/changes?extrapolate=true&service=inventory&maxAge=30s")
     };
-    vec![of_last_hour(&start_page), start_page, of_last_hour(&service_page), service_page]
+    let without_incidents = Question {
+        name: "the start page without incidents".to_owned(),
+        request: get("/api/metrics/services?extrapolate=true&step=6h&maxAge=30s"),
+        ..start_page.clone()
+    };
+    vec![of_last_hour(&start_page), start_page, without_incidents, of_last_hour(&service_page), service_page]
 }
 
 /// A question of one request, whose answer no release may change.

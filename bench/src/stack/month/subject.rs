@@ -11,10 +11,9 @@ use vivace_ledger::BlockMeta;
 use vivace_model::{Clock, SystemClock};
 
 use super::blocks::Blocks;
-use super::options::with_settings;
 use super::team::{LEVEL_MAX, MIDNIGHT, PARTITIONS, Team};
 use crate::stack::data_set::write_ledger;
-use crate::stack::options::Binary;
+use crate::stack::options::{Binary, with_settings};
 use crate::{Server, fresh};
 
 /// Recent data stays recent during a run.
@@ -44,7 +43,7 @@ impl Subject<'_> {
         if let Some(digests) = digests {
             link_all(digests, &store.join("digests"))?;
         }
-        list(blocks, PARTITIONS, &LocalFileSystem::new_with_prefix(store)?).await
+        list(blocks, partitions_of(blocks), &LocalFileSystem::new_with_prefix(store)?).await
     }
 
     /// The store of its data folder.
@@ -79,6 +78,11 @@ impl Subject<'_> {
 
         Server::start(&self.binary.path, &self.data_folder(), &settings).await
     }
+}
+
+/// The number of partitions of an installation with these blocks.
+pub(super) fn partitions_of(blocks: &[BlockMeta]) -> u32 {
+    blocks.iter().map(|block| block.partition.0 + 1).fold(PARTITIONS, u32::max)
 }
 
 /// Writes the ledger of a store that has these blocks.

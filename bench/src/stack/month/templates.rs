@@ -11,9 +11,9 @@ use vivace_proto::otlp::trace::span::SpanKind;
 use vivace_proto::otlp::trace::{ScopeSpans, Span};
 use vivace_sample::{Options, Shop};
 
-use super::dice::Dice;
 use super::team::{PARTITIONS, Shape, Team};
 use super::untidy::{self, MESSAGE_NUMBER, ORDER_ID, REQUEST_ID, SESSION_ID, Sent, Spreader, USER_ID};
+use crate::stack::dice::Dice;
 
 /// Several times the traces of a row group, so that it compresses like one of different traces.
 const TEMPLATES_MAX: u64 = 8000;

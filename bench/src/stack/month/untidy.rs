@@ -10,8 +10,8 @@ use vivace_proto::otlp::trace::status::StatusCode;
 use vivace_proto::otlp::trace::{Span, TracesData};
 use vivace_testkit::{array_value, attribute};
 
-use super::dice::Dice;
 use super::pods::SHOP_SERVICES;
+use crate::stack::dice::Dice;
 
 /// Each trace gets its own ids in place of these, and of all strings that look like them.
 pub(super) const REQUEST_ID: &str = "req-0000000000000000";

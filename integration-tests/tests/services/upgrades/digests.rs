@@ -1,5 +1,5 @@
-//! Query-frontends and queriers of two versions give the same answers in each mix: while digests are fresh, after the
-//! previous version has merged and redacted their blocks, and after the current one has made them again.
+//! Query-frontends and queriers of two versions give the same answers in each mix: while digests and counts are fresh,
+//! after the previous version has merged and redacted their blocks, and after the current one has remade them.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -9,12 +9,13 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use futures::TryStreamExt;
-use serde_json::{Value, json};
+use serde_json::Value;
 use vivace_integration_tests::{
     Acknowledged, Cluster, SHOP_SECONDS, Sender, Stage, Vivace, all_stored_once, bounded, eventually,
     read_ledger,
 };
 use vivace_model::TraceId;
+use vivace_query::PLAIN_ROLES;
 use vivace_sample::{Options, Shop};
 
 use super::{BLOCK_AGE, TEST_LIMIT, knows_layouts, previous_binary, restart};
@@ -61,6 +62,14 @@ async fn upgrade_and_roll_back() -> Result<()> {
     bucket.operate(None, &["audit", "--deep"]).await
 }
 
+/// The compared fields of the items of an answer.
+#[derive(Clone, Debug)]
+struct Answer {
+    items: Vec<Vec<Value>>,
+    /// Whether it is a map that warns of queriers without roles. These find only the calls between services.
+    lacks_dependencies: bool,
+}
+
 /// One partition, and all that was sent to it.
 struct Bucket {
     cluster: Cluster,
@@ -85,7 +94,7 @@ impl Bucket {
     async fn store_and_merge(&mut self, binary: Option<&Path>) -> Result<()> {
         self.compactor.sigterm().await?;
         let (seed, store) = (self.sent.span_count() as u64, self.cluster.store()?);
-        // The traces cover some hours, as calls are counted only for hours that have ended.
+        // The traces cover some hours, so that a redaction leaves some windows of the counts valid.
         let mut shop =
             Shop::new(Options { seed, trace_interval: Duration::from_secs(120), ..Options::default() });
         let mut sender = Sender::new(&self.cluster.distributor.otlp_grpc(), &self.sent)?;
@@ -107,7 +116,7 @@ impl Bucket {
         .await
     }
 
-    /// Waits until the current compactor has replaced stale digests, and returns the new ones.
+    /// Waits until the current compactor has replaced stale digests and counts, and returns the new ones.
     async fn make_digests(&mut self, stale: &BTreeSet<String>) -> Result<BTreeSet<String>> {
         restart(&mut self.compactor, None).await?;
         let store = self.cluster.store()?;
@@ -115,14 +124,18 @@ impl Bucket {
             let files = store.list(Some(&"digests".into())).map_ok(|file| file.location.to_string());
             let mut digests: BTreeSet<_> = files.try_collect().await?;
             digests.retain(|path| path.ends_with(".digest"));
+            let (counts, digests): (BTreeSet<_>, BTreeSet<_>) =
+                digests.into_iter().partition(|path| path.contains("/counts/"));
+            ensure!(!digests.is_subset(stale), "the digest of the block is missing");
             ensure!(
-                digests.difference(stale).count() >= 2,
-                "the digest of the block or of its calls is missing"
+                !counts.is_empty() && counts.is_disjoint(stale),
+                "the counts have not settled: {counts:?}"
             );
+
             // If a day has ended meanwhile, its block may still have its digest.
             let days: usize = read_ledger(&store).await?.values().map(|chain| chain.live.len()).sum();
             ensure!(digests.is_disjoint(stale) || days > 1, "a stale digest is among {digests:?}");
-            Ok(digests)
+            Ok(&digests | &counts)
         })
         .await
     }
@@ -144,13 +157,19 @@ impl Bucket {
             let mix = format!("query-frontend {frontend:?}, querier {querier:?}");
             let answers = self.answers().await.context(mix.clone())?;
             for (expected, found) in first.get_or_insert_with(|| answers.clone()).iter().zip(&answers) {
-                ensure!(found == expected, "{mix}: {found}, but the first mix had {expected}");
+                let may_lack_items = found.lacks_dependencies && frontend != querier;
+                let is_part = found.items.iter().all(|item| expected.items.contains(item));
+                ensure!(
+                    found.items == expected.items || (may_lack_items && is_part),
+                    "{mix}: {found:?}, but the first mix had {expected:?}"
+                );
             }
         }
         Ok(())
     }
 
     /// With digests, a new querier learns that an id is absent by one small read. Without, it reads the small block.
+    /// With counts, it scans few spans to count all.
     async fn uses_digests(&mut self) -> Result<()> {
         restart(&mut self.cluster.querier, None).await?;
         restart(&mut self.cluster.frontend, None).await?;
@@ -158,11 +177,17 @@ impl Bucket {
             self.cluster.frontend.client().get(&format!("/api/v2/traces/{}", "7e".repeat(16))).send().await?;
         let bytes: u64 = answer.cost("store_bytes")?;
         ensure!(bytes < 30_000, "a lookup has read {bytes} bytes");
+
+        let api = self.cluster.frontend.client();
+        let count: Value =
+            api.get("/api/metrics/query?q={ } | count_over_time()").during(&DAY).send().await?.json()?;
+        let scanned: usize = count["metrics"]["inspectedSpans"].as_str().unwrap_or("0").parse()?;
+        ensure!(scanned < self.sent.span_count() / 10, "a count has scanned {scanned} spans");
         Ok(())
     }
 
     /// Compares the count and some traces with what was sent, and returns the answers to the other queries.
-    async fn answers(&self) -> Result<Vec<Value>> {
+    async fn answers(&self) -> Result<Vec<Answer>> {
         let api = self.cluster.frontend.client();
         let removed = self.redacted.map_or(0, |trace| self.sent.acknowledged_of(trace).len());
         let count = api.count("{ } | count_over_time()", DAY).await?;
@@ -181,8 +206,10 @@ impl Bucket {
             let items = answer[list].as_array().filter(|items| !items.is_empty());
             let items = items.with_context(|| format!("{path} found nothing"))?.iter();
             let items: Vec<Vec<_>> =
-                items.map(|item| fields.iter().map(|field| &item[field]).collect()).collect();
-            answers.push(json!({ path: items }));
+                items.map(|item| fields.iter().map(|field| item[field].clone()).collect()).collect();
+            let has_plain_roles =
+                answer["message"].as_str().is_some_and(|message| message.contains(PLAIN_ROLES));
+            answers.push(Answer { items, lacks_dependencies: list == "edges" && has_plain_roles });
         }
         Ok(answers)
     }

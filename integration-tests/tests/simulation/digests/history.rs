@@ -27,8 +27,8 @@ const HOUR: Duration = Duration::from_secs(3600);
 const RETENTION: Duration = Duration::from_secs(4 * 24 * 3600);
 /// Traces of a round.
 const TRACES: usize = 120;
-/// The compactor has done all that is due after this time.
-const COMPACTION: Duration = Duration::from_secs(40);
+/// The compactor has done all that is due after this time, also the recounts that wait until a window is quiet.
+const COMPACTION: Duration = Duration::from_secs(120);
 
 /// A bucket with its writers.
 pub(super) struct History {

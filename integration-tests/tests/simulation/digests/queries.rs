@@ -70,6 +70,7 @@ const GROUPS: &[&str] = &[
     "by (resource.deployment.environment.name)",
 ];
 const SERIES: &[&str] = &["query_range?step=1h&", "query_range?step=$STEP&", "query_range?", "query?"];
+const ROLES: &[&str] = &["span:request", "span:origin", "span:call"];
 const SUMMARIES: &[&str] = &[
     "/api/metrics/services?",
     "/api/metrics/services?step=1h&extrapolate=true",
@@ -117,6 +118,8 @@ pub(super) enum QueryKind {
     Lookup,
     Search,
     Series,
+    /// The sum of a count by role.
+    Total,
     Summary,
     Calls,
     Errors,
@@ -127,16 +130,18 @@ pub(super) enum QueryKind {
 
 /// A request.
 pub(super) struct Query {
+    kind: QueryKind,
     /// Not yet escaped.
     url: String,
     mask: Option<&'static str>,
 }
 
 impl QueryKind {
-    pub(super) const ALL: [Self; 9] = [
+    pub(super) const ALL: [Self; 10] = [
         Self::Lookup,
         Self::Search,
         Self::Series,
+        Self::Total,
         Self::Summary,
         Self::Calls,
         Self::Errors,
@@ -144,6 +149,14 @@ impl QueryKind {
         Self::Names,
         Self::Values,
     ];
+
+    /// Whether counts answer it, rather than the digests of partitions.
+    pub(super) const fn uses_counts(self) -> bool {
+        matches!(
+            self,
+            Self::Series | Self::Total | Self::Summary | Self::Calls | Self::Errors | Self::Slowest
+        )
+    }
 
     /// A plain query is the most common one of its kind, over all days and without a mask.
     pub(super) fn query(self, history: &History, is_plain: bool, dice: &mut ChaCha8Rng) -> Query {
@@ -160,6 +173,7 @@ impl QueryKind {
                     [SERIES, FILTERS, FUNCTIONS, GROUPS, hints].map(any);
                 format!("/api/metrics/{route}q={filter} | {function} {groups} {hint}")
             }
+            Self::Total => format!("/api/metrics/query?q={{ }} | count_over_time() by ({})", any(ROLES)),
             Self::Summary => any(SUMMARIES).into(),
             Self::Calls => any(CALLS).into(),
             Self::Errors => any(ERRORS).into(),
@@ -185,7 +199,11 @@ impl QueryKind {
             url.replace('#', &number.to_string()).replace("$ID", &id.to_string()).replace("$STEP", &step);
         // A caller with a mask may not read parents.
         let has_mask = !is_plain && dice.random_bool(0.3) && !url.contains("parent.");
-        Query { url: format!("{url}&start={start}&end={end}"), mask: has_mask.then(|| one_of(MASKS, dice)) }
+        Query {
+            kind: self,
+            url: format!("{url}&start={start}&end={end}"),
+            mask: has_mask.then(|| one_of(MASKS, dice)),
+        }
     }
 }
 
@@ -205,7 +223,13 @@ impl Query {
         if let Some(mask) = self.mask {
             request = request.extension(Mask(Arc::new(VisibleSpans::parse(mask).expect("it is a mask"))));
         }
-        path.json(&TenantId::default(), request).await
+
+        let answer = path.json(&TenantId::default(), request).await?;
+        if self.kind != QueryKind::Total {
+            return Ok(answer);
+        }
+        let all_series = answer["series"].as_array().into_iter().flatten();
+        Ok(all_series.map(|series| series["value"].as_f64().unwrap_or_default()).sum::<f64>().into())
     }
 }
 

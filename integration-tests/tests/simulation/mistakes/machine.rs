@@ -18,6 +18,7 @@ use vivace_model::{Clock, Random, TenantId, TraceId, UnixNanos, partition_of};
 use vivace_operate::Bucket;
 
 use super::sabotage::Sabotage;
+use crate::counts::CountsCheck;
 use crate::journal::Journal;
 use crate::spans::value_at;
 use crate::world::SimulatedClock;
@@ -48,6 +49,7 @@ pub(super) struct Machine {
     sent: Mutex<BTreeMap<u64, UnixNanos>>,
     /// The content and the spans of each block, so that its copies are not decoded again.
     decoded: Mutex<BTreeMap<Path, (Bytes, Spans)>>,
+    counts: CountsCheck,
     events: Mutex<BTreeMap<String, u64>>,
     serial: AtomicU64,
 }
@@ -66,6 +68,7 @@ impl Machine {
             sabotage,
             sent: Mutex::default(),
             decoded: Mutex::default(),
+            counts: CountsCheck::default(),
             events: Mutex::default(),
             serial: AtomicU64::new(0),
         })
@@ -122,6 +125,19 @@ impl Machine {
             spans.extend(self.spans_in(store, &block.path()).await);
         }
         spans
+    }
+
+    /// Fails the run if the counts of a store disagree with its blocks.
+    pub(super) async fn check_counts(&self, name: &str, store: &Arc<dyn ObjectStore>) {
+        let topic = self.topics.spans.clone();
+        let random = Arc::new(Random::seeded(0));
+        let bucket = Bucket { store: Arc::clone(store), topic, clock: self.shared_clock(), random };
+
+        match Box::pin(self.counts.run(&bucket)).await {
+            Ok(0) => {}
+            Ok(_) => self.count("counts were compared with blocks"),
+            Err(wrong) => self.fail(format_args!("{name}: {wrong}")),
+        }
     }
 
     /// The number of rows in the readable live blocks of a store that repeat a span.

@@ -42,6 +42,7 @@ impl Place {
     pub(super) async fn check(&self, machine: &Machine) {
         let expected = self.expected.lock().clone();
         expected.check(machine, &self.name, &self.store).await;
+        machine.check_counts(&self.name, &self.store).await;
     }
 
     fn new(machine: &Machine, name: String, store: Arc<dyn ObjectStore>) -> Arc<Self> {

@@ -1,6 +1,7 @@
 //! Describes a span as a person would, by OpenTelemetry's semantic conventions, old and new.
 //! Owns: which attributes name a call, a queue and the reason of a failure. Does not own: reading attributes.
 
+mod health_check;
 mod message;
 mod statement;
 #[cfg(test)]
@@ -9,6 +10,7 @@ mod url;
 
 use std::borrow::Cow;
 
+pub use self::health_check::is_health_check;
 use self::message::telling_line;
 pub use self::message::telling_part;
 pub use self::url::{host_of, path_of};
@@ -25,20 +27,29 @@ pub const CONSUMER: u8 = 5;
 type Keys = &'static [&'static str];
 
 const STATEMENT: Keys = &["db.query.text", "db.statement"];
-const DATABASE: Keys = &["db.system.name", "db.system"];
-const ROUTE: Keys = &["http.route", "url.template"];
-const URL: Keys = &["url.full", "http.url", "url.path", "http.target", "http.path"];
+/// The attributes that have the product of a database.
+pub const DATABASE: [&str; 2] = ["db.system.name", "db.system"];
+/// The attributes that have the template of a path.
+pub const ROUTE: [&str; 2] = ["http.route", "url.template"];
+/// The attributes that have a URL, or its path.
+pub const URL: [&str; 5] = ["url.full", "http.url", "url.path", "http.target", "http.path"];
 const HOST: Keys = &["server.address", "net.peer.name", "http.host"];
 const QUEUE: Keys = &["messaging.destination.name", "messaging.destination", "message_bus.destination"];
 const ERROR: Keys = &["error.message", "error", "error.type"];
-const RPC_STATUS: Keys = &["rpc.status_code", "rpc.response.status_code", "rpc.grpc.status_code"];
-const HTTP_STATUS: Keys = &["http.response.status_code", "http.status_code"];
+/// The attributes that have the status code of an RPC: two by name, then one by number.
+pub const RPC_STATUS: [&str; 3] = ["rpc.status_code", "rpc.response.status_code", "rpc.grpc.status_code"];
+/// The attributes that have the status code of an HTTP response.
+pub const HTTP_STATUS: [&str; 2] = ["http.response.status_code", "http.status_code"];
 /// Why Envoy has answered a request itself, or `-`.
 const PROXY_FLAGS: Keys = &["response_flags"];
 /// Attributes of events. The second of each is OpenTracing's.
 const EXCEPTION: [Keys; 2] = [&["exception.type", "error.kind"], &["exception.message", "error.object"]];
+/// The attribute in which OpenTracing logs an error, but also anything else.
+const LOG_MESSAGE: &str = "message";
 
-const METHODS: [&str; 9] = ["GET", "POST", "PUT", "DELETE", "PATCH", "HEAD", "OPTIONS", "CONNECT", "TRACE"];
+/// The methods of HTTP.
+pub const METHODS: [&str; 9] =
+    ["GET", "POST", "PUT", "DELETE", "PATCH", "HEAD", "OPTIONS", "CONNECT", "TRACE"];
 /// Databases whose statements are a command and a key.
 const KEY_VALUE_STORES: [&str; 3] = ["redis", "valkey", "memcached"];
 /// The status codes of gRPC, in the order of their numbers.
@@ -67,10 +78,31 @@ const CHARS_MAX: usize = 200;
 
 /// All span attributes that a description may read.
 pub fn attribute_keys() -> impl Iterator<Item = &'static str> {
-    [STATEMENT, DATABASE, ROUTE, URL, HOST, QUEUE, ERROR, RPC_STATUS, HTTP_STATUS, PROXY_FLAGS]
-        .into_iter()
-        .flatten()
-        .copied()
+    let lists: [Keys; 6] = [STATEMENT, &DATABASE, &ROUTE, &URL, HOST, QUEUE];
+    lists.into_iter().flatten().copied().chain(reason_keys())
+}
+
+/// The span attributes that [`reason_of`] may read.
+pub fn reason_keys() -> impl Iterator<Item = &'static str> {
+    let lists: [Keys; 4] = [ERROR, &RPC_STATUS, &HTTP_STATUS, PROXY_FLAGS];
+    lists.into_iter().flatten().copied()
+}
+
+/// The attributes of events that [`reason_of`] may read.
+pub fn reason_event_keys() -> impl Iterator<Item = &'static str> {
+    EXCEPTION.into_iter().flatten().copied().chain([LOG_MESSAGE])
+}
+
+/// Why a span failed, in one short line; empty if it does not say.
+pub fn reason_of(span: &impl SpanFields) -> String {
+    line(&reason(span).unwrap_or_default())
+}
+
+/// The position in [`METHODS`] of a span name that is only a method, such as `GET` or `HTTP GET`.
+#[must_use]
+pub fn bare_method(name: &str) -> Option<usize> {
+    let bare = name.strip_prefix("HTTP ").unwrap_or(name);
+    METHODS.iter().position(|method| method.eq_ignore_ascii_case(bare))
 }
 
 /// A span, as a message or as a row of columns. Attributes are strings or numbers; large values count as absent.
@@ -100,10 +132,10 @@ impl Description {
     /// Describes a span. `kind` is OTLP's number.
     pub fn of(name: &str, kind: u8, failed: bool, span: &impl SpanFields) -> Self {
         let queue = matches!(kind, PRODUCER | CONSUMER).then(|| first(span, QUEUE)).flatten();
-        let target = (kind == CLIENT).then(|| first(span, STATEMENT).or_else(|| first(span, URL))).flatten();
+        let target = (kind == CLIENT).then(|| first(span, STATEMENT).or_else(|| first(span, &URL))).flatten();
         Self {
             label: line(&label(name, kind, span).unwrap_or_default()),
-            reason: line(&failed.then(|| reason(span)).flatten().unwrap_or_default()),
+            reason: if failed { reason_of(span) } else { String::new() },
             queue: line(&queue.unwrap_or_default()),
             target: target.unwrap_or_default().bytes().fold(0, hash_byte),
         }
@@ -130,7 +162,7 @@ fn label(name: &str, kind: u8, span: &impl SpanFields) -> Option<String> {
     if kind == CLIENT
         && name.bytes().all(|byte| byte.is_ascii_alphabetic())
         && let Some(store) =
-            first(span, DATABASE).filter(|it| KEY_VALUE_STORES.contains(&&**it) && it != name)
+            first(span, &DATABASE).filter(|it| KEY_VALUE_STORES.contains(&&**it) && it != name)
     {
         let keys = first(span, STATEMENT).and_then(|it| statement::key_pattern(&it));
         return Some(format!("{store} {name} {}", keys.unwrap_or_default()));
@@ -140,16 +172,15 @@ fn label(name: &str, kind: u8, span: &impl SpanFields) -> Option<String> {
     {
         return statement::without_literals(&statement);
     }
-    let bare = name.strip_prefix("HTTP ").unwrap_or(name);
-    let method = METHODS.iter().find(|method| method.eq_ignore_ascii_case(bare))?;
-    let address = first(span, URL).unwrap_or_default();
+    let method = METHODS[bare_method(name)?];
+    let address = first(span, &URL).unwrap_or_default();
     let (authority, path) = url::split(&address);
     let host = match (kind, authority) {
         (CLIENT, "") => first(span, HOST).unwrap_or_default(),
         (CLIENT, _) => authority.into(),
         _ => "".into(),
     };
-    let route = first(span, ROUTE).unwrap_or_else(|| url::without_ids(path).into());
+    let route = first(span, &ROUTE).unwrap_or_else(|| url::without_ids(path).into());
     (!host.is_empty() || !route.is_empty()).then(|| format!("{method} {host}{route}"))
 }
 
@@ -169,6 +200,7 @@ fn reason(span: &impl SpanFields) -> Option<String> {
     let errors = || ERROR.iter().filter_map(|key| span.attribute(key)).map(|text| telling_line(&text));
     let number = || errors().chain([message.to_owned()]).find(|text| text.parse::<i64>().is_ok());
     let told = errors().find(|text| is_telling(text)).or_else(|| status_code(span)).or_else(number);
+    let told = told.or_else(|| span.event_attribute(LOG_MESSAGE).map(|text| telling_line(&text)));
 
     match (told, proxy_reason(span)) {
         (Some(told), Some(of_proxy)) => Some(format!("{told}: {of_proxy}")),
@@ -192,9 +224,9 @@ fn proxy_reason(span: &impl SpanFields) -> Option<String> {
 
 /// The status code of a protocol, unless it means success.
 fn status_code(span: &impl SpanFields) -> Option<String> {
-    if let Some(code) = first(span, RPC_STATUS).filter(|code| !matches!(&**code, "0" | "OK")) {
+    if let Some(code) = first(span, &RPC_STATUS).filter(|code| !matches!(&**code, "0" | "OK")) {
         let name = code.parse().ok().and_then(|number| GRPC_CODES.split(' ').nth(number));
         return Some(format!("RPC {}", name.unwrap_or(&code)));
     }
-    first(span, HTTP_STATUS).filter(|code| !code.starts_with('2')).map(|code| format!("HTTP {code}"))
+    first(span, &HTTP_STATUS).filter(|code| !code.starts_with('2')).map(|code| format!("HTTP {code}"))
 }

@@ -226,6 +226,9 @@ pub struct Numbers {
     pub p95: u64,
     /// The longest duration, in nanoseconds.
     pub max: u64,
+    /// The number of health checks and lasting connections that the durations leave out, if there are any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub untimed: Option<u64>,
     /// Rate, errors and durations for each step.
     pub curves: Curves,
     /// TraceQL that finds the spans.

@@ -16,4 +16,7 @@ pub struct Estimate {
     /// It is absent if no point has both bounds, as for minima and maxima.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub margin: Option<f64>,
+    /// Whether the numbers may be too low, because the sample has too few of the traces of over a thousand spans.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_large_traces: bool,
 }

@@ -9,6 +9,7 @@ use serde::Deserialize;
 use vivace_model::ErrorCode;
 
 use crate::error::ApiError;
+use crate::freshness::{Freshness, PLAIN_HISTORY, ROLES_MAY_LAG};
 
 /// A response with its full body.
 #[derive(Clone, Debug, Default)]
@@ -66,6 +67,14 @@ impl Response {
         [damaged, self.header("x-vivace-history-gap"), self.header("x-vivace-warning")].into_iter().flatten()
     }
 
+    /// What the headers say of how current the answer is. That does not make it partial.
+    pub fn notes(&self) -> impl Iterator<Item = String> {
+        let as_of = self.header(Freshness::AS_OF_HEADER).map(|time| format!("counted as of {time}"));
+        let roles = self.header(Freshness::ROLES_HEADER).map(|_| ROLES_MAY_LAG.to_owned());
+        let history = self.header(Freshness::HISTORY_HEADER).map(|_| PLAIN_HISTORY.to_owned());
+        [as_of, roles, history].into_iter().flatten()
+    }
+
     /// A number of the header `Server-Timing`, such as `cpu` or `store_bytes`.
     pub fn cost<T: FromStr>(&self, name: &str) -> Result<T, ApiError> {
         let costs = self.header("server-timing").unwrap_or_default();
@@ -82,6 +91,16 @@ impl Response {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_age_of_an_answer_is_a_note_and_no_warning() {
+        let mut response = Response::default();
+        response.headers.insert(Freshness::AS_OF_HEADER, "2026-03-01T14:05:07Z".parse().unwrap());
+        response.headers.insert(Freshness::ROLES_HEADER, "true".parse().unwrap());
+
+        assert_eq!(Vec::from_iter(response.notes()), ["counted as of 2026-03-01T14:05:07Z", ROLES_MAY_LAG]);
+        assert_eq!(response.warnings().count(), 0);
+    }
 
     #[test]
     fn headers_give_costs_and_the_code_of_an_error() {

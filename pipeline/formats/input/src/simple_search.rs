@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use vivace_traceql::ast::{
     Attribute, BinaryOp, Body, Field, FieldExpr, Intrinsic, Literal, MetricsExpr, Query, SpansetExpr, Stage,
-    Status,
 };
 use vivace_traceql::parse;
 
@@ -18,7 +17,7 @@ pub struct SimpleSearch {
     pub operation: Option<String>,
     /// It took longer than this.
     pub slower_than: Option<Duration>,
-    /// It failed.
+    /// It failed, whether or not its status says so.
     pub errors: bool,
 }
 
@@ -55,7 +54,7 @@ impl SimpleSearch {
             self.service.as_deref().map(|name| Attribute::service().equals(name)),
             self.operation.as_deref().map(|name| Intrinsic::Name.equals(name)),
             self.slower_than.map(|least| Intrinsic::Duration.op(BinaryOp::Greater, literal(least))),
-            self.errors.then(|| Intrinsic::Status.equals(Status::Error)),
+            self.errors.then(|| Intrinsic::Outcome.equals("failed")),
         ];
         conditions.into_iter().flatten().collect()
     }
@@ -110,7 +109,7 @@ mod tests {
         };
         assert_eq!(
             search.narrow("{}").unwrap(),
-            r#"{ resource.service.name = "checkout" && name = "POST /pay" && duration > 500ms && status = error }"#
+            r#"{ resource.service.name = "checkout" && name = "POST /pay" && duration > 500ms && span:outcome = "failed" }"#
         );
     }
 
@@ -128,10 +127,18 @@ mod tests {
     #[test]
     fn a_query_is_narrowed_at_its_first_filter() {
         let narrowed = |query| SimpleSearch { errors: true, ..SimpleSearch::default() }.narrow(query);
-        assert_eq!(narrowed("{ .a = 1 || .b = 2 }").unwrap(), "{ status = error && (.a = 1 || .b = 2) }");
-        assert_eq!(narrowed("{} | rate() | topk(3)").unwrap(), "{ status = error } | rate() | topk(3)");
-        assert!(narrowed("{} >> {} | {}").unwrap().ends_with(" | { status = error }"));
-        assert!(narrowed("{} >> {}").unwrap_err().to_string().ends_with("into it: status = error"));
+        assert_eq!(
+            narrowed("{ .a = 1 || .b = 2 }").unwrap(),
+            r#"{ span:outcome = "failed" && (.a = 1 || .b = 2) }"#
+        );
+        assert_eq!(
+            narrowed("{} | rate() | topk(3)").unwrap(),
+            r#"{ span:outcome = "failed" } | rate() | topk(3)"#
+        );
+        assert!(narrowed("{} >> {} | {}").unwrap().ends_with(r#" | { span:outcome = "failed" }"#));
+        assert!(
+            narrowed("{} >> {}").unwrap_err().to_string().ends_with(r#"into it: span:outcome = "failed""#)
+        );
         assert!(matches!(narrowed("{"), Err(SimpleSearchError::Query(_))));
         assert_eq!(SimpleSearch::default().narrow("{}>>{}").unwrap(), "{}>>{}");
     }

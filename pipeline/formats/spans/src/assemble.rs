@@ -51,11 +51,32 @@ struct Structure {
 pub fn assemble(
     fragments: &[(&RecordBatch, &[Range<usize>])],
 ) -> Result<(RecordBatch, TraceRuns), ColumnError> {
+    assemble_with(fragments, &[]).map(|(batch, runs, _)| (batch, runs))
+}
+
+/// As [`assemble`], but the result always has nested sets. It also says where each row comes from. Of duplicates, that
+/// of the first fragment is kept.
+///
+/// # Errors
+/// As [`assemble`].
+pub fn assemble_trees(
+    fragments: &[(&RecordBatch, &[Range<usize>])],
+) -> Result<(RecordBatch, TraceRuns, Vec<RowRef>), ColumnError> {
+    assemble_with(fragments, &[NESTED_SET_LEFT, NESTED_SET_RIGHT, NESTED_SET_PARENT])
+}
+
+/// The result has the `computed` columns even if no fragment has them.
+fn assemble_with(
+    fragments: &[(&RecordBatch, &[Range<usize>])],
+    computed: &[&str],
+) -> Result<(RecordBatch, TraceRuns, Vec<RowRef>), ColumnError> {
     let batches: Vec<&RecordBatch> = fragments.iter().map(|(batch, _)| *batch).collect();
     let spans = batches.iter().map(|batch| SpanKeys::new(batch)).collect::<Result<Vec<_>, _>>()?;
     let selection = order(&spans, fragments)?;
     let runs = TraceRuns::new(selection.iter().map(|&(fragment, row)| &spans[fragment].traces[row]));
-    let has = |name: &str| batches.iter().any(|batch| batch.column_by_name(name).is_some());
+    let has = |name: &str| {
+        computed.contains(&name) || batches.iter().any(|batch| batch.column_by_name(name).is_some())
+    };
     let structure = if STRUCTURE_COLUMNS.into_iter().any(has) {
         structure(&spans, &selection, &runs)
     } else {
@@ -90,7 +111,7 @@ pub fn assemble(
     let (fields, arrays): (Vec<Field>, Vec<ArrayRef>) = columns.into_iter().unzip();
     let options = RecordBatchOptions::new().with_row_count(Some(selection.len()));
     let batch = RecordBatch::try_new_with_options(Arc::new(Schema::new(fields)), arrays, &options);
-    Ok((batch.map_err(ColumnError::batch)?, runs))
+    Ok((batch.map_err(ColumnError::batch)?, runs, selection))
 }
 
 /// All rows in order, without duplicates.

@@ -23,7 +23,7 @@ pub mod slices;
 mod span_groups;
 
 pub use arrow::array::RecordBatch;
-pub use assemble::{ASSEMBLE_COLUMNS, assemble};
+pub use assemble::{ASSEMBLE_COLUMNS, assemble, assemble_trees};
 pub use columns::{Appended, OpenBlock, RejectedSpans, SealedBlock, unfolded};
 pub use combine::{Combined, TraceCombiner};
 pub use config::BlockConfig;

@@ -1,10 +1,12 @@
 //! The shape of one trace, the same on the page, in the terminal and for agents.
-//! Owns: which span is the parent of which, the critical path, the outline, and which spans are folded.
+//! Owns: which span is the parent of which, the critical path, the outline, roles, and which spans are folded.
 //! Does not own: finding the spans, or how they are laid out.
 
 pub mod folding;
 pub mod outline;
 mod outline_flags;
+pub mod roles;
+mod sent_span;
 pub mod shared_ids;
 pub mod span_tree;
 

@@ -10,24 +10,25 @@
 mod builder;
 mod clocks;
 mod copies;
-mod echoes;
 mod failures;
 mod queues;
 mod rows;
 mod sentences;
 #[cfg(test)]
 mod tests;
+mod times;
 
 use std::ops::Range;
 
 pub use self::builder::{InvalidColumns, OutlineBuilder};
 use self::clocks::Adjustments;
-pub use self::echoes::tells_of_cancellation;
 use self::queues::Wait;
 pub use self::queues::WaitRows;
 pub use self::rows::Labels;
 pub use self::sentences::outlasts_root;
+pub use self::times::{BareSpan, OutlineTimes};
 use crate::OutlineFlags;
+use crate::roles::{self, Facts, Failure, Outcome, Role};
 use crate::span_tree::{Section, SpanTree};
 
 /// A trace without its attributes. Rows are those of the tree.
@@ -61,7 +62,7 @@ impl Outline {
     pub fn new(mut collected: OutlineBuilder, spans_max: usize, wait_rows: WaitRows) -> Self {
         let sent = std::mem::take(&mut collected.sent);
         let (mut spans, [names, services, mut texts]) = collected.sorted();
-        let copies = copies::merge(&mut spans, &services);
+        let copies = copies::merge(&mut spans, |service| !services[service as usize].is_empty());
         let truncated = spans.len() > spans_max;
         spans.truncate(spans_max);
         let (tree, adjustments) = clocks::adjust(SpanTree::new(spans));
@@ -159,13 +160,33 @@ impl Outline {
     /// The row in which the error of the trace began.
     #[must_use]
     pub fn origin(&self) -> Option<usize> {
-        failures::origin(&self.tree, &self.echoes())
+        failures::origin(&self.tree, &self.roles())
     }
 
-    /// For each row, whether it has failed only because another did: it writes the response, handles the error, or was
-    /// cancelled beside it.
-    #[must_use]
-    pub fn echoes(&self) -> Vec<bool> {
-        echoes::echoes(&self.tree, &self.texts)
+    /// The role of each row, as far as failures go.
+    fn roles(&self) -> Vec<Role> {
+        let rows: Vec<u32> = (0..self.tree.spans().len() as u32).collect();
+        let facts = rows.iter().map(|row| self.facts(*row as usize)).collect();
+        roles::assign(facts, [rows.as_slice()])
+    }
+
+    /// What an outline knows of the failure of a row.
+    fn facts(&self, row: usize) -> Facts {
+        let span = &self.tree.spans()[row];
+        let Labels { service, name, label, .. } = span.data;
+        let mut facts = Facts {
+            parent: self.tree.parent(row).map(|parent| parent as u32),
+            start: span.start,
+            end: span.end,
+            kind: span.kind,
+            instance: service.into(),
+            operation: if label == 0 { name } else { self.names.len() as u32 + label },
+            ..Facts::default()
+        };
+        if span.data.failed() {
+            facts.outcome = Outcome::Failed;
+            facts.failure = Failure::of(self.label(row), self.reason(row));
+        }
+        facts
     }
 }

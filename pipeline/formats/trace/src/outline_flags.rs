@@ -1,14 +1,11 @@
 //! The flags of a row in the outline of a trace.
 
-/// OTLP's number of the status.
-const STATUS_ERROR: i32 = 2;
-
 /// The bits of a span's flags in an outline.
 #[derive(Debug)]
 pub struct OutlineFlags;
 
 impl OutlineFlags {
-    /// Its status is error.
+    /// It has failed, whether or not its status says so.
     pub const ERROR: u8 = 1;
     /// A mask hides it.
     pub const HIDDEN: u8 = 2;
@@ -27,8 +24,8 @@ impl OutlineFlags {
 
     /// The flags that a span has by itself.
     #[must_use]
-    pub fn of(status_code: i32, has_events: bool, has_links: bool) -> u8 {
-        (u8::from(status_code == STATUS_ERROR) * Self::ERROR)
+    pub fn of(has_failed: bool, has_events: bool, has_links: bool) -> u8 {
+        (u8::from(has_failed) * Self::ERROR)
             | (u8::from(has_events) * Self::EVENTS)
             | (u8::from(has_links) * Self::LINKS)
     }

@@ -14,10 +14,12 @@ use vivace_model::schema::AttributeScope;
 
 pub use self::build::Field;
 pub use self::function::{MetricsFunction, SimpleFunction};
-pub use self::intrinsic::{Intrinsic, IntrinsicScope, IntrinsicType};
+pub use self::intrinsic::{Intrinsic, IntrinsicScope, IntrinsicType, Reach};
 
 /// Tempo's names of the hint that asks for a sample. Here all of them sample traces.
 pub const SAMPLE_HINTS: [&str; 3] = ["sample", "trace_sample", "span_sample"];
+/// The hint with which a mask reaches queriers, so that roles depend only on the spans that match it.
+pub const VISIBLE_HINT: &str = "visible";
 
 /// A query: what it selects and how it should be run.
 #[derive(Clone, Debug, PartialEq)]

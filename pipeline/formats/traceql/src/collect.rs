@@ -129,6 +129,8 @@ impl Collector {
     /// # Errors
     /// As [`ScanPlan::select`] and [`Self::add`].
     pub fn search(&mut self, plan: &ScanPlan, spans: &Spans<'_>) -> Result<(), EvalError> {
+        let extended = plan.with_derived(spans)?;
+        let spans = &spans.on(extended.as_ref().unwrap_or(spans.batch()));
         let rows = self.needed_rows(plan.select(spans)?, spans)?;
         self.add(&Batch::new(spans, &rows, plan.output_columns(), None)?)
     }

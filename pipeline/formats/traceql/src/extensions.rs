@@ -7,6 +7,7 @@ use vivace_proto::internal::Search;
 use vivace_proto::internal::search::Kind;
 
 use crate::ast::{Attribute, Intrinsic, Target};
+use crate::has_roles;
 use crate::lex::{Token, lex};
 
 /// Intrinsics that earlier versions refuse as an error of the query, which is not tried again.
@@ -16,14 +17,21 @@ const INTRINSICS: [Intrinsic; 4] =
 /// Prepares a search for being sent to another stage.
 pub fn mark_extended(search: &mut Search) {
     let tag = match &search.kind {
-        Some(Kind::Extended(_)) | None => return,
+        Some(Kind::Extended(_) | Kind::WithRoles(_)) | None => return,
         Some(Kind::TagValues(kind)) => Attribute::parse(&kind.tag).ok(),
         Some(_) => None,
     };
-    if tag.is_some_and(|tag| is_new(&tag.target)) || has_extensions(&search.query) {
-        let inner = Search { kind: search.kind.take(), ..Search::default() };
-        search.kind = Some(Kind::Extended(Box::new(inner)));
-    }
+    let mark: fn(Box<Search>) -> Kind =
+        if tag.as_ref().is_some_and(|tag| has_roles(&tag.written)) || has_roles(&search.query) {
+            Kind::WithRoles
+        } else if tag.is_some_and(|tag| is_new(&tag.target)) || has_extensions(&search.query) {
+            Kind::Extended
+        } else {
+            return;
+        };
+
+    let inner = Search { kind: search.kind.take(), ..Search::default() };
+    search.kind = Some(mark(Box::new(inner)));
 }
 
 /// Prepares a search for an ingester, before [`mark_extended`]: an earlier version would leave out the columns of
@@ -38,7 +46,7 @@ pub fn mark_extrapolated(search: &mut Search) {
 
 /// Restores a search that another stage has sent.
 pub fn unmark_extended(search: &mut Search) {
-    if let Some(Kind::Extended(inner)) = &mut search.kind {
+    if let Some(Kind::Extended(inner) | Kind::WithRoles(inner)) = &mut search.kind {
         search.kind = inner.kind.take();
     }
 }
@@ -78,6 +86,17 @@ mod tests {
         unmark_extended(&mut sent);
         assert_eq!(&sent, search);
         is_marked
+    }
+
+    #[test]
+    fn role_fields_have_a_later_mark_than_other_extensions() {
+        let original = search("{ span:request && span:selfTime > 1s }");
+        let mut sent = original.clone();
+
+        mark_extended(&mut sent);
+        assert!(matches!(sent.kind, Some(Kind::WithRoles(_))));
+        unmark_extended(&mut sent);
+        assert_eq!(sent, original);
     }
 
     #[test]

@@ -183,6 +183,7 @@ pub struct SeriesMerger {
     pipelines: Vec<MergedPipeline>,
     truncated: bool,
     lacks_rare_errors: bool,
+    error_tables: Vec<Arc<[u8]>>,
     /// None unless it extrapolates.
     sampling: Option<Sampling>,
 }
@@ -211,6 +212,7 @@ impl SeriesMerger {
             pipelines,
             truncated: false,
             lacks_rare_errors: false,
+            error_tables: Vec::new(),
             sampling,
         }
     }
@@ -232,6 +234,7 @@ impl SeriesMerger {
     pub fn add(&mut self, found: FoundSeries) -> Result<(), EvalError> {
         self.truncated |= found.truncated;
         self.lacks_rare_errors |= found.lacks_rare_errors;
+        self.error_tables.extend(found.error_table.map(Arc::from));
         for mut series in found.series {
             if let Some(sampling) = &mut self.sampling {
                 sampling.add(&mut series);
@@ -265,6 +268,12 @@ impl SeriesMerger {
             .flat_map(|merged| merged.partials.iter().flat_map(|partial| merged.items(partial)));
         let weight = estimator::sender_weight(items).round() as u64;
         (weight > 1).then_some(weight)
+    }
+
+    /// The encoded tables that jobs of counted errors have returned in place of series.
+    #[must_use]
+    pub fn error_tables(&self) -> &[Arc<[u8]>] {
+        &self.error_tables
     }
 
     /// Whether a sample had the errors of a service only without the rest of their traces.
@@ -328,7 +337,8 @@ impl SeriesMerger {
     /// Estimated bytes of memory.
     #[must_use]
     pub fn bytes(&self) -> usize {
-        self.pipelines.iter().map(MergedPipeline::bytes).sum()
+        let tables = self.error_tables.iter().map(|table| table.len());
+        self.pipelines.iter().map(MergedPipeline::bytes).chain(tables).sum()
     }
 
     /// Estimated bytes of memory that [`Self::finish`] needs in addition.

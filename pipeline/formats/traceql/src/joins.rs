@@ -1,24 +1,19 @@
 //! The rule by which the service map, metrics by caller and error groups join a span with its parent.
-//! Owns: how far apart the two may be. Does not own: finding them (the querier, vivace-digest).
+//! Does not own: finding them (the querier, vivace-counts).
 //!
 //! - A span is joined with its parent if they start at most [`PARENT_REACH`] apart.
 //! - They are joined *closely* if the span also starts while its parent runs, give or take [`CLOSE_SLACK`]. Only close
-//!   joins count for `span:childCount`, and for ancestors and descendants.
+//!   joins count for roles, for `span:childCount`, and for ancestors and descendants.
 //!
 //! A span names its parent, so a missing parent can be looked for far away. Nothing shows that a child is missing, so
-//! children count only where every reader looks. That makes an answer independent of its time range, and lets an hour
-//! be counted soon after its end. Other queries join all spans that they find.
-
-use std::time::Duration;
+//! children count only where every reader looks. That makes an answer independent of its time range, and lets spans
+//! be counted soon after their end. Other queries join all spans that they find.
 
 use vivace_model::{nanos, schema};
+use vivace_trace::roles::is_close;
+pub use vivace_trace::roles::{CLOSE_SLACK, PARENT_REACH};
 
 use crate::{EvalError, Spans};
-
-/// A span is not joined with a parent that starts further from it.
-pub const PARENT_REACH: Duration = Duration::from_hours(24);
-/// It covers the skew of clocks, and the wait in a queue that keeps up.
-pub const CLOSE_SLACK: Duration = Duration::from_mins(2);
 
 impl Spans<'_> {
     /// Forgets the parents that are beyond the reach of their children, if joins are limited.
@@ -39,13 +34,12 @@ impl Spans<'_> {
         let Some((starts, durations)) = times.filter(|_| self.limits_joins()) else { return Ok(parents) };
         let starts = starts.values();
         let durations = durations.values();
-        let slack = nanos(CLOSE_SLACK).cast_signed();
 
         for (parent, start) in parents.iter_mut().zip(starts) {
             parent.take_if(|parent| {
                 let parent = *parent as usize;
-                let delay = start.saturating_sub(starts[parent]);
-                delay < -slack || delay > durations[parent].max(0).saturating_add(slack)
+                let end = starts[parent].saturating_add(durations[parent].max(0));
+                !is_close(starts[parent].cast_unsigned(), end.cast_unsigned(), start.cast_unsigned())
             });
         }
         Ok(parents)

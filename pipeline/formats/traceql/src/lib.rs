@@ -22,6 +22,7 @@
 
 pub mod ast;
 mod collect;
+mod derived;
 pub mod draw;
 mod error;
 mod eval;
@@ -40,6 +41,7 @@ mod packed_sketch;
 mod parse;
 mod parse_error;
 mod pattern;
+mod plain_roles;
 mod plan;
 mod print;
 mod relevant;
@@ -57,6 +59,7 @@ pub use collect::series::compare::FACET_VALUES_MAX;
 pub use collect::series::exemplars::EXEMPLAR_PER_SERIES;
 pub use collect::series::sketch::quantile;
 pub use collect::{Batch, Collector, NeededRows, SpanTimes};
+pub use derived::{role_columns, with_roles};
 pub use error::EvalError;
 pub use extensions::{mark_extended, mark_extrapolated, unmark_extended};
 pub use finish::{
@@ -72,6 +75,7 @@ pub use packed_sketch::PackedSketch;
 pub use parse::{TEXT_BYTES_MAX, compile_bytes, parse, parse_lenient_filter};
 pub use parse_error::{ParseError, Position};
 pub use pattern::go_syntax::from_go_syntax;
+pub use plain_roles::{has_roles, nearest_attribute, without_roles};
 pub use plan::{CompiledQuery, Grid, Hints, PlanKind, RollupNeeds, ScanPlan, TraceContext};
 pub use relevant::Relevant;
 pub use select::{Selected, Spanset};

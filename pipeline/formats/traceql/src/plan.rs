@@ -5,8 +5,10 @@
 mod candidates;
 mod compiled_query;
 mod condition;
+mod derived_fields;
 mod full_trace;
 mod output;
+mod partly_known;
 mod projection;
 mod references;
 mod rollup_needs;
@@ -16,7 +18,7 @@ mod trace_context;
 use std::ops::Range;
 use std::sync::Arc;
 
-use arrow::array::AsArray;
+use arrow::array::{AsArray, RecordBatch};
 use arrow::datatypes::Int64Type;
 use prost::Message;
 use vivace_model::scan::{Condition, Projection};
@@ -339,6 +341,19 @@ impl ScanPlan {
         self.query.hints
     }
 
+    /// The filter batch with a column for each field that the query derives, such as `span:request`; none if it lacks
+    /// none. A [`Batch`](crate::Batch) needs these, and [`Self::select`] then does not compute them again.
+    ///
+    /// # Errors
+    /// As [`Self::select`].
+    pub fn with_derived(&self, spans: &Spans<'_>) -> Result<Option<RecordBatch>, EvalError> {
+        if self.query.derived.fields.is_empty() {
+            return Ok(None);
+        }
+        let meter = self.budget.meter();
+        self.query.derived.add_to(&spans.metered(&meter))
+    }
+
     /// The spansets of a batch: one selection for each metrics pipeline, or a single one in other searches. Spans
     /// outside of [`Self::range`] are left out, unless it [`Self::returns_whole_spansets`].
     ///
@@ -364,6 +379,8 @@ impl ScanPlan {
             return Ok(vec![of_traces(ids, spans)]);
         }
         let traces = matches!(kind, PlanKind::Traces { .. });
+        let extended = self.query.derived.add_to(&spans.metered(&meter))?;
+        let spans = spans.on(extended.as_ref().unwrap_or(spans.batch()));
         let spans = &spans.metered(&meter).with_limited_joins(self.limits_joins());
         let in_range = self.in_range(spans, range)?;
         let keep = match &in_range {

@@ -1,20 +1,20 @@
 //! Rollups: the count and the durations of spans, by some dimensions and by period.
 //!
 //! ```text
-//! spans ─► grouping ─► Rollup ─► merge: longer periods, fewer dimensions ─► collector ─► series, and gaps
-//!                                  └─ limit: rare values become unknown       └─ filter, pipeline
+//! spans ─► fingerprints ─► builder ─► Rollup ─► merge: longer periods ─► collector ─► series
+//!    └─► encoding: new tuples ─┘        └─ limit: rare values become unknown └─ filter, pipeline
 //! ```
 //!
-//! A period is from 15 seconds to an hour long. No rollup has spans of two hours.
-//! Does not own: the choice of dimensions and periods, and storing rollups (vivace-digest).
-//! Guarantee: the series of a rollup, together with those of the spans in its gaps, are the series of all its spans.
+//! Does not own: the choice of dimensions and periods, and storing rollups (vivace-counts).
+//! Guarantee: the series of a period are those of its spans, or the collector says that it cannot know them.
 
 mod bins;
+mod builder;
 mod collector;
 mod cuts;
+mod encoding;
 mod filter;
-mod gaps;
-mod grouping;
+mod fingerprints;
 mod limit;
 mod merge;
 mod pipeline;
@@ -24,19 +24,20 @@ mod value;
 
 use std::ops::Range;
 
-pub use self::collector::{RollupCollector, Selection};
+pub use self::builder::RollupBuilder;
+pub use self::collector::RollupCollector;
 pub use self::cuts::Cuts;
-pub use self::grouping::EncodedSpans;
+pub use self::fingerprints::fingerprints;
 pub use self::tuples::{Column, Tuples};
 pub use self::value::TupleValue;
 
-/// The spans that started in one hour.
+/// Some spans, by tuple and period.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Rollup {
     /// The combinations of values that occur.
     pub tuples: Tuples,
-    /// For each period that has spans, ascending: the shortest range that contains their starts, in Unix nanoseconds.
-    pub periods: Vec<Range<u64>>,
+    /// The length of a period in nanoseconds; at least 15 seconds.
+    pub period: u64,
     /// Sorted by tuple and period.
     pub cells: Vec<Cell>,
     /// One for each cell; empty if the rollup only counts.
@@ -50,12 +51,21 @@ pub struct Rollup {
 /// What a rollup keeps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shape {
-    /// It keeps this many of the first dimensions.
-    pub dimensions: usize,
-    /// The length of a period in nanoseconds. It divides an hour.
+    /// The length of a period in nanoseconds.
     pub period: u64,
-    /// Whether it keeps durations, or only counts.
-    pub durations: bool,
+    /// With more tuples, or too large a share of them in one service, rare values become unknown.
+    pub tuples_max: usize,
+}
+
+/// How much is needed of a cell. Each includes those before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Detail {
+    /// The number of spans.
+    Counts,
+    /// The sums and bounds of their durations.
+    Durations,
+    /// The sketches of their durations.
+    Sketches,
 }
 
 /// The spans of one tuple and period.
@@ -63,7 +73,7 @@ pub struct Shape {
 pub struct Cell {
     /// An index in [`Rollup::tuples`].
     pub tuple: u32,
-    /// An index in [`Rollup::periods`].
+    /// The number of the period since 1970.
     pub period: u32,
     /// The number of spans.
     pub count: u64,
@@ -74,6 +84,8 @@ pub struct Cell {
 pub struct Durations {
     /// Their sum.
     pub sum: f64,
+    /// The sum of their self times.
+    pub self_sum: f64,
     /// The shortest.
     pub min: i64,
     /// The longest.
@@ -98,13 +110,11 @@ pub struct TupleExemplar {
 }
 
 impl Rollup {
-    /// The shortest range that contains the starts of its spans.
+    /// The time of the period with this number.
     #[must_use]
-    pub fn time(&self) -> Range<u64> {
-        match (self.periods.first(), self.periods.last()) {
-            (Some(first), Some(last)) => first.start..last.end,
-            _ => 0..0,
-        }
+    pub const fn time_of(&self, period: u32) -> Range<u64> {
+        let start = self.period.saturating_mul(period as u64);
+        start..start.saturating_add(self.period)
     }
 
     /// The number of its spans.
@@ -113,11 +123,10 @@ impl Rollup {
         self.cells.iter().map(|cell| cell.count).sum()
     }
 
-    /// The index of the period in which one of its spans started.
+    /// The number of the period that contains a time.
     #[must_use]
-    pub fn period_at(&self, start: u64) -> u32 {
-        let earlier_periods = self.periods.partition_point(|period| period.end <= start);
-        earlier_periods.min(self.periods.len().saturating_sub(1)) as u32
+    pub const fn period_at(&self, time: u64) -> u32 {
+        (time / self.period) as u32
     }
 
     /// Estimated bytes of memory.
@@ -125,7 +134,6 @@ impl Rollup {
     pub fn bytes(&self) -> usize {
         size_of::<Self>()
             + self.tuples.bytes()
-            + self.periods.capacity() * size_of::<Range<u64>>()
             + self.cells.capacity() * size_of::<Cell>()
             + self.durations.capacity() * size_of::<Durations>()
             + self.sketches.capacity()
@@ -135,16 +143,6 @@ impl Rollup {
     /// The encoded sketch of one of its cells.
     fn sketch(&self, durations: &Durations) -> &[u8] {
         &self.sketches[durations.sketch.start as usize..durations.sketch.end as usize]
-    }
-}
-
-impl Shape {
-    /// Whether rollups of the other shape can be made from those of this one.
-    #[must_use]
-    pub const fn covers(self, other: Self) -> bool {
-        self.dimensions >= other.dimensions
-            && other.period.is_multiple_of(self.period)
-            && (self.durations || !other.durations)
     }
 }
 
@@ -158,12 +156,18 @@ impl Cell {
 
 impl Durations {
     /// Those of no span.
-    const NONE: Self = Self { sum: 0.0, min: i64::MAX, max: i64::MIN, sketch: 0..0 };
+    const NONE: Self = Self { sum: 0.0, self_sum: 0.0, min: i64::MAX, max: i64::MIN, sketch: 0..0 };
 
-    /// Adds the sum and the bounds of further spans.
-    fn include(&mut self, sum: f64, min: i64, max: i64) {
-        self.sum += sum;
-        self.min = self.min.min(min);
-        self.max = self.max.max(max);
+    const fn of_span(duration: i64, self_time: i64) -> Self {
+        Self { sum: duration as f64, self_sum: self_time as f64, min: duration, max: duration, sketch: 0..0 }
+    }
+
+    /// Adds the sums and the bounds of further spans.
+    #[inline]
+    fn include(&mut self, other: &Self) {
+        self.sum += other.sum;
+        self.self_sum += other.self_sum;
+        self.min = self.min.min(other.min);
+        self.max = self.max.max(other.max);
     }
 }

@@ -8,7 +8,6 @@ mod columns;
 mod elements;
 mod lists;
 mod memory;
-mod outline_times;
 mod records;
 mod resolve;
 mod tree;
@@ -28,8 +27,10 @@ use crate::ast::Attribute;
 
 pub(crate) use self::attributes::Items;
 pub use self::lists::Lists;
+pub(crate) use self::memory::reserve_values;
 pub(crate) use self::records::{RecordKind, Records};
 pub(crate) use self::resolve::UNSET;
+pub(crate) use self::tree::ByLeft;
 pub use self::value::Value;
 
 /// A batch with some columns of the block schema.

@@ -60,7 +60,7 @@ fn id(number: u8) -> Vec<u8> {
     if number == 0 { Vec::new() } else { vec![0, 0, 0, 0, 0, 0, 0, number] }
 }
 
-fn message(spans: &[TestSpan]) -> TracesData {
+pub(crate) fn message(spans: &[TestSpan]) -> TracesData {
     let resource_spans = spans.iter().map(|span| {
         let resource = Some(Resource { attributes: span.resource.clone(), ..Resource::default() });
         let (name, version, attributes) = span.scope.clone();

@@ -5,11 +5,15 @@
 
 use std::fmt;
 
+use vivace_model::schema::AttributeScope;
+use vivace_trace::roles::keys;
+
 use crate::ast::{
     Attribute, BinaryOp, Body, FieldExpr, Intrinsic, IntrinsicScope, Literal, MetricsExpr, Pipeline, Query,
-    ScalarExpr, SpansetExpr, Stage, Target,
+    Reach, ScalarExpr, SpansetExpr, Stage, Target, VISIBLE_HINT,
 };
 use crate::parse_error::clip;
+use crate::plain_roles::reach_of;
 use crate::{ParseError, parse, parse_lenient_filter};
 
 /// The spans that a caller may see: those that match a filter. All others are hidden.
@@ -57,8 +61,7 @@ impl VisibleSpans {
         Ok(visible)
     }
 
-    /// The query over visible spans alone, and its text. The text is parsed once more here: queriers get it, and it
-    /// must be the same query to them, or hidden spans could be in their answers.
+    /// The query over visible spans alone, and its text.
     ///
     /// # Errors
     /// [`LimitError`] for a query that reads other spans, or is too long with the filter.
@@ -67,12 +70,30 @@ impl VisibleSpans {
             Body::Spans(pipeline) => self.pipeline(pipeline)?,
             Body::Metrics(series) => self.metrics(series)?,
         }
-        let text = query.to_string();
-        match parse(&text) {
-            Ok(parsed) if parsed == query => Ok((query, text)),
-            Ok(_) => Err(LimitError::TooLong("its parts would be read otherwise".into())),
-            Err(error) => Err(LimitError::TooLong(error.to_string())),
+
+        let text = checked_text(&query)?;
+        Ok((query, text))
+    }
+
+    /// The text of a limited query, with a hint that makes its roles depend on visible spans alone.
+    ///
+    /// # Errors
+    /// [`LimitError::TooLong`].
+    pub fn limit_roles(&self, text: &str) -> Result<String> {
+        if reach_of(text) < Some(Reach::Instance) {
+            return Ok(text.to_owned());
         }
+
+        let mut query = parse(text).map_err(|error| LimitError::TooLong(error.to_string()))?;
+        query.hints.retain(|(name, _)| name != VISIBLE_HINT);
+        query.hints.push((VISIBLE_HINT.to_owned(), Literal::Text(self.to_string().into())));
+        checked_text(&query)
+    }
+
+    /// The condition that [`Self::limit_roles`] has put into a query.
+    pub(crate) fn of_hint(query: &Query) -> std::result::Result<Option<FieldExpr>, ParseError> {
+        let hint = query.hints.iter().rev().find(|(name, _)| name == VISIBLE_HINT);
+        hint.map(|(_, mask)| Self::parse(&mask.plain()).map(|visible| visible.0)).transpose()
     }
 
     /// The filter of a lookup of tags over visible spans alone; none: all of them. A filter that is too long is
@@ -85,10 +106,20 @@ impl VisibleSpans {
             return Ok(self.0.clone());
         };
         own(&filter)?;
-        let both = self.and(filter);
+        // A lookup has no hints, so its roles would depend on hidden spans.
+        let both = self.and(filter.without_roles(Reach::Instance));
         // The lenient parser drops invalid parts of a filter. It must never drop the mask.
         let same = parse_lenient_filter(&format!("{{ {both} }}")).is_some_and(|read| read == both);
         Ok(if same { both } else { self.0.clone() })
+    }
+
+    /// Whether the spans of one instance of a service are all visible, or all hidden. A sidecar may have another team.
+    #[must_use]
+    pub fn hides_whole_instances(&self) -> bool {
+        self.0.is_only_about(&|attribute| match &attribute.target {
+            Target::Scoped(AttributeScope::Resource, key) => keys::DEPLOYMENT.contains(&&**key),
+            _ => false,
+        })
     }
 
     /// The query for all of them.
@@ -173,7 +204,8 @@ impl fmt::Display for VisibleSpans {
 }
 
 impl Attribute {
-    /// Whether it tells what other spans contain. Their times, services and places do not count.
+    /// Whether it tells what other spans contain. Their times, services and places do not count. Nor do roles,
+    /// which [`VisibleSpans::limit_roles`] keeps from hidden spans.
     #[must_use]
     pub fn reveals_other_spans(&self) -> bool {
         match self.target {
@@ -185,6 +217,16 @@ impl Attribute {
             }
             Target::Scoped(..) | Target::Event(_) | Target::Link(_) | Target::Unscoped(_) => false,
         }
+    }
+}
+
+/// Queriers get the text, and it must be the same query to them, or hidden spans could be in their answers.
+fn checked_text(query: &Query) -> Result<String> {
+    let text = query.to_string();
+    match parse(&text) {
+        Ok(parsed) if parsed == *query => Ok(text),
+        Ok(_) => Err(LimitError::TooLong("its parts would be read otherwise".into())),
+        Err(error) => Err(LimitError::TooLong(error.to_string())),
     }
 }
 

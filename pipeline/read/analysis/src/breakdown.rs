@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use vivace_api::changes::{Breakdown, Row};
-use vivace_model::time_units::HOUR;
+use vivace_model::time_units::{HOUR, MINUTE};
 use vivace_model::{IndirectSort, UnixNanos};
 use vivace_query::{Group, Groups, Measures, QueryError, compute};
-use vivace_traceql::ast::{Attribute, Field, Intrinsic, Pipeline, Relation};
+use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Literal, Pipeline, Relation};
 use vivace_traceql::{Accuracy, LabelKey};
 
 use crate::Scope;
@@ -17,16 +17,18 @@ use crate::changes::series::{self, Frame, NOT_COMPARED, Series};
 use crate::changes::shifts::{Shift, shifts};
 use crate::changes::steps::Steps;
 use crate::name::Name;
-use crate::services::Subject;
+use crate::roles::{latency_flags, requests_of};
 use crate::suggestions::SentQuery;
 use crate::timeline::{Axis, millis};
 
-/// From this length on, callers are counted by hours, as digests have them.
-const HOURLY_RANGE_MIN: u64 = 12 * HOUR;
 /// Steps become longer while all rows together would have more steps with spans. Each takes about 200 bytes.
 const ROW_STEPS_MAX: f64 = 300_000.0;
 /// But they stop growing once the range has no more than so many.
 const STEPS_MIN: usize = 10;
+/// A range of up to this length would have too few steps of a minute.
+const SCANNED_RANGE_MAX: u64 = STEPS_MIN as u64 * MINUTE;
+/// From this length on, rows are counted by the hour, which takes one summary a day instead of all its files.
+const HOURLY_RANGE_MIN: u64 = 12 * HOUR;
 /// A table that turns out too large is counted again, with at most one step in so many.
 const RETRY_STEPS_ONE_IN: usize = 3;
 /// The first of these keys that a resource has names its pod.
@@ -36,8 +38,17 @@ const POD_KEYS: [&str; 3] = ["k8s.pod.name", "service.instance.id", "host.name"]
 #[derive(Clone, Debug)]
 pub struct By {
     attributes: Vec<Attribute>,
-    /// Whether digests have these attributes in every combination, so that no spans need to be read.
-    is_digested: bool,
+    /// Whether the caller has spelled the attribute, and so may have misspelt it.
+    is_spelled: bool,
+}
+
+/// What a table has of each row.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Detail {
+    /// Its steps, and how they compare with the time before the range.
+    Trends,
+    /// Only its totals, which the longest periods of the counts have.
+    Totals,
 }
 
 /// The value of a row in one column.
@@ -57,8 +68,6 @@ struct Table {
     spans: Pipeline,
     columns: Vec<By>,
     axis: Axis,
-    /// Whether the counted calls of digests may answer.
-    accepts_calls: bool,
 }
 
 /// A row that has spans in the range.
@@ -72,15 +81,15 @@ struct RankedRow<'a> {
 impl By {
     /// Reads `service`, `operation`, `version`, `pod`, `caller`, or an attribute with or without its scope.
     pub fn parse(text: &str) -> Result<Self, QueryError> {
-        let digested = |attribute| Self { attributes: vec![attribute], is_digested: true };
+        let built_in = |attribute| Self { attributes: vec![attribute], is_spelled: false };
         Ok(match text {
-            "service" => digested(Attribute::service()),
-            "operation" => digested(Intrinsic::Name.into()),
-            "version" => digested(Attribute::resource("service.version")),
-            "resource.service.namespace" => digested(Attribute::resource("service.namespace")),
-            "caller" => digested(Attribute::parent_service()),
-            "pod" => Self { attributes: POD_KEYS.map(Attribute::resource).into(), is_digested: false },
-            _ => Self { attributes: vec![parse_attribute(text)?], is_digested: false },
+            "service" => built_in(Attribute::service()),
+            "operation" => built_in(Intrinsic::Operation.into()),
+            "version" => built_in(Attribute::resource("service.version")),
+            "resource.service.namespace" => built_in(Attribute::resource("service.namespace")),
+            "caller" => built_in(Attribute::parent_service()),
+            "pod" => Self { attributes: POD_KEYS.map(Attribute::resource).into(), is_spelled: false },
+            _ => Self { attributes: vec![parse_attribute(text)?], is_spelled: true },
         })
     }
 
@@ -134,13 +143,18 @@ fn without_attributes(spans: Pipeline, attributes: &[Attribute]) -> Pipeline {
 /// Up to `limit` rows of these spans.
 pub async fn breakdown(
     scope: Scope,
-    subject: Subject,
+    spans: Pipeline,
     by: Vec<By>,
     limit: usize,
+    detail: Detail,
 ) -> Result<Breakdown, QueryError> {
-    let mut table = Table::new(&scope, &subject, by).await;
+    let mut table = match detail {
+        Detail::Trends => Table::new(&scope, spans, by),
+        Detail::Totals => Table { spans, columns: by, axis: Axis::undivided(&scope.range) },
+    };
+
     // Columns multiply the rows. A sample has too few spans for that to matter.
-    if table.columns.len() > 1 && !scope.estimate {
+    if table.columns.len() > 1 && has_many_steps(table.axis) && !scope.estimate {
         table.axis = table.affordable_axis(&scope).await?;
     }
 
@@ -167,12 +181,22 @@ pub async fn breakdown(
 
         let sampled_one_in = scope.sampled_one_in();
         for series in rows.values_mut() {
-            series.sampled_one_in = sampled_one_in;
+            series.set_sampled_one_in(sampled_one_in);
         }
 
         Ok(Breakdown { hint, ..table.finish(&scope, &rows, limit) })
     })
     .await
+}
+
+fn are_requests_of_a_service(spans: &Pipeline) -> bool {
+    if let Some(FieldExpr::Binary { left: first_condition, .. }) = spans.as_filter()
+        && let FieldExpr::Binary { right: value, .. } = &**first_condition
+        && let FieldExpr::Literal(Literal::Text(service)) = &**value
+    {
+        return *spans == requests_of(service);
+    }
+    false
 }
 
 fn has_many_steps(axis: Axis) -> bool {
@@ -190,22 +214,23 @@ fn lengthened_while(mut axis: Axis, range: &Range<UnixNanos>, is_too_fine: impl 
 }
 
 impl Table {
-    async fn new(scope: &Scope, subject: &Subject, columns: Vec<By>) -> Self {
-        let is_digested =
-            matches!(subject, Subject::Requests(_)) && columns.iter().all(|column| column.is_digested);
-        let accepts_calls = is_digested && columns.iter().any(By::is_caller);
-        let has_rollups = is_digested && !accepts_calls;
+    fn new(scope: &Scope, spans: Pipeline, columns: Vec<By>) -> Self {
+        // Most tables of counts have no periods below a minute. Only a short range is worth a scan for finer steps.
+        let step_min = match scope.nanos() {
+            ..=SCANNED_RANGE_MAX => 0,
+            HOURLY_RANGE_MIN.. if !columns.is_empty() => HOUR,
+            _ => MINUTE,
+        };
 
-        let step_min = if accepts_calls && scope.nanos() >= HOURLY_RANGE_MIN { HOUR } else { 0 };
-        let axis = series::axis(scope, step_min, has_rollups);
-        Self { spans: subject.spans(scope).await, columns, axis, accepts_calls }
+        // Counts have the built-in columns, and are divided by service, so a further day of these is cheap.
+        let is_cheap = are_requests_of_a_service(&spans) && columns.iter().all(|column| !column.is_spelled);
+        Self { spans, columns, axis: series::axis(scope, step_min, is_cheap) }
     }
 
     /// Its axis, with longer steps if the end of the range has very many rows.
     async fn affordable_axis(&self, scope: &Scope) -> Result<Axis, QueryError> {
         let (counted, scale) = series::end_of_range(scope, self.axis.nanos(&(0..self.axis.len())));
         let mut aggregate = counted.aggregate();
-        aggregate.accepts_calls = self.accepts_calls;
         let rows = aggregate.count(self.spans.clone(), &self.attributes());
 
         let range = scope.range.clone();
@@ -219,7 +244,7 @@ impl Table {
     }
 
     fn attributes(&self) -> Vec<Attribute> {
-        self.columns.iter().flat_map(|column| column.attributes.clone()).collect()
+        self.columns.iter().flat_map(|column| column.attributes.clone()).chain(latency_flags()).collect()
     }
 
     /// The rows of the range, and of the time before it. The answer can do without the latter, but not if they are only
@@ -235,7 +260,10 @@ impl Table {
             };
             scope.optional(NOT_COMPARED, Box::pin(count)).await.unwrap_or_else(|| Ok(Rows::new()))
         };
-        tokio::try_join!(self.count(scope, series::quantiles()), count_earlier)
+
+        // Only trends need the sum of durations.
+        let measures = if self.axis.len() > 1 { series::quantiles() } else { Measures::latency() };
+        tokio::try_join!(self.count(scope, measures), count_earlier)
     }
 
     /// The series of each row, in the range of the scope.
@@ -243,15 +271,15 @@ impl Table {
         let columns = self.columns.clone();
 
         let mut aggregate = scope.aggregate();
-        aggregate.grid = Some(self.axis.grid());
-        aggregate.accepts_calls = self.accepts_calls;
+        // Without a grid, cached results stay valid while the range moves.
+        aggregate.grid = (self.axis.len() > 1).then(|| self.axis.grid());
         let all = aggregate.group(self.spans.clone(), &self.attributes(), measures);
 
         let read = move |groups: &Groups| {
             let mut rows = Rows::new();
             for group in groups.of(all) {
                 let key = columns.iter().map(|column| column.cell(group)).collect();
-                rows.entry(key).or_default().add(group);
+                rows.entry(key).or_default().add_requests(group);
             }
             rows
         };
@@ -273,7 +301,6 @@ impl Table {
         check.problem
     }
 
-    /// Columns that digests have are built in, so they cannot be misspelt.
     fn first_empty_column(&self, rows: &Rows) -> Option<&By> {
         if rows.is_empty() {
             return None;
@@ -281,7 +308,7 @@ impl Table {
 
         let is_empty = |index: usize| rows.keys().all(|key| key[index].is_none());
         let mut columns = self.columns.iter().enumerate();
-        let (_, column) = columns.find(|(index, column)| !column.is_digested && is_empty(*index))?;
+        let (_, column) = columns.find(|(index, column)| column.is_spelled && is_empty(*index))?;
         Some(column)
     }
 

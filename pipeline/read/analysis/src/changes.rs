@@ -61,14 +61,8 @@ const AROUND_START: Duration = Duration::from_mins(30);
 /// The changes and the state of all services, or of one. It also has the incidents that are open at the end of the
 /// range, and those that ended in the day before.
 pub async fn changes(scope: Scope, service: Option<&str>) -> Result<Overview, QueryError> {
-    let scope = scope.knowing_requests(service).await;
-    let finding = async {
-        let scope = scope.clone().knowing_former_requests(service).await;
-        Ok((Findings::of(&scope, service, DAY).await?, scope))
-    };
-
-    let (shown, (findings, scope)) =
-        tokio::try_join!(Box::pin(Shown::of(&scope, service)), Box::pin(finding))?;
+    let (shown, findings) =
+        tokio::try_join!(Box::pin(Shown::of(&scope, service)), Box::pin(Findings::of(&scope, service, DAY)))?;
     compute(move || Ok(shown.overview(&Report { scope: &scope, findings: &findings, axis: shown.axis })))
         .await
 }
@@ -80,7 +74,6 @@ pub async fn incidents(scope: Scope) -> Result<Incidents, QueryError> {
 
 /// The same for all services, or for one.
 pub(crate) async fn incidents_of(scope: Scope, service: Option<&str>) -> Result<Incidents, QueryError> {
-    let scope = scope.knowing_requests(service).await.knowing_former_requests(service).await;
     let findings = Box::pin(Findings::of(&scope, service, 0)).await?;
     let axis = Axis::new(&scope.range, 0);
     if let Some(name) = scope.environment_name.as_ref().filter(|_| findings.survey.counts.spans.is_empty()) {
@@ -97,7 +90,7 @@ pub(crate) async fn incidents_of(scope: Scope, service: Option<&str>) -> Result<
 
 /// The incident with an id, if its spans are still there. The range of the scope does not matter.
 pub async fn incident(scope: Scope, id: &IncidentId) -> Result<Incidents, QueryError> {
-    let now = scope.engine.now();
+    let now = scope.now();
 
     // The shortest steps are those at the end of a history, so it reaches no further than the incident.
     let mut length = 2 * AROUND_START;

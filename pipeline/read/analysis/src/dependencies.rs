@@ -1,31 +1,31 @@
 //! Dependencies: the databases, caches, queues and hosts that services call. They are known only from these calls.
 //! Owns: counting the calls of each, and finding one by its name.
-//! Does not own: what tells them apart (`identity`), and which of them the map shows.
+//! Does not own: what tells them apart (`addresses`), and which of them the map shows.
 
-mod identity;
 pub mod statements;
-mod url_hosts;
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
 
 use schemars::JsonSchema;
 use serde::Serialize;
 use vivace_model::IndirectSort;
-use vivace_query::{Aggregate, Group, GroupingId, Groups, Measures, QueryError, Stats};
-use vivace_traceql::ast::{Attribute, FieldExpr, Pipeline};
+use vivace_query::{Group, GroupingId, Groups, QueryError};
+use vivace_trace::roles::{Call, peer_name, system_name};
+use vivace_traceql::LabelKey;
+use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Pipeline};
 
-pub use self::identity::DependencyType;
-use self::identity::Spellings;
-pub(crate) use self::identity::{
-    ATTRIBUTES, Direction, Identity, PARENT_ATTRIBUTES, Spelling, URL_KEYS, database_in, is_call,
-    is_driver_step, name_in,
-};
-pub(crate) use self::url_hosts::{UrlHost, find_hosts, url_pattern};
+use crate::addresses::{Address, Addresses, DependencyType};
+use crate::latency::Tally;
+use crate::pattern::escaped;
+use crate::services::service_of;
 use crate::{Latency, Scope};
 
 /// A name may be that of a system with countless servers.
 const FOUND_MAX: usize = 50;
+/// The longest label that DNS allows.
+const LABEL_BYTES_MAX: usize = 63;
 
 /// The dependencies that have a name.
 #[derive(Debug, Serialize, JsonSchema)]
@@ -53,128 +53,127 @@ struct Dependency {
     query: String,
 }
 
-/// The groupings that count the calls to dependencies.
-pub(crate) struct CallGroupings {
-    /// The calls that name a system or a host.
-    named: GroupingId,
-    by_url: Vec<(UrlHost, GroupingId)>,
+/// Some calls of one type and system, with the hosts that they name.
+#[derive(Default)]
+pub(crate) struct Calls {
+    pub(crate) tally: Tally,
+    pub(crate) hosts: BTreeSet<Option<String>>,
 }
-
-/// The calls to all dependencies, by the service that makes them.
-pub(crate) struct Calls<Service> {
-    pub(crate) by_dependency: BTreeMap<Identity, DependencyCalls<Service>>,
-    spellings: Spellings,
-    url_hosts: Vec<UrlHost>,
-}
-
-/// The calls to one dependency.
-pub(crate) type DependencyCalls<Service> = BTreeMap<(Direction, Service), Stats>;
 
 /// The dependencies with this host or this system. A host may be listed although it sends spans itself.
 pub async fn named(scope: Scope, name: &str) -> Result<Dependencies, QueryError> {
     let mut aggregate = scope.aggregate();
-    let hosts = UrlHost::in_any_attribute(name);
-    let groupings = CallGroupings::new(&mut aggregate, Some(identity::mentions(name)), hosts, &[]);
+    let candidates = Pipeline::filter([Intrinsic::Call.is_present(), may_be_named(peer_name(name))]);
+    let by = [&call_attributes()[..], &[Attribute::service()]].concat();
+    let by_address = Tally::grouping(&mut aggregate, candidates, &by);
 
-    let name = name.to_owned();
+    let host = Some(peer_name(name).to_owned());
+    let system = Some(system_name(name).to_owned());
     let list_scope = scope.clone();
     let read = move |groups: &Groups| {
-        let calls = groupings.read(groups, |_| ());
-        let is_named =
-            |identity: &Identity| [&identity.host, &identity.system].contains(&&Some(name.clone()));
-
-        let mut found = Vec::new();
-        for (identity, own) in calls.by_dependency.iter().filter(|(identity, _)| is_named(identity)) {
-            found.push((identity, sent(own)));
-        }
-        found.indirect_sort_by_key(|(identity, sent)| {
-            (identity.host.as_ref() != Some(&name), identity.host.is_some(), Reverse(sent.count))
+        let mut found = Vec::from_iter(calls_by_dependency(groups, by_address));
+        found.retain(|(address, calls)| address.system == system || calls.hosts.contains(&host));
+        found.indirect_sort_by_key(|(address, calls)| {
+            (!calls.hosts.contains(&host), address.host.is_some(), Reverse(calls.tally.count()))
         });
         if found.len() > FOUND_MAX {
             list_scope.note_truncated();
         }
 
-        let describe = |(identity, sent): (&Identity, Stats)| Dependency {
-            kind: identity.kind,
-            system: identity.system.clone(),
-            host: identity.host.clone(),
-            latency: Latency::of(&sent),
-            query: list_scope
-                .narrow(Pipeline::filter(calls.conditions(identity, Direction::Sent)))
-                .to_string(),
-        };
-        Dependencies { dependencies: found.into_iter().take(FOUND_MAX).map(describe).collect() }
+        let mut dependencies = Vec::new();
+        for (address, calls) in found.into_iter().take(FOUND_MAX) {
+            let conditions = calls.conditions(sending_to(&address), address.system.as_deref());
+            let query = list_scope.narrow(Pipeline::filter(conditions)).to_string();
+            let Address { system, host, kind } = address;
+            dependencies.push(Dependency { kind, system, host, latency: calls.tally.latency(), query });
+        }
+        Dependencies { dependencies }
     };
     scope.read(aggregate, read).await
 }
 
-/// The calls that ask something of a dependency. Those that wait for a message say nothing about its latency.
-pub(crate) fn sent<Service>(calls: &DependencyCalls<Service>) -> Stats {
-    calls.iter().filter(|((direction, _), _)| *direction == Direction::Sent).map(|(_, stats)| stats).sum()
+/// Leaves out the external hosts that cannot be another form of this name. A crawler calls countless ones.
+fn may_be_named(name: &str) -> FieldExpr {
+    let label = name.split('.').next().unwrap_or_default();
+    let pattern = format!("{}.*", escaped(&label[..label.floor_char_boundary(LABEL_BYTES_MAX)]));
+    FieldExpr::any([
+        Intrinsic::PeerSystem.is_present(),
+        Intrinsic::Peer.op(BinaryOp::Matches, pattern.as_str()),
+    ])
 }
 
-impl CallGroupings {
-    /// Adds the groupings to an aggregate. Of the calls that name a system or a host, it counts those `among`.
-    pub(crate) fn new(
-        aggregate: &mut Aggregate,
-        among: Option<FieldExpr>,
-        url_hosts: Vec<UrlHost>,
-        by_service: &[Attribute],
-    ) -> Self {
-        aggregate.accepts_calls = true;
-
-        let calls = Pipeline::filter(among.into_iter().chain([is_call()]));
-        let named = aggregate.group(calls, &[&ATTRIBUTES[..], by_service].concat(), Measures::latency());
-
-        let mut by_url = Vec::new();
-        for host in url_hosts {
-            let calls = Pipeline::filter(host.conditions());
-            by_url.push((host, aggregate.group(calls, by_service, Measures::latency())));
-        }
-        Self { named, by_url }
+fn calls_by_dependency(groups: &Groups, by_address: GroupingId) -> BTreeMap<Address, Calls> {
+    let mut addresses = Addresses::default();
+    for group in groups.of(by_address) {
+        let Some((_, address)) = call_of(group) else { continue };
+        addresses.add_call(&service_of(group), &address, None);
     }
 
-    /// `service_of` reads the attributes `by_service`.
-    pub(crate) fn read<Service: Ord>(
-        self,
-        groups: &Groups,
-        service_of: impl Fn(Group<'_>) -> Service,
-    ) -> Calls<Service> {
-        let mut by_dependency = BTreeMap::<Identity, DependencyCalls<Service>>::new();
-        let mut add = |identity: Identity, direction: Direction, group: Group<'_>| {
-            let calls = by_dependency.entry(identity).or_default();
-            calls.entry((direction, service_of(group))).or_default().add(&group.total());
-        };
+    let mut by_dependency = BTreeMap::<Address, Calls>::new();
+    for group in groups.of(by_address) {
+        let Some((call, address)) = call_of(group) else { continue };
+        by_dependency.entry(addresses.fullest(&address).clone()).or_default().add_sent(call, &address, group);
+    }
+    by_dependency
+}
 
-        let mut spellings = Spellings::default();
-        for group in groups.of(self.named) {
-            let spelling = Spelling::of(group);
-            if let Some(identity) = spelling.identity() {
-                add(identity, spelling.direction(), group);
-            }
-            spellings.add(spelling);
-        }
+/// What calls must be grouped by for [`call_of`].
+pub(crate) fn call_attributes() -> [Attribute; 3] {
+    [Intrinsic::Call, Intrinsic::PeerSystem, Intrinsic::Peer].map(Attribute::from)
+}
 
-        let mut url_hosts = Vec::new();
-        for (host, grouping) in self.by_url {
-            for group in groups.of(grouping) {
-                add(host.identity(), Direction::Sent, group);
-            }
-            if groups.of(grouping).next().is_some() {
-                url_hosts.push(host);
-            }
-        }
-        Calls { by_dependency, spellings, url_hosts }
+/// The type and the address of some calls; none if they have no address.
+pub(crate) fn call_of(group: Group<'_>) -> Option<(Call, Address)> {
+    static ATTRIBUTES: LazyLock<[Attribute; 3]> = LazyLock::new(call_attributes);
+
+    let [call, system, host] = ATTRIBUTES.each_ref().map(|attribute| text_of(group, attribute));
+    let call = Call::from_name(call?)?;
+    Some((call, Address::new(call, system, host)?))
+}
+
+/// The value of a label, if it is a string.
+pub(crate) fn text_of<'a>(group: Group<'a>, attribute: &Attribute) -> Option<&'a str> {
+    match group.label(attribute) {
+        LabelKey::Text(text) => Some(text),
+        _ => None,
     }
 }
 
-impl<Service> Calls<Service> {
-    /// The conditions that these calls of a dependency meet, and no other counted span.
-    pub(crate) fn conditions(&self, identity: &Identity, direction: Direction) -> Vec<FieldExpr> {
-        let mut alternatives = Vec::from_iter(self.spellings.conditions(identity, direction));
-        let own_hosts = self.url_hosts.iter().filter(|host| host.identity() == *identity);
-        alternatives.extend(own_hosts.map(UrlHost::conditions));
-
-        identity::any_of(alternatives)
+/// The type of the calls that ask something of a dependency.
+pub(crate) const fn sending_to(dependency: &Address) -> Call {
+    match dependency.kind {
+        DependencyType::Database => Call::Database,
+        DependencyType::Queue => Call::Queue,
+        DependencyType::External => Call::Remote,
     }
+}
+
+impl Calls {
+    pub(crate) fn add(&mut self, address: &Address, group: Group<'_>) {
+        self.hosts.insert(address.host.clone());
+        self.tally.add(group);
+    }
+
+    /// The same, but waits for a message are not counted: they say nothing about the latency of a queue.
+    pub(crate) fn add_sent(&mut self, call: Call, address: &Address, group: Group<'_>) {
+        self.hosts.insert(address.host.clone());
+        if call != Call::Receive {
+            self.tally.add(group);
+        }
+    }
+
+    /// The conditions for the calls of this type and system to its hosts.
+    pub(crate) fn conditions(&self, call: Call, system: Option<&str>) -> Vec<FieldExpr> {
+        let mut conditions = vec![Intrinsic::Call.equals(call.name())];
+        if call != Call::Remote {
+            conditions.push(has_value(Intrinsic::PeerSystem, system));
+        }
+        conditions
+            .push(FieldExpr::any(self.hosts.iter().map(|host| has_value(Intrinsic::Peer, host.as_deref()))));
+        conditions
+    }
+}
+
+fn has_value(field: Intrinsic, value: Option<&str>) -> FieldExpr {
+    value.map_or_else(|| field.is_absent(), |value| field.equals(value))
 }

@@ -1,41 +1,31 @@
 //! Errors, grouped by origin and message.
-//! Owns: joining the engine's groups, and describing them.
-//! Does not own: what an origin is, and which messages are the same ([`vivace_digest::origins`]).
+//! Owns: ranking the groups, and describing them.
+//! Does not own: what an origin is (`span:origin`), and which errors form a group ([`vivace_counts::errors`]).
 
 use std::borrow::Cow;
 use std::cmp::Reverse;
-use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use schemars::JsonSchema;
 use serde::Serialize;
 use vivace_api::changes::Timeline;
-use vivace_digest::origins::{
-    DISTINCTIONS, GroupSummary, HOSTS, LABELS, NAMESPACE, REASONS, Template, Variables, choose_groups,
-    failed, generalize, healed_origins, is_rest, origins, template_of,
-};
+use vivace_counts::errors::{Cell, DISTINCTIONS, Errors as ErrorTable, Group, LABELS, NAMESPACE, REASONS};
 use vivace_memory::{Part, Permit};
-use vivace_model::IndirectSort;
 use vivace_model::conventions::{Description, SpanFields};
-use vivace_proto::internal::OriginFilter;
-use vivace_query::{Group, Groups, Measures, QueryError, Stats, compute};
-use vivace_trace::outline::tells_of_cancellation;
-use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Kind, Target};
-use vivace_traceql::{Accuracy, LabelKey};
+use vivace_model::time_units::MINUTE;
+use vivace_model::{IndirectSort, Weight};
+use vivace_query::{GroupingId, Groups, Measures, QueryError, Stats, compute};
+use vivace_trace::roles::tells_of_cancellation;
+use vivace_traceql::Accuracy;
+use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Pipeline, Target};
 
 use crate::Scope;
 use crate::name::Name;
 use crate::plain::rfc_3339;
-use crate::services::service_of;
 use crate::timeline::Axis;
 
-/// With more groups, half of them count only in the total.
-const GROUPS_MAX: usize = 5000;
-/// The series of a group has at most about so many steps.
+/// The approximate maximum number of steps in the series of a group.
 const POINTS: u64 = 60;
-/// The estimated memory of a string in a group, without its text.
-const STRING_BYTES: usize = 4 * size_of::<String>();
-
 /// A group with more hosts lists none.
 const HOSTS_MAX: usize = 3;
 
@@ -60,7 +50,7 @@ struct ErrorGroup {
     /// Its `service.namespace`.
     #[serde(skip_serializing_if = "Option::is_none")]
     namespace: Option<String>,
-    /// The name of their spans. Ids that differ among them are `*`.
+    /// The name of their spans, with `*` for ids.
     operation: String,
     /// Their reason. Ids, numbers, mail addresses and quoted values that differ among them are `*`.
     message: String,
@@ -94,328 +84,194 @@ struct ErrorGroup {
     query: String,
 }
 
-/// Joins the engine's groups, which have exact messages, to groups of the same error.
+/// Adds up the errors from counts and from scans.
 struct Collector {
-    groups: BTreeMap<Key, Occurrences>,
+    table: ErrorTable,
     axis: Axis,
-    total: u64,
-    /// Whether groups were left out, here or by a job.
-    is_truncated: bool,
     is_extrapolated: bool,
     memory: Permit,
 }
 
-/// What the errors of a group have in common.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Key {
-    service: Name,
-    operation: Template,
-    /// One for each of [`DISTINCTIONS`].
-    templates: Vec<Template>,
-}
-
-/// What some errors have in the variables of their [`Key`].
-struct KeyVariables {
-    operation: Variables,
-    reasons: Vec<Variables>,
-}
-
-/// The errors of one group.
-struct Occurrences {
-    stats: Stats,
-    variables: KeyVariables,
-    /// It stops growing when it has too many to list.
-    hosts: BTreeSet<String>,
-    /// The number of those that did not make their request fail.
-    healed: u64,
-    has_producers: bool,
-    series: Vec<u64>,
-    /// Its estimated memory.
-    bytes: usize,
-}
+/// All groups of one operation, each with its message.
+type Siblings<'a> = [(&'a Group<'a>, String)];
 
 /// The `limit` most frequent errors that began in a service, or in any.
 pub async fn errors(scope: Scope, service: Option<&str>, limit: usize) -> Result<Errors, QueryError> {
-    let in_service = Vec::from_iter(service.map(|name| Attribute::service().equals(name)));
-    let axis = Axis::new(&scope.range, scope.nanos() / POINTS);
+    let spans = origins(service.map(|name| Attribute::service().equals(name)));
+    // Errors are counted by the minute.
+    let axis = Axis::new(&scope.range, (scope.nanos() / POINTS).max(MINUTE));
 
     let mut aggregate = scope.aggregate();
     aggregate.grid = Some(axis.grid());
-    // Jobs group by the exact message, so each failed span may be a group. Mostly, messages repeat.
+    // Scans group by the exact message, so each origin may be a group. Mostly, messages repeat.
     aggregate.expects_few_groups = true;
-    aggregate.origins = Some(OriginFilter {
-        service: service.map(str::to_owned),
-        environment: scope.environment_name.clone(),
-    });
+    aggregate.origins = true;
+    let scanned = aggregate.group(spans.clone(), &LABELS, Measures { exemplar: true, ..Measures::times() });
 
-    // Counted errors expect the healed ones first.
-    let mut by = vec![Attribute::service(), Intrinsic::Name.into()];
-    by.extend_from_slice(&DISTINCTIONS);
-    let healed = aggregate.count(healed_origins(in_service.clone()), &by);
-
-    let measures = Measures { exemplar: true, ..Measures::times() };
-    let all = aggregate.group(origins(in_service.clone()), &LABELS, measures);
-
-    let collector = Collector::new(axis, scope.engine.memory().empty(Part::Groups));
-    let collect = move |collector: &mut Collector, groups: &Groups| {
-        collector.is_extrapolated |= groups.is_extrapolated();
-        for group in groups.of(all) {
-            collector.add(group)?;
-        }
-        for group in groups.of(healed) {
-            collector.add_healed(group);
-        }
-        Ok(())
-    };
-    let answer = scope
-        .engine
-        .aggregate_in_parts(&scope.caller, aggregate, failed(in_service), collector, collect)
-        .await?;
+    let memory = scope.engine.memory().empty(Part::Groups);
+    let collector = Collector { table: ErrorTable::default(), axis, is_extrapolated: false, memory };
+    let collect = move |collector: &mut Collector, groups: &Groups| collector.add(groups, scanned);
+    let answer = scope.engine.aggregate_in_parts(&scope.caller, aggregate, spans, collector, collect).await?;
 
     let collector = scope.note(answer);
-    scope.note_extrapolation(collector.is_extrapolated);
-    if collector.is_truncated {
-        scope.note_truncated();
-    }
     compute(move || Ok(collector.finish(&scope, limit))).await
 }
 
-impl Key {
-    /// The key of one of the engine's groups.
-    fn of(group: Group<'_>) -> (Self, KeyVariables) {
-        let template = |label: &Attribute| template_of(label, group.label(label));
-        let (templates, reasons) = DISTINCTIONS.iter().map(template).unzip();
-        let (operation, ids) = template(&Intrinsic::Name.into());
-
-        (Self { service: service_of(group), operation, templates }, KeyVariables { operation: ids, reasons })
-    }
+/// The origins that meet these conditions.
+fn origins(conditions: impl IntoIterator<Item = FieldExpr>) -> Pipeline {
+    Pipeline::filter([Intrinsic::Origin.equals(true)].into_iter().chain(conditions))
 }
 
 impl Collector {
-    const fn new(axis: Axis, memory: Permit) -> Self {
-        Self { groups: BTreeMap::new(), axis, total: 0, is_truncated: false, is_extrapolated: false, memory }
-    }
+    fn add(&mut self, groups: &Groups, scanned: GroupingId) -> Result<(), QueryError> {
+        self.is_extrapolated |= groups.is_extrapolated();
 
-    /// Adds origins that have the same exact message.
-    fn add(&mut self, group: Group<'_>) -> Result<(), QueryError> {
-        let (key, variables) = Key::of(group);
-        let stats = group.total();
-        self.total += stats.count;
-
-        if is_rest(group.label(&Intrinsic::StatusMessage.into())) {
-            self.is_truncated = true;
-            return Ok(());
+        for counted in groups.error_tables() {
+            self.table.add_encoded(counted, self.axis.step).ok_or_else(QueryError::unexpected_answer)?;
+            self.memory.resize(self.table.bytes())?;
         }
-        if self.groups.len() >= GROUPS_MAX && !self.groups.contains_key(&key) {
-            self.drop_half()?;
-        }
-
-        let occurrences = match self.groups.entry(key) {
-            Entry::Occupied(entry) => {
-                let occurrences = entry.into_mut();
-                occurrences.merge(&stats, &variables);
-                occurrences
-            }
-            Entry::Vacant(entry) => {
-                let series = vec![0; self.axis.len()];
-                let bytes = size_of_val(&series[..]) + string_bytes(entry.key(), &variables, group);
-                self.memory.grow(bytes)?;
-                entry.insert(Occurrences {
-                    stats,
-                    variables,
-                    hosts: BTreeSet::new(),
-                    healed: 0,
-                    has_producers: false,
-                    series,
-                    bytes,
-                })
-            }
-        };
-
-        for (step, stats) in group.intervals {
-            occurrences.series[*step as usize] += stats.count;
-        }
-
-        occurrences.has_producers |= *group.label(&Intrinsic::Kind.into()) == LabelKey::Kind(Kind::Producer);
-
-        if occurrences.hosts.len() <= HOSTS_MAX
-            && let Some(host) = called_host(group)
-        {
-            let is_new = occurrences.hosts.insert(Name::of(host).text);
-            if is_new {
-                occurrences.bytes += host.bytes();
-                self.memory.grow(host.bytes())?;
-            }
+        for group in groups.of(scanned) {
+            let cells =
+                group.intervals.iter().map(|(step, stats)| self.cell_of(*step as usize, stats)).collect();
+            self.table.add_scanned(group.labels(), cells, self.axis.step);
+            self.memory.resize(self.table.bytes())?;
         }
         Ok(())
     }
 
-    /// Makes room, so that a frequent error which begins late is still listed.
-    fn drop_half(&mut self) -> Result<(), QueryError> {
-        let summaries = self.groups.iter().map(|(key, occurrences)| GroupSummary {
-            service: &key.service,
-            operation: &key.operation,
-            count: occurrences.stats.count,
-        });
-        let mut chosen = choose_groups(&summaries.collect::<Vec<_>>(), GROUPS_MAX / 2).into_iter();
-        self.groups.retain(|_, _| chosen.next() == Some(true));
+    fn cell_of(&self, step: usize, stats: &Stats) -> Cell {
+        let step_start = self.axis.time(step);
 
-        self.memory.resize(self.groups.values().map(|occurrences| occurrences.bytes).sum())?;
-        self.is_truncated = true;
-        Ok(())
-    }
-
-    /// Counts origins as healed. They must have been added before.
-    fn add_healed(&mut self, group: Group<'_>) {
-        let (key, _) = Key::of(group);
-        if let Some(occurrences) = self.groups.get_mut(&key) {
-            // The group may have been dropped once, and lack its earlier errors.
-            occurrences.healed = (occurrences.healed + group.total().count).min(occurrences.stats.count);
-        }
+        let mut cell = Cell::new(stats.count, Weight::ONE, stats.exemplar());
+        // Scans return times as floats, whose rounding must not move a cell into another step.
+        cell.first_start =
+            (stats.min() as u64).clamp(step_start, step_start.saturating_add(self.axis.step - 1));
+        cell.last_end = stats.max() as u64;
+        cell.variance = stats.variance;
+        cell
     }
 
     fn finish(self, scope: &Scope, limit: usize) -> Errors {
-        let mut ranked: Vec<_> = self.groups.iter().collect();
-        ranked.indirect_sort_by_key(|(key, occurrences)| {
-            (
-                ReasonTexts::of(key, &occurrences.variables).are_of_cancellation(),
-                Reverse(occurrences.stats.count),
-            )
-        });
+        scope.note_extrapolation(self.is_extrapolated || self.table.is_sampled());
+        let ungrouped = self.table.ungrouped();
+        if ungrouped > 0 {
+            scope.note_truncated();
+        }
 
-        let totals = ranked.iter().take(limit).map(|(_, group)| (group.stats.count, group.stats.variance));
+        let groups = self.table.groups();
+        let messages = Vec::from_iter(groups.iter().map(|group| (group, ReasonTexts::of(group).message())));
+        let operations = messages
+            .chunk_by(|(one, _), (next, _)| one.service == next.service && one.operation == next.operation);
+
+        let mut ranked = Vec::with_capacity(groups.len());
+        for siblings in operations {
+            for (group, message) in siblings {
+                let rank = (tells_of_cancellation(message), Reverse(count_of(group)));
+                ranked.push((rank, *group, siblings));
+            }
+        }
+        ranked.indirect_sort_by_key(|(rank, ..)| *rank);
+        ranked.truncate(limit);
+
+        let totals = ranked.iter().map(|(_, group, _)| (count_of(group), group.total.variance));
         scope.note_accuracy(|one_in| Accuracy::of_failed_totals(totals, one_in));
 
-        let listed =
-            ranked.iter().take(limit).map(|(key, occurrences)| self.describe(scope, key, occurrences));
         Errors {
-            total: self.total,
-            groups: listed.collect(),
-            more: ranked.len() > limit,
+            total: ungrouped + groups.iter().map(count_of).sum::<u64>(),
+            groups: ranked.iter().map(|(_, group, siblings)| self.describe(scope, group, siblings)).collect(),
+            more: groups.len() > limit,
             timeline: self.axis.timeline(),
         }
     }
 
-    fn describe(&self, scope: &Scope, key: &Key, occurrences: &Occurrences) -> ErrorGroup {
-        let Occurrences { stats, variables, hosts, healed, has_producers, series, .. } = occurrences;
-        let reasons = ReasonTexts::of(key, variables);
-        let exemplar = stats.exemplar();
+    fn describe(&self, scope: &Scope, group: &Group<'_>, siblings: &Siblings<'_>) -> ErrorGroup {
+        let reasons = ReasonTexts::of(group);
+        let hosts = group.hosts.iter().map(|host| Name::of(host).text);
+        let example = group.total.example();
 
-        // A producer is an origin although its consumer fails later. A search would join both, and not find it.
-        let conditions = self.conditions_of(key, variables, reasons.first());
-        let spans = if *has_producers { failed(conditions) } else { origins(conditions) };
+        let mut series = vec![0; self.axis.len()];
+        for cell in &group.cells {
+            let step = cell.first_start.saturating_sub(self.axis.time(0)) / self.axis.step;
+            if let Some(count) = series.get_mut(step as usize) {
+                *count += cell.errors();
+            }
+        }
+
+        // Counted times are rounded as those of scans are.
+        let mut times = Stats::default();
+        times.min = Some(group.total.first_start as f64);
+        times.max = Some(group.total.last_end as f64);
 
         ErrorGroup {
-            service: key.service.text.clone(),
+            service: Name::of(&group.service).text,
             namespace: reasons.get(&NAMESPACE.target).map(str::to_owned),
-            operation: key.operation.text(&variables.operation),
+            operation: Name::of(&group.operation).text,
             message: reasons.message(),
-            details: self.details_of(key, &reasons),
-            hosts: if hosts.len() <= HOSTS_MAX { hosts.clone() } else { BTreeSet::new() },
-            count: stats.count,
-            healed: *healed,
+            details: details_of(group, siblings, &reasons),
+            hosts: if hosts.len() <= HOSTS_MAX { hosts.collect() } else { BTreeSet::new() },
+            count: count_of(group),
+            healed: group.cells.iter().map(|cell| cell.healed()).sum(),
             cancelled: reasons.are_of_cancellation(),
-            series: series.clone(),
-            first: rfc_3339(stats.first()),
-            last: rfc_3339(stats.last()),
-            trace_id: exemplar.map(|(trace_id, _)| trace_id.to_string()),
-            span_id: exemplar.map(|(_, span_id)| span_id.to_string()),
-            query: scope.narrow(spans).to_string(),
-        }
-    }
-
-    /// The groups of the same operation, this one included.
-    fn groups_of_operation(&self, key: &Key) -> impl Iterator<Item = (&Key, &Occurrences)> {
-        let first =
-            Key { service: key.service.clone(), operation: key.operation.clone(), templates: Vec::new() };
-        let is_same = |other: &Key| other.service == key.service && other.operation == key.operation;
-        self.groups.range(first..).take_while(move |(other, _)| is_same(other))
-    }
-
-    /// The reasons in which a group differs from those of its operation that read alike.
-    fn details_of(&self, key: &Key, reasons: &ReasonTexts) -> Vec<String> {
-        let message = reasons.message();
-        let alike = self.groups_of_operation(key).filter(|(other, occurrences)| {
-            ReasonTexts::of(other, &occurrences.variables).message() == message
-        });
-        let alike: Vec<&Key> = alike.map(|(other, _)| other).collect();
-
-        let mut details = Vec::new();
-        for (index, reason) in DISTINCTIONS.iter().enumerate() {
-            let differs = alike.iter().any(|other| other.templates[index] != key.templates[index]);
-            let text = reasons.0[index].trim();
-            if differs && !text.is_empty() {
-                let name = reason.written.split_once('.').map_or(&*reason.written, |(_, key)| key);
-                details.push(format!("{name} = {text}"));
-            }
-        }
-        details
-    }
-
-    /// Selects a group by its first reason, and by the others as far as they rule out other errors of the operation.
-    fn conditions_of(
-        &self,
-        key: &Key,
-        variables: &KeyVariables,
-        first_reason: Option<usize>,
-    ) -> Vec<FieldExpr> {
-        let Key { service, operation, templates } = key;
-        let mut conditions = vec![
-            service.is_in(&Attribute::service()),
-            operation.condition(&Intrinsic::Name.into(), &variables.operation),
-        ];
-
-        // These are the groups that the conditions so far select.
-        let mut selected: Vec<_> = self.groups_of_operation(key).map(|(other, _)| other).collect();
-
-        for (index, template) in templates.iter().enumerate() {
-            let selected_before = selected.len();
-            selected.retain(|other| other.templates[index] == *template);
-
-            let rules_out_others = selected.len() < selected_before;
-            if rules_out_others || first_reason == Some(index) {
-                conditions.push(template.condition(&DISTINCTIONS[index], &variables.reasons[index]));
-            }
-        }
-        conditions
-    }
-}
-
-impl Occurrences {
-    /// Adds errors with the same templates, and forgets the variables in which they differ.
-    fn merge(&mut self, stats: &Stats, variables: &KeyVariables) {
-        self.stats.add(stats);
-
-        generalize(&mut self.variables.operation, &variables.operation);
-        for (known, other) in self.variables.reasons.iter_mut().zip(&variables.reasons) {
-            generalize(known, other);
+            series,
+            first: rfc_3339(times.first()),
+            last: rfc_3339(times.last()),
+            trace_id: example.map(|(trace_id, _)| trace_id.to_string()),
+            span_id: example.map(|(_, span_id)| span_id.to_string()),
+            query: scope.narrow(origins(conditions_of(group, siblings, reasons.first()))).to_string(),
         }
     }
 }
 
-/// The estimated memory of the strings of a new group.
-fn string_bytes(key: &Key, variables: &KeyVariables, group: Group<'_>) -> usize {
-    let variable_count = variables.operation.len() + variables.reasons.iter().map(Vec::len).sum::<usize>();
-    let reason_bytes: usize = DISTINCTIONS.iter().map(|reason| group.label(reason).bytes()).sum();
-    // A service has both its value and its text.
-    let name_bytes = 2 * key.service.text.len() + group.label(&Intrinsic::Name.into()).bytes();
-    STRING_BYTES * (DISTINCTIONS.len() + variable_count) + reason_bytes + name_bytes
+/// The weights of each step are rounded first, so that the series adds up to the count.
+fn count_of(group: &Group<'_>) -> u64 {
+    group.cells.iter().map(|cell| cell.errors()).sum()
 }
 
-/// What these spans have called, if they are clients.
-fn called_host(group: Group<'_>) -> Option<&LabelKey> {
-    if *group.label(&Intrinsic::Kind.into()) != LabelKey::Kind(Kind::Client) {
-        return None;
+/// The reasons in which a group differs from those of its operation that read alike.
+fn details_of(group: &Group<'_>, siblings: &Siblings<'_>, reasons: &ReasonTexts) -> Vec<String> {
+    let message = reasons.message();
+    let alike = Vec::from_iter(siblings.iter().filter(|(_, other)| *other == message));
+
+    let mut details = Vec::new();
+    for (index, reason) in DISTINCTIONS.iter().enumerate() {
+        let differs = alike.iter().any(|(other, _)| other.templates[index] != group.templates[index]);
+        let text = reasons.0[index].trim();
+        if differs && !text.is_empty() {
+            let name = reason.written.split_once('.').map_or(&*reason.written, |(_, key)| key);
+            details.push(format!("{name} = {text}"));
+        }
     }
-    HOSTS.iter().map(|attribute| group.label(attribute)).find(|host| **host != LabelKey::Nil)
+    details
+}
+
+/// Selects a group by its first reason, and by the others as far as they rule out other errors of the operation.
+fn conditions_of(group: &Group<'_>, siblings: &Siblings<'_>, first_reason: Option<usize>) -> Vec<FieldExpr> {
+    let mut conditions = vec![
+        Name::of(&group.service).is_in(&Attribute::service()),
+        Intrinsic::Operation.equals(group.operation.literal()),
+    ];
+
+    // These are the groups that the conditions so far select.
+    let mut selected = Vec::from_iter(siblings);
+
+    for (index, (template, variables)) in group.templates.iter().zip(group.variables()).enumerate() {
+        let selected_before = selected.len();
+        selected.retain(|(other, _)| other.templates[index] == *template);
+
+        let rules_out_others = selected.len() < selected_before;
+        if rules_out_others || first_reason == Some(index) {
+            conditions.push(template.condition(&DISTINCTIONS[index], &variables));
+        }
+    }
+    conditions
 }
 
 /// The values of [`DISTINCTIONS`] as a span, so that a group gets the same message as its spans have in their traces.
 struct ReasonTexts(Vec<String>);
 
 impl ReasonTexts {
-    fn of(key: &Key, variables: &KeyVariables) -> Self {
-        let texts = key.templates.iter().zip(&variables.reasons).map(|(template, own)| template.text(own));
+    fn of(group: &Group<'_>) -> Self {
+        let texts = group.templates.iter().zip(group.variables()).map(|(template, own)| template.text(&own));
         Self(texts.collect())
     }
 

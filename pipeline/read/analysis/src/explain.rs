@@ -49,10 +49,12 @@ use std::sync::Arc;
 
 use vivace_api::changes::ChangeKind;
 use vivace_api::explain::{Baseline, Explanation};
+use vivace_model::nanos;
 use vivace_model::time_units::MILLISECOND;
-use vivace_query::{Answer, Caller, Engine, QueryError, SampleRequest, compute};
+use vivace_query::{Answer, Caller, Coverage, Engine, QueryError, Sample, SampleRequest, compute};
 use vivace_traceql::ast::Query;
 
+use self::baseline::Breadth;
 pub use self::baseline::with_any_outcome;
 pub use self::question::Question;
 use self::question::Selection;
@@ -76,6 +78,37 @@ pub async fn explain(
 pub async fn explain_about(
     engine: &Arc<Engine>,
     caller: &Caller,
+    question: Question,
+    baselines: &[Baseline],
+    about: Option<ChangeKind>,
+) -> Result<Answer<Explanation>, QueryError> {
+    let is_shared = baselines.is_empty() && about.is_none() && is_overview(&question);
+    let Some(as_of) = caller.as_of().filter(|_| is_shared) else {
+        return Box::pin(compare(engine, caller, question, baselines, about)).await;
+    };
+
+    // All viewers of a snapshot share the answer. Their ranges end with it, but their starts move on meanwhile.
+    let range = question.range.clone();
+    let start_unit = if range.end >= as_of { nanos(Caller::AGE_MAX) } else { 1 };
+    let start = range.start.0 / start_unit * start_unit;
+    let name = format!("explain {as_of:?} {start} {:?} {}", range.end.min(as_of), question.requests.text());
+
+    let find = |part: Scope| async move {
+        let answer = Box::pin(compare(engine, &part.caller, question, &[], None)).await?;
+        Ok(part.note(answer))
+    };
+    let recall = |scope: Scope| async move { scope.remembering(&name, find).await };
+    Scope::new(engine, caller, range).run("explain", recall).await
+}
+
+/// Whether a question asks for the mean of all traces, as the start page does.
+fn is_overview(question: &Question) -> bool {
+    question.selections().len() == 1 && baseline::breadth(&question.requests) == Some(Breadth::Traces)
+}
+
+async fn compare(
+    engine: &Arc<Engine>,
+    caller: &Caller,
     mut question: Question,
     baselines: &[Baseline],
     about: Option<ChangeKind>,
@@ -92,13 +125,7 @@ pub async fn explain_about(
         let baseline_name = answer.absorb(scope.run("baseline", apply).await?);
         question.validate()?;
 
-        let mut samples = Vec::new();
-        for Selection { query, range } in question.selections() {
-            let request = SampleRequest::new(Query::from(query.spans()).into(), range);
-            let sample = engine.sample(&caller, SampleRequest { spans_max: SPANS_MAX, ..request }).await?;
-            let sample = engine.follow_links(&caller, answer.absorb(sample)).await?;
-            samples.push(answer.absorb(sample));
-        }
+        let samples = answer.absorb(samples_of(engine, &caller, &question).await?);
 
         let requests = question.requests.clone();
         let report = compute(move || {
@@ -124,4 +151,27 @@ pub async fn explain_about(
         Ok(answer)
     };
     engine.as_one_query(caller, "explain", work).await
+}
+
+/// The samples of the window and of the baseline.
+async fn samples_of(
+    engine: &Engine,
+    caller: &Caller,
+    question: &Question,
+) -> Result<Answer<Vec<Sample>>, QueryError> {
+    // For rare and linked traces, the start page would have to read all partitions.
+    let is_overview = is_overview(question);
+    let coverage = if is_overview { Coverage::Rough } else { Coverage::Even };
+
+    let mut samples = Answer::new(Vec::new());
+    for Selection { query, range } in question.selections() {
+        let request =
+            SampleRequest { query: Query::from(query.spans()).into(), range, spans_max: SPANS_MAX, coverage };
+        let mut sample = samples.absorb(engine.sample(caller, request).await?);
+        if !is_overview || sample.covers_rare {
+            sample = samples.absorb(engine.follow_links(caller, sample).await?);
+        }
+        samples.value.push(sample);
+    }
+    Ok(samples)
 }

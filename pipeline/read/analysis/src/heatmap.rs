@@ -2,9 +2,9 @@
 
 use vivace_api::changes::Heatmap;
 use vivace_query::{Groups, Measures, QueryError, Stats};
+use vivace_traceql::ast::Pipeline;
 
 use crate::Scope;
-use crate::services::Subject;
 use crate::timeline::Axis;
 
 /// A heatmap has about so many rows at most, unless its durations double more often.
@@ -15,8 +15,7 @@ const ROWS_PER_DOUBLING_MAX: f64 = 4.0;
 const NANOS_MIN: u64 = 1024;
 
 /// The heatmap of these spans.
-pub async fn heatmap(scope: Scope, subject: Subject) -> Result<Heatmap, QueryError> {
-    let spans = subject.spans(&scope).await;
+pub async fn heatmap(scope: Scope, spans: Pipeline) -> Result<Heatmap, QueryError> {
     let axis = Axis::new(&scope.range, 0);
     let query = scope.narrow(spans.clone()).to_string();
 

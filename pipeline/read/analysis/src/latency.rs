@@ -1,12 +1,14 @@
 //! The requests, errors and quantiles of a group of spans, as answers have them.
+//! Owns: that health checks and lasting connections count as requests, but not for latency.
 //! Guarantee: a quantile is that of `quantile_over_time()`, but never beyond the shortest or the longest span.
 
 use schemars::JsonSchema;
 use serde::Serialize;
-use vivace_query::{Groups, Measures, QueryError, Stats};
-use vivace_traceql::ast::Pipeline;
+use vivace_query::{Aggregate, Group, GroupingId, Groups, Measures, QueryError, Stats};
+use vivace_traceql::ast::{Attribute, Pipeline};
 use vivace_traceql::quantile;
 
+use crate::roles::{is_timed, latency_flags};
 use crate::scope::Scope;
 
 /// The requests, errors and durations of a group. All numbers are 0 if it has no spans.
@@ -22,23 +24,80 @@ pub struct Latency {
     pub p95: u64,
 }
 
+/// Adds up groups of spans for their [`Latency`].
+#[derive(Default)]
+pub(crate) struct Tally {
+    timed: Stats,
+    /// Health checks and lasting connections. Their durations count only if there are no other spans.
+    untimed: Stats,
+}
+
 impl Latency {
     /// The stats need [`Measures::latency`](vivace_query::Measures::latency).
     pub(crate) fn of(stats: &Stats) -> Self {
-        Self {
-            requests: stats.count,
-            errors: stats.errors,
-            p50: bounded_quantile(stats, 0.5),
-            p95: bounded_quantile(stats, 0.95),
+        let sketch = stats.sketch().map(|(duration, count)| (duration as f64, count));
+        let [p50, p95] = [0.5, 0.95].map(|share| {
+            // A sketch rounds durations, so its quantile may lie beyond the shortest or the longest span.
+            let estimate = quantile(share, sketch.clone()).round() as u64;
+            estimate.min(stats.max() as u64).max(stats.min() as u64)
+        });
+
+        Self { requests: stats.count, errors: stats.errors, p50, p95 }
+    }
+}
+
+impl Tally {
+    /// Adds a grouping whose groups can be tallied. Several of them may have the same values in `by`.
+    pub(crate) fn grouping(aggregate: &mut Aggregate, spans: Pipeline, by: &[Attribute]) -> GroupingId {
+        aggregate.group(spans, &[by, &latency_flags()].concat(), Measures::latency())
+    }
+
+    pub(crate) fn add(&mut self, group: Group<'_>) {
+        let total = if is_timed(group) { &mut self.timed } else { &mut self.untimed };
+        for (_, stats) in group.intervals {
+            total.add(stats);
         }
+    }
+
+    pub(crate) fn merge(&mut self, other: &Self) {
+        self.timed.add(&other.timed);
+        self.untimed.add(&other.untimed);
+    }
+
+    /// Whether its latency leaves out a span of at least this duration.
+    pub(crate) fn leaves_out(&self, nanos: u64) -> bool {
+        self.timed.count > 0 && self.untimed.max() as u64 >= nanos
+    }
+
+    pub(crate) const fn count(&self) -> u64 {
+        self.timed.count.saturating_add(self.untimed.count)
+    }
+
+    pub(crate) const fn errors(&self) -> u64 {
+        self.timed.errors.saturating_add(self.untimed.errors)
+    }
+
+    pub(crate) fn latency(&self) -> Latency {
+        let durations = if self.timed.count > 0 { &self.timed } else { &self.untimed };
+        Latency { requests: self.count(), errors: self.errors(), ..Latency::of(durations) }
     }
 }
 
 /// Measures some spans of a scope.
 pub(crate) async fn latency_of(scope: &Scope, spans: Pipeline) -> Result<Latency, QueryError> {
+    Ok(tally_of(scope, spans).await?.latency())
+}
+
+pub(crate) async fn tally_of(scope: &Scope, spans: Pipeline) -> Result<Tally, QueryError> {
     let mut aggregate = scope.aggregate();
-    let all = aggregate.group(spans, &[], Measures::latency());
-    scope.read(aggregate, move |groups: &Groups| Latency::of(&groups.total(all))).await
+    let all = Tally::grouping(&mut aggregate, spans, &[]);
+
+    let read = move |groups: &Groups| {
+        let mut tally = Tally::default();
+        groups.of(all).for_each(|group| tally.add(group));
+        tally
+    };
+    scope.read(aggregate, read).await
 }
 
 /// A duration with so many significant digits, for a condition that people read.
@@ -46,11 +105,4 @@ pub(crate) fn rounded_down(nanos: u64, digits: u32) -> u64 {
     let all_digits = nanos.checked_ilog10().map_or(0, |log| log + 1);
     let step = 10_u64.pow(all_digits.saturating_sub(digits));
     nanos / step * step
-}
-
-/// A sketch rounds durations, so its quantile may lie beyond the shortest or the longest span.
-fn bounded_quantile(stats: &Stats, share: f64) -> u64 {
-    let sketch = stats.sketch().map(|(duration, count)| (duration as f64, count));
-    let estimate = quantile(share, sketch).round() as u64;
-    estimate.min(stats.max() as u64).max(stats.min() as u64)
 }

@@ -1,6 +1,7 @@
 //! Analyses of traces. Each is a function from a typed request to a typed result, on top of the query engine.
 //!
 //! Does not own: routes, parameters and encodings (the query-frontend); masks, limits and caches (the engine).
+mod addresses;
 pub mod breakdown;
 pub mod changes;
 pub mod dependencies;
@@ -20,8 +21,8 @@ mod outcome;
 pub mod pattern;
 pub mod peers;
 pub mod plain;
-mod requests;
 pub mod resolve;
+mod roles;
 mod samples;
 mod scope;
 pub mod service_map;

@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use vivace_model::time_units::{MILLISECOND, SECOND};
 use vivace_model::{IndirectSort, UnixNanos};
-use vivace_query::{Groups, Measures, QueryError, Stats};
+use vivace_query::{Group, Groups, Measures, QueryError, Stats};
 use vivace_traceql::ast::{Attribute, Intrinsic, Pipeline};
 use vivace_traceql::{Grid, quantile};
 
 use crate::Scope;
+use crate::roles::{is_timed, latency_flags};
 
 /// The shortest step and window.
 pub const STEP_MIN: Duration = Duration::from_secs(1);
@@ -84,27 +85,27 @@ impl Monitor {
 
         let mut by = vec![Attribute::service()];
         if self.by_operation {
+            // Jaeger UI links each row to a search by the name of its spans.
             by.push(Intrinsic::Name.into());
         }
 
         let mut aggregate = scope.aggregate();
         aggregate.grid = Some(points.grid);
         aggregate.lookback = scope.range.start.since(UnixNanos(points.grid.start));
-        let all = aggregate.group(spans, &by, measures);
+        let flags = if measures.sketch { latency_flags().to_vec() } else { Vec::new() };
+        let all = aggregate.group(spans, &[&by[..], &flags].concat(), measures);
 
         let read = move |groups: &Groups| {
             // Values of different types may read alike, so several groups may make one series.
-            let mut by_labels = BTreeMap::<Vec<String>, Vec<(u32, Stats)>>::new();
+            let mut by_labels = BTreeMap::<Vec<String>, Vec<Group<'_>>>::new();
             for group in groups.of(all) {
                 let labels = by.iter().map(|attribute| group.value(attribute).plain().into_owned());
-                let intervals = by_labels.entry(labels.collect()).or_default();
-                intervals.extend_from_slice(group.intervals);
-                intervals.indirect_sort_by_key(|(interval, _)| *interval);
+                by_labels.entry(labels.collect()).or_default().push(group);
             }
 
             by_labels
                 .into_iter()
-                .map(|(labels, intervals)| Series { labels, intervals, measure, points })
+                .map(|(labels, groups)| Series::new(labels, groups, measure, points))
                 .collect()
         };
         scope.read(aggregate, read).await
@@ -138,6 +139,16 @@ fn clamped_nanos(duration: Duration) -> u64 {
 }
 
 impl Series {
+    fn new(labels: Vec<String>, mut groups: Vec<Group<'_>>, measure: Measure, points: Points) -> Self {
+        if matches!(measure, Measure::Latency(_)) && groups.iter().copied().any(is_timed) {
+            groups.retain(|group| is_timed(*group));
+        }
+
+        let mut intervals: Vec<_> = groups.iter().flat_map(|group| group.intervals).cloned().collect();
+        intervals.indirect_sort_by_key(|(interval, _)| *interval);
+        Self { labels, intervals, measure, points }
+    }
+
     /// Time and value of each point. Without spans there is no share and no quantile, and so no point: Jaeger UI would
     /// count NaN as 0 in its averages.
     pub fn points(&self) -> Vec<(UnixNanos, f64)> {

@@ -1,13 +1,13 @@
 //! Tells apart services that have one name in several namespaces. All other services are known by their name alone.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
 
 use vivace_proto::otlp::trace::ResourceSpans;
-use vivace_query::{Group, Groups, QueryError};
+use vivace_query::Group;
 use vivace_traceql::LabelKey;
-use vivace_traceql::ast::{Attribute, Field, FieldExpr, Pipeline};
+use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic};
 
-use crate::Scope;
 use crate::name::Name;
 use crate::plain::{attributes_of, text};
 use crate::services::service_of;
@@ -31,21 +31,35 @@ pub(crate) struct ServiceKey {
 pub(crate) enum Of {
     Span,
     Parent,
+    Callee,
 }
 
 impl Of {
-    fn name(self) -> Attribute {
-        self.attribute(Attribute::service())
+    /// What spans must be grouped by for [`Namesakes::service`].
+    pub(crate) fn attributes(self) -> [Attribute; 2] {
+        self.name_and_namespace().clone()
     }
 
-    fn namespace(self) -> Attribute {
-        self.attribute(Attribute::resource("service.namespace"))
+    pub(crate) fn name(self) -> &'static Attribute {
+        &self.name_and_namespace()[0]
     }
 
-    fn attribute(self, own: Attribute) -> Attribute {
+    fn namespace(self) -> &'static Attribute {
+        &self.name_and_namespace()[1]
+    }
+
+    /// They are built once, because a map asks for them in each of its groups.
+    fn name_and_namespace(self) -> &'static [Attribute; 2] {
+        static SPAN: LazyLock<[Attribute; 2]> =
+            LazyLock::new(|| [Attribute::service(), Attribute::resource("service.namespace")]);
+        static PARENT: LazyLock<[Attribute; 2]> = LazyLock::new(|| SPAN.clone().map(Attribute::of_parent));
+        static CALLEE: LazyLock<[Attribute; 2]> =
+            LazyLock::new(|| [Intrinsic::Callee.into(), Intrinsic::CalleeNamespace.into()]);
+
         match self {
-            Self::Span => own,
-            Self::Parent => own.of_parent(),
+            Self::Span => &SPAN,
+            Self::Parent => &PARENT,
+            Self::Callee => &CALLEE,
         }
     }
 }
@@ -62,18 +76,6 @@ impl Namesakes {
         Self(by_name)
     }
 
-    /// Those of a range.
-    pub(crate) async fn find(scope: &Scope) -> Result<Self, QueryError> {
-        let mut aggregate = scope.aggregate();
-        // Rollups take far fewer reads than calls. With a mask, neither may answer, and it is estimated like the map.
-        aggregate.accepts_calls = scope.caller.is_masked();
-        let spans = Pipeline::filter([Of::Span.namespace().is_present()]);
-        let services = aggregate.count(spans, &ServiceKey::attributes());
-
-        let read = move |groups: &Groups| Self::among(groups.of(services).map(ServiceKey::of));
-        scope.read(aggregate, read).await
-    }
-
     /// Tells a service from the spans of its name that have no namespace.
     pub(crate) fn add(&mut self, service: ServiceKey) {
         self.0.entry(service.name.text.clone()).or_default().insert(service);
@@ -82,10 +84,6 @@ impl Namesakes {
     /// Keeps the names whose services pass a test.
     pub(crate) fn retain(&mut self, are_apart: impl Fn(&BTreeSet<ServiceKey>) -> bool) {
         self.0.retain(|_, services| are_apart(services));
-    }
-
-    pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
     }
 
     /// The services with this name in their namespaces; none if it has no namesakes.
@@ -122,14 +120,9 @@ impl Namesakes {
         namesake.unwrap_or_else(|| self.shortest(ServiceKey::new(Name::of_text(text), Some(LabelKey::Nil))))
     }
 
-    /// What spans must be grouped by for [`Self::service`].
-    pub(crate) fn attributes(&self, of: Of) -> Vec<Attribute> {
-        if self.is_empty() { vec![of.name()] } else { vec![of.name(), of.namespace()] }
-    }
-
     pub(crate) fn service(&self, of: Of, group: Group<'_>) -> ServiceKey {
-        let name = Name::of(group.label(&of.name()));
-        let namespace = self.0.contains_key(&name.text).then(|| group.label(&of.namespace()).clone());
+        let name = Name::of(group.label(of.name()));
+        let namespace = self.0.contains_key(&name.text).then(|| group.label(of.namespace()).clone());
         ServiceKey::new(name, namespace)
     }
 }
@@ -145,12 +138,12 @@ impl ServiceKey {
 
     /// What spans must be grouped by for [`Self::of`].
     pub(crate) fn attributes() -> [Attribute; 2] {
-        [Of::Span.name(), Of::Span.namespace()]
+        Of::Span.attributes()
     }
 
     /// The service of a group with its namespace, while it is not known whether it has namesakes.
     pub(crate) fn of(group: Group<'_>) -> Self {
-        Self::new(service_of(group), Some(group.label(&Of::Span.namespace()).clone()))
+        Self::new(service_of(group), Some(group.label(Of::Span.namespace()).clone()))
     }
 
     /// Whether it stands for the spans of a name that have no namespace.
@@ -171,7 +164,7 @@ impl ServiceKey {
 
     /// The conditions that a span, or its parent, belongs to it.
     pub(crate) fn conditions(&self, of: Of) -> Vec<FieldExpr> {
-        let mut conditions = vec![self.name.is_in(&of.name())];
+        let mut conditions = vec![self.name.is_in(of.name())];
         conditions
             .extend(self.namespace.as_ref().map(|namespace| of.namespace().equals(namespace.literal())));
         conditions

@@ -1,8 +1,9 @@
-//! Where a duration lies among the spans of the same service and name.
+//! Where a duration lies among the spans of the same service and operation.
 
 use schemars::JsonSchema;
 use serde::Serialize;
 use vivace_query::{Groups, Measures, QueryError};
+use vivace_trace::roles::without_ids;
 use vivace_traceql::ast::{Attribute, BinaryOp, Field, Intrinsic, Kind, Literal, Pipeline};
 
 use crate::{Latency, Scope};
@@ -30,7 +31,11 @@ pub async fn peers(
     kind: Option<Kind>,
     nanos: i64,
 ) -> Result<Peers, QueryError> {
-    let mut conditions = vec![Attribute::service().equals(service), Intrinsic::Name.equals(name)];
+    // No other span has a name with the same id.
+    let operation = without_ids(name);
+    let field = if operation == name { Intrinsic::Name } else { Intrinsic::Operation };
+
+    let mut conditions = vec![Attribute::service().equals(service), field.equals(&*operation)];
     if let Some(kind) = kind {
         conditions.push(Intrinsic::Kind.equals(kind));
     }
@@ -41,7 +46,7 @@ pub async fn peers(
     let faster_spans = Pipeline::filter(conditions);
 
     let mut aggregate = scope.aggregate();
-    let all = aggregate.group(peer_spans, &[], Measures::latency());
+    let all = aggregate.group(peer_spans, &[], Measures { errors: false, ..Measures::latency() });
     let faster = aggregate.count(faster_spans, &[]);
 
     let read = move |groups: &Groups| {

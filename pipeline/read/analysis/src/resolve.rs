@@ -15,14 +15,19 @@ use vivace_model::schema::AttributeScope;
 use vivace_proto::internal::label_value::Value;
 use vivace_proto::internal::{FoundTagScope, FoundTags};
 use vivace_query::{
-    Answer, Caller, Engine, QueryError, Reports, Tags, TagsRequest, TraceRequest, Warnings, compute,
+    Answer, Caller, Engine, Groups, QueryError, Reports, Tags, TagsRequest, TraceRequest, Warnings, compute,
 };
 use vivace_trace::outline::WaitRows;
+use vivace_trace::roles::Outcome;
 use vivace_traceql::TEXT_BYTES_MAX;
-use vivace_traceql::ast::{Attribute, BinaryOp, Field, Intrinsic, Literal, Pipeline, Target};
+use vivace_traceql::ast::{
+    Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Literal, Pipeline, Status, Target,
+};
 
-use crate::latency::{latency_of, rounded_down};
-use crate::{Scope, services};
+use crate::Scope;
+use crate::latency::{rounded_down, tally_of};
+use crate::roles::{latency_flags, requests_of};
+use crate::suggestions::conditions::comparisons_of;
 
 /// Words are compared with so many attributes of each scope, and so many values of an attribute.
 const NAMES_MAX: u32 = 5000;
@@ -32,6 +37,7 @@ const LATENCY_LOOKBACK: Duration = Duration::from_hours(1);
 const THRESHOLD_DIGITS: u32 = 2;
 
 const WITHOUT_NAMES: &str = "not all names could be read, so some words may be searched as text";
+const WITHOUT_OUTCOMES: &str = "the outcomes could not be counted, so only a status marks a failure";
 const WITHOUT_P95: &str = "the p95 of the service could not be read, so its quick spans match, too";
 
 /// A string, and the search that it was typed for.
@@ -145,6 +151,9 @@ async fn of_words(
         }
 
         scope.optional(WITHOUT_P95, narrow_to_slow_spans(&scope, &mut words)).await;
+        if !text.contains(Intrinsic::Status.name()) {
+            scope.optional(WITHOUT_OUTCOMES, Box::pin(judge_by_outcome(&scope, &mut words))).await;
+        }
         Ok(words)
     };
     let Answer { value: words, warnings, .. } = scope.run("resolve", understand).await?;
@@ -223,12 +232,54 @@ fn string(value: Value) -> Option<String> {
 /// `payment slow` is about the requests in which that service was slow, not about slow ones that passed through it.
 async fn narrow_to_slow_spans(scope: &Scope, words: &mut Words) -> Result<(), QueryError> {
     let Some(service) = words.only_service().filter(|_| words.slowest) else { return Ok(()) };
-    let requests = services::Subject::Requests(service.to_owned()).spans(scope).await;
-    let latency = latency_of(scope, requests).await?;
+    let requests = tally_of(scope, requests_of(service)).await?;
+    let threshold = rounded_down(requests.latency().p95, THRESHOLD_DIGITS);
 
-    if latency.p95 > 0 {
-        let threshold = Literal::Duration(rounded_down(latency.p95, THRESHOLD_DIGITS).cast_signed());
-        words.conditions.push(Intrinsic::Duration.op(BinaryOp::GreaterOrEqual, threshold));
+    if threshold > 0 {
+        let duration = Literal::Duration(threshold.cast_signed());
+        words.conditions.push(Intrinsic::Duration.op(BinaryOp::GreaterOrEqual, duration));
+
+        if requests.leaves_out(threshold) {
+            words.conditions.extend(latency_flags().map(|flag| FieldExpr::Not(Box::new(flag.expr()))));
+        }
+    }
+    Ok(())
+}
+
+/// Makes `errors` and `ok` mean what the summaries count, if some spans have failed without that status.
+/// Otherwise the status stays: it skips more data, and Tempo knows it.
+async fn judge_by_outcome(scope: &Scope, words: &mut Words) -> Result<(), QueryError> {
+    let mut status_tests = Vec::new();
+    for condition in words.conditions.iter_mut().chain(&mut words.exclusions) {
+        for comparison in comparisons_of(condition) {
+            if let FieldExpr::Binary { op, .. } = *comparison
+                && *comparison == Intrinsic::Status.op(op, Status::Error)
+            {
+                status_tests.push((comparison, op));
+            }
+        }
+    }
+    if status_tests.is_empty() {
+        return Ok(());
+    }
+
+    // A search may be longer than an aggregate.
+    let Range { start, end } = scope.range;
+    let scope = scope
+        .during(start.max(UnixNanos(end.0.saturating_sub(scope.nanos_max())))..end)
+        .without_remote()
+        .extrapolating(false);
+
+    let failed = Outcome::Failed.name();
+    let is_unmarked =
+        [Intrinsic::Outcome.equals(failed), Intrinsic::Status.op(BinaryOp::NotEqual, Status::Error)];
+    let mut aggregate = scope.aggregate();
+    let unmarked = aggregate.count(Pipeline::filter(is_unmarked), &[]);
+
+    if scope.read(aggregate, move |groups: &Groups| groups.total(unmarked).count > 0).await? {
+        for (comparison, op) in status_tests {
+            *comparison = Intrinsic::Outcome.op(op, failed);
+        }
     }
     Ok(())
 }

@@ -1,7 +1,100 @@
-//! The shape of a sampled trace, with the waits of all its messages.
+//! Sampled traces as analyses read them: their shape, the role of each span, and whom each call is meant for.
 
+use std::borrow::Cow;
+
+use vivace_proto::otlp::common::KeyValue;
+use vivace_proto::otlp::trace::{ResourceSpans, Span};
 use vivace_query::{Sample, SampledTrace};
 use vivace_trace::outline::{Outline, OutlineBuilder, WaitRows};
+use vivace_trace::roles::{self, Outcome, Role, keys};
+
+use crate::addresses::{Address, Addresses, DependencyType, Target};
+use crate::plain::{attributes_of, spans_of, text};
+
+/// A visible span of a sampled trace.
+pub(crate) struct SampledSpan<'a> {
+    pub(crate) span: &'a Span,
+    pub(crate) resource: &'a [KeyValue],
+    pub(crate) service: &'a str,
+    pub(crate) operation: Cow<'a, str>,
+    pub(crate) role: Role,
+    /// Why it has failed; empty if it has not, or does not say.
+    pub(crate) reason: String,
+    /// What it calls, as it spells that.
+    pub(crate) address: Option<Address>,
+    /// Whom that address belongs to.
+    pub(crate) target: Option<Target<&'a str>>,
+}
+
+impl<'a> SampledSpan<'a> {
+    fn new(span: &'a Span, resource: &'a [KeyValue], service: &'a str, role: Role) -> Self {
+        let reason = if role.outcome == Outcome::Failed { roles::reason_of(span) } else { String::new() };
+        let address = role.call.and_then(|call| {
+            Address::new(call, roles::peer_system_of(span).as_deref(), roles::peer_of(span).as_deref())
+        });
+        Self {
+            span,
+            resource,
+            service,
+            operation: roles::operation_of(span),
+            role,
+            reason,
+            address,
+            target: None,
+        }
+    }
+
+    pub(crate) fn has_failed(&self) -> bool {
+        self.role.outcome == Outcome::Failed
+    }
+}
+
+/// The visible spans of each trace. All traces together show whom an address belongs to.
+pub(crate) fn with_roles<'a>(
+    traces: impl Iterator<Item = &'a SampledTrace>,
+    service_of: impl Fn(&'a ResourceSpans) -> &'a str,
+) -> Vec<Vec<SampledSpan<'a>>> {
+    let mut addresses = Addresses::default();
+    let mut all = Vec::new();
+
+    for trace in traces {
+        let mut roles = roles::of_spans(&trace.spans.resource_spans).into_iter();
+        let mut spans = Vec::new();
+        for resource in &trace.spans.resource_spans {
+            let service = service_of(resource);
+            let attributes = attributes_of(resource);
+            addresses.add_service(service, service_name(resource), text(attributes, keys::NAMESPACE));
+
+            for (span, role) in spans_of(resource).zip(&mut roles) {
+                spans.push(SampledSpan::new(span, attributes, service, role));
+            }
+        }
+
+        for span in &spans {
+            if let Some(address) = &span.address {
+                let callee = span.role.callee.map(|position| &spans[position as usize].service);
+                addresses.add_call(&span.service, address, callee);
+            }
+        }
+        all.push(spans);
+    }
+
+    for span in all.iter_mut().flatten() {
+        span.target = span.address.as_ref().map(|address| addresses.resolve(&span.service, address));
+    }
+    all
+}
+
+/// Empty if the resource has none.
+pub(crate) fn service_name(resource: &ResourceSpans) -> &str {
+    text(attributes_of(resource), keys::SERVICE).unwrap_or_default()
+}
+
+/// What findings call a dependency: its host, or without one its system; and the system of a database.
+pub(crate) fn name_and_database(address: &Address) -> (&str, Option<&str>) {
+    let database = address.system.as_deref().filter(|_| address.kind == DependencyType::Database);
+    (address.host.as_deref().unwrap_or(address.short_name()), database)
+}
 
 /// The outline of a trace. Its sources are the visible spans, then the hidden ones.
 pub(crate) fn outline(sample: &Sample, trace: &SampledTrace) -> Outline {

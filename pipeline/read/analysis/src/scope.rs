@@ -9,7 +9,6 @@ use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use vivace_model::UnixNanos;
-use vivace_model::time_units::{DAY, HOUR};
 use vivace_query::{
     Aggregate, Answer, Caller, Coverage, Engine, Groups, Omission, QueryError, Sample, SampleRequest,
     TOO_MANY_GROUPS, compute,
@@ -18,21 +17,12 @@ use vivace_traceql::Accuracy;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Pipeline, Query};
 use xxhash_rust::xxh3::xxh3_128;
 
-use crate::changes::phrase::listed;
-use crate::requests::{self, Requests};
 use crate::timeline::Axis;
 
 /// The attribute of today's semantic conventions, and the older one.
 pub(crate) const ENVIRONMENT_KEYS: [&str; 2] = ["deployment.environment.name", "deployment.environment"];
 /// An optional part of an answer may take the timeout of the query, divided by this.
 const OPTIONAL_TIMEOUT_DIVISOR: u32 = 3;
-/// What an answer says if it knows requests only by their kind.
-const ONLY_USUAL_REQUESTS: &str = "nested server spans may count as requests";
-/// And if it knows only the last day of its range.
-const EARLIER_REQUESTS_UNCHECKED: &str =
-    "earlier requests whose spans were nested differently may be miscounted";
-/// And if it knows only its range.
-const NO_FORMER_REQUESTS: &str = "stopped jobs whose parent spans never arrive are not found";
 
 /// The condition that a span belongs to an environment.
 pub fn is_in_environment(name: &str) -> FieldExpr {
@@ -50,8 +40,6 @@ pub struct Scope {
     extrapolate: bool,
     pub(crate) estimate: bool,
     coverage: Coverage,
-    /// Without exceptions until [`Self::knowing_requests`].
-    pub(crate) requests: Arc<Requests>,
     /// The times in which consumers are known to have been behind, the last first. No count shows them.
     pub(crate) former_backlogs: Arc<[Range<u64>]>,
     /// What the aggregates so far add to the answer. Its value says whether any was extrapolated.
@@ -77,7 +65,6 @@ impl Scope {
             extrapolate: false,
             estimate: false,
             coverage: Coverage::Even,
-            requests: Arc::default(),
             former_backlogs: Arc::default(),
             notes: Arc::default(),
         }
@@ -117,53 +104,6 @@ impl Scope {
         Self { former_backlogs: times.into(), ..self }
     }
 
-    /// Learns which spans are the requests of all services, or of one.
-    pub(crate) async fn knowing_requests(self, only: Option<&str>) -> Self {
-        // A plan is about the question, and this is asked only once in some minutes.
-        if self.caller.is_dry_run() {
-            return self;
-        }
-
-        let learned = self.optional(ONLY_USUAL_REQUESTS, Box::pin(requests::learn(&self, only))).await;
-        let requests = learned.unwrap_or_default();
-        if !requests.counted_twice.is_empty() {
-            let services = listed(&requests.counted_twice);
-            self.note_unsent(format!(
-                "some requests of {services} count twice, as two instrumentations give them server spans of one name"
-            ));
-        }
-
-        let checking = Box::pin(requests::miscounted(&self, &requests, only));
-        let miscounted = self.optional(EARLIER_REQUESTS_UNCHECKED, checking).await.unwrap_or_default();
-        if !miscounted.is_empty() {
-            let services = listed(&miscounted);
-            self.note_unsent(format!(
-                "some earlier requests of {services} are left out or count twice, as their spans were nested \
-                 differently then; a range that ends earlier has them right"
-            ));
-        }
-        Self { requests: Arc::new(requests), ..self }
-    }
-
-    /// Also learns those of the day before a short range. A job that has stopped has no span in the range.
-    pub(crate) async fn knowing_former_requests(self, only: Option<&str>) -> Self {
-        let end = self.range.start.0.saturating_sub(HOUR / 2) / HOUR * HOUR;
-        let day = end.saturating_sub(DAY)..end;
-        if self.nanos() >= DAY || self.caller.is_dry_run() || self.stored_spans(&day).count == 0 {
-            return self;
-        }
-
-        let before =
-            self.during(UnixNanos(day.start.max(end.saturating_sub(self.nanos_max())))..UnixNanos(end));
-        let learned = self.optional(NO_FORMER_REQUESTS, Box::pin(requests::learn(&before, only))).await;
-        Self { requests: Arc::new(self.requests.with_tops_of(learned.unwrap_or_default())), ..self }
-    }
-
-    /// The requests of a service.
-    pub(crate) fn requests_of(&self, service: &str) -> Pipeline {
-        Pipeline::filter([Attribute::service().equals(service), self.requests.condition_within(service)])
-    }
-
     /// Runs an analysis as one query. `name` is what Vivace's own traces show of it.
     pub async fn run<T: Send, F>(
         &self,
@@ -173,7 +113,13 @@ impl Scope {
     where
         F: Future<Output = Result<T, QueryError>> + Send,
     {
-        let admitted = |caller| Box::pin(analysis(Self { caller, ..self.clone() }));
+        let admitted = |caller: Caller| async move {
+            let caller = self.engine.with_snapshot(&caller, &self.range).await?;
+            self.notes.lock().totals.freshness.as_of = caller.as_of();
+
+            let scope = Self { caller, ..self.clone() }.during(self.range.clone());
+            Box::pin(analysis(scope)).await
+        };
         let value = self.engine.as_one_query(&self.caller, name, admitted).await?;
 
         // The answer takes the notes, but callers may still ask whether it is extrapolated.
@@ -232,9 +178,17 @@ impl Scope {
         }
     }
 
-    /// Another time, as part of the same answer.
+    /// The present, as far as the answer knows spans.
+    pub(crate) fn now(&self) -> UnixNanos {
+        self.caller.as_of().unwrap_or_else(|| self.engine.now())
+    }
+
+    /// Another time, as part of the same answer. It ends with the caller's snapshot, so that rates are not too low.
     #[must_use]
-    pub fn during(&self, range: Range<UnixNanos>) -> Self {
+    pub fn during(&self, mut range: Range<UnixNanos>) -> Self {
+        if let Some(as_of) = self.caller.as_of().filter(|as_of| range.start < *as_of) {
+            range.end = range.end.min(as_of);
+        }
         Self { range, ..self.clone() }
     }
 
@@ -418,12 +372,6 @@ impl Scope {
         let is_extrapolated = self.note(notes);
         self.note_extrapolation(is_extrapolated);
         is_whole
-    }
-
-    /// Takes over what a scope that is [apart](Self::apart) has cost.
-    pub(crate) fn note_costs_of(&self, apart: &Self) {
-        let totals = std::mem::take(&mut apart.notes.lock().totals);
-        self.note(Answer { totals, ..Answer::new(()) });
     }
 
     /// Makes the answer say that there were too many values to count all.

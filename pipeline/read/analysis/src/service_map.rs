@@ -1,29 +1,30 @@
 //! The service map: who calls whom.
 //! Owns: its nodes and edges, their names, and which dependencies it shows.
-//! Does not own: finding calls between services (`children`), services of one name (`namesakes`), and what is called
-//! but sends no spans ([`crate::dependencies`]).
+//! Does not own: which edge a call belongs to (`links`), and services of one name (`namesakes`).
 
-mod children;
+mod links;
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use futures::future::Either;
 use schemars::JsonSchema;
 use serde::Serialize;
 use vivace_model::IndirectSort;
-use vivace_query::{Aggregate, Groups, Measures, QueryError, Stats};
-use vivace_traceql::ast::{FieldExpr, Pipeline, Relation};
+use vivace_query::{Groups, QueryError};
+use vivace_trace::roles::Call;
+use vivace_traceql::ast::{Field, FieldExpr, Intrinsic, Pipeline, Relation, SpansetOp};
 
-use self::children::{Children, ChildrenGroupings, ServicePair};
-use crate::dependencies::{CallGroupings, Calls, DependencyType, Direction, Identity, find_hosts, sent};
+use self::links::{DependencyCalls, LinkGroupings, Links, ServiceCalls, ServicePair};
+use crate::addresses::Address;
+use crate::dependencies::sending_to;
+use crate::latency::Tally;
 use crate::name::UniqueNames;
 use crate::namesakes::{Namesakes, Of, ServiceKey};
-use crate::services::{Service, ServiceGroupings};
+use crate::roles::is_request;
 use crate::{Latency, Scope};
 
 /// A map has at most so many nodes that are no services: a crawler calls countless hosts.
-const DEPENDENCIES_MAX: usize = 200;
+const DEPENDENCIES_MAX: usize = 1000;
 const SERVICE: &str = "service";
 
 /// The calls of a time range.
@@ -99,6 +100,9 @@ pub enum Unjoined {
 /// Adds nodes and edges to a map, and gives each node a name of its own.
 struct MapBuilder<'a> {
     scope: &'a Scope,
+    links: &'a Links,
+    /// Whether the map has the calls of all services.
+    is_whole: bool,
     nodes: Vec<Node>,
     edges: Vec<Edge>,
     names: UniqueNames,
@@ -106,90 +110,67 @@ struct MapBuilder<'a> {
     service_nodes: BTreeMap<ServiceKey, String>,
 }
 
-/// The map of services, and of what they call.
-pub async fn service_map(scope: Scope, unjoined: Unjoined) -> Result<ServiceMap, QueryError> {
-    let scope = scope.knowing_requests(None).await;
-    let (hosts, namesakes) = tokio::try_join!(find_hosts(&scope), Namesakes::find(&scope))?;
-    let by_service = namesakes.attributes(Of::Span);
-
-    // All groupings share one pass over the full traces.
+/// The map of services, and of what they call. With `around`, it has only the calls from and to that service.
+pub async fn service_map(
+    scope: Scope,
+    around: Option<&str>,
+    unjoined: Unjoined,
+) -> Result<ServiceMap, QueryError> {
     let mut aggregate = scope.aggregate();
-    let children_groupings = ChildrenGroupings::new(&mut aggregate, namesakes.clone(), &hosts);
-    let call_groupings = CallGroupings::new(&mut aggregate, None, hosts, &by_service);
+    let groupings = LinkGroupings::new(&mut aggregate, around, scope.caller.is_masked());
+    let requests = Tally::grouping(&mut aggregate, Pipeline::filter([is_request()]), &Of::Span.attributes());
 
-    // Counted calls may lack the names of operations, but rollups have them.
-    let requests = if scope.requests.have_exceptions() {
-        let mut apart = scope.aggregate();
-        let read = group_requests(&scope, &mut apart, &namesakes);
-        Either::Left(scope.read(apart, read).await?)
-    } else {
-        Either::Right(group_requests(&scope, &mut aggregate, &namesakes))
-    };
-    let answer = scope.engine.aggregate(&scope.caller, aggregate).await?;
-
+    let is_whole = around.is_none();
     let map_scope = scope.clone();
     let read = move |groups: &Groups| {
-        let children = children_groupings.read(groups);
-        let calls = call_groupings.read(groups, |group| namesakes.service(Of::Span, group));
-        let (services, requests) = match requests {
-            Either::Left(counted) => counted,
-            Either::Right(read) => read(groups),
-        };
-
+        let links = groupings.read(groups, groupings.namesakes(groups));
         if unjoined == Unjoined::WarnedOf
-            && let Some(cause) = children.why_callers_are_unknown()
+            && let Some(cause) = links.why_callers_are_unknown()
         {
             map_scope.note_unsent(format!("the map may lack some calls: {cause}"));
         }
 
-        let mut map = MapBuilder::new(&map_scope);
-        map.add_services(services, &namesakes, &requests);
-        map.add_calls_between_services(&children);
-        map.add_unjoined(&children);
-        map.add_dependencies(&calls, &children);
-        map.finish(&children)
+        let mut services: BTreeMap<_, _> =
+            links.services.iter().map(|service| (service.clone(), Tally::default())).collect();
+        for group in groups.of(requests) {
+            services.entry(links.namesakes.service(Of::Span, group)).or_default().add(group);
+        }
+
+        let mut map = MapBuilder::new(&map_scope, &links, is_whole);
+        for (service, requests) in services {
+            map.add_service(service, &requests);
+        }
+        map.add_calls_between_services();
+        map.add_dependencies();
+        map.finish()
     };
-    scope.read_answer(answer, read).await
-}
-
-/// Adds the groupings of requests. Returns what reads the services from them, and the requests of each namesake.
-fn group_requests(
-    scope: &Scope,
-    aggregate: &mut Aggregate,
-    namesakes: &Namesakes,
-) -> impl FnOnce(&Groups) -> (Vec<Service>, BTreeMap<ServiceKey, Stats>) + Send + use<> {
-    let services = ServiceGroupings::new(scope, aggregate);
-    let requests = Pipeline::filter([scope.requests.condition()]);
-    let by_namespace = (!namesakes.is_empty())
-        .then(|| aggregate.group(requests, &namesakes.attributes(Of::Span), Measures::latency()));
-
-    let namesakes = namesakes.clone();
-    move |groups| {
-        let of_namesakes = by_namespace
-            .map(|grouping| groups.totals_by(grouping, |group| Some(namesakes.service(Of::Span, group))));
-        (services.services(groups, &mut UniqueNames::default()), of_namesakes.unwrap_or_default())
-    }
+    scope.read(aggregate, read).await
 }
 
 /// Only the edges between services, those with most requests first. Services are known by their names alone.
 pub async fn dependencies(scope: Scope) -> Result<Vec<Edge>, QueryError> {
     let mut aggregate = scope.aggregate();
-    let groupings = ChildrenGroupings::new(&mut aggregate, Namesakes::default(), &[]);
-    let answer = scope.engine.aggregate(&scope.caller, aggregate).await?;
-    let children = scope.read_answer(answer, move |groups| groupings.read(groups)).await?;
+    let groupings = LinkGroupings::new(&mut aggregate, None, scope.caller.is_masked());
 
-    let mut edges = Vec::new();
-    for (services, calls) in &children.calls {
-        edges.push(Edge::between(&scope, services, calls, &children));
-    }
-    edges.indirect_sort_by_key(|edge| Reverse(edge.latency.requests));
-    Ok(edges)
+    let edge_scope = scope.clone();
+    let read = move |groups: &Groups| {
+        let mut edges = Vec::new();
+        for (services, calls) in &groupings.read(groups, Namesakes::default()).between_services {
+            edges.push(Edge::between(&edge_scope, services, calls));
+        }
+
+        edges.indirect_sort_by_key(|edge| Reverse(edge.latency.requests));
+        edges
+    };
+    scope.read(aggregate, read).await
 }
 
 impl<'a> MapBuilder<'a> {
-    fn new(scope: &'a Scope) -> Self {
+    fn new(scope: &'a Scope, links: &'a Links, is_whole: bool) -> Self {
         Self {
             scope,
+            links,
+            is_whole,
             nodes: Vec::new(),
             edges: Vec::new(),
             names: UniqueNames::default(),
@@ -197,118 +178,104 @@ impl<'a> MapBuilder<'a> {
         }
     }
 
-    /// Namesakes take the place of the service that has their name, each with its own `requests`.
-    fn add_services(
-        &mut self,
-        services: Vec<Service>,
-        namesakes: &Namesakes,
-        requests: &BTreeMap<ServiceKey, Stats>,
-    ) {
-        for Service { latency, value, .. } in services {
-            let mut own = BTreeSet::from_iter(namesakes.named(&value));
-            if own.is_empty() {
-                self.add_service(ServiceKey::new(value, None), latency);
-                continue;
-            }
-
-            own.extend(requests.keys().filter(|service| service.name == value).cloned());
-            for service in own {
-                let latency = Latency::of(requests.get(&service).unwrap_or(&Stats::default()));
-                self.add_service(service, latency);
-            }
-        }
-    }
-
-    fn add_service(&mut self, service: ServiceKey, latency: Latency) {
+    fn add_service(&mut self, service: ServiceKey, requests: &Tally) {
         let name = self.names.give(&service.text, SERVICE);
-        let mut conditions = service.conditions(Of::Span);
-        conditions.push(self.scope.requests.condition_within(&service.name.text));
+        let query = self.query(vec![service.condition(), is_request()]);
+        let unjoined = self.links.arrivals.get(&service).map(|arrivals| arrivals.unjoined);
 
         self.nodes.push(Node {
             service: service.namespace.is_some().then(|| service.name.text.clone()),
             namespace: service.namespace_text(),
-            ..Node::new(name.clone(), SERVICE, latency, self.query(conditions))
+            unjoined: unjoined.filter(|unjoined| *unjoined > 0),
+            ..Node::new(name.clone(), SERVICE, requests.latency(), query)
         });
         self.service_nodes.insert(service, name);
     }
 
-    fn add_calls_between_services(&mut self, children: &Children) {
-        for (services, calls) in &children.calls {
+    fn add_calls_between_services(&mut self) {
+        for (services, calls) in &self.links.between_services {
             let from = self.node_of(&services.caller);
             let to = self.node_of(&services.callee);
-            self.edges.push(Edge { from, to, ..Edge::between(self.scope, services, calls, children) });
+            self.edges.push(Edge { from, to, ..Edge::between(self.scope, services, calls) });
         }
     }
 
     /// The name of a service's node. It may have to be added: the spans of a caller may have started before the range.
     fn node_of(&mut self, service: &ServiceKey) -> String {
         if !self.service_nodes.contains_key(service) {
-            self.add_service(service.clone(), Latency::of(&Stats::default()));
+            self.add_service(service.clone(), &Tally::default());
         }
         self.service_nodes[service].clone()
     }
 
-    fn add_unjoined(&mut self, children: &Children) {
-        let mut by_node = BTreeMap::new();
-        for (service, arrivals) in &children.arrivals {
-            by_node.extend(self.service_nodes.get(service).map(|node| (node, arrivals.unjoined)));
-        }
-
-        for node in &mut self.nodes {
-            node.unjoined = by_node.get(&node.name).copied().filter(|unjoined| *unjoined > 0);
-        }
-    }
-
-    /// Adds the databases, and what else leaves most of its calls without a child. Those with most calls come first.
-    fn add_dependencies(&mut self, calls: &Calls<ServiceKey>, children: &Children) {
-        let mut shown = Vec::new();
-        for (dependency, own) in &calls.by_dependency {
-            let sent = sent(own);
-            let answered = children.answered.get(dependency).copied().unwrap_or_default();
-            if dependency.kind == DependencyType::Database || answered == 0 || answered * 2 < sent.count {
-                shown.push((dependency, sent));
-            }
-        }
-
-        shown.indirect_sort_by_key(|(_, sent)| Reverse(sent.count));
+    /// Adds the dependencies with most calls.
+    fn add_dependencies(&mut self) {
+        let mut shown = Vec::from_iter(&self.links.dependencies);
+        shown.indirect_sort_by_key(|(_, calls)| Reverse(calls.total.tally.count()));
         if shown.len() > DEPENDENCIES_MAX {
             self.scope.note_truncated();
             shown.truncate(DEPENDENCIES_MAX);
         }
 
-        for (dependency, sent) in &shown {
-            let namesakes = shown.iter().filter(|(other, _)| other.short_name() == dependency.short_name());
-            let name = if namesakes.count() > 1 {
-                dependency.full_name()
-            } else {
-                dependency.short_name().to_owned()
-            };
-            self.add_dependency(&name, dependency, sent, calls);
+        let mut uses_of_name = BTreeMap::<&str, usize>::new();
+        for (address, _) in &shown {
+            *uses_of_name.entry(address.short_name()).or_default() += 1;
+        }
+
+        for (address, calls) in &shown {
+            let is_ambiguous = uses_of_name[address.short_name()] > 1;
+            let name = if is_ambiguous { address.full_name() } else { address.short_name().to_owned() };
+            self.add_dependency(&name, address, calls);
         }
     }
 
-    fn add_dependency(&mut self, name: &str, dependency: &Identity, sent: &Stats, calls: &Calls<ServiceKey>) {
-        let kind = dependency.kind.name();
+    fn add_dependency(&mut self, name: &str, address: &Address, dependency: &DependencyCalls) {
+        let kind = address.kind.name();
         let name = self.names.give(name, kind);
-        let [of_sent, of_received] =
-            [Direction::Sent, Direction::Received].map(|direction| calls.conditions(dependency, direction));
+        let system = address.system.as_deref();
+        // A search by the callee needs full traces, so queries test it only where that makes a difference.
+        let is_unanswered = (!dependency.answered.is_empty()).then(|| Intrinsic::Callee.is_absent());
 
-        for ((direction, service), stats) in &calls.by_dependency[dependency] {
-            let service_node = self.node_of(service);
-            let (from, to, of_calls) = match direction {
-                Direction::Sent => (service_node, name.clone(), &of_sent),
-                Direction::Received => (name.clone(), service_node, &of_received),
-            };
+        for (service, calls) in &dependency.sent {
+            let mut conditions = service.conditions(Of::Span);
+            conditions.extend(calls.conditions(sending_to(address), system));
+            conditions.extend(is_unanswered.clone());
 
-            let query = self.query([&service.conditions(Of::Span)[..], of_calls].concat());
-            let queued = *direction == Direction::Received;
-            self.edges.push(Edge { from, to, queued, latency: Latency::of(stats), query });
+            let from = self.node_of(service);
+            let query = self.query(conditions);
+            self.edges.push(Edge {
+                from,
+                to: name.clone(),
+                queued: false,
+                latency: calls.tally.latency(),
+                query,
+            });
         }
 
+        for (service, calls) in &dependency.received {
+            let to = self.node_of(service);
+            let query =
+                self.query([service.conditions(Of::Span), calls.conditions(Call::Receive, system)].concat());
+            self.edges.push(Edge {
+                from: name.clone(),
+                to,
+                queued: true,
+                latency: calls.tally.latency(),
+                query,
+            });
+        }
+
+        let mut conditions = dependency.total.conditions(sending_to(address), system);
+        // For other callers, the same host may stand for a service.
+        if !self.is_whole || !dependency.total.hosts.is_disjoint(&self.links.service_hosts) {
+            conditions.push(FieldExpr::any(dependency.callers.iter().map(ServiceKey::condition)));
+        }
+        conditions.extend(is_unanswered);
+
         self.nodes.push(Node {
-            system: dependency.system.clone(),
-            host: dependency.host.clone(),
-            ..Node::new(name, kind, Latency::of(sent), self.query(of_sent))
+            system: address.system.clone(),
+            host: address.host.clone(),
+            ..Node::new(name, kind, dependency.total.tally.latency(), self.query(conditions))
         });
     }
 
@@ -317,11 +284,11 @@ impl<'a> MapBuilder<'a> {
         self.scope.narrow(Pipeline::filter(conditions)).to_string()
     }
 
-    fn finish(mut self, children: &Children) -> ServiceMap {
+    fn finish(mut self) -> ServiceMap {
         self.nodes.indirect_sort_by_key(|node| (node.kind != SERVICE, Reverse(node.latency.requests)));
         self.edges.indirect_sort_by_key(|edge| Reverse(edge.latency.requests));
 
-        let unjoined = children.arrivals.values().map(|arrivals| arrivals.unjoined).sum();
+        let unjoined = self.links.arrivals.values().map(|arrivals| arrivals.unjoined).sum();
         ServiceMap { seconds: self.scope.seconds(), nodes: self.nodes, edges: self.edges, unjoined }
     }
 }
@@ -344,24 +311,36 @@ impl Node {
 
 impl Edge {
     /// The edge for the calls from one service to another. Its ends have the plain names of the services.
-    fn between(scope: &Scope, services: &ServicePair, calls: &Stats, children: &Children) -> Self {
+    fn between(scope: &Scope, services: &ServicePair, edge: &ServiceCalls) -> Self {
         let ServicePair { caller, callee } = services;
-        let of_callee = callee.conditions(Of::Span);
+        let ServiceCalls { calls, queued, .. } = edge;
+
+        let unanswered = (!calls.hosts.is_empty()).then(|| {
+            let mut conditions = caller.conditions(Of::Span);
+            conditions.extend(calls.conditions(Call::Remote, None));
+            conditions.push(Intrinsic::Callee.is_absent());
+            FieldExpr::all(conditions)
+        });
 
         // The queries of a caller with a mask may not use `parent.`.
         let spans = if scope.caller.is_masked() {
-            let callers = Pipeline::filter(caller.conditions(Of::Span));
-            Pipeline::filter(of_callee).that_are(Relation::Child, &callers)
+            let callers = Pipeline::filter([caller.condition()]);
+            let answers = Pipeline::filter([callee.condition()]).that_are(Relation::Child, &callers);
+            match unanswered {
+                Some(unanswered) => answers.join(SpansetOp::Or, &Pipeline::filter([unanswered])),
+                None => answers,
+            }
         } else {
-            Pipeline::filter([of_callee, caller.conditions(Of::Parent)].concat())
+            let answers =
+                FieldExpr::all([callee.conditions(Of::Span), caller.conditions(Of::Parent)].concat());
+            Pipeline::filter([FieldExpr::any([answers].into_iter().chain(unanswered))])
         };
 
-        let consumers = children.consumers.get(services).map_or(0, |consumers| consumers.count);
         Self {
             from: caller.text.clone(),
             to: callee.text.clone(),
-            queued: consumers * 2 > calls.count,
-            latency: Latency::of(calls),
+            queued: queued * 2 > calls.tally.count(),
+            latency: calls.tally.latency(),
             query: scope.narrow(spans).to_string(),
         }
     }

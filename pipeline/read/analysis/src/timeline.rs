@@ -49,6 +49,13 @@ impl Axis {
         Self { step, earlier: 0, origin: time.start / step * step, end: time.end }
     }
 
+    /// One step for all of a range.
+    pub(crate) fn undivided(range: &Range<UnixNanos>) -> Self {
+        let origin = range.start.0;
+        let end = range.end.0.max(origin);
+        Self { step: (end - origin).max(1), earlier: 0, origin, end }
+    }
+
     /// Adds the whole steps of so much time before the range.
     pub(crate) fn looking_back(self, nanos: u64) -> Self {
         let steps = nanos.min(self.origin) / self.step;

@@ -2,8 +2,8 @@
 
 use vivace_model::scan::TimeRange;
 use vivace_proto::internal::{
-    Calls, DigestLookup, DigestSection, NamedTrace, OutOfRangeBlocks, RareTraces, RecentSource,
-    RowGroupPicks, ScanBlock, Search, StartWindow, StoredSamples, TraceSubset,
+    CountsJob, DigestLookup, NamedTrace, OutOfRangeBlocks, RareTraces, RecentSource, RowGroupPicks,
+    ScanBlock, Search, StartWindow, StoredSamples, TailJob, TraceSubset,
 };
 
 /// A part of a search, which one querier runs.
@@ -28,14 +28,16 @@ pub enum Task {
     Fetch(TraceFetch),
     /// Draws traces for a sample from some row groups.
     Draw(Draw),
+    /// Counts the spans that count files lack into a file of their own.
+    Tail(TailJob),
     /// Asks the indexes of these digests which row groups have to be scanned.
     Lookup(Vec<DigestLookup>),
     /// Estimates series from the stored samples of digests.
     Samples(SampleScan),
-    /// Counts the rollups of a digest.
-    Rollups(DigestSection),
-    /// Reads what digests have counted of full traces: calls between services, errors, or durations.
-    Calls(Calls),
+    /// Adds up the counts of one tenant and day.
+    Counts(CountsJob),
+    /// Asks for the rollups or calls of an earlier release. It is declined, so its sender scans.
+    Retired,
 }
 
 /// The blocks and the recent data that a job reads.
@@ -133,7 +135,7 @@ impl Task {
             | Self::FullTraces(FullTraceScan { sources, .. })
             | Self::Fetch(TraceFetch { sources, .. }) => &sources.blocks,
             Self::Subjob(Subjob { blocks, .. }) | Self::Draw(Draw { blocks, .. }) => blocks,
-            Self::Lookup(_) | Self::Samples(_) | Self::Rollups(_) | Self::Calls(_) => &[],
+            Self::Tail(_) | Self::Lookup(_) | Self::Samples(_) | Self::Counts(_) | Self::Retired => &[],
         }
     }
 
@@ -144,8 +146,13 @@ impl Task {
             Self::Spans(sources)
             | Self::FullTraces(FullTraceScan { sources, .. })
             | Self::Fetch(TraceFetch { sources, .. }) => sources.recent,
-            Self::Calls(calls) => calls.recent,
-            Self::Subjob(_) | Self::Draw(_) | Self::Lookup(_) | Self::Samples(_) | Self::Rollups(_) => None,
+            Self::Subjob(_)
+            | Self::Draw(_)
+            | Self::Tail(_)
+            | Self::Lookup(_)
+            | Self::Samples(_)
+            | Self::Counts(_)
+            | Self::Retired => None,
         }
     }
 }

@@ -16,7 +16,7 @@ pub struct Outcome {
 /// The work that remains after a job.
 #[derive(Clone, Debug, PartialEq)]
 pub enum FollowUp {
-    /// Rollups or calls were counted, except for these times. They ascend, and there may be none.
+    /// Counts have answered, except for these times. They ascend, and there may be none.
     Gaps(Vec<TimeRange>),
     /// Indexes leave these row groups. The blocks of digests that are not named have to be scanned whole.
     RowGroups(Vec<RemainingRowGroups>),

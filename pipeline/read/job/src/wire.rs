@@ -6,7 +6,7 @@
 //! | the job has | an older querier | so |
 //! | --- | --- | --- |
 //! | a window, a time of seeds, rare traces, or leave to split | does more work than it has to | nothing is done |
-//! | a digest | finds nothing, and names no follow-up | the outcome is [`FollowUp::Declined`] |
+//! | a digest, or counts | finds nothing, and names no follow-up | the outcome is [`FollowUp::Declined`] |
 //! | several tenants, given traces, or new TraceQL | would give a wrong answer | it gets a search that it refuses |
 
 use vivace_model::UnixNanos;
@@ -51,13 +51,14 @@ impl Job {
                 SearchJob { read_start, read_end, out_of_range, ..scan_message(search, sources) }
             }
             Task::Draw(Draw { blocks, picks }) => SearchJob { blocks, picks: Some(picks), ..message(search) },
+            Task::Tail(tail) => SearchJob { tail: Some(tail), ..message(search) },
             Task::Lookup(lookups) => SearchJob { lookups, ..message(search) },
             Task::Samples(SampleScan { samples, near, out_of_range }) => {
                 let (read_start, read_end) = bounds(near);
                 SearchJob { samples: Some(samples), read_start, read_end, out_of_range, ..message(search) }
             }
-            Task::Rollups(section) => SearchJob { rollups: Some(section), ..message(search) },
-            Task::Calls(calls) => SearchJob { calls: Some(calls), ..message(search) },
+            Task::Counts(counts) => SearchJob { counts: Some(counts), ..message(search) },
+            Task::Retired => SearchJob { rollups: Some(Vec::new()), ..message(search) },
         }
     }
 
@@ -143,11 +144,14 @@ fn bounds(time: Option<TimeRange>) -> (u64, u64) {
 fn task_of(message: SearchJob, kind: &Kind, joint_tenants: Vec<String>) -> Task {
     let SearchJob { blocks, recent, out_of_range, may_split, .. } = message;
 
-    if let Some(section) = message.rollups {
-        return Task::Rollups(section);
+    if let Some(counts) = message.counts {
+        return Task::Counts(counts);
     }
-    if let Some(calls) = message.calls {
-        return Task::Calls(calls);
+    if message.rollups.is_some() || message.calls.is_some() {
+        return Task::Retired;
+    }
+    if let Some(tail) = message.tail {
+        return Task::Tail(tail);
     }
     if !message.lookups.is_empty() {
         return Task::Lookup(message.lookups);
@@ -223,7 +227,7 @@ impl Outcome {
         }
 
         let reads_digests =
-            matches!(task, Task::Lookup(_) | Task::Samples(_) | Task::Rollups(_) | Task::Calls(_));
+            matches!(task, Task::Lookup(_) | Task::Samples(_) | Task::Counts(_) | Task::Retired);
         if reads_digests && outcome.follow_up.is_none() { Self::declined() } else { outcome }
     }
 
@@ -242,7 +246,12 @@ impl Outcome {
                 Some(FollowUp::Split(earlier)) => earlier.extend(jobs),
                 follow_up => *follow_up = Some(FollowUp::Split(jobs)),
             },
-            Found::Traces(_) | Found::Series(_) | Found::Tags(_) | Found::Drawn(_) | Found::Spans(_) => {
+            Found::Traces(_)
+            | Found::Series(_)
+            | Found::Tags(_)
+            | Found::Drawn(_)
+            | Found::Spans(_)
+            | Found::Counts(_) => {
                 self.results.push(part);
             }
         }

@@ -54,7 +54,12 @@ impl Engine {
     pub async fn suits_rollups(&self, caller: &Caller, aggregate: Aggregate) -> Result<bool, QueryError> {
         let planner = self.pass_planner(caller, aggregate);
         let passes = compute(move || planner.passes()).await?;
-        Ok(passes.iter().all(|pass| pass.query.search.suits.rollups.is_ok()))
+        for pass in &passes {
+            if !self.suits_counts(&pass.query.search).await {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// Counts the spans by each value of each of their own attributes. `sample` is as the hint `sample=true`.

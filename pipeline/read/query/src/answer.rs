@@ -5,7 +5,7 @@ use std::fmt;
 
 use futures::future::BoxFuture;
 use jiff::Timestamp;
-use vivace_api::Estimate;
+use vivace_api::{Estimate, Freshness};
 use vivace_model::UnixNanos;
 use vivace_model::quantity::{estimated_count, percent};
 use vivace_proto::internal::JobCosts;
@@ -46,6 +46,10 @@ pub const WITHOUT_LOG: &str = "the newest spans may be missing, because the mess
 /// What an answer says of [`Warnings::other_topic`].
 pub const OTHER_TOPIC: &str = "new spans are missing, because the spans topic was recreated and ingesters refuse it; \
     see docs/guides/troubleshooting.md";
+
+/// What an answer says of [`Warnings::plain_roles`].
+pub const PLAIN_ROLES: &str = "some requests, failures and calls are judged only by their kind, status and name, \
+    and the map lacks their databases and hosts, because Tempo or an older querier does not know the roles of spans";
 
 /// A sample of 1 in N has a chance of 5 % to miss all of this many times N traces.
 const MISSED_TRACES_MAX: f64 = 3.0;
@@ -138,6 +142,8 @@ pub struct Warnings {
     pub without_bucket: bool,
     /// The spans topic was recreated, and no operator has accepted it yet.
     pub other_topic: bool,
+    /// Tempo or an older querier has answered the nearest query without role fields.
+    pub plain_roles: bool,
     /// A search for the newest traces has only looked back to this time, which is a whole second.
     pub searched_since: Option<UnixNanos>,
 }
@@ -175,6 +181,7 @@ impl Warnings {
         self.without_log |= other.without_log;
         self.without_bucket |= other.without_bucket;
         self.other_topic |= other.other_topic;
+        self.plain_roles |= other.plain_roles;
         self.searched_since = self.searched_since.max(other.searched_since);
     }
 
@@ -188,7 +195,7 @@ impl Warnings {
         self.truncated.is_some() || !self.omitted.is_empty() || self.searched_since.is_some()
     }
 
-    /// Whether the answer is from a sample, and has no other warning.
+    /// Whether the answer is from a sample, and has no warning beyond its [estimate](Self::estimate).
     pub fn is_only_sampled(&self) -> bool {
         self.sampled.is_some()
             && *self
@@ -196,6 +203,7 @@ impl Warnings {
                     sampled: self.sampled,
                     sender_weight: self.sender_weight,
                     accuracy: self.accuracy,
+                    oversized_traces: self.oversized_traces,
                     ..Self::default()
                 }
     }
@@ -203,7 +211,12 @@ impl Warnings {
     /// The sample and the margin of an estimate; none if the answer is from no sample.
     pub fn estimate(&self) -> Option<Estimate> {
         let margin = self.accuracy.and_then(|accuracy| accuracy.margin);
-        Some(Estimate { one_in: self.sampled?, sender_weight: self.sender_weight, margin })
+        Some(Estimate {
+            one_in: self.sampled?,
+            sender_weight: self.sender_weight,
+            margin,
+            lacks_large_traces: self.oversized_traces,
+        })
     }
 
     /// Whether the answer is empty only as far as a sample can tell.
@@ -282,6 +295,9 @@ impl Warnings {
         if self.other_topic {
             reasons.push(OTHER_TOPIC.to_owned());
         }
+        if self.plain_roles {
+            reasons.push(PLAIN_ROLES.to_owned());
+        }
 
         reasons
     }
@@ -308,7 +324,7 @@ impl Warnings {
 }
 
 /// A time as the parameters of requests take it.
-pub(crate) fn rfc_3339(time: UnixNanos) -> String {
+pub fn rfc_3339(time: UnixNanos) -> String {
     Timestamp::from_nanosecond(time.0.into()).expect("64 bits of nanoseconds end in 2554").to_string()
 }
 
@@ -385,8 +401,10 @@ pub struct Totals {
     pub traces_inspected: u64,
     /// Processor time and reads of the queriers.
     pub costs: Option<JobCosts>,
-    /// Whether the hourly count of full traces was used.
+    /// Whether counts have ranked the slowest traces.
     pub used_calls: bool,
+    /// How current the answer is.
+    pub freshness: Freshness,
 }
 
 impl Totals {
@@ -399,14 +417,15 @@ impl Totals {
         self.spans_inspected += other.spans_inspected;
         self.traces_inspected += other.traces_inspected;
         self.used_calls |= other.used_calls;
+        self.freshness.merge(other.freshness);
         JobCosts::add(&mut self.costs, other.costs);
     }
 
     /// The totals for a caller with a mask: nothing that depends on what hidden spans contain. Every answer to such a
     /// caller has these.
     pub(crate) fn without_contents(self) -> Self {
-        let Self { blocks, jobs, jobs_completed, .. } = self;
-        Self { blocks, jobs, jobs_completed, ..Self::default() }
+        let Self { blocks, jobs, jobs_completed, freshness, .. } = self;
+        Self { blocks, jobs, jobs_completed, freshness, ..Self::default() }
     }
 }
 
@@ -458,7 +477,13 @@ mod tests {
     fn an_estimate_without_both_bounds_has_no_margin() {
         let warnings =
             Warnings { sampled: Some(8), accuracy: Some(Accuracy::default()), ..Warnings::default() };
-        assert_eq!(warnings.estimate(), Some(Estimate { one_in: 8, sender_weight: None, margin: None }));
+        assert_eq!(
+            warnings.estimate(),
+            Some(Estimate { one_in: 8, sender_weight: None, margin: None, lacks_large_traces: false })
+        );
+
+        let of_large_traces = Warnings { sampled: Some(8), oversized_traces: true, ..Warnings::default() };
+        assert!(of_large_traces.is_only_sampled() && of_large_traces.estimate().unwrap().lacks_large_traces);
     }
 
     #[test]

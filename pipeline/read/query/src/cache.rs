@@ -38,6 +38,9 @@ pub(crate) struct CachedAnswer {
 struct Entry {
     encoded: Bytes,
     start: u64,
+    /// The metrics that lead to warnings.
+    far_traces_skipped: bool,
+    has_unjoined_trace: bool,
 }
 
 /// The key of a result. The search in it has the tenant and the mask.
@@ -68,8 +71,8 @@ impl ResultCache {
             (Work::Subjob(planned), Task::Subjob(subjob)) => {
                 Some(Vec::from_iter(BlockJob::of_subjob(&job.search, &planned.block, subjob)))
             }
-            (Work::Rollups(read), Task::Rollups(section)) => {
-                Some(vec![BlockJob::of_rollups(&job.search, section, &read.time())?])
+            (Work::Counts(read), Task::Counts(counts)) => {
+                Some(vec![BlockJob::of_counts(&job.search, counts, &read.time)?])
             }
             (Work::Samples(read), Task::Samples(scan)) => {
                 Some(vec![BlockJob::of_samples(&job.search, scan, &read.time())?])
@@ -91,17 +94,24 @@ impl ResultCache {
         job: &Job,
         budget: &MemoryBudget,
     ) -> Result<Option<CachedAnswer>, QueryError> {
-        let Some(Entry { encoded, start }) = self.entry(key).await else { return Ok(None) };
+        let Some(Entry { encoded, start, far_traces_skipped, has_unjoined_trace }) = self.entry(key).await
+        else {
+            return Ok(None);
+        };
         let reserved = SearchJobAnswer::reserved(budget, encoded.len())?;
         let Some(parts) = decoded(encoded) else { return Ok(None) };
 
-        let answer = reserved.with_outcome(Outcome::of_parts(&job.task, parts), budget)?;
+        let mut answer = reserved.with_outcome(Outcome::of_parts(&job.task, parts), budget)?;
+        answer.metrics.far_traces_skipped = far_traces_skipped;
+        answer.metrics.has_unjoined_trace = has_unjoined_trace;
         Ok(Some(CachedAnswer { answer, start }))
     }
 
-    pub(crate) async fn insert(&self, key: &CacheKey, job: &Job, outcome: &Outcome) {
+    pub(crate) async fn insert(&self, key: &CacheKey, job: &Job, answer: &SearchJobAnswer) {
+        let SearchJobAnswer { outcome, metrics, .. } = answer;
+
         // An older querier does not extrapolate. Its answer must not outlast the update, nor must a failure to read
-        // rollups outlast its cause.
+        // counts outlast its cause.
         let lacks_weights = job.search.extrapolates() && outcome.results.iter().any(is_unweighted);
         if lacks_weights || outcome.follow_up == Some(FollowUp::Declined) {
             return;
@@ -112,7 +122,14 @@ impl ResultCache {
             let part = SearchJobPart { found: Some(found), ..SearchJobPart::default() };
             encoded.extend(part.encode_length_delimited_to_vec());
         }
-        self.insert_entry(key, Entry { encoded: encoded.into(), start: start_of(&job.search) }).await;
+
+        let entry = Entry {
+            encoded: encoded.into(),
+            start: start_of(&job.search),
+            far_traces_skipped: metrics.far_traces_skipped,
+            has_unjoined_trace: metrics.has_unjoined_trace,
+        };
+        self.insert_entry(key, entry).await;
     }
 
     async fn entry(&self, key: &CacheKey) -> Option<Entry> {

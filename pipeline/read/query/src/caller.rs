@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use vivace_compute::{ANY_SIZE, TenantContext};
-use vivace_model::TenantId;
+use vivace_model::{TenantId, UnixNanos};
 use vivace_traceql::ast::{Attribute, FieldExpr, Query};
 use vivace_traceql::{LimitError, VisibleSpans, compile_bytes};
 
 use crate::plan::DryRun;
+use crate::view::Snapshot;
 use crate::{ParsedQuery, QueryError};
 
 /// The sender of a query. Cheap to clone.
@@ -26,6 +27,10 @@ pub struct Caller {
     pub(crate) deadline: Option<Deadline>,
     /// Set while a query is only planned.
     pub(crate) dry_run: Option<Arc<DryRun>>,
+    /// Whether each query may take the tenant's current snapshot.
+    pub(crate) accepts_snapshot: bool,
+    /// The snapshot that all its queries use.
+    pub(crate) snapshot: Option<Arc<Snapshot>>,
 }
 
 /// When a query began, and how long it may take.
@@ -42,9 +47,33 @@ pub(crate) struct Restricted {
 }
 
 impl Caller {
+    /// The age that an answer from a snapshot may have.
+    pub const AGE_MAX: Duration = Duration::from_secs(30);
+
     /// A caller who reads these distinct tenants, and sees the spans that match the mask; without one, all spans.
     pub fn new(tenants: Vec<TenantId>, mask: Option<Arc<VisibleSpans>>) -> Self {
-        Self { tenants: tenants.into(), mask, remote: true, deadline: None, dry_run: None }
+        Self {
+            tenants: tenants.into(),
+            mask,
+            remote: true,
+            deadline: None,
+            dry_run: None,
+            accepts_snapshot: false,
+            snapshot: None,
+        }
+    }
+
+    /// The same caller, who accepts answers of this age. Below [`Self::AGE_MAX`], they have all acknowledged spans.
+    #[must_use]
+    pub fn with_max_age(&self, max_age: Duration) -> Self {
+        // The plan that a caller with a mask sees must follow from its request alone.
+        let hides_data = self.is_dry_run() && self.is_masked();
+        Self { accepts_snapshot: max_age >= Self::AGE_MAX && !hides_data, ..self.clone() }
+    }
+
+    /// The time of the snapshot that [`Engine::with_snapshot`](crate::Engine::with_snapshot) has given it.
+    pub fn as_of(&self) -> Option<UnixNanos> {
+        self.snapshot.as_ref().map(|snapshot| snapshot.as_of)
     }
 
     /// The same caller, answered without the remote source.

@@ -109,6 +109,9 @@ settings! {
         llm_file: PathBuf = PathBuf::new(),
         /// Use digests (indexes and rollups), which speed up long time ranges.
         digests_enabled: bool = true,
+        /// Size of a tenant's newest blocks from which queries with `maxAge` share one count of the newest spans.
+        #[unit = "spans"]
+        shared_tail_spans_min: u64 = 50_000,
         /// Estimate a metrics query or summary that is too long to scan, instead of refusing it.
         estimate_long_queries: bool = false,
         /// Memory for cached search results of single blocks; 0: no cache.

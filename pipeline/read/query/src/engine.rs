@@ -21,7 +21,8 @@ use crate::memory_budget::MemoryBudget;
 use crate::queriers::{Dispatcher, Queriers};
 use crate::remote::RemoteSource;
 use crate::view::damage::Damage;
-use crate::view::{Catalogs, Views};
+use crate::view::snapshot::Snapshots;
+use crate::view::{Catalogs, CountCatalogs, Views};
 use crate::{Caller, Config, Metrics};
 
 const MEMO_BYTES_MAX: u64 = 8 << 20;
@@ -33,6 +34,8 @@ pub struct Engine {
     pub(crate) limits: Watched<Limits>,
     pub(crate) views: Arc<Views>,
     pub(crate) catalogs: Catalogs,
+    pub(crate) counts: CountCatalogs,
+    pub(crate) snapshots: Snapshots,
     pub(crate) dispatcher: Dispatcher,
     pub(crate) damage: Damage,
     pub(crate) cache: ResultCache,
@@ -85,6 +88,7 @@ impl Engine {
         let budget = MemoryBudget::new(config.bytes_in_flight_max.as_usize(), Arc::clone(&memory));
 
         let catalogs = Catalogs::new(&config, views.store(), &memory, &metrics);
+        let counts = CountCatalogs::new(views.store(), &memory, &metrics);
         let views = Arc::new(Views::new(views, partitions, limits.clone(), metrics.clone()));
 
         let running_max = config.queries_running_max.min(config.queries_max);
@@ -96,6 +100,7 @@ impl Engine {
             remote: RemoteSource::new(&config, dependencies.multitenancy_enabled, &views, &memory, &metrics),
             cache: ResultCache::new(&config, &memory, metrics),
             memos: CountedCache::new(&memory, MEMO_BYTES_MAX, |key, memo| key.len() + memo.len()),
+            snapshots: Snapshots::new(),
             running: FairSemaphore::new(running_max, queued_max),
             multitenancy: dependencies.multitenancy_enabled,
             clock: dependencies.clock,
@@ -105,6 +110,7 @@ impl Engine {
             limits,
             views,
             catalogs,
+            counts,
             memory,
         }
     }
@@ -149,8 +155,8 @@ impl Engine {
         usable.cloned().collect()
     }
 
-    /// Refreshes the View and the list of queriers until shutdown. Ready when the ledger was read and a querier is
-    /// known.
+    /// Refreshes the View, the list of queriers and snapshots until shutdown. Ready when the ledger was read and a
+    /// querier is known.
     ///
     /// # Errors
     /// None: failures are retried.
@@ -167,6 +173,7 @@ impl Engine {
                 views.follow(&self.log, &self.ledger_topic, self.config.view_refresh, &ready, &shutdown),
                 queriers.follow(&shutdown),
                 shutdown.run_until_cancelled(self.update_readiness(&ready)),
+                shutdown.run_until_cancelled(self.keep_snapshots()),
             );
             Ok(())
         })

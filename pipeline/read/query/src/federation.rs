@@ -11,13 +11,14 @@ use vivace_model::UnixNanos;
 use vivace_proto::internal::{FoundSeries, FoundTags, FoundTrace};
 use vivace_spans::Excerpt;
 use vivace_traceql::TraceOrder;
-use vivace_traceql::ast::MetricsExpr;
+use vivace_traceql::ast::{Body, MetricsExpr};
 
+use crate::plain_search::PlainSearch;
 use crate::plan::SearchQuery;
 use crate::plan::scope::Window;
 use crate::remote::{Cause, RemoteError, RemoteSource};
 use crate::request::{SeriesQuery, TracesQuery};
-use crate::{Answer, Caller, Engine, QueryError, TraceRequest};
+use crate::{Answer, Caller, Engine, PLAIN_ROLES, QueryError, TraceRequest};
 
 /// Tempo's metrics leave out the last 30 seconds. That matters while the switch is still ahead.
 const TOO_RECENT: Duration = Duration::from_secs(60);
@@ -63,8 +64,9 @@ impl Engine {
             }
         }
 
-        let error = match remote.add_traces(query, time, traces).await {
-            Ok(answer) => return Ok(answer.warnings.remote),
+        let plain = without_roles(&query.search).map(|search| TracesQuery { search, ..*query });
+        let error = match remote.add_traces(plain.as_ref().unwrap_or(query), time, traces).await {
+            Ok(answer) => return Ok(answer.warnings.remote.or(plain.map(|_| PLAIN_ROLES.to_owned()))),
             Err(error) => error,
         };
         let warning = remote.warning(&error);
@@ -85,7 +87,12 @@ impl Engine {
     /// Tempo's names or values.
     pub(crate) async fn remote_tags(&self, query: &SearchQuery, tags_max: usize) -> Answer<Vec<FoundTags>> {
         let Some((remote, time)) = self.remote_part(query) else { return Answer::default() };
-        remote.or_warning(remote.tags(query, time, tags_max).await)
+
+        let plain = without_roles(query);
+        let mut answer =
+            remote.or_warning(remote.tags(plain.as_ref().unwrap_or(query), time, tags_max).await);
+        answer.warnings.plain_roles = plain.is_some() && !answer.value.is_empty();
+        answer
     }
 
     /// Tempo's partial series, and the search for the rest of the time. Without them the rest is all of it: for the
@@ -103,7 +110,7 @@ impl Engine {
             return (Answer::default(), query.clone());
         }
 
-        let answer = series_by_runs(remote, series, body, time.start.0..end.0, self.clock.now()).await;
+        let answer = series_without_roles(remote, series, body, time.start.0..end.0, self.clock.now()).await;
         let rest = if answer.is_ok() { search_since(query, end) } else { query.clone() };
         (remote.or_warning(answer), rest)
     }
@@ -128,7 +135,43 @@ impl Engine {
     }
 }
 
-/// Tempo's partial series of a time. It is asked for each run of equally long steps.
+/// The nearest search without role fields; none if it has none.
+fn without_roles(query: &SearchQuery) -> Option<SearchQuery> {
+    let search = PlainSearch::of(&query.search)?.in_place_of(&query.search);
+    Some(SearchQuery { search, ..query.clone() })
+}
+
+/// Tempo's partial series of a time, for the nearest query without role fields.
+async fn series_without_roles(
+    remote: &RemoteSource,
+    series: &SeriesQuery,
+    body: &MetricsExpr,
+    time: Range<u64>,
+    now: UnixNanos,
+) -> Result<Answer<Vec<FoundSeries>>, RemoteError> {
+    let Some(plain) = PlainSearch::of(&series.search.search) else {
+        return series_by_runs(remote, series, body, time, now).await;
+    };
+    let Body::Metrics(plain_body) = &plain.query.body else {
+        return Err(RemoteError::new(Cause::Unsupported, "a search has no series"));
+    };
+    if let Some(label) = plain.lost_label() {
+        let reason = format!("Tempo has no service map, and no other metrics by {label}");
+        return Err(RemoteError::new(Cause::Unsupported, reason));
+    }
+
+    let mut plain_series = series.clone();
+    plain_series.search.search = plain.in_place_of(&series.search.search);
+    let mut answer = series_by_runs(remote, &plain_series, plain_body, time, now).await?;
+
+    for found in &mut answer.value {
+        plain.restore(found);
+    }
+    answer.warnings.plain_roles = true;
+    Ok(answer)
+}
+
+/// Tempo is asked for each run of equally long steps.
 async fn series_by_runs(
     remote: &RemoteSource,
     series: &SeriesQuery,

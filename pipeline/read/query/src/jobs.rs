@@ -1,7 +1,7 @@
-//! Runs the jobs of a search. This file reads what they are planned with, and answers one job, from the cache or by a
-//! querier.
+//! Runs the jobs of a search. This file answers one job, from the cache or by a querier.
 //! Does not own: planning jobs (`plan`), merging results (`search`), choosing a querier (`queriers`).
 
+mod counting;
 mod refusals;
 mod review;
 pub(crate) mod runner;
@@ -9,18 +9,19 @@ mod scan_meter;
 mod scheduler;
 mod shard_changes;
 
-use futures::future::join_all;
 use futures::{StreamExt, TryStreamExt, stream};
 use tokio::sync::Semaphore;
-use vivace_job::Job;
-use vivace_model::UnixNanos;
+use tonic::Code;
+use vivace_job::{Job, Outcome, Task};
+use vivace_proto::internal::search_job_part::Found;
+use vivace_traceql::has_roles;
 
 pub(crate) use self::refusals::ESTIMATE_ADVICE;
 use crate::cache::block_job::BlockJob;
-use crate::plan::{SearchQuery, Work};
+use crate::plain_search::PlainSearch;
+use crate::plan::Work;
 use crate::queriers::{JobFailure, SearchJobAnswer, WithoutMemory};
-use crate::view::PlannedPartition;
-use crate::{Engine, QueryError, Warnings};
+use crate::{Engine, QueryError};
 
 /// As many jobs as a querier runs at the same time by default. Most of them wait for the store.
 const JOBS_PER_QUERIER: usize = 64;
@@ -46,42 +47,44 @@ impl Engine {
         self.config.query_jobs_max.min(JOBS_PER_QUERIER * queriers)
     }
 
-    /// The partitions of a search, with their digests. `warnings` gets those whose ledger cannot be used.
-    pub(crate) async fn planned_partitions(
-        &self,
-        query: &SearchQuery,
-        warnings: &mut Warnings,
-    ) -> Result<Vec<PlannedPartition>, QueryError> {
-        let caller = &query.caller;
-        let view = self.views.current()?;
-
-        // The plan that a caller with a mask sees must follow from its request alone.
-        if caller.is_dry_run() && caller.is_masked() {
-            return Ok(Vec::new());
-        }
-
-        let mut states = Vec::new();
-        for state in view.partitions() {
-            match self.views.refused(state.partition()) {
-                None => states.push(state.clone()),
-                Some(error) => {
-                    warnings.damaged.insert(self.damage.exclude_partition(state.partition(), error)?);
-                }
-            }
-        }
-
-        let lookback = Some(self.now().since(UnixNanos(query.search.start)));
-        let reads = states.into_iter().map(|state| self.catalogs.planned(state, &caller.tenants, lookback));
-        Ok(join_all(reads).await)
-    }
-
-    /// The answer of a job. If its results can be cached, only blocks without a cached result are searched.
+    /// The answer of a job. If no querier knows its role fields, it is that of the nearest job without them.
     async fn answer(
         &self,
         work: &Work,
         job: Job,
         requests: &Requests,
     ) -> Result<SearchJobAnswer, JobFailure> {
+        let with_roles = has_roles(&job.search.query).then(|| job.clone());
+        let result = self.answer_with_cache(work, job, requests).await;
+
+        let is_unknown = matches!(&result, Err(JobFailure::Query(QueryError::Job(status))) if status.code() == Code::Unimplemented);
+        let Some(Job { search, task }) = with_roles.filter(|_| is_unknown) else { return result };
+        let Some(mut plain) = PlainSearch::of(&search) else { return result };
+        if matches!(task, Task::FullTraces(_) | Task::Subjob(_)) {
+            plain.require_full_traces();
+        }
+
+        let job = Job { search: plain.in_place_of(&search), task };
+        let mut answer = Box::pin(self.answer_with_cache(work, job, requests)).await?;
+        for found in &mut answer.outcome.results {
+            if let Found::Series(series) = found {
+                plain.restore(series);
+            }
+        }
+        Ok(SearchJobAnswer { is_plain: true, ..answer })
+    }
+
+    /// If the results of a job can be cached, only blocks without a cached result are searched.
+    async fn answer_with_cache(
+        &self,
+        work: &Work,
+        job: Job,
+        requests: &Requests,
+    ) -> Result<SearchJobAnswer, JobFailure> {
+        if matches!(work, Work::Deferred(_)) {
+            return Ok(SearchJobAnswer { outcome: Outcome::declined(), ..SearchJobAnswer::default() });
+        }
+
         let Some(parts) = self.cache.by_block(work, &job) else {
             return self.run_job(&job, requests).await;
         };
@@ -112,7 +115,7 @@ impl Engine {
         }
 
         let answer = self.run_job(&part.job, requests).await?;
-        self.cache.insert(&part.key, &part.job, &answer.outcome).await;
+        self.cache.insert(&part.key, &part.job, &answer).await;
         Ok(part.restore(answer))
     }
 

@@ -36,6 +36,7 @@ mod memory_budget;
 mod memos;
 mod metrics;
 mod parsed_query;
+mod plain_search;
 mod plan;
 mod preview;
 mod queriers;
@@ -44,13 +45,14 @@ mod reports;
 mod request;
 mod sample;
 mod search;
+mod snapshots;
 mod trace;
 mod view;
 
 pub use aggregate::{Aggregate, Group, GroupingId, Groups, Measures, Stats, TOO_MANY_GROUPS};
 pub use answer::{
-    Answer, DamagedFile, DoubtfulPoints, ESTIMATED, FAR_TRACES, OTHER_TOPIC, Omission, SHARD_CHANGED, Totals,
-    UNJOINED_TRACE, WITHOUT_BUCKET, WITHOUT_LOG, Warnings,
+    Answer, DamagedFile, DoubtfulPoints, ESTIMATED, FAR_TRACES, OTHER_TOPIC, Omission, PLAIN_ROLES,
+    SHARD_CHANGED, Totals, UNJOINED_TRACE, WITHOUT_BUCKET, WITHOUT_LOG, Warnings, rfc_3339,
 };
 pub use caller::Caller;
 pub use compute::{compute, compute_over};
@@ -69,4 +71,5 @@ pub use search::series::TimeSeries;
 pub use trace::events::TraceEvents;
 pub use trace::filter::Hierarchy;
 pub use trace::{Trace, TraceRequest};
+pub use vivace_api::Freshness;
 pub use vivace_traceql::ast::SAMPLE_HINTS;

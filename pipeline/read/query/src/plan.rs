@@ -1,18 +1,20 @@
-//! Plans the jobs of a search in one partition.
+//! Plans the jobs of a search: first those of a tenant's counts, then those of each partition.
 //!
 //! ```text
-//! SearchQuery ─► samples? ─► calls? ─► rollups? ─► scan ─► index? ─► Plan: jobs, and why no cheaper path has them
-//!                                                                      │
-//!                 Plan ◄── gaps, row groups or subjobs ◄── FollowUp ◄──┘ querier
+//! SearchQuery ─► samples? ─► counts? ─► scan ─► index? ─► Plan: jobs, and why no cheaper path has them
+//!                               ▼                           │
+//!             Plan ◄── Remainder: gaps and the tail         │ querier
+//!             Plan ◄── FollowUp: row groups or subjobs ◄────┘
 //! ```
 //!
-//! Each access path is a module. It says whether it suits a query, and returns jobs for a partition, or the reason why
-//! it does not apply.
+//! Each access path is a module. It says whether it suits a query, and returns jobs, or the reason why it
+//! does not apply.
 //!
 //! Pure: everything comes from one state of the ledger, so that blocks and recent data fit together.
 //! Does not own: when jobs run (`jobs`), their messages (vivace-job).
 
-mod calls;
+mod countable;
+mod counts;
 mod dry_run;
 mod estimate;
 #[cfg(test)]
@@ -21,13 +23,14 @@ mod index;
 mod job;
 mod planner;
 mod reason;
-mod references;
-mod rollups;
+pub(crate) mod references;
+mod remainder;
 mod row_groups;
 mod runs;
 mod sample;
 mod scan;
 pub(crate) mod scope;
+mod slowest;
 mod stored_samples;
 mod subjobs;
 mod summaries;
@@ -47,16 +50,17 @@ use vivace_proto::internal::Search;
 use vivace_proto::internal::search::Kind;
 use vivace_traceql::CompiledQuery;
 
+pub(crate) use self::counts::CountsPlanner;
 pub(crate) use self::dry_run::{DryRun, Findings};
 pub(crate) use self::estimate::Estimator;
-pub(crate) use self::planner::{Planner, SearchQuery, Suitability};
+pub(crate) use self::planner::{Planner, Remainder, SearchQuery, Suitability};
 pub(crate) use self::reason::{Reason, Rejection};
 pub(crate) use self::runs::RunQuery;
 use self::scope::{Portion, Window};
 pub(crate) use self::stored_samples::{Inventory, TierSize};
 pub(crate) use self::usage::{Amount, Usage};
-use self::work::SpanPart;
-pub(crate) use self::work::{Plan, Priority, Summaries, Work};
+pub(crate) use self::work::{CountsRead, Plan, Priority, Summaries, Work};
+use self::work::{SpanPart, TracePart, TraceScan};
 use crate::caller::Restricted;
 use crate::{Caller, QueryError};
 
@@ -71,14 +75,19 @@ impl SearchQuery {
         let compiled = CompiledQuery::compile(&restricted.query, &kind)
             .map_err(|error| QueryError::Invalid(error.to_string()))?;
 
+        // Every search is made here, so none has a role that depends on hidden spans.
+        let text = match &caller.mask {
+            Some(mask) => mask.limit_roles(&restricted.text)?,
+            None => restricted.text.clone(),
+        };
+
         let blocks = range.map_or(Window::Any, Window::Of);
         let (start, end) = blocks.bounds();
-        let search =
-            Search { tenant: String::new(), query: restricted.text.clone(), start, end, kind: Some(kind) };
+        let search = Search { tenant: String::new(), query: text, start, end, kind: Some(kind) };
 
         let suits = Suitability {
-            calls: Err(Reason::OtherKind),
-            rollups: rollups::suit(&compiled, &restricted.query, &search),
+            counts: Err(Reason::OtherKind),
+            counts_path: AccessPath::Rollups,
             names: index::names_suit(&search),
             index: index::section_for(&compiled, &search),
         };
@@ -91,10 +100,9 @@ impl SearchQuery {
             days: None,
             full_traces: compiled.needs_full_trace(),
             may_skip: !matches!(compiled.condition(), Condition::Always),
-            counted_pipelines: compiled.rollup_needs().map_or(1, |needs| needs.by_pipeline.len()),
             suits,
         };
-        query.suit_calls(&restricted.query, &compiled);
+        query.suit_counts(&restricted.query, &compiled);
         Ok(query)
     }
 }
@@ -110,37 +118,49 @@ impl Planner<'_> {
         }
 
         let mut plan = Plan::default();
-        if !self.query.suits.bounds_after_lookup() {
-            match self.calls_job() {
-                Ok(job) => return Plan::of(vec![job]),
-                Err(reason) => plan.reject(AccessPath::Calls, reason),
-            }
+        match self.remainder() {
+            Ok(_) if self.query.suits.bounds_after_lookup() => {}
+            Ok(remainder) => return self.remainder_plan(remainder),
+            Err(reason) => plan.reject(self.query.suits.counts_path, reason.clone()),
         }
 
         if self.query.full_traces {
             plan.jobs = self.trace_scans(&self.query.blocks, None);
-            // For a query that calls are made for, it is no news that rollups have no traces.
-            if let (true, Err(reason)) = (plan.rejections.is_empty(), &self.query.suits.rollups) {
-                plan.reject(AccessPath::Rollups, reason.clone());
-            }
         } else {
             plan.jobs.push(Work::Recent { during: None });
-            let uncovered = self.add_rollup_jobs(&mut plan, self.blocks(&self.query.blocks));
-            plan.jobs.extend(self.span_scans(uncovered, &SpanPart::All));
+            plan.jobs.extend(self.span_scans(self.blocks(&self.query.blocks), &SpanPart::All));
         }
 
         self.put_behind_lookup(&mut plan);
         self.with_duration_bounds(plan)
     }
 
+    /// What counts leave to the partition, or why it does without them.
+    const fn remainder(&self) -> Result<&Remainder, &Reason> {
+        // Older queriers have refused a named trace.
+        if self.query.is_for_slowest() && !self.may_split && self.counts.is_ok() {
+            return Err(&Reason::Declined);
+        }
+        self.counts
+    }
+
+    /// Lets the bounds of durations replace a scan of all traces that an index has not narrowed.
+    fn with_duration_bounds(&self, plan: Plan) -> Plan {
+        let scans_all = matches!(plan.jobs[..], [Work::FullTraces(TraceScan { part: TracePart::All, .. })]);
+        match self.remainder() {
+            Ok(remainder) if scans_all => self.remainder_plan(remainder),
+            _ => plan,
+        }
+    }
+
     /// The jobs for what a job has left.
     pub(crate) fn follow(&self, work: &Work, follow_up: FollowUp) -> Result<Plan, QueryError> {
         Ok(match (work, follow_up) {
-            (Work::Calls(_), FollowUp::Gaps(gaps)) => self.after_calls(Some(gaps)),
-            (Work::Calls(read), FollowUp::DurationBounds(bounds)) => self.after_duration_bounds(read, bounds),
-            (Work::Calls(_), FollowUp::Declined) => self.after_calls(None),
-            (Work::Rollups(read), FollowUp::Gaps(gaps)) => self.after_rollups(read, Some(gaps)),
-            (Work::Rollups(read), FollowUp::Declined) => self.after_rollups(read, None),
+            (Work::Deferred(_), _) => {
+                let mut plan = Plan::of(self.trace_scans(&self.query.blocks, None));
+                plan.reject(AccessPath::Calls, Reason::FewSlowMatches);
+                plan
+            }
             (Work::Samples(_), FollowUp::Gaps(gaps)) if gaps.is_empty() => Plan::default(),
             (Work::Samples(read), FollowUp::Declined) => self.after_declined_samples(read)?,
             (Work::Lookup(lookup), FollowUp::RowGroups(named)) => {

@@ -247,6 +247,9 @@ fn check_search(query: &SearchQuery) -> Result<(), RemoteError> {
     // Tempo would take a wildcard for a part of the key, and find nothing.
     let mut marked = query.search.clone();
     vivace_traceql::mark_extended(&mut marked);
+    if matches!(marked.kind, Some(Kind::WithRoles(_))) {
+        return Err(RemoteError::new(Cause::Unsupported, "Tempo does not know the roles of spans"));
+    }
     if matches!(marked.kind, Some(Kind::Extended(_))) {
         let reason = "Tempo knows neither * in keys nor span:startTime and span:endTime";
         return Err(RemoteError::new(Cause::Unsupported, reason));

@@ -153,6 +153,7 @@ impl SeriesRequest {
             requested => requested.min(config.series_max),
         };
 
+        let caller = &self.max_age().map_or_else(|| caller.clone(), |age| caller.with_max_age(age));
         let mut restricted = caller.restrict(self.query)?;
         let Body::Metrics(body) = &mut restricted.query.body else {
             return Err(invalid(
@@ -208,6 +209,14 @@ impl SeriesRequest {
             _ => requested,
         };
         exemplars.min(EXEMPLARS_MAX)
+    }
+
+    /// The hint `max_age=30s`, for clients such as Grafana that cannot send a further parameter.
+    fn max_age(&self) -> Option<Duration> {
+        match self.query.ast().hints.iter().find(|(name, _)| name == "max_age")? {
+            (_, Literal::Duration(nanos)) => u64::try_from(*nanos).ok().map(Duration::from_nanos),
+            _ => None,
+        }
     }
 
     fn local_days(&self, step: u64) -> Option<LocalDays> {

@@ -5,11 +5,13 @@
 //!                                                          ─► thin to the budget ─► spans: reads and masks them
 //! ```
 //!
-//! Guarantee: the same blocks give the same sample, and the row groups that are read do not grow with the range.
+//! Guarantee: the same blocks give the same sample, and the row groups that are read grow neither with the range nor
+//! with the number of partitions. Its limits are no warning of the answer: [`Sample::describe`] names them.
 
 mod census;
 mod draw;
 mod links;
+mod partitions;
 mod spans;
 
 use std::collections::HashMap;
@@ -30,6 +32,12 @@ use crate::{Answer, Caller, Engine, ParsedQuery, QueryError, compute};
 const SPANS_DEFAULT: usize = 20_000;
 /// A trace counts as at least this many spans: it has costs of its own.
 const TRACE_SPANS_MIN: usize = 8;
+/// A trace counts as at most this many spans, because margins depend on the number of traces, not on their size.
+const TRACE_SPANS_MAX: usize = 64;
+/// Maximum number of spans that are read, however large the traces are.
+const READ_SPANS_MAX: usize = 32_768;
+/// A trace of more spans is in no sample. This is half a row group, because a draw may see no more than one of them.
+const OVERSIZED_SPANS: usize = 16_384;
 /// Traces are drawn from this many times the spans of the sample.
 const SCANNED_PER_SAMPLED: f64 = 16.0;
 /// If fewer traces than this are drawn, more spans are scanned. Row groups without a match cost little.
@@ -47,7 +55,7 @@ pub struct SampleRequest {
     pub query: ParsedQuery,
     /// When the matching spans started.
     pub range: Range<UnixNanos>,
-    /// About the most spans of all traces together. The cost is proportional to it.
+    /// The budget. A trace counts as 8 to 64 spans of it, so large traces do not displace the others.
     pub spans_max: usize,
     /// How well it covers a range that is too large to read.
     pub coverage: Coverage,
@@ -72,6 +80,8 @@ pub struct Sample {
     pub traces: Vec<SampledTrace>,
     /// Whether these are all traces that match.
     pub complete: bool,
+    /// Whether traces were drawn that are too large to read. No other trace stands for them.
+    pub lacks_oversized: bool,
     /// About the share of the range's slices of time that they were drawn from.
     pub time_share: f64,
     /// Whether slow and failed traces were looked for in the whole range.
@@ -141,7 +151,12 @@ impl Sample {
         } else {
             "What happened only between these slices is missing"
         };
-        format!("The sample has {count} of about {population} traces{source}. {rare_traces}.")
+        let mut description =
+            format!("The sample has {count} of about {population} traces{source}. {rare_traces}.");
+        if self.lacks_oversized {
+            description += &format!(" Traces of more than {OVERSIZED_SPANS} spans are left out.");
+        }
+        description
     }
 }
 
@@ -185,10 +200,8 @@ impl Engine {
                 && answer.absorb(self.add_census(&population, &mut drawn, wider_scan_spans).await?));
 
         let drawn_traces = drawn.traces.len();
-        drawn.traces.retain(|trace| trace.spans as usize <= spans_max);
-        if drawn.traces.len() < drawn_traces {
-            answer.warnings.truncated = Some(format!("traces of more than {spans_max} spans are left out"));
-        }
+        drawn.traces.retain(|trace| trace.spans as usize <= OVERSIZED_SPANS);
+        let lacks_oversized = drawn.traces.len() < drawn_traces;
 
         let traces = answer.absorb(self.thin_and_read(&population, &mut drawn, spans_max).await?);
 
@@ -199,6 +212,7 @@ impl Engine {
         let sample = Sample {
             traces,
             complete,
+            lacks_oversized,
             time_share: drawn.time_share,
             covers_rare,
             reaches_into_history,
@@ -208,20 +222,23 @@ impl Engine {
         Ok(answer.map(|()| sample))
     }
 
-    /// Thins the drawn traces to about `spans_max` spans, or further if those do not fit into memory, and reads them.
+    /// Thins the drawn traces to their budget, or further if those do not fit into memory, and reads them.
     async fn thin_and_read(
         &self,
         population: &Population,
         drawn: &mut Drawn,
         spans_max: usize,
     ) -> Result<Answer<Vec<SampledTrace>>, QueryError> {
-        let mut span_budget = spans_max;
+        let mut read_spans_max = READ_SPANS_MAX;
         let mut retries = 0;
 
         loop {
             let mut traces = std::mem::take(&mut drawn.traces);
             drawn.traces = compute(move || {
-                thin(&mut traces, span_budget, |trace| TRACE_SPANS_MIN.max(trace.spans as usize));
+                thin(&mut traces, spans_max, |trace| {
+                    (trace.spans as usize).clamp(TRACE_SPANS_MIN, TRACE_SPANS_MAX)
+                });
+                thin(&mut traces, read_spans_max, |trace| TRACE_SPANS_MIN.max(trace.spans as usize));
                 Ok(traces)
             })
             .await?;
@@ -232,7 +249,7 @@ impl Engine {
             }
 
             let spans: usize = drawn.traces.iter().map(|trace| trace.spans as usize).sum();
-            span_budget = spans / SHRINK_FACTOR;
+            read_spans_max = spans / SHRINK_FACTOR;
         }
     }
 }

@@ -2,11 +2,16 @@
 //! Owns: keeping it up to date, planning again when it was too old, what is done about damaged files.
 //! Does not own: reading the ledger (vivace-ledger).
 
+mod catalog_cache;
 mod catalogs;
+mod counts;
 pub(crate) mod damage;
 mod keeper;
 mod replan;
+pub(crate) mod snapshot;
 
 pub(crate) use self::catalogs::Catalogs;
+pub(crate) use self::counts::{CountCatalogs, TenantCounts};
 pub(crate) use self::keeper::Views;
 pub(crate) use self::replan::PlannedPartition;
+pub(crate) use self::snapshot::Snapshot;

@@ -10,7 +10,7 @@ use vivace_model::scan::Projection;
 use crate::samples::Draft;
 use crate::{
     DigestError, DigestFolder, DigestId, DigestMeta, DigestWriter, JoinInput, Relocation, RowGroup,
-    SectionBuilder, SectionKind, SectionReader, attributes, rollups, trace_ids,
+    SectionBuilder, SectionKind, SectionReader, attributes, trace_ids,
 };
 
 /// A smaller block is read with one request.
@@ -195,7 +195,7 @@ impl Join {
 
 impl SectionKind {
     /// The sections that a [`Join`] makes from those of its inputs. Samples are drawn again.
-    pub(crate) const JOINED: [Self; 4] = [Self::TraceIds, Self::Values, Self::Names, Self::Rollups];
+    pub(crate) const JOINED: [Self; 3] = [Self::TraceIds, Self::Values, Self::Names];
 
     /// The builder of this section, in a digest with the sections `all_kinds`.
     fn builder(self, all_kinds: &[Self]) -> Option<Box<dyn SectionBuilder>> {
@@ -205,11 +205,8 @@ impl SectionKind {
                 let with_names = all_kinds.contains(&Self::Names);
                 Some(Box::new(attributes::AttributesBuilder::new(with_names)))
             }
-            Self::Rollups => Some(Box::<rollups::RollupsBuilder>::default()),
-            Self::RollupsV1 => None,
-            // The builder of values also writes the names. Calls are counted from full traces, by `calls::Update`.
-            // Samples take a second pass over the rows.
-            Self::Names | Self::Calls | Self::Samples => None,
+            // The builder of values also writes the names. Samples take a second pass over the rows.
+            Self::Names | Self::Samples => None,
         }
     }
 
@@ -219,10 +216,7 @@ impl SectionKind {
             Self::TraceIds => trace_ids::join(inputs, writer).await,
             Self::Values => attributes::join_values(inputs, writer).await,
             Self::Names => attributes::join_names(inputs, writer).await,
-            Self::Rollups => rollups::join(inputs, writer).await,
-            Self::RollupsV1 | Self::Calls | Self::Samples => {
-                Err(DigestError::build("the section cannot be joined"))
-            }
+            Self::Samples => Err(DigestError::build("the section cannot be joined")),
         }
     }
 }

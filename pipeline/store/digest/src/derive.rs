@@ -1,17 +1,13 @@
 //! Makes the digest of a merged block from those of the merge's inputs, so that most rows are not read again.
 //!
 //! Indexes and samples keep what they have of row groups that were copied, and the other row groups are read. Names
-//! and rollups are added up, because the output has the spans of the inputs.
+//! are added up, because the output has the spans of the inputs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use arrow::datatypes::Int32Type;
-use vivace_block::{BlockError, BlockReader, BlockScan};
+use vivace_block::{BlockReader, BlockScan};
 use vivace_ledger::BlockMeta;
-use vivace_model::scan::Projection;
-use vivace_model::schema::NESTED_SET_PARENT;
-use vivace_spans::numbers;
 
 use crate::build::{Builders, Join, build, open_section};
 use crate::hash_index::Location;
@@ -46,21 +42,10 @@ pub async fn derive(
     let scan = reader.open(&output.path(), output.bytes).await?;
     let OutputLayout { relocations, rewritten } = OutputLayout::of(&scan, inputs)?;
     let mut join = Join::default();
-    let mut kinds_from_inputs = SectionKind::JOINED.to_vec();
-
-    // A merge can change one dimension of rollups: a server span stops being a root when it meets a client span with
-    // the same id, as Zipkin sends them. Then the rollups of the inputs do not add up to those of the output.
-    let roots_after = count_roots(&scan, &rewritten).await?;
-    let roots_before = count_rewritten_roots(reader, inputs).await?;
-    if roots_after != roots_before {
-        kinds_from_inputs.retain(|kind| *kind != SectionKind::Rollups);
-        add_block(&mut join, reader, output, &[SectionKind::Rollups], &IN_PLACE).await?;
-    }
-
     for (input, relocation) in inputs.iter().zip(&relocations) {
         match &input.digest {
-            Some(digest) => join.add(folder, reader, digest, &kinds_from_inputs, relocation)?,
-            None => add_block(&mut join, reader, &input.block, &kinds_from_inputs, relocation).await?,
+            Some(digest) => join.add(folder, reader, digest, &SectionKind::JOINED, relocation)?,
+            None => add_block(&mut join, reader, &input.block, relocation).await?,
         }
     }
 
@@ -123,39 +108,15 @@ impl OutputLayout {
     }
 }
 
-/// Computes sections of a block in memory, and adds them to the join.
+/// Computes the sections of a block in memory, and adds them to the join.
 async fn add_block(
     join: &mut Join,
     reader: &BlockReader,
     block: &Arc<BlockMeta>,
-    kinds: &[SectionKind],
     relocation: &Relocation,
 ) -> Result<(), DigestError> {
     let (scratch, scratch_reader) = DigestFolder::in_memory();
+    let kinds = &SectionKind::JOINED;
     let digest = build(&scratch, reader, block.id, std::slice::from_ref(block), kinds).await?;
     join.add(&scratch, &scratch_reader, &digest, kinds, relocation)
-}
-
-/// Counts the root spans in those row groups of the inputs that were not copied.
-async fn count_rewritten_roots(reader: &BlockReader, inputs: &[MergedInput]) -> Result<usize, BlockError> {
-    let mut roots = 0;
-    for MergedInput { block, copies, .. } in inputs {
-        let scan = reader.open(&block.path(), block.bytes).await?;
-        let rewritten = (0..scan.row_groups()).filter(|number| !copies.contains_key(number)).collect();
-        roots += count_roots(&scan, &rewritten).await?;
-    }
-    Ok(roots)
-}
-
-async fn count_roots(scan: &BlockScan, row_groups: &BTreeSet<usize>) -> Result<usize, BlockError> {
-    let projection = Projection { fixed: [NESTED_SET_PARENT].into(), ..Projection::default() };
-
-    let mut roots = 0;
-    for &number in row_groups {
-        let batch = scan.columns(number, &projection, None).await?;
-        let parents = numbers::<Int32Type>(&batch, NESTED_SET_PARENT)?;
-        // In the nested set, the parent of a root is negative.
-        roots += parents.iter().filter(|parent| parent.is_negative()).count();
-    }
-    Ok(roots)
 }

@@ -53,12 +53,14 @@ impl DigestError {
         Self::Build(Arc::from(source.into()))
     }
 
-    pub(crate) fn damaged(path: &Path, reason: impl ToString) -> Self {
+    /// The error for a file that is not what was written.
+    pub fn damaged(path: &Path, reason: impl ToString) -> Self {
         Self::Damaged { path: path.clone(), reason: reason.to_string() }
     }
 
     /// Wraps an error of the store. A missing file has its own variant, because a retry does not bring it back.
-    pub(crate) fn store(path: &Path, source: object_store::Error) -> Self {
+    #[must_use]
+    pub fn store(path: &Path, source: object_store::Error) -> Self {
         match source {
             object_store::Error::NotFound { .. } => Self::Missing { path: path.clone() },
             source => Self::Store { path: path.clone(), source: Arc::new(source) },

@@ -6,6 +6,7 @@
 //! ```
 
 use std::collections::BTreeSet;
+use std::fmt::Display;
 use std::sync::Arc;
 
 use futures::TryStreamExt;
@@ -13,7 +14,7 @@ use object_store::memory::InMemory;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
 use vivace_block::{BlockReader, Metrics, ReaderConfig};
-use vivace_model::{BlockId, ByteSize, Partition, TenantId};
+use vivace_model::{BlockId, ByteSize, TenantId};
 use vivace_proto::internal::DigestSection;
 use xxhash_rust::xxh3::Xxh3;
 
@@ -33,9 +34,14 @@ impl DigestFolder {
     /// Bytes of one request when a file is verified.
     pub const VERIFY_BYTES: u64 = 8 << 20;
 
-    /// Names the folder, without a request.
+    /// Names the folder, without a request. Files of all partitions have a word in place of the partition.
     #[must_use]
-    pub fn new(store: &Arc<dyn ObjectStore>, topic: &str, partition: Partition, tenant: &TenantId) -> Self {
+    pub fn new(
+        store: &Arc<dyn ObjectStore>,
+        topic: &str,
+        partition: impl Display,
+        tenant: &TenantId,
+    ) -> Self {
         let path = partition_folder(topic, partition).join(format!("tenant={tenant}"));
         Self { store: Arc::clone(store), path }
     }
@@ -55,7 +61,7 @@ impl DigestFolder {
     pub async fn tenants(
         store: &Arc<dyn ObjectStore>,
         topic: &str,
-        partition: Partition,
+        partition: impl Display,
     ) -> Result<BTreeSet<TenantId>, DigestError> {
         let path = partition_folder(topic, partition);
         let listed = store.list_with_delimiter(Some(&path)).await;
@@ -69,7 +75,9 @@ impl DigestFolder {
         self.path.clone().join(format!("{id}{DIGEST_SUFFIX}"))
     }
 
-    fn catalog_path(&self) -> Path {
+    /// The path of the catalog.
+    #[must_use]
+    pub fn catalog_path(&self) -> Path {
         self.path.clone().join(CATALOG_FILE)
     }
 
@@ -126,7 +134,12 @@ impl DigestFolder {
 
     /// Reads the whole file of a digest, and fails if it is missing or damaged.
     pub async fn verify(&self, digest: &DigestMeta) -> Result<(), DigestError> {
-        let path = self.path(digest.id);
+        self.verify_file(digest.id, digest.checksum).await
+    }
+
+    /// As [`Self::verify`], given the XXH3 of the file.
+    pub async fn verify_file(&self, id: DigestId, checksum: u64) -> Result<(), DigestError> {
+        let path = self.path(id);
         let store_error = |error| DigestError::store(&path, error);
         let file_bytes = self.store.head(&path).await.map_err(store_error)?.size;
 
@@ -137,7 +150,7 @@ impl DigestFolder {
             hasher.update(&chunk);
         }
 
-        if hasher.digest() != digest.checksum {
+        if hasher.digest() != checksum {
             return Err(DigestError::damaged(&path, "wrong checksum"));
         }
         Ok(())
@@ -181,7 +194,7 @@ impl DigestFolder {
     }
 }
 
-fn partition_folder(topic: &str, partition: Partition) -> Path {
+fn partition_folder(topic: &str, partition: impl Display) -> Path {
     Path::from_iter(["digests", topic, &partition.to_string()])
 }
 

@@ -1,20 +1,17 @@
-//! Digests: immutable files with indexes and rollups that are derived from blocks.
+//! Digests: immutable files with indexes and samples that are derived from blocks.
 //! Owns: their sections, building, joining and reading them, and the catalog that lists them.
 //! Does not own: when they are made and deleted (the compactor), which queries use them (`vivace_query`).
 //! Guarantee: a reader gets the bytes that were written, or an error. After an error it reads the blocks instead.
 
 pub mod attributes;
 mod build;
-pub mod calls;
 mod catalog;
 mod derive;
 mod error;
 mod folder;
 pub mod hash_index;
 mod meta;
-pub mod origins;
 mod reader;
-pub mod rollups;
 pub mod samples;
 mod section_builder;
 mod sections;
@@ -29,7 +26,7 @@ pub use error::DigestError;
 pub use folder::DigestFolder;
 use hash_index::{JoinInput, Relocation};
 pub use meta::{DigestId, DigestMeta};
-pub use reader::SectionReader;
+pub use reader::{SectionReader, report_fallback};
 use section_builder::{RowGroup, SectionBuilder};
 pub use sections::SectionKind;
 pub use writer::{CHECKSUM_BYTES, DigestWriter};

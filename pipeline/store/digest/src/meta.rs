@@ -10,6 +10,10 @@ use vivace_model::BlockId;
 
 use crate::SectionKind;
 
+/// The rollups of 0.4 and 0.5. They must not make a digest stale: 0.5 rebuilds digests that lack them, so the two
+/// versions would undo each other's work.
+const IGNORED_FORMATS: [&str; 2] = ["rollups/1", "rollups/3"];
+
 /// Digests have the same kind of id as blocks.
 pub type DigestId = BlockId;
 
@@ -45,13 +49,11 @@ impl DigestMeta {
         self.header(kind).is_some()
     }
 
-    /// Whether this version reads all of its sections.
+    /// Whether this version reads or ignores each of its sections.
     #[must_use]
     pub fn has_known_formats(&self) -> bool {
-        let all_kinds =
-            SectionKind::OF_BLOCKS.into_iter().chain([SectionKind::RollupsV1, SectionKind::Calls]);
-        let known_sections = all_kinds.filter(|kind| self.has(*kind)).count();
-        known_sections == self.sections.len()
+        let formats = SectionKind::OF_BLOCKS.map(SectionKind::format);
+        self.sections.keys().all(|own| formats.iter().chain(&IGNORED_FORMATS).any(|format| format == own))
     }
 
     /// Whether it has all sections that this version makes of blocks.
@@ -61,7 +63,7 @@ impl DigestMeta {
     }
 
     /// Whether an earlier version made it with all its sections, which are fewer than this version makes. A digest that
-    /// has only indexes or calls was not meant to be complete.
+    /// has only indexes was not meant to be complete.
     #[must_use]
     pub fn is_outdated(&self) -> bool {
         self.has(SectionKind::Names) && !self.is_complete()

@@ -154,11 +154,16 @@ impl SectionReader {
 
     /// Counts that a query reads blocks because of this error, and logs it once for each digest.
     pub fn report_fallback(&self, error: &DigestError) {
-        self.reader.count_digest_fallback(error.reason());
+        report_fallback(&self.reader, &self.path, error);
+    }
+}
 
-        let mut logged = LOGGED.lock();
-        if logged.len() < LOGGED_MAX && logged.insert(self.path.clone()) {
-            warn!(error = causes(error), "failed to read a digest; queries read its blocks instead");
-        }
+/// Counts that a query reads blocks because a derived file cannot be read, and logs that once for each file.
+pub fn report_fallback(reader: &BlockReader, path: &Path, error: &DigestError) {
+    reader.count_digest_fallback(error.reason());
+
+    let mut logged = LOGGED.lock();
+    if logged.len() < LOGGED_MAX && logged.insert(path.clone()) {
+        warn!(error = causes(error), "failed to read a digest; queries read its blocks instead");
     }
 }

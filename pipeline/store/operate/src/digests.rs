@@ -1,8 +1,9 @@
-//! Deletes the digests of blocks that were removed, and audits the others.
+//! Deletes the digests and counts of blocks that were removed, and audits the others.
 
+use vivace_counts::CountsFolder;
 use vivace_digest::{DigestError, DigestFolder};
 use vivace_ledger::PartitionState;
-use vivace_model::Partition;
+use vivace_model::{Partition, TenantId};
 
 use crate::Bucket;
 
@@ -20,6 +21,23 @@ pub(crate) async fn delete_stale(bucket: &Bucket, state: &PartitionState) -> Res
     Ok(())
 }
 
+/// Deletes the count files that may have removed spans: of the tenants that `is_affected` selects, and of those with an
+/// earlier redaction, which may have been interrupted.
+pub(crate) async fn delete_stale_counts(
+    bucket: &Bucket,
+    states: &[PartitionState],
+    is_affected: impl Fn(&TenantId) -> bool,
+) -> Result<(), DigestError> {
+    for tenant in CountsFolder::tenants(&bucket.store, &bucket.topic).await? {
+        if is_affected(&tenant) || states.iter().any(|state| state.may_have_redacted(&tenant)) {
+            CountsFolder::new(&bucket.store, &bucket.topic, &tenant)
+                .purge(states, bucket.clock.now())
+                .await?;
+        }
+    }
+    Ok(())
+}
+
 /// Finds missing digests, and if `deep` damaged ones.
 pub(crate) async fn audit(bucket: &Bucket, partition: Partition, deep: bool) -> Vec<DigestError> {
     let folders = match folders(bucket, partition).await {
@@ -31,7 +49,43 @@ pub(crate) async fn audit(bucket: &Bucket, partition: Partition, deep: bool) -> 
     for folder in folders {
         found.extend(faults(&folder, deep).await.unwrap_or_else(|error| vec![error]));
     }
+
+    found.extend(audit_counts(bucket, partition, deep).await.unwrap_or_else(|error| vec![error]));
     found
+}
+
+/// Counts belong to no partition, so they are audited with the first one that has a ledger.
+async fn audit_counts(
+    bucket: &Bucket,
+    partition: Partition,
+    deep: bool,
+) -> Result<Vec<DigestError>, DigestError> {
+    let mut found = Vec::new();
+    if bucket.partitions().await.map_err(DigestError::build)?.first() != Some(&partition) {
+        return Ok(found);
+    }
+
+    for tenant in CountsFolder::tenants(&bucket.store, &bucket.topic).await? {
+        let folder = CountsFolder::new(&bucket.store, &bucket.topic, &tenant);
+        found.extend(count_faults(&folder, deep).await.unwrap_or_else(|error| vec![error]));
+    }
+    Ok(found)
+}
+
+async fn count_faults(folder: &CountsFolder, deep: bool) -> Result<Vec<DigestError>, DigestError> {
+    let listed = folder.catalog().await?.listed();
+    let files = folder.files().await?;
+
+    let mut faults = Vec::new();
+    for (id, meta) in listed {
+        if (deep || !files.contains(&id))
+            && let Err(error) = folder.verify(id, meta).await
+            && folder.catalog().await?.listed().contains_key(&id)
+        {
+            faults.push(error);
+        }
+    }
+    Ok(faults)
 }
 
 async fn faults(folder: &DigestFolder, deep: bool) -> Result<Vec<DigestError>, DigestError> {

@@ -220,16 +220,20 @@ impl Redactor {
         })
     }
 
-    /// Deletes the files of replaced blocks that have the traces, and their digests. Then the redaction is finished.
+    /// Deletes the files of replaced blocks that have the traces, their digests and counts. That ends the redaction.
     ///
     /// # Errors
     /// If any may remain.
     pub async fn delete_replaced(&self, done: &Redaction) -> Result<(), OperateError> {
         let files = done.replaced.iter().map(|block| block.path()).collect();
         let undeleted = done.replaced.len() - delete_files(&self.bucket.store, files).await.len();
-        for state in self.bucket.states(None).await? {
-            Box::pin(digests::delete_stale(&self.bucket, &state)).await?;
+
+        let states = self.bucket.states(None).await?;
+        for state in &states {
+            Box::pin(digests::delete_stale(&self.bucket, state)).await?;
         }
+        let is_affected = |tenant: &TenantId| done.replaced.iter().any(|block| block.tenant == *tenant);
+        Box::pin(digests::delete_stale_counts(&self.bucket, &states, is_affected)).await?;
         if undeleted > 0 {
             return Err(OperateError::Undeleted(undeleted));
         }

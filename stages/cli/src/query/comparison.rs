@@ -36,18 +36,29 @@ pub(super) async fn query(
 
 /// Slow is what reaches the p95 of the requests among the spans, or of all spans if none is a request.
 async fn is_slow(api: &Api, spans: &Pipeline, range: &Range<UnixNanos>) -> Result<FieldExpr> {
-    let mut p95 = None;
-    for spans in [&spans.then(&Pipeline::filter([FieldExpr::is_request()])), spans] {
-        let mut parameters = parameters(Some(range));
-        parameters.push(("q", format!("{spans} | quantile_over_time(duration, .95)")));
-        let answer: MetricsResponse = api.json(&["api", "metrics", "query"], &parameters).await?;
-        p95 = answer.series.first().map(|it| it.value.0).filter(|seconds| *seconds > 0.0);
-        if p95.is_some() {
-            break;
-        }
+    let untimed = FieldExpr::any([Intrinsic::HealthCheck.expr(), Intrinsic::Connection.expr()]);
+    let requests = Pipeline::filter([Intrinsic::Request.expr(), FieldExpr::Not(Box::new(untimed))]);
+
+    let mut p95 = match p95_of(api, &spans.then(&requests), range).await {
+        Ok(p95) => p95,
+        // Tempo and Vivace 0.5 refuse roles. Any other failure is reported when it repeats.
+        Err(_) => p95_of(api, &spans.then(&Pipeline::filter([FieldExpr::is_request()])), range).await?,
+    };
+    if p95.is_none() {
+        p95 = p95_of(api, spans, range).await?;
     }
+
     // Two digits, rounded down: the quantile is only within 2 %, and may lie above all durations.
     let nanos = (p95.unwrap_or(0.0) * 0.98e9) as i64;
     let step = 10_i64.pow(nanos.checked_ilog10().unwrap_or(0).saturating_sub(1));
     Ok(Intrinsic::Duration.op(BinaryOp::Greater, Literal::Duration(nanos / step * step)))
+}
+
+/// In seconds; none without spans.
+async fn p95_of(api: &Api, spans: &Pipeline, range: &Range<UnixNanos>) -> Result<Option<f64>> {
+    let mut parameters = parameters(Some(range));
+    parameters.push(("q", format!("{spans} | quantile_over_time(duration, .95)")));
+
+    let answer: MetricsResponse = api.json(&["api", "metrics", "query"], &parameters).await?;
+    Ok(answer.series.first().map(|series| series.value.0).filter(|seconds| *seconds > 0.0))
 }

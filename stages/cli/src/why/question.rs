@@ -136,8 +136,10 @@ impl WhyOptions {
         }
 
         let service = service.map(str::to_owned);
-        let options = SimpleSearch { service, operation: self.operation.clone(), ..SimpleSearch::default() };
-        let mut common = options.conditions();
+        let mut common = SimpleSearch { service, ..SimpleSearch::default() }.conditions();
+        if let Some(name) = &self.operation {
+            common.push(filter::operation(api, name, &range).await);
+        }
         common.extend(filter::environment(api, environment, &range).await?);
         let query = |meaning: &Meaning| narrowed(&meaning.query, &common);
 

@@ -1,12 +1,10 @@
-//! Runs a build, a join or a count of calls.
+//! Runs a build or a join.
 //! Owns: its memory, and reusing the digests of a merge's inputs. Does not own: saving the catalog.
 
 use std::sync::Arc;
 
-use tracing::{debug, warn};
-use vivace_digest::{
-    Catalog, DigestError, DigestFolder, DigestId, DigestMeta, SectionKind, build, calls, derive, join,
-};
+use tracing::debug;
+use vivace_digest::{DigestError, DigestFolder, DigestId, DigestMeta, SectionKind, build, derive, join};
 use vivace_ledger::BlockMeta;
 use vivace_memory::Part;
 use vivace_merge::list_sizes;
@@ -25,8 +23,6 @@ const BUILD_BYTES: u64 = 56 << 20;
 const BUILD_ROW_BYTES: u64 = 34;
 /// A small job takes at most this multiple of the size of its inputs.
 const SMALL_TIMES: u64 = 64;
-/// The calls of a day are counted every few minutes once its blocks have one part in this many of the target size.
-const LARGE_DAY_PARTS: u64 = 16;
 
 /// Writes the file of a digest. `stale` has digests of blocks that were just replaced.
 pub(super) async fn run(
@@ -60,28 +56,6 @@ pub(super) async fn run(
         }
     }
     build(folder, &shared.reader, id(), blocks, kinds).await
-}
-
-/// Counts the calls of the next few hours, and changes the catalog. Returns false if none are due.
-pub(super) async fn count_calls(
-    shared: &Shared,
-    folder: &DigestFolder,
-    blocks: &[Arc<BlockMeta>],
-    catalog: &mut Catalog,
-) -> Result<bool, DigestError> {
-    let (now, memory) = (shared.dependencies.clock.now(), &shared.dependencies.memory);
-    let large_bytes = shared.config.block_bytes_max.0 / LARGE_DAY_PARTS;
-    let Some(update) = calls::Update::next(blocks, catalog, large_bytes, now) else { return Ok(false) };
-    let bytes = update.memory_bytes().min(memory.most_patiently(Part::Decode));
-    let _memory = memory.reserve_patiently(Part::Decode, bytes, "a digest").await;
-
-    let merges = shared.merge_inputs.lossless();
-    let id = DigestId::new(now, shared.random().bytes());
-    if let Some(failure) = update.run(folder, &shared.reader, catalog, &merges, id, bytes).await? {
-        shared.metrics().digest_failed(&failure);
-        warn!(error = causes(&failure), "failed to count some hours of calls; queries scan them");
-    }
-    Ok(true)
 }
 
 fn join_bytes<'a>(digests: impl Iterator<Item = &'a Arc<DigestMeta>>) -> u64 {

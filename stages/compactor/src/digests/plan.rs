@@ -1,13 +1,13 @@
 //! Plans the digests of a tenant in a partition.
 //! Owns: which blocks get a digest, which digests are joined, and when one of an earlier version is no longer needed.
 //! Pure functions of blocks, a catalog and a time.
-//! Does not own: running the jobs, the digests of calls.
+//! Does not own: running the jobs.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use vivace_digest::{Catalog, DigestId, DigestMeta, SectionKind};
+use vivace_digest::{Catalog, DigestId, DigestMeta};
 use vivace_ledger::BlockMeta;
 use vivace_model::{BlockId, UnixNanos};
 
@@ -37,7 +37,7 @@ const JOIN_BLOCKS_MAX: usize = 4096;
 pub(super) enum DigestJob {
     /// Makes one digest of these blocks.
     Build(Vec<Arc<BlockMeta>>),
-    /// As `Build`, without names and rollups. Those of a tiny block would be about as large as the block.
+    /// As `Build`, without names and samples. Those of a tiny block would be about as large as the block.
     Index(Vec<Arc<BlockMeta>>),
     /// Replaces these digests by one.
     Join(Vec<Arc<DigestMeta>>),
@@ -179,8 +179,7 @@ pub(super) fn outdated_blocks(catalog: &Catalog) -> HashSet<BlockId> {
 
 /// The blocks that have a current digest.
 fn digested_blocks(catalog: &Catalog) -> HashSet<BlockId> {
-    let current =
-        catalog.digests.iter().filter(|digest| !digest.has(SectionKind::Calls) && !digest.is_outdated());
+    let current = catalog.digests.iter().filter(|digest| !digest.is_outdated());
     current.flat_map(|digest| &digest.blocks).copied().collect()
 }
 

@@ -8,9 +8,8 @@ use std::sync::Arc;
 use futures::FutureExt;
 use tracing::{debug, warn};
 use vivace_block::BlockError;
-use vivace_digest::rollups::dropped_layers;
-use vivace_digest::{Catalog, DigestError, DigestFolder, DigestId, DigestMeta, SectionKind};
-use vivace_ledger::{BlockMeta, PartitionState};
+use vivace_digest::{Catalog, DigestError, DigestFolder, DigestId, DigestMeta};
+use vivace_ledger::PartitionState;
 use vivace_model::{BlockId, UnixNanos, causes};
 use vivace_runtime::caught;
 
@@ -74,18 +73,14 @@ impl<'a> Update<'a> {
         self.save().await
     }
 
-    /// Runs some of the jobs that are due. `blocks` are all live ones of the tenant.
-    pub(super) async fn run(
-        mut self,
-        blocks: &[Arc<BlockMeta>],
-        candidates: Vec<Candidate>,
-    ) -> Result<(), DigestError> {
+    /// Runs some of the jobs that are due.
+    pub(super) async fn run(mut self, candidates: Vec<Candidate>) -> Result<(), DigestError> {
         let stale: Vec<_> = self.catalog.digests.iter().filter(|it| self.is_stale(it)).cloned().collect();
         self.replace(&stale.iter().map(|digest| digest.id).collect::<Vec<_>>(), None);
         // Each step is tried even if another fails.
         let deleted = self.delete_retired().await;
         let made = match self.shared.config.digests_enabled {
-            true => self.make(blocks, candidates, &stale).await,
+            true => self.make(candidates, &stale).await,
             false => Ok(()),
         };
         let oldest = self.catalog.retired.iter().map(|retired| retired.since).min();
@@ -101,11 +96,8 @@ impl<'a> Update<'a> {
     }
 
     fn is_stale(&self, digest: &DigestMeta) -> bool {
-        // The hours of calls are replaced one by one, so their digest outlasts a merge.
-        let may_lag = digest.has(SectionKind::Calls) && self.shared.config.digests_enabled;
-        let is_needed =
-            |id: &BlockId| self.state.live().contains(*id) || (may_lag && self.state.retired().contains(*id));
-        !digest.has_known_formats() || !digest.blocks.iter().all(is_needed)
+        let are_live = digest.blocks.iter().all(|id| self.state.live().contains(*id));
+        !are_live || !digest.has_known_formats()
     }
 
     async fn delete_retired(&mut self) -> Result<(), DigestError> {
@@ -127,7 +119,6 @@ impl<'a> Update<'a> {
 
     async fn make(
         &mut self,
-        blocks: &[Arc<BlockMeta>],
         mut candidates: Vec<Candidate>,
         stale: &[Arc<DigestMeta>],
     ) -> Result<(), DigestError> {
@@ -138,38 +129,17 @@ impl<'a> Update<'a> {
             candidates.retain(|candidate| !self.progress.failed_blocks.contains(&candidate.block.id));
             let mut jobs = plan(&candidates, &self.catalog);
             jobs.retain(|job| job.output_bytes() <= self.shared.dependencies.room.left());
-            self.progress.backlog = jobs.len().max(1);
+            self.progress.backlog = jobs.len();
 
-            if !self.run_next(&jobs, &outdated, blocks, stale).await? {
+            // Rebuilds come last, because an outdated digest still answers.
+            let Some(job) = jobs.iter().min_by_key(|job| job.is_rebuild(&outdated)) else { break };
+            if !self.run_job(job, stale).await? {
                 self.progress.backlog = 0;
                 break;
             }
             self.save().await?;
         }
         Ok(())
-    }
-
-    /// Runs the most urgent job, or counts calls. Returns whether there may be more to do.
-    async fn run_next(
-        &mut self,
-        jobs: &[DigestJob],
-        outdated: &HashSet<BlockId>,
-        blocks: &[Arc<BlockMeta>],
-        stale: &[Arc<DigestMeta>],
-    ) -> Result<bool, DigestError> {
-        if let Some(job) = jobs.iter().find(|job| !job.is_rebuild(outdated)) {
-            return self.run_job(job, stale).await;
-        }
-
-        // Rebuilds come last: an outdated digest still answers, while queries scan for calls that are not counted.
-        if self.update_calls(blocks).await? {
-            return Ok(true);
-        }
-
-        match jobs.first() {
-            Some(rebuild) => self.run_job(rebuild, stale).await,
-            None => Ok(false),
-        }
     }
 
     /// Returns false if the disk has no room, or the state of the ledger is outdated.
@@ -200,24 +170,6 @@ impl<'a> Update<'a> {
         Ok(true)
     }
 
-    /// Returns whether there may be more to do.
-    async fn update_calls(&mut self, blocks: &[Arc<BlockMeta>]) -> Result<bool, DigestError> {
-        let mut catalog = self.catalog.clone();
-        let counted = caught(job::count_calls(self.shared, &self.folder, blocks, &mut catalog).boxed()).await;
-        match counted.unwrap_or_else(|panicked| Err(DigestError::build(panicked))) {
-            Ok(true) => {}
-            Ok(false) => return Ok(false),
-            Err(error) => return self.handle(error, &[]).map(|()| !self.is_saved),
-        }
-        for digest in &catalog.digests {
-            if !self.catalog.digests.contains(digest) && !self.confirm(digest).await? {
-                return Ok(false);
-            }
-        }
-        (self.catalog, self.is_saved) = (catalog, false);
-        Ok(true)
-    }
-
     /// Whether no block of a new digest was replaced meanwhile. Unless that is certain, its file is deleted.
     async fn confirm(&self, digest: &DigestMeta) -> Result<bool, DigestError> {
         let partition = self.state.partition();
@@ -226,7 +178,6 @@ impl<'a> Update<'a> {
         if matches!(is_current, Ok(true)) {
             self.shared.metrics().digests.inc();
             self.shared.metrics().digest_bytes.inc_by(digest.bytes);
-            self.shared.metrics().dropped_rollup_layers.inc_by(dropped_layers(digest));
             debug!(%partition, digest = %digest.id, blocks = digest.blocks.len(), bytes = digest.bytes, "digest made");
         } else {
             self.folder.delete(digest.id).await?;

@@ -1,7 +1,6 @@
 use std::time::Duration;
 
 use vivace_model::block::BlockLayout;
-use vivace_model::scan::Projection;
 use vivace_model::{Overrides, RetentionOverrides, TenantLimits, TenantOverrides};
 use vivace_proto::otlp::resource::Resource;
 use vivace_proto::otlp::trace::Status;
@@ -65,6 +64,22 @@ fn a_merge_keeps_what_may_still_be_resent_however_short_the_retention_is() {
 }
 
 #[test]
+fn a_failure_without_a_status_is_kept_as_an_error() {
+    for (code, expected) in [(503_i64, days(10)), (404, days(3))] {
+        let mut data = spans(&[(1, ago(days(5)).0)]);
+        let span = &mut data.resource_spans[0].scope_spans[0].spans[0];
+        span.kind = 2;
+        span.attributes.push(attribute("http.response.status_code", code));
+
+        let mut block = OpenBlock::new(TenantId::default(), &BlockConfig::default());
+        block.append(&prost::Message::encode_to_vec(&data), &mut DuplicateFilter::new(1));
+        let batch = block.seal(BlockLayout::ById).batches().remove(0);
+
+        assert_eq!(classes().lifetimes(&batch, &trace_runs(&batch).unwrap()).unwrap()[0].keep, expected);
+    }
+}
+
+#[test]
 fn a_merge_notes_the_shortest_retention() {
     let kept = |keep| Retention { keep, ..classes() }.kept_minutes().0;
     assert_eq!([kept(Some(Duration::from_mins(50))), kept(None)], [50, u32::MAX]);
@@ -89,11 +104,7 @@ fn the_longest_class_of_a_trace_counts() {
         all[3].name = "shop".into();
         let mut block = OpenBlock::new(TenantId::default(), &BlockConfig::default());
         block.append(&prost::Message::encode_to_vec(&data), &mut DuplicateFilter::new(1));
-        let everything = Projection {
-            fixed: [vivace_model::schema::TRACE_ID, START_TIME, DURATION_NANOS, STATUS_CODE, "name"].into(),
-            ..Projection::default()
-        };
-        let batch = block.scan(&everything, None).unwrap();
+        let batch = block.scan(&classes().columns(), None).unwrap();
         let filter = RetentionFilter {
             retention: classes(),
             now: NOW,

@@ -40,8 +40,7 @@ impl Fixture {
     }
 
     async fn digests(&self) -> Vec<Arc<DigestMeta>> {
-        let all = self.folder().catalog().await.unwrap().digests;
-        all.into_iter().filter(|digest| !digest.has(SectionKind::Calls)).collect()
+        self.folder().catalog().await.unwrap().digests
     }
 
     /// Checks that each live block is in one intact digest, and returns the number of digests.
@@ -68,7 +67,7 @@ impl Fixture {
     }
 
     async fn digest_files(&self) -> usize {
-        self.store.inner().list(Some(&"digests".into())).count().await
+        self.store.inner().list(Some(&format!("digests/{TOPIC}/0").into())).count().await
     }
 
     /// Gives all blocks one digest that lacks a section, as an earlier version would have.
@@ -115,8 +114,14 @@ fn tiny_blocks_get_only_indexes_with_their_second_merge() {
         assert_eq!(fixture.digest_files().await, 0);
         fixture.ingest_slowly(1, MINUTE).await;
         assert_eq!(fixture.complete_digests().await, 1);
-        fixture.ingest_slowly(18, MINUTE).await;
-        assert_eq!((fixture.complete_digests().await, fixture.metrics.digests.get()), (1, 3));
+
+        let mut made = BTreeSet::new();
+        for _ in 0..18 {
+            fixture.ingest_slowly(1, MINUTE).await;
+            made.extend(fixture.folder().files().await.unwrap());
+        }
+        assert_eq!(made.len(), 3);
+        assert_eq!(fixture.complete_digests().await, 1);
     });
 }
 
@@ -279,18 +284,19 @@ fn a_digest_of_an_earlier_version_stays_until_all_its_blocks_have_a_new_one() {
 }
 
 #[test]
-fn calls_are_counted_before_the_digests_of_an_earlier_version_are_rebuilt() {
+fn the_digests_of_calls_of_an_earlier_version_are_deleted() {
     paused(async {
-        let mut fixture = Fixture::with_final_blocks(11, 0).await;
-        fixture.ingest_slowly(3, HOUR).await;
-        fixture.add_outdated_digest().await;
+        let mut fixture = Fixture::with_final_blocks(11, 3).await;
+        let id = fixture.add_outdated_digest().await;
+
+        let mut catalog = serde_json::to_value(fixture.folder().catalog().await.unwrap()).unwrap();
+        let sections = &mut catalog["digests"][0]["sections"];
+        *sections = serde_json::json!({ "calls/3": sections["names/1"] });
+        fixture.folder().save(&serde_json::from_value(catalog).unwrap()).await.unwrap();
 
         fixture.start("a");
-        sleep(MINUTE).await;
-
-        // A catalog lists its digests in the order in which they were made.
-        let digests = fixture.folder().catalog().await.unwrap().digests;
-        assert!(digests.first().unwrap().has(SectionKind::Calls), "{digests:?}");
-        assert!(digests.last().unwrap().is_complete(), "{digests:?}");
+        sleep(fixture.config.grace + 3 * MINUTE).await;
+        assert_eq!(fixture.complete_digests().await, 1);
+        assert!(!fixture.folder().files().await.unwrap().contains(&id));
     });
 }

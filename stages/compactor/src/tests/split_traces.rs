@@ -54,8 +54,10 @@ fn each_class_goes_by_the_whole_trace() {
     let slow = SlowTraces { min: HOUR, keep: days(30) };
     let matching =
         Some(MatchingTraces { query: "{ name = `root` } > { name = `pay` }".into(), keep: days(30) });
+    let by_role = Some(MatchingTraces { query: "{ span:origin }".into(), keep: days(30) });
     for (classes, expected) in [
         (errors(), vec![1, 1, 2, 2]),
+        (RetentionLimits { matching: by_role, ..RetentionLimits::default() }, vec![1, 1, 2, 2]),
         (RetentionLimits { slow, ..RetentionLimits::default() }, vec![1, 1, 2, 2, 3, 3, 4, 4]),
         (RetentionLimits { matching, ..RetentionLimits::default() }, vec![3, 3]),
     ] {

@@ -254,7 +254,7 @@ impl Sample {
 /// A rule, and what a span adds to which labels.
 type Expected = (&'static str, &'static str, fn(&Sample) -> Option<(String, u64)>);
 
-const EXPECTED: [Expected; 6] = [
+const EXPECTED: [Expected; 7] = [
     ("all", "{ } | rate()", |_| Some((String::new(), 1))),
     (
         "codes",
@@ -267,6 +267,9 @@ const EXPECTED: [Expected; 6] = [
     ("either", "{ status = error } || { kind = client } | rate() by(resource.service.name, status)", |s| {
         let status = if s.failed { "error" } else { "unset" };
         (s.failed || s.kind == 3).then(|| (format!("service_name={:?},status=\"{status}\"", s.service), 1))
+    }),
+    ("failures", "{ span:outcome = \"failed\" } | rate() by(span:outcome)", |s| {
+        s.failed.then(|| ("span_outcome=\"failed\"".to_owned(), 1))
     }),
     ("warnings", "{ event.level = \"warn\" } | rate() by(event.level)", |s| {
         s.levels.contains(&"warn").then(|| ("level=\"warn\"".to_owned(), 1))

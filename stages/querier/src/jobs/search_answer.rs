@@ -72,9 +72,9 @@ fn split(found: Found, bytes_max: usize) -> Vec<Found> {
     match found {
         Found::Traces(traces) => split_traces(traces, bytes_max),
         Found::Tags(tags) => split_tags(tags, bytes_max),
-        Found::Series(FoundSeries { series, truncated, lacks_rare_errors }) => {
+        Found::Series(FoundSeries { series, truncated, lacks_rare_errors, error_table: None }) => {
             split_list(series, bytes_max, |series| {
-                Found::Series(FoundSeries { series, truncated, lacks_rare_errors })
+                Found::Series(FoundSeries { series, truncated, lacks_rare_errors, error_table: None })
             })
         }
         Found::Drawn(DrawnTraces { traces }) => {
@@ -87,7 +87,11 @@ fn split(found: Found, bytes_max: usize) -> Vec<Found> {
             split_list(jobs, bytes_max, |jobs| Found::Subjobs(Subjobs { jobs }))
         }
         // The query-frontend expects these in one part.
-        Found::Gaps(_) | Found::LookedUp(_) | Found::DurationBounds(_) => vec![found],
+        Found::Series(_)
+        | Found::Gaps(_)
+        | Found::LookedUp(_)
+        | Found::DurationBounds(_)
+        | Found::Counts(_) => vec![found],
     }
 }
 

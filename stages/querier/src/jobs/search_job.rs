@@ -14,6 +14,7 @@ use vivace_proto::internal::{self, ScanBlock};
 use vivace_traceql::ScanPlan;
 
 use super::search_answer::SearchAnswer;
+use super::tail_job;
 use crate::compute::compute_over;
 use crate::id_budget::{Attempt, IdBudget, IdMemory};
 use crate::job_memory::{GroupBudget, JobMemory};
@@ -103,7 +104,7 @@ impl SearchJobRunner {
         let config = Config { blocks_concurrent_max, ..self.config.clone() };
 
         let Job { search: request, task } = job;
-        parse_tenant(&request.tenant)?;
+        let tenant = parse_tenant(&request.tenant)?;
         let (plan, request) = plan(request, budget).await?;
 
         let mut search = Search {
@@ -146,6 +147,11 @@ impl SearchJobRunner {
                 let (found, metrics) = Box::pin(search.draw(blocks, picks)).await?;
                 Ok(SearchAnswer::new(Outcome::complete(found), metrics, search.memory))
             }
+            Task::Tail(tail) => {
+                let (outcome, metrics) =
+                    Box::pin(tail_job::count(&search, recent, tenant, request, tail)).await?;
+                Ok(SearchAnswer::new(outcome, metrics, search.memory))
+            }
             Task::Lookup(digests) => {
                 let (outcome, metrics) = Box::pin(search.look_up(&request, digests)).await?;
                 Ok(SearchAnswer::new(outcome, metrics, search.memory))
@@ -156,21 +162,11 @@ impl SearchJobRunner {
                 let (outcome, metrics) = Box::pin(search.stored_samples(&samples)).await?;
                 Ok(SearchAnswer::new(outcome, metrics, search.memory))
             }
-            Task::Rollups(section) => {
-                let (outcome, metrics) = Box::pin(search.rollups(&section)).await?;
+            Task::Counts(counts) => {
+                let (outcome, metrics) = Box::pin(search.counts(&counts)).await?;
                 Ok(SearchAnswer::new(outcome, metrics, search.memory))
             }
-            Task::Calls(calls) => {
-                let tenants = tenants(&request, &calls.joint_tenants)?;
-                let recent_spans =
-                    Box::pin(recent_rows::active_times(recent, &self.memory, &tenants, &calls, budget))
-                        .await?;
-                let (outcome, mut metrics) = Box::pin(search.calls(request, calls, &recent_spans)).await?;
-                metrics.lacks_log_end = recent_spans.caveats.lacks_log_end;
-                metrics.lacks_bucket = recent_spans.caveats.lacks_bucket;
-                metrics.is_other_topic = recent_spans.caveats.is_other_topic;
-                Ok(SearchAnswer::new(outcome, metrics, search.memory))
-            }
+            Task::Retired => Ok(SearchAnswer::new(Outcome::declined(), Default::default(), search.memory)),
         }
     }
 

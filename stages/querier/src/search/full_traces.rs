@@ -54,7 +54,7 @@ pub(crate) enum TraceChoice {
     During(TimeRange),
     /// For the slowest traces: those with a span that ran all through this time.
     Ongoing(TimeRange),
-    /// For the slowest traces: one that the hourly count has named.
+    /// For the slowest traces: one that counts have named.
     Named(Box<NamedTrace>),
     /// The traces of the few rows that meet the condition.
     Rare(Box<RareTraces>),

@@ -12,8 +12,8 @@ use vivace_model::ByteSize;
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{
-    DigestLookup, DigestSection, FoundTags, FoundTrace, Search, SearchJob, SummariesKind, TagNamesKind,
-    TagValuesKind,
+    CountFile, CountsJob, DigestLookup, DigestSection, FoundTags, FoundTrace, Gap, Search, SearchJob,
+    SummariesKind, TagNamesKind, TagValuesKind,
 };
 
 use super::fixture::{FakeIngester, Fixture};
@@ -292,8 +292,12 @@ async fn a_digest_that_cannot_be_read_leaves_its_blocks_to_a_scan() {
         Outcome::of_parts(&task, parts.into_iter().filter_map(|part| part.found).collect())
     };
 
-    let rollups = Task::Rollups(DigestSection::default());
-    assert_eq!(outcome(series("{ } | rate()"), rollups).await, Outcome::declined());
+    let missing = CountFile { path: "missing".into(), bytes: 100, footer_bytes: 50, invalid: Vec::new() };
+    let times = vec![Gap { start: 0, end: u64::MAX }];
+    let counts = Task::Counts(CountsJob { times, files: vec![missing], ..CountsJob::default() });
+    for task in [counts, Task::Retired] {
+        assert_eq!(outcome(series("{ } | rate()"), task).await, Outcome::declined());
+    }
 
     let names = Kind::TagNames(TagNamesKind { scope: String::new(), names_max: 10 });
     let digest = DigestLookup { names: Some(DigestSection::default()), ..DigestLookup::default() };

@@ -5,9 +5,12 @@ use vivace_analysis::dependencies::statements::{self, Statements};
 use vivace_analysis::dependencies::{self, Dependencies};
 use vivace_traceql::ast::Pipeline;
 
-use super::{ENVIRONMENT, EXTRAPOLATE, ROWS_DEFAULT, SPANS, Summary, invalid, respond, search};
+use super::{
+    ENVIRONMENT, EXTRAPOLATE, ROWS_DEFAULT, SPANS, Summary, invalid, respond, respond_from_counts, search,
+};
 use crate::openapi::{Operation, Parameter};
 use crate::request::ApiRequest;
+use crate::request::max_age::MAX_AGE;
 use crate::request::params::{END, SINCE_OR_HOUR, START};
 use crate::request::sample::SAMPLE;
 
@@ -21,6 +24,7 @@ pub(super) const DEPENDENCIES: Operation = Operation {
         START,
         END,
         SINCE_OR_HOUR,
+        MAX_AGE,
         ENVIRONMENT,
         EXTRAPOLATE,
         SAMPLE,
@@ -34,7 +38,7 @@ pub(super) async fn dependencies(request: ApiRequest) -> Summary<Dependencies> {
     let sample = request.params.flag("sample")?;
 
     let run = |scope: Scope| dependencies::named(scope.extrapolating(extrapolate).estimating(sample), name);
-    respond(&request, "dependencies", run).await
+    respond_from_counts(&request, "dependencies", run).await
 }
 
 pub(super) const STATEMENTS: Operation = Operation {

@@ -13,6 +13,7 @@ use super::ENVIRONMENT;
 use crate::error::ApiError;
 use crate::openapi::{Operation, Parameter};
 use crate::request::ApiRequest;
+use crate::request::max_age::{MAX_AGE, with_max_age};
 use crate::request::params::{END, SINCE_OR_HOUR, START, baselines, time};
 use crate::response::headers::describe;
 use crate::response::reply::Reply;
@@ -41,6 +42,7 @@ pub(super) const EXPLAIN: Operation = Operation {
         START,
         END,
         SINCE_OR_HOUR,
+        MAX_AGE,
         ENVIRONMENT,
         Parameter::text(
             "baseline",
@@ -75,9 +77,12 @@ pub(super) async fn explain(request: ApiRequest) -> Result<Reply<Explanation>, A
     let ApiRequest { api, caller, params, .. } = &request;
     let now = api.now();
     let mut range = params.range_or_last_hour(now)?;
+    let caller = &api.engine.with_snapshot(&with_max_age(caller, params)?, &range).await?;
+
     // The future has no requests, which would look like a silence.
-    if range.contains(&now) && range.start < now {
-        range.end = now;
+    let present = caller.as_of().unwrap_or(now);
+    if range.contains(&present) && range.start < present {
+        range.end = present;
     }
 
     let mut baselines = params.get("baseline").map(baselines).transpose()?.unwrap_or_default();

@@ -7,9 +7,10 @@ use vivace_analysis::changes::{self, IncidentId};
 use vivace_api::changes::{Change, Incidents, Overview};
 use vivace_query::QueryError;
 
-use super::{ENVIRONMENT, EXTRAPOLATE, Summary, invalid, respond};
+use super::{ENVIRONMENT, EXTRAPOLATE, Summary, invalid, respond_from_counts};
 use crate::openapi::{Operation, Parameter};
 use crate::request::ApiRequest;
+use crate::request::max_age::MAX_AGE;
 use crate::request::params::{END, SINCE, SINCE_OR_HOUR, START};
 
 /// Without a range, the incidents that ended within this time are listed.
@@ -23,6 +24,7 @@ pub(super) const CHANGES: Operation = Operation {
         START,
         END,
         SINCE_OR_HOUR,
+        MAX_AGE,
         ENVIRONMENT,
         EXTRAPOLATE,
         Parameter::text("service", "Only this service and its changes."),
@@ -40,7 +42,7 @@ pub(super) async fn changes(request: ApiRequest) -> Summary<Overview> {
         identify(&request, &mut overview.changes);
         Ok(overview)
     };
-    respond(&request, "changes", analysis).await
+    respond_from_counts(&request, "changes", analysis).await
 }
 
 pub(super) const INCIDENTS: Operation = Operation {
@@ -51,6 +53,7 @@ pub(super) const INCIDENTS: Operation = Operation {
         START,
         END,
         SINCE,
+        MAX_AGE,
         ENVIRONMENT,
         Parameter::text(
             "id",
@@ -82,7 +85,7 @@ pub(super) async fn incidents(request: ApiRequest) -> Summary<Incidents> {
         identify(&request, &mut found.incidents);
         Ok(found)
     };
-    respond(&request, "incidents", analysis).await
+    respond_from_counts(&request, "incidents", analysis).await
 }
 
 /// The incident with this id, if it is still open. It may have paused, or have moved to another service.

@@ -200,9 +200,14 @@ impl Watcher {
             warn!(%tenant, environment, "no span has this environment: check VIVACE_INCIDENTS_ENVIRONMENTS");
         }
 
-        // Spans that cannot be read would look like silent services.
+        // Spans that cannot be read would look like silent services. Older queriers name some operations otherwise.
         let mut incidents = answer.value.incidents;
-        if answer.warnings.without_log || answer.warnings.other_topic || !answer.warnings.damaged.is_empty() {
+        let warnings = &answer.warnings;
+        if warnings.without_log
+            || warnings.plain_roles
+            || warnings.other_topic
+            || !warnings.damaged.is_empty()
+        {
             incidents.retain(|incident| !incident.kind.is_absence());
         }
         Ok(Look { subject: subject.clone(), incidents, is_partial: answer.warnings.message().is_some() })
@@ -370,9 +375,10 @@ fn is_watched(config: &IncidentsConfig, subject: &Subject) -> bool {
     has_environment && config.watches(&subject.tenant)
 }
 
-/// The watch is the operator's, so it sees all spans of a tenant. It leaves a Tempo in peace.
+/// The watch is the operator's, so it sees all spans of a tenant. It leaves a Tempo in peace, and shares the
+/// counted tail with the viewers.
 fn caller_for(subject: &Subject) -> Caller {
-    Caller::new(vec![subject.tenant.clone()], None).without_remote()
+    Caller::new(vec![subject.tenant.clone()], None).without_remote().with_max_age(Caller::AGE_MAX)
 }
 
 impl fmt::Debug for Watcher {

@@ -3,7 +3,7 @@
 //! Its end says what was left out, and through when it is complete.
 
 use axum::http::StatusCode;
-use vivace_api::Suggestion;
+use vivace_api::{Freshness, PLAIN_HISTORY, ROLES_MAY_LAG, Suggestion};
 use vivace_model::UnixNanos;
 use vivace_query::QueryError;
 
@@ -28,6 +28,7 @@ pub(super) struct ToolOutput {
     left_out: Vec<String>,
     /// Why the query did not see all spans.
     partial: Option<String>,
+    freshness: Freshness,
     /// It is no result of a query, and has no notes.
     fixed: bool,
 }
@@ -35,7 +36,13 @@ pub(super) struct ToolOutput {
 impl ToolOutput {
     /// `partial`: why the query did not see all spans, if it did not.
     pub(super) fn new(title: &str, partial: Option<String>) -> Self {
-        let mut answer = Self { lines: String::new(), left_out: Vec::new(), partial, fixed: false };
+        let mut answer = Self {
+            lines: String::new(),
+            left_out: Vec::new(),
+            partial,
+            freshness: Freshness::default(),
+            fixed: false,
+        };
         answer.add(title);
         answer
     }
@@ -87,9 +94,14 @@ impl ToolOutput {
         self.partial.get_or_insert(reason);
     }
 
-    /// The whole text. A query covers the log up to its end, so it has all that was acknowledged when it `began`.
+    /// Notes how current the counts behind the answer are.
+    pub(super) fn note_freshness(&mut self, freshness: Freshness) {
+        self.freshness.merge(freshness);
+    }
+
+    /// The whole text. Unless a query has accepted older counts, it has all that was acknowledged when it `began`.
     pub(super) fn finish(self, began: UnixNanos, masked: bool) -> String {
-        let Self { mut lines, left_out, partial, fixed } = self;
+        let Self { mut lines, left_out, partial, freshness, fixed } = self;
         if fixed {
             return lines;
         }
@@ -100,12 +112,20 @@ impl ToolOutput {
                 "This credential sees some spans only; of the others, it gets ids, times and services.\n",
             );
         }
+        if freshness.roles_may_lag {
+            lines.extend(["Note: ", ROLES_MAY_LAG, ".\n"]);
+        }
+        if freshness.plain_history {
+            lines.extend(["Note: ", PLAIN_HISTORY, ".\n"]);
+        }
         lines.extend([ABOUT_DATA, "\n"]);
+
+        let through = freshness.as_of.unwrap_or(began);
         lines.push_str(&match partial {
             Some(reason) => {
-                format!("Partial: {}. Other spans are complete through {}.", message(&reason), time(began))
+                format!("Partial: {}. Other spans are complete through {}.", message(&reason), time(through))
             }
-            None => format!("Complete through {}: spans that arrived later may be missing.", time(began)),
+            None => format!("Complete through {}: spans that arrived later may be missing.", time(through)),
         });
         lines
     }
@@ -142,4 +162,21 @@ fn suggestion_line(suggestion: &Suggestion) -> String {
 fn message(text: &str) -> String {
     let start = &text[..text.floor_char_boundary(MESSAGE_BYTES_MAX)];
     start.replace(is_unsafe, " ") + if start.len() < text.len() { "…" } else { "" }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_answer_from_older_counts_names_their_time_and_is_not_partial() {
+        let as_of = UnixNanos::from_secs(600);
+        let mut output = ToolOutput::new("2 services", None);
+        output.note_freshness(Freshness { as_of: Some(as_of), roles_may_lag: true, plain_history: false });
+
+        let text = output.finish(UnixNanos::from_secs(620), false);
+
+        assert!(text.contains(&format!("\nComplete through {}:", time(as_of))), "{text}");
+        assert!(text.contains(ROLES_MAY_LAG), "{text}");
+    }
 }

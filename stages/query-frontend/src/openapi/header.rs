@@ -35,6 +35,20 @@ const TRUNCATED: Header = Header {
 };
 const WARNING: Header =
     Header::text("X-Vivace-Warning", "Why a list of tags is cut, or why else the answer may be partial.");
+const AS_OF: Header = Header::text(
+    "X-Vivace-As-Of",
+    "Only with `maxAge`: spans that started or arrived from this time on may be missing. It is in RFC 3339.",
+);
+const ROLES_MAY_LAG: Header = Header {
+    name: "X-Vivace-Roles-May-Lag",
+    description: "All spans are counted, but some got their roles before a late span of their trace arrived.",
+    values: Values::True,
+};
+const PLAIN_HISTORY: Header = Header {
+    name: "X-Vivace-Plain-History",
+    description: "A summary has spans of Tempo, which count as requests and failures by their kind and status alone.",
+    values: Values::True,
+};
 const SERVER_TIMING: Header = Header::text(
     "Server-Timing",
     "What the answer cost: processor time, requests to the object store, and bytes by their source.",
@@ -61,10 +75,19 @@ const SCHEMES: Header =
     Header::text("X-Vivace-Schemes", "Replaces `WWW-Authenticate` if the request has `X-Requested-With`.");
 
 impl Header {
-    /// What the answer of a query lacks, and what it cost.
-    pub(crate) const OF_QUERY: &[Self] = &[DAMAGED_BLOCKS, HISTORY_GAP, TRUNCATED, WARNING, SERVER_TIMING];
+    /// What the answer of a query lacks, how current it is, and what it cost.
+    pub(crate) const OF_QUERY: &[Self] = &[
+        DAMAGED_BLOCKS,
+        HISTORY_GAP,
+        TRUNCATED,
+        WARNING,
+        AS_OF,
+        ROLES_MAY_LAG,
+        PLAIN_HISTORY,
+        SERVER_TIMING,
+    ];
 
-    /// Those of a query, and what the lookup of a trace has read.
+    /// What the lookup of a trace lacks, has cost and has read.
     pub(crate) const OF_LOOKUP: &[Self] = &[
         DAMAGED_BLOCKS,
         HISTORY_GAP,

@@ -4,8 +4,8 @@
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use vivace_proto::internal::JobCosts;
 use vivace_query::{
-    Answer, Engine, FAR_TRACES, OTHER_TOPIC, SHARD_CHANGED, Trace, UNJOINED_TRACE, WITHOUT_BUCKET,
-    WITHOUT_LOG, Warnings,
+    Answer, Engine, FAR_TRACES, Freshness, OTHER_TOPIC, PLAIN_ROLES, SHARD_CHANGED, Trace, UNJOINED_TRACE,
+    WITHOUT_BUCKET, WITHOUT_LOG, Warnings, rfc_3339,
 };
 
 /// Browsers and Grafana show it, and proxies keep it.
@@ -26,7 +26,7 @@ const TRUNCATED: HeaderName = HeaderName::from_static("x-vivace-truncated");
 /// Proxies and clients refuse longer headers.
 const HEADER_BYTES_MAX: usize = 4 << 10;
 
-/// The costs of an answer, and the spans that it lacks.
+/// The costs of an answer, the spans that it lacks, and how current it is.
 pub(crate) fn describe<T>(answer: &Answer<T>) -> HeaderMap {
     let mut headers = describe_gaps(&answer.warnings);
     if let Some(costs) = server_timing(answer.totals.costs) {
@@ -34,6 +34,17 @@ pub(crate) fn describe<T>(answer: &Answer<T>) -> HeaderMap {
     }
     if answer.warnings.is_cut() {
         headers.insert(TRUNCATED, HeaderValue::from_static("true"));
+    }
+
+    let Freshness { as_of, roles_may_lag, plain_history } = answer.totals.freshness;
+    if let Some(time) = as_of.and_then(|time| printable(&rfc_3339(time))) {
+        headers.insert(Freshness::AS_OF_HEADER, time);
+    }
+    if plain_history {
+        headers.insert(Freshness::HISTORY_HEADER, HeaderValue::from_static("true"));
+    }
+    if roles_may_lag {
+        headers.insert(Freshness::ROLES_HEADER, HeaderValue::from_static("true"));
     }
     headers
 }
@@ -49,6 +60,7 @@ pub(crate) fn describe_gaps(warnings: &Warnings) -> HeaderMap {
         without_log,
         without_bucket,
         other_topic,
+        plain_roles,
         ..
     } = warnings;
     let warnings = [
@@ -58,6 +70,7 @@ pub(crate) fn describe_gaps(warnings: &Warnings) -> HeaderMap {
         (far_traces, FAR_TRACES),
         (unjoined_trace, UNJOINED_TRACE),
         (shard_changed, SHARD_CHANGED),
+        (plain_roles, PLAIN_ROLES),
     ];
     let warnings: Vec<_> =
         warnings.into_iter().filter_map(|(applies, warning)| applies.then_some(warning)).collect();

@@ -18,6 +18,7 @@ use object_store::{
 pub(super) struct CountingStore {
     inner: InMemory,
     blocks: AtomicU64,
+    digests: AtomicU64,
     others: AtomicU64,
 }
 
@@ -27,13 +28,22 @@ impl CountingStore {
         self.blocks.swap(0, Ordering::Relaxed)
     }
 
+    /// GETs of digests, counts and their catalogs since the last call.
+    pub(super) fn take_of_digests(&self) -> u64 {
+        self.digests.swap(0, Ordering::Relaxed)
+    }
+
     /// GETs of the ledger since the last call.
     pub(super) fn take_of_ledger(&self) -> u64 {
         self.others.swap(0, Ordering::Relaxed)
     }
 
     fn count(&self, path: &Path) {
-        let counter = if path.as_ref().starts_with("blocks/") { &self.blocks } else { &self.others };
+        let counter = match path.as_ref().split('/').next() {
+            Some("blocks") => &self.blocks,
+            Some("digests") => &self.digests,
+            _ => &self.others,
+        };
         counter.fetch_add(1, Ordering::Relaxed);
     }
 }

@@ -3,10 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use vivace_block::{BlockReader, ReaderConfig};
-use vivace_digest::calls::Update;
-use vivace_digest::testing::digest_blocks;
-use vivace_digest::{DigestFolder, DigestId};
 use vivace_ledger::{BlockMeta, EntryBody, Proposal};
 use vivace_model::{BlockId, Offset, OffsetRange, Partition, UnixNanos, nanos};
 use vivace_proto::internal::search::Kind;
@@ -15,7 +11,7 @@ use vivace_proto::internal::{
     BoundedTime, DurationBounds, FoundSeries, FoundTraces, JobCosts, SearchJob, SearchJobMetrics,
 };
 
-use super::fixture::{Fixture, NOW, span, traces};
+use super::fixture::{Fixture, Options, span, traces};
 use super::scripted::{Scripted, block_at, nothing, paths};
 use crate::Config;
 
@@ -159,22 +155,6 @@ async fn cached_blocks_do_not_count_for_a_refusal() {
     assert_eq!(fixture.get(&rate_since(DAY), &[]).await.status, 200);
 }
 
-/// Counts the calls of the first block, so that searches for the slowest ask for bounds of durations.
-async fn count_calls(fixture: &Fixture) {
-    let store = Arc::clone(&fixture.store) as _;
-    let state = fixture.chain(Partition(0)).load().await.unwrap();
-    digest_blocks(&store, &state, 1).await.unwrap();
-
-    let blocks = state.live().to_vec();
-    let folder = DigestFolder::new(&store, state.topic(), Partition(0), &blocks[0].tenant);
-    let reader = BlockReader::new(store, ReaderConfig::default(), Default::default());
-    let mut catalog = folder.catalog().await.unwrap();
-
-    let update = Update::next(&blocks, &catalog, 0, NOW).unwrap();
-    update.run(&folder, &reader, &mut catalog, &[], DigestId::new(NOW, [7; 10]), 32 << 20).await.unwrap();
-    folder.save(&catalog).await.unwrap();
-}
-
 /// Searches for the slowest traces, which may be anywhere in sixteen hours. Returns the status, and the scanned hours.
 async fn slowest_of_whole_hours(block_rows: u64, cpu_of_hour: Duration) -> (u16, usize) {
     const HOUR: u64 = 3600;
@@ -183,7 +163,7 @@ async fn slowest_of_whole_hours(block_rows: u64, cpu_of_hour: Duration) -> (u16,
         end: UnixNanos::from_secs(DAY + (number + 1) * HOUR).0,
         duration_max: Some(number + 1),
     };
-    let querier = Scripted::new(move |job| match job.calls {
+    let querier = Scripted::new(move |job| match job.counts {
         Some(_) => Ok(Found::DurationBounds(DurationBounds {
             times: (0..16).map(hour).collect(),
             ..DurationBounds::default()
@@ -193,15 +173,26 @@ async fn slowest_of_whole_hours(block_rows: u64, cpu_of_hour: Duration) -> (u16,
     let costs = Some(JobCosts { cpu: nanos(cpu_of_hour), ..JobCosts::default() });
     *querier.metrics.lock() = SearchJobMetrics { costs, processors: 2, ..SearchJobMetrics::default() };
 
-    let fixture = querier.fixture(Config::default()).await;
-    fixture.ingest(Partition(0), 1, &traces(vec![span("x", DAY), span("y", DAY + 2 * HOUR)])).await;
-    count_calls(&fixture).await;
-    add_blocks(&fixture, block_rows).await;
+    let fake = Some(Arc::clone(&querier) as _);
+    let fixture = Fixture::new(Options { fake, claimed_rows: Some(block_rows), ..Options::default() }).await;
+    for number in 0..96 {
+        let start = DAY + 600 * number;
+        fixture
+            .ingest(
+                Partition(0),
+                1,
+                &traces(vec![span(&format!("x{number}"), start), span(&format!("y{number}"), start + 540)]),
+            )
+            .await;
+    }
+    fixture.count_spans().await;
+    fixture.refresh().await;
 
-    let route = format!("search?order=slowest&start={DAY}&end={}", 2 * DAY);
+    // With this limit, the first wave has the hours of all partitions.
+    let route = format!("search?order=slowest&limit=64&start={DAY}&end={}", 2 * DAY);
     let answer = fixture.get(&format!("/api/{route}"), &[]).await;
     let jobs = querier.finds();
-    assert!(jobs.iter().any(|job| job.calls.is_some()), "the bounds were asked for");
+    assert!(jobs.iter().any(|job| job.counts.is_some()), "the bounds were asked for");
 
     let scanned_hours = jobs.iter().filter(|job| paths(job).len() >= 6).count();
 

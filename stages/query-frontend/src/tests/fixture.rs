@@ -1,3 +1,4 @@
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -18,14 +19,14 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Response, Status};
 use tower::ServiceExt;
 use vivace_block::{BlockReader, ReaderConfig, write_block};
-use vivace_ledger::{BlockMeta, Chain, EntryBody, Proposal, ViewKeeper};
+use vivace_ledger::{BlockMeta, Chain, EntryBody, PartitionState, Proposal, ViewKeeper};
 use vivace_log::memory::MemoryHandle;
 use vivace_log::{MemoryLog, NewRecord, Retention, SharedLog, TopicSpec};
 use vivace_memory::Governor;
 use vivace_model::block::{BlockLayout, Description};
 use vivace_model::{
-    BlockId, ByteSize, Clock, Limits, ManualClock, Offset, OffsetRange, Partition, Sharding, TenantId,
-    UnixNanos, partition_of,
+    BlockId, ByteSize, Clock, Limits, ManualClock, Offset, OffsetRange, Partition, Random, Sharding,
+    TenantId, UnixNanos, partition_of,
 };
 use vivace_proto::internal::recent_server::Recent;
 use vivace_proto::internal::{PartStream, QuerierService, RecentTracePart, RecentTraceRequest};
@@ -115,6 +116,7 @@ pub(super) struct Fixture {
     pub(super) block_config: BlockConfig,
     claimed_rows: Option<u64>,
     clock: Arc<dyn Clock>,
+    random: Random,
     blocks: AtomicU64,
 }
 
@@ -217,6 +219,7 @@ impl Fixture {
             block_config: BlockConfig::default(),
             claimed_rows: options.claimed_rows,
             clock,
+            random: Random::seeded(0),
             blocks: AtomicU64::new(0),
         }
     }
@@ -268,9 +271,6 @@ impl Fixture {
         let chain = self.chain(partition);
         let state = chain.load().await.unwrap();
         let offsets = OffsetRange::new(state.end(), Offset(state.end().0 + offsets));
-        let mut open = OpenBlock::new(tenant.clone(), &self.block_config);
-        open.append(&traces.encode_to_vec(), &mut DuplicateFilter::new(1));
-        let sealed = open.seal(BlockLayout::ByTime);
         let description = Description {
             tenant: tenant.clone(),
             partition,
@@ -279,6 +279,18 @@ impl Fixture {
             level: 0,
             created: NOW,
         };
+        let block = self.store_block(description, traces).await;
+        let body = EntryBody::Ingested { offsets, blocks: vec![block.clone()], rejected: vec![], last: None };
+        chain.append(&state, &Proposal::new(body, rand_bytes(&block))).await.unwrap();
+        block
+    }
+
+    /// Stores a block without listing it.
+    pub(super) async fn store_block(&self, description: Description, traces: &TracesData) -> BlockMeta {
+        let mut open = OpenBlock::new(description.tenant.clone(), &self.block_config);
+        open.append(&traces.encode_to_vec(), &mut DuplicateFilter::new(1));
+        let sealed = open.seal(BlockLayout::ByTime);
+
         let file: Bytes = write_block(&sealed, &description, &self.block_config).unwrap();
         let mut random = [0; 10];
         random[2..].copy_from_slice(&self.blocks.fetch_add(1, Ordering::Relaxed).to_be_bytes());
@@ -286,9 +298,46 @@ impl Fixture {
         let mut block = BlockMeta::new(id, 0, description, sealed.stats, file.len() as u64);
         block.rows = self.claimed_rows.unwrap_or(block.rows);
         self.store.put(&block.path(), PutPayload::from(file)).await.unwrap();
-        let body = EntryBody::Ingested { offsets, blocks: vec![block.clone()], rejected: vec![], last: None };
-        chain.append(&state, &Proposal::new(body, rand_bytes(&block))).await.unwrap();
         block
+    }
+
+    /// Counts all blocks of all tenants, as an idle compactor does.
+    pub(super) async fn count_spans(&self) {
+        self.count_spans_within(Governor::unlimited()).await;
+    }
+
+    pub(super) async fn count_spans_within(&self, memory: Arc<Governor>) {
+        let counting = vivace_counts::Dependencies { memory, ..self.counting() };
+        let states = self.states().await;
+        let blocks = states.iter().flat_map(|state| state.live().to_vec());
+        for tenant in blocks.map(|block| block.tenant.clone()).collect::<BTreeSet<_>>() {
+            Box::pin(vivace_counts::count_all(&counting, &tenant, &states)).await.unwrap();
+        }
+    }
+
+    /// Adds the new blocks of the default tenant to its counts, as a busy compactor does.
+    pub(super) async fn add_counts(&self) {
+        let states = self.states().await;
+        Box::pin(vivace_counts::add_once(&self.counting(), &TenantId::default(), &states)).await.unwrap();
+    }
+
+    fn counting(&self) -> vivace_counts::Dependencies {
+        vivace_counts::Dependencies {
+            store: Arc::clone(&self.store),
+            reader: BlockReader::new(Arc::clone(&self.store), ReaderConfig::default(), Default::default()),
+            clock: Arc::clone(&self.clock),
+            random: Random::seeded(u64::from_le_bytes(self.random.bytes())),
+            memory: Governor::unlimited(),
+            attributes: vec!["team".into()],
+        }
+    }
+
+    async fn states(&self) -> Vec<PartitionState> {
+        let mut states = Vec::new();
+        for partition in 0..PARTITIONS {
+            states.push(self.chain(Partition(partition)).load().await.unwrap());
+        }
+        states
     }
 
     pub(super) fn chain(&self, partition: Partition) -> Chain {
@@ -325,6 +374,13 @@ impl Fixture {
         assert_eq!(answer.status, 200, "{}", answer.text());
         names(&Trace::decode(answer.body).unwrap())
     }
+}
+
+/// Lets so much time pass that cached catalogs are read again.
+pub(super) async fn expire_catalogs() {
+    tokio::time::pause();
+    tokio::time::advance(Duration::from_secs(31)).await;
+    tokio::time::resume();
 }
 
 fn rand_bytes(block: &BlockMeta) -> [u8; 16] {

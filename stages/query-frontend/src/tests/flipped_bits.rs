@@ -61,7 +61,7 @@ fn questions() -> Vec<String> {
     paths
 }
 
-/// A block with a digest, a snapshot, and a block without a digest.
+/// A block with a digest and counts, a snapshot, and a block with neither.
 async fn filled_bucket() -> Arc<dyn ObjectStore> {
     let mut fixture = Fixture::new(Options::default()).await;
     fixture.block_config.slice_rows = BLOCK_SPANS / 4;
@@ -71,6 +71,7 @@ async fn filled_bucket() -> Arc<dyn ObjectStore> {
     let chain = fixture.chain(home());
     let mut state = chain.load().await.unwrap();
     digest_blocks(&fixture.store, &state, 1).await.unwrap();
+    fixture.count_spans().await;
     for sequence in 2..=SNAPSHOT_AT {
         let offsets = OffsetRange::new(state.end(), state.end().next());
         let body = EntryBody::Ingested { offsets, blocks: vec![], rejected: vec![], last: None };
@@ -177,7 +178,7 @@ async fn answers_are_right_or_name_the_damage_and_the_audit_finds_it() {
     assert_eq!(deep_audit(&store).await, Verdict::Clean);
 
     let paths: Vec<Path> = store.list(None).map_ok(|file| file.location).try_collect().await.unwrap();
-    for kind in [".parquet", ".digest", "catalog", "snapshot"] {
+    for kind in [".parquet", ".digest", "/counts/", "catalog", "snapshot"] {
         assert!(paths.iter().any(|path| path.as_ref().contains(kind)), "{kind}");
     }
 

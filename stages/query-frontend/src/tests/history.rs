@@ -24,6 +24,7 @@ use vivace_model::{Partition, TenantId, partition_of};
 use vivace_proto::otlp::trace::{Span, Status};
 use vivace_proto::tempopb::streaming_querier_server::StreamingQuerier;
 use vivace_proto::tempopb::{QueryRangeRequest, SearchRequest};
+use vivace_query::PLAIN_ROLES;
 use vivace_testkit::attribute;
 
 use super::fixture::{Fixture, Options, PARTITIONS, traces};
@@ -223,14 +224,40 @@ async fn searches_traces_and_tags_are_those_of_all_spans() {
 }
 
 #[tokio::test]
-async fn summaries_and_streams_have_history() {
-    let (all, old) = (filled(ALL, Options::default()).await, filled(OLD, Options::default()).await);
+async fn role_fields_reach_tempo_as_kind_status_and_name_and_answers_say_so() {
+    let with_internal_children =
+        |number: u64| Span { kind: if number.is_multiple_of(4) { 2 } else { 1 }, ..span(number) };
+    let server = Old::serve(stand_in::tempo("3.1.0", OLD.map(with_internal_children).collect()).await).await;
+    let options = Options { config: server.config(UNTIL), ..Options::default() };
+    let new = filled_with(NEW.map(with_internal_children).collect(), options).await;
+    let all = filled_with(ALL.map(with_internal_children).collect(), Options::default()).await;
+
+    let services = new.get(&path("/api/metrics/services", "", -200..7000), &[]).await;
+    assert_eq!(services.json()["services"][0]["requests"], 150, "{}", services.text());
+    assert_eq!(services.json()["services"][0]["errors"], 30);
+    assert_eq!(services.header("x-vivace-plain-history"), "true");
+    assert_eq!([services.header("x-vivace-warning"), services.header("x-vivace-history-gap")], ["", ""]);
+
+    let query = "{ span:request } | histogram_over_time(duration) by (span:healthCheck, span:outcome, kind)";
+    let by_role = path("/api/metrics/query", query, 0..6000);
+    let found = answer(&new, &by_role).await;
+    assert_eq!(found["series"], answer(&all, &by_role).await["series"]);
+    assert_eq!(found["message"], PLAIN_ROLES);
+
+    let failed = path("/api/search?limit=500", r#"{ span:request && span:outcome = "failed" }"#, 0..6000);
+    let found = new.get(&failed, &[]).await;
+    assert_eq!(found.json()["traces"].as_array().unwrap().len(), 30);
+    assert_eq!(found.header("x-vivace-history-gap"), PLAIN_ROLES);
+
+    let by_callee = new.get(&path("/api/metrics/query", "{ } | rate() by (span:callee)", 0..6000), &[]).await;
+    assert!(by_callee.header("x-vivace-history-gap").contains("metrics by span:callee"), "{by_callee:?}");
+}
+
+#[tokio::test]
+async fn streams_have_history() {
+    let old = filled(OLD, Options::default()).await;
     let server = Old::serve(old.router.clone()).await;
     let new = server.successor(UNTIL).await;
-    let services = path("/api/metrics/services", "", 0..6000);
-    let [found, expected] = [answer(&new, &services).await, answer(&all, &services).await];
-    assert_eq!(found["services"][0]["requests"], expected["services"][0]["requests"], "{found}");
-    assert_eq!(found["services"][0]["requests"], 600, "{found}");
 
     let (start, end) = (FIRST, FIRST + 6000);
     let request = SearchRequest {

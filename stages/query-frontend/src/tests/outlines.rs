@@ -158,6 +158,30 @@ async fn the_outline_is_the_same_wherever_the_spans_are_and_in_both_forms() {
 }
 
 #[tokio::test]
+async fn a_failure_that_no_status_reports_is_the_origin() {
+    let attributes = vec![attribute("exception.message", "reset")];
+    let events = vec![Event { attributes, ..event("exception", 5) }];
+    let attributes = vec![attribute("http.status_code", 503_i64)];
+    let spans = traces(vec![
+        Span { kind: SpanKind::Client.into(), attributes, ..span("call", 1, 0, (0, 9)) },
+        Span { kind: SpanKind::Server.into(), events, ..span("serve", 2, 1, (1, 8)) },
+    ]);
+
+    for is_stored in [true, false] {
+        let fixture = fixture(Config::default()).await;
+        if is_stored {
+            store(&fixture, &spans).await;
+        } else {
+            fixture.append(home(), std::slice::from_ref(&spans)).await;
+        }
+
+        let outline = fixture.get(&path_of("outline?format=json"), &[]).await.json();
+        assert_eq!(outline["columns"]["flags"], json!([1, 9]));
+        assert_eq!(outline["failure"], "shop: reset");
+    }
+}
+
+#[tokio::test]
 async fn a_span_comes_with_all_it_has_and_with_its_other_half() {
     for fixture in everywhere().await {
         assert_eq!(span_names(&fixture, "2").await, ["call", "serve"]);

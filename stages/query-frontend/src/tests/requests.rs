@@ -4,7 +4,11 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::body::Body;
+use axum::http::Request;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use tower::ServiceExt;
+use vivace_access::Mask;
 use vivace_block::ReaderConfig;
 use vivace_log::NewRecord;
 use vivace_log::memory::Faults;
@@ -12,6 +16,7 @@ use vivace_model::{ByteSize, Offset, Partition, partition_of};
 use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::trace::TracesData;
 use vivace_sample::Shop;
+use vivace_traceql::VisibleSpans;
 
 use super::counting::CountingStore;
 use super::fixture::{Fixture, LEDGER, NOW, Options, PARTITIONS, span, traces};
@@ -170,6 +175,34 @@ async fn a_repeated_query_sends_no_requests_to_the_store() {
     } else {
         assert_eq!(known, table, "bench/reports/store-requests.md says otherwise");
     }
+}
+
+/// Without counts, a view is one pass over the blocks. Each further pass would read other columns of all of them.
+#[tokio::test]
+async fn the_services_and_their_map_read_each_uncounted_block_once() {
+    let stored = stored().await;
+    let mask = Arc::new(VisibleSpans::parse("{ resource.service.name != `cart` }").unwrap());
+
+    let mut requests = Vec::new();
+    for (view, is_masked) in
+        [("services", false), ("services", true), ("service-map", false), ("service-map", true)]
+    {
+        let querier = vivace_querier::Config { owner_wait: Duration::ZERO, ..Default::default() };
+        let reader = Some(ReaderConfig { small_file_bytes_max: ByteSize(0), ..ReaderConfig::default() });
+        let store = Some(Arc::clone(&stored.store) as _);
+        let fixture = Fixture::new(Options { store, querier, reader, ..Options::default() }).await;
+        stored.store.take_of_blocks();
+
+        let mut request = Request::get(format!("/api/metrics/{view}")).body(Body::empty()).unwrap();
+        if is_masked {
+            request.extensions_mut().insert(Mask(Arc::clone(&mask)));
+        }
+        assert_eq!(fixture.router.clone().oneshot(request).await.unwrap().status(), 200);
+        requests.push(stored.store.take_of_blocks());
+    }
+
+    // A block takes a request for its footer, and three for its columns.
+    assert_eq!(requests, [4 * BLOCKS as u64; 4]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -4,8 +4,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use serde_json::Value;
-use vivace_model::{Partition, TenantId, UnixNanos};
-use vivace_proto::otlp::trace::span::Event;
+use vivace_model::{ByteSize, Partition, TenantId, UnixNanos};
+use vivace_proto::otlp::trace::span::{Event, Link};
 use vivace_proto::otlp::trace::{Span, Status, TracesData};
 use vivace_query::{Answer, Caller, Coverage, Sample, SampleRequest};
 use vivace_testkit::attribute;
@@ -13,6 +13,7 @@ use vivace_traceql::{VisibleSpans, parse};
 
 use super::fixture::{Fixture, Options, span, traces};
 use super::long_traces::BEGIN;
+use crate::Config;
 
 const SLOW: u64 = 777;
 const FAILED: u64 = 1234;
@@ -146,6 +147,59 @@ async fn a_sparse_sample_has_the_rare_traces_and_a_rough_one_reads_least() {
         inspected.push(answer.totals.spans_inspected);
     }
     assert!(inspected[2] < inspected[0], "{inspected:?}");
+}
+
+#[tokio::test]
+async fn large_traces_are_sampled_like_others_and_cause_no_warning() {
+    let fixture = Fixture::new(Options::default()).await;
+    let large = |trace| (1..400_u64).map(move |id| Span { span_id: id.to_be_bytes().into(), ..child(trace) });
+    let all = traces((0..10).flat_map(large).chain((0..10).map(root)).collect());
+    fixture.append(Partition(0), &[TracesData::default()]).await;
+    fixture.ingest(Partition(0), 1, &all).await;
+    fixture.refresh().await;
+
+    let answer = sample(&fixture, "{ name = `root` }", None, 320).await;
+    let sizes: Vec<_> = answer.value.traces.iter().map(|trace| spans(&trace.spans).len()).collect();
+    assert_eq!(sizes, [400; 5]);
+    assert_eq!((answer.value.population().round(), answer.warnings.message()), (10.0, None));
+}
+
+#[tokio::test]
+async fn fewer_links_are_followed_if_the_traces_of_their_producers_are_large() {
+    let payload = vec![attribute("payload", "x".repeat(40_000))];
+    let producer = |trace| Span { kind: 4, attributes: payload.clone(), ..root(trace) };
+    let consumer = |trace| {
+        let Span { trace_id, span_id, .. } = root(trace);
+        Span { kind: 5, links: vec![Link { trace_id, span_id, ..Link::default() }], ..root(trace + 100) }
+    };
+
+    let config = Config { group_bytes_max: ByteSize::mib(1), partition_pruning: false, ..Config::default() };
+    let fixture = Fixture::new(Options { config, ..Options::default() }).await;
+    fixture.append(Partition(0), &[TracesData::default()]).await;
+    fixture
+        .ingest(Partition(0), 1, &traces((0..40).map(producer).chain((0..40).map(consumer)).collect()))
+        .await;
+    fixture.refresh().await;
+
+    let consumers = sample(&fixture, "{ kind = consumer }", None, 1000).await.value;
+    let caller = Caller::new(vec![TenantId::default()], None);
+    let Answer { value, warnings, .. } = fixture.engine.follow_links(&caller, consumers).await.unwrap();
+    assert_eq!((value.sent.len(), value.link_weight, value.unfound_producers), (10, 4.0, 0));
+    assert_eq!(warnings.message(), None);
+}
+
+#[tokio::test]
+async fn one_large_partition_stands_for_all() {
+    let fixture = Fixture::new(Options { claimed_rows: Some(1_000_000), ..Options::default() }).await;
+    for partition in 0..4 {
+        let roots = traces((0..50).map(|trace| root(4 * trace + u64::from(partition))).collect());
+        fixture.append(Partition(partition), &[TracesData::default()]).await;
+        fixture.ingest(Partition(partition), 1, &roots).await;
+    }
+    fixture.refresh().await;
+
+    let found = sample(&fixture, "{ nestedSetParent < 0 }", None, 1000).await.value;
+    assert_eq!((found.traces.len(), found.population()), (50, 200.0));
 }
 
 #[tokio::test]

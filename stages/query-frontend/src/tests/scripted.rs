@@ -72,7 +72,13 @@ impl Querier for Scripted {
     type SearchStream = PartStream<SearchJobPart>;
 
     async fn search(&self, request: Request<SearchJob>) -> Result<Response<Self::SearchStream>, Status> {
-        let job = request.into_inner();
+        let mut job = request.into_inner();
+        if let Some(search) = &mut job.search
+            && matches!(search.kind, Some(Kind::WithRoles(_)))
+        {
+            vivace_traceql::unmark_extended(search);
+        }
+
         self.jobs.lock().push(job.clone());
         tokio::time::sleep((self.pause)(&job)).await;
         let found = (self.script.lock())(&job)?;

@@ -2,6 +2,7 @@
 
 mod calls;
 mod changes;
+mod counts;
 mod dependencies;
 mod errors;
 mod explain;
@@ -9,6 +10,7 @@ mod facets;
 mod incident_courses;
 mod incidents;
 mod llm;
+mod masked_roles;
 mod plans;
 mod refresh;
 mod requests;
@@ -37,7 +39,7 @@ use vivace_sample::Shop;
 use vivace_testkit::{attribute, numbered_span, of_service};
 use vivace_traceql::VisibleSpans;
 
-use super::fixture::{Fixture, NOW, Options, TRACE, home};
+use super::fixture::{Fixture, NOW, Options, TRACE, expire_catalogs, home};
 use crate::Config;
 use crate::tests::scripted::with_range_limits;
 
@@ -122,14 +124,18 @@ impl Caller {
         Self { range: BEGIN + 3 * S + 7..BEGIN + 50 * S, ..caller }
     }
 
-    async fn send(&self, path: &str) -> (u16, String) {
+    async fn respond(&self, path: &str) -> axum::response::Response {
         let Range { start, end } = self.range;
         let mut request =
             Request::get(format!("{path}&start={start}&end={end}")).body(Body::empty()).unwrap();
         if let Some(mask) = self.mask {
             request.extensions_mut().insert(Mask(Arc::new(VisibleSpans::parse(mask).unwrap())));
         }
-        let (head, body) = self.fixture.router.clone().oneshot(request).await.unwrap().into_parts();
+        self.fixture.router.clone().oneshot(request).await.unwrap()
+    }
+
+    async fn send(&self, path: &str) -> (u16, String) {
+        let (head, body) = self.respond(path).await.into_parts();
         assert_eq!(head.headers.contains_key("server-timing"), head.status == 200, "{path}");
         let body = axum::body::to_bytes(body, usize::MAX).await.unwrap();
         (head.status.as_u16(), String::from_utf8(body.into()).unwrap())
@@ -139,6 +145,13 @@ impl Caller {
         let (status, body) = self.send(path).await;
         assert_eq!(status, 200, "{path}: {body}");
         serde_json::from_str(&body).unwrap()
+    }
+
+    /// Whether the answer says that its roles may be out of date.
+    async fn roles_may_lag(&self, path: &str) -> bool {
+        let response = self.respond(path).await;
+        assert_eq!(response.status(), 200, "{path}");
+        response.headers().contains_key("x-vivace-roles-may-lag")
     }
 
     /// The only value of a metrics query.
@@ -151,6 +164,18 @@ impl Caller {
     async fn count(&self, query: &str) -> u64 {
         self.measure(&format!("{query} | count_over_time()")).await as u64
     }
+}
+
+/// Removes the costs, and the examples, which a scan chooses differently.
+fn without_examples(mut answer: Json) -> Json {
+    answer["metrics"].take();
+    for series in answer["series"].as_array_mut().into_iter().flatten() {
+        series["exemplars"].take();
+    }
+    for group in answer["groups"].as_array_mut().into_iter().flatten() {
+        assert!(group["traceID"].take().is_string() && group["spanID"].take().is_string(), "{group}");
+    }
+    answer
 }
 
 fn encoded(text: &str) -> String {

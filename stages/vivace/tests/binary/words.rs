@@ -216,3 +216,26 @@ async fn negations_find_the_other_requests_and_no_word_is_lost() {
         assert!(answer.contains(said), "{answer}");
     }
 }
+
+#[tokio::test]
+async fn options_find_the_operations_and_errors_that_tables_show() {
+    let data = tempfile::tempdir().unwrap();
+    let process = Running::start(&mut vivace(data.path())).await;
+    let server = format!("http://{}", process.ports()["http"].address);
+
+    let spans = [1, 2, 3].map(|user| {
+        json!({"traceId": format!("{:032x}", trace_id(user)), "id": "0000000000000001", "duration": 1000,
+            "kind": "SERVER", "tags": {"http.status_code": if user == 3 { "503" } else { "200" }},
+            "name": format!("GET /users/{user}"), "timestamp": (SystemClock.now().as_secs() - 120) * 1_000_000})
+    });
+    let zipkin = format!("http://{}/api/v2/spans", process.ports()["zipkin"].address);
+    assert_eq!(http().post(zipkin).json(&spans).send().await.unwrap().status(), 202);
+
+    assert_eq!(requests_of_why(&server, &["--operation", "GET /users/*"]), 3);
+    assert_eq!(requests_of_why(&server, &["--operation", "GET /users/2"]), 1);
+
+    let arguments = ["query", "--json", "--endpoint", &server, "--errors", "--operation", "GET /users/*"];
+    let output = vivace(Path::new("unused")).args(arguments).output().unwrap();
+    let answer: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(answer["traces"].as_array().map(Vec::len), Some(1), "{output:?}");
+}

@@ -3,6 +3,7 @@
 // the range is "the last 15 minutes" is known only to the tab in which it was chosen.
 
 import { createMemo, createRoot, createSignal } from "solid-js";
+import { rangeEnding } from "./periods";
 import { readTime } from "./time";
 
 /** Unix milliseconds, `[from, to)`. */
@@ -29,13 +30,8 @@ interface Place {
   path: string;
   params: URLSearchParams;
   range: Range;
-  /** Length of the range, if it ends now. */
+  /** The chosen length of the range, if it ends now. It may begin a little earlier. */
   last: number | undefined;
-}
-
-function ending(last: number): Range {
-  const to = Math.ceil(Date.now() / 1000) * 1000;
-  return { from: to - last, to };
 }
 
 function absolute(params: URLSearchParams): Range | undefined {
@@ -67,7 +63,7 @@ function placeOf(url: URL, last: number | undefined): Place {
   const [path, params] = [pathOf(url), new URLSearchParams(url.search)];
   const given = absolute(params);
   const length = relative(params) ?? last ?? (given ? undefined : LAST_DEFAULT);
-  const range = length ? ending(length) : (given as Range);
+  const range = length ? rangeEnding(Date.now(), length) : (given as Range);
   // The start page always ends now, also in a shared link.
   const follows = length !== undefined && !TIMED.includes(path);
   const bookmark = follows && path === "" && length !== LAST_DEFAULT ? spelled(length) : undefined;
@@ -105,7 +101,7 @@ addEventListener("popstate", ({ state }) =>
 /** The path below the base: `search`, `trace/4bf9…`, or empty. */
 export const path = (): string => place().path;
 export const param = (name: string): string | undefined => place().params.get(name) ?? undefined;
-/** Length of the range, if it ends now. */
+/** The chosen length of the range, if it ends now. It may begin a little earlier. */
 export const last = (): number | undefined => place().last;
 export const range = createRoot(() =>
   createMemo(() => place().range, place().range, { equals: (a, b) => a.from === b.from && a.to === b.to }),

@@ -26,6 +26,7 @@ test("only an exact count has all its digits", () => {
 test("a sample is named with its margin, and is no gap", () => {
   expect(describeSample(SAMPLE)).toBe("Estimated from 1 in 512 traces, ±4 %");
   expect(describeSample({ ...SAMPLE, margin: 1 })).toContain("too few for a margin");
+  expect(describeSample({ ...SAMPLE, lacksLargeTraces: true })).toContain("traces (may lack large ones), ±4 %");
   expect(describeSample({ oneIn: 64 })).toBe("Estimated from 1 in 64 traces, with an unknown margin");
   expect(gapsOf({ estimate: SAMPLE, onlySampled: true, message: "a sample" })).toBeUndefined();
   expect(gapsOf({ estimate: SAMPLE, message: "a sample; a damaged block" })).toBe("a sample; a damaged block");

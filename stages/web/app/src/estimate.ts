@@ -48,8 +48,9 @@ export function aboutCount(value: number, estimate: Estimate | undefined): strin
 }
 
 /** `Estimated from 1 in 512 traces, ±4 %`. */
-export function describeSample({ oneIn, margin }: Estimate): string {
-  const sample = `Estimated from 1 in ${count(Math.round(oneIn))} traces`;
+export function describeSample({ oneIn, margin, lacksLargeTraces }: Estimate): string {
+  const caveat = lacksLargeTraces ? " (may lack large ones)" : "";
+  const sample = `Estimated from 1 in ${count(Math.round(oneIn))} traces${caveat}`;
   if (margin == null) return `${sample}, with an unknown margin`;
   if (margin >= 1) return `${sample}, too few for a margin`;
   return margin > 0 ? `${sample}, ±${Math.max(Math.round(margin * 100), 1)} %` : sample;

@@ -12,6 +12,7 @@ import { RefusedWords, Understood } from "./box/SearchBox";
 import { Drop, FILE_PATH } from "./file/Drop";
 import Home from "./home/Home";
 import { moveAmongRows, onKeys } from "./keys";
+import { Footer } from "./shell/Footer";
 import { Header } from "./shell/Header";
 import { Login } from "./shell/Login";
 import { followScrolling } from "./shell/scrolling";
@@ -84,6 +85,7 @@ function Page(): JSX.Element {
           )}
         </Show>
       </main>
+      <Footer />
       <Drop />
     </>
   );

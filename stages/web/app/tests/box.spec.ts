@@ -107,7 +107,8 @@ test("the box waits for the meaning of words, and drops it if the user has gone 
   release();
 
   await expect.poll(() => asked(page).q).toBe(CHECKOUT);
-  expect(Number(asked(page).to) - Number(asked(page).from)).toBe(2 * 3_600_000);
+  const twoHoursBefore = Number(asked(page).to) - 2 * 3_600_000;
+  expect(Number(asked(page).from)).toBe(twoHoursBefore - (twoHoursBefore % 60_000));
   await expect(page.getByRole("search")).not.toContainText("Reading names…");
   await page.goBack();
   expect(asked(page).q).toBeUndefined();

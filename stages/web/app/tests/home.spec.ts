@@ -29,6 +29,7 @@ test("its numbers are those of the API, and two clicks lead to why a service is 
   await expect(page.locator(".changes li")).toContainText(changes.map(({ summary }) => withShortNames(summary)));
   await expect(table.locator("tbody tr").first()).toContainText(/^checkout.*slower.*2\.32\.0 since/);
   await expect(page.getByRole("table", { name: "Kinds of requests" })).toContainText(/\d+ % checkout SELECT percent/);
+  await expect(page.locator(".spent tr:has(.changed)")).toContainText(["POST /checkout"]);
   const colors = (): Promise<string[]> =>
     table.locator(".dot").evaluateAll((dots) => dots.map((dot) => getComputedStyle(dot).backgroundColor));
   await expect.poll(async () => new Set(await colors()).size).toBe(services.length);
@@ -54,6 +55,29 @@ test("pings of pools and polls for messages are not listed as requests", async (
 
   await page.goto(server.url);
   await expect(page.getByRole("table", { name: "Kinds of requests" }).locator("[data-row]")).toHaveText(["GET /till"]);
+});
+
+test("each number of a service leads to the requests that it is made of", async ({ page, start }) => {
+  const server = await start();
+  const requests: Partial<Span>[] = [
+    { name: "GET /cart", to: 200 },
+    { name: "GET /pay", to: 20, attributes: { "http.response.status_code": 503 } },
+    { name: "GET /healthz", to: 900 },
+  ];
+  for (const [number, request] of requests.entries()) {
+    const span = { id: 1, service: "till", name: "", kind: 2, from: 0, to: 0, ...request };
+    await server.send(otlp(traceId(number + 1), [span]));
+  }
+
+  for (const [title, traces] of [
+    ["Show the requests", [/GET/, /GET/, /GET/]],
+    ["Show the failed ones", [/pay/]],
+    ["Show the slowest", [/cart/]],
+  ] as const) {
+    await page.goto(server.url);
+    await page.getByRole("table", { name: "Services" }).getByTitle(title).click();
+    await expect(page.locator(".results [data-row]")).toHaveText(traces);
+  }
 });
 
 test("the longest list of requests still says that it is cut", async ({ page, demo }) => {
@@ -84,6 +108,28 @@ test("errors are listed by origin, and lead to their spans and to an example", a
   await page.goBack();
   await rows.first().locator("[data-row]").click();
   await expect(page.locator(".results [data-row]").first()).toBeVisible();
+});
+
+test("it asks for whole minutes, accepts older counts, and says quietly how old they are", async ({ page, demo }) => {
+  let asked = new URLSearchParams();
+  await page.route(
+    (url) => url.pathname.endsWith("/api/changes"),
+    async (route) => {
+      asked = new URL(route.request().url()).searchParams;
+      const headers = { "X-Vivace-As-Of": "2026-01-02T10:00:07Z", "X-Vivace-Roles-May-Lag": "true" };
+      await route.fulfill({ headers, json: await (await route.fetch()).json() });
+    },
+  );
+
+  await page.goto(demo.server.url);
+  await expect(page.getByRole("contentinfo")).toContainText("Counted as of Jan 2, 15:30:07. Late spans may still");
+  await expectAccessible(page);
+  await expect(page.locator("[data-state=partial]")).toHaveCount(0);
+  expect(asked.get("maxAge")).toBe("30s");
+  expect(BigInt(String(asked.get("start"))) % 60_000_000_000n).toBe(0n);
+
+  await page.getByRole("link", { name: "Status", exact: true }).click();
+  await expect(page.getByRole("contentinfo")).toBeHidden();
 });
 
 test("a refresh does not repeat what was slow to answer", async ({ page, demo }) => {

@@ -67,7 +67,8 @@ test("a drag offers to zoom into the time, and over the scatter into the duratio
 test("an address has absolute times, which are shown in the person's zone or in UTC", async ({ page, demo }) => {
   await page.goto(`${demo.server.url}/search?last=1h`);
   await expect(page.locator(".range")).toHaveText("Last hour UTC+5:30");
-  expect(Number(asked(page, "to")) - Number(asked(page, "from"))).toBe(3_600_000);
+  const hourBefore = Number(asked(page, "to")) - 3_600_000;
+  expect(Number(asked(page, "from"))).toBe(hourBefore - (hourBefore % 60_000));
   await page.goto(`${demo.server.url}/search?from=now-2h`);
   expect(Number(asked(page, "to")) - Number(asked(page, "from"))).toBe(7_200_000);
   await page.goto(`${demo.server.url}/search?from=${Date.UTC(2026, 0, 2, 10)}&to=${Date.UTC(2026, 0, 2, 11)}`);

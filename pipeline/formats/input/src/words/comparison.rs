@@ -72,6 +72,7 @@ fn compare(attribute: &Attribute, op: BinaryOp, value: &str, names: &Names<'_>) 
             closest(&text, &Kind::ALL, |kind| kind.name()).copied().map(Literal::Kind)
         }
         Some(IntrinsicType::Duration) => duration(&text),
+        Some(IntrinsicType::Bool) => text.parse().map(Literal::Bool).ok(),
         Some(IntrinsicType::Int) => text.parse().map(Literal::Int).ok(),
         _ if matches!(op, BinaryOp::Equal | BinaryOp::NotEqual) => {
             return equality(attribute, op, value, names);

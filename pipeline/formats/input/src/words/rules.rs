@@ -250,7 +250,9 @@ fn request(groups: &Captures<'_>, reading: &Reading<'_>) -> Option<Term> {
         conditions.push(Intrinsic::Name.op(BinaryOp::Matches, pattern.as_str()));
     }
 
+    // Operations have `*` in place of ids.
+    let parts: Vec<_> = groups["path"].split_terminator('*').collect();
     let attributes = [Intrinsic::Name.into(), Attribute::span("url.path"), Attribute::span("http.target")];
-    conditions.push(contains(&reading.names.possible(attributes), &[&groups["path"]]));
+    conditions.push(contains(&reading.names.possible(attributes), &parts));
     Some(Term::Conditions(conditions))
 }

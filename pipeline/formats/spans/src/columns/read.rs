@@ -4,7 +4,7 @@
 
 use std::ops::Range;
 
-use arrow::array::RecordBatch;
+use arrow::array::{Array, ArrayRef, RecordBatch};
 use vivace_model::scan::{Projection, TimeRange};
 use vivace_model::{TraceId, UnixNanos, conventions, schema};
 use vivace_proto::otlp::trace::status::StatusCode;
@@ -97,7 +97,7 @@ impl OpenBlock {
     }
 
     /// The fixed columns that the excerpt reads in full. An outline also gets the services and the attributes that
-    /// describe spans. Of links it only gets whether there are any; of events too, unless a span failed.
+    /// describe spans. Of links it only gets whether there are any.
     fn few_columns(&self, rows: &[u32], excerpt: Excerpt) -> RecordBatch {
         let (selection, fields) = (Selection::new(self, rows, &[]), schema::fixed_fields());
         let names = fields.iter().map(|field| field.name().as_str()).filter(|name| excerpt.reads(name, ""));
@@ -110,17 +110,24 @@ impl OpenBlock {
             attributes = selection.batch(&BatchColumns::choose(&selection, Some(&projection), 1)).to_batch();
             let names = attributes.schema_ref().fields().iter().map(|field| field.name().as_str());
             columns.extend(names.zip(attributes.columns().iter().cloned()));
-            let failed =
-                selection.gather(&self.spans.status_code).any(|code| code == StatusCode::Error as i32);
             columns.extend([
                 (SERVICE_COLUMN, services(self, rows.iter().copied().map(Some))),
-                (
-                    schema::EVENTS,
-                    if failed { selection.fixed(schema::EVENTS) } else { self.events.presence(&selection) },
-                ),
+                (schema::EVENTS, self.events_for_outline(&selection)),
                 (schema::LINKS, self.links.presence(&selection)),
             ]);
         }
         RecordBatch::try_from_iter(columns).expect("each has a value per row")
+    }
+
+    /// Only whether there are any, unless a span with events may have failed.
+    fn events_for_outline(&self, selection: &Selection<'_>) -> ArrayRef {
+        let presence = self.events.presence(selection);
+        let spans = selection.gather(&self.spans.status_code).zip(selection.gather(&self.spans.kind));
+
+        let may_tell_of_failure = spans.enumerate().any(|(row, (code, kind))| {
+            let is_of_call = matches!(u8::try_from(kind), Ok(conventions::SERVER | conventions::CLIENT));
+            presence.is_valid(row) && (is_of_call || code == StatusCode::Error as i32)
+        });
+        if may_tell_of_failure { selection.fixed(schema::EVENTS) } else { presence }
     }
 }

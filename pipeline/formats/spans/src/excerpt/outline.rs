@@ -11,6 +11,7 @@ use vivace_proto::internal::{OutlineColumns, OutlineDescription, OutlineFragment
 use vivace_proto::otlp::common::KeyValue;
 use vivace_proto::otlp::common::any_value::Value;
 use vivace_trace::OutlineFlags;
+use vivace_trace::roles::has_failed;
 
 use super::described_rows::{DescribedRow, DescribedRows};
 use super::missing;
@@ -57,12 +58,13 @@ pub(super) fn encode(batch: &RecordBatch, bytes_max: usize) -> Result<Vec<Bytes>
     for row in 0..batch.num_rows() {
         let name = names.and_then(|names| names.text(row)).unwrap_or_default();
         let kind = kinds.and_then(|kinds| u8::try_from(kinds.value(row)).ok()).unwrap_or(0);
+        let failed =
+            has_failed(kind, codes.map_or(0, |codes| codes.value(row)), &DescribedRow(&described, row));
         let flags = OutlineFlags::of(
-            codes.map_or(0, |codes| codes.value(row)),
+            failed,
             events.is_some_and(|events| events.is_valid(row)),
             links.is_some_and(|links| links.is_valid(row)),
         );
-        let failed = flags & OutlineFlags::ERROR != 0;
         fragment.describe_next(&Description::of(name, kind, failed, &DescribedRow(&described, row)));
         let (name, service) = (fragment.number(name), fragment.number(services.name(row)));
         let columns = &mut fragment.columns;

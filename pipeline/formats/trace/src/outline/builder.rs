@@ -1,18 +1,16 @@
 //! Collects the fragments of a trace, as spans or as columns, and keeps each text once.
 
-use std::borrow::Cow;
 use std::collections::HashMap;
 
-use vivace_model::conventions::{Description, SpanFields};
-use vivace_model::schema::LARGE_VALUE_BYTES;
+use vivace_model::conventions::Description;
 use vivace_proto::internal::OutlineColumns;
-use vivace_proto::otlp::common::KeyValue;
 use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::trace::{ResourceSpans, Span};
 
-use super::rows::{Labels, Row};
+use super::rows::{Labels, Row, sort_by_start};
 use crate::OutlineFlags;
-use crate::shared_ids::id_number;
+use crate::roles::has_failed;
+use crate::sent_span::{Sent, placed, value};
 use crate::span_tree::{CLIENT, SERVER, Section, TreeSpan};
 
 /// Memory for a span: itself, its place in the tree, and two sections of the critical path.
@@ -115,19 +113,11 @@ impl OutlineBuilder {
         }
     }
 
-    /// Adds a span with only what the times of an outline depend on. `status` is OTLP's number.
-    pub fn add_bare(&mut self, span: TreeSpan<()>, service: &str, name: &str, status: i32) {
-        let (service, name) = (self.services.number(service), self.names.number(name));
-        let data =
-            Labels { service, name, flags: OutlineFlags::of(status, false, false), ..Labels::default() };
-        let TreeSpan { id, parent_id, start, end, kind, .. } = span;
-        self.spans.push(TreeSpan { id, parent_id, start, end, kind, data });
-    }
-
     fn labels_of(&mut self, span: &Span) -> Labels {
         let code = span.status.as_ref().map_or(0, |status| status.code);
-        let flags = OutlineFlags::of(code, !span.events.is_empty(), !span.links.is_empty());
-        let (kind, failed) = (u8::try_from(span.kind).unwrap_or(0), flags & OutlineFlags::ERROR != 0);
+        let kind = u8::try_from(span.kind).unwrap_or(0);
+        let failed = has_failed(kind, code, &Sent(span));
+        let flags = OutlineFlags::of(failed, !span.events.is_empty(), !span.links.is_empty());
         let Description { label, reason, queue, target } =
             Description::of(&span.name, kind, failed, &Sent(span));
         let [label, reason, queue] = [label, reason, queue].map(|text| self.texts.number(&text));
@@ -155,56 +145,8 @@ impl OutlineBuilder {
             data.source = source;
         }
         forget_hidden_kinds(&mut spans);
-        // The spans of each block are sorted, and a stable sort only merges such runs.
-        spans.sort_by(|a, b| {
-            let rest = |span: &Row| (span.end, span.parent_id, span.kind, span.data);
-            (a.start, a.id).cmp(&(b.start, b.id)).then_with(|| rest(a).cmp(&rest(b)))
-        });
+        sort_by_start(&mut spans);
         (spans, [names, services, texts])
-    }
-}
-
-/// A span as a message.
-struct Sent<'a>(&'a Span);
-
-impl SpanFields for Sent<'_> {
-    fn attribute(&self, key: &str) -> Option<Cow<'_, str>> {
-        text(&self.0.attributes, key)
-    }
-
-    fn event_attribute(&self, key: &str) -> Option<Cow<'_, str>> {
-        self.0.events.iter().rev().find_map(|event| text(&event.attributes, key))
-    }
-
-    fn status_message(&self) -> &str {
-        self.0.status.as_ref().map_or("", |status| &status.message)
-    }
-}
-
-fn value<'a>(attributes: &'a [KeyValue], key: &str) -> Option<&'a Value> {
-    attributes.iter().find(|attribute| attribute.key == key)?.value.as_ref()?.value.as_ref()
-}
-
-fn text<'a>(attributes: &'a [KeyValue], key: &str) -> Option<Cow<'a, str>> {
-    match value(attributes, key)? {
-        Value::StringValue(text) if text.len() <= LARGE_VALUE_BYTES => Some(text.into()),
-        Value::IntValue(number) => Some(number.to_string().into()),
-        // Jaeger's clients for Node send every number so.
-        Value::DoubleValue(number) => Some(number.to_string().into()),
-        _ => None,
-    }
-}
-
-/// The span as it would come in columns.
-fn placed(span: &Span, data: Labels) -> Row {
-    let start = span.start_time_unix_nano;
-    TreeSpan {
-        id: id_number(&span.span_id),
-        parent_id: id_number(&span.parent_span_id),
-        start,
-        end: span.end_time_unix_nano.clamp(start, start.saturating_add(i64::MAX as u64)),
-        kind: u8::try_from(span.kind).unwrap_or(0),
-        data,
     }
 }
 

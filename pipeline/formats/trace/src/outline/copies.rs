@@ -12,7 +12,8 @@ use crate::OutlineFlags;
 const COMPARED_MAX: usize = 8;
 
 /// Merges copies into the longest. Returns sorted pairs of the source that stays and one that was merged into it.
-pub(super) fn merge(spans: &mut Vec<Row>, services: &[String]) -> Vec<(u32, u32)> {
+/// `is_named` says whether the service with a number has a name.
+pub(super) fn merge(spans: &mut Vec<Row>, is_named: impl Fn(u32) -> bool) -> Vec<(u32, u32)> {
     let mut by_id: Vec<(u64, usize)> = spans.iter().map(|span| span.id).zip(0..).collect();
     by_id.sort_unstable();
     let (mut copies, mut is_merged) = (Vec::new(), vec![false; spans.len()]);
@@ -21,7 +22,7 @@ pub(super) fn merge(spans: &mut Vec<Row>, services: &[String]) -> Vec<(u32, u32)
         let mut kept: Vec<usize> = Vec::new();
         for &(_, at) in &*same {
             let copy = spans[at];
-            let has_service = !services[copy.data.service as usize].is_empty();
+            let has_service = is_named(copy.data.service);
             match kept.iter().rev().take(COMPARED_MAX).find(|it| is_copy(&spans[**it], &copy, has_service)) {
                 Some(&original) => {
                     absorb(&mut spans[original], &copy);

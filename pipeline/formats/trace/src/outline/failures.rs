@@ -1,6 +1,7 @@
-//! Finds calls that were retried, and where the error of a trace began.
+//! Finds calls that were retried, and chooses the failure that stands for a trace.
 
 use super::rows::{Labels, Row};
+use crate::roles::Role;
 use crate::span_tree::{CLIENT, CLOCK_RESOLUTION, SpanTree};
 
 /// Sibling client spans with one target, of which each began after the one before had failed. Sorted by the last.
@@ -28,11 +29,11 @@ pub(super) fn attempts(tree: &SpanTree<Labels>) -> Vec<Vec<usize>> {
     all
 }
 
-/// Follows failures down from the roots. Of steps in a row the last one counts, as the parent survived the others; of
-/// parallel ones that which ended first, as the others may have been cancelled.
-pub(super) fn origin(tree: &SpanTree<Labels>, is_echo: &[bool]) -> Option<usize> {
+/// Chooses one of the origins, by following failures down from the roots. Of steps in a row the last one counts, as the
+/// parent survived the others; of parallel ones that which ended first, as the others may have been cancelled.
+pub(super) fn origin(tree: &SpanTree<Labels>, roles: &[Role]) -> Option<usize> {
     let spans = tree.spans();
-    let has_failed = |row: usize| spans[row].data.failed() && !is_echo[row];
+    let has_failed = |row: usize| spans[row].data.failed() && !roles[row].is_echo;
 
     let mut has_error: Vec<bool> = (0..spans.len()).map(has_failed).collect();
     for row in (0..spans.len()).rev() {
@@ -43,9 +44,15 @@ pub(super) fn origin(tree: &SpanTree<Labels>, is_echo: &[bool]) -> Option<usize>
     let (mut origin, mut rows) = (None, tree.roots().collect::<Vec<_>>());
     loop {
         let any_failed = rows.iter().any(|row| has_failed(*row));
-        // Middleware often passes an error on without a status. A call that succeeded has passed on none.
-        let may_pass_on = |row: usize| has_error[row] && (origin.is_none() || spans[row].kind < CLIENT);
-        rows.retain(|row| if any_failed { has_failed(*row) } else { may_pass_on(*row) });
+        if any_failed {
+            rows.retain(|row| has_failed(*row));
+        } else if rows.iter().any(|row| roles[*row].passes_failure) {
+            rows.retain(|row| roles[*row].passes_failure);
+        } else {
+            // A call that succeeded has nothing to do with the failure above it.
+            rows.retain(|row| has_error[*row] && (origin.is_none() || spans[*row].kind < CLIENT));
+        }
+
         let Some(&last) = rows.iter().max_by_key(|row| spans[**row].end) else { return origin };
         let parallel = rows.iter().copied().filter(|row| !precedes(&spans[*row], &spans[last]));
         let next = parallel.min_by_key(|row| spans[*row].end).unwrap_or(last);

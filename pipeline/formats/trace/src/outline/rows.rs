@@ -36,9 +36,18 @@ impl Labels {
         self.flags & flags != 0
     }
 
-    /// Whether its status is an error.
+    /// Whether it has failed.
     #[must_use]
     pub const fn failed(&self) -> bool {
         self.has(OutlineFlags::ERROR)
     }
+}
+
+/// Sorts spans so that their order does not depend on that of their fragments.
+pub(super) fn sort_by_start(spans: &mut [Row]) {
+    // The spans of each block are sorted, and a stable sort only merges such runs.
+    spans.sort_by(|a, b| {
+        let rest = |span: &Row| (span.end, span.parent_id, span.kind, span.data);
+        (a.start, a.id).cmp(&(b.start, b.id)).then_with(|| rest(a).cmp(&rest(b)))
+    });
 }

@@ -42,15 +42,15 @@ impl<T> SpanTree<T> {
     /// Nanoseconds of a span during which it waited for no other. Goes through the children.
     #[must_use]
     pub fn self_time(&self, row: usize) -> u64 {
-        let span = &self.spans[row];
-        let mut awaited: Vec<_> = self.awaited(row).map(|child| &self.spans[child]).collect();
-        awaited.sort_by_key(|child| child.start);
-        let (mut own, mut covered_until) = (0, span.start);
-        for child in awaited {
-            own += child.start.min(span.end).saturating_sub(covered_until);
-            covered_until = covered_until.max(child.end);
+        let awaited = self.awaited(row).map(|child| &self.spans[child]);
+        // Children are sorted by start, so only adopted rows need an allocation.
+        if self.adopted.binary_search_by_key(&row, |(ancestor, _)| *ancestor as usize).is_err() {
+            return uncovered_time(&self.spans[row], awaited);
         }
-        own + span.end.saturating_sub(covered_until)
+
+        let mut awaited: Vec<_> = awaited.collect();
+        awaited.sort_by_key(|child| child.start);
+        uncovered_time(&self.spans[row], awaited.into_iter())
     }
 
     /// The rows that this one waited for.
@@ -71,6 +71,17 @@ impl<T> SpanTree<T> {
         adopted.sort_unstable();
         adopted
     }
+}
+
+/// Nanoseconds of a span during which none of the others ran. They are sorted by start.
+fn uncovered_time<'a, T: 'a>(span: &TreeSpan<T>, others: impl Iterator<Item = &'a TreeSpan<T>>) -> u64 {
+    let mut uncovered = 0;
+    let mut covered_until = span.start;
+    for other in others {
+        uncovered += other.start.min(span.end).saturating_sub(covered_until);
+        covered_until = covered_until.max(other.end);
+    }
+    uncovered + span.end.saturating_sub(covered_until)
 }
 
 /// A child that outlives its parent is asynchronous. But a client does nothing else than wait, also if it gives up

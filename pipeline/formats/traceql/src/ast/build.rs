@@ -87,6 +87,7 @@ fields! {
     Intrinsic: |it| FieldExpr::Attribute((*it).into());
     Literal: |it| FieldExpr::Literal(it.clone());
     &str: |it| FieldExpr::Literal(Literal::Text((*it).into()));
+    bool: |it| FieldExpr::Literal(Literal::Bool(*it));
     i64: |it| FieldExpr::Literal(Literal::Int(*it));
     Kind: |it| FieldExpr::Literal(Literal::Kind(*it));
     Status: |it| FieldExpr::Literal(Literal::Status(*it));
@@ -109,8 +110,7 @@ impl FieldExpr {
         Intrinsic::NestedSetParent.op(BinaryOp::Less, 0)
     }
 
-    /// The condition that work enters a service with a span: a server, a consumer, or a root. A client without a parent
-    /// is a poll, or the housekeeping of a pool.
+    /// The nearest condition to `span:request` that needs no trace: a server, a consumer, or a root that is no client.
     #[must_use]
     pub fn is_request() -> Self {
         Self::any([

@@ -1,12 +1,14 @@
 //! The table of intrinsics: the properties that are built into the language.
 //! Owns: their spellings, scopes, types and columns. Parsing, validation, plans and lookups of tags follow from these.
-//! Does not own: computing a value that is not stored as it is (`spans`).
+//! Does not own: computing a value that is not stored as it is (`spans`, `derived`).
 
 use vivace_model::schema;
 
 /// Declares [`Intrinsic`] and [`TABLE`] from the same rows.
 macro_rules! intrinsics {
-    ($($(#[$doc:meta])* $variant:ident $scope:ident $type:ident [$($column:ident),*] $($name:literal)+;)*) => {
+    ($($(#[$doc:meta])*
+        $variant:ident $scope:ident $(($reach:ident))? $type:ident [$($column:ident),*] $($name:literal)+;
+    )*) => {
         /// Built-in properties. `duration` and `span:duration` are the same.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
         pub enum Intrinsic {
@@ -16,7 +18,7 @@ macro_rules! intrinsics {
         /// In the order of the variants.
         const TABLE: &[Definition] = &[$(Definition {
             intrinsic: Intrinsic::$variant,
-            scope: IntrinsicScope::$scope,
+            scope: IntrinsicScope::$scope $((Reach::$reach))?,
             value_type: IntrinsicType::$type,
             columns: &[$(schema::$column),*],
             names: &[$($name),+],
@@ -40,11 +42,33 @@ intrinsics! {
     EndTime                Span  Int         [START_TIME, DURATION_NANOS] "span:endTime";
     ChildCount             Tree  Int         [NESTED_SET_LEFT, NESTED_SET_PARENT] "span:childCount";
     /// The time in which it waited for no other span.
-    SelfTime               Outline Duration  [START_TIME, DURATION_NANOS, SPAN_ID, PARENT_SPAN_ID, KIND, STATUS_CODE, NAME]
-                                                                 "span:selfTime";
+    SelfTime               Outline Duration  []                  "span:selfTime";
     /// The time in which the trace waited for the span itself.
-    CriticalTime           Outline Duration  [START_TIME, DURATION_NANOS, SPAN_ID, PARENT_SPAN_ID, KIND, STATUS_CODE, NAME]
-                                                                 "span:criticalTime";
+    CriticalTime           Outline Duration  []                  "span:criticalTime";
+    /// Whether work enters a service with it.
+    Request                Role(Instance) Bool []                 "span:request";
+    /// Whether it is a probe, or part of one.
+    HealthCheck            Role(Instance) Bool []                 "span:healthCheck";
+    /// Whether it lasts as long as a connection.
+    Connection             Role(Instance) Bool []                 "span:connection";
+    /// Its name without ids; with its route if the name is only a method.
+    Operation              Role(Span)    Text []                 "span:operation";
+    /// `ok`, `refused` or `failed`.
+    Outcome                Role(Span)    Text []                 "span:outcome";
+    /// `database`, `queue`, `receive`, `remote`, or nil.
+    Call                   Role(Instance) Text []                 "span:call";
+    /// The database or broker that it calls, or nil.
+    PeerSystem             Role(Span)    Text []                 "span:peerSystem";
+    /// The host that it calls, or nil.
+    Peer                   Role(Span)    Text []                 "span:peer";
+    /// The service that answered it, or nil.
+    Callee                 Role(Trace)   Text []                 "span:callee";
+    /// The namespace of that service, or nil.
+    CalleeNamespace        Role(Trace)   Text []                 "span:calleeNamespace";
+    /// Whether a failure began here.
+    Origin                 Role(Trace)   Bool []                 "span:origin";
+    /// Whether it is an origin whose request succeeded all the same.
+    Healed                 Role(Trace)   Bool []                 "span:healed";
     TraceId                Span  TraceId     [TRACE_ID]          "trace:id";
     TraceDuration          Trace Duration    [START_TIME, DURATION_NANOS] "traceDuration" "trace:duration";
     RootName               Root  TextOrEmpty [ROOT_SPAN_NAME]    "rootName" "trace:rootName";
@@ -89,12 +113,27 @@ pub enum IntrinsicScope {
     Tree,
     /// The outline of its trace, which depends on the times, kinds, statuses, names and services of all its spans.
     Outline,
+    /// Its role in its trace.
+    Role(Reach),
+}
+
+/// The spans that a part of the role depends on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Reach {
+    /// The span alone.
+    Span,
+    /// The spans of its trace that are in the same instance of its service.
+    Instance,
+    /// Also those of other instances.
+    Trace,
 }
 
 /// The type of an intrinsic, and of its column if it is stored as it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IntrinsicType {
-    /// Text; a dictionary without nulls.
+    /// True or false.
+    Bool,
+    /// Text; a dictionary that has nulls only if the intrinsic is optional.
     Text,
     /// Text that is empty if it was not sent; a dictionary with nulls.
     TextOrEmpty,
@@ -115,6 +154,22 @@ pub enum IntrinsicType {
 }
 
 impl Intrinsic {
+    /// The parts of the role.
+    pub const ROLES: [Self; 12] = [
+        Self::Request,
+        Self::HealthCheck,
+        Self::Connection,
+        Self::Operation,
+        Self::Outcome,
+        Self::Call,
+        Self::PeerSystem,
+        Self::Peer,
+        Self::Callee,
+        Self::CalleeNamespace,
+        Self::Origin,
+        Self::Healed,
+    ];
+
     /// Finds an intrinsic by any spelling.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
@@ -126,13 +181,15 @@ impl Intrinsic {
         TABLE.iter().filter(|row| row.intrinsic != Self::Parent).flat_map(|row| row.names).copied()
     }
 
-    /// The spellings that are listed as tags, sorted. Numbers of the tree and times are not listed.
+    /// The spellings that are listed as tags, sorted. Numbers of the tree, times and roles are not listed.
     #[must_use]
     pub fn tag_names() -> Vec<&'static str> {
-        let unlisted = [Self::Parent, Self::StartTime, Self::EndTime, Self::SelfTime, Self::CriticalTime];
-        let listed = TABLE
-            .iter()
-            .filter(|row| row.scope != IntrinsicScope::Tree && !unlisted.contains(&row.intrinsic));
+        let unlisted = [Self::Parent, Self::StartTime, Self::EndTime];
+        let listed = TABLE.iter().filter(|row| {
+            row.scope != IntrinsicScope::Tree
+                && !row.intrinsic.is_derived()
+                && !unlisted.contains(&row.intrinsic)
+        });
         let mut names: Vec<_> = listed.flat_map(|row| row.names).copied().collect();
         names.sort_unstable();
         names
@@ -156,17 +213,26 @@ impl Intrinsic {
         TABLE[self as usize].value_type
     }
 
-    /// The columns that it is read or computed from.
+    /// None unless it is a part of the role.
+    #[must_use]
+    pub const fn role_reach(self) -> Option<Reach> {
+        if let IntrinsicScope::Role(reach) = self.scope() { Some(reach) } else { None }
+    }
+
+    /// Whether it is added to a batch as a column with its name, before it is read.
+    pub(crate) const fn is_derived(self) -> bool {
+        matches!(self.scope(), IntrinsicScope::Outline | IntrinsicScope::Role(_))
+    }
+
+    /// The columns that it is read or computed from, unless it is derived.
     pub(crate) const fn columns(self) -> &'static [&'static str] {
         TABLE[self as usize].columns
     }
 
     /// Whether its value depends on other spans, so that it differs between a fragment and the full trace.
     pub(crate) const fn needs_trace(self) -> bool {
-        matches!(
-            self.scope(),
-            IntrinsicScope::Root | IntrinsicScope::Trace | IntrinsicScope::Tree | IntrinsicScope::Outline
-        )
+        !self.is_of_records()
+            && !matches!(self.scope(), IntrinsicScope::Span | IntrinsicScope::Role(Reach::Span))
     }
 
     /// Whether it is a property of events or links.
@@ -178,7 +244,16 @@ impl Intrinsic {
     /// Whether a span may have no value. It has none if its first column is null.
     #[must_use]
     pub const fn is_optional(self) -> bool {
-        self.is_of_records() || matches!(self, Self::ParentId)
+        self.is_of_records()
+            || matches!(
+                self,
+                Self::ParentId
+                    | Self::Call
+                    | Self::PeerSystem
+                    | Self::Peer
+                    | Self::Callee
+                    | Self::CalleeNamespace
+            )
     }
 }
 
@@ -239,7 +314,7 @@ mod tests {
         let child = TestSpan { events: vec![Event::default()], links: vec![link], ..span(2, 1) };
         let all = batch(&[span(1, 0), child], true);
         let runs = runs(&all);
-        for row in TABLE {
+        for row in TABLE.iter().filter(|row| !row.intrinsic.is_derived()) {
             let places: Vec<_> =
                 row.columns.iter().map(|name| all.schema().index_of(name).unwrap()).collect();
             let own = all.project(&places).unwrap();
@@ -253,6 +328,7 @@ mod tests {
                 IntrinsicType::Kind => matches!(value, Some(Value::Kind(_))),
                 IntrinsicType::SpanId => matches!(value, Some(Value::Id(id)) if id.len() == 8),
                 IntrinsicType::TraceId => matches!(value, Some(Value::Id(id)) if id.len() == 16),
+                IntrinsicType::Bool => matches!(value, Some(Value::Bool(_))),
                 IntrinsicType::Nil => value.is_none(),
             };
             assert!(fits, "{:?} is {value:?}", row.intrinsic);

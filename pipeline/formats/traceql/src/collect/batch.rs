@@ -72,7 +72,9 @@ impl<'a> Batch<'a> {
             }
             (fields, columns) = (read.schema_ref().fields().to_vec(), read.columns().to_vec());
         }
+        // Derived fields, which have their own names, are only in the filter batch.
         let is_taken = |name: &str| match read {
+            _ if name.starts_with("span:") => true,
             Some(read) => output_columns.fixed.contains(name) && read.column_by_name(name).is_none(),
             None => has_column(output_columns, name),
         };
@@ -255,15 +257,7 @@ impl<'a> Batch<'a> {
 /// Whether no column has the property. The names of the root and the nested set need the trace, too, but are stored.
 const fn is_computed_from_trace(attribute: &Attribute) -> bool {
     attribute.parent
-        || matches!(
-            attribute.target,
-            Target::Intrinsic(
-                Intrinsic::ChildCount
-                    | Intrinsic::TraceDuration
-                    | Intrinsic::SelfTime
-                    | Intrinsic::CriticalTime
-            )
-        )
+        || matches!(attribute.target, Target::Intrinsic(Intrinsic::ChildCount | Intrinsic::TraceDuration))
 }
 
 /// Keeps the values of these rows, and numbers them by their positions in `rows`. Both ascend.

@@ -138,7 +138,8 @@ impl Omissions {
             _ => match Clue::of(condition) {
                 Some(Clue::Root) => traces.roots,
                 _ if self.is_masked => traces.all,
-                Some(Clue::Failed) => traces.failed,
+                Some(Clue::Failed | Clue::FailedByRole) => traces.failed,
+                Some(Clue::Request) => traces.served.union(traces.roots).smaller(traces.all),
                 Some(Clue::Served) => traces.served,
                 Some(Clue::Lasts(nanos)) => traces.all.lasting(nanos),
                 Some(Clue::Service(_)) | None => traces.all,

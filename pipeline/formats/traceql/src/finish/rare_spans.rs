@@ -1,5 +1,7 @@
 //! Recognizes queries for failed or slow spans, and other conditions of which stored samples know something.
 
+use vivace_trace::roles::Outcome;
+
 use crate::ast::{Attribute, BinaryOp, FieldExpr, Intrinsic, Kind, Literal, Status, Target};
 
 /// Spans are mostly faster than this, in nanoseconds.
@@ -8,7 +10,12 @@ const SLOW_NANOS_MIN: u64 = 100_000_000;
 /// What a comparison tells of the spans that meet it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Clue<'a> {
+    /// They have the status of an error.
     Failed,
+    /// Their role is a failure. Stored samples go by the status, so they know most of these, but not all.
+    FailedByRole,
+    /// They are requests: servers, consumers and roots.
+    Request,
     /// They last at least so many nanoseconds.
     Lasts(u64),
     /// They are servers or consumers.
@@ -19,7 +26,10 @@ pub(super) enum Clue<'a> {
 
 impl<'a> Clue<'a> {
     pub(super) fn of(condition: &'a FieldExpr) -> Option<Self> {
-        let (attribute, op, literal) = condition.as_comparison()?;
+        let (attribute, op, literal) = match condition {
+            FieldExpr::Attribute(flag) if !flag.parent => (flag, BinaryOp::Equal, &Literal::Bool(true)),
+            _ => condition.as_comparison()?,
+        };
         let Target::Intrinsic(intrinsic) = attribute.target else {
             let Literal::Text(name) = literal else { return None };
             let is_service = op == BinaryOp::Equal && attribute.target == Attribute::service().target;
@@ -28,6 +38,13 @@ impl<'a> Clue<'a> {
 
         match (intrinsic, op, literal) {
             (Intrinsic::Status, BinaryOp::Equal, Literal::Status(Status::Error)) => Some(Self::Failed),
+            (Intrinsic::Origin, BinaryOp::Equal, Literal::Bool(true)) => Some(Self::FailedByRole),
+            (Intrinsic::Outcome, BinaryOp::Equal, Literal::Text(outcome))
+                if **outcome == *Outcome::Failed.name() =>
+            {
+                Some(Self::FailedByRole)
+            }
+            (Intrinsic::Request, BinaryOp::Equal, Literal::Bool(true)) => Some(Self::Request),
             (Intrinsic::Kind, BinaryOp::Equal, Literal::Kind(Kind::Server | Kind::Consumer)) => {
                 Some(Self::Served)
             }
@@ -46,8 +63,10 @@ pub(super) fn requires_rare(condition: &FieldExpr) -> bool {
         FieldExpr::Binary { op: BinaryOp::And, left, right } => requires_rare(left) || requires_rare(right),
         FieldExpr::Binary { op: BinaryOp::Or, left, right } => requires_rare(left) && requires_rare(right),
         _ => {
-            matches!(Clue::of(condition), Some(Clue::Failed | Clue::Lasts(SLOW_NANOS_MIN..)))
-                || requires_slow_trace(condition)
+            matches!(
+                Clue::of(condition),
+                Some(Clue::Failed | Clue::FailedByRole | Clue::Lasts(SLOW_NANOS_MIN..))
+            ) || requires_slow_trace(condition)
         }
     }
 }

@@ -13,8 +13,11 @@ use vivace_proto::internal::{
 
 use super::references::{Metrics, References, metrics};
 use super::trace_context::TraceContext;
-use super::{Grid, Hints, PlanKind, RollupNeeds, SamplingUnit, full_trace, output, projection};
+use super::{
+    Grid, Hints, PlanKind, RollupNeeds, SamplingUnit, derived_fields, full_trace, output, projection,
+};
 use crate::ast::{Attribute, Body, Intrinsic, Literal, MetricsFunction, Pipeline, Query, Target};
+use crate::derived::DerivedFields;
 use crate::eval;
 use crate::select::Selector;
 use crate::{EvalError, TraceOrder, parse, parse_lenient_filter};
@@ -34,6 +37,7 @@ pub struct CompiledQuery {
     pub(super) hints: Hints,
     rollup_needs: Option<RollupNeeds>,
     pub(super) sampling_unit: Option<SamplingUnit>,
+    pub(super) derived: DerivedFields,
 }
 
 impl CompiledQuery {
@@ -51,8 +55,15 @@ impl CompiledQuery {
             Kind::Summaries(kind) => Self::summaries(kind),
             Kind::Draw(_) => Self::draw(query),
             Kind::Spans(kind) => Self::spans(kind, query),
-            Kind::Extended(_) => Err(no_kind()),
+            Kind::Extended(_) | Kind::WithRoles(_) => Err(no_kind()),
         }?;
+        match output {
+            Kind::Summaries(_) => {}
+            // Whoever gets the spans evaluates the query.
+            Kind::Spans(_) => drop(derived_fields::of(query, output, &mut compiled.output_columns)?),
+            _ => compiled.derived = derived_fields::of(query, output, &mut compiled.filter_columns)?,
+        }
+
         let Self { filter_columns, output_columns, exemplar_columns, .. } = &mut compiled;
         projection::share_element_keys([filter_columns, output_columns, exemplar_columns]);
         Ok(compiled)
@@ -62,7 +73,7 @@ impl CompiledQuery {
     pub(super) fn of_search(search: &Search) -> Result<Self, EvalError> {
         let text = &search.query;
         match &search.kind {
-            None | Some(Kind::Extended(_)) => Err(no_kind()),
+            None | Some(Kind::Extended(_) | Kind::WithRoles(_)) => Err(no_kind()),
             Some(
                 output @ (Kind::Traces(_)
                 | Kind::SlowestTraces(_)
@@ -132,6 +143,7 @@ impl CompiledQuery {
             hints: hints(query),
             rollup_needs: None,
             sampling_unit: None,
+            derived: DerivedFields::default(),
         })
     }
 
@@ -176,8 +188,7 @@ impl CompiledQuery {
         }
         let trace_context =
             if needs_full_trace && !limits_joins { TraceContext::of(&found) } else { TraceContext::Near };
-        let selects_sets = selectors.iter().any(full_trace::selects_sets);
-        let rollup_needs = RollupNeeds::of(kind, &found).filter(|_| !selects_sets);
+        let rollup_needs = RollupNeeds::of(kind, &found);
         let sampling_unit = sampling_unit(kind, needs_full_trace);
         let grid = Grid { start: kind.grid_start, step: kind.step, intervals: kind.intervals };
         let kind = PlanKind::Series {
@@ -203,6 +214,7 @@ impl CompiledQuery {
             hints: hints(query),
             rollup_needs,
             sampling_unit,
+            derived: DerivedFields::default(),
         })
     }
 
@@ -243,9 +255,7 @@ impl CompiledQuery {
             projection::add(&attribute, &mut compiled.filter_columns);
             compiled.needs_full_trace = true;
         }
-        if !compiled.needs_full_trace {
-            compiled.rollup_needs = Some(RollupNeeds::of_values(spans_of(query)?, &attribute));
-        }
+        compiled.rollup_needs = RollupNeeds::of_values(spans_of(query)?, &attribute);
         Ok(compiled)
     }
 
@@ -281,6 +291,7 @@ impl CompiledQuery {
             hints: hints(query),
             rollup_needs: None,
             sampling_unit: None,
+            derived: DerivedFields::default(),
         })
     }
 
@@ -307,6 +318,7 @@ impl CompiledQuery {
             hints: Hints::default(),
             rollup_needs: None,
             sampling_unit: None,
+            derived: DerivedFields::default(),
         }
     }
 }

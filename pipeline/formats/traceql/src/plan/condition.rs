@@ -5,8 +5,10 @@
 use std::sync::Arc;
 
 use vivace_model::WorkBudget;
+use vivace_model::conventions::{CLIENT, CONSUMER, bare_method};
 use vivace_model::scan::{Condition, ScanColumn, Test, is_id_key};
 use vivace_model::schema::{self, AttributeScope};
+use vivace_trace::roles::{EXCEPTION_EVENT, Outcome, is_failure_code, keys, without_ids};
 
 use crate::Lists;
 use crate::ast::{Attribute, Intrinsic, IntrinsicScope, IntrinsicType, Kind, Status, Target};
@@ -233,6 +235,7 @@ fn on(attribute: &Attribute, test: &Test) -> Condition {
         }
         Target::Intrinsic(Intrinsic::EventName) => Condition::Leaf(ScanColumn::EventName, test.clone()),
         Target::Intrinsic(Intrinsic::TraceId) if matches!(test, Test::Text(_)) => fixed(schema::TRACE_ID),
+        Target::Intrinsic(field) if field.role_reach().is_some() => on_role(*field, test),
         // Other numbers of the tree differ between a fragment and the full trace.
         Target::Intrinsic(Intrinsic::NestedSetParent) => match test {
             Test::Between(_, most) if *most < 0.0 => fixed(schema::NESTED_SET_PARENT),
@@ -244,6 +247,38 @@ fn on(attribute: &Attribute, test: &Test) -> Condition {
             _ => Condition::Always,
         },
     }
+}
+
+/// What the stored columns of a span have if a part of its role passes the test.
+fn on_role(field: Intrinsic, test: &Test) -> Condition {
+    match (field, test) {
+        (Intrinsic::Origin | Intrinsic::Healed, Test::Bool(true)) => may_have_failed(),
+        (Intrinsic::Outcome, Test::Text(outcome)) if outcome == Outcome::Failed.name() => may_have_failed(),
+        (Intrinsic::Call | Intrinsic::Peer | Intrinsic::PeerSystem, _) => {
+            Condition::Leaf(ScanColumn::Fixed(schema::KIND), Test::Between(CLIENT.into(), CONSUMER.into()))
+        }
+        (Intrinsic::Operation, Test::Text(operation)) => {
+            let operation = operation.clone();
+            let may_be_it = move |name: &str| bare_method(name).is_some() || without_ids(name) == operation;
+            Condition::Leaf(ScanColumn::Fixed(schema::NAME), Test::TextMatches(Arc::new(may_be_it)))
+        }
+        _ => Condition::Always,
+    }
+}
+
+fn may_have_failed() -> Condition {
+    let mut signs = vec![
+        named(schema::STATUS_CODE, 1 << (Status::Error as u8), Status::ALL.len()),
+        Condition::Leaf(ScanColumn::EventName, Test::Text(EXCEPTION_EVENT.to_owned())),
+    ];
+
+    let of_http = keys::HTTP_STATUS.map(|key| (key, Test::Between(500.0, 600.0)));
+    let of_rpc = keys::RPC_STATUS.map(|key| (key, Test::Between(2.0, 16.0)));
+    for (key, numbers) in of_http.into_iter().chain(of_rpc) {
+        let code = Attribute::span(key);
+        signs.extend([on(&code, &numbers), on(&code, &Test::TextMatches(Arc::new(is_failure_code)))]);
+    }
+    Condition::Any(signs)
 }
 
 /// Whether storage can test it: the row of the span or of its root has the text or number that queries compare.

@@ -65,7 +65,7 @@ pub(super) fn output_needs(attribute: &Attribute) -> bool {
 
 /// Whether the test only distinguishes roots from other spans. That works on a fragment: a root is a root in every
 /// fragment of its trace.
-fn only_distinguishes_roots(leaf: &Leaf) -> bool {
+pub(super) fn only_distinguishes_roots(leaf: &Leaf) -> bool {
     const PARENT: Target = Target::Intrinsic(Intrinsic::NestedSetParent);
     if !matches!(&leaf.attribute, Attribute { parent: false, target, .. } if *target == PARENT) {
         return false;

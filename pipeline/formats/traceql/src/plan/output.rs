@@ -7,7 +7,7 @@ use vivace_model::schema::{ROOT_SERVICE_NAME, ROOT_SPAN_NAME, START_TIME, TRACE_
 use super::projection::SUMMARY;
 use super::references::References;
 use super::{PlanKind, ScanPlan};
-use crate::ast::{Attribute, Intrinsic, Target};
+use crate::ast::{Attribute, Intrinsic, IntrinsicType, Target};
 
 impl ScanPlan {
     /// Those of [`Self::output_columns`] that are read for the needed rows; none if the filter columns include all. A
@@ -98,6 +98,9 @@ impl Attribute {
 /// The returned attributes, without duplicates: those of conditions and those of `select()`.
 pub(super) fn attributes(references: &References) -> Vec<Attribute> {
     let filtered = references.in_conditions.iter().filter(|attribute| !attribute.is_always_returned());
+    // A flag of the role would only repeat the condition for each span.
+    let filtered =
+        filtered.filter(|attribute| attribute.target.intrinsic_type() != Some(IntrinsicType::Bool));
     let mut attributes: Vec<Attribute> = Vec::new();
     let selected = references.selected.iter().filter(|attribute| !attribute.is_field());
     for attribute in filtered.chain(selected) {

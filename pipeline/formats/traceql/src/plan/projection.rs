@@ -8,7 +8,7 @@ use vivace_model::scan::Projection;
 use vivace_model::schema::{self, AttributeScope};
 
 use super::references::References;
-use crate::ast::{Attribute, Intrinsic, IntrinsicScope, Target};
+use crate::ast::{Attribute, Intrinsic, Target};
 
 /// Columns of trace summaries and returned spans.
 pub(super) const SUMMARY: [&str; 9] = [
@@ -55,9 +55,6 @@ pub(super) fn add(attribute: &Attribute, columns: &mut Projection) {
         Target::Intrinsic(intrinsic) => {
             let fixed = intrinsic.columns().iter().copied().collect();
             columns.merge(&Projection { fixed, ..Projection::default() });
-            if intrinsic.scope() == IntrinsicScope::Outline {
-                columns.attributes.insert((AttributeScope::Resource, "service.name".to_owned()));
-            }
         }
         Target::Scoped(scope, key) => {
             columns.attributes.insert((*scope, key.to_string()));

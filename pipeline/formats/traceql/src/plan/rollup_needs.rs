@@ -2,11 +2,16 @@
 
 use std::collections::BTreeSet;
 
+use vivace_model::scan::Projection;
 use vivace_proto::internal::SeriesKind;
 
 use super::references::{Metrics, References};
-use crate::EXEMPLAR_PER_SERIES;
-use crate::ast::{Attribute, Intrinsic, MetricsFunction, Pipeline};
+use super::{full_trace, projection};
+use crate::ast::{
+    Attribute, BinaryOp, FieldExpr, Intrinsic, MetricsFunction, Pipeline, Reach, SpansetExpr, SpansetOp,
+    Stage, Target,
+};
+use crate::{EXEMPLAR_PER_SERIES, eval};
 
 /// What a query reads of each span.
 #[derive(Clone, Debug, Default)]
@@ -19,9 +24,20 @@ pub struct RollupNeeds {
     pub tested: BTreeSet<usize>,
     /// Whether it measures durations, or only counts.
     pub durations: bool,
+    /// Whether it adds up self times, which depend on other spans.
+    pub self_times: bool,
 }
 
 impl RollupNeeds {
+    /// Which other spans decide what a span adds to the answer.
+    #[must_use]
+    pub fn reach(&self) -> Reach {
+        if self.self_times {
+            return Reach::Trace;
+        }
+        self.attributes.iter().map(reach_of).max().unwrap_or(Reach::Span)
+    }
+
     /// None if no rollup can answer the query. Rollups have weights from trace states only, and few exemplars.
     pub(super) fn of(kind: &SeriesKind, pipelines: &[Metrics<'_>]) -> Option<Self> {
         let has_ratios = kind.extrapolation.as_ref().is_some_and(|weights| !weights.ratio_keys.is_empty());
@@ -35,22 +51,32 @@ impl RollupNeeds {
                 return None;
             }
             if let Some(measured) = function.attribute() {
-                measured.position_in(&[Intrinsic::Duration.into()])?;
+                let is_sum =
+                    matches!(function, MetricsFunction::SumOverTime(_) | MetricsFunction::AvgOverTime(_));
+                if is_sum && measured.is_same_as(&Intrinsic::SelfTime.into()) {
+                    needs.self_times = true;
+                } else if !measured.is_same_as(&Intrinsic::Duration.into()) {
+                    return None;
+                }
                 needs.durations = true;
             }
-            needs.add(spans, by);
+            needs.add(spans, by)?;
         }
         Some(needs)
     }
 
     /// For a lookup of the values that an attribute has in some spans.
-    pub(super) fn of_values(spans: &Pipeline, attribute: &Attribute) -> Self {
+    pub(super) fn of_values(spans: &Pipeline, attribute: &Attribute) -> Option<Self> {
         let mut needs = Self::default();
-        needs.add(spans, std::slice::from_ref(attribute));
-        needs
+        needs.add(spans, std::slice::from_ref(attribute))?;
+        Some(needs)
     }
 
-    fn add(&mut self, spans: &Pipeline, labels: &[Attribute]) {
+    /// None if it needs more of `nestedSetParent` than its sign, or selects spans together.
+    fn add(&mut self, spans: &Pipeline, labels: &[Attribute]) -> Option<()> {
+        if labels.iter().any(is_nested_set_parent) || !filters_tuples(spans) {
+            return None;
+        }
         let tested = References::of(spans).in_conditions;
 
         let mut indexes = Vec::new();
@@ -64,6 +90,53 @@ impl RollupNeeds {
 
         self.tested.extend(&indexes[..tested.len()]);
         self.by_pipeline.push(indexes);
+        Some(())
+    }
+}
+
+fn reach_of(attribute: &Attribute) -> Reach {
+    match attribute.target {
+        _ if attribute.parent => Reach::Trace,
+        Target::Intrinsic(intrinsic) => intrinsic.role_reach().unwrap_or(Reach::Span),
+        _ => Reach::Span,
+    }
+}
+
+fn is_nested_set_parent(attribute: &Attribute) -> bool {
+    attribute.target == Target::Intrinsic(Intrinsic::NestedSetParent)
+}
+
+/// Whether a pipeline only has filters that can be applied to tuples.
+fn filters_tuples(spans: &Pipeline) -> bool {
+    spans.stages.iter().all(|stage| match stage {
+        Stage::Spansets(spansets) => are_filters(spansets),
+        Stage::Select(_) => true,
+        Stage::ScalarFilter { .. } | Stage::By(_) | Stage::Coalesce => false,
+    })
+}
+
+fn are_filters(spansets: &SpansetExpr) -> bool {
+    match spansets {
+        SpansetExpr::Filter(condition) => needs_only_sign(condition),
+        SpansetExpr::Binary { op: SpansetOp::Or, left, right } => are_filters(left) && are_filters(right),
+        SpansetExpr::Binary { .. } => false,
+        SpansetExpr::Pipeline(inner) => filters_tuples(inner),
+    }
+}
+
+/// Whether a condition uses `nestedSetParent` at most to tell roots from other spans.
+fn needs_only_sign(condition: &FieldExpr) -> bool {
+    match condition {
+        FieldExpr::Binary { op: BinaryOp::And | BinaryOp::Or, left, right } => {
+            needs_only_sign(left) && needs_only_sign(right)
+        }
+        FieldExpr::Not(inner) => needs_only_sign(inner),
+        comparison => {
+            let mut references = References::default();
+            references.field(comparison);
+            !references.in_conditions.iter().any(is_nested_set_parent)
+                || eval::filter(comparison).is_ok_and(|node| !full_trace::node_needs(&node))
+        }
     }
 }
 
@@ -72,6 +145,11 @@ impl Attribute {
     #[must_use]
     pub fn position_in(&self, attributes: &[Self]) -> Option<usize> {
         attributes.iter().position(|other| other.is_same_as(self))
+    }
+
+    /// Adds the columns that it is read from.
+    pub fn add_columns(&self, columns: &mut Projection) {
+        projection::add(self, columns);
     }
 
     /// Whether they differ at most in their spelling.

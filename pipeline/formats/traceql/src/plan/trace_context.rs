@@ -17,7 +17,13 @@ pub enum TraceContext {
 impl TraceContext {
     /// That of pipelines which need full traces.
     pub(super) fn of(pipelines: &[Metrics<'_>]) -> Self {
-        if pipelines.iter().any(needs_later_spans) { Self::Whole } else { Self::Ancestors }
+        if pipelines.iter().any(needs_later_spans) {
+            Self::Whole
+        } else if pipelines.iter().all(needs_only_roles) {
+            Self::Near
+        } else {
+            Self::Ancestors
+        }
     }
 }
 
@@ -32,4 +38,15 @@ fn needs_later_spans(&(spans, function, by): &Metrics<'_>) -> bool {
     };
     let mut attributes = references.in_conditions.iter().chain(by).chain(function.attribute());
     references.beyond_ancestors || attributes.any(counts_later_spans)
+}
+
+/// Roles depend only on spans that run at about the same time.
+fn needs_only_roles(&(spans, function, by): &Metrics<'_>) -> bool {
+    let references = References::of(spans);
+    let is_near = |attribute: &Attribute| match attribute.target {
+        Target::Intrinsic(field) if field.role_reach().is_some() => !attribute.parent,
+        _ => !attribute.needs_trace(),
+    };
+    let mut attributes = references.in_conditions.iter().chain(by).chain(function.attribute());
+    !references.structural && function.filter().is_none() && attributes.all(is_near)
 }

@@ -1,6 +1,7 @@
 //! Counts durations in bins from which both the sketch of quantiles and the buckets of histograms follow exactly.
 //! A bin is a value of the sketch, except that a power of two has two bins, because a bucket ends there.
 
+use std::hint::select_unpredictable;
 use std::ops::Range;
 
 use prost::encoding::{decode_varint, encode_varint};
@@ -12,15 +13,15 @@ use crate::collect::series::sketch::DROPPED_BITS;
 /// The values of a sketch from one power of two to the next.
 const VALUES: usize = 32;
 const BINS: usize = 64 * (VALUES + 1);
+const WORD_BITS: usize = u64::BITS as usize;
 
 /// Adds up durations and encoded sketches. In these, a varint `2n` is the count `n` of the next bin, and `2n + 1` skips
 /// `n` bins.
 #[derive(Debug)]
 pub(super) struct Bins {
     counts: Vec<u64>,
-    /// The bins outside of `first..end` are empty.
-    first: usize,
-    end: usize,
+    /// A bit for each bin that has a count. The few durations of a cell are spread over hundreds of bins.
+    used: [u64; BINS / WORD_BITS],
 }
 
 /// The durations of a cell, as it stores them.
@@ -46,13 +47,7 @@ impl<'a> CellDurations<'a> {
 
 impl Bins {
     pub(super) fn new() -> Self {
-        Self { counts: vec![0; BINS], first: BINS, end: 0 }
-    }
-
-    pub(super) fn add_duration(&mut self, duration: i64, count: u64) {
-        if let Some(bin) = bin_of_duration(duration) {
-            self.add(bin, count);
-        }
+        Self { counts: vec![0; BINS], used: [0; BINS / WORD_BITS] }
     }
 
     /// Adds the durations of the cell with this index.
@@ -63,8 +58,16 @@ impl Bins {
         }
     }
 
-    pub(super) fn add_sketch(&mut self, sketch: &[u8], weight: u64) {
-        for_each(sketch, |bin, count| self.add(bin, count.saturating_mul(weight)));
+    pub(super) fn add_sketch(&mut self, mut sketch: &[u8], weight: u64) {
+        let mut bin = 0_usize;
+        while !sketch.is_empty()
+            && let Ok(number) = decode_varint(&mut sketch)
+        {
+            // Counts and skips alternate at random, so a skip adds a count of 0 instead of taking a branch.
+            let is_count = number.is_multiple_of(2);
+            self.add(bin, select_unpredictable(is_count, number / 2, 0).saturating_mul(weight));
+            bin = bin.wrapping_add(select_unpredictable(is_count, 1, (number / 2) as usize));
+        }
     }
 
     #[inline]
@@ -72,14 +75,22 @@ impl Bins {
         let Some(total) = self.counts.get_mut(bin) else { return };
 
         *total = total.saturating_add(count);
-        self.first = self.first.min(bin);
-        self.end = self.end.max(bin + 1);
+        self.used[bin / WORD_BITS] |= u64::from(count > 0) << (bin % WORD_BITS);
     }
 
     /// The bins that have a count, ascending. Each is emptied as it is returned.
     pub(super) fn take(&mut self) -> impl Iterator<Item = (usize, u64)> {
-        let bins = std::mem::replace(&mut self.first, BINS)..std::mem::take(&mut self.end);
-        bins.map(|bin| (bin, std::mem::take(&mut self.counts[bin]))).filter(|(_, count)| *count > 0)
+        let mut word = 0;
+        std::iter::from_fn(move || {
+            while *self.used.get(word)? == 0 {
+                word += 1;
+            }
+
+            let bits = self.used[word];
+            self.used[word] = bits & (bits - 1);
+            let bin = word * WORD_BITS + bits.trailing_zeros() as usize;
+            Some((bin, std::mem::take(&mut self.counts[bin])))
+        })
     }
 
     /// Empties the bins into a sketch of rounded durations.
@@ -94,37 +105,32 @@ impl Bins {
         let mut next_bin = 0;
         for (bin, count) in self.take() {
             if bin > next_bin {
-                encode_varint(2 * (bin - next_bin) as u64 + 1, sketches);
+                push_varint(2 * (bin - next_bin) as u64 + 1, sketches);
             }
-            encode_varint(2 * count.min(u64::MAX / 2), sketches);
+            push_varint(2 * count.min(u64::MAX / 2), sketches);
             next_bin = bin + 1;
         }
         start..sketches.len() as u32
     }
 }
 
-/// Calls `take` with each bin of an encoded sketch and its count, ascending.
+/// Nearly all numbers of a sketch take one byte.
 #[inline]
-fn for_each(mut sketch: &[u8], mut take: impl FnMut(usize, u64)) {
-    let mut bin = 0_usize;
-    while !sketch.is_empty()
-        && let Ok(number) = decode_varint(&mut sketch)
-    {
-        let is_count = number % 2 == 0;
-        if is_count {
-            take(bin, number / 2);
-            bin = bin.wrapping_add(1);
-        } else {
-            bin = bin.wrapping_add((number / 2) as usize);
-        }
+fn push_varint(number: u64, bytes: &mut Vec<u8>) {
+    if number < 0x80 {
+        bytes.push(number as u8);
+    } else {
+        encode_varint(number, bytes);
     }
 }
 
 /// As in a scan, a negative duration does not count, and zero counts as one nanosecond.
-fn bin_of_duration(duration: i64) -> Option<usize> {
+#[inline]
+pub(super) fn bin_of_duration(duration: i64) -> Option<usize> {
     (duration >= 0).then(|| bin_of(duration.max(1) as f64))
 }
 
+#[inline]
 fn bin_of(duration: f64) -> usize {
     // The bits of a positive float ascend with it: first the power of two, then the fraction.
     let bits = duration.to_bits() - 1_f64.to_bits();

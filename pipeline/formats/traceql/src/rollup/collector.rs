@@ -1,54 +1,37 @@
 //! Answers a metrics query, or a lookup of an attribute's values, from rollups.
-//! Owns: which periods are gaps: those with matching spans that a border of the query cuts, and those with spans whose
-//! unknown values matter.
+//! Does not own: which periods are counted, and which are left to a scan (vivace-counts).
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
+use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{FoundSeries, FoundTags, Weighting};
 
-use super::filter::{Matches, TupleFilter, Verdict};
-use super::gaps::Gaps;
-use super::pipeline::PipelineSums;
-use super::{Cuts, Rollup};
+use super::filter::TupleFilter;
+use super::pipeline::{Intervals, PipelineSums};
+use super::{Cuts, Detail, Rollup};
 use crate::ast::Attribute;
 use crate::merge::TagSets;
-use crate::{EvalError, Grid, GroupLimit, PlanKind, ScanPlan};
+use crate::{EvalError, Grid, GroupLimit, LabelKey, PlanKind, ScanPlan};
 
-/// Collects the series or the values of one job.
+/// Collects the series or the values of one job. Pipelines are numbered as they are written.
 #[derive(Debug)]
 pub struct RollupCollector {
+    plan: Arc<ScanPlan>,
     filter: TupleFilter,
     cuts: Cuts,
     /// A lookup of values has one, which counts spans by the attribute.
     pipelines: Vec<PipelineSums>,
     extrapolates: bool,
-    needs_durations: bool,
     groups: GroupLimit,
-    gaps: Gaps,
-}
-
-/// The tuples of an hour that a search selects.
-#[derive(Debug)]
-pub struct Selection<'a> {
-    /// The rollups that have spans.
-    shards: Vec<(&'a Rollup, Matches)>,
-    /// The periods in the range of the search, with their indexes.
-    periods: Vec<SelectedPeriod>,
-    period_count: usize,
-}
-
-#[derive(Debug)]
-struct SelectedPeriod {
-    index: usize,
-    time: Range<u64>,
-    verdict: Verdict,
 }
 
 impl RollupCollector {
-    /// None if rollups with these dimensions cannot answer the search.
+    /// None if no rollups can answer the search.
     #[must_use]
-    pub fn new(plan: &Arc<ScanPlan>, dimensions: &[Attribute], groups: GroupLimit) -> Option<Self> {
+    pub fn new(plan: &Arc<ScanPlan>, groups: GroupLimit) -> Option<Self> {
+        let needs = plan.rollup_needs()?;
         let range = plan.range().start.0..plan.range().end.0;
         let grid = match plan.kind() {
             PlanKind::Series { grid, .. } => *grid,
@@ -57,13 +40,12 @@ impl RollupCollector {
         let extrapolates = matches!(plan.kind(), PlanKind::Series { ratios: Some(_), .. });
 
         Some(Self {
-            filter: TupleFilter::new(plan, dimensions, extrapolates)?,
+            plan: Arc::clone(plan),
+            filter: TupleFilter::new(plan, needs.clone(), extrapolates),
             cuts: Cuts::new(grid, range),
-            pipelines: PipelineSums::of_search(plan.kind(), dimensions)?,
+            pipelines: PipelineSums::of_search(plan.kind(), &needs.attributes)?,
             extrapolates,
-            needs_durations: plan.rollup_needs()?.durations,
             groups,
-            gaps: Gaps::default(),
         })
     }
 
@@ -73,106 +55,58 @@ impl RollupCollector {
         &self.cuts
     }
 
-    /// The positions of the dimensions that it looks at. The others may be unknown.
+    /// What a pipeline reads of a cell.
     #[must_use]
-    pub fn dimensions(&self) -> Vec<usize> {
-        self.filter.positions().collect()
+    pub fn detail(&self, pipeline: usize) -> Detail {
+        self.pipelines[pipeline].detail()
     }
 
-    /// Whether it looks at durations, and not only at counts.
+    /// False only if a pipeline selects no span that has these values.
     #[must_use]
-    pub const fn needs_durations(&self) -> bool {
-        self.needs_durations
+    pub fn may_select(&self, pipeline: usize, values: &[(Attribute, LabelKey)]) -> bool {
+        self.filter.may_select(pipeline, values)
     }
 
-    /// Notes a time whose spans have to be read.
-    pub fn add_gap(&mut self, time: &Range<u64>) {
-        if let Some(gap) = self.cuts.clip(time) {
-            self.gaps.add_gap(gap);
-        }
+    /// The services to which a pipeline is limited by name; none if it is not.
+    #[must_use]
+    pub fn services(&self, pipeline: usize) -> Option<Vec<&str>> {
+        self.filter.services(pipeline)
     }
 
-    /// Adds a rollup that has all dimensions that the query names, and durations if it measures them.
+    /// Adds some periods of a rollup to some pipelines. Its dimensions must be the attributes of the plan's
+    /// [needs](ScanPlan::rollup_needs). Each period is given as a part that has all its spans, and lies in one
+    /// [interval](Cuts::interval). They must ascend.
+    ///
+    /// Returns the periods in which an unknown value matters. If there are any, nothing was added.
     ///
     /// # Errors
-    /// As [`Self::select`] and [`Self::count`].
-    pub fn add(&mut self, rollup: &Rollup) -> Result<(), EvalError> {
-        self.add_except(rollup, &[])
+    /// [`EvalError`] if the rollup lacks what is needed, a filter fails, or the series exceed a limit.
+    pub fn add(
+        &mut self,
+        rollup: &Rollup,
+        pipelines: &[usize],
+        periods: &[Range<u64>],
+    ) -> Result<Vec<Range<u64>>, EvalError> {
+        let intervals = Intervals::new(rollup, periods, &self.cuts);
+        let matches = self.filter.apply(&rollup.tuples, pipelines)?;
+
+        let unknown_cells = rollup.cells.iter().filter(|cell| matches.is_unknown(cell.tuple));
+        let unknown_periods: BTreeSet<u32> =
+            unknown_cells.map(|cell| cell.period).filter(|period| intervals.of(*period).is_some()).collect();
+        if !unknown_periods.is_empty() {
+            return Ok(unknown_periods.into_iter().map(|period| rollup.time_of(period)).collect());
+        }
+
+        for (pipeline, selected) in pipelines.iter().zip(&matches.by_pipeline) {
+            self.pipelines[*pipeline].add(rollup, &matches.groups, selected, &intervals)?;
+        }
+        self.groups.check(self.bytes())?;
+        Ok(Vec::new())
     }
 
-    /// As [`Self::add`], but these times become gaps, and so do the periods of the rollup that overlap them.
-    ///
-    /// # Errors
-    /// As [`Self::add`].
-    pub fn add_except(&mut self, rollup: &Rollup, stale: &[Range<u64>]) -> Result<(), EvalError> {
-        let mut selection = self.select(std::slice::from_ref(rollup))?;
-
-        for time in stale {
-            self.add_gap(time);
-
-            let overlaps =
-                |period: &&mut SelectedPeriod| period.time.start < time.end && time.start < period.time.end;
-            for period in selection.periods.iter_mut().filter(overlaps) {
-                period.verdict = Verdict::Unknown;
-            }
-        }
-        self.count(&selection)
-    }
-
-    /// Filters the rollups of one hour, each of which has other services. They come together, because a scan of a gap
-    /// counts the spans of all of them.
-    ///
-    /// # Errors
-    /// [`EvalError`] if their periods differ, a filter fails, or the budget is over.
-    pub fn select<'a>(&self, shards: &'a [Rollup]) -> Result<Selection<'a>, EvalError> {
-        let times = shards.first().map_or(&[][..], |shard| &shard.periods);
-        if shards.iter().any(|shard| shard.periods != times) {
-            return Err(EvalError::Batch("the rollups of an hour have different periods".into()));
-        }
-
-        let mut verdicts = vec![Verdict::NoMatch; times.len()];
-        let mut selected_shards = Vec::new();
-        for shard in shards.iter().filter(|shard| !shard.cells.is_empty()) {
-            let matches = self.filter.apply(&shard.tuples)?;
-            for cell in &shard.cells {
-                let verdict = &mut verdicts[cell.period as usize];
-                *verdict = matches.verdict(cell.tuple).max(*verdict);
-            }
-            selected_shards.push((shard, matches));
-        }
-
-        let mut periods = Vec::new();
-        for (index, (time, verdict)) in times.iter().zip(verdicts).enumerate() {
-            if self.cuts.clip(time).is_some() {
-                periods.push(SelectedPeriod { index, time: time.clone(), verdict });
-            }
-        }
-        Ok(Selection { shards: selected_shards, periods, period_count: times.len() })
-    }
-
-    /// Adds the selected spans of an hour.
-    ///
-    /// # Errors
-    /// [`EvalError`] if the rollups lack durations that are needed, or the series exceed a limit.
-    pub fn count(&mut self, selection: &Selection<'_>) -> Result<(), EvalError> {
-        let mut intervals = vec![None; selection.period_count];
-        for SelectedPeriod { index, time, verdict } in &selection.periods {
-            match (verdict, self.cuts.interval(time)) {
-                (Verdict::NoMatch, _) => self.gaps.add_counted(time),
-                (Verdict::Match, Some(interval)) => {
-                    self.gaps.add_counted(time);
-                    intervals[*index] = Some(interval);
-                }
-                (Verdict::Match, None) | (Verdict::Unknown, _) => self.add_gap(time),
-            }
-        }
-
-        for (rollup, matches) in &selection.shards {
-            for (pipeline, selected) in self.pipelines.iter_mut().zip(&matches.by_pipeline) {
-                pipeline.add(rollup, &matches.groups, selected, &intervals)?;
-            }
-        }
-        self.groups.check(self.bytes())
+    /// Forgets all that was added.
+    pub fn clear(&mut self) {
+        *self = Self::new(&self.plan, self.groups).expect("it was made of the same plan");
     }
 
     /// Estimated bytes of the results.
@@ -181,9 +115,16 @@ impl RollupCollector {
         self.pipelines.iter().map(PipelineSums::bytes).sum()
     }
 
-    /// The series, and the gaps, ascending.
+    /// The series, or the first values of the spans that started in the range.
     #[must_use]
-    pub fn finish(self) -> (FoundSeries, Vec<Range<u64>>) {
+    pub fn finish(self) -> Found {
+        match *self.plan.kind() {
+            PlanKind::TagValues { values_max, .. } => Found::Tags(self.into_values(values_max)),
+            _ => Found::Series(self.into_series()),
+        }
+    }
+
+    fn into_series(self) -> FoundSeries {
         let weighting = match self.extrapolates {
             false => Weighting::Stored,
             true if self.pipelines.iter().any(PipelineSums::has_sampled_spans) => Weighting::Sampled,
@@ -197,25 +138,14 @@ impl RollupCollector {
         for series in &mut all_series {
             series.set_weighting(weighting);
         }
-
-        (FoundSeries { series: all_series, ..FoundSeries::default() }, self.gaps.finish())
+        FoundSeries { series: all_series, ..FoundSeries::default() }
     }
 
-    /// For a lookup: the first values of the spans that started in the range, and the gaps, ascending.
-    #[must_use]
-    pub fn finish_values(self, values_max: usize) -> (FoundTags, Vec<Range<u64>>) {
+    fn into_values(self, values_max: usize) -> FoundTags {
         let mut tags = TagSets::new(0, values_max);
         for value in self.pipelines.into_iter().flat_map(PipelineSums::into_label_values) {
             tags.insert_value(value);
         }
-        (tags.into_found(), self.gaps.finish())
-    }
-}
-
-impl Selection<'_> {
-    /// Whether unknown values make a period a gap. With shorter periods, less would have to be scanned.
-    #[must_use]
-    pub fn depends_on_unknown(&self) -> bool {
-        self.periods.iter().any(|period| period.verdict == Verdict::Unknown)
+        tags.into_found()
     }
 }

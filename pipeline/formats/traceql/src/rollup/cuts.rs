@@ -52,7 +52,8 @@ impl Cuts {
     }
 
     /// The interval that counts all of a time.
-    pub(super) fn interval(&self, time: &Range<u64>) -> Option<u32> {
+    #[must_use]
+    pub fn interval(&self, time: &Range<u64>) -> Option<u32> {
         let interval = self.grid.interval(time.start)?;
         let end = self.range.end.min(self.grid.timestamp(interval));
         (self.range.start <= time.start && time.end <= end).then_some(interval)

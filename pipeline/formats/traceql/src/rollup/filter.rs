@@ -3,7 +3,7 @@
 //! for that pipeline.
 //! Tuples that agree in the dimensions of the query form a group. Groups that differ only in labels are tested once.
 
-use std::collections::BTreeSet;
+use std::cell::RefCell;
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
@@ -13,156 +13,118 @@ use vivace_model::WorkMeter;
 use super::TupleValue;
 use super::tuples::{Column, Groups, Tuples};
 use crate::ast::Attribute;
-use crate::eval::Node;
+use crate::eval::{Leaf, LeafTest, Node, TextTest};
 use crate::select::{RangeFilter, Selector, SelectorStage, Spansets};
 use crate::spans::GivenValues;
-use crate::{EvalError, LabelKey, Lists, PlanKind, ScanPlan, Spans, Values};
+use crate::{EvalError, LabelKey, Lists, PlanKind, RollupNeeds, ScanPlan, Spans, Values};
 
-/// The filters of a search, for rollups with certain dimensions.
+/// The filters of a search, for rollups whose dimensions are the attributes that it needs.
 #[derive(Debug)]
 pub(super) struct TupleFilter {
     plan: Arc<ScanPlan>,
-    /// The attributes that the query names, with their positions in a tuple.
-    named: Vec<(Attribute, usize)>,
-    /// For each pipeline: the indexes in `named` of its own attributes.
-    named_by_pipeline: Vec<Vec<usize>>,
-    /// The indexes in `named` of the attributes that a filter tests.
-    tested: BTreeSet<usize>,
+    needs: RollupNeeds,
     needs_weights: bool,
 }
 
-/// Whether the spans of a tuple match. Of several tuples, the greatest decides.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Verdict {
-    NoMatch,
-    Match,
-    /// They may match, or their series is unknown. Only a scan can count them.
-    Unknown,
-}
-
-/// The tuples of a rollup that a search selects.
+/// The tuples of a rollup that some pipelines select.
 #[derive(Debug)]
 pub(super) struct Matches {
     pub(super) groups: Groups,
-    /// One for each group.
-    verdicts: Vec<Verdict>,
-    /// For each pipeline: the groups that it selects.
+    /// For each group: whether only a scan can count it, because it may match, or its series is unknown.
+    unknown: Vec<bool>,
+    /// For each of the pipelines: the groups that it selects.
     pub(super) by_pipeline: Vec<Vec<u32>>,
 }
 
 impl TupleFilter {
-    /// None if the search names an attribute that is no dimension.
-    pub(super) fn new(plan: &Arc<ScanPlan>, dimensions: &[Attribute], needs_weights: bool) -> Option<Self> {
-        let needs = plan.rollup_needs()?;
+    pub(super) fn new(plan: &Arc<ScanPlan>, needs: RollupNeeds, needs_weights: bool) -> Self {
+        Self { plan: Arc::clone(plan), needs, needs_weights }
+    }
 
-        let mut named = Vec::new();
-        for attribute in &needs.attributes {
-            named.push((attribute.clone(), attribute.position_in(dimensions)?));
-        }
-        Some(Self {
-            plan: Arc::clone(plan),
-            named,
-            named_by_pipeline: needs.by_pipeline.clone(),
-            tested: needs.tested.clone(),
-            needs_weights,
+    /// False only if a pipeline selects no span that has these values.
+    pub(super) fn may_select(&self, pipeline: usize, values: &[(Attribute, LabelKey)]) -> bool {
+        may_pass(&self.plan.selectors()[pipeline], &|leaf| {
+            let known = values.iter().find(|(attribute, _)| attribute.is_same_as(&leaf.attribute));
+            known.is_none_or(|(_, value)| leaf.test.passes(value.value().as_slice()))
         })
     }
 
-    /// The positions of the dimensions that the query names.
-    pub(super) fn positions(&self) -> impl Iterator<Item = usize> {
-        self.named.iter().map(|(_, position)| *position)
+    /// The services that a pipeline names, if it selects nothing unless one of them is that of the span.
+    pub(super) fn services(&self, pipeline: usize) -> Option<Vec<&str>> {
+        let names = RefCell::new(Vec::new());
+        let selects_others = may_pass(&self.plan.selectors()[pipeline], &|leaf| {
+            let name = required_service(leaf);
+            names.borrow_mut().extend(name);
+            name.is_none()
+        });
+        (!selects_others).then(|| names.into_inner())
     }
 
     /// # Errors
     /// [`EvalError`] if the tuples lack a dimension, a filter fails, or the budget is over.
-    pub(super) fn apply(&self, tuples: &Tuples) -> Result<Matches, EvalError> {
-        let columns = self.columns_of(tuples)?;
-        let groups = Groups::by(columns.iter().copied(), tuples.len());
-        let mut verdicts = vec![Verdict::NoMatch; groups.first_tuples.len()];
+    pub(super) fn apply(&self, tuples: &Tuples, pipelines: &[usize]) -> Result<Matches, EvalError> {
+        let dimensions = self.needs.attributes.len();
+        if tuples.columns().len() != dimensions + 1 {
+            return Err(EvalError::Batch("a rollup lacks a dimension of the query".into()));
+        }
+        let columns = &tuples.columns()[..dimensions + usize::from(self.needs_weights)];
+        let groups = Groups::by(columns.iter().map(Arc::as_ref), tuples.len());
 
         let meter = self.plan.budget().meter();
-        let has_unknown = self.has_unknown(&columns);
-        let mut known_groups = Vec::new();
-        for (group, &tuple) in (0_u32..).zip(&groups.first_tuples) {
-            if has_unknown && self.depends_on_unknown(&columns, tuple, &meter)? {
-                verdicts[group as usize] = Verdict::Unknown;
-            } else {
-                known_groups.push(group);
-            }
+        let mut unknown = vec![false; groups.first_tuples.len()];
+        for &pipeline in pipelines {
+            self.mark_unknown(pipeline, columns, &groups.first_tuples, &mut unknown, &meter)?;
         }
 
-        let tested = Groups::by(self.tested.iter().map(|index| columns[*index]), tuples.len());
+        let tested = Groups::by(self.needs.tested.iter().map(|index| &*columns[*index]), tuples.len());
         let tested_as = |group: u32| tested.of_tuple[groups.first_tuples[group as usize] as usize] as usize;
 
         let mut by_pipeline = Vec::new();
-        for passes in self.test(&columns, &tested.first_tuples)? {
-            let selected: Vec<u32> =
-                known_groups.iter().copied().filter(|group| passes[tested_as(*group)]).collect();
-            for &group in &selected {
-                verdicts[group as usize] = Verdict::Match;
-            }
-            by_pipeline.push(selected);
+        for passes in self.test(pipelines, columns, &tested.first_tuples)? {
+            let all_groups = 0..groups.first_tuples.len() as u32;
+            by_pipeline.push(all_groups.filter(|group| passes[tested_as(*group)]).collect());
         }
-
-        Ok(Matches { groups, verdicts, by_pipeline })
+        Ok(Matches { groups, unknown, by_pipeline })
     }
 
-    /// The columns of the named attributes, and then that of the weights if they are needed.
-    fn columns_of<'a>(&self, tuples: &'a Tuples) -> Result<Vec<&'a Column>, EvalError> {
-        let lacks_dimension = || EvalError::Batch("a rollup lacks a dimension of the query".into());
-        let (weights, dimensions) = tuples.columns().split_last().ok_or_else(lacks_dimension)?;
-
-        let mut columns: Vec<&Column> = Vec::new();
-        for position in self.positions() {
-            columns.push(dimensions.get(position).ok_or_else(lacks_dimension)?);
-        }
-        if self.needs_weights {
-            columns.push(weights);
-        }
-        Ok(columns)
-    }
-
-    /// Most rollups know all values, so that no tuple has to be checked.
-    fn has_unknown(&self, columns: &[&Column]) -> bool {
-        let (named, weights) = columns.split_at(self.named.len());
-        let is_known = |(index, column): (usize, &&Column)| {
-            column.values().iter().all(|value| self.is_known(index, value.as_ref()))
-        };
-
-        !named.iter().enumerate().all(is_known)
-            || weights.iter().any(|column| column.values().contains(&None))
-    }
-
-    /// Whether a pipeline may select the tuple, and does not know a value that it needs. If not, each pipeline can
-    /// take an unknown value as absent.
-    fn depends_on_unknown(
+    /// Marks the tuples that a pipeline may select, and of which it does not know a value that it needs. In the others
+    /// it can take an unknown value as absent.
+    fn mark_unknown(
         &self,
-        columns: &[&Column],
-        tuple: u32,
+        pipeline: usize,
+        columns: &[Arc<Column>],
+        tuples: &[u32],
+        unknown: &mut [bool],
         meter: &WorkMeter,
-    ) -> Result<bool, EvalError> {
-        let weights = &columns[self.named.len()..];
-        let has_weight = weights.iter().all(|column| column.value(tuple).is_some());
+    ) -> Result<(), EvalError> {
+        // Most rollups know all values, so that no tuple has to be checked.
+        let mut doubtful = self.needs.by_pipeline[pipeline].clone();
+        doubtful.extend(self.needs.attributes.len()..columns.len());
+        doubtful.retain(|index| {
+            columns[*index].values().iter().any(|value| !self.is_known(*index, value.as_ref()))
+        });
 
-        for (selector, own) in self.plan.selectors().iter().zip(&self.named_by_pipeline) {
-            if has_weight && own.iter().all(|index| self.is_known(*index, columns[*index].value(tuple))) {
+        for (&tuple, is_unknown) in tuples.iter().zip(unknown) {
+            if doubtful.iter().all(|index| self.is_known(*index, columns[*index].value(tuple))) {
                 continue;
             }
 
             meter.check()?;
-            if (PartlyKnown { named: &self.named, columns, tuple }).may_pass(selector) {
-                return Ok(true);
-            }
+            *is_unknown |= may_pass(&self.plan.selectors()[pipeline], &|leaf| {
+                let index = leaf.attribute.position_in(&self.needs.attributes);
+                let value = index.and_then(|index| columns[index].value(tuple)?.plain());
+                value.is_none_or(|value| leaf.test.passes(value.value().as_slice()))
+            });
         }
-        Ok(false)
+        Ok(())
     }
 
-    /// Whether this value of the attribute at an index of `named` tells what a scan would find.
+    /// Whether this value of the column at an index tells what a scan would find.
     fn is_known(&self, index: usize, value: Option<&TupleValue>) -> bool {
         // A lookup returns a string that was sent empty, but not one that is missing. Rollups have both as empty.
         if let PlanKind::TagValues { attribute, .. } = self.plan.kind()
             && attribute.target.always_text()
-            && self.named[index].0.target == attribute.target
+            && self.needs.attributes[index].target == attribute.target
             && matches!(value, Some(TupleValue::Plain(LabelKey::Text(text))) if text.is_empty())
         {
             return false;
@@ -171,17 +133,24 @@ impl TupleFilter {
         value.is_some()
     }
 
-    /// For each pipeline: whether each of the tuples passes its filters. An unknown value counts as absent.
-    fn test(&self, columns: &[&Column], tuples: &[u32]) -> Result<Vec<Vec<bool>>, EvalError> {
-        let given = TuplesAsRows { named: &self.named, columns, tuples };
+    /// For each of the pipelines: whether each of the tuples passes its filters. An unknown value counts as absent.
+    fn test(
+        &self,
+        pipelines: &[usize],
+        columns: &[Arc<Column>],
+        tuples: &[u32],
+    ) -> Result<Vec<Vec<bool>>, EvalError> {
+        let given = TuplesAsRows { named: &self.needs.attributes, columns, tuples };
         let no_batch = RecordBatch::new_empty(Arc::new(Schema::empty()));
         let meter = self.plan.budget().meter();
         let spans = Spans::without_traces(&no_batch).with_given(&given).metered(&meter);
 
         let mut by_pipeline: Vec<Vec<bool>> = Vec::new();
-        for selector in self.plan.selectors().iter() {
+        for &pipeline in pipelines {
             meter.check()?;
-            if let Some(previous) = by_pipeline.last().filter(|_| selector.repeats) {
+            let selector = &self.plan.selectors()[pipeline];
+            let repeats = selector.repeats && pipelines.contains(&(pipeline - 1));
+            if let Some(previous) = by_pipeline.last().filter(|_| repeats) {
                 by_pipeline.push(previous.clone());
                 continue;
             }
@@ -197,17 +166,17 @@ impl TupleFilter {
 }
 
 impl Matches {
-    pub(super) fn verdict(&self, tuple: u32) -> Verdict {
-        self.verdicts[self.groups.of_tuple[tuple as usize] as usize]
+    pub(super) fn is_unknown(&self, tuple: u32) -> bool {
+        self.unknown[self.groups.of_tuple[tuple as usize] as usize]
     }
 }
 
 /// Some tuples, in place of the spans of a batch.
 #[derive(Debug)]
 struct TuplesAsRows<'a> {
-    named: &'a [(Attribute, usize)],
+    named: &'a [Attribute],
     /// One for each of `named`.
-    columns: &'a [&'a Column],
+    columns: &'a [Arc<Column>],
     tuples: &'a [u32],
 }
 
@@ -217,7 +186,7 @@ impl GivenValues for TuplesAsRows<'_> {
     }
 
     fn values(&self, attribute: &Attribute, lists: Lists) -> Result<Option<Values<'_>>, EvalError> {
-        let Some(index) = index_of(attribute, self.named) else { return Ok(None) };
+        let Some(index) = attribute.position_in(self.named) else { return Ok(None) };
 
         // A filter often names the keys of several conventions, of which the spans have only one.
         if self.columns[index].values() == [Some(TupleValue::NIL)] {
@@ -234,50 +203,37 @@ impl GivenValues for TuplesAsRows<'_> {
     }
 }
 
-fn index_of(attribute: &Attribute, named: &[(Attribute, usize)]) -> Option<usize> {
-    named.iter().position(|(other, _)| other.is_same_as(attribute))
+/// The name that a test requires of the service.
+fn required_service(leaf: &Leaf) -> Option<&str> {
+    let LeafTest::Values { predicate, invert: false, .. } = &leaf.test else { return None };
+    let Some(TextTest::Equal(name)) = &predicate.texts else { return None };
+    leaf.attribute.is_same_as(&Attribute::service()).then_some(&**name)
 }
 
-/// A tuple with an unknown value. Its methods return false only if no value in that place could pass.
-struct PartlyKnown<'a> {
-    named: &'a [(Attribute, usize)],
-    /// One for each of `named`.
-    columns: &'a [&'a Column],
-    tuple: u32,
+/// Whether a span may be selected, given which tests it may pass.
+fn may_pass<'a>(selector: &'a Selector, test: &dyn Fn(&'a Leaf) -> bool) -> bool {
+    selector.stages().iter().all(|stage| match stage {
+        SelectorStage::Spansets(spansets) => may_be_among(spansets, test),
+        _ => true,
+    })
 }
 
-impl PartlyKnown<'_> {
-    fn may_pass(&self, selector: &Selector) -> bool {
-        selector.stages().iter().all(|stage| match stage {
-            SelectorStage::Spansets(spansets) => self.may_be_among(spansets),
-            _ => true,
-        })
+fn may_be_among<'a>(spansets: &'a Spansets, test: &dyn Fn(&'a Leaf) -> bool) -> bool {
+    match spansets {
+        Spansets::Filter(node) => may_meet(node, test),
+        Spansets::Or(left, right) => may_be_among(left, test) || may_be_among(right, test),
+        Spansets::Pipeline(selector) => may_pass(selector, test),
+        Spansets::And(..) | Spansets::Structural { .. } => true,
     }
+}
 
-    fn may_be_among(&self, spansets: &Spansets) -> bool {
-        match spansets {
-            Spansets::Filter(node) => self.may_meet(node),
-            Spansets::Or(left, right) => self.may_be_among(left) || self.may_be_among(right),
-            Spansets::Pipeline(selector) => self.may_pass(selector),
-            Spansets::And(..) | Spansets::Structural { .. } => true,
-        }
-    }
-
-    /// Compiled conditions have no negations, so it is safe to take each doubtful one as met.
-    fn may_meet(&self, node: &Node) -> bool {
-        match node {
-            Node::Constant(is_met) => *is_met,
-            Node::Leaf(leaf) => {
-                self.value(&leaf.attribute).is_none_or(|value| leaf.test.passes(value.value().as_slice()))
-            }
-            Node::All(nodes) => nodes.iter().all(|node| self.may_meet(node)),
-            Node::Any(nodes) => nodes.iter().any(|node| self.may_meet(node)),
-            Node::Computed(..) | Node::Pair { .. } | Node::Record(..) => true,
-        }
-    }
-
-    /// None for a list, too.
-    fn value(&self, attribute: &Attribute) -> Option<&LabelKey> {
-        self.columns[index_of(attribute, self.named)?].value(self.tuple)?.plain()
+/// Compiled conditions have no negations, so it is safe to take each doubtful one as met.
+fn may_meet<'a>(node: &'a Node, test: &dyn Fn(&'a Leaf) -> bool) -> bool {
+    match node {
+        Node::Constant(is_met) => *is_met,
+        Node::Leaf(leaf) => test(leaf),
+        Node::All(nodes) => nodes.iter().all(|node| may_meet(node, test)),
+        Node::Any(nodes) => nodes.iter().any(|node| may_meet(node, test)),
+        Node::Computed(..) | Node::Pair { .. } | Node::Record(..) => true,
     }
 }

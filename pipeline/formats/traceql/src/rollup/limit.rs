@@ -11,10 +11,9 @@ use hashbrown::HashMap;
 use super::tuples::{Column, Groups, Tuples};
 use super::{Rollup, TupleValue};
 
-/// The budget of a service, in tuples.
-const SERVICE_TUPLES_MAX: usize = 4096;
-/// If all services together have more tuples, the budget of each shrinks, but not below the minimum.
-const ROLLUP_TUPLES_MAX: usize = 128 << 10;
+/// A service may have one of this many shares of all tuples.
+const SERVICE_SHARES: usize = 32;
+/// The least budget of a service, in tuples. Budgets shrink towards it while all services together have too many.
 const SERVICE_TUPLES_MIN: usize = 64;
 /// A value counts as one more tuple for every this many bytes.
 const TUPLE_BYTES: usize = 256;
@@ -30,9 +29,9 @@ struct Service {
 
 /// The tuples of a rollup after one step towards its budget, still at their indexes; none if no step is left to take.
 /// In each service that exceeds its budget, the rarer half of the values of one dimension becomes unknown.
-pub(super) fn without_rarest_values(rollup: &Rollup) -> Option<Tuples> {
+pub(super) fn without_rarest_values(rollup: &Rollup, tuples_max: usize) -> Option<Tuples> {
     let tuples = &rollup.tuples;
-    let oversized = oversized_services(tuples);
+    let oversized = oversized_services(tuples, tuples_max);
     if oversized.is_empty() {
         return None;
     }
@@ -58,7 +57,7 @@ pub(super) fn without_rarest_values(rollup: &Rollup) -> Option<Tuples> {
     }))
 }
 
-fn oversized_services(tuples: &Tuples) -> Vec<Service> {
+fn oversized_services(tuples: &Tuples, tuples_max: usize) -> Vec<Service> {
     let Some(names) = tuples.columns().first() else { return Vec::new() };
 
     let mut services = vec![Service::default(); names.values().len()];
@@ -69,8 +68,8 @@ fn oversized_services(tuples: &Tuples) -> Vec<Service> {
     }
 
     let total_within = |budget: usize| services.iter().map(|service| service.size.min(budget)).sum::<usize>();
-    let mut budget = SERVICE_TUPLES_MAX;
-    while budget > SERVICE_TUPLES_MIN && total_within(budget) > ROLLUP_TUPLES_MAX {
+    let mut budget = SERVICE_TUPLES_MIN.max(tuples_max / SERVICE_SHARES);
+    while budget > SERVICE_TUPLES_MIN && total_within(budget) > tuples_max {
         budget /= 2;
     }
 

@@ -1,8 +1,5 @@
-//! Adds up rollups of one hour, into longer periods and fewer dimensions if asked, and divides them by tuple.
+//! Adds up rollups, into longer periods if asked, and divides them.
 //! Owns: which exemplars a rollup keeps.
-
-use std::collections::BTreeMap;
-use std::ops::Range;
 
 use super::bins::Bins;
 use super::tuples::Tuples;
@@ -13,9 +10,10 @@ use crate::collect::series::exemplars::rank_of;
 const TUPLE_EXEMPLARS: usize = 256;
 /// Of very many tuples, one in this many keeps an exemplar.
 const TUPLES_PER_EXEMPLAR: usize = 16;
-/// A busy hour keeps further exemplars, so that each step of a graph has some.
-const SPANS_PER_FURTHER_EXEMPLAR: u64 = 1024;
-const FURTHER_EXEMPLARS_PER_PERIOD_MAX: usize = 4;
+/// Further exemplars give each step of a graph some: one for this many cells, if they have this many spans.
+const CELLS_PER_FURTHER_EXEMPLAR: usize = 4;
+const SPANS_PER_FURTHER_EXEMPLAR: u64 = 4096;
+const FURTHER_EXEMPLARS_MIN: usize = 32;
 
 /// A cell of a part, and the cell of the sum to which it is added.
 #[derive(Clone, Copy)]
@@ -27,27 +25,30 @@ struct Summand {
 }
 
 impl Rollup {
-    /// Adds up rollups of one hour whose shapes [cover](Shape::covers) `shape`. If a service then has too many tuples,
-    /// its rarest values become unknown.
+    /// Adds up rollups that have the same dimensions, and periods that divide the new one.
     #[must_use]
-    pub fn merge(parts: &[&Self], shape: Shape) -> Self {
-        let mut sum = Self::add_up(parts, shape);
-        while let Some(tuples) = limit::without_rarest_values(&sum) {
-            sum = Self::add_up(&[&Self { tuples, ..sum }], shape);
-        }
-
-        sum.thin_exemplars();
-        sum
+    pub fn merge(parts: &[Self], shape: Shape) -> Self {
+        Self::add_up(parts, shape.period).limited(shape)
     }
 
-    /// The spans of the tuples for which `is_kept` holds. It keeps all periods, even those that are left empty.
+    /// If a service has too many tuples, its rarest values become unknown.
+    pub(super) fn limited(mut self, shape: Shape) -> Self {
+        while let Some(tuples) = limit::without_rarest_values(&self, shape.tuples_max) {
+            self = Self::add_up(&[Self { tuples, ..self }], shape.period);
+        }
+
+        self.thin_exemplars();
+        self
+    }
+
+    /// The cells for whose tuple and period `is_kept` holds. Nothing remains of the values of the others.
     #[must_use]
-    pub fn of_tuples(&self, is_kept: impl Fn(u32) -> bool) -> Self {
-        let mut part = Self { periods: self.periods.clone(), ..Self::default() };
+    pub fn filter(&self, is_kept: impl Fn(u32, u32) -> bool) -> Self {
+        let mut part = Self { period: self.period, ..Self::default() };
 
         let mut kept_tuples = Vec::new();
         for (index, cell) in self.cells.iter().enumerate() {
-            if !is_kept(cell.tuple) {
+            if !is_kept(cell.tuple, cell.period) {
                 continue;
             }
             if kept_tuples.last() != Some(&cell.tuple) {
@@ -61,7 +62,9 @@ impl Rollup {
         }
 
         for exemplar in &self.exemplars {
-            if let Ok(tuple) = kept_tuples.binary_search(&exemplar.tuple) {
+            if is_kept(exemplar.tuple, self.period_at(exemplar.start))
+                && let Ok(tuple) = kept_tuples.binary_search(&exemplar.tuple)
+            {
                 part.exemplars.push(TupleExemplar { tuple: tuple as u32, ..*exemplar });
             }
         }
@@ -70,20 +73,19 @@ impl Rollup {
         part
     }
 
-    fn add_up(parts: &[&Self], shape: Shape) -> Self {
+    fn add_up(parts: &[Self], period: u64) -> Self {
         let tuples_of_parts: Vec<&Tuples> = parts.iter().map(|part| &part.tuples).collect();
-        let (tuples, new_tuples) = Tuples::concat(&tuples_of_parts, shape.dimensions).distinct();
-        let mut sum = Self { tuples, periods: longer_periods(parts, shape.period), ..Self::default() };
+        let (tuples, new_tuples) = Tuples::concat(&tuples_of_parts).distinct();
+        let mut sum = Self { tuples, period, ..Self::default() };
 
         let mut summands = Vec::with_capacity(parts.iter().map(|part| part.cells.len()).sum());
         let mut first_tuple = 0;
         for (number, part) in (0..).zip(parts) {
             let new_tuple = |tuple: u32| new_tuples[first_tuple + tuple as usize];
-            let new_periods: Vec<u32> =
-                part.periods.iter().map(|period| sum.period_at(period.start)).collect();
+            let periods_per_period = (period / part.period) as u32;
 
             for (index, cell) in (0..).zip(&part.cells) {
-                let target = (new_tuple(cell.tuple), new_periods[cell.period as usize]);
+                let target = (new_tuple(cell.tuple), cell.period / periods_per_period);
                 summands.push(Summand { target, part: number, cell: index });
             }
             for exemplar in &part.exemplars {
@@ -104,9 +106,7 @@ impl Rollup {
             let cell = Cell { tuple, period, count: counts.sum() };
 
             sum.cells.push(cell);
-            if shape.durations {
-                sum.add_up_durations(parts, summands, cell, &mut bins);
-            }
+            sum.add_up_durations(parts, summands, cell, &mut bins);
         }
 
         sum.cells.shrink_to_fit();
@@ -116,18 +116,18 @@ impl Rollup {
     }
 
     /// Appends the durations of a cell.
-    fn add_up_durations(&mut self, parts: &[&Self], summands: &[Summand], cell: Cell, bins: &mut Bins) {
+    fn add_up_durations(&mut self, parts: &[Self], summands: &[Summand], cell: Cell, bins: &mut Bins) {
         if let [only] = summands {
-            let part = parts[only.part as usize];
+            let part = &parts[only.part as usize];
             return self.copy_durations(part, &part.durations[only.cell as usize]);
         }
 
         let mut sum = Durations::NONE;
         for summand in summands {
-            let part = parts[summand.part as usize];
+            let part = &parts[summand.part as usize];
             let durations = &part.durations[summand.cell as usize];
 
-            sum.include(durations.sum, durations.min, durations.max);
+            sum.include(durations);
             if cell.has_sketch() {
                 bins.add_cell(part, summand.cell as usize);
             }
@@ -148,7 +148,8 @@ impl Rollup {
     fn thin_exemplars(&mut self) {
         let mut firsts_left = TUPLE_EXEMPLARS.max(self.tuples.len() / TUPLES_PER_EXEMPLAR);
         let further_by_spans = (self.spans() / SPANS_PER_FURTHER_EXEMPLAR) as usize;
-        let mut further_left = further_by_spans.min(self.periods.len() * FURTHER_EXEMPLARS_PER_PERIOD_MAX);
+        let mut further_left =
+            further_by_spans.min(self.cells.len() / CELLS_PER_FURTHER_EXEMPLAR).max(FURTHER_EXEMPLARS_MIN);
 
         self.exemplars.sort_unstable_by_key(|exemplar| (rank_of(exemplar.start), exemplar.span_id));
 
@@ -163,15 +164,4 @@ impl Rollup {
         });
         self.exemplars.shrink_to_fit();
     }
-}
-
-/// Joins the periods of the parts into periods of this length.
-fn longer_periods(parts: &[&Rollup], length: u64) -> Vec<Range<u64>> {
-    let mut by_number = BTreeMap::new();
-    for period in parts.iter().flat_map(|part| &part.periods) {
-        let joined = by_number.entry(period.start / length).or_insert_with(|| period.clone());
-        joined.start = joined.start.min(period.start);
-        joined.end = joined.end.max(period.end);
-    }
-    by_number.into_values().collect()
 }

@@ -1,6 +1,7 @@
 //! Adds up the cells that one metrics pipeline selects, into the partial series that a scan would return.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use ahash::RandomState;
 use hashbrown::HashMap;
@@ -10,8 +11,8 @@ use vivace_proto::internal::{Exemplar, PartialSeries};
 use super::bins::{self, Bins};
 use super::sketch_sum::SketchSum;
 use super::tuples::{Groups, Tuples};
-use super::{Rollup, TupleExemplar, TupleValue};
-use crate::ast::{Attribute, MetricsFunction};
+use super::{Cuts, Detail, Rollup, TupleExemplar, TupleValue};
+use crate::ast::{Attribute, Intrinsic, MetricsFunction, Target};
 use crate::collect::series::exemplars::Exemplars;
 use crate::collect::series::interval_table::Fold;
 use crate::collect::series::measure::Measure;
@@ -32,6 +33,8 @@ pub(super) struct PipelineSums {
     /// A series has a list as one label. A lookup of values finds each of its elements.
     lists: Lists,
     output: Output,
+    /// Whether its sums are of self times, and not of durations.
+    sums_self_times: bool,
     /// Whether a span counts for its weight, in millionths.
     extrapolates: bool,
     has_sampled_spans: bool,
@@ -73,6 +76,32 @@ struct Step {
     sketch: SketchSum,
 }
 
+/// The interval of each period that counts.
+#[derive(Debug)]
+pub(super) struct Intervals {
+    first_period: u32,
+    by_period: Vec<Option<u32>>,
+}
+
+impl Intervals {
+    /// `periods` has a part of each, ascending.
+    pub(super) fn new(rollup: &Rollup, periods: &[Range<u64>], cuts: &Cuts) -> Self {
+        let first_period = periods.first().map_or(0, |time| rollup.period_at(time.start));
+
+        let mut by_period = Vec::new();
+        for time in periods {
+            by_period.resize((rollup.period_at(time.start) - first_period) as usize, None);
+            by_period.push(cuts.interval(time));
+        }
+        Self { first_period, by_period }
+    }
+
+    #[inline]
+    pub(super) fn of(&self, period: u32) -> Option<u32> {
+        *self.by_period.get(period.wrapping_sub(self.first_period) as usize)?
+    }
+}
+
 impl PipelineSums {
     /// One for each pipeline of a search. None if it is of another kind, or if a label is no dimension.
     pub(super) fn of_search(kind: &PlanKind, dimensions: &[Attribute]) -> Option<Vec<Self>> {
@@ -88,8 +117,10 @@ impl PipelineSums {
                 ..
             } => {
                 let of_pipeline = |(function, by): &(MetricsFunction, Vec<Attribute>)| {
+                    let measured = function.attribute().map(|attribute| &attribute.target);
                     Some(Self {
                         output: Output::of(function, *sketches, *packs_sketches),
+                        sums_self_times: measured == Some(&Target::Intrinsic(Intrinsic::SelfTime)),
                         extrapolates: ratios.is_some(),
                         series_max: series_limit(*series_max),
                         exemplars: Exemplars::new(grid.intervals, *exemplars_max),
@@ -113,6 +144,7 @@ impl PipelineSums {
             by: labels.iter().map(with_position).collect::<Option<_>>()?,
             lists: Lists::Whole,
             output: Output::Folded(Fold::Count),
+            sums_self_times: false,
             extrapolates: false,
             has_sampled_spans: false,
             numbers: HashMap::default(),
@@ -124,13 +156,21 @@ impl PipelineSums {
         })
     }
 
-    /// Adds the tuples of the `selected` groups. `intervals` has the interval of each period that counts.
+    pub(super) const fn detail(&self) -> Detail {
+        match self.output {
+            Output::Folded(Fold::Count) => Detail::Counts,
+            Output::Folded(_) => Detail::Durations,
+            Output::Sketches { .. } | Output::Buckets => Detail::Sketches,
+        }
+    }
+
+    /// Adds the tuples of the `selected` groups.
     pub(super) fn add(
         &mut self,
         rollup: &Rollup,
         groups: &Groups,
         selected: &[u32],
-        intervals: &[Option<u32>],
+        intervals: &Intervals,
     ) -> Result<(), EvalError> {
         if self.output != Output::Folded(Fold::Count) && rollup.durations.len() != rollup.cells.len() {
             return Err(EvalError::Batch("a rollup lacks its durations".into()));
@@ -160,8 +200,7 @@ impl PipelineSums {
         // The cells of a tuple follow each other, and often count in the same step.
         let mut step = 0;
         for (index, cell) in rollup.cells.iter().enumerate() {
-            let Some((interval, labels)) =
-                intervals[cell.period as usize].zip(labels_if_selected(cell.tuple))
+            let Some((interval, labels)) = intervals.of(cell.period).zip(labels_if_selected(cell.tuple))
             else {
                 continue;
             };
@@ -182,7 +221,7 @@ impl PipelineSums {
         for exemplar in &rollup.exemplars {
             if let Some(series) =
                 labels_if_selected(exemplar.tuple).and_then(|labels| series_by_labels[labels])
-                && let Some(interval) = intervals[rollup.period_at(exemplar.start) as usize]
+                && let Some(interval) = intervals.of(rollup.period_at(exemplar.start))
             {
                 self.offer_exemplar(series, interval, exemplar);
             }
@@ -228,11 +267,13 @@ impl PipelineSums {
         Ok(number)
     }
 
-    /// The position of an interval among the steps of a series. It may be the `likely` one.
+    /// The position of an interval among the steps of a series. It may be the `likely` one, or the next.
     fn step_of(&mut self, series: u32, interval: u32, likely: usize) -> usize {
         let steps = &mut self.series[series as usize].steps;
-        if steps.get(likely).is_some_and(|step| step.interval == interval) {
-            return likely;
+        for position in [likely, likely + 1] {
+            if steps.get(position).is_some_and(|step| step.interval == interval) {
+                return position;
+            }
         }
 
         steps.binary_search_by_key(&interval, |step| step.interval).unwrap_or_else(|position| {
@@ -255,7 +296,10 @@ impl PipelineSums {
         let durations = || &rollup.durations[index];
         match self.output {
             Output::Folded(Fold::Count) => {}
-            Output::Folded(Fold::Sum) => step.value += durations().sum * weight.map_or(1.0, Weight::as_f64),
+            Output::Folded(Fold::Sum) => {
+                let sum = if self.sums_self_times { durations().self_sum } else { durations().sum };
+                step.value += sum * weight.map_or(1.0, Weight::as_f64);
+            }
             Output::Folded(Fold::Min) => step.value = step.value.min(durations().min as f64),
             Output::Folded(Fold::Max) => step.value = step.value.max(durations().max as f64),
             Output::Sketches { .. } | Output::Buckets => {
@@ -273,6 +317,8 @@ impl PipelineSums {
 
         let value = match self.output {
             Output::Folded(Fold::Count) => f64::NAN,
+            // An exemplar has no self time. Without a value it is drawn on its series.
+            Output::Folded(_) if self.sums_self_times => f64::NAN,
             Output::Folded(_) => span.duration as f64,
             Output::Sketches { .. } | Output::Buckets => buckets::TIME_MIN.max(span.duration as f64),
         };

@@ -116,26 +116,39 @@ impl Tuples {
         (self.select(&groups.first_tuples), groups.of_tuple)
     }
 
-    /// The tuples of all parts, one part after the other, with only their first dimensions.
-    pub(super) fn concat(parts: &[&Self], dimensions: usize) -> Self {
-        let parts: Vec<&Self> = parts.iter().copied().filter(|part| !part.is_empty()).collect();
-        let column_at = |position_in: &dyn Fn(&Self) -> usize| {
-            let columns: Vec<_> =
-                parts.iter().map(|part| (&*part.columns[position_in(part)], part.len)).collect();
-            Arc::new(Column::concat(&columns))
-        };
+    /// For each tuple: a key by which those with equal first values sort together, which compresses best.
+    pub(super) fn sort_keys(&self) -> Vec<u64> {
+        let mut keys = vec![0; self.len];
+        let mut possible_keys = 1_u64;
 
-        let mut columns: Vec<Arc<Column>> = Vec::with_capacity(dimensions + 1);
-        for position in 0..dimensions {
+        for (_, column) in self.distinct_columns() {
+            let Some(more_keys) = possible_keys.checked_mul(column.values.len() as u64) else { break };
+            column.append_digits(&mut keys);
+            possible_keys = more_keys;
+        }
+        keys
+    }
+
+    /// The tuples of all parts, one part after the other. They must have the same dimensions.
+    pub(super) fn concat(parts: &[&Self]) -> Self {
+        let parts: Vec<&Self> = parts.iter().copied().filter(|part| !part.is_empty()).collect();
+        let Some(first) = parts.first() else { return Self::default() };
+
+        let mut columns: Vec<Arc<Column>> = Vec::with_capacity(first.columns.len());
+        for (position, of_first) in first.columns.iter().enumerate() {
+            let is_constant =
+                of_first.is_constant() && parts.iter().all(|part| part.columns[position] == *of_first);
             let column = match columns.last() {
                 Some(previous) if parts.iter().all(|part| part.repeats(position)) => Arc::clone(previous),
-                _ => column_at(&|_| position),
+                _ if is_constant => Arc::clone(of_first),
+                _ => {
+                    let of_parts: Vec<_> =
+                        parts.iter().map(|part| (&*part.columns[position], part.len)).collect();
+                    Arc::new(Column::concat(&of_parts))
+                }
             };
             columns.push(column);
         }
-
-        let weights = column_at(&|part| part.columns.len() - 1);
-        columns.push(weights);
         Self::of_columns(parts.iter().map(|part| part.len).sum(), columns)
     }
 }
@@ -192,7 +205,8 @@ impl Column {
     }
 
     /// The value of a tuple; none if it is unknown.
-    pub(super) fn value(&self, tuple: u32) -> Option<&TupleValue> {
+    #[must_use]
+    pub fn value(&self, tuple: u32) -> Option<&TupleValue> {
         self.values[self.code(tuple) as usize].as_ref()
     }
 
@@ -202,6 +216,13 @@ impl Column {
             + size_of_val(self.values.as_slice())
             + size_of_val(self.codes.as_slice())
             + text_bytes
+    }
+
+    /// Appends the code of each tuple to its key, as one more digit. The keys must have room for it.
+    fn append_digits(&self, keys: &mut [u64]) {
+        for (key, code) in keys.iter_mut().zip(&self.codes) {
+            *key = *key * self.values.len() as u64 + u64::from(*code);
+        }
     }
 
     /// The column of these tuples. It keeps only their values.
@@ -275,9 +296,7 @@ impl Groups {
                 keys = groups.of_tuple.into_iter().map(u64::from).collect();
             }
 
-            for (key, code) in keys.iter_mut().zip(&column.codes) {
-                *key = *key * radix + u64::from(*code);
-            }
+            column.append_digits(&mut keys);
             possible_keys *= radix;
         }
         Self::of_keys(&keys, possible_keys)
@@ -289,6 +308,7 @@ impl Groups {
             Self::numbered(keys, |key, new_group| *group_by_key[key as usize].get_or_insert(new_group))
         } else {
             let mut group_by_key: HashMap<u64, u32, RandomState> = HashMap::default();
+            group_by_key.reserve(keys.len());
             Self::numbered(keys, |key, new_group| *group_by_key.entry(key).or_insert(new_group))
         }
     }
@@ -329,7 +349,7 @@ mod tests {
         columns.extend((1..20).map(|shift| column((0..512).map(|tuple| (tuple + shift) % 256))));
         let half = Tuples::of_columns(512, columns);
 
-        let (distinct, numbers) = Tuples::concat(&[&half, &half], 19).distinct();
+        let (distinct, numbers) = Tuples::concat(&[&half, &half]).distinct();
         assert_eq!(distinct, half);
         assert!(numbers.into_iter().eq((0..512).chain(0..512)));
     }

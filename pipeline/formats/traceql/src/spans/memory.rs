@@ -13,7 +13,7 @@ const VALUE_BYTES: usize = size_of::<(u32, Value<'_>)>() + 3 * size_of::<u32>();
 
 /// Fails unless the running step has memory for this many values at once.
 #[inline]
-pub(super) fn reserve_values(count: usize) -> Result<(), EvalError> {
+pub(crate) fn reserve_values(count: usize) -> Result<(), EvalError> {
     if count <= UNRESERVED_VALUES_MAX {
         return Ok(());
     }

@@ -82,12 +82,19 @@ impl<'a> Spans<'a> {
             (Intrinsic::TraceId, ..) => self.trace_ids(),
             (Intrinsic::TraceDuration, ..) => self.trace_durations(),
             (Intrinsic::StartTime | Intrinsic::EndTime, ..) => self.times(intrinsic == Intrinsic::EndTime),
-            (_, IntrinsicScope::Outline, _) => self.outline_times(intrinsic),
+            (_, IntrinsicScope::Outline | IntrinsicScope::Role(_), _) => self.derived(intrinsic),
             (_, IntrinsicScope::Event, _) => self.element_fields(schema::EVENTS, intrinsic),
             (_, IntrinsicScope::Link, _) => self.element_fields(schema::LINKS, intrinsic),
             (.., [column]) => self.stored(column, intrinsic.value_type()),
             _ => Ok(Values::none()),
         }
+    }
+
+    fn derived(&self, field: Intrinsic) -> Result<Values<'a>, EvalError> {
+        if self.batch.column_by_name(field.name()).is_none() {
+            return Err(EvalError::Batch(format!("{} was not computed", field.name())));
+        }
+        self.stored(field.name(), field.value_type())
     }
 
     /// When each span starts, or ends.
@@ -107,6 +114,7 @@ impl<'a> Spans<'a> {
             IntrinsicType::Status => self.smalls(column)?.map(ColumnVector::Status),
             IntrinsicType::Kind => self.smalls(column)?.map(ColumnVector::Kind),
             IntrinsicType::SpanId | IntrinsicType::TraceId => self.ids(column)?.map(ColumnVector::Id),
+            IntrinsicType::Bool => self.promoted(column)?,
             IntrinsicType::Nil => None,
         };
         Ok(vector.map_or_else(Values::none, Values::one))

@@ -34,6 +34,11 @@ impl ByLeft {
         }
     }
 
+    /// The rows by their left, so parents come first.
+    pub(crate) fn rows(&self) -> impl Iterator<Item = u32> {
+        self.table.iter().copied().filter(|row| *row != NONE).chain(self.sorted.iter().map(|(_, row)| *row))
+    }
+
     /// The row of that left.
     pub(crate) fn get(&self, left: i32) -> Option<u32> {
         if left <= 0 {
@@ -49,7 +54,10 @@ impl ByLeft {
 
 impl<'a> Spans<'a> {
     /// The row of each span's parent, if it is in the batch; always none without traces.
-    pub(crate) fn parent_rows(&self) -> Result<Vec<Option<u32>>, EvalError> {
+    ///
+    /// # Errors
+    /// [`EvalError::Batch`] if a column has another type than the schema says.
+    pub fn parent_rows(&self) -> Result<Vec<Option<u32>>, EvalError> {
         let mut found = vec![None; self.rows()];
         let (Some(runs), Some(lefts), Some(parents)) =
             (self.runs, self.smalls(schema::NESTED_SET_LEFT)?, self.smalls(schema::NESTED_SET_PARENT)?)

@@ -1,9 +1,10 @@
 //! Types of expressions over one span.
 
 use vivace_model::named_enum;
+use vivace_trace::roles::{Call, Outcome};
 
 use super::{Result, supported};
-use crate::ast::{Attribute, BinaryOp, FieldExpr, IntrinsicType, Kind, Literal, Status, Target};
+use crate::ast::{Attribute, BinaryOp, FieldExpr, Intrinsic, IntrinsicType, Kind, Literal, Status, Target};
 use crate::parse_error::{ParseError, clip};
 use crate::pattern::{PatternBudget, PatternError};
 
@@ -25,10 +26,11 @@ named_enum! {
 
 impl Type {
     pub(super) const fn of_attribute(attribute: &Attribute) -> Self {
-        use IntrinsicType::{Duration, Int, Kind, Nil, SpanId, Status, Text, TextOrEmpty, TraceId};
+        use IntrinsicType::{Bool, Duration, Int, Kind, Nil, SpanId, Status, Text, TextOrEmpty, TraceId};
         match attribute.target.intrinsic_type() {
             None => Self::Any,
             Some(Text | TextOrEmpty | SpanId | TraceId) => Self::Text,
+            Some(Bool) => Self::Bool,
             Some(Int) => Self::Int,
             Some(Duration) => Self::Duration,
             Some(Status) => Self::Status,
@@ -72,6 +74,26 @@ impl Type {
     }
 }
 
+/// Refuses a string that a field never has. In a rule of retention, such a mistake would delete traces.
+fn possible_value(field: &FieldExpr, value: &FieldExpr) -> Result<()> {
+    let (FieldExpr::Attribute(attribute), FieldExpr::Literal(Literal::Text(text))) = (field, value) else {
+        return Ok(());
+    };
+    let names = match attribute.target {
+        Target::Intrinsic(Intrinsic::Outcome) => Outcome::ALL.map(Outcome::name).to_vec(),
+        Target::Intrinsic(Intrinsic::Call) => Call::ALL.map(Call::name).to_vec(),
+        _ => return Ok(()),
+    };
+
+    if names.contains(&&**text) {
+        return Ok(());
+    }
+    Err(ParseError::invalid(format!(
+        "{attribute} is never {}: use one of {names:?}",
+        clip(&value.to_string())
+    )))
+}
+
 /// Checks one query.
 #[derive(Debug, Default)]
 pub(super) struct Checker {
@@ -100,6 +122,11 @@ impl Checker {
         if is_nil(left) || is_nil(right) {
             return nil(op, left, right);
         }
+        if matches!(op, BinaryOp::Equal | BinaryOp::NotEqual) {
+            possible_value(left, right)?;
+            possible_value(right, left)?;
+        }
+
         let (left_type, right_type) = (self.type_of(left)?, self.type_of(right)?);
         let both = |expected: &str, fits: fn(Type) -> bool| match (fits(left_type), fits(right_type)) {
             (true, true) => Ok(()),
@@ -201,8 +228,11 @@ fn nil(op: BinaryOp, left: &FieldExpr, right: &FieldExpr) -> Result<Type> {
         return Err(ParseError::invalid("nil can only be compared with an attribute or nil"));
     };
     supported(attribute)?;
-    let built_in = matches!(attribute.target, Target::Intrinsic(_)) || attribute.target.always_text();
-    if op == BinaryOp::NotEqual || attribute.parent || !built_in {
+    let may_be_absent = match &attribute.target {
+        Target::Intrinsic(intrinsic) => intrinsic.is_optional() && intrinsic.role_reach().is_some(),
+        target => !target.always_text(),
+    };
+    if op == BinaryOp::NotEqual || attribute.parent || may_be_absent {
         return Ok(Type::Bool);
     }
     Err(ParseError::invalid(match &attribute.target {

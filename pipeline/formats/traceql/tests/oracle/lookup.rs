@@ -82,6 +82,18 @@ fn intrinsic(trace: &Trace, number: usize, what: Intrinsic) -> Vec<QueryValue> {
         Intrinsic::EndTime => vec![QueryValue::Int((span.start + span.duration) as i64)],
         Intrinsic::ChildCount => vec![QueryValue::Int(trace.children(number).len() as i64)],
         Intrinsic::SelfTime | Intrinsic::CriticalTime => unreachable!("these are compared with outlines"),
+        Intrinsic::Request
+        | Intrinsic::HealthCheck
+        | Intrinsic::Connection
+        | Intrinsic::Operation
+        | Intrinsic::Outcome
+        | Intrinsic::Call
+        | Intrinsic::PeerSystem
+        | Intrinsic::Peer
+        | Intrinsic::Callee
+        | Intrinsic::CalleeNamespace
+        | Intrinsic::Origin
+        | Intrinsic::Healed => unreachable!("roles have tests of their own"),
         Intrinsic::TraceId => vec![QueryValue::Text(hex(&trace.id))],
         Intrinsic::TraceDuration => vec![QueryValue::Duration((trace.end() - trace.start()) as i64)],
         Intrinsic::RootName => {

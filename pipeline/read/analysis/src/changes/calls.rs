@@ -8,20 +8,18 @@ use serde::{Deserialize, Serialize};
 use vivace_api::changes::ChangeKind;
 use vivace_model::IndirectSort;
 use vivace_model::time_units::{HOUR, MINUTE};
+use vivace_proto::otlp::trace::Span;
 use vivace_proto::otlp::trace::span::SpanKind;
-use vivace_proto::otlp::trace::{Span, TracesData};
 use vivace_query::{Coverage, QueryError, compute};
-use vivace_trace::outline::tells_of_cancellation;
 use vivace_traceql::ast::{Field, FieldExpr, Intrinsic};
 
-use super::culprits::{Culprit, OutgoingCall, Period, Suspects, has_failed};
+use super::culprits::{Culprit, OutgoingCall, Period, Suspects};
 use super::shifts::{Shape, is_traffic};
 use super::survey::Symptom;
 use crate::Scope;
-use crate::dependencies::is_driver_step;
 use crate::namesakes::Namesakes;
-use crate::plain::{attributes_of, spans_of, status_of, text};
-use crate::requests::Requests;
+use crate::plain::text;
+use crate::samples::{SampledSpan, service_name, with_roles};
 
 /// The size of the samples of one time and of its baseline.
 const SPANS_MAX: usize = 6000;
@@ -72,12 +70,9 @@ pub(super) struct CallingOperation {
     pub(super) operation: String,
 }
 
-/// A span of a sampled trace.
-struct SampledSpan<'a> {
-    service: &'a str,
-    version: &'a str,
-    span: &'a Span,
-    is_request: bool,
+/// A span in the tree of a sampled trace.
+struct Node<'a> {
+    sampled: &'a SampledSpan<'a>,
     /// The symptoms whose request it is.
     symptoms: Vec<usize>,
 }
@@ -89,7 +84,7 @@ struct Failures {
     of_calls: BTreeMap<(usize, usize), f64>,
 }
 
-type SpansById<'a> = HashMap<&'a [u8], SampledSpan<'a>>;
+type SpansById<'a> = HashMap<&'a [u8], Node<'a>>;
 /// Some symptoms with their positions.
 type Numbered = Vec<(usize, Symptom)>;
 
@@ -105,7 +100,7 @@ struct OneTime {
 impl CallingOperation {
     pub(super) fn condition(&self, namesakes: &Namesakes) -> FieldExpr {
         let of_service = namesakes.with_text(&self.service).condition();
-        FieldExpr::all([of_service, Intrinsic::Name.equals(self.operation.as_str())])
+        FieldExpr::all([of_service, Intrinsic::Operation.equals(self.operation.as_str())])
     }
 }
 
@@ -161,7 +156,11 @@ impl Calls {
         let sample = scope.sample(callers, silence.shift.window.clone(), SPANS_MAX).await?;
 
         compute(move || {
-            let is_harmed = sample.traces.iter().any(|trace| has_unanswered_failure(&trace.spans));
+            let traces = with_roles(sample.traces.iter(), service_name);
+            let is_harmed = traces
+                .iter()
+                .flatten()
+                .any(|span| is_outgoing(span) && span.has_failed() && span.role.callee.is_none());
             Ok(sample.traces.len() >= UNHARMED_TRACES_MIN && !is_harmed)
         })
         .await
@@ -173,7 +172,7 @@ impl Calls {
         time: OneTime,
         namesakes: &Arc<Namesakes>,
     ) -> Result<Self, QueryError> {
-        let now = scope.engine.now().0;
+        let now = scope.now().0;
         if time.symptoms[..time.own].iter().any(|(_, symptom)| symptom.shift.is_open()) {
             return Self::sample(scope, time, namesakes).await;
         }
@@ -182,12 +181,8 @@ impl Calls {
         let (own, others) = time.symptoms.split_at(time.own);
         let others: Vec<_> =
             others.iter().map(|(position, symptom)| (position, symptom.condition())).collect();
-        let question = format!(
-            "calls {} {:?} {:?} {namesakes:?} {own:?} {others:?}",
-            now / KEPT,
-            scope.environment_name,
-            scope.requests
-        );
+        let question =
+            format!("calls {} {:?} {namesakes:?} {own:?} {others:?}", now / KEPT, scope.environment_name);
 
         let is_recent = own[0].1.shift.time.end + RECENT > scope.range.end.0.min(now);
         let coverage = if is_recent {
@@ -216,17 +211,21 @@ impl Calls {
             scope.sample(any_symptom, worst.window.clone(), SPANS_MAX),
         )?;
 
-        let requests = Arc::clone(&scope.requests);
         let namesakes = Arc::clone(namesakes);
         compute(move || {
             let mut calls = Self::default();
             let mut suspects = Suspects::default();
             let mut failures = Failures::default();
+
+            let traces = with_roles(before.traces.iter().chain(&during.traces), |resource| {
+                namesakes.text_of(resource)
+            });
+            let mut spans_by_trace = traces.iter();
             for (period, sample) in [(Period::Before, &before), (Period::During, &during)] {
-                for trace in &sample.traces {
-                    let spans = spans_by_id(&trace.spans, &requests, &namesakes, &symptoms);
+                for (trace, all) in sample.traces.iter().zip(&mut spans_by_trace) {
+                    let spans = spans_by_id(all, &symptoms);
                     calls.add_trace(&spans);
-                    Self::add_outgoing(&spans, period, trace.weight, &mut suspects);
+                    Self::add_outgoing(all, &spans, period, trace.weight, &mut suspects);
                     if period == Period::During {
                         failures.add_trace(&spans, trace.weight);
                     }
@@ -288,52 +287,55 @@ impl Calls {
     }
 
     /// Notes the client spans of a trace, and the requests that they belong to.
-    fn add_outgoing(spans: &SpansById<'_>, period: Period, weight: f64, suspects: &mut Suspects) {
-        let children: HashMap<&[u8], &SampledSpan<'_>> =
-            spans.values().map(|sampled| (&*sampled.span.parent_span_id, sampled)).collect();
-
-        let has_other_origin = has_origin_besides_cancellations(spans);
+    fn add_outgoing(
+        all: &[SampledSpan<'_>],
+        spans: &SpansById<'_>,
+        period: Period,
+        weight: f64,
+        suspects: &mut Suspects,
+    ) {
+        // Several client spans may stand for one call, and any of them may be the origin of its failure.
+        let failed_steps = all.iter().filter(|step| {
+            step.role.is_origin && step.role.call.is_none() && step.span.kind() == SpanKind::Client
+        });
+        let with_failed_step: BTreeSet<_> = failed_steps.map(|step| &step.span.parent_span_id).collect();
 
         let mut in_order: Vec<_> = spans.values().collect();
-        in_order.indirect_sort_by_key(|sampled| sampled.span.start_time_unix_nano);
+        in_order.indirect_sort_by_key(|node| node.sampled.span.start_time_unix_nano);
 
-        for sampled in in_order {
-            let span = sampled.span;
-            suspects.add_version(period, &sampled.symptoms, sampled.version);
-            suspects.add_request(period, &sampled.symptoms, span, weight);
-            if span.kind() != SpanKind::Client || (is_driver_step(span) && !has_failed(span)) {
+        for Node { sampled, symptoms } in in_order {
+            let version = text(sampled.resource, "service.version").unwrap_or_default();
+            suspects.add_version(period, symptoms, version);
+            suspects.add_request(period, symptoms, sampled, weight);
+            if !is_outgoing(sampled) {
                 continue;
             }
 
-            let child = children.get(&*span.span_id);
+            let span = sampled.span;
+            let answer = sampled.role.callee.map(|position| &all[position as usize]);
+            let call = OutgoingCall {
+                client: sampled,
+                callee: answer.map(|answer| answer.service),
+                answer_nanos: answer
+                    .and_then(|answer| answer.span.end_time_unix_nano.checked_sub(span.start_time_unix_nano)),
+                has_own_error: sampled.role.is_origin || with_failed_step.contains(&span.span_id),
+            };
 
-            // Of nested client spans, the innermost is the call.
-            if child.is_none_or(|child| child.is_request) {
-                let call = OutgoingCall {
-                    service: sampled.service,
-                    span,
-                    callee: child.map(|child| child.service),
-                    answer_nanos: child.and_then(|child| {
-                        child.span.end_time_unix_nano.checked_sub(span.start_time_unix_nano)
-                    }),
-                    has_own_error: has_failed(span)
-                        && !(has_other_origin && tells_of_cancellation(status_of(span).1))
-                        && child.is_none_or(|child| !has_failed(child.span)),
-                };
-                suspects.add_call(period, &call, &awaiting_symptoms(spans, span), weight);
-            }
+            // A browser's call is a request itself.
+            let mut awaiting = awaiting_symptoms(spans, span);
+            awaiting.extend(symptoms);
+            suspects.add_call(period, &call, &awaiting, weight);
         }
     }
 
     fn add_trace(&mut self, spans: &SpansById<'_>) {
-        for sampled in spans.values() {
-            for &symptom in &sampled.symptoms {
+        for Node { sampled, symptoms } in spans.values() {
+            for &symptom in symptoms {
                 self.add_request(symptom, sampled.span, spans);
             }
         }
 
-        let in_trace: BTreeSet<usize> =
-            spans.values().flat_map(|sampled| &sampled.symptoms).copied().collect();
+        let in_trace: BTreeSet<usize> = spans.values().flat_map(|node| &node.symptoms).copied().collect();
         for &one in &in_trace {
             self.in_same_trace.extend(in_trace.iter().map(|&other| (one, other)));
         }
@@ -345,9 +347,11 @@ impl Calls {
             self.consumers.insert(symptom);
         }
 
-        if let Some(caller) = requests_above(spans, request).next() {
-            let caller =
-                CallingOperation { service: caller.service.to_owned(), operation: caller.span.name.clone() };
+        if let Some(Node { sampled: caller, .. }) = requests_above(spans, request).next() {
+            let caller = CallingOperation {
+                service: caller.service.to_owned(),
+                operation: caller.operation.to_string(),
+            };
             self.callers.entry(symptom).or_default().insert(caller);
         } else if !spans.contains_key(&*request.parent_span_id) {
             self.uncalled.insert(symptom);
@@ -360,7 +364,7 @@ impl Calls {
                 self.above.insert((above, symptom));
                 self.waits.extend(is_awaited.then_some((above, symptom)));
             }
-            if is_consumer(ancestor.span) {
+            if is_consumer(ancestor.sampled.span) {
                 is_awaited = false;
             }
         }
@@ -369,16 +373,19 @@ impl Calls {
 
 impl Failures {
     fn add_trace(&mut self, spans: &SpansById<'_>, weight: f64) {
-        let is_failed = |sampled: &&SampledSpan<'_>| has_failed(sampled.span);
+        let is_failed = |node: &&Node<'_>| node.sampled.has_failed();
 
         let mut pairs = BTreeMap::<(usize, usize), bool>::new();
-        for callee in spans.values().filter(|sampled| !sampled.symptoms.is_empty()) {
+        for callee in spans.values().filter(|node| !node.symptoms.is_empty()) {
             // After a timeout, only the client span fails.
-            let client = spans.get(&*callee.span.parent_span_id).filter(|parent| !parent.is_request);
+            let client = spans
+                .get(&*callee.sampled.span.parent_span_id)
+                .filter(|parent| !parent.sampled.role.is_request || is_outgoing(parent.sampled));
             let has_call_failed = is_failed(&callee) || client.as_ref().is_some_and(is_failed);
 
-            for caller in
-                requests_above(spans, callee.span).filter(is_failed).flat_map(|request| &request.symptoms)
+            for caller in requests_above(spans, callee.sampled.span)
+                .filter(is_failed)
+                .flat_map(|request| &request.symptoms)
             {
                 for symptom in &callee.symptoms {
                     *pairs.entry((*caller, *symptom)).or_default() |= has_call_failed;
@@ -430,69 +437,46 @@ fn awaiting_symptoms(spans: &SpansById<'_>, span: &Span) -> BTreeSet<usize> {
     let mut symptoms = BTreeSet::new();
     for request in requests_above(spans, span) {
         symptoms.extend(&request.symptoms);
-        if is_consumer(request.span) {
+        if is_consumer(request.sampled.span) {
             break;
         }
     }
     symptoms
 }
 
-fn spans_by_id<'a>(
-    trace: &'a TracesData,
-    requests: &Requests,
-    namesakes: &'a Namesakes,
-    symptoms: &Numbered,
-) -> SpansById<'a> {
+fn spans_by_id<'a>(trace: &'a [SampledSpan<'a>], symptoms: &Numbered) -> SpansById<'a> {
     let mut spans = SpansById::new();
-    for resource in &trace.resource_spans {
-        let service = namesakes.text_of(resource);
-        let version = text(attributes_of(resource), "service.version").unwrap_or_default();
-        let name = text(attributes_of(resource), "service.name").unwrap_or_default();
-        for span in spans_of(resource) {
-            if requests.include(name, span) {
-                // In Zipkin's traces, a client shares its id with its server. The server replaces it.
-                let symptoms = symptoms_of_request(service, span, symptoms);
-                spans.insert(
-                    &span.span_id,
-                    SampledSpan { service, version, span, is_request: true, symptoms },
-                );
-            } else {
-                let other = SampledSpan { service, version, span, is_request: false, symptoms: Vec::new() };
-                spans.entry(&span.span_id).or_insert(other);
-            }
+    for sampled in trace {
+        let id = &*sampled.span.span_id;
+        if sampled.role.is_request {
+            // In Zipkin's traces, a client shares its id with its server. The server replaces it.
+            spans.insert(id, Node { sampled, symptoms: symptoms_of_request(sampled, symptoms) });
+        } else {
+            spans.entry(id).or_insert(Node { sampled, symptoms: Vec::new() });
         }
     }
     spans
 }
 
 /// The positions of the symptoms that are about a request's operation, or about its whole service.
-fn symptoms_of_request(service: &str, request: &Span, symptoms: &Numbered) -> Vec<usize> {
+fn symptoms_of_request(request: &SampledSpan<'_>, symptoms: &Numbered) -> Vec<usize> {
     let is_about_request = |symptom: &Symptom| {
-        symptom.service.text == service
-            && symptom.operation.as_ref().is_none_or(|name| name.text == request.name)
+        symptom.service.text == request.service
+            && symptom.operation.as_ref().is_none_or(|name| name.text == request.operation)
     };
     symptoms.iter().filter(|(_, symptom)| is_about_request(symptom)).map(|(position, _)| *position).collect()
 }
 
 /// The ancestors of a span that are requests, the nearest first.
-fn requests_above<'a>(spans: &'a SpansById<'a>, span: &Span) -> impl Iterator<Item = &'a SampledSpan<'a>> {
+fn requests_above<'a>(spans: &'a SpansById<'a>, span: &Span) -> impl Iterator<Item = &'a Node<'a>> {
     let parent_of = |child: &Span| spans.get(&*child.parent_span_id);
-    let ancestors = std::iter::successors(parent_of(span), move |ancestor| parent_of(ancestor.span));
-    ancestors.take(DEPTH_MAX).filter(|ancestor| ancestor.is_request)
+    let ancestors = std::iter::successors(parent_of(span), move |ancestor| parent_of(ancestor.sampled.span));
+    ancestors.take(DEPTH_MAX).filter(|ancestor| ancestor.sampled.role.is_request)
 }
 
-/// Whether a span has failed by itself. The calls that were cancelled then only follow from that.
-fn has_origin_besides_cancellations(spans: &SpansById<'_>) -> bool {
-    let failed = || spans.values().map(|sampled| sampled.span).filter(|span| has_failed(span));
-    let parents: BTreeSet<_> = failed().map(|span| &span.parent_span_id).collect();
-    failed().any(|span| !parents.contains(&span.span_id) && !tells_of_cancellation(status_of(span).1))
-}
-
-fn has_unanswered_failure(trace: &TracesData) -> bool {
-    let spans = || trace.resource_spans.iter().flat_map(spans_of);
-    let parents: BTreeSet<_> = spans().map(|span| &span.parent_span_id).collect();
-    spans()
-        .any(|span| span.kind() == SpanKind::Client && has_failed(span) && !parents.contains(&span.span_id))
+/// Whether a span is a call that waits for an answer.
+fn is_outgoing(sampled: &SampledSpan<'_>) -> bool {
+    sampled.role.call.is_some() && sampled.span.kind() == SpanKind::Client
 }
 
 fn is_consumer(span: &Span) -> bool {

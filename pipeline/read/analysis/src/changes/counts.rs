@@ -1,5 +1,5 @@
 //! Counts the services, operations, versions and refusals of a history.
-//! Guarantee: it groups only by dimensions of rollups.
+//! Guarantee: it groups only by dimensions of counts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -8,6 +8,7 @@ use std::sync::Arc;
 use futures::future::try_join_all;
 use vivace_model::time_units::{DAY, HOUR};
 use vivace_query::{Group, Groups, Measures, QueryError, compute};
+use vivace_trace::roles::Outcome;
 use vivace_traceql::LabelKey;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Kind, Pipeline};
 
@@ -18,7 +19,8 @@ use super::steps::Steps;
 use crate::Scope;
 use crate::name::Name;
 use crate::namesakes::{Namesakes, ServiceKey};
-use crate::outcome::{self, is_refusal};
+use crate::outcome::{self, has_outcome};
+use crate::roles::{is_request, latency_flags};
 use crate::timeline::Axis;
 
 /// What an answer says if it knows of no refusals.
@@ -184,7 +186,7 @@ impl Tier<'_> {
     fn loss(&self) -> Option<&'static str> {
         let range = &self.scope.range;
         let end = self.axis.time(self.axis.len());
-        let is_old = end + DAY < range.end.min(self.scope.engine.now()).0;
+        let is_old = end + DAY < range.end.min(self.scope.now()).0;
 
         if end <= range.start.0 {
             Some(EARLIER_NOT_READ)
@@ -204,7 +206,7 @@ impl Tier<'_> {
     }
 
     async fn count(&self) -> Result<Counts, QueryError> {
-        // Apart, each is read from the smallest rollups that have it.
+        // Apart, each is read from the smallest table that has it.
         let refusals = async { Ok(self.refusals_if_possible().await) };
         let (spans, mut counts, refusals) = tokio::try_join!(self.spans(), self.requests(), refusals)?;
 
@@ -231,7 +233,9 @@ impl Tier<'_> {
             let mut counts = Counts::default();
             for group in groups.of(by_version) {
                 counts.spans.entry(ServiceKey::of(group)).or_default().add_from(first_step, group);
-                add_by_value(&mut counts.versions, first_step, group, &version);
+                if let Some(series) = series_of(&mut counts.versions, group, &version) {
+                    series.add_from(first_step, group);
+                }
             }
             counts
         };
@@ -241,7 +245,7 @@ impl Tier<'_> {
     /// The requests, operations and consumers.
     async fn requests(&self) -> Result<Counts, QueryError> {
         let kind = Attribute::from(Intrinsic::Kind);
-        let operation = Attribute::from(Intrinsic::Name);
+        let operation = Attribute::from(Intrinsic::Operation);
         let requests = Pipeline::filter(self.request_conditions());
 
         let of_services = if self.is_evidence { Measures::COUNT } else { series::means() };
@@ -249,29 +253,35 @@ impl Tier<'_> {
 
         let mut aggregate = self.scope.aggregate_of(self.axis);
         let by_kind = (!matches!(self.wanted, Wanted::OperationsOf(..)))
-            .then(|| aggregate.group(requests.clone(), &by_service_and(&kind), of_services));
+            .then(|| aggregate.group(requests.clone(), &with_latency_flags(&kind), of_services));
         let by_operation = (!matches!(self.wanted, Wanted::Services(_)))
-            .then(|| aggregate.group(requests, &by_service_and(&operation), of_operations));
+            .then(|| aggregate.group(requests, &with_latency_flags(&operation), of_operations));
         aggregate.needs_rollups = by_operation.is_some();
 
         let first_step = self.first_step;
         let read = move |groups: &Groups| {
             let mut counts = Counts::default();
             for group in by_kind.into_iter().flat_map(|grouping| groups.of(grouping)) {
-                counts.requests.entry(ServiceKey::of(group)).or_default().add_from(first_step, group);
+                counts
+                    .requests
+                    .entry(ServiceKey::of(group))
+                    .or_default()
+                    .add_requests_from(first_step, group);
                 if *group.label(&kind) == LabelKey::Kind(Kind::Consumer) {
                     counts.consumers.insert(ServiceKey::of(group).name);
                 }
             }
             for group in by_operation.into_iter().flat_map(|grouping| groups.of(grouping)) {
-                add_by_value(&mut counts.operations, first_step, group, &operation);
+                if let Some(series) = series_of(&mut counts.operations, group, &operation) {
+                    series.add_requests_from(first_step, group);
+                }
             }
             counts
         };
         self.scope.read(aggregate, read).await
     }
 
-    /// Status codes are only in the rollups of operations, so services that are compared as a whole get none.
+    /// Status codes are only in the counts of operations, so services that are compared as a whole get none.
     async fn refusals_if_possible(&self) -> Option<Vec<Refused>> {
         if self.is_evidence || matches!(self.wanted, Wanted::Services(_)) {
             return None;
@@ -285,13 +295,13 @@ impl Tier<'_> {
     }
 
     async fn refusals(&self) -> Result<Vec<Refused>, QueryError> {
-        let operation = Attribute::from(Intrinsic::Name);
+        let operation = Attribute::from(Intrinsic::Operation);
         let mut by = by_service_and(&operation);
         by.extend(outcome::code_attributes());
 
         let mut aggregate = self.scope.aggregate_of(self.axis);
         aggregate.needs_rollups = true;
-        let conditions = self.request_conditions().into_iter().chain([is_refusal()]);
+        let conditions = self.request_conditions().into_iter().chain([has_outcome(Outcome::Refused)]);
         let by_code = aggregate.count(Pipeline::filter(conditions), &by);
 
         let first_step = self.first_step;
@@ -316,11 +326,11 @@ impl Tier<'_> {
                 Some(FieldExpr::any(names.iter().map(|name| name.is_in(&service))))
             }
         };
-        of_services.into_iter().chain([self.scope.requests.condition()]).collect()
+        of_services.into_iter().chain([is_request()]).collect()
     }
 }
 
-/// None if the rollups have left too much to scan.
+/// None if the counts have left too much to scan.
 pub(super) async fn unless_given_up<T>(
     part: impl Future<Output = Result<T, QueryError>>,
 ) -> Result<Option<T>, QueryError> {
@@ -334,16 +344,16 @@ fn by_service_and(attribute: &Attribute) -> Vec<Attribute> {
     ServiceKey::attributes().into_iter().chain([attribute.clone()]).collect()
 }
 
-/// Adds a group to the series of its service and its value of an attribute, if it has one.
-fn add_by_value(
-    all: &mut SeriesByServiceAndValue,
-    first_step: usize,
+fn with_latency_flags(attribute: &Attribute) -> Vec<Attribute> {
+    by_service_and(attribute).into_iter().chain(latency_flags()).collect()
+}
+
+/// The series of a group's service and its value of an attribute, if it has one.
+fn series_of<'a>(
+    all: &'a mut SeriesByServiceAndValue,
     group: Group<'_>,
     attribute: &Attribute,
-) {
-    let value = group.label(attribute);
-    if *value != LabelKey::Nil {
-        let of_service = all.entry(ServiceKey::of(group)).or_default();
-        of_service.entry(Name::of(value)).or_default().add_from(first_step, group);
-    }
+) -> Option<&'a mut Series> {
+    let value = Some(group.label(attribute)).filter(|value| **value != LabelKey::Nil)?;
+    Some(all.entry(ServiceKey::of(group)).or_default().entry(Name::of(value)).or_default())
 }

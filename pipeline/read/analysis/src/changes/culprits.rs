@@ -9,12 +9,13 @@ use vivace_api::changes::ChangeKind;
 use vivace_model::IndirectSort;
 use vivace_model::time_units::MINUTE;
 use vivace_proto::otlp::trace::Span;
-use vivace_traceql::ast::Status;
+use vivace_trace::roles::keys;
 
 use super::shifts::{Shape, Shift};
 use super::survey::Symptom;
-use crate::dependencies::{database_in, name_in};
-use crate::plain::{status_of, text};
+use crate::addresses;
+use crate::plain::text;
+use crate::samples::{SampledSpan, name_and_database};
 
 const STATEMENT_KEYS: [&str; 2] = ["db.query.text", "db.statement"];
 /// So many letters of a statement tell it from others.
@@ -74,13 +75,12 @@ pub(super) enum Period {
 
 /// A client span of a sampled trace.
 pub(super) struct OutgoingCall<'a> {
-    pub(super) service: &'a str,
-    pub(super) span: &'a Span,
+    pub(super) client: &'a SampledSpan<'a>,
     /// The service of its child.
     pub(super) callee: Option<&'a str>,
     /// The time from its start to the end of its child. A pause of the caller does not lengthen that.
     pub(super) answer_nanos: Option<u64>,
-    /// Whether it has failed, but neither with a child nor by a cancellation for another failure.
+    /// Whether a failure began in it, or in a step of its driver.
     pub(super) has_own_error: bool,
 }
 
@@ -89,7 +89,10 @@ pub(super) struct OutgoingCall<'a> {
 struct CallKind {
     service: String,
     name: String,
-    dependency: Option<Target>,
+    /// Whom its address belongs to.
+    addressee: Option<Target>,
+    /// The host and port of its URL, unless the address names a service. Each port of `localhost` is another callee.
+    authority: Option<String>,
     statement: String,
 }
 
@@ -122,6 +125,18 @@ pub(super) struct Suspects {
     failure_starts: HashMap<usize, Vec<u64>>,
     /// When each call started, and whether it has failed.
     call_outcomes: HashMap<CallKind, Vec<(u64, bool)>>,
+}
+
+impl Target {
+    fn of(resolved: &addresses::Target<&str>) -> Self {
+        match resolved {
+            addresses::Target::Service(name) => Self::Service((*name).to_owned()),
+            addresses::Target::Dependency(address) => {
+                let (name, system) = name_and_database(address);
+                Self::Dependency { name: name.to_owned(), system: system.map(str::to_owned) }
+            }
+        }
+    }
 }
 
 impl Culprit {
@@ -158,15 +173,22 @@ impl Suspects {
         self.with_release.contains(&symptom)
     }
 
-    pub(super) fn add_request(&mut self, period: Period, symptoms: &[usize], span: &Span, weight: f64) {
+    pub(super) fn add_request(
+        &mut self,
+        period: Period,
+        symptoms: &[usize],
+        request: &SampledSpan<'_>,
+        weight: f64,
+    ) {
+        let span = request.span;
         for symptom in symptoms.iter().filter(|_| period == Period::During) {
             self.request_nanos.entry(*symptom).or_default().push((nanos_of(span), weight));
 
-            if has_failed(span) {
+            if request.has_failed() {
                 self.failure_starts.entry(*symptom).or_default().push(span.start_time_unix_nano);
             }
 
-            let failed = if has_failed(span) { weight } else { 0.0 };
+            let failed = if request.has_failed() { weight } else { 0.0 };
             self.requests.entry(*symptom).or_default().add(Tally {
                 count: weight,
                 failed,
@@ -197,7 +219,7 @@ impl Suspects {
             count: weight,
             failed,
             unanswered: if call.callee.is_none() { failed } else { 0.0 },
-            nanos: weight * nanos_of(call.span),
+            nanos: weight * nanos_of(call.client.span),
         };
         match period {
             Period::Before => {
@@ -207,7 +229,7 @@ impl Suspects {
                 self.before.entry(kind).or_default().add(tally);
             }
             Period::During => {
-                let outcome = (call.span.start_time_unix_nano, has_failed(call.span));
+                let outcome = (call.client.span.start_time_unix_nano, call.client.has_failed());
                 self.call_outcomes.entry(kind.clone()).or_default().push(outcome);
 
                 for symptom in symptoms {
@@ -228,14 +250,14 @@ impl Suspects {
             for (kind, _) in calls.iter().filter(|(_, tally)| tally.unanswered > 0.0) {
                 // A call that cannot connect may have another name.
                 let has_same_host =
-                    |other: &CallKind| kind.dependency.is_some() && other.dependency == kind.dependency;
+                    |other: &CallKind| kind.addressee.is_some() && other.addressee == kind.addressee;
                 let of_host = self.callees.iter().filter(|(other, _)| has_same_host(other));
                 let mut callees =
                     self.callees.get(kind).into_iter().chain(of_host.map(|(_, callees)| callees)).flatten();
 
                 if let Some(callee) = callees.find(|callee| is_silent(callee)) {
                     unanswered.insert((*symptom, Some(callee.clone())));
-                } else if kind.dependency.is_none() && !self.before.contains_key(kind) {
+                } else if kind.addressee.is_none() && !self.before.contains_key(kind) {
                     unanswered.insert((*symptom, None));
                 }
             }
@@ -346,7 +368,7 @@ impl Suspects {
     fn target_of(&self, kind: &CallKind) -> Option<Target> {
         match self.callees.get(kind).and_then(|callees| callees.first()) {
             Some(callee) => (*callee != kind.service).then(|| Target::Service(callee.clone())),
-            None => kind.dependency.clone(),
+            None => kind.addressee.clone(),
         }
     }
 
@@ -396,28 +418,25 @@ impl Suspects {
     }
 }
 
-pub(super) fn has_failed(span: &Span) -> bool {
-    let (status, _) = status_of(span);
-    status == Status::Error
-}
-
 const fn nanos_of(span: &Span) -> f64 {
     span.end_time_unix_nano.saturating_sub(span.start_time_unix_nano) as f64
 }
 
 impl CallKind {
-    fn of(OutgoingCall { service, span, .. }: &OutgoingCall<'_>) -> Self {
-        let first = |keys: &[&str]| keys.iter().find_map(|key| text(&span.attributes, key));
+    fn of(OutgoingCall { client, .. }: &OutgoingCall<'_>) -> Self {
+        let first = |keys: &[&str]| keys.iter().find_map(|key| text(&client.span.attributes, key));
         let letters =
             first(&STATEMENT_KEYS).unwrap_or_default().chars().filter(|letter| letter.is_alphabetic());
+        let is_of_service = matches!(client.target, Some(addresses::Target::Service(_)));
 
         Self {
-            service: (*service).to_owned(),
-            name: span.name.clone(),
-            dependency: name_in(span).map(|(_, name)| Target::Dependency {
-                name: name.to_owned(),
-                system: database_in(span).map(str::to_owned),
-            }),
+            service: client.service.to_owned(),
+            name: client.operation.to_string(),
+            addressee: client.target.as_ref().map(Target::of),
+            authority: first(&keys::URL)
+                .filter(|_| !is_of_service)
+                .and_then(|url| url.split(['/', '?']).nth(2))
+                .map(str::to_owned),
             statement: letters.take(STATEMENT_LETTERS).collect(),
         }
     }

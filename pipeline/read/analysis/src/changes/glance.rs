@@ -1,9 +1,7 @@
 //! A fingerprint of what is wrong now, which tells the watcher when all ten days are worth a look.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
 use vivace_api::changes::ChangeKind;
 use vivace_model::time_units::MINUTE;
 use vivace_query::{QueryError, compute};
@@ -13,23 +11,14 @@ use super::history::History;
 use super::operations::Costs;
 use super::survey::{Survey, Symptom};
 use crate::Scope;
-use crate::requests::Requests;
 
 /// Glances use the same preparation for so long. Each pass over the recent data is a fifth of their cost.
 const PREPARATION_KEPT: u64 = 5 * MINUTE;
 
-/// What has to be known before the counting.
-#[derive(Serialize, Deserialize)]
-struct Preparation {
-    requests: Requests,
-    all_operations_fit: bool,
-}
-
 /// It judges by the last hour or two alone, and changes when a sudden incident opens, becomes urgent or ends.
-pub async fn glance(mut scope: Scope) -> Result<u64, QueryError> {
-    let question = format!("glance {} {:?}", scope.engine.now().0 / PREPARATION_KEPT, scope.environment_name);
-    let Preparation { requests, all_operations_fit } = scope.remembering(&question, prepare).await?;
-    scope.requests = Arc::new(requests);
+pub async fn glance(scope: Scope) -> Result<u64, QueryError> {
+    let question = format!("glance {} {:?}", scope.now().0 / PREPARATION_KEPT, scope.environment_name);
+    let all_operations_fit = scope.remembering(&question, do_all_operations_fit).await?;
 
     let history = History::of_last_minutes(&scope);
     let survey = if all_operations_fit
@@ -53,10 +42,7 @@ pub async fn glance(mut scope: Scope) -> Result<u64, QueryError> {
     .await
 }
 
-async fn prepare(scope: Scope) -> Result<Preparation, QueryError> {
-    let scope = scope.knowing_requests(None).await;
+async fn do_all_operations_fit(scope: Scope) -> Result<bool, QueryError> {
     let costs = unless_given_up(Box::pin(Costs::of(&History::of_last_minutes(&scope)))).await?;
-
-    let all_operations_fit = costs.is_some_and(|costs| costs.all_fit());
-    Ok(Preparation { requests: Requests::clone(&scope.requests), all_operations_fit })
+    Ok(costs.is_some_and(|costs| costs.all_fit()))
 }

@@ -5,7 +5,7 @@
 //! ten days by two hours │ the last day by five minutes │ the last hour or two by the minute │ the end of the range
 //! ```
 //!
-//! The tiers meet at whole hours, so rollups and cached results answer while the end moves on.
+//! The tiers meet at whole hours, so counts and cached results answer while the end moves on.
 
 use std::ops::Range;
 
@@ -17,6 +17,7 @@ use vivace_traceql::ast::{Attribute, Intrinsic, Pipeline};
 use super::series::{self, Frame};
 use super::shifts::NORM_AFTER_MAX;
 use crate::Scope;
+use crate::roles::is_request;
 use crate::scope::StoredSpans;
 use crate::timeline::Axis;
 
@@ -30,8 +31,10 @@ const OLDEST_STEP_MIN: u64 = 2 * HOUR;
 /// Data that fills fewer steps is searched in steps of this length.
 const YOUNG_DATA_STEPS: usize = 30;
 const YOUNG_DATA_STEP: u64 = 15 * SECOND;
+/// Operations are counted by the minute, so those steps take a scan. With more spans than this, minutes have to do.
+const YOUNG_DATA_SPANS_MAX: u64 = 1_000_000;
 
-/// Where rollups cannot answer, the whole history is scanned only if it has at most so many spans.
+/// Where counts cannot answer, the whole history is scanned only if it has at most so many spans.
 const SCANNED_SPANS_MAX: u64 = 20_000_000;
 
 /// What an answer says if its history is shorter than usual.
@@ -49,7 +52,7 @@ pub(super) struct History {
 impl History {
     /// As much history as the caller can get without long scans, and without asking a remote source for days.
     pub(super) async fn of(scope: &Scope) -> Result<Self, QueryError> {
-        let now = scope.engine.now();
+        let now = scope.now();
         let end = if scope.range.start < now { scope.range.end.min(now) } else { scope.range.end };
         let range_start = scope.range.start.0;
 
@@ -71,7 +74,7 @@ impl History {
 
     /// Only the last tier of the time up to now.
     pub(super) fn of_last_minutes(scope: &Scope) -> Self {
-        let end = scope.engine.now().0;
+        let end = scope.now().0;
         Self::during(&scope.without_remote(), end.saturating_sub(MINUTES_REACH) / HOUR * HOUR..end)
     }
 
@@ -83,6 +86,7 @@ impl History {
     pub(super) fn of_young_data(&self, frame: &Frame) -> Option<Self> {
         let first_step = frame.active.start;
         let is_young = first_step > 0
+            && self.blocks.count <= YOUNG_DATA_SPANS_MAX
             && frame.steps.length(first_step) == MINUTE
             && frame.steps.len() - first_step < YOUNG_DATA_STEPS;
 
@@ -105,8 +109,8 @@ impl History {
     async fn has_rollups(&self) -> Result<bool, QueryError> {
         let end = self.scope.range.end.0 / HOUR * HOUR;
         let mut aggregate = self.scope.aggregate_of(Axis::with_step(end.saturating_sub(DAY)..end, HOUR));
-        let requests = Pipeline::filter([self.scope.requests.condition()]);
-        aggregate.count(requests, &[Attribute::service(), Intrinsic::Name.into()]);
+        let requests = Pipeline::filter([is_request()]);
+        aggregate.count(requests, &[Attribute::service(), Intrinsic::Operation.into()]);
         self.scope.engine.suits_rollups(&self.scope.caller, aggregate).await
     }
 }

@@ -12,6 +12,7 @@ use super::history::History;
 use super::series::end_of_range;
 use super::steps::Steps;
 use crate::name::Name;
+use crate::roles::is_request;
 use crate::services::service_of;
 use crate::timeline::Axis;
 
@@ -52,10 +53,8 @@ impl Costs {
             counted.aggregate_of(Axis::with_step(counted.range.start.0..counted.range.end.0, HOUR));
         aggregate.needs_rollups = true;
         aggregate.job_groups_max = Some(OPERATIONS_MAX);
-        let by_operation = aggregate.count(
-            Pipeline::filter([scope.requests.condition()]),
-            &[Attribute::service(), Intrinsic::Name.into()],
-        );
+        let by_operation = aggregate
+            .count(Pipeline::filter([is_request()]), &[Attribute::service(), Intrinsic::Operation.into()]);
 
         let read = move |groups: &Groups| {
             let mut costs = Self::default();

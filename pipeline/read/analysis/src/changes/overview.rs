@@ -15,6 +15,7 @@ use super::shifts::BASELINE_STEPS_MIN;
 use super::steps::Steps;
 use crate::Scope;
 use crate::name::{Name, UniqueNames};
+use crate::roles::{is_request, latency_flags};
 use crate::services::service_of;
 use crate::timeline::{Axis, millis};
 
@@ -32,19 +33,21 @@ impl Shown {
         let axis = Axis::new(&scope.range, 0);
         let axis = axis.looking_back(axis.step);
         let service = Attribute::service();
-        let requests = Pipeline::filter(
-            only.map(|name| service.equals(name)).into_iter().chain([scope.requests.condition()]),
-        );
+        let requests =
+            Pipeline::filter(only.map(|name| service.equals(name)).into_iter().chain([is_request()]));
+        let by: Vec<_> = [service].into_iter().chain(latency_flags()).collect();
 
         let count = async |scope: Option<Scope>, measures| {
             let Some(scope) = scope else { return Ok(BTreeMap::new()) };
             let mut aggregate = scope.aggregate();
             aggregate.grid = Some(axis.grid());
-            let by_service = aggregate.group(requests.clone(), std::slice::from_ref(&service), measures);
+            let by_service = aggregate.group(requests.clone(), &by, measures);
 
             let read = move |groups: &Groups| {
                 let mut all = BTreeMap::<Name, Series>::new();
-                groups.of(by_service).for_each(|group| all.entry(service_of(group)).or_default().add(group));
+                for group in groups.of(by_service) {
+                    all.entry(service_of(group)).or_default().add_requests(group);
+                }
                 all
             };
             scope.read(aggregate, read).await
@@ -142,8 +145,9 @@ impl Shown {
         let is_silent =
             trends.iter().any(|trend| trend.kind == ChangeKind::Silent && trend.namespace.is_none());
 
-        let requests = report.requests_among(name, name.is_in(&Attribute::service()));
+        let requests = report.requests_among(name.is_in(&Attribute::service()));
         let mut numbers = self.requests.get(name).unwrap_or(&Series::default()).numbers(frame, &requests);
+
         // The history knows better when young data began, unless it lacks the older days of the range.
         let history_start = survey.frame.steps.time(survey.frame.active.start);
         if history_start < frame.steps.time(frame.active.start + 1) {

@@ -9,6 +9,7 @@ use vivace_api::changes::ChangeKind;
 use vivace_model::time_units::{DAY, MINUTE, SECOND};
 use vivace_query::{Coverage, QueryError, Sample, compute};
 use vivace_trace::OutlineFlags;
+use vivace_trace::roles::operation_of;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Kind};
 
 use super::series::Frame;
@@ -139,7 +140,7 @@ async fn backlogs_at(scope: &Scope, survey: &Survey, end: u64) -> Result<Vec<Sym
 
     let mut symptoms = Vec::new();
     for lookback in LOOKBACKS {
-        let operations = recent.keys().map(|consumer| consumer.operation.is_in(&Intrinsic::Name.into()));
+        let operations = recent.keys().map(|consumer| consumer.operation.is_in(&Intrinsic::Operation.into()));
         let of_operations = FieldExpr::any(operations);
         let earlier_start = start.max(end.saturating_sub(lookback));
         let earlier =
@@ -215,10 +216,10 @@ fn waits_by_consumer(mut sample: Sample, namesakes: &Namesakes) -> BTreeMap<Cons
     let mut waits = BTreeMap::<Consumer, Vec<Wait>>::new();
     for trace in &sample.traces {
         let outline = outline(&sample, trace);
-        let mut services = HashMap::new();
+        let mut spans = HashMap::new();
         for resource in &trace.spans.resource_spans {
             let service = namesakes.text_of(resource);
-            services.extend(spans_of(resource).map(|span| (&*span.span_id, service)));
+            spans.extend(spans_of(resource).map(|span| (&*span.span_id, (service, span))));
         }
 
         for row in outline.tree.spans() {
@@ -226,11 +227,11 @@ fn waits_by_consumer(mut sample: Sample, namesakes: &Namesakes) -> BTreeMap<Cons
             let consumer_id = !row.id;
             if row.data.has(OutlineFlags::WAIT)
                 && trace.matched.binary_search(&consumer_id).is_ok()
-                && let Some(service) = services.get(&consumer_id.to_be_bytes()[..])
+                && let Some((service, span)) = spans.get(&consumer_id.to_be_bytes()[..])
             {
                 let consumer = Consumer {
                     service: namesakes.with_text(service),
-                    operation: Name::of_text(&outline.names[row.data.name as usize]),
+                    operation: Name::of_text(&operation_of(span)),
                 };
                 waits.entry(consumer).or_default().push(Wait { consumed_at: row.end, nanos: row.duration() });
             }

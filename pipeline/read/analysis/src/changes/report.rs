@@ -22,6 +22,7 @@ use super::wording;
 use crate::Scope;
 use crate::name::Name;
 use crate::namesakes::ServiceKey;
+use crate::roles::is_request;
 use crate::timeline::{Axis, millis};
 
 const CHANGES_MAX: usize = 100;
@@ -161,7 +162,7 @@ impl Report<'_> {
             affected: affected.into_iter().map(str::to_owned).collect(),
             affected_namesakes: affected_namesakes.into_iter().collect(),
             curve: self.curve_of(source),
-            query: self.requests_among(&source.service.name, source.condition()).to_string(),
+            query: self.requests_among(source.condition()).to_string(),
             explain: self.question_about(position, effects),
         }
     }
@@ -292,7 +293,7 @@ impl Report<'_> {
             since_ms: millis(start),
             version: Some(version.clone()),
             curve: self.curve(self.findings.survey.counts.requests.get(service), ChangeKind::Slower),
-            query: self.requests_among(&service.name, of_service.clone()).to_string(),
+            query: self.requests_among(of_service.clone()).to_string(),
             explain: question(ChangeKind::Version, &self.filter([of_service]), &window, &baseline),
             ..Change::default()
         })
@@ -314,8 +315,8 @@ impl Report<'_> {
 
         // A whole service also has polls and pings.
         let has_requests = self.findings.survey.counts.requests.contains_key(&symptom.service);
-        let are_requests = (symptom.operation.is_none() && has_requests && !alternatives.is_empty())
-            .then(|| self.scope.requests.condition_within(&symptom.service.name.text));
+        let are_requests =
+            (symptom.operation.is_none() && has_requests && !alternatives.is_empty()).then(is_request);
         alternatives.push(FieldExpr::all([symptom.condition()].into_iter().chain(are_requests)));
 
         let is_sibling = |effect: &&&Symptom| {
@@ -332,9 +333,9 @@ impl Report<'_> {
         self.scope.narrow(Pipeline::filter(conditions))
     }
 
-    /// The requests among some spans of a service.
-    pub(super) fn requests_among(&self, service: &Name, spans: FieldExpr) -> Pipeline {
-        self.filter([spans, self.scope.requests.condition_within(&service.text)])
+    /// The requests among some spans.
+    pub(super) fn requests_among(&self, spans: FieldExpr) -> Pipeline {
+        self.filter([spans, is_request()])
     }
 
     fn curve_of(&self, Symptom { service, operation, shift, .. }: &Symptom) -> Vec<Option<f64>> {
@@ -356,6 +357,7 @@ impl Report<'_> {
     /// For each step, what this kind of change is about: the mean duration, a share of the requests, or their rate.
     fn curve(&self, series: Option<&Series>, kind: ChangeKind) -> Vec<Option<f64>> {
         let Some(series) = series else { return vec![None; self.axis.shown().len()] };
+        let series = if kind == ChangeKind::Slower { series.timed() } else { series };
         let frame = self.findings.survey.frame.for_series(series);
 
         // What the history has in one step: a sum, and what that is divided by.

@@ -14,6 +14,7 @@ use vivace_traceql::ast::{Intrinsic, Pipeline};
 
 use super::refusals::Refusals;
 use super::steps::Steps;
+use crate::roles::is_timed;
 use crate::timeline::Axis;
 use crate::{Latency, Scope};
 
@@ -57,6 +58,8 @@ pub(crate) struct Series {
     pub(crate) weight: Option<f64>,
     /// The usual weight of a trace, if the counts are estimates from a sample.
     pub(crate) sampled_one_in: Option<u64>,
+    /// Its steps without health checks and connections; none if it has no such spans.
+    pub(crate) timed: Option<Box<Self>>,
 }
 
 /// The steps of some series, and what is known about them.
@@ -86,7 +89,7 @@ pub(crate) fn quantiles() -> Measures {
     Measures { sum: Some(Intrinsic::Duration.into()), ..Measures::latency() }
 }
 
-/// The steps of the range, and of the time that it is compared with. With rollups, a range that is long enough to show
+/// The steps of the range, and of the time that it is compared with. With counts, a range that is long enough to show
 /// a daily pattern is compared with the day before.
 pub(crate) fn axis(scope: &Scope, step_min: u64, has_rollups: bool) -> Axis {
     let length = scope.nanos();
@@ -107,8 +110,8 @@ pub(crate) fn axis(scope: &Scope, step_min: u64, has_rollups: bool) -> Axis {
 /// The stored spans at the end of the range, which show how many series there are; and how many times as long `nanos`
 /// are.
 pub(crate) fn end_of_range(scope: &Scope, nanos: u64) -> (Scope, f64) {
-    // Whole hours need no spans beside the rollups.
-    let end = scope.range.end.min(scope.engine.now()).max(UnixNanos(scope.range.start.0.saturating_add(1)));
+    // Whole hours need no spans beside the counts.
+    let end = scope.range.end.min(scope.now()).max(UnixNanos(scope.range.start.0.saturating_add(1)));
     let start = end.0.saturating_sub(HOUR.max(scope.nanos() / END_ONE_IN)) / HOUR * HOUR;
 
     let counted = scope.during(UnixNanos(start).max(scope.range.start)..end).extrapolating(false);
@@ -123,17 +126,49 @@ pub(crate) fn earlier(scope: &Scope, axis: Axis) -> Option<Scope> {
 }
 
 impl Series {
-    /// Adds a group of the range.
-    pub(crate) fn add(&mut self, group: Group<'_>) {
-        self.add_from(0, group);
-        self.total.add(&group.total());
-    }
-
     /// Adds a group whose first interval is this step. It does not count in the total.
     pub(crate) fn add_from(&mut self, first_step: usize, group: Group<'_>) {
         for (interval, stats) in group.intervals {
             self.steps.entry(first_step + *interval as usize).or_default().add(stats);
         }
+    }
+
+    /// The same for requests that were grouped by the [`latency_flags`](crate::roles::latency_flags).
+    pub(crate) fn add_requests_from(&mut self, first_step: usize, group: Group<'_>) {
+        if !is_timed(group) {
+            self.split_off_timed();
+        } else if let Some(timed) = &mut self.timed {
+            timed.add_from(first_step, group);
+        }
+        self.add_from(first_step, group);
+    }
+
+    /// The same for requests of the range.
+    pub(crate) fn add_requests(&mut self, group: Group<'_>) {
+        self.add_requests_from(0, group);
+
+        let total = group.total();
+        self.total.add(&total);
+        if let Some(timed) = self.timed.as_mut().filter(|_| is_timed(group)) {
+            timed.total.add(&total);
+        }
+    }
+
+    /// The spans whose duration is the time that a user waits.
+    pub(crate) fn timed(&self) -> &Self {
+        self.timed.as_deref().unwrap_or(self)
+    }
+
+    fn split_off_timed(&mut self) -> &mut Self {
+        let copy = || {
+            Box::new(Self {
+                steps: self.steps.clone(),
+                total: self.total.clone(),
+                weight: self.weight,
+                ..Self::default()
+            })
+        };
+        self.timed.get_or_insert_with(copy)
     }
 
     /// The numbers of spans of several series together.
@@ -165,7 +200,11 @@ impl Series {
     }
 
     /// Adds a series of the same history.
-    pub(crate) fn absorb(&mut self, other: Self) {
+    pub(crate) fn absorb(&mut self, mut other: Self) {
+        if self.timed.is_some() || other.timed.is_some() {
+            self.split_off_timed().absorb(std::mem::take(other.split_off_timed()));
+        }
+
         for (step, stats) in other.steps {
             match self.steps.entry(step) {
                 Entry::Occupied(known) => known.into_mut().add(&stats),
@@ -195,6 +234,17 @@ impl Series {
         let largest = all.values().filter_map(|series| series.weight).reduce(f64::max);
         for series in all.values_mut() {
             series.weight = series.weight.or(largest);
+            if let Some(timed) = &mut series.timed {
+                timed.weight = series.weight;
+            }
+        }
+    }
+
+    /// Notes the usual weight of a trace, if its counts are estimates from a sample.
+    pub(crate) fn set_sampled_one_in(&mut self, one_in: Option<u64>) {
+        self.sampled_one_in = one_in;
+        if let Some(timed) = &mut self.timed {
+            timed.sampled_one_in = one_in;
         }
     }
 
@@ -251,29 +301,34 @@ impl Series {
 
     /// Its totals and curves. It needs the measures of [`quantiles`].
     pub(crate) fn numbers(&self, frame: &Frame, spans: &Pipeline) -> Numbers {
-        let Latency { requests, errors, p50, p95 } = Latency::of(&self.total);
+        // Health checks and connections give the durations only if there are no other spans.
+        let timed = if self.timed().total.count > 0 { self.timed() } else { self };
+        let Latency { p50, p95, .. } = Latency::of(&timed.total);
+
+        let requests = self.total.count;
         Numbers {
             requests,
             rate: frame.mean_rate(requests),
-            errors,
+            errors: self.total.errors,
             p50,
             p95,
-            max: self.total.max() as u64,
-            curves: self.curves(frame),
+            max: timed.total.max() as u64,
+            untimed: (requests > timed.total.count).then(|| requests - timed.total.count),
+            curves: self.curves(timed, frame),
             query: spans.to_string(),
         }
     }
 
-    fn curves(&self, frame: &Frame) -> Curves {
+    fn curves(&self, timed: &Self, frame: &Frame) -> Curves {
         let mut curves = Curves::default();
-        let of_series = frame.for_series(self);
+        let of_series = frame.for_series(timed);
         for step in frame.shown() {
             curves.rate.push(self.rate(step, &of_series).map(rounded));
 
             let stats = self.drawable(step, frame);
             curves.error_share.push(stats.map(|stats| rounded(stats.errors as f64 / stats.count as f64)));
 
-            let latency = stats.filter(|stats| has_quantiles(stats)).map(Latency::of);
+            let latency = timed.drawable(step, frame).filter(|stats| has_quantiles(stats)).map(Latency::of);
             curves.p50.push(latency.as_ref().map(|latency| latency.p50));
             curves.p95.push(latency.map(|latency| latency.p95));
         }
@@ -293,7 +348,7 @@ impl Frame {
         steps: Steps,
         all: impl ExactSizeIterator<Item = &'a Series>,
     ) -> Self {
-        Self::at(scope.engine.now().0, scope.range.start.0..scope.range.end.0, steps, all)
+        Self::at(scope.now().0, scope.range.start.0..scope.range.end.0, steps, all)
     }
 
     /// The same at any time.

@@ -55,12 +55,13 @@ const PEAK: u64 = 30 * MINUTE;
 
 /// The shifts of a series, the worst kind first, and in time order.
 pub(crate) fn shifts(series: &Series, frame: &Frame) -> Vec<Shift> {
-    if series.steps.len() < BASELINE_STEPS_MIN || series.count(series.active()) < BASELINE_SPANS_MIN {
-        return Vec::new();
-    }
-
     let mut all: Vec<Shift> = Vec::new();
     for signal in Signal::ALL {
+        let series = if signal.kind() == ChangeKind::Slower { series.timed() } else { series };
+        if series.steps.len() < BASELINE_STEPS_MIN || series.count(series.active()) < BASELINE_SPANS_MIN {
+            continue;
+        }
+
         let evidence = Evidence { series, frame, levels: Levels::new(signal, series, frame) };
         let mut found = shifts_of(&evidence);
 

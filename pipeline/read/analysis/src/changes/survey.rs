@@ -8,9 +8,9 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use vivace_api::changes::ChangeKind;
-use vivace_api::is_health_check;
 use vivace_model::time_units::{DAY, MINUTE, SECOND};
 use vivace_query::{QueryError, compute};
+use vivace_trace::roles::is_health_check;
 use vivace_traceql::ast::{FieldExpr, Intrinsic};
 
 pub(super) use self::releases::{ROLLOUT, Release};
@@ -81,7 +81,7 @@ impl Symptom {
         let mut conditions = vec![self.service.condition()];
         if let Some(operation) = &self.operation {
             let names = [operation].into_iter().chain(&self.former_operation);
-            conditions.push(FieldExpr::any(names.map(|name| name.is_in(&Intrinsic::Name.into()))));
+            conditions.push(FieldExpr::any(names.map(|name| name.is_in(&Intrinsic::Operation.into()))));
         }
         FieldExpr::all(conditions)
     }
@@ -298,7 +298,7 @@ impl Survey {
         let of_operations = symptoms.iter_mut().map(|symptom| &mut symptom.shift);
         for shift in of_operations.chain(of_service.iter_mut().filter(|_| has_lost_checks)) {
             if shift.kind == ChangeKind::LessTraffic && shift.is_urgent {
-                shift.is_urgent = self.has_lost_its_users(service, requests, shift);
+                shift.is_urgent = self.has_lost_its_users(requests, shift);
             }
         }
 
@@ -332,20 +332,13 @@ impl Survey {
         }
     }
 
-    /// Whether few requests of a service are left during a loss, not counting its health checks.
-    fn has_lost_its_users(&self, service: &ServiceKey, requests: &Series, loss: &Shift) -> bool {
-        let rate_of_users = |time: &Range<u64>| {
-            let steps = self.frame.steps.during(time);
-            let checks = self.operations_of(service).filter(|(name, _)| is_health_check(&name.text));
-            let checks: u64 = checks.map(|(_, series)| series.count(steps.clone())).sum();
-            requests.count(steps.clone()).saturating_sub(checks) as f64
-                / self.frame.steps.nanos(&steps).max(1) as f64
-        };
-
+    /// Whether few requests of a service are left during a loss, not counting its health checks and idle polls.
+    fn has_lost_its_users(&self, requests: &Series, loss: &Shift) -> bool {
         // The night that follows a loss is no part of it.
         let start = (loss.time.start + loss.first_step_nanos).min(loss.window.start);
         let first_hour = start..loss.time.end.min(start + WINDOW_MAX);
-        rate_of_users(&first_hour) < OUTAGE_SHARE_MAX * rate_of_users(&loss.baseline)
+        let users = requests.timed();
+        self.rate_during(users, &first_hour) < OUTAGE_SHARE_MAX * self.rate_during(users, &loss.baseline)
     }
 
     /// Whether most requests of a service belong to operations that are too rare to have a baseline.

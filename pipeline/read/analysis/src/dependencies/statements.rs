@@ -9,15 +9,14 @@ use std::sync::LazyLock;
 
 use schemars::JsonSchema;
 use serde::Serialize;
-use vivace_digest::origins::template_of;
 use vivace_memory::{Part, Permit};
 use vivace_model::IndirectSort;
 use vivace_model::conventions::{CLIENT, Description, SpanFields, path_of};
 use vivace_query::{Group, Groups, Measures, QueryError, Stats, compute};
+use vivace_trace::roles::{keys, without_ids};
 use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Pipeline};
 use vivace_traceql::{Accuracy, LabelKey};
 
-use super::identity::{DATABASE_KEYS, URL_KEYS};
 use crate::Scope;
 use crate::pattern::escaped;
 
@@ -31,7 +30,7 @@ const STATEMENT_BYTES: usize = 8 * END_BYTES_MAX;
 /// The first of these that a call has says what it asks for.
 const REQUEST_KEYS: [&str; 5] = ["db.query.text", "db.statement", "url.template", "url.full", "http.url"];
 static ATTRIBUTES: LazyLock<Vec<Attribute>> = LazyLock::new(|| {
-    let keys = REQUEST_KEYS.into_iter().chain(DATABASE_KEYS);
+    let keys = REQUEST_KEYS.into_iter().chain(keys::DATABASE);
     keys.map(Attribute::span).chain([Intrinsic::Name.into()]).collect()
 });
 
@@ -248,7 +247,7 @@ fn last_bytes(text: &str, bytes_max: usize) -> &str {
 
 impl<'a> GroupFields<'a> {
     fn string(&self, key: &str) -> Option<&'a str> {
-        let is_grouped = REQUEST_KEYS.contains(&key) || DATABASE_KEYS.contains(&key);
+        let is_grouped = REQUEST_KEYS.contains(&key) || keys::DATABASE.contains(&key);
         match is_grouped.then(|| self.0.label(&Attribute::span(key)))? {
             LabelKey::Text(text) if !text.is_empty() => Some(text),
             _ => None,
@@ -259,11 +258,10 @@ impl<'a> GroupFields<'a> {
     fn text(&self, name: &str) -> String {
         let label = Description::of(name, CLIENT, false, self).label;
         if label.is_empty() {
-            let (template, ids) = template_of(&Intrinsic::Name.into(), &LabelKey::Text(name.into()));
-            return template.text(&vec![None; ids.len()]);
+            return without_ids(name).into_owned();
         }
 
-        let system = DATABASE_KEYS.into_iter().find_map(|key| self.string(key));
+        let system = keys::DATABASE.into_iter().find_map(|key| self.string(key));
         let command = system.and_then(|system| label.strip_prefix(system)?.strip_prefix(' '));
         command.unwrap_or(&label).to_owned()
     }
@@ -272,7 +270,7 @@ impl<'a> GroupFields<'a> {
 impl SpanFields for GroupFields<'_> {
     fn attribute(&self, key: &str) -> Option<Cow<'_, str>> {
         let text = self.string(key)?;
-        Some(if URL_KEYS.contains(&key) { path_of(text) } else { text }.into())
+        Some(if keys::URL.contains(&key) { path_of(text) } else { text }.into())
     }
 
     fn event_attribute(&self, _: &str) -> Option<Cow<'_, str>> {

@@ -220,7 +220,8 @@ fn restates(name: &str, by: &Attribute) -> bool {
         Target::Unscoped(key) => name.split_once('.').is_some_and(|(_, unscoped)| unscoped == &**key),
         scoped => scoped.to_string() == name,
     };
-    is_same || (is_outcome(key(by)) && is_outcome(name))
+    let is_by_role = matches!(by.target, Target::Intrinsic(Intrinsic::Outcome | Intrinsic::Origin));
+    is_same || ((is_by_role || is_outcome(key(by))) && is_outcome(name))
 }
 
 fn is_outcome(name: &str) -> bool {

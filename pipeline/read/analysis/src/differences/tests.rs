@@ -58,6 +58,7 @@ fn what_cannot_be_a_cause_is_left_out() {
 
     assert_eq!(names(&of(SLOW)), all[..4]);
     assert_eq!(names(&of("{ span:status = error }")), all[2..4]);
+    assert_eq!(names(&of("{ span:outcome = `failed` }")), all[2..4]);
     assert_eq!(names(&of("{ .http.status_code >= 500 && resource.a = 1 }")), all[2..4]);
     assert_eq!(names(&of("{ status = error && .a = 1 }")), all[3..4]);
 }

@@ -6,11 +6,13 @@ use std::time::Duration;
 use vivace_api::explain::Baseline;
 use vivace_model::schema::AttributeScope;
 use vivace_query::QueryError;
+use vivace_trace::roles::Outcome;
 use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Literal, Status, Target};
 
 use super::question::Question;
 use super::request_query::RequestQuery;
 use crate::latency::{latency_of, rounded_down};
+use crate::roles::is_request;
 use crate::scope::ENVIRONMENT_KEYS;
 use crate::{Latency, Scope};
 
@@ -43,7 +45,7 @@ pub(super) async fn apply(
             Baseline::LastWeek => go_back(question, Duration::from_hours(7 * 24)),
             Baseline::Version(version) => divide_by_version(question, version)?,
             Baseline::Usual => divide_by_duration(scope, question).await?,
-            Baseline::Succeeded => divide_by_status(scope, question).await?,
+            Baseline::Succeeded => divide_by_outcome(question)?,
         }
         applied = Some(baseline);
     }
@@ -125,7 +127,7 @@ async fn divide_by_duration(scope: &Scope, question: &mut Question) -> Result<()
     let written = question.requests.droppable_conditions().iter().find_map(threshold);
     let requests = with_any_outcome(&question.requests);
     let requests = of_both_groups(&requests, &|condition| threshold(condition).is_some())?;
-    let requests = as_requests(scope, requests).await;
+    let requests = as_requests(requests);
 
     if question.durations.is_none() {
         let slow_from = match written {
@@ -147,16 +149,18 @@ fn slow_from(latency: &Latency) -> u64 {
     rounded_down(below_p95.max(above_median), THRESHOLD_DIGITS)
 }
 
-async fn divide_by_status(scope: &Scope, question: &mut Question) -> Result<(), QueryError> {
-    let is_status = |attribute: &Attribute| attribute.target == Target::Intrinsic(Intrinsic::Status);
+fn divide_by_outcome(question: &mut Question) -> Result<(), QueryError> {
+    let is_outcome = |attribute: &Attribute| {
+        matches!(attribute.target, Target::Intrinsic(Intrinsic::Status | Intrinsic::Outcome))
+    };
     let requests = with_any_outcome(&question.requests);
-    let requests = of_both_groups(&requests, &|condition| condition.is_only_about(&is_status))?;
+    let requests = of_both_groups(&requests, &|condition| condition.is_only_about(&is_outcome))?;
 
     // Otherwise the calls that succeed within a failed request would be the topmost spans of the baseline.
     let has_requests = breadth(&requests).is_some() || names_its_requests(&requests);
-    let requests = if has_requests { as_requests(scope, requests).await } else { requests.topmost() };
+    let requests = if has_requests { as_requests(requests) } else { requests.topmost() };
 
-    let side = |op| requests.clone().and(Intrinsic::Status.op(op, Status::Error));
+    let side = |op| requests.clone().and(Intrinsic::Outcome.op(op, Outcome::Failed.name()));
     question.requests = side(BinaryOp::Equal);
     question.baseline_requests = Some(side(BinaryOp::NotEqual));
     Ok(())
@@ -183,12 +187,11 @@ pub fn with_any_outcome(requests: &RequestQuery) -> RequestQuery {
 }
 
 /// Conditions on a service also match the calls within a request, which would count as requests of the other side.
-async fn as_requests(scope: &Scope, mut query: RequestQuery) -> RequestQuery {
+fn as_requests(mut query: RequestQuery) -> RequestQuery {
     if has_only(&query, &is_environment) {
         query.conditions.insert(0, FieldExpr::is_root());
     } else if has_only(&query, &is_of_resource) {
-        let scope = scope.clone().knowing_requests(service_of(&query).as_deref()).await;
-        query.conditions.extend(scope.requests.condition().conjuncts().cloned());
+        query.conditions.push(is_request());
     }
     query
 }
@@ -217,12 +220,19 @@ const fn is_of_resource(attribute: &Attribute) -> bool {
 
 /// Whether a query is a filter for requests, or for spans of one kind, name or route. These seldom nest.
 fn names_its_requests(query: &RequestQuery) -> bool {
-    let naming = [Intrinsic::Kind.into(), Intrinsic::Name.into(), Attribute::span("http.route")];
+    let naming = [
+        Intrinsic::Kind.into(),
+        Intrinsic::Name.into(),
+        Intrinsic::Operation.into(),
+        Intrinsic::Request.into(),
+        Attribute::span("http.route"),
+    ];
     let is_naming =
         |side: &FieldExpr| matches!(side, FieldExpr::Attribute(own) if own.position_in(&naming).is_some());
 
     let names_them = |condition: &FieldExpr| {
-        *condition == FieldExpr::is_request()
+        *condition == is_request()
+            || *condition == FieldExpr::is_request()
             || *condition == FieldExpr::is_root()
             || matches!(condition, FieldExpr::Binary { op: BinaryOp::Equal, left, .. } if is_naming(left))
     };
@@ -235,10 +245,13 @@ fn has_only(query: &RequestQuery, is_such: &dyn Fn(&Attribute) -> bool) -> bool 
 }
 
 fn is_failure(condition: &FieldExpr) -> bool {
-    matches!(
-        comparison(condition),
-        Some((Intrinsic::Status, BinaryOp::Equal, Literal::Status(Status::Error)))
-    )
+    match comparison(condition) {
+        Some((Intrinsic::Status, BinaryOp::Equal, Literal::Status(status))) => *status == Status::Error,
+        Some((Intrinsic::Outcome, BinaryOp::Equal, Literal::Text(outcome))) => {
+            **outcome == *Outcome::Failed.name()
+        }
+        _ => *condition == Intrinsic::Origin.expr(),
+    }
 }
 
 /// The nanoseconds of `duration > 1s`.

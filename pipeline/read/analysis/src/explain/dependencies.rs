@@ -9,7 +9,6 @@ use super::fact::{DependencyCalls, Fact, SlowDependency};
 use super::requests::Requests;
 use super::statistics::{BASELINE, Delta, WINDOW, has_enough_requests, total_weight};
 use super::time;
-use crate::dependencies::is_driver_step;
 
 /// A call site is slower with the others from this score on. Together they must be significant.
 const SCORE_MIN: f64 = 2.0;
@@ -21,8 +20,7 @@ const FACTOR_MIN: f64 = 2.0;
 pub(super) fn join_slowdowns<'a>(requests: &Requests<'a>, candidates: &mut Vec<Candidate<'a>>) {
     let mut calls_by_dependency = BTreeMap::<Dependency<'a>, Vec<usize>>::new();
     for call in 0..requests.calls.len() {
-        let is_housekeeping = requests.calls[call].source.is_some_and(|source| is_driver_step(source.span));
-        if let Some(dependency) = requests.dependency_of(call).filter(|_| !is_housekeeping) {
+        if let Some(dependency) = requests.dependency_of(call) {
             calls_by_dependency.entry(dependency).or_default().push(call);
         }
     }

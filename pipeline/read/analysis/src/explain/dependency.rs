@@ -1,9 +1,12 @@
 //! The identity of a dependency: a database, a cache or a host that is called and sends no spans.
 
-use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr};
+use std::collections::BTreeSet;
+
+use vivace_traceql::ast::{Field, FieldExpr, Intrinsic};
 
 use super::outlined_trace::Source;
-use crate::dependencies::{URL_KEYS, database_in, name_in, url_pattern};
+use crate::addresses::Target;
+use crate::samples::name_and_database;
 
 /// One host may run a database and a cache, and two hosts may run the same system.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -17,22 +20,21 @@ pub(super) struct Dependency<'a> {
 impl<'a> Dependency<'a> {
     /// What a client span calls, if it says so.
     pub(super) fn of(client: Source<'a>) -> Option<Self> {
-        let (_, name) = name_in(client.span)?;
-        Some(Self { name, system: database_in(client.span) })
+        let (name, system) = match client.target.as_ref()? {
+            Target::Service(name) => (*name, None),
+            Target::Dependency(address) => name_and_database(address),
+        };
+        Some(Self { name, system })
     }
 }
 
 /// The condition that finds the calls of these clients to their dependencies. Each service may name them otherwise.
 pub(super) fn condition<'a>(clients: impl Iterator<Item = Source<'a>>) -> FieldExpr {
-    let mut namings: Vec<_> = clients.filter_map(|client| name_in(client.span)).collect();
-    namings.sort_unstable();
-    namings.dedup();
+    let addresses: BTreeSet<_> = clients.filter_map(|client| client.address.as_ref()).collect();
 
-    FieldExpr::any(namings.into_iter().map(|(key, name)| {
-        if URL_KEYS.contains(&key) {
-            Attribute::span(key).op(BinaryOp::Matches, url_pattern([name]))
-        } else {
-            Attribute::span(key).equals(name)
-        }
+    FieldExpr::any(addresses.into_iter().map(|address| {
+        let host = address.host.as_deref().map(|host| Intrinsic::Peer.equals(host));
+        let system = address.system.as_deref().map(|system| Intrinsic::PeerSystem.equals(system));
+        FieldExpr::all(host.into_iter().chain(system))
     }))
 }

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashSet};
 
 use vivace_model::IndirectSort;
-use vivace_traceql::ast::{Field, Intrinsic, Status};
+use vivace_traceql::ast::{Field, Intrinsic};
 
 use super::candidate::{Candidate, Cohorts, MINOR};
 use super::dependency::{self, Dependency};
@@ -295,7 +295,7 @@ fn change<'a>(
     let impact_per_request =
         if is_more { SURVIVED_IMPACT + (FAILED_IMPACT - SURVIVED_IMPACT) * fatal_share } else { MINOR };
 
-    let mut conditions = vec![Intrinsic::Status.equals(Status::Error)];
+    let mut conditions = vec![Intrinsic::Origin.expr()];
     conditions.extend(shared_error_message(requests, &origins));
 
     let increase = is_more.then(|| {

@@ -5,12 +5,11 @@ use std::collections::HashSet;
 
 use vivace_proto::otlp::common::KeyValue;
 use vivace_proto::otlp::common::any_value::Value;
-use vivace_proto::otlp::trace::Span;
-use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Literal, Status, Target};
+use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Literal, Target};
 
 use super::outlined_trace::Source;
 use super::requests::Requests;
-use crate::plain::{status_of, text};
+use crate::plain::text;
 
 /// A longer value is a payload, not a name.
 const VALUE_BYTES_MAX: usize = 200;
@@ -111,7 +110,7 @@ pub(super) fn features<'a>(requests: &Requests<'a>, call: usize, reach: Reach) -
     let mut collected = Collected::default();
     for (service, source) in within_request.chain(above_request) {
         collected.add_attributes(&source.span.attributes, Key::Span, Owner::Call);
-        collected.add_events(source.span);
+        collected.add_events(source);
         collected.add_resource(service, source, reach);
     }
 
@@ -160,11 +159,11 @@ impl<'a> Collected<'a> {
         }
     }
 
-    fn add_events(&mut self, span: &'a Span) {
+    fn add_events(&mut self, source: Source<'a>) {
         // The events of a span that has failed describe the failure.
-        let has_failed = status_of(span).0 == Status::Error;
+        let has_failed = source.has_failed();
 
-        for event in span.events.iter().take(EVENTS_MAX) {
+        for event in source.span.events.iter().take(EVENTS_MAX) {
             if let Some(flag) = text(&event.attributes, FLAG_KEY) {
                 self.add_flag(flag, &event.attributes);
             } else if !has_failed && !is_outcome_word(&event.name) && event.name.len() <= VALUE_BYTES_MAX {

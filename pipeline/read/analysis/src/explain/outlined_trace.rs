@@ -5,21 +5,16 @@ use std::collections::{HashMap, HashSet};
 
 use vivace_api::explain::NodeKind;
 use vivace_model::Weight;
-use vivace_proto::otlp::common::KeyValue;
 use vivace_proto::otlp::common::any_value::Value;
-use vivace_proto::otlp::trace::Span;
 use vivace_query::{Sample, SampledTrace};
 use vivace_trace::OutlineFlags;
 use vivace_trace::outline::Outline;
+use vivace_trace::roles::Role;
 use vivace_trace::span_tree::{CLIENT, CONSUMER, SERVER};
 
 use super::call_site::CallSite;
 use super::refusal::Refusal;
-use crate::plain::{attributes_of, spans_of, text};
-use crate::samples::outline;
-
-/// The outline cuts its reasons at the same length.
-const REASON_CHARS_MAX: usize = 200;
+use crate::samples::{SampledSpan, outline};
 
 /// A sampled trace as a tree. Besides its spans, the tree has a row for each wait of a message.
 pub(super) struct OutlinedTrace<'a> {
@@ -29,51 +24,34 @@ pub(super) struct OutlinedTrace<'a> {
     pub(super) outline: Outline,
     sample: &'a Sample,
     /// The visible spans, in the order in which the outline counts them.
-    sources: Vec<Source<'a>>,
+    sources: &'a [SampledSpan<'a>],
     /// The rows of consumers and of their waits, by id.
     message_rows: HashMap<u64, usize>,
     retried_rows: HashSet<usize>,
-    echoes: Vec<bool>,
 }
 
-/// A span and the attributes of its resource.
-#[derive(Clone, Copy)]
-pub(super) struct Source<'a> {
-    pub(super) span: &'a Span,
-    pub(super) resource: &'a [KeyValue],
-}
+/// The span of a row.
+pub(super) type Source<'a> = &'a SampledSpan<'a>;
 
-impl<'a> Source<'a> {
-    /// The first line of the message of the span's last exception, or else its type.
-    fn exception(self) -> Option<&'a str> {
-        let event = self.span.events.iter().rfind(|event| event.name == "exception")?;
-        let first_line = |key| text(&event.attributes, key)?.trim().lines().next();
-
-        let line = first_line("exception.message").or_else(|| first_line("exception.type"))?;
-        Some(line.char_indices().nth(REASON_CHARS_MAX).map_or(line, |(end, _)| &line[..end]))
-    }
-
-    /// The number in an attribute of the span, or else of its resource.
-    fn number(self, key: &str) -> Option<f64> {
-        let attribute =
-            self.span.attributes.iter().chain(self.resource).find(|attribute| attribute.key == key)?;
-        match attribute.value.as_ref()?.value.as_ref()? {
-            Value::DoubleValue(number) => Some(*number),
-            Value::IntValue(number) => Some(*number as f64),
-            _ => None,
-        }
+/// The number in an attribute of a span, or else of its resource.
+fn number_in(source: Source<'_>, key: &str) -> Option<f64> {
+    let attribute =
+        source.span.attributes.iter().chain(source.resource).find(|attribute| attribute.key == key)?;
+    match attribute.value.as_ref()?.value.as_ref()? {
+        Value::DoubleValue(number) => Some(*number),
+        Value::IntValue(number) => Some(*number as f64),
+        _ => None,
     }
 }
 
 impl<'a> OutlinedTrace<'a> {
-    pub(super) fn new(sample: &'a Sample, sampled: &'a SampledTrace, side: usize) -> Self {
+    pub(super) fn new(
+        sample: &'a Sample,
+        sampled: &'a SampledTrace,
+        sources: &'a [SampledSpan<'a>],
+        side: usize,
+    ) -> Self {
         let outline = outline(sample, sampled);
-
-        let mut sources = Vec::new();
-        for resource_spans in &sampled.spans.resource_spans {
-            let resource = attributes_of(resource_spans);
-            sources.extend(spans_of(resource_spans).map(|span| Source { span, resource }));
-        }
 
         let mut message_rows = HashMap::new();
         for (row, span) in outline.tree.spans().iter().enumerate() {
@@ -83,8 +61,7 @@ impl<'a> OutlinedTrace<'a> {
         }
 
         let retried_rows = outline.attempts.iter().flatten().copied().collect();
-        let echoes = outline.echoes();
-        Self { sampled, side, outline, sample, sources, message_rows, retried_rows, echoes }
+        Self { sampled, side, outline, sample, sources, message_rows, retried_rows }
     }
 
     /// The rows at which requests begin: those that match, and are not below another that does.
@@ -113,9 +90,9 @@ impl<'a> OutlinedTrace<'a> {
         self.retried_rows.contains(&row)
     }
 
-    /// Whether the row has failed only because another did.
-    pub(super) fn is_echo(&self, row: usize) -> bool {
-        self.echoes[row]
+    /// A wait and a hidden span have no role.
+    pub(super) fn role(&self, row: usize) -> Role {
+        self.source(row).filter(|_| !self.is_wait(row)).map(|source| source.role).unwrap_or_default()
     }
 
     /// The code with which a server has refused its request, or a client's call was refused.
@@ -124,20 +101,25 @@ impl<'a> OutlinedTrace<'a> {
         self.source(row).filter(|_| has_response).and_then(|source| Refusal::of(source.span))
     }
 
-    /// Why the row has failed. A server may record an exception but no status, which says more than its client does.
-    pub(super) fn reason(&self, row: usize) -> &str {
-        let is_failed_client = self.outline.kind(row) == CLIENT && self.outline.labels(row).failed();
-        let server = is_failed_client.then(|| self.server_of(row)).flatten();
-        let server = server.filter(|server| !self.outline.labels(*server).failed());
+    /// Why the row has failed; empty if it has not, or does not say.
+    pub(super) fn reason(&self, row: usize) -> &'a str {
+        self.source(row).filter(|_| !self.is_wait(row)).map_or("", |source| &source.reason)
+    }
 
-        let exception = server.and_then(|server| self.source(server)?.exception());
-        exception.unwrap_or_else(|| self.outline.reason(row))
+    /// The operation of the row. For a client, the outline may know more: its statement, or its host and path.
+    pub(super) fn label(&self, row: usize) -> &str {
+        match self.source(row) {
+            Some(source) if self.outline.kind(row) != CLIENT || self.outline.labels(row).label == 0 => {
+                &source.operation
+            }
+            _ => self.outline.label(row),
+        }
     }
 
     /// How many spans the row's span stands for, because a sampler has dropped the others.
     pub(super) fn sender_weight(&self, row: usize) -> f64 {
         let Some(source) = self.source(row) else { return 1.0 };
-        let ratio = || self.sample.ratio_keys.iter().find_map(|key| source.number(key));
+        let ratio = || self.sample.ratio_keys.iter().find_map(|key| number_in(source, key));
         Weight::of_span(&source.span.trace_state, ratio).as_f64()
     }
 
@@ -177,8 +159,10 @@ impl<'a> OutlinedTrace<'a> {
     /// The span of a row, unless a mask hides it. A wait has that of its consumer.
     pub(super) fn source(&self, row: usize) -> Option<Source<'a>> {
         let row = if self.is_wait(row) { self.counterpart(row)? } else { row };
-        let position = self.outline.sources(row).next()?;
-        self.sources.get(position).copied()
+
+        // Zipkin may send a span in parts, of which only one has the failure.
+        let parts = self.outline.sources(row).map_while(|position| self.sources.get(position));
+        parts.min_by_key(|part| !part.has_failed())
     }
 
     pub(super) fn call_site(&self, row: usize) -> CallSite<'_> {
@@ -207,11 +191,7 @@ impl<'a> OutlinedTrace<'a> {
     }
 
     fn name(&self, row: usize) -> &str {
-        if self.outline.labels(row).has(OutlineFlags::HIDDEN) {
-            "hidden spans"
-        } else {
-            self.outline.label(row)
-        }
+        if self.outline.labels(row).has(OutlineFlags::HIDDEN) { "hidden spans" } else { self.label(row) }
     }
 
     /// The child that answers a client.

@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 
 use vivace_model::conventions::attribute_keys;
 use vivace_proto::otlp::trace::Span;
+use vivace_trace::roles::keys::{HTTP_STATUS, RPC_STATUS};
+use vivace_trace::roles::without_ids;
 use vivace_traceql::ast::{
     Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Kind, Pipeline, Relation, Target,
 };
@@ -13,7 +15,6 @@ use super::candidate::Candidate;
 use super::features::Scalar;
 use super::request_query::RequestQuery;
 use super::requests::Requests;
-use crate::outcome::{GRPC_NUMBER_KEY, HTTP_KEYS, RPC_NAME_KEYS};
 use crate::pattern::escaped;
 use crate::plain::{status_of, text};
 
@@ -66,12 +67,17 @@ fn call_site_conditions(requests: &Requests<'_>, calls: &[usize]) -> Vec<FieldEx
         conditions.push(Intrinsic::Kind.equals(*kind));
     }
 
-    let names = spans.iter().map(|span| Some(span.name.as_str()));
-    conditions.extend(shared_value(Intrinsic::Name, names));
+    // Names may differ by their ids.
+    let sources = calls.iter().filter_map(|call| requests.calls[*call].source);
+    if sources.clone().any(|source| without_ids(&source.span.name) != source.span.name) {
+        conditions.extend(shared_value(Intrinsic::Operation, sources.map(|source| Some(&*source.operation))));
+    } else {
+        conditions.extend(shared_value(Intrinsic::Name, spans.iter().map(|span| Some(span.name.as_str()))));
+    }
 
     // A label that is not the name of the span comes from the first of these attributes.
     if let Some(first_span) = spans.first()
-        && first_span.name != first_call.label
+        && without_ids(&first_span.name) != first_call.label
         && let Some(key) = attribute_keys().find(|key| text(&first_span.attributes, key).is_some())
     {
         let values = spans.iter().map(|span| text(&span.attributes, key));
@@ -124,7 +130,7 @@ pub(super) fn shared_error_message(requests: &Requests<'_>, calls: &[usize]) -> 
 
 /// A condition for the status codes of these calls, in whichever attribute and type each has its code.
 pub(super) fn shared_status_code(requests: &Requests<'_>, calls: &[usize]) -> Option<FieldExpr> {
-    let keys = RPC_NAME_KEYS.into_iter().chain([GRPC_NUMBER_KEY]).chain(HTTP_KEYS);
+    let keys = RPC_STATUS.into_iter().chain(HTTP_STATUS);
     let code_of = |span: &'_ Span| {
         let attribute =
             keys.clone().find_map(|key| span.attributes.iter().find(|attribute| attribute.key == key))?;

@@ -1,9 +1,9 @@
-//! The code with which a span was refused. Does not own: which codes are refusals (`outcome`).
+//! The code with which a span was refused. Does not own: which codes are refusals (roles).
 
 use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::trace::Span;
-
-use crate::outcome::{GRPC_NUMBER_KEY, GRPC_REFUSALS, HTTP_KEYS, RPC_NAME_KEYS};
+use vivace_trace::roles::GRPC_REFUSALS;
+use vivace_trace::roles::keys::{HTTP_STATUS, RPC_STATUS};
 
 /// A status code that puts the blame on the caller.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -20,9 +20,8 @@ impl Refusal {
             attribute.value.as_ref()?.value.as_ref()
         };
 
-        let of_rpc =
-            RPC_NAME_KEYS.into_iter().chain([GRPC_NUMBER_KEY]).filter_map(value).find_map(Self::of_rpc);
-        of_rpc.or_else(|| HTTP_KEYS.into_iter().filter_map(value).find_map(Self::of_http))
+        let of_rpc = RPC_STATUS.into_iter().filter_map(value).find_map(Self::of_rpc);
+        of_rpc.or_else(|| HTTP_STATUS.into_iter().filter_map(value).find_map(Self::of_http))
     }
 
     fn of_rpc(code: &Value) -> Option<Self> {

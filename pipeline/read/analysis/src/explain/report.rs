@@ -17,6 +17,7 @@ use super::tree::Tree;
 use super::who::{self, Attribution};
 use super::wording::{self, Precision};
 use super::{queries, ranking, row_changes};
+use crate::samples::{service_name, with_roles};
 
 const FINDINGS_MAX: usize = 8;
 /// Findings that may be chance fill the list up to this length, if they have this score and impact.
@@ -48,10 +49,15 @@ pub(super) fn report(
     samples: &[Sample],
     is_masked: bool,
 ) -> Explanation {
+    let spans = with_roles(samples.iter().flat_map(|sample| &sample.traces), service_name);
+    let mut spans_by_trace = spans.iter();
     let mut traces = Vec::new();
     for (side, sample) in samples.iter().enumerate() {
-        traces.extend(sample.traces.iter().map(|trace| OutlinedTrace::new(sample, trace, side)));
+        for (trace, spans) in sample.traces.iter().zip(&mut spans_by_trace) {
+            traces.push(OutlinedTrace::new(sample, trace, spans, side));
+        }
     }
+
     let requests = Requests::new(question, &traces, is_masked);
     let selections = question.selections();
     let window = describe_side(&requests, WINDOW, &selections[WINDOW]);

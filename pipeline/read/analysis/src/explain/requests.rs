@@ -1,13 +1,14 @@
 //! The sampled requests of both sides as one table of calls. Requests, calls and call sites are named by position.
-//! Owns: what a request is, and the weights that compare like with like.
+//! Owns: which of the selected spans are compared, and the weights that compare like with like.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 
 use vivace_api::explain::NodeKind;
 use vivace_model::IndirectSort;
 use vivace_model::time_units::{MILLISECOND, SECOND};
-use vivace_trace::span_tree::{CLIENT, CONSUMER, PRODUCER, SERVER};
+use vivace_trace::roles::{Outcome, Role};
+use vivace_trace::span_tree::{CLIENT, CONSUMER};
 
 use super::baseline::{Breadth, breadth};
 use super::call_site::CallSite;
@@ -19,7 +20,7 @@ use super::statistics::{
     BASELINE, Delta, MAJORITY, Observation, Observations, WINDOW, first_per_request, heaviest, indicator,
     ratio, total_weight,
 };
-use crate::requests::is_poll;
+use crate::addresses::Target;
 
 /// A cluster has the requests of one second, or of less time if a side would have fewer clusters than this.
 const CLUSTERS_MIN: u64 = 30;
@@ -98,13 +99,10 @@ pub(super) struct Call<'a> {
     /// Whether the request does not wait for it.
     pub(super) is_background: bool,
     pub(super) failed: bool,
-    /// Whether it has failed only because a call beside or above it did.
-    is_echo: bool,
+    role: Role,
     /// The code with which it was refused. Clients take that for a failure, and most servers do not.
     pub(super) refusal: Option<Refusal>,
-    /// Whether one of its children has passed an error on to it.
-    failed_below: bool,
-    /// The same for a refusal.
+    /// Whether one of its children has passed a refusal on to it.
     refused_below: bool,
     pub(super) is_retried: bool,
     /// Why it failed, or else why the nearest call above it did.
@@ -155,7 +153,7 @@ impl<'a> Requests<'a> {
         }
 
         let calls = root_call..self.calls.len();
-        self.pass_times_and_errors_up(calls.clone());
+        self.pass_times_and_refusals_up(calls.clone());
 
         let entry_row = trace.ancestors(root_row).take(NEIGHBOURS_MAX).last().unwrap_or(root_row);
         let sender_weight = trace.sender_weight(root_row) / self.requests_per_weight[trace.side];
@@ -165,7 +163,7 @@ impl<'a> Requests<'a> {
         self.all.push(Request {
             trace,
             row: root_row,
-            entry: (trace.outline.service(entry_row), trace.outline.label(entry_row)),
+            entry: (trace.outline.service(entry_row), trace.label(entry_row)),
             side: trace.side,
             operation: root.site,
             calls,
@@ -229,10 +227,16 @@ impl<'a> Requests<'a> {
             self.children[parent].push(position);
         }
 
+        let role = trace.role(row);
+        let reason_above = parent.map_or("", |parent| self.calls[parent].reason);
+        // A service answers with a status code of its own, whatever its calls have got.
+        let is_of_response =
+            role.call.is_some() && (reason_above.starts_with("HTTP ") || reason_above.starts_with("RPC "));
         let reason = match trace.reason(row) {
-            "" => parent.map_or("", |parent| self.calls[parent].reason),
+            "" if !is_of_response => reason_above,
             reason => reason,
         };
+
         self.calls.push(Call {
             request: self.all.len(),
             parent,
@@ -240,17 +244,16 @@ impl<'a> Requests<'a> {
             target: site,
             span_id: trace.span_id(row),
             weight: trace.weight(row),
-            label: outline.label(row),
+            label: trace.label(row),
             source: trace.source(row),
             time: span.start..span.end,
             self_ms: millis(outline.tree.self_time(row)),
             critical_ms: 0.0,
             total_ms: 0.0,
             is_background,
-            failed: span.data.failed(),
-            is_echo: trace.is_echo(row),
+            failed: role.outcome == Outcome::Failed,
+            role,
             refusal: trace.refusal(row),
-            failed_below: false,
             refused_below: false,
             is_retried: trace.is_retried(row),
             reason,
@@ -267,23 +270,21 @@ impl<'a> Requests<'a> {
         })
     }
 
-    /// Sets `total_ms`, `failed_below` and `refused_below` of the calls of one request, children first.
-    fn pass_times_and_errors_up(&mut self, calls: Range<usize>) {
+    /// Sets `total_ms` and `refused_below` of the calls of one request, children first.
+    fn pass_times_and_refusals_up(&mut self, calls: Range<usize>) {
         for position in calls.rev() {
             let call = &mut self.calls[position];
             if !call.is_background {
                 call.total_ms += call.critical_ms;
             }
 
-            // A call that succeeded has passed on no error, but middleware often does so without a status.
+            // A call that succeeded has passed on no refusal, but middleware does so without a status code.
             let is_internal = self.sites[call.site].is_internal();
-            let passes_error_on = (call.failed && !call.is_echo) || (call.failed_below && is_internal);
             let passes_refusal_on = call.refusal.is_some() || (call.refused_below && is_internal);
 
             let total_ms = call.total_ms;
             if let Some(parent) = call.parent {
                 self.calls[parent].total_ms += total_ms;
-                self.calls[parent].failed_below |= passes_error_on;
                 self.calls[parent].refused_below |= passes_refusal_on;
             }
         }
@@ -326,11 +327,13 @@ impl<'a> Requests<'a> {
         let mut targets: HashMap<_, Option<usize>> = HashMap::new();
         // A proxy gives all its clients one label, so the operation that makes a call tells better what it is for.
         let mut targets_by_operation = HashMap::new();
+        let mut targets_by_callee = HashMap::new();
         for call in &self.calls {
             let site = self.sites[call.site];
             if site.is_between_services() {
                 let operation = call.parent.map(|parent| self.calls[parent].site);
                 targets_by_operation.entry((operation, site.service, call.label)).or_insert(call.site);
+                targets_by_callee.entry((operation, site.service, site.peer)).or_insert(call.site);
 
                 let target = targets.entry((site.service, call.label)).or_insert(Some(call.site));
                 *target = target.filter(|known| self.sites[*known].peer == site.peer);
@@ -341,12 +344,25 @@ impl<'a> Requests<'a> {
             if !site.is_external() {
                 continue;
             }
-            let Some(&Some(target)) = targets.get(&(site.service, site.name)) else { continue };
+            let of_label = targets.get(&(site.service, site.name)).copied().flatten();
             for &call in calls {
-                if !self.wraps_client(call) {
-                    let operation = self.calls[call].parent.map(|parent| self.calls[parent].site);
-                    let of_operation = targets_by_operation.get(&(operation, site.service, site.name));
-                    self.calls[call].target = of_operation.copied().unwrap_or(target);
+                if self.wraps_client(call) {
+                    continue;
+                }
+
+                let Call { parent, source, failed, .. } = self.calls[call];
+                let operation = parent.map(|parent| self.calls[parent].site);
+                let of_operation = targets_by_operation.get(&(operation, site.service, site.name)).copied();
+
+                // A call that cannot connect may have another label, but it has the same address.
+                let of_address = match source.and_then(|source| source.target.as_ref()) {
+                    Some(Target::Service(callee)) if failed => {
+                        targets_by_callee.get(&(operation, site.service, *callee)).copied()
+                    }
+                    _ => None,
+                };
+                if let Some(target) = of_label.map(|target| of_operation.unwrap_or(target)).or(of_address) {
+                    self.calls[call].target = target;
                 }
             }
         }
@@ -417,15 +433,10 @@ impl<'a> Requests<'a> {
         children.find(|child| self.site_of(*child).service == site.peer)
     }
 
-    /// Whether a request enters its service with this call. A server below another one of its service is a part of it.
+    /// Whether a request enters its service with this call. The question may call any span a request.
     pub(super) fn is_entry(&self, call: usize) -> bool {
-        let site = self.site_of(call);
-        let Some(parent) = self.calls[call].parent.map(|parent| self.site_of(parent)) else {
-            return site.span_kind != CLIENT;
-        };
-
-        let is_nested = parent.service == site.service && !matches!(parent.span_kind, CLIENT | PRODUCER);
-        matches!(site.span_kind, SERVER | CONSUMER) && site.kind != NodeKind::Queue && !is_nested
+        let Call { parent, role, .. } = self.calls[call];
+        (role.is_request || parent.is_none()) && self.site_of(call).span_kind != CLIENT
     }
 
     /// The calls with which requests enter a service.
@@ -447,7 +458,7 @@ impl<'a> Requests<'a> {
     /// The database or host that a call goes to, unless that is a service with spans.
     pub(super) fn dependency_of(&self, call: usize) -> Option<Dependency<'a>> {
         let site = self.site_of(call);
-        let is_external = site.is_external() && !self.calls[call].lacks_server() && !self.wraps_client(call);
+        let is_external = site.is_external() && !self.calls[call].lacks_server();
         let is_dependency = is_external || site.kind == NodeKind::Statement;
         self.calls[call].source.filter(|_| is_dependency).and_then(Dependency::of)
     }
@@ -549,7 +560,7 @@ impl Call<'_> {
     /// Whether an error began here. A client that fails with the refusal of its server only passes that on.
     pub(super) const fn is_error_origin(&self) -> bool {
         let passes_refusal_on = self.refusal.is_some() && self.refused_below;
-        self.failed && !self.failed_below && !self.is_echo && !passes_refusal_on
+        self.role.is_origin && !passes_refusal_on
     }
 
     /// Whether a refusal began here. One that has the status of an error counts as an error.
@@ -582,30 +593,42 @@ fn request_roots<'a>(question: &Question, traces: &'a [OutlinedTrace<'a>]) -> Ve
 
     if let Some(breadth) = breadth(&question.requests) {
         roots = without_housekeeping(roots, breadth);
+    } else if roots.iter().any(|root| root.trace.side == WINDOW && !root.trace.role(root.row).is_connection) {
+        // A few connections that share an operation with its requests would make up its mean.
+        roots.retain(|root| !root.trace.role(root.row).is_connection);
     }
+
+    // Probes are seldom slow or failed. That only the other requests have them explains nothing.
+    let is_probe = |root: &RequestRoot<'_>| root.trace.role(root.row).is_health_check;
+    let mut window = roots.iter().filter(|root| root.trace.side == WINDOW).peekable();
+    if window.peek().is_some() && !window.any(is_probe) {
+        roots.retain(|root| !is_probe(root));
+    }
+
     roots.indirect_sort_by_key(|root| (root.trace.side, root.start));
     roots
 }
 
-/// Leaves out polls for messages and the pings of pools, unless there is nothing else.
+/// Leaves out polls, connections and the pings of pools, unless there is nothing else.
 fn without_housekeeping(mut roots: Vec<RequestRoot<'_>>, breadth: Breadth) -> Vec<RequestRoot<'_>> {
-    let kind = |root: &RequestRoot<'_>| root.trace.outline.kind(root.row);
-    let polls =
-        |root: &RequestRoot<'_>| root.trace.source(root.row).is_some_and(|source| is_poll(source.span));
-
-    let working = roots.iter().filter(|root| kind(root) == CONSUMER && !polls(root));
-    let working: HashSet<_> = working.map(|root| root.trace.outline.service(root.row)).collect();
-
-    let is_housekeeping = |root: &RequestRoot<'_>| match kind(root) {
-        // A load generator or a browser begins its traces with a client.
-        CLIENT => breadth == Breadth::Services || root.trace.outline.tree.subtree(root.row).len() == 1,
-        CONSUMER => polls(root) && working.contains(root.trace.outline.service(root.row)),
-        _ => false,
-    };
-    if !roots.iter().all(is_housekeeping) {
-        roots.retain(|root| !is_housekeeping(root));
+    if roots.iter().any(|root| is_work(root, breadth)) {
+        roots.retain(|root| is_work(root, breadth));
     }
     roots
+}
+
+/// Whether a span is a request whose duration matters, or leads to one.
+fn is_work(&RequestRoot { trace, row, .. }: &RequestRoot<'_>, breadth: Breadth) -> bool {
+    let role = trace.role(row);
+    if role.is_connection {
+        return false;
+    }
+
+    // A load generator begins its traces with a client, which is no work of its own service.
+    if breadth == Breadth::Services && role.call.is_some() {
+        return role.is_request;
+    }
+    trace.outline.tree.subtree(row).any(|row| trace.role(row).is_request)
 }
 
 pub(super) fn millis(nanos: u64) -> f64 {

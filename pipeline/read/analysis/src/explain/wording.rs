@@ -205,7 +205,7 @@ fn unknown_waits(sample: &Sample) -> String {
 
     format!(
         "The wait in the queue is unknown for {} of the linked messages ({unfound} of {}), whose producer was not \
-         found. It may be over {} minutes older, hidden, or not stored.",
+         found. It may be over {} minutes older, hidden, too large, or not stored.",
         percent(unfound as f64 / followed as f64),
         counted(followed, "followed link"),
         Sample::LINK_LOOKBACK.as_secs() / 60

@@ -8,7 +8,7 @@ use std::time::Duration;
 use vivace_memory::{Part, Permit};
 use vivace_query::{Groups, Measures, QueryError, compute};
 use vivace_traceql::ast::Relation::{Ancestor, Descendant};
-use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Pipeline, SpansetOp};
+use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Pipeline, SpansetOp};
 
 use super::dialect::{AMOUNTS, CALL_MARKERS, Dialect, has_none};
 use super::groups::{CallGroups, Matches};
@@ -134,8 +134,13 @@ impl Planner {
             By::User => dialect.attributes(Meaning::User).to_vec(),
             By::Session => dialect.attributes(Meaning::Session).to_vec(),
         };
+
+        // The outcome would need the events of each call, which may have its prompt.
+        let mut aggregate = scope.aggregate();
+        aggregate.errors_by = Intrinsic::Status;
+
         let empty = Pass {
-            aggregate: scope.aggregate(),
+            aggregate,
             roles: Vec::new(),
             divided_by: None,
             by_trace: counting.by.owner().is_some() && !names.is_empty(),

@@ -123,7 +123,7 @@ pub(super) fn comparisons(query: &mut Query) -> Vec<&mut FieldExpr> {
     filters.into_iter().flat_map(comparisons_of).collect()
 }
 
-fn comparisons_of(expr: &mut FieldExpr) -> Vec<&mut FieldExpr> {
+pub(crate) fn comparisons_of(expr: &mut FieldExpr) -> Vec<&mut FieldExpr> {
     match expr {
         FieldExpr::Binary { op: BinaryOp::And | BinaryOp::Or, left, right } => {
             concat(comparisons_of(left), comparisons_of(right))

@@ -57,6 +57,17 @@ fn typed() -> impl Strategy<Value = String> {
     prop_oneof![4 => prop::collection::vec((token, is_spaced), 0..12).prop_map(join), 1 => "\\PC{0,20}"]
 }
 
+#[test]
+fn misspelt_roles_and_outcomes_are_repaired() {
+    for (text, meant) in [
+        ("{span:requests}", "{ span:request }"),
+        ("{span:healthcheck}", "{ span:healthCheck }"),
+        ("{span:outcome=error}", r#"{ span:outcome = "failed" }"#),
+    ] {
+        assert_eq!(repair(text, &vocabulary()).unwrap().query.to_string(), meant);
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(5000))]
 

@@ -1,5 +1,6 @@
 //! Reads values as people write them: `2 sec` as a duration, `ERROR` as a status, `5xx`, `GET*`.
 
+use vivace_trace::roles::Outcome;
 use vivace_traceql::ast::{
     Attribute, BinaryOp, Field, FieldExpr, Intrinsic, IntrinsicType, Kind, Literal, Status, Target,
 };
@@ -58,12 +59,17 @@ impl Written {
             _ if matches!(op, BinaryOp::Matches | BinaryOp::NotMatches) => {
                 return self.as_pattern(attribute, op);
             }
+            _ if attribute.target == Target::Intrinsic(Intrinsic::Outcome) => {
+                Literal::Text(outcome(&lower)?.into())
+            }
             _ if self.quoted => Literal::Text(text.into()),
             _ if ["nil", "null"].contains(&lower.as_str()) => Literal::Nil,
             _ if text == "*" => return Some(attribute.op(opposite(as_equality(op)?), Literal::Nil)),
             _ if text.contains('*') => return matching(attribute, op, text, '*'),
             None if status_class(&lower).is_some() => return in_status_class(attribute, op, &lower),
-            None | Some(IntrinsicType::Int) => constant(&lower).unwrap_or_else(|| Literal::Text(text.into())),
+            None | Some(IntrinsicType::Int | IntrinsicType::Bool) => {
+                constant(&lower).unwrap_or_else(|| Literal::Text(text.into()))
+            }
             Some(_) => Literal::Text(text.into()),
         };
         Some(attribute.op(op, value))
@@ -124,6 +130,15 @@ pub(super) fn duration(text: &str) -> Option<Literal> {
 fn kind(text: &str) -> Option<Kind> {
     let name = similar(text.trim_start_matches("span_kind_"), &Kind::ALL.map(Kind::name))?;
     Kind::from_name(name)
+}
+
+/// The name of an outcome in any spelling, in lower case.
+fn outcome(text: &str) -> Option<&'static str> {
+    match text {
+        "err" | "error" | "errors" | "fail" | "failure" => Some(Outcome::Failed.name()),
+        "success" | "successful" => Some(Outcome::Ok.name()),
+        other => similar(other, &Outcome::ALL.map(Outcome::name)),
+    }
 }
 
 /// A comparison of `status`: with its name in any spelling, with true or false for errors, or with a code of HTTP.

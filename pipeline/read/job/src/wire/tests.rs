@@ -1,9 +1,9 @@
 //! Jobs and outcomes survive the wire, and older versions cannot misread them.
 
 use vivace_proto::internal::{
-    self, BlockRef, Calls, DigestLookup, DigestSection, FoundTags, FoundTraces, NamedTrace, OutOfRangeBlocks,
-    RareTraces, RecentSource, RemainingRowGroups, RowGroupPicks, ScanBlock, StartWindow, StoredSamples,
-    SummariesKind, TraceSubset, TracesKind,
+    self, BlockRef, CountsJob, DigestLookup, DigestSection, FoundTags, FoundTraces, NamedTrace,
+    OutOfRangeBlocks, RareTraces, RecentSource, RemainingRowGroups, RowGroupPicks, ScanBlock, StartWindow,
+    StoredSamples, SummariesKind, TraceSubset, TracesKind,
 };
 
 use super::*;
@@ -48,8 +48,8 @@ fn digest_tasks() -> [Task; 4] {
     [
         Task::Samples(SampleScan { samples, near, out_of_range: Some(OutOfRangeBlocks::default()) }),
         Task::Lookup(vec![DigestLookup::default()]),
-        Task::Rollups(DigestSection::default()),
-        Task::Calls(Calls::default()),
+        Task::Counts(CountsJob::default()),
+        Task::Retired,
     ]
 }
 
@@ -66,11 +66,12 @@ fn every_kind_of_job_arrives_as_it_was_sent() {
         named_trace(&["shop", "mail"]),
         subjob(),
         Task::Draw(Draw { blocks: blocks(), picks: RowGroupPicks { first: 0.5, step: 2.0 } }),
+        Task::Tail(internal::TailJob::default()),
     ];
     tasks.extend(digest_tasks());
 
     let mut jobs = Vec::new();
-    for query in ["{ }", "{ span:selfTime > 1s }"] {
+    for query in ["{ }", "{ span:selfTime > 1s }", "{ span:request }"] {
         jobs.extend(tasks.iter().map(|task| Job { search: search(query), task: task.clone() }));
     }
 
@@ -105,22 +106,28 @@ fn an_older_querier_refuses_what_it_would_misread() {
 }
 
 #[test]
+fn the_calls_of_an_earlier_release_are_retired() {
+    let sent = SearchJob { calls: Some(vec![1]), ..message(search("{ }")) };
+    assert_eq!(Job::of_message(sent).unwrap().task, Task::Retired);
+}
+
+#[test]
 fn a_message_without_a_search_is_invalid() {
     assert_eq!(Job::of_message(SearchJob::default()), Err(InvalidJob::NoSearch));
 }
 
 #[test]
 fn every_follow_up_arrives_apart_from_the_results() {
-    let [samples, lookup, rollups, _] = digest_tasks();
+    let [samples, lookup, counts, _] = digest_tasks();
     let series = || vec![Found::Series(FoundSeries::default())];
     let traces = || vec![Found::Traces(FoundTraces::default())];
 
     for (task, results, follow_up) in [
-        (&rollups, series(), Some(FollowUp::Gaps(Vec::new()))),
+        (&counts, series(), Some(FollowUp::Gaps(Vec::new()))),
         (&samples, series(), Some(FollowUp::Gaps(Vec::new()))),
-        (&rollups, series(), Some(FollowUp::DurationBounds(Default::default()))),
-        (&rollups, series(), Some(FollowUp::Gaps(vec![UnixNanos(1)..UnixNanos(2); 2]))),
-        (&rollups, Vec::new(), Some(FollowUp::Declined)),
+        (&counts, series(), Some(FollowUp::DurationBounds(Default::default()))),
+        (&counts, series(), Some(FollowUp::Gaps(vec![UnixNanos(1)..UnixNanos(2); 2]))),
+        (&counts, Vec::new(), Some(FollowUp::Declined)),
         (&lookup, Vec::new(), Some(FollowUp::RowGroups(vec![RemainingRowGroups::default()]))),
         (&subjob(), traces(), Some(FollowUp::Split(vec![internal::Subjob::default()]))),
         (&subjob(), traces(), None),

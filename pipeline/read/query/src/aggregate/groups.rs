@@ -7,6 +7,7 @@ use std::sync::Arc;
 use indexmap::IndexMap;
 use vivace_memory::{Governor, Part, Permit};
 use vivace_model::TraceId;
+use vivace_trace::roles::Outcome;
 use vivace_traceql::ast::{Attribute, Intrinsic, Literal, MetricsFunction, Status, Target};
 use vivace_traceql::{LabelKey, PackedSketch, RawSeries, Sampling, SeriesMerger, merge_equal};
 
@@ -25,6 +26,7 @@ const RESERVED_AT_ONCE: usize = 4 << 10;
 pub struct Groups {
     /// One for each grouping.
     pub(super) tables: Vec<Table>,
+    error_tables: Vec<Arc<[u8]>>,
     pub(super) sampling: Sampling,
     /// The memory that merging the series took.
     pub(super) series_bytes: usize,
@@ -56,6 +58,7 @@ impl Groups {
 
         Self {
             tables: aggregate.groupings.iter().map(empty_table).collect(),
+            error_tables: Vec::new(),
             sampling: Sampling::default(),
             series_bytes: 0,
             bytes: 0,
@@ -67,6 +70,12 @@ impl Groups {
     pub fn of(&self, grouping: GroupingId) -> impl Iterator<Item = Group<'_>> {
         let Table { by, rows } = &self.tables[grouping.0];
         rows.iter().map(move |(labels, intervals)| Group { by, labels, intervals })
+    }
+
+    /// The errors that counts have for an aggregate of [origins](Aggregate::origins), as encoded tables. The groups
+    /// have only the others.
+    pub fn error_tables(&self) -> &[Arc<[u8]>] {
+        &self.error_tables
     }
 
     /// All spans of a grouping.
@@ -110,6 +119,12 @@ impl Groups {
         self.sampling.unweighted |= merger.sampling().unweighted;
         self.series_bytes += merger.bytes();
 
+        for table in merger.error_tables() {
+            self.memory.grow(table.len())?;
+            self.bytes += table.len();
+            self.error_tables.push(Arc::clone(table));
+        }
+
         for (column, series_of_column) in columns.iter().zip(merger.raw_series()) {
             for series in series_of_column {
                 self.add_one_series(column, series)?;
@@ -122,9 +137,9 @@ impl Groups {
         let RawSeries { mut labels, steps, mut exemplar, variance } = series;
         let mut variance = if column.counts { variance } else { 0.0 };
 
-        // If the column counts errors, the status follows the labels of the grouping.
+        // If the column counts errors, the outcome follows the labels of the grouping.
         let label_count = self.tables[column.grouping].by.len();
-        let failed = labels.get(label_count) == Some(&LabelKey::Status(Status::Error));
+        let failed = labels.get(label_count).is_some_and(is_failure);
         labels.resize(label_count, LabelKey::Nil);
 
         let cells_by_interval = steps.chunk_by(|(interval, ..), (next, ..)| interval == next);
@@ -159,6 +174,14 @@ impl Groups {
             self.memory.resize(self.bytes.next_multiple_of(RESERVED_AT_ONCE))?;
         }
         Ok(())
+    }
+}
+
+/// Tempo and older queriers answer with the status in place of the outcome.
+fn is_failure(label: &LabelKey) -> bool {
+    match label {
+        LabelKey::Text(outcome) => &**outcome == Outcome::Failed.name(),
+        status => *status == LabelKey::Status(Status::Error),
     }
 }
 
@@ -217,6 +240,11 @@ impl<'a> Group<'a> {
     pub fn label(&self, attribute: &Attribute) -> &'a LabelKey {
         let position = self.by.iter().position(|by| by == attribute).expect("the spans were grouped by it");
         &self.labels[position]
+    }
+
+    /// Its values of all attributes of the grouping, in their order.
+    pub const fn labels(&self) -> &'a [LabelKey] {
+        self.labels
     }
 
     /// The same value as a literal of TraceQL.

@@ -10,7 +10,7 @@ use vivace_traceql::ast::{
     Attribute, BinaryOp, Body, FieldExpr, Intrinsic, Literal, MetricsExpr, MetricsFunction, Pipeline, Query,
     Relation,
 };
-use vivace_traceql::{CompiledQuery, EXEMPLAR_PER_SERIES, Grid, parse};
+use vivace_traceql::{EXEMPLAR_PER_SERIES, Grid, parse};
 
 use super::request::{Aggregate, Grouping, Measures};
 use crate::caller::Restricted;
@@ -49,7 +49,7 @@ pub(super) struct Column {
     pub(super) grouping: usize,
     pub(super) function: MetricsFunction,
     /// Every function also counts, so the first pipeline of a grouping gives the count. For errors, its series have the
-    /// status as a further label.
+    /// outcome as a further label.
     pub(super) counts: bool,
 }
 
@@ -102,7 +102,7 @@ impl PassPlanner {
 
             let mut by = grouping.by.clone();
             if column.counts && grouping.measures.errors {
-                by.push(Intrinsic::Status.into());
+                by.push(self.aggregate.errors_by.into());
             }
 
             operands.push(Operand {
@@ -183,16 +183,11 @@ impl PassPlanner {
         let range = UnixNanos(time.start)..UnixNanos(time.end);
         let mut search = SearchQuery::new(&self.caller, &restricted, Some(range), Kind::Series(kind))?;
 
-        // Such an aggregate accepts the calls of digests for more queries than a user's query does.
-        if self.aggregate.accepts_calls
-            && let Some(kind) = &search.search.kind
-        {
-            let compiled =
-                CompiledQuery::compile(&restricted.query, kind).map_err(QueryError::of_evaluation)?;
-            search.accept_calls(&compiled);
+        if self.aggregate.accepts_calls {
+            search.accept_calls();
         }
-        if let Some(filter) = &self.aggregate.origins {
-            search.accept_errors(filter.clone());
+        if self.aggregate.origins {
+            search.accept_errors();
         }
 
         Ok(SeriesQuery {

@@ -4,7 +4,6 @@ use std::ops::Range;
 use std::time::Duration;
 
 use vivace_model::UnixNanos;
-use vivace_proto::internal::OriginFilter;
 use vivace_traceql::Grid;
 use vivace_traceql::ast::{Attribute, FieldExpr, Intrinsic, Pipeline};
 
@@ -20,6 +19,8 @@ pub struct Aggregate {
     pub lookback: Duration,
     /// The intervals of each group; none: a single one.
     pub grid: Option<Grid>,
+    /// The field that says whether a span has failed: `span:outcome`, or `status`, which needs no other column.
+    pub errors_by: Intrinsic,
     /// Whether a sampled span counts for all the spans that it stands for.
     pub extrapolate: bool,
     /// Whether estimates from a sample may answer, as with the hint `sample=true`. The warnings say if they did.
@@ -32,12 +33,11 @@ pub struct Aggregate {
     /// Whether an aggregate in parts first tries a single pass. The borders between passes move with the range, and the
     /// results of the row groups that they cut are never used again.
     pub expects_few_groups: bool,
-    /// Whether the counted calls of digests may answer, as for the service map. They know only whether a span is a root
-    /// and whether it has children, and of a URL only the origin, for client spans. With this or
-    /// [`Self::origins`], spans are joined by the rule of [`vivace_traceql::joins`].
+    /// Whether it counts calls between services, as the service map does. Then a caller with a mask may group by
+    /// visible parents. With this or [`Self::origins`], spans are joined by the rule of [`vivace_traceql::joins`].
     pub accepts_calls: bool,
-    /// Set if the groupings are these origins of errors, so that the counted errors of digests may answer.
-    pub origins: Option<OriginFilter>,
+    /// Whether the groupings are those of error groups, so that counted errors may answer.
+    pub origins: bool,
 }
 
 /// Which spans are grouped by what, and what is measured of each group.
@@ -81,13 +81,14 @@ impl Aggregate {
             within: None,
             lookback: Duration::ZERO,
             grid: None,
+            errors_by: Intrinsic::Outcome,
             extrapolate: false,
             estimate: false,
             needs_rollups: false,
             job_groups_max: None,
             expects_few_groups: false,
             accepts_calls: false,
-            origins: None,
+            origins: false,
         }
     }
 

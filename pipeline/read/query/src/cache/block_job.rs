@@ -8,10 +8,11 @@ use std::ops::Range;
 use prost::Message;
 use vivace_job::{Job, SampleScan, Sources, Subjob, Task};
 use vivace_ledger::BlockMeta;
+use vivace_model::scan::TimeRange;
 use vivace_model::{Sharding, TraceId};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
-use vivace_proto::internal::{DigestSection, FoundSeries, FoundTrace, ScanBlock, Search, SeriesKind};
+use vivace_proto::internal::{CountsJob, FoundSeries, FoundTrace, ScanBlock, Search, SeriesKind};
 use vivace_traceql::EXEMPLAR_PER_SERIES;
 
 use super::{CacheKey, CachedAnswer};
@@ -63,17 +64,25 @@ impl BlockJob {
         Some(Self { job: Job { search, task }, key: CacheKey(key), interval_offset })
     }
 
-    /// A job of rollups, for the blocks of a digest whose spans start in `time`.
-    pub(super) fn of_rollups(query: &Search, section: &DigestSection, time: &Range<u64>) -> Option<Self> {
-        let (mut search, interval_offset) = within(query, time.start, time.end - 1)?;
-
-        // The digest may have further blocks, outside of the range.
+    /// A job of the counts of a time. Its key has the files, which never change.
+    pub(super) fn of_counts(query: &Search, counts: &CountsJob, time: &TimeRange) -> Option<Self> {
+        let (mut search, interval_offset) = match query.kind {
+            // The bounds of durations depend on the whole range.
+            Some(Kind::SlowestTraces(_)) => (query.clone(), 0),
+            _ => within(query, time.start.0, time.end.0 - 1)?,
+        };
         if is_for_any_time(&search) {
-            set_time(&mut search, time);
+            set_time(&mut search, &(time.start.0..time.end.0));
         }
 
-        let key = CacheKey([search.encode_to_vec().as_slice(), section.path.as_bytes()].concat());
-        Some(Self { job: Job { search, task: Task::Rollups(section.clone()) }, key, interval_offset })
+        let mut without_contents = counts.clone();
+        for tail in &mut without_contents.tails {
+            tail.file.clear();
+        }
+        let named = Job { search: search.clone(), task: Task::Counts(without_contents) };
+        let key = CacheKey(named.into_message().encode_to_vec());
+
+        Some(Self { job: Job { search, task: Task::Counts(counts.clone()) }, key, interval_offset })
     }
 
     /// A job of stored samples, for blocks whose spans start in `time`. Its key has the digests and the tier.
@@ -133,7 +142,7 @@ impl BlockJob {
 
         for result in &mut answer.outcome.results {
             let Found::Series(found) = result else { return None };
-            if found.truncated {
+            if found.truncated || found.error_table.is_some() {
                 return None;
             }
 

@@ -2,16 +2,17 @@
 //! otherwise by what its first scans have cost.
 //! Guarantee: a caller with a mask learns no sizes from the message.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use vivace_model::duration_text::format_duration;
 use vivace_model::quantity::estimated_count;
-use vivace_model::{ByteSize, UnixNanos};
+use vivace_model::{ByteSize, Partition, UnixNanos};
 use vivace_proto::internal::search::Kind;
 
 use crate::plan::scope::Window;
 use crate::plan::{Estimator, SearchQuery};
-use crate::{Engine, QueryError, Totals, Warnings};
+use crate::{Engine, QueryError, Totals};
 
 /// It ends the refusal of a metrics query.
 pub(crate) const ESTIMATE_ADVICE: &str = "For an estimate, add with(sample=true)";
@@ -30,19 +31,21 @@ const SPEED_MARGIN: f64 = 1.3;
 const MEASURED_SUGGESTED_SHARE: f64 = 0.7;
 
 impl Engine {
-    /// About the spans that blocks have of a search's tenants and time.
-    pub(crate) async fn spans_in_blocks(&self, query: &SearchQuery) -> Result<f64, QueryError> {
+    /// About the spans that the blocks of each partition have of a search's tenants and time.
+    pub(crate) async fn spans_in_blocks(
+        &self,
+        query: &SearchQuery,
+    ) -> Result<BTreeMap<Partition, f64>, QueryError> {
         let time = UnixNanos(query.search.start)..UnixNanos(query.search.end);
 
-        // The search itself has the same warnings.
-        let partitions = self.planned_partitions(query, &mut Warnings::default()).await?;
+        let partitions = self.estimated_partitions(query).await?;
 
-        let mut spans = 0.0;
+        let mut spans = BTreeMap::new();
         for partition in &partitions {
             let estimator = Estimator { query, partition };
             let tenants = query.caller.tenants().iter();
             let blocks = tenants.flat_map(|tenant| partition.state.blocks(tenant, Some(time.clone())));
-            spans += blocks.map(|block| estimator.spans_of(&block)).sum::<f64>();
+            spans.insert(partition.state.partition(), blocks.map(|block| estimator.spans_of(&block)).sum());
         }
         Ok(spans)
     }

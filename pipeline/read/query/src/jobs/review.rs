@@ -33,8 +33,6 @@ struct ShardPlan {
     scan_spans: f64,
     /// Those that tentative jobs may add.
     tentative_spans: f64,
-    /// The bytes of digests that its jobs count, if the search has a limit for them.
-    counted_bytes: u64,
     /// In a dry run: what these and their follow-ups scan at most.
     worst_case: Amount,
 }
@@ -67,16 +65,11 @@ impl<'a> PlanReview<'a> {
         plan: Plan,
         parent: Option<&Work>,
     ) -> Vec<Work> {
-        let limits_counting = self.counted_bytes_max().is_some();
-
         let sum = &mut self.shards[shard];
         sum.usage.add_plan(estimator, &plan, parent);
         for work in &plan.jobs {
             sum.scan_spans += work.scan_spans(estimator);
             sum.tentative_spans += work.tentative_spans(estimator);
-            if limits_counting {
-                sum.counted_bytes += work.counted_bytes(estimator);
-            }
         }
 
         // A dry run reads digests nevertheless: only they can tell how much is left to scan.
@@ -87,6 +80,15 @@ impl<'a> PlanReview<'a> {
         jobs
     }
 
+    /// Gives up an attempt that was made only in case counts answer.
+    pub(super) const fn note_lack_of_counts(&mut self) -> Result<(), QueryError> {
+        if matches!(self.query.portion, Portion::Attempt { needs_counts: true, .. }) {
+            self.give_up()
+        } else {
+            Ok(())
+        }
+    }
+
     /// Refuses too many jobs, or too large blocks.
     pub(super) fn check_size(&mut self, totals: &Totals) -> Result<(), QueryError> {
         let checked = self.engine.check_size(self.query, totals, self.bytes_max);
@@ -94,7 +96,7 @@ impl<'a> PlanReview<'a> {
         checked.or_else(|refusal| self.refuse(refusal))
     }
 
-    /// Refuses a scan that no query could finish, and gives up an attempt that scans or counts more than it may.
+    /// Refuses a scan that no query could finish, and gives up an attempt that scans more than it may.
     pub(super) fn check_scan(&mut self) -> Result<(), QueryError> {
         self.check_scan_with(0.0)
     }
@@ -103,11 +105,6 @@ impl<'a> PlanReview<'a> {
     pub(super) fn check_scan_with(&mut self, tentative_spans: f64) -> Result<(), QueryError> {
         let spans = self.scan_spans() + tentative_spans;
         if matches!(self.query.portion, Portion::Attempt { spans_max, .. } if spans > spans_max) {
-            return self.give_up();
-        }
-
-        let counted_bytes: u64 = self.shards.iter().map(|shard| shard.counted_bytes).sum();
-        if self.counted_bytes_max().is_some_and(|bytes_max| counted_bytes > bytes_max) {
             return self.give_up();
         }
 
@@ -153,13 +150,6 @@ impl<'a> PlanReview<'a> {
         Err(QueryError::GivenUp)
     }
 
-    const fn counted_bytes_max(&self) -> Option<u64> {
-        match self.query.portion {
-            Portion::Attempt { counted_bytes_max, .. } => counted_bytes_max,
-            _ => None,
-        }
-    }
-
     fn scan_spans(&self) -> f64 {
         self.shards.iter().map(|shard| shard.scan_spans).sum()
     }
@@ -177,7 +167,7 @@ impl<'a> PlanReview<'a> {
         Findings {
             scan_passes: usage.reads.contains_key(&AccessPath::Scan).into(),
             usage,
-            unsuitable: query.suits.rejections(),
+            unsuitable: query.rejections(),
             must_scan: query.suits.is_none(),
             stops_early: query.trace_order(),
             may_skip: query.may_skip,

@@ -4,6 +4,10 @@
 //! enough (`search`).
 //! Guarantee: the results of a partition come from one state of its ledger, except those dropped by `ShardReset`.
 
+mod groups;
+mod totals;
+
+use std::ops::Range;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
@@ -13,19 +17,20 @@ use prost::Message;
 use tokio_util::sync::CancellationToken;
 use tonic::Code;
 use tracing::Span;
+use vivace_api::Freshness;
 use vivace_job::FollowUp;
 use vivace_memory::{Part, Permit};
 use vivace_model::reach::{Reach, ReachRule};
 use vivace_model::{Partition, TenantId};
 use vivace_proto::internal::search_job_part::Found;
-use vivace_proto::internal::{JobCosts, SearchJobMetrics};
 
 use super::Requests;
+use super::counting::{Preparation, ShardGroup};
 use super::review::PlanReview;
 use super::scan_meter::{ScanMeter, WaitingScan};
 use super::scheduler::{PlannedJob, Scheduler, Ticket};
 use super::shard_changes::ShardChanges;
-use crate::plan::{Estimator, Plan, Planner, Priority, RunQuery, SearchQuery, Summaries, Work};
+use crate::plan::{Estimator, Plan, Planner, Priority, SearchQuery, Summaries, Work};
 use crate::queriers::{JobFailure, SearchJobAnswer, UnreadableBlock};
 use crate::view::PlannedPartition;
 use crate::{Answer, Engine, MemoryPermit, QueryError, Totals, Warnings};
@@ -56,11 +61,20 @@ pub(crate) struct JobRunner<'a> {
     engine: &'a Engine,
     query: &'a SearchQuery,
     rule: ReachRule,
-    shards: Vec<Shard<'a>>,
+    groups: Vec<ShardGroup<'a>>,
+    /// As they were when the search began.
+    partitions: Vec<PlannedPartition>,
+    /// For each group, one for each partition.
+    shards: Vec<Shard>,
+    /// The shards whose reset has yet to be announced.
+    resets: Range<usize>,
+    /// Whether the whole search has begun again.
+    is_retry: bool,
+    freshness: Freshness,
     review: PlanReview<'a>,
     scheduler: Scheduler,
     meter: ScanMeter,
-    tasks: FuturesUnordered<BoxFuture<'a, TaskResult>>,
+    tasks: FuturesUnordered<BoxFuture<'a, TaskResult<'a>>>,
     requests: Arc<Requests>,
     /// False once older queriers have refused a subjob or a named trace.
     may_split: bool,
@@ -71,11 +85,9 @@ pub(crate) struct JobRunner<'a> {
     warnings: Warnings,
 }
 
-/// A partition of a tenant. If the search needs full traces, of all its tenants: a trace may be in several.
-struct Shard<'a> {
-    /// Steps that follow a time zone have shards for each of their runs.
-    run: Arc<RunQuery>,
-    tenants: &'a [TenantId],
+/// A partition of a group.
+struct Shard {
+    group: usize,
     partition: Partition,
     /// None while its state is refreshed.
     planned: Option<PlannedPartition>,
@@ -95,7 +107,11 @@ enum ReplanReason {
     Block(UnreadableBlock),
 }
 
-enum TaskResult {
+enum TaskResult<'a> {
+    /// The whole search begins again.
+    Prepared(Box<Result<Preparation<'a>, QueryError>>),
+    /// The partitions of a group have got their digests.
+    Digests(usize, Vec<PlannedPartition>),
     Job(Box<FinishedJob>),
     Replanned(usize, Box<Result<PlannedPartition, QueryError>>),
 }
@@ -124,7 +140,12 @@ impl<'a> JobRunner<'a> {
             engine,
             query,
             rule: ReachRule::new(config.trace_slack, config.trace_slack_without_root, engine.clock.now()),
+            groups: Vec::new(),
+            partitions: Vec::new(),
             shards: Vec::new(),
+            resets: 0..0,
+            is_retry: false,
+            freshness: Freshness::default(),
             review: PlanReview::new(engine, query, queriers),
             scheduler: Scheduler::new(jobs_max),
             meter: ScanMeter::new(queriers),
@@ -136,21 +157,15 @@ impl<'a> JobRunner<'a> {
             warnings: Warnings::default(),
         };
 
-        let partitions = engine.planned_partitions(query, &mut runner.warnings).await?;
-        let states: Vec<_> = partitions.iter().map(|partition| &partition.state).collect();
+        let preparation = engine.prepare(query, None).boxed().await?;
+        let states: Vec<_> = preparation.partitions.iter().map(|partition| &partition.state).collect();
         runner.shard_changes =
             query.full_traces.then(|| ShardChanges::in_blocks(&states, &query.caller.tenants, &query.blocks));
 
-        let tenants_per_shard = if query.full_traces { usize::MAX } else { 1 };
-        for run in query.runs().into_iter().map(Arc::new) {
-            for tenants in query.caller.tenants.chunks(tenants_per_shard) {
-                for partition in &partitions {
-                    runner.shards.push(Shard::new(&run, tenants, partition.state.partition(), limit));
-                    runner.plan(runner.shards.len() - 1, partition.clone())?;
-                }
-            }
+        for group in 0..preparation.groups.len() {
+            runner.shards.extend(states.iter().map(|state| Shard::new(group, state.partition(), limit)));
         }
-        runner.review.check_scan()?;
+        runner.begin(preparation)?;
 
         if query.is_for_newest() {
             // It begins with the newest block of each partition.
@@ -171,7 +186,7 @@ impl<'a> JobRunner<'a> {
 
     /// Among how many partitions the traces of a tenant are spread, as far as the blocks of the search tell.
     pub(crate) fn spread(&self) -> usize {
-        let by_tenant = self.shards.chunk_by(|shard, next| shard.tenants == next.tenants);
+        let by_tenant = self.shards.chunk_by(|shard, next| shard.group == next.group);
         by_tenant.map(count_with_blocks).min().unwrap_or(0)
     }
 
@@ -187,7 +202,7 @@ impl<'a> JobRunner<'a> {
     }
 
     pub(crate) fn tenants_of(&self, shard: usize) -> &[TenantId] {
-        self.shards[shard].tenants
+        self.groups[self.shards[shard].group].tenants
     }
 
     pub(crate) fn partition_of(&self, shard: usize) -> Partition {
@@ -196,10 +211,12 @@ impl<'a> JobRunner<'a> {
 
     /// What plans the jobs of a shard; nothing while its state is refreshed.
     pub(crate) fn planner(&self, shard: usize) -> Option<Planner<'_>> {
+        let group = &self.groups[self.shards[shard].group];
         Some(Planner {
-            query: &self.shards[shard].run.query,
+            query: &group.run.query,
             shard,
-            tenants: self.shards[shard].tenants,
+            tenants: group.tenants,
+            counts: group.counts.as_ref(),
             partition: self.shards[shard].planned.as_ref()?,
             config: &self.engine.config,
             rule: &self.rule,
@@ -213,12 +230,18 @@ impl<'a> JobRunner<'a> {
         is_needed: impl Fn(Priority) -> bool + Send,
     ) -> Result<Option<RunnerEvent>, QueryError> {
         loop {
+            if let Some(shard) = self.resets.next() {
+                return Ok(Some(RunnerEvent::ShardReset { shard }));
+            }
+
             self.check_wave(&is_needed)?;
             self.check_speed(&is_needed)?;
             self.start_jobs(&is_needed);
 
             match self.tasks.next().await {
                 None => return Ok(None),
+                Some(TaskResult::Prepared(preparation)) => self.begin((*preparation)?)?,
+                Some(TaskResult::Digests(group, partitions)) => self.plan_group(group, partitions)?,
                 Some(TaskResult::Replanned(shard, partition)) => {
                     self.plan(shard, (*partition)?)?;
                     self.review.check_scan()?;
@@ -273,7 +296,7 @@ impl<'a> JobRunner<'a> {
     }
 
     fn totals(&self) -> Totals {
-        let mut sum = Totals::default();
+        let mut sum = Totals { freshness: self.freshness, ..Totals::default() };
         for shard in &self.shards {
             sum.add(&shard.totals);
         }
@@ -281,11 +304,7 @@ impl<'a> JobRunner<'a> {
     }
 
     fn plan(&mut self, number: usize, partition: PlannedPartition) -> Result<(), QueryError> {
-        let shard = &mut self.shards[number];
-        shard.planned = Some(partition);
-        shard.totals = Totals { blocks: 0, block_bytes: 0, jobs: 0, jobs_completed: 0, ..shard.totals };
-        self.review.begin(number);
-
+        self.shards[number].planned = Some(partition);
         let plan = self.planner(number).map(|planner| planner.plan()).unwrap_or_default();
         self.add_plan(number, plan, None)
     }
@@ -293,10 +312,14 @@ impl<'a> JobRunner<'a> {
     /// Counts and schedules the jobs of a plan, unless they make the search too large. `parent` is the job that it
     /// follows.
     fn add_plan(&mut self, number: usize, plan: Plan, parent: Option<&Work>) -> Result<(), QueryError> {
-        let Shard { run, planned: Some(partition), totals, .. } = &mut self.shards[number] else {
+        let shows_worst_case = self.query.caller.is_dry_run() && self.query.is_for_slowest();
+        let planner = self.planner(number).filter(|_| shows_worst_case);
+        let worst_case = planner.map(|planner| planner.tentative_amount(&plan));
+
+        let Shard { group, planned: Some(partition), totals, .. } = &mut self.shards[number] else {
             return Ok(());
         };
-        let estimator = Estimator { query: &run.query, partition };
+        let estimator = Estimator { query: &self.groups[*group].run.query, partition };
         totals.count_plan(estimator, &plan, parent);
 
         // Subjobs only divide work that was accepted.
@@ -304,6 +327,10 @@ impl<'a> JobRunner<'a> {
         let jobs = self.review.add(number, estimator, plan, parent);
         if has_new_work {
             self.review.check_size(&self.totals())?;
+        }
+
+        if let Some(amount) = worst_case {
+            self.review.note_worst_case(number, amount, self.totals());
         }
 
         self.scheduler.add(number, jobs);
@@ -402,6 +429,10 @@ impl<'a> JobRunner<'a> {
                 if self.scheduler.note_answer() {
                     self.limit_requests();
                 }
+                if self.has_outdated_catalog(&job.work, &answer) {
+                    self.begin_again(None);
+                    return Ok(None);
+                }
                 self.job_answered(job, answer).map(Some)
             }
             // The other jobs of this query may have had the memory.
@@ -423,8 +454,9 @@ impl<'a> JobRunner<'a> {
 
     fn job_answered(&mut self, job: PlannedJob, answer: SearchJobAnswer) -> Result<RunnerEvent, QueryError> {
         let PlannedJob { shard, work, .. } = job;
-        let SearchJobAnswer { mut outcome, metrics, permit } = answer;
-        self.shards[shard].run.renumber(&mut outcome.results);
+        let SearchJobAnswer { mut outcome, metrics, permit, is_plain } = answer;
+        self.warnings.plain_roles |= is_plain;
+        self.groups[self.shards[shard].group].run.renumber(&mut outcome.results);
         self.shards[shard].totals.count(&metrics, &work);
         // The warning advises this setting, which says that roots are never sent.
         self.warnings.far_traces |= metrics.far_traces_skipped && !self.rule.slack_without_root.is_zero();
@@ -436,26 +468,17 @@ impl<'a> JobRunner<'a> {
             changes.add_recent(recent);
         }
 
-        if let Some(follow_up) = outcome.follow_up {
-            if let FollowUp::Split(subjobs) = &follow_up {
-                self.subjob_memory
-                    .grow(subjobs.iter().map(|subjob| subjob.encoded_len() + SUBJOB_BYTES).sum())?;
+        match (&work, outcome.follow_up) {
+            (Work::Counts(read), Some(follow_up)) => {
+                if !self.counts_answered(shard, read, follow_up)? {
+                    outcome.results.clear();
+                }
             }
-
-            let plan = self.planner(shard).map(|planner| planner.follow(&work, follow_up)).transpose()?;
-            let plan = plan.unwrap_or_default();
-            if plan.supersedes_parent {
-                outcome.results.clear();
+            (Work::LateCheck(_), _) => {
+                self.late_check_answered(shard, &std::mem::take(&mut outcome.results))?
             }
-
-            let planner = self.planner(shard).filter(|_| self.query.caller.is_dry_run());
-            let worst_case = planner.map(|planner| planner.tentative_amount(&plan));
-
-            self.add_plan(shard, plan, Some(&work))?;
-            self.review.check_scan()?;
-            if let Some(amount) = worst_case {
-                self.review.note_worst_case(shard, amount, self.totals());
-            }
+            (_, Some(follow_up)) => self.follow(shard, &work, follow_up)?,
+            (_, None) => {}
         }
 
         let is_scanned = !work.reads_digests();
@@ -464,6 +487,17 @@ impl<'a> JobRunner<'a> {
             _ => Purpose::Find,
         };
         Ok(RunnerEvent::JobDone { shard, purpose, is_scanned, found: outcome.results, permit })
+    }
+
+    fn follow(&mut self, shard: usize, work: &Work, follow_up: FollowUp) -> Result<(), QueryError> {
+        if let FollowUp::Split(subjobs) = &follow_up {
+            self.subjob_memory
+                .grow(subjobs.iter().map(|subjob| subjob.encoded_len() + SUBJOB_BYTES).sum())?;
+        }
+
+        let plan = self.planner(shard).map(|planner| planner.follow(work, follow_up)).transpose()?;
+        self.add_plan(shard, plan.unwrap_or_default(), Some(work))?;
+        self.review.check_scan()
     }
 
     fn job_failed(
@@ -482,38 +516,42 @@ impl<'a> JobRunner<'a> {
                 if job.work.may_be_refused() && status.code() == Code::Unimplemented =>
             {
                 self.may_split = false;
+                if self.uses_counts() {
+                    self.begin_again(None);
+                    return Ok(None);
+                }
                 self.restart(shard, self.shards[shard].limit)?;
                 Ok(Some(RunnerEvent::ShardReset { shard }))
             }
             JobFailure::Query(error) => Err(error),
-            JobFailure::Stale(message) => Ok(Some(self.replan(shard, ReplanReason::StaleView(message)))),
+            JobFailure::Stale(message) => Ok(self.replan(shard, ReplanReason::StaleView(message))),
             JobFailure::Block(block) if block.missing || job.work.needs_all_blocks() => {
-                Ok(Some(self.replan(shard, ReplanReason::Block(block))))
+                Ok(self.replan(shard, ReplanReason::Block(block)))
             }
             JobFailure::Block(block) => self.retry_without_block(job, &block).map(|()| None),
         }
     }
 
     /// Searches a shard again, with its newest state.
-    fn replan(&mut self, shard: usize, reason: ReplanReason) -> RunnerEvent {
-        self.stop_jobs(shard);
+    fn replan(&mut self, shard: usize, reason: ReplanReason) -> Option<RunnerEvent> {
+        let partition = self.shards[shard].planned.take()?;
+        let Engine { views, damage, dispatcher, .. } = self.engine;
+        let fresh = async move {
+            let metrics = &dispatcher.metrics;
+            match reason {
+                ReplanReason::StaleView(message) => partition.replan(views, metrics, message).await,
+                ReplanReason::Block(block) => partition.without_block(views, metrics, damage, block).await,
+            }
+        };
 
-        if let Some(partition) = self.shards[shard].planned.take() {
-            let Engine { views, damage, dispatcher, .. } = self.engine;
-            let task = async move {
-                let metrics = &dispatcher.metrics;
-                let fresh = match reason {
-                    ReplanReason::StaleView(message) => partition.replan(views, metrics, message).await,
-                    ReplanReason::Block(block) => {
-                        partition.without_block(views, metrics, damage, block).await
-                    }
-                };
-                TaskResult::Replanned(shard, Box::new(fresh))
-            };
-            self.tasks.push(task.boxed());
+        if self.uses_counts() {
+            self.begin_again(Some(fresh.boxed()));
+            return None;
         }
 
-        RunnerEvent::ShardReset { shard }
+        self.stop_jobs(shard);
+        self.tasks.push(fresh.map(move |fresh| TaskResult::Replanned(shard, Box::new(fresh))).boxed());
+        Some(RunnerEvent::ShardReset { shard })
     }
 
     /// Runs a job again without a damaged block. Other results stay valid: the state is the same.
@@ -532,16 +570,17 @@ impl<'a> JobRunner<'a> {
         shard.stop.cancel();
         shard.stop = CancellationToken::new();
         shard.generation += 1;
+        shard.totals = Totals { blocks: 0, block_bytes: 0, jobs: 0, jobs_completed: 0, ..shard.totals };
 
+        self.review.begin(number);
         self.scheduler.remove(number);
     }
 }
 
-impl<'a> Shard<'a> {
-    fn new(run: &Arc<RunQuery>, tenants: &'a [TenantId], partition: Partition, limit: u32) -> Self {
+impl Shard {
+    fn new(group: usize, partition: Partition, limit: u32) -> Self {
         Self {
-            run: Arc::clone(run),
-            tenants,
+            group,
             partition,
             planned: None,
             stop: CancellationToken::new(),
@@ -552,32 +591,6 @@ impl<'a> Shard<'a> {
     }
 }
 
-fn count_with_blocks(shards: &[Shard<'_>]) -> usize {
+fn count_with_blocks(shards: &[Shard]) -> usize {
     shards.iter().filter(|shard| shard.totals.blocks > 0).count()
-}
-
-impl Totals {
-    fn count_plan(&mut self, estimator: Estimator<'_>, plan: &Plan, parent: Option<&Work>) {
-        self.jobs += plan.jobs.len() as u64;
-
-        // A lookup was counted with all its blocks. How many it leaves would tell of hidden spans.
-        let has_new_blocks = !matches!(parent, Some(Work::Lookup(_)));
-        for work in &plan.jobs {
-            if has_new_blocks {
-                self.blocks += work.block_count();
-            }
-            self.block_bytes += work.scan_bytes(estimator);
-        }
-    }
-
-    fn count(&mut self, metrics: &SearchJobMetrics, work: &Work) {
-        if work.finds() {
-            self.jobs_completed += 1;
-        }
-        self.bytes_inspected += metrics.bytes_read;
-        self.spans_inspected += metrics.spans_inspected;
-        self.traces_inspected += metrics.traces_inspected;
-        self.used_calls |= matches!(work, Work::Calls(_));
-        JobCosts::add(&mut self.costs, metrics.costs);
-    }
 }

@@ -155,6 +155,11 @@ impl Scheduler {
         self.waiting.retain(|job| job.shard != shard);
     }
 
+    /// Forgets the running jobs, which were dropped.
+    pub(super) fn forget_running(&mut self) {
+        self.running.clear();
+    }
+
     /// The job that is next in line, if it may start for all that is known without its message. Jobs are sorted, so the
     /// first that is not needed ends the search.
     pub(super) fn next(&self, is_needed: impl Fn(Priority) -> bool) -> Option<&PlannedJob> {

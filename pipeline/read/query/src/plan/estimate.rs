@@ -1,4 +1,4 @@
-//! Estimates how much work reads. Unless rollups know its hours, the spans of a block are spread evenly over its time.
+//! Estimates how much work reads. Unless counts know its windows, the spans of a block are spread evenly over its time.
 //! Guarantee: a span with a wrong clock does not shrink the estimate of its block to nothing.
 
 use std::collections::HashSet;
@@ -6,17 +6,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use vivace_api::plan::AccessPath;
-use vivace_digest::SectionKind;
 use vivace_ledger::BlockMeta;
+use vivace_model::TenantId;
 use vivace_model::scan::TimeRange;
-use vivace_model::time_units::MINUTE;
 use vivace_proto::internal::SampleRate;
-use vivace_traceql::rollup::Cuts;
 
 use super::planner::{Planner, SearchQuery};
 use super::scope::{BLOCK_LENGTH_MAX, ROW_GROUP_ROWS, Window};
 use super::usage::{Amount, Usage};
-use super::work::{CallsRead, Plan, RollupRead, SpanPart, SpanScan, TracePart, TraceScan, Work};
+use super::work::{Plan, SpanPart, SpanScan, TracePart, TraceScan, Work};
 use crate::view::PlannedPartition;
 
 /// The spans of a stretched block are taken to lie within this time. Blocks have a limited size, so the guess may move
@@ -28,10 +26,8 @@ const FRESH_CORE_LENGTH: Duration = Duration::from_mins(5);
 const AGE_MAX: Duration = Duration::from_hours(366 * 24);
 /// For the slowest traces of a shorter time, most of the work is finding their fragments, however few spans it has.
 const SCANNED_TIME_MIN: Duration = Duration::from_mins(15);
-/// Rollups count by the hour, so they tell nothing new of a block whose time is no longer.
+/// The spans of a block whose time is no longer are even enough, so its estimate needs no catalog of counts.
 const EVEN_LENGTH_MAX: Duration = Duration::from_hours(1);
-/// A byte of counted errors costs as much as so many of other counts: their messages compress well, and are parsed.
-const ERROR_BYTE_FACTOR: u64 = 12;
 
 /// Estimates the spans that a search reads of the blocks of one partition.
 #[derive(Clone, Copy, Debug)]
@@ -63,33 +59,25 @@ impl Estimator<'_> {
     }
 
     fn share_during(self, block: &BlockMeta, time: &TimeRange) -> f64 {
-        let is_within = time.start <= block.start_min && block.end_max < time.end;
-        let is_short = block.end_max.since(block.start_min) <= EVEN_LENGTH_MAX;
-        if is_within || is_short {
-            return guessed_share(block, time);
+        if is_hard_to_guess(block, time)
+            && let Some(spans) = self.partition.counted_spans(block, time)
+        {
+            return spans / block.rows.max(1) as f64;
         }
-
-        self.counted_share(block, time).unwrap_or_else(|| guessed_share(block, time))
+        guessed_share(block, time)
     }
 
-    /// The share by the hours of its rollups. Their digest may have other blocks, so only the block's minutes count.
-    fn counted_share(self, block: &BlockMeta, time: &TimeRange) -> Option<f64> {
-        let hourly = self.partition.rollup_hours(block)?;
-        let start = block.start_min.0 / MINUTE * MINUTE;
-        let end = (block.end_max.0 / MINUTE + 1).saturating_mul(MINUTE);
-
-        let all_spans = hourly.spans_during(&(start..end));
-        let spans = hourly.spans_during(&(start.max(time.start.0)..end.min(time.end.0)));
-        (all_spans > 0.0).then(|| spans / all_spans)
+    /// Whether a catalog of counts would improve the estimate of a tenant's spans.
+    pub(crate) fn needs_counts(self, tenant: &TenantId) -> bool {
+        let Window::Of(time) = &self.query.blocks else { return false };
+        self.partition.state.blocks(tenant, Some(time.clone())).any(|block| is_hard_to_guess(&block, time))
     }
+}
 
-    /// The size of the pages of rollups that a metrics query reads; none for those of 0.4, which are small.
-    fn page_bytes(self, read: &RollupRead) -> Option<u64> {
-        let formats = self.query.suits.rollups.as_ref().ok()?;
-        let format = formats.iter().find(|format| format.kind == SectionKind::Rollups)?;
-        let hours = self.partition.rollup_hours(read.blocks.first()?)?;
-        Some(hours.page_bytes(format.pages, &Cuts::of(&self.query.search)?))
-    }
+/// Whether the time cuts a long block.
+fn is_hard_to_guess(block: &BlockMeta, time: &TimeRange) -> bool {
+    let is_within = time.start <= block.start_min && block.end_max < time.end;
+    !is_within && block.end_max.since(block.start_min) > EVEN_LENGTH_MAX
 }
 
 impl<'a> Planner<'a> {
@@ -106,7 +94,7 @@ impl<'a> Planner<'a> {
             amount.spans += work.tentative_spans(estimator);
 
             // This job leads to a scan of the whole range.
-            if matches!(work, Work::Calls(_)) {
+            if matches!(work, Work::Deferred(_)) {
                 for scan in self.trace_scans(&self.query.blocks, None) {
                     amount.spans += scan.scan_spans(estimator);
                     amount.bytes += scan.scan_bytes(estimator);
@@ -177,26 +165,9 @@ impl Work {
         if is_for_a_time && self.is_tentative() { self.evaluated_spans(estimator) } else { 0.0 }
     }
 
-    /// The bytes of rollups, calls or errors that it adds up, once for each pipeline. Its processor time is about
-    /// proportional to them.
-    pub(crate) fn counted_bytes(&self, estimator: Estimator<'_>) -> u64 {
-        let bytes = match self {
-            Self::Rollups(read) => estimator.page_bytes(read).unwrap_or_default(),
-            Self::Calls(CallsRead { calls, .. }) => {
-                let pages = calls.days.iter().flat_map(|day| &day.pages);
-                let bytes: u64 = pages.map(|page| page.end.saturating_sub(page.start)).sum();
-                if calls.origins.is_some() { bytes * ERROR_BYTE_FACTOR } else { bytes }
-            }
-            _ => 0,
-        };
-        bytes * estimator.query.counted_pipelines as u64
-    }
-
     /// About the spans that it answers for or inspects, unless it leaves some to a follow-up.
     fn covered_spans(&self, estimator: Estimator<'_>) -> f64 {
         match self {
-            Self::Rollups(read) => estimator.spans_of_all(&read.blocks),
-            Self::Calls(read) => read.spans,
             Self::Samples(read) => read.spans,
             Self::Lookup(lookup) => lookup.scans.iter().map(|scan| scan.scan_spans(estimator)).sum(),
             _ => self.inspected_spans(estimator),
@@ -249,7 +220,7 @@ impl Usage {
         let mut opened = HashSet::new();
         for work in &plan.jobs {
             let blocks = work.own_blocks().filter(|block| opened.insert(block.id)).count() as u64;
-            let is_scan = !matches!(work, Work::Rollups(_) | Work::Samples(_));
+            let is_scan = !matches!(work, Work::Samples(_));
             let spans = work.covered_spans(estimator) / if is_scan { spans_one_in } else { 1.0 };
             self.add(
                 path_of(work, query),
@@ -265,9 +236,12 @@ impl Usage {
             }
         }
 
+        if plan.counted_spans > 0.0 {
+            self.add(query.suits.counts_path, Amount { spans: plan.counted_spans, ..Amount::default() });
+        }
+
         // An index may also leave its spans to the bounds of durations.
-        let calls = plan.jobs.iter().filter(|work| matches!(work, Work::Calls(_)));
-        let passed_on = scanned + calls.map(|work| work.covered_spans(estimator)).sum::<f64>();
+        let passed_on = scanned + plan.counted_spans;
         if let Some(parent) = parent.filter(|_| passed_on > 0.0) {
             let answered = &mut self.reads.entry(path_of(parent, query)).or_default().spans;
             *answered = (*answered - passed_on / spans_one_in).max(0.0);
@@ -277,9 +251,8 @@ impl Usage {
 
 fn path_of(work: &Work, query: &SearchQuery) -> AccessPath {
     match work {
-        Work::Recent { .. } => AccessPath::Recent,
-        Work::Rollups(_) => AccessPath::Rollups,
-        Work::Calls(_) => AccessPath::Calls,
+        Work::Recent { .. } | Work::LateCheck(_) => AccessPath::Recent,
+        Work::Counts(_) | Work::Deferred(_) => query.suits.counts_path,
         Work::Samples(_) => AccessPath::StoredSamples,
         Work::Lookup(lookup) => lookup.path,
         Work::Draw { .. } | Work::Fetch { .. } => AccessPath::Sample,

@@ -1,18 +1,25 @@
 //! Turns planned work into the job that a querier gets. That happens when it starts, as most work of a search for the
 //! newest traces never does.
 
-use vivace_digest::calls::SLACK;
 use vivace_job::{Draw, FullTraceScan, Job, SampleScan, Sources, Subjob, Task, TraceFetch, TraceSeeds};
 use vivace_model::UnixNanos;
 use vivace_model::reach::ReachRule;
 use vivace_model::scan::TimeRange;
 use vivace_proto::internal::search::Kind;
-use vivace_proto::internal::{NamedTrace, RareTraces, ScanBlock, Search, StartWindow, SummariesKind};
+use vivace_proto::internal::{
+    NamedTrace, RareTraces, ScanBlock, Search, SeriesKind, StartWindow, SummariesKind,
+};
 
 use super::planner::Planner;
 use super::references::{out_of_range_blocks, recent_source, whole_blocks};
 use super::scope::Window;
+use super::slowest::SLACK;
 use super::work::{SpanPart, SpanScan, Summaries, TracePart, TraceScan, Work};
+
+/// Counts all spans.
+const COUNT_QUERY: &str = "{ } | count_over_time()";
+/// The same for several tenants, which one job reads only for a query of full traces.
+const JOINT_COUNT_QUERY: &str = "{ } && { } | count_over_time()";
 
 impl Planner<'_> {
     /// `limit` is the number of traces that a search for traces returns.
@@ -28,7 +35,7 @@ impl Planner<'_> {
             kind.limit = limit;
         }
         if let Some(Kind::Series(kind)) = &mut search.kind
-            && matches!(work, Work::Rollups(_) | Work::Samples(_))
+            && matches!(work, Work::Counts(_) | Work::Samples(_))
         {
             // The rate is that of the scans beside it.
             kind.sample = None;
@@ -40,6 +47,16 @@ impl Planner<'_> {
         }
 
         match work {
+            Work::LateCheck(time) => {
+                search.query = if self.tenants.len() > 1 { JOINT_COUNT_QUERY } else { COUNT_QUERY }.into();
+                search.start = time.start.0;
+                search.end = time.end.0;
+                search.kind = Some(Kind::Series(SeriesKind {
+                    step: time.end.0,
+                    intervals: 1,
+                    ..SeriesKind::default()
+                }));
+            }
             Work::Fetch { ids, .. } => search.kind = Some(Kind::Spans(naming(ids))),
             Work::Summaries(Summaries { ids, .. }) => {
                 search.kind = Some(Kind::Summaries(naming(ids)));
@@ -53,7 +70,7 @@ impl Planner<'_> {
 
     fn task(&self, work: &Work) -> Task {
         match work {
-            Work::Recent { .. } => Task::Spans(self.with_recent(Vec::new())),
+            Work::Recent { .. } | Work::LateCheck(_) => Task::Spans(self.with_recent(Vec::new())),
             Work::Spans(scan) => Task::Spans(Sources { blocks: scanned_blocks(scan), ..Sources::default() }),
             Work::FullTraces(scan) => Task::FullTraces(self.full_trace_scan(scan, self.near(work))),
             Work::Subjob(planned) => Task::Subjob(Subjob {
@@ -61,8 +78,9 @@ impl Planner<'_> {
                 subset: planned.subjob.subset.clone().unwrap_or_default(),
                 may_split: planned.subjob.duration_max.is_none(),
             }),
-            Work::Rollups(read) => Task::Rollups(read.section.clone()),
-            Work::Calls(read) => Task::Calls(read.calls.clone()),
+            Work::Counts(read) => Task::Counts(read.job.clone()),
+            // The engine answers it itself.
+            Work::Deferred(_) => Task::Spans(Sources::default()),
             Work::Samples(read) => {
                 // The job is its own cache key, so it must not have the current time.
                 let rule = ReachRule { arriving_since: UnixNanos(0), ..*self.rule };
@@ -113,7 +131,7 @@ impl Planner<'_> {
     }
 
     /// The tenants of a job, if it has several.
-    pub(super) fn joint_tenants(&self) -> Vec<String> {
+    fn joint_tenants(&self) -> Vec<String> {
         match self.tenants {
             [] | [_] => Vec::new(),
             several => several.iter().map(|tenant| tenant.as_str().to_owned()).collect(),

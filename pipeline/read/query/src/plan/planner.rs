@@ -5,19 +5,19 @@ use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
 use vivace_api::plan::AccessPath;
+use vivace_counts::Times;
 use vivace_digest::SectionKind;
-use vivace_digest::calls::Page;
-use vivace_digest::rollups::NeededPages;
 use vivace_ledger::BlockMeta;
 use vivace_model::reach::ReachRule;
+use vivace_model::scan::TimeRange;
 use vivace_model::{TenantId, UnixNanos};
 use vivace_proto::internal::search::Kind;
-use vivace_proto::internal::{OriginFilter, Search};
-use vivace_traceql::{LocalDays, TraceOrder};
+use vivace_proto::internal::{DurationBounds, Search, SeriesKind};
+use vivace_traceql::{LocalDays, RollupNeeds, TraceOrder};
 
 use super::reason::{Reason, Rejection};
-use super::scope::{Portion, Window};
-use crate::view::PlannedPartition;
+use super::scope::{Portion, Window, ranges_of};
+use crate::view::{PlannedPartition, TenantCounts};
 use crate::{Caller, Config};
 
 /// A search of one or more tenants.
@@ -34,42 +34,50 @@ pub(crate) struct SearchQuery {
     pub(crate) full_traces: bool,
     /// Whether queriers may skip row groups by its filter.
     pub(crate) may_skip: bool,
-    /// How many of its pipelines each go through the rollups or calls that it reads.
-    pub(crate) counted_pipelines: usize,
     pub(crate) suits: Suitability,
 }
 
 /// Which access paths suit a query, whatever is stored.
 #[derive(Clone, Debug)]
 pub(crate) struct Suitability {
-    pub(crate) calls: Result<Counted, Reason>,
-    /// The formats of rollups that have all its attributes, and suit its step.
-    pub(crate) rollups: Result<Vec<RollupFormat>, Reason>,
+    /// Its step and the configured attributes may still rule them out: see [`SearchQuery::counted_with`].
+    pub(crate) counts: Result<Counted, Reason>,
+    /// The name that plans and metrics give to counts: `calls` for the map, errors and the slowest, else `rollups`.
+    pub(crate) counts_path: AccessPath,
     pub(crate) names: Result<(), Reason>,
     /// The index that can test its condition.
     pub(crate) index: Result<SectionKind, Reason>,
 }
 
-/// A format of rollups that can answer a query.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct RollupFormat {
-    pub(crate) kind: SectionKind,
-    /// The shortest period that it has for the query; nanoseconds.
-    pub(crate) period: u64,
-    pub(crate) pages: NeededPages,
-}
-
-/// What the hourly count of full traces has for a query.
+/// What counts have for a query.
 #[derive(Clone, Debug)]
 pub(crate) enum Counted {
-    /// Calls, in the page that has all its attributes.
-    Calls(Page),
-    Errors(OriginFilter),
+    /// Series or values, from the tables that have these attributes.
+    Tables(RollupNeeds),
+    /// The origins of failures.
+    Errors,
     /// Bounds of the durations of traces.
     Durations {
         /// Whether they are bounds of the matching traces alone.
         knows_filter: bool,
     },
+}
+
+/// What the jobs of counts leave to the partitions.
+#[derive(Clone, Debug)]
+pub(crate) struct Remainder {
+    pub(crate) counts: TenantCounts,
+    /// The time whose counts are read. For the slowest traces, it is wider than the range.
+    pub(super) time: TimeRange,
+    /// The times of which no counts are used, ascending.
+    pub(super) gaps: Vec<TimeRange>,
+    /// For the slowest traces: those of each day.
+    pub(super) bounds: Vec<DurationBounds>,
+    /// Why there are gaps.
+    pub(super) reasons: BTreeSet<Reason>,
+    pub(super) unanswered_days: usize,
+    /// The days whose results are used.
+    pub(super) counted_days: usize,
 }
 
 /// Plans the jobs of one partition.
@@ -81,6 +89,8 @@ pub(crate) struct Planner<'a> {
     /// Several only if the search needs full traces.
     pub(crate) tenants: &'a [TenantId],
     pub(crate) partition: &'a PlannedPartition,
+    /// What counts leave to it, or why none answer.
+    pub(crate) counts: Result<&'a Remainder, &'a Reason>,
     pub(crate) config: &'a Config,
     pub(crate) rule: &'a ReachRule,
     /// False once older queriers have refused a subjob or a named trace.
@@ -88,6 +98,31 @@ pub(crate) struct Planner<'a> {
 }
 
 impl SearchQuery {
+    pub(super) const fn range(&self) -> TimeRange {
+        UnixNanos(self.search.start)..UnixNanos(self.search.end)
+    }
+
+    /// Whether its scans join spans as counts do.
+    pub(crate) const fn limits_joins(&self) -> bool {
+        matches!(self.search.kind, Some(Kind::Series(SeriesKind { limits_joins: true, .. })))
+    }
+
+    /// Whether it asks for counts before it scans. Samples do not.
+    pub(crate) const fn tries_counts(&self) -> bool {
+        self.suits.counts.is_ok()
+            && matches!(self.portion, Portion::All | Portion::Attempt { tier: None, .. })
+    }
+
+    /// The paths that do not suit it, although they serve its kind. Counts are taken to have no configured attributes.
+    pub(crate) fn rejections(&self) -> BTreeSet<Rejection> {
+        let reasons = [
+            (self.suits.counts_path, self.counted_with(&[]).err()),
+            (AccessPath::Names, self.suits.names.clone().err()),
+            (AccessPath::ValueIndex, self.suits.index.clone().err()),
+        ];
+        reasons.into_iter().filter_map(|(path, reason)| Rejection::new(path, reason?)).collect()
+    }
+
     pub(crate) const fn is_for_newest(&self) -> bool {
         matches!(self.trace_order(), Some(TraceOrder::Newest))
     }
@@ -119,28 +154,36 @@ impl SearchQuery {
 impl Suitability {
     /// Whether no path suits the query, so that it scans.
     pub(crate) const fn is_none(&self) -> bool {
-        self.calls.is_err() && self.rollups.is_err() && self.names.is_err() && self.index.is_err()
+        self.counts.is_err() && self.names.is_err() && self.index.is_err()
     }
 
     /// Whether the query is that of error groups, and counted errors may answer it.
     pub(crate) const fn counts_errors(&self) -> bool {
-        matches!(self.calls, Ok(Counted::Errors(_)))
+        matches!(self.counts, Ok(Counted::Errors))
     }
 
     /// Whether an index is asked first, because it can test a filter that the bounds of durations do not know.
     pub(super) const fn bounds_after_lookup(&self) -> bool {
-        self.index.is_ok() && matches!(self.calls, Ok(Counted::Durations { knows_filter: false }))
+        self.index.is_ok() && matches!(self.counts, Ok(Counted::Durations { knows_filter: false }))
+    }
+}
+
+impl Remainder {
+    /// Whether the jobs of all days have answered.
+    pub(crate) const fn is_complete(&self) -> bool {
+        self.unanswered_days == 0
     }
 
-    /// The paths that do not suit the query, although they serve its kind.
-    pub(crate) fn rejections(&self) -> BTreeSet<Rejection> {
-        let reasons = [
-            (AccessPath::Calls, self.calls.as_ref().err()),
-            (AccessPath::Rollups, self.rollups.as_ref().err()),
-            (AccessPath::Names, self.names.as_ref().err()),
-            (AccessPath::ValueIndex, self.index.as_ref().err()),
-        ];
-        reasons.into_iter().filter_map(|(path, reason)| Rejection::new(path, reason?.clone())).collect()
+    /// Why the counts of no day are used, if that is so.
+    pub(crate) fn failure(&self) -> Option<Reason> {
+        self.reasons.last().filter(|_| self.counted_days == 0).cloned()
+    }
+
+    pub(super) fn add_gaps(&mut self, gaps: &Times, reason: Reason) {
+        if !gaps.is_empty() {
+            self.gaps = ranges_of(&gaps.union(&self.gaps.iter().cloned().collect()));
+            self.reasons.insert(reason);
+        }
     }
 }
 

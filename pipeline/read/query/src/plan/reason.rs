@@ -51,10 +51,8 @@ pub(crate) enum Reason {
     /// Digests are turned off.
     Disabled,
 
-    /// The compactor has not made the digest yet.
+    /// The compactor has not made the digest or the counts yet.
     NoDigest,
-    /// Too many blocks may have made counted calls stale.
-    LateSpans,
     /// The digest has no answer for some times.
     Gaps,
     /// Too few of the slowest traces match.
@@ -93,7 +91,6 @@ impl Reason {
             Self::TraceSlack => "trace_slack",
             Self::Disabled => "disabled",
             Self::NoDigest => "no_digest",
-            Self::LateSpans => "late_spans",
             Self::Gaps => "gaps",
             Self::FewSlowMatches => "few_slow_matches",
             Self::CommonValue => "common_value",

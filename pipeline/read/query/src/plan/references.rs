@@ -12,7 +12,7 @@ use vivace_proto::internal::{
 
 use crate::view::PlannedPartition;
 
-pub(super) fn block_ref(block: &BlockMeta) -> BlockRef {
+pub(crate) fn block_ref(block: &BlockMeta) -> BlockRef {
     BlockRef { path: block.path().to_string(), bytes: block.bytes, rows: block.rows }
 }
 
@@ -22,7 +22,7 @@ pub(super) fn whole_blocks(blocks: &[Arc<BlockMeta>]) -> Vec<ScanBlock> {
 }
 
 /// The recent data of a partition: all records after its blocks.
-pub(super) fn recent_source(partition: &PlannedPartition) -> RecentSource {
+pub(crate) fn recent_source(partition: &PlannedPartition) -> RecentSource {
     let state = &partition.state;
     RecentSource {
         partition: state.partition().0,

@@ -44,9 +44,6 @@ impl SearchQuery {
             kind.intervals = grid.intervals;
         }
 
-        // The run may lie between other borders than the steps of the whole search.
-        query.require_steps_of_calls();
-
         Some(RunQuery { query, run: Some(run) })
     }
 }

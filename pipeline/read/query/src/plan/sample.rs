@@ -22,7 +22,10 @@ impl Planner<'_> {
     pub(super) fn sample_jobs(&self) -> Option<Vec<Work>> {
         match &self.query.portion {
             Portion::All | Portion::Attempt { .. } => None,
-            Portion::RowGroupPer(spans) => Some(self.draws(*spans)),
+            Portion::RowGroupPer(by_partition) => {
+                let stride = by_partition.get(&self.partition.state.partition());
+                Some(stride.map(|stride| self.draws(*stride)).unwrap_or_default())
+            }
             Portion::Traces(by_partition) => {
                 let traces = by_partition.get(&self.partition.state.partition());
                 Some(self.fetches(traces.map_or(&[], Vec::as_slice)))

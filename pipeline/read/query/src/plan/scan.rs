@@ -1,11 +1,18 @@
 //! The access path that always applies: scanning blocks.
 
 use std::mem::take;
+use std::sync::Arc;
+use std::time::Duration;
 
+use vivace_ledger::BlockMeta;
 use vivace_model::UnixNanos;
+use vivace_model::reach::ReachRule;
 use vivace_model::scan::TimeRange;
+use vivace_proto::internal::OutOfRangeBlocks;
+use vivace_traceql::joins::{CLOSE_SLACK, PARENT_REACH};
 
 use super::planner::Planner;
+use super::references::out_of_range_blocks;
 use super::scope::Window;
 use super::work::{Blocks, RowGroupWindow, SpanPart, SpanScan, TracePart, TraceScan, Work};
 
@@ -16,7 +23,51 @@ const WINDOW_JOBS_MIN: u64 = 4;
 /// Beyond this many times their spans it ends, so that its time and its memory do not grow with the range.
 const WINDOW_JOBS_MAX: u64 = 8;
 
+/// Beside counts, a trace that lasts longer is followed beyond the row groups near a scanned time.
+const LONG_TRACE: Duration = Duration::from_mins(1);
+/// All spans that are closely joined with those of a shorter trace are within this time of it.
+const JOIN_SLACK: Duration = LONG_TRACE.saturating_add(CLOSE_SLACK);
+/// A trace in more row groups of one index is not followed. Its id has probably leaked, so it is in about all of them.
+pub(super) const FOLLOWED_ROW_GROUPS_MAX: u32 = 128;
+
 impl Planner<'_> {
+    /// The time around the range in which all spans of full traces are read.
+    pub(super) fn trace_slack(&self) -> Duration {
+        if self.scans_beside_counts() {
+            JOIN_SLACK
+        } else if self.query.limits_joins() {
+            self.config.trace_slack.max(self.rule.long + CLOSE_SLACK)
+        } else {
+            self.config.trace_slack
+        }
+    }
+
+    /// How a scan of full traces looks for them in other blocks. If counts could answer instead, the settings do not
+    /// change what it joins.
+    pub(super) fn far_blocks(&self, scan: &TraceScan, blocks: &[Arc<BlockMeta>]) -> OutOfRangeBlocks {
+        if matches!(scan.part, TracePart::Slowest { .. } | TracePart::Ongoing(_)) {
+            return self.slowest_far_blocks(scan, blocks);
+        }
+        if !self.scans_beside_counts() && !self.query.limits_joins() {
+            return out_of_range_blocks(self.partition, blocks, self.rule);
+        }
+
+        let rule = ReachRule {
+            long: if self.scans_beside_counts() { LONG_TRACE } else { self.rule.long },
+            slack_without_root: if self.query.limits_joins() { PARENT_REACH } else { Duration::ZERO },
+            ..*self.rule
+        };
+        OutOfRangeBlocks {
+            row_groups_max: Some(FOLLOWED_ROW_GROUPS_MAX),
+            ..out_of_range_blocks(self.partition, blocks, &rule)
+        }
+    }
+
+    /// Whether its scans are those of gaps and the tail, which are mostly far shorter than the slack of the settings.
+    const fn scans_beside_counts(&self) -> bool {
+        self.counts.is_ok() && !self.query.is_for_slowest()
+    }
+
     /// Scans a part of the range, in blocks and in recent data.
     pub(super) fn scans_during(&self, time: TimeRange) -> Vec<Work> {
         let window = Window::Of(time.clone());
@@ -65,6 +116,9 @@ impl Planner<'_> {
     pub(super) fn trace_scans(&self, window: &Window, during: Option<TimeRange>) -> Vec<Work> {
         let blocks = self.blocks(&window.widened(self.trace_slack()));
         let out_of_range = match window {
+            Window::Of(_) if self.scans_beside_counts() => {
+                self.other_blocks(&window.widened(PARENT_REACH), &blocks)
+            }
             Window::Of(_) => self.other_blocks(&Window::Any, &blocks),
             Window::Any | Window::Since(_) => Vec::new(),
         };

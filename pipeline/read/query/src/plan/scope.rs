@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use vivace_counts::Times;
 use vivace_model::scan::widened;
 use vivace_model::{Partition, UnixNanos};
 use vivace_proto::internal::DrawnTrace;
@@ -23,15 +24,20 @@ pub(crate) enum Portion {
     Attempt {
         /// It is also given up if it would scan more.
         spans_max: f64,
-        /// Or if it would [count](super::Work::counted_bytes) more bytes of digests; none: it may count any number.
-        counted_bytes_max: Option<u64>,
+        /// Whether it is also given up if no counts answer.
+        needs_counts: bool,
         /// Stored samples with at least one trace in this many answer in place of their blocks; none: they do not.
         tier: Option<u32>,
     },
-    /// One row group for this many spans.
-    RowGroupPer(f64),
+    /// Only these partitions, each with the spans for which one of its row groups is read.
+    RowGroupPer(Arc<BTreeMap<Partition, f64>>),
     /// These traces, in the order of their starts.
     Traces(Arc<BTreeMap<Partition, Vec<DrawnTrace>>>),
+}
+
+/// The ranges of a set of times, ascending.
+pub(super) fn ranges_of(times: &Times) -> Vec<Range<UnixNanos>> {
+    times.ranges().iter().map(|time| UnixNanos(time.start)..UnixNanos(time.end)).collect()
 }
 
 /// Which blocks a search reads.

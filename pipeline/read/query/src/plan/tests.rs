@@ -1,9 +1,9 @@
 //! The plans of common questions, on a fixed ledger. `VIVACE_TEST_WRITE_SNAPSHOTS=1` writes `tests/plans.txt` again.
 
-mod calls;
+mod counts;
 mod month;
+mod slowest;
 
-use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::fs;
 
@@ -11,13 +11,12 @@ use vivace_job::Task;
 use vivace_model::reach::{Extent, Reach};
 use vivace_model::time_units::{HOUR, MINUTE, SECOND};
 use vivace_proto::internal::{
-    BoundedTime, BoundedTrace, DurationBounds, OriginFilter, RemainingRowGroups, SampleRate, ScanBlock,
-    Subjob,
+    BoundedTime, BoundedTrace, DurationBounds, RemainingRowGroups, SampleRate, ScanBlock, Subjob,
 };
 use vivace_traceql::ast::Attribute;
 use vivace_traceql::{TraceOrder, parse_lenient_filter};
 
-use self::month::{DAY, Month, NOW, caller};
+use self::month::{AfterCounts, DAY, Month, NOW, caller};
 use super::references::block_ref;
 use super::*;
 use crate::preview::plan_of;
@@ -92,28 +91,42 @@ fn looked_up(lookup: &work::IndexLookup, matches: Matches) -> FollowUp {
     FollowUp::RowGroups(digests)
 }
 
-/// The last hour is not counted. One trace is named, and an earlier hour may have the next slowest.
+/// One trace is named, and an earlier hour may have the next slowest.
 fn duration_bounds() -> DurationBounds {
     let hour = |start, duration_max| BoundedTime { start, end: start + HOUR, duration_max };
-    let times = vec![hour(NOW.0 - HOUR, None), hour(NOW.0 - 9 * HOUR, Some(8 * SECOND))];
+    let times = vec![hour(NOW.0 - 9 * HOUR, Some(8 * SECOND))];
 
     let start = NOW.0 - 2 * HOUR;
-    let trace =
-        BoundedTrace { trace_id: vec![7; 16], start, end: start + 10 * SECOND, duration_max: 9 * SECOND };
+    let trace = BoundedTrace {
+        trace_id: vec![7; 16],
+        start,
+        end: start + 10 * SECOND,
+        duration_max: 9 * SECOND,
+        partition: Some(0),
+    };
     DurationBounds { times, traces: vec![trace], rest_max: Some(SECOND) }
 }
 
 /// What a querier answers to a job of digests that are in order.
-fn follow_up(query: &SearchQuery, work: &Work, matches: Matches) -> Option<FollowUp> {
+fn follow_up(work: &Work, matches: Matches) -> Option<FollowUp> {
     match work {
         Work::Lookup(lookup) => Some(looked_up(lookup, matches)),
-        Work::Rollups(_) | Work::Samples(_) => Some(FollowUp::Gaps(Vec::new())),
-        Work::Calls(_) if query.is_for_slowest() => Some(FollowUp::DurationBounds(duration_bounds())),
-        Work::Calls(_) => {
-            Some(FollowUp::Gaps(Vec::from([UnixNanos(NOW.0 - HOUR)..UnixNanos(query.search.end)])))
-        }
+        Work::Samples(_) => Some(FollowUp::Gaps(Vec::new())),
         _ => None,
     }
+}
+
+/// A query whose counts have no gaps. The last day has these bounds of durations.
+fn counted_with<'a>(month: &'a Month, query: &'a SearchQuery, bounds: &DurationBounds) -> AfterCounts<'a> {
+    month.after_counts(query, |read| match query.trace_order() {
+        Some(_) if read.time.end == NOW => FollowUp::DurationBounds(bounds.clone()),
+        Some(_) => FollowUp::DurationBounds(DurationBounds::default()),
+        None => FollowUp::Gaps(Vec::new()),
+    })
+}
+
+fn counted<'a>(month: &'a Month, query: &'a SearchQuery) -> AfterCounts<'a> {
+    counted_with(month, query, &duration_bounds())
 }
 
 fn kind_of(work: &Work) -> String {
@@ -122,8 +135,9 @@ fn kind_of(work: &Work) -> String {
         Work::Spans(_) => "spans",
         Work::FullTraces(_) => "full traces",
         Work::Subjob(_) => "subjob",
-        Work::Rollups(_) => "rollups",
-        Work::Calls(_) => "calls",
+        Work::Counts(_) => "counts",
+        Work::LateCheck(_) => "late check",
+        Work::Deferred(_) => "rest",
         Work::Samples(_) => "samples",
         Work::Lookup(lookup) => return format!("lookup in {}", lookup.path.code()),
         Work::Draw { .. } => "draw",
@@ -133,7 +147,7 @@ fn kind_of(work: &Work) -> String {
     if work.is_tentative() { format!("tentative {name}") } else { name.into() }
 }
 
-/// Such as `1 recent, 7 rollups`.
+/// Such as `1 recent, 7 spans`.
 fn count_kinds(jobs: &[Work]) -> String {
     let kinds: Vec<_> = jobs.iter().map(kind_of).collect();
     let runs = kinds.chunk_by(|kind, next| kind == next).map(|run| format!("{} {}", run.len(), run[0]));
@@ -142,15 +156,19 @@ fn count_kinds(jobs: &[Work]) -> String {
 
 /// The jobs of a query, those that follow, and what users are told.
 fn snapshot(month: &Month, query: &SearchQuery, matches: Matches) -> String {
-    let planner = month.planner(query);
-    let plan = planner.plan();
+    let counted = counted(month, query);
+    let planner = counted.planner();
+    let mut plan = planner.plan();
+    plan.jobs.splice(..0, counted.first_plan.jobs.clone());
+
     let mut findings =
         Findings { stops_early: query.trace_order(), may_skip: query.may_skip, ..Findings::default() };
     findings.usage.add_plan(planner.estimator(), &plan, None);
+    findings.tentative_spans = planner.tentative_amount(&plan).spans;
 
     let mut later_jobs = Vec::new();
     for work in &plan.jobs {
-        let Some(follow_up) = follow_up(query, work, matches) else { continue };
+        let Some(follow_up) = follow_up(work, matches) else { continue };
         let later = planner.follow(work, follow_up).unwrap();
         findings.usage.add_plan(planner.estimator(), &later, Some(work));
         findings.tentative_spans += planner.tentative_amount(&later).spans;
@@ -191,13 +209,11 @@ fn digest_questions() -> Vec<(&'static str, SearchQuery)> {
         "{ kind = server } | quantile_over_time(duration, .95) by (resource.service.version)";
     let hourly = |text| series(text, WEEK, HOUR);
 
-    let services = "{ kind = server || kind = consumer || nestedSetParent < 0 } \
-                    | quantile_over_time(duration, .5) by (resource.service.name, status)";
+    let services =
+        "{ span:request } | quantile_over_time(duration, .5) by (resource.service.name, span:outcome)";
     let map = "{ } | quantile_over_time(duration, .5) by (parent.resource.service.name, resource.service.name, kind)";
-    let mut error_groups = hourly(
-        "{ status = error } !<< { status = error } | count_over_time() by (resource.service.name, name)",
-    );
-    error_groups.accept_errors(OriginFilter::default());
+    let mut error_groups = hourly("{ span:origin } | count_over_time() by (resource.service.name, name)");
+    error_groups.accept_errors();
 
     vec![
         ("services", series(services, MONTH, DAY)),
@@ -229,6 +245,8 @@ fn digest_questions() -> Vec<(&'static str, SearchQuery)> {
         ("callers, default step", series(CALLERS, WEEK, 0)),
         ("callers of two hours", series(CALLERS, 2 * HOUR, HOUR)),
         ("callers by the minute", series(CALLERS, 2 * HOUR, MINUTE)),
+        ("self time", hourly("{ } | sum_over_time(span:selfTime) by (resource.service.name)")),
+        ("the slowest traces of three hours", search("{ }", 3 * HOUR, TraceOrder::Slowest)),
         ("the slowest traces", search("{ }", MONTH, TraceOrder::Slowest)),
         (
             "the slowest of a service",
@@ -246,7 +264,7 @@ fn scan_questions() -> Vec<(&'static str, SearchQuery)> {
         ("by route and pod", hourly("{ } | rate() by (span.http.route, resource.k8s.pod.name)")),
         (
             "p95 of a day by 90 seconds",
-            series("{ } | quantile_over_time(duration, .95)", DAY, 3 * MINUTE / 2),
+            series("{ } | quantile_over_time(duration, .95) by (name)", DAY, 3 * MINUTE / 2),
         ),
         ("requests over 500 ms", hourly("{ kind = server && duration > 500ms } | rate()")),
         ("time by statement", hourly("{ } | sum_over_time(duration) by (span.db.query.text)")),
@@ -258,11 +276,10 @@ fn scan_questions() -> Vec<(&'static str, SearchQuery)> {
             "Drilldown's comparison",
             series("{ nestedSetParent < 0 } | compare({ status = error }, 10)", WEEK, WEEK),
         ),
-        ("self time", hourly("{ } | sum_over_time(span:selfTime) by (resource.service.name)")),
+        ("the longest self time", hourly("{ } | max_over_time(span:selfTime)")),
         ("the newest traces", newest("{ }", MONTH)),
         ("the newest long traces", newest("{ traceDuration > 5s }", MONTH)),
         ("a URL by a pattern", newest("{ span.url.path =~ \".*/777\" }", MONTH)),
-        ("the slowest traces of half an hour", search("{ }", 30 * MINUTE, TraceOrder::Slowest)),
     ]
 }
 
@@ -325,7 +342,8 @@ fn each_block_of_the_range_is_in_one_job_also_if_all_digests_are_declined() {
     let month = Month::new();
 
     for (title, query) in [rare_questions(), digest_questions(), scan_questions()].concat() {
-        let planner = month.planner(&query);
+        let declined = month.after_counts(&query, |_| FollowUp::Declined);
+        let planner = declined.planner();
         let mut pending = planner.plan().jobs;
         let mut scanned = Vec::new();
         while let Some(work) = pending.pop() {
@@ -346,52 +364,11 @@ fn each_block_of_the_range_is_in_one_job_also_if_all_digests_are_declined() {
 }
 
 #[test]
-fn the_gaps_of_rollups_are_scanned_for_their_time_only() {
-    let month = Month::new();
-    let query = series("{ } | rate()", DAY, HOUR);
-    let planner = month.planner(&query);
-    let rollups = planner.plan().jobs.into_iter().rfind(|work| matches!(work, Work::Rollups(_))).unwrap();
-
-    let gap = UnixNanos(NOW.0 - 3 * HOUR)..UnixNanos(NOW.0 - 3 * HOUR + MINUTE);
-    let plan = planner.follow(&rollups, FollowUp::Gaps(vec![gap.clone()])).unwrap();
-    assert_eq!(plan.rejections, [Rejection { path: AccessPath::Rollups, reason: Reason::Gaps }]);
-
-    let [scan] = &plan.jobs[..] else { panic!("{plan:?}") };
-    let job = planner.job(scan, 0);
-    assert_eq!((job.search.start, job.search.end), (gap.start.0, gap.end.0));
-    assert_eq!(job.task.blocks().len(), 1);
-}
-
-#[test]
-fn during_an_upgrade_each_block_counts_once_by_the_rollups_that_have_the_attributes() {
-    let month = Month::during_upgrade();
-    let blocks_by_source = |text| {
-        let query = series(text, 2 * DAY, HOUR);
-        let mut blocks = BTreeMap::new();
-        for work in month.planner(&query).plan().jobs {
-            let (source, count) = match &work {
-                Work::Rollups(read) => (read.section.format.clone(), read.blocks.len()),
-                _ => ("scan".to_owned(), work.blocks().len()),
-            };
-            *blocks.entry(source).or_insert(0) += count;
-        }
-        Vec::from_iter(blocks)
-    };
-
-    // The first step of the range reaches into a third day.
-    assert_eq!(blocks_by_source("{ } | rate() by (name)"), [("rollups/1".into(), 9), ("scan".into(), 1)]);
-    assert_eq!(
-        blocks_by_source("{ } | rate() by (.http.route)"),
-        [("rollups/3".into(), 4), ("scan".into(), 6)]
-    );
-}
-
-#[test]
 fn only_the_scans_beside_stored_samples_have_a_rate() {
     let month = Month::new();
     let (_, query) = estimated_questions(&month).pop().unwrap();
     let rate = SampleRate { traces_one_in: 8, row_groups_one_in: 2 };
-    let query = Attempt { tier: Some(512), rate: Some(rate), spans_max: Some(1e6), counted_bytes_max: None }
+    let query = Attempt { tier: Some(512), rate: Some(rate), spans_max: Some(1e6), needs_counts: false }
         .search(&query);
     let planner = month.planner(&query);
 
@@ -415,53 +392,6 @@ fn the_job_of_sampled_full_traces_does_not_change_with_the_clock() {
     let work = jobs.iter().find(|work| matches!(work, Work::Samples(_))).unwrap();
     let Task::Samples(scan) = planner.job(work, 0).task else { panic!("{work:?}") };
     assert_eq!(scan.out_of_range.unwrap().arriving_since, 0);
-}
-
-#[test]
-fn calls_do_not_answer_a_caller_with_a_mask() {
-    let month = Month::new();
-    let mask = vivace_traceql::VisibleSpans::parse("{ resource.service.name = \"cart\" }").unwrap();
-    let mut query = series("{ } | rate() by (parent.resource.service.name)", WEEK, HOUR);
-    query.caller = Caller::new(caller().tenants().to_vec(), Some(mask.into()));
-
-    let plan = month.planner(&query).plan();
-    assert_eq!(count_kinds(&plan.jobs), "1 full traces");
-    assert_eq!(plan.rejections, [Rejection { path: AccessPath::Calls, reason: Reason::Mask }]);
-}
-
-#[test]
-fn all_traces_are_scanned_for_the_slowest_only_after_the_times_with_greater_bounds() {
-    let month = Month::new();
-    let query = search("{ }", MONTH, TraceOrder::Slowest);
-    let planner = month.planner(&query);
-
-    let calls = planner.plan().jobs.remove(0);
-    let mut jobs = planner.follow(&calls, FollowUp::DurationBounds(duration_bounds())).unwrap().jobs;
-    assert_eq!(count_kinds(&jobs), "2 full traces, 2 tentative full traces, 1 tentative calls");
-
-    // A job for one hour still returns the matching spans of all the range.
-    assert_eq!(planner.job(&jobs[2], 20).search, planner.job(&calls, 20).search);
-
-    let rest = jobs.pop().unwrap();
-    assert_eq!(rest.priority(), Priority::Duration(std::time::Duration::from_secs(1)));
-    let plan = planner.follow(&rest, FollowUp::DurationBounds(DurationBounds::default())).unwrap();
-    assert_eq!(count_kinds(&plan.jobs), "1 full traces");
-}
-
-#[test]
-fn whole_hours_that_are_scanned_for_the_slowest_have_a_cost_and_named_traces_have_none() {
-    let month = Month::new();
-    let query = search("{ }", MONTH, TraceOrder::Slowest);
-    let planner = month.planner(&query);
-
-    let calls = planner.plan().jobs.remove(0);
-    let jobs = planner.follow(&calls, FollowUp::DurationBounds(duration_bounds())).unwrap().jobs;
-
-    let hours = |spans: fn(&Work, Estimator<'_>) -> f64| -> Vec<f64> {
-        jobs.iter().map(|work| (spans(work, planner.estimator()) / 7.2e6).round()).collect()
-    };
-    assert_eq!(hours(Work::evaluated_spans), [0.0, 1.0, 1.0, 0.0, 0.0]);
-    assert_eq!(hours(Work::tentative_spans), [0.0, 0.0, 1.0, 0.0, 0.0]);
 }
 
 #[test]

@@ -10,7 +10,7 @@ use vivace_model::reach::Reach;
 use vivace_model::scan::TimeRange;
 use vivace_model::time_units::MINUTE;
 use vivace_model::{UnixNanos, nanos};
-use vivace_proto::internal::{Calls, DigestLookup, DigestSection, RowGroupPicks, StoredSamples, Subjob};
+use vivace_proto::internal::{CountsJob, DigestLookup, RowGroupPicks, StoredSamples, Subjob};
 use vivace_traceql::TraceOrder;
 
 use super::reason::{Reason, Rejection};
@@ -25,8 +25,10 @@ pub(crate) struct Plan {
     pub(crate) jobs: Vec<Work>,
     /// Why no cheaper path answers for what these jobs scan.
     pub(crate) rejections: Vec<Rejection>,
-    /// Its jobs also count what the job before them has found, so the results of that job must be dropped.
-    pub(crate) supersedes_parent: bool,
+    /// About the spans of the partition that counts answer for.
+    pub(crate) counted_spans: f64,
+    /// Whether late spans may have changed roles that the answer depends on.
+    pub(crate) roles_may_lag: bool,
 }
 
 /// What one job does.
@@ -39,8 +41,12 @@ pub(crate) enum Work {
     Spans(SpanScan),
     FullTraces(TraceScan),
     Subjob(Box<PlannedSubjob>),
-    Rollups(RollupRead),
-    Calls(CallsRead),
+    Counts(CountsRead),
+    /// Finds out whether recent data has spans that started in this time, which counts have already passed.
+    LateCheck(TimeRange),
+    /// Leads to a scan of the whole range for the slowest traces, which is needed for traces of up to this duration.
+    /// So that scan counts, and may be refused, only if it is needed.
+    Deferred(Duration),
     Samples(SampleRead),
     Lookup(Arc<IndexLookup>),
     /// Draws traces from some row groups of a block.
@@ -101,7 +107,7 @@ pub(super) enum TracePart {
     },
     /// For the slowest traces: those with a span that runs in this instant, and began more than the slack before it.
     Ongoing(TimeRange),
-    /// For the slowest traces: one that the hourly count has named.
+    /// For the slowest traces: one that counts have named.
     Named {
         id: Vec<u8>,
         /// Its spans are looked for in this time.
@@ -129,22 +135,12 @@ pub(crate) struct PlannedSubjob {
     pub(super) during: Option<TimeRange>,
 }
 
-/// Counts the rollups of a digest.
+/// Adds up the counts of a day, or of the whole days of a week.
 #[derive(Clone, Debug)]
-pub(crate) struct RollupRead {
-    pub(super) section: DigestSection,
-    /// The blocks of the digest that lie in the range.
-    pub(super) blocks: Blocks,
-}
-
-/// Reads the hours that are counted.
-#[derive(Clone, Debug)]
-pub(crate) struct CallsRead {
-    pub(super) calls: Calls,
-    /// About the spans of the whole range.
-    pub(super) spans: f64,
-    /// Set if it only leads to a scan for the slowest traces, which is needed for traces of up to this duration.
-    pub(super) duration_max: Option<Duration>,
+pub(crate) struct CountsRead {
+    pub(super) job: CountsJob,
+    /// The time that it answers for, with any stale windows within.
+    pub(crate) time: TimeRange,
 }
 
 /// Scans the stored samples of digests.
@@ -195,11 +191,12 @@ pub(crate) enum Priority {
 
 impl Plan {
     pub(super) const fn of(jobs: Vec<Work>) -> Self {
-        Self { jobs, rejections: Vec::new(), supersedes_parent: false }
+        Self { jobs, rejections: Vec::new(), counted_spans: 0.0, roles_may_lag: false }
     }
 
     pub(super) fn reject(&mut self, path: AccessPath, reason: Reason) {
-        self.rejections.extend(Rejection::new(path, reason));
+        let rejection = Rejection::new(path, reason).filter(|rejection| !self.rejections.contains(rejection));
+        self.rejections.extend(rejection);
     }
 }
 
@@ -229,7 +226,7 @@ impl Work {
                     | TracePart::Named { duration_max: duration, .. },
                 ..
             })
-            | Self::Calls(CallsRead { duration_max: Some(duration), .. }) => Priority::Duration(*duration),
+            | Self::Deferred(duration) => Priority::Duration(*duration),
             Self::Recent { during: Some(time) }
             | Self::Spans(SpanScan { part: SpanPart::During(time), .. })
             | Self::FullTraces(TraceScan { part: TracePart::During(time), .. })
@@ -245,23 +242,24 @@ impl Work {
             // Recent data has the newest spans.
             Self::Recent { during: None } | Self::FullTraces(_) => Priority::First,
             // Further jobs wait for their answers.
-            Self::Rollups(_) | Self::Calls(_) | Self::Samples(_) | Self::Summaries(_) => Priority::First,
+            Self::Counts(_) | Self::LateCheck(_) | Self::Samples(_) | Self::Summaries(_) => Priority::First,
         }
     }
 
     /// Whether other jobs most often make it needless: an older window, or traces whose durations are known.
     pub(crate) fn is_tentative(&self) -> bool {
         match self {
-            Self::FullTraces(TraceScan { part: TracePart::Named { .. }, .. }) => true,
+            Self::FullTraces(TraceScan { part: TracePart::Named { .. }, .. }) | Self::Deferred(_) => true,
             Self::FullTraces(TraceScan { part: TracePart::Window(window), .. }) => window.last.is_some(),
             Self::Subjob(planned) => planned.subjob.duration_max.is_some(),
-            Self::FullTraces(TraceScan { part: TracePart::Slowest { duration_max, .. }, .. })
-            | Self::Calls(CallsRead { duration_max, .. }) => duration_max.is_some(),
+            Self::FullTraces(TraceScan { part: TracePart::Slowest { duration_max, .. }, .. }) => {
+                duration_max.is_some()
+            }
             _ => false,
         }
     }
 
-    /// Whether it reads one trace that the hourly count has named.
+    /// Whether it reads one trace that counts have named.
     pub(crate) const fn is_for_named_trace(&self) -> bool {
         matches!(self, Self::FullTraces(TraceScan { part: TracePart::Named { .. }, .. }))
     }
@@ -276,9 +274,9 @@ impl Work {
         !matches!(self, Self::Summaries(_))
     }
 
-    /// Whether indexes or counts in digests answer it, so that it scans nothing.
+    /// Whether indexes or counts answer it, so that it scans nothing.
     pub(crate) const fn reads_digests(&self) -> bool {
-        matches!(self, Self::Rollups(_) | Self::Calls(_) | Self::Lookup(_))
+        matches!(self, Self::Counts(_) | Self::Deferred(_) | Self::Lookup(_))
     }
 
     /// The blocks that it scans.
@@ -290,9 +288,12 @@ impl Work {
             | Self::Draw { blocks, .. }
             | Self::Fetch { blocks, .. } => blocks,
             Self::Subjob(subjob) => std::slice::from_ref(&subjob.block),
-            Self::Recent { .. } | Self::Rollups(_) | Self::Calls(_) | Self::Samples(_) | Self::Lookup(_) => {
-                &[]
-            }
+            Self::Recent { .. }
+            | Self::Counts(_)
+            | Self::LateCheck(_)
+            | Self::Deferred(_)
+            | Self::Samples(_)
+            | Self::Lookup(_) => &[],
         }
     }
 
@@ -328,10 +329,9 @@ impl Work {
         }
     }
 
-    /// Whether it is void once one of its blocks is left out. The traces of a subjob then belong to others, and counted
-    /// calls may have depended on the block.
+    /// Whether it is void once one of its blocks is left out. The traces of a subjob then belong to others.
     pub(crate) const fn needs_all_blocks(&self) -> bool {
-        matches!(self, Self::Subjob(_) | Self::Calls(_))
+        matches!(self, Self::Subjob(_))
     }
 
     /// Leaves out blocks, unless it [needs all](Self::needs_all_blocks).
@@ -347,31 +347,20 @@ impl Work {
             }
             Self::Recent { .. }
             | Self::Subjob(_)
-            | Self::Rollups(_)
-            | Self::Calls(_)
+            | Self::Counts(_)
+            | Self::LateCheck(_)
+            | Self::Deferred(_)
             | Self::Samples(_)
             | Self::Lookup(_) => {}
         }
     }
 }
 
-impl RollupRead {
-    /// A range that contains the starts of all spans of its blocks. It is whole minutes, as the times of pages are:
-    /// a narrower one would seem to cut the first and the last hour.
-    pub(crate) fn time(&self) -> std::ops::Range<u64> {
-        minutes_of(&self.blocks)
-    }
-}
-
 impl SampleRead {
     /// A range that contains the starts of all spans of its blocks.
     pub(crate) fn time(&self) -> std::ops::Range<u64> {
-        minutes_of(&self.blocks)
+        let first = self.blocks.iter().map(|block| block.start_min.0).min().unwrap_or_default();
+        let last = self.blocks.iter().map(|block| block.end_max.0).max().unwrap_or_default();
+        first / MINUTE * MINUTE..(last / MINUTE + 1).saturating_mul(MINUTE)
     }
-}
-
-fn minutes_of(blocks: &Blocks) -> std::ops::Range<u64> {
-    let first = blocks.iter().map(|block| block.start_min.0).min().unwrap_or_default();
-    let last = blocks.iter().map(|block| block.end_max.0).max().unwrap_or_default();
-    first / MINUTE * MINUTE..(last / MINUTE + 1).saturating_mul(MINUTE)
 }

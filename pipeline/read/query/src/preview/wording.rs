@@ -139,10 +139,9 @@ fn reason(Rejection { path, reason }: &Rejection) -> String {
         Reason::TraceSlack => "calls are counted with the default slack of traces".into(),
         Reason::Disabled => "digests are turned off".into(),
         Reason::NoDigest => format!("the compactor has yet to make {source} of some blocks"),
-        Reason::LateSpans => "too many late spans may have changed the counted calls".into(),
         Reason::Gaps if *path == AccessPath::Calls => "the calls of some times are not counted".into(),
         Reason::Gaps => {
-            "the rollups of some hours are too coarse for the range or the step, or lack values".into()
+            "the rollups of some times are too coarse for the range or the step, or lack values".into()
         }
         Reason::FewSlowMatches => "too few of the slowest traces match".into(),
         Reason::CommonValue => "the index finds possible matches in many row groups".into(),
@@ -171,10 +170,12 @@ pub(super) fn advice(Rejection { path, reason }: &Rejection, sample_helps: bool)
         (_, Reason::FullTraces | Reason::Comparison) if !sample_helps => return None,
         (_, Reason::FullTraces | Reason::Comparison) => "Add `with(sample=true)` for an estimate.",
         (AccessPath::Calls, Reason::Step) => {
-            "Use a multiple of five minutes as the step, or of an hour with span names."
+            "Use a step of whole minutes, or of five minutes with span names."
         }
         (_, Reason::Step) => "Use a step of whole minutes.",
-        (AccessPath::Rollups, Reason::Gaps) => "Rollups fit best if the range and the step are whole hours.",
+        (AccessPath::Rollups, Reason::Gaps) => {
+            "Rollups fit best if the range and the step are whole minutes."
+        }
         (_, Reason::Filter) => "Look the values up without a filter.",
         (_, Reason::NoCondition) => "Add a condition on an id, or on another rare value.",
         (_, Reason::Tenants) => "Ask one tenant at a time.",

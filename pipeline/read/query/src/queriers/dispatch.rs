@@ -142,7 +142,7 @@ impl Dispatcher {
                 return Err(JobFailure::Query(QueryError::Job(Status::unavailable("no querier is known"))));
             };
             if contains(&tried, &member) {
-                tokio::time::sleep(RETRY_PAUSE * (1 << (tried.len() - 1))).await;
+                tokio::time::sleep(RETRY_PAUSE * (1 << (tried.len() - 1).min(MEMORY_RETRIES_MAX))).await;
             }
 
             let load = LoadGuard::new(&member);
@@ -174,7 +174,10 @@ impl Dispatcher {
             let gives_way = status.code() == Code::ResourceExhausted
                 && without_memory == WithoutMemory::Fails
                 && tried.len() + 1 >= self.queriers.reachable();
-            if gives_way || !should_retry(&status, tried.len()) {
+            // During an upgrade, a single querier may be new enough.
+            let may_find_newer =
+                status.code() == Code::Unimplemented && tried.len() + 1 < self.queriers.reachable();
+            if gives_way || !(may_find_newer || should_retry(&status, tried.len())) {
                 return Err(JobFailure::of(status));
             }
 

@@ -75,7 +75,7 @@ impl TagsRequest {
             Tags::Values(attribute) => {
                 caller.check(&attribute)?;
                 if let Target::Intrinsic(intrinsic) = attribute.target
-                    && let Some(values) = known_values(intrinsic)
+                    && let Some(values) = known_values(intrinsic, caller)
                 {
                     return Ok(TagLookup::Known(values));
                 }
@@ -99,7 +99,7 @@ impl TagsRequest {
 }
 
 /// The values of an intrinsic that need no search: its fixed values, or an empty list if it has too many for one.
-fn known_values(intrinsic: Intrinsic) -> Option<Vec<LabelValue>> {
+fn known_values(intrinsic: Intrinsic, caller: &Caller) -> Option<Vec<LabelValue>> {
     let label = |value| LabelValue { value: Some(value) };
 
     match intrinsic.value_type() {
@@ -110,6 +110,9 @@ fn known_values(intrinsic: Intrinsic) -> Option<Vec<LabelValue>> {
         IntrinsicType::Kind => {
             Some(ast::Kind::ALL.map(|kind| label(label_value::Value::Kind(kind as u32))).to_vec())
         }
+        IntrinsicType::Bool => Some([false, true].map(|flag| label(label_value::Value::Bool(flag))).to_vec()),
+        // A lookup cannot keep such a role from the spans that a mask hides.
+        _ if caller.is_masked() && intrinsic.role_reach() > Some(ast::Reach::Span) => Some(Vec::new()),
         IntrinsicType::Text | IntrinsicType::TextOrEmpty => None,
         _ if intrinsic == Intrinsic::EventTimeSinceStart => None,
         _ => Some(Vec::new()),

@@ -1,6 +1,6 @@
 //! Corrects a sample of some row groups by exact counts of the whole range, by outcome, duration and time.
-//! Rollups have these counts for most queries. They tell where to find the slow and failed traces that the sample
-//! lacks, and what the weights have to add up to.
+//! The tenant's counts have them for most queries. They tell where to find the slow and failed traces that the
+//! sample lacks, and what the weights have to add up to.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -20,7 +20,7 @@ use vivace_traceql::{Grid, Series, SeriesMerger};
 use super::draw::{Drawn, Population, unless_refused};
 use crate::answer::Reply;
 use crate::plan::SearchQuery;
-use crate::plan::scope::{Portion, Window};
+use crate::plan::scope::Portion;
 use crate::request::SeriesQuery;
 use crate::{Answer, Engine, QueryError, Reports, compute};
 
@@ -197,13 +197,8 @@ fn histogram_query(population: Population, spans_max: f64) -> Result<SeriesQuery
         ..SeriesKind::default()
     };
 
-    // It is planned for all times, because a short range would not use rollups.
-    let all_times = UnixNanos(0)..UnixNanos(u64::MAX);
-    let mut search = SearchQuery::new(&caller, &restricted, Some(all_times), Kind::Series(kind))?;
-    search.search.start = range.start.0;
-    search.search.end = range.end.0;
-    search.blocks = Window::Of(range);
-    search.portion = Portion::Attempt { spans_max, counted_bytes_max: None, tier: None };
+    let mut search = SearchQuery::new(&caller, &restricted, Some(range), Kind::Series(kind))?;
+    search.portion = Portion::Attempt { spans_max, needs_counts: false, tier: None };
 
     Ok(SeriesQuery {
         search,
@@ -215,7 +210,7 @@ fn histogram_query(population: Population, spans_max: f64) -> Result<SeriesQuery
     })
 }
 
-/// Whole minutes or hours that cover the range, as rollups have them.
+/// Whole minutes or hours that cover the range, as counts have them.
 fn grid_for(range: &Range<UnixNanos>) -> Grid {
     let length = range.end.0 - range.start.0;
     let step =

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::Arc;
 
 use vivace_model::{Partition, UnixNanos};
 use vivace_proto::internal::search::Kind;
@@ -10,7 +11,7 @@ use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{DrawKind, DrawnTrace};
 use vivace_traceql::ast::{Body, Pipeline, Query};
 
-use super::Coverage;
+use super::{Coverage, partitions};
 use crate::answer::Reply;
 use crate::jobs::runner::{JobRunner, RunnerEvent};
 use crate::plan::SearchQuery;
@@ -116,26 +117,35 @@ pub(super) fn unless_refused<T>(result: Result<T, QueryError>) -> Result<Option<
 }
 
 impl Engine {
-    /// Draws from all recent data, and from about this many spans of blocks.
+    /// Draws from about this many spans of blocks, and from the recent data of their partitions.
     pub(super) fn draw<'a>(&'a self, population: &'a Population, spans_max: f64) -> Reply<'a, Drawn> {
         Box::pin(async move {
             // All row groups are tried first, even in a long range: an index may leave few of them.
-            let portion = Portion::Attempt { spans_max, counted_bytes_max: None, tier: None };
+            let portion = Portion::Attempt { spans_max, needs_counts: false, tier: None };
             let search = SearchQuery { portion, ..population.search().await? };
             if let Some(results) = unless_refused(self.all_results(&search).await)? {
-                return compute(move || drawn_traces(results, 1.0)).await;
+                return compute(move || drawn_traces(results, &BTreeMap::new(), 1.0)).await;
             }
 
-            let spans_in_range = self.spans_in_blocks(&search).await?.max(1.0);
+            let spans = self.spans_in_blocks(&search).await?;
+            let spans_in_range = spans.values().sum::<f64>().max(1.0);
             let row_groups_min =
                 if population.coverage == Coverage::Even { ROW_GROUPS_MIN } else { FEW_ROW_GROUPS_MIN };
             let row_groups = (spans_max / ROW_GROUP_ROWS as f64).max(row_groups_min);
-            let search = search.for_sample(Portion::RowGroupPer(spans_in_range / row_groups));
+
+            // Tenants have different shards, so with several, no partition stands for another.
+            let has_one_tenant = population.caller.tenants().len() == 1;
+            let spans_min = if has_one_tenant { row_groups * ROW_GROUP_ROWS as f64 } else { f64::INFINITY };
+            let weights = partitions::choose(&spans, spans_min);
+
+            let stride = spans_in_range / row_groups;
+            let strides = weights.iter().map(|(partition, weight)| (*partition, stride / weight)).collect();
+            let search = search.for_sample(Portion::RowGroupPer(Arc::new(strides)));
             let results = self.all_results(&search).await?;
 
             // The share stays below 1, which would claim that all row groups were read.
             let time_share = (spans_max / spans_in_range).min(1.0_f64.next_down());
-            compute(move || drawn_traces(results, time_share)).await
+            compute(move || drawn_traces(results, &weights, time_share)).await
         })
     }
 
@@ -166,9 +176,10 @@ impl Engine {
     }
 }
 
-/// Joins the results of the jobs of a draw.
+/// Joins the results of the jobs of a draw. A partition without a weight stands for itself.
 fn drawn_traces(
     results: Answer<Vec<(Partition, Found)>>,
+    weights: &BTreeMap<Partition, f64>,
     time_share: f64,
 ) -> Result<Answer<Drawn>, QueryError> {
     let mut answer = Answer::new(Drawn { time_share, ..Drawn::default() });
@@ -176,7 +187,10 @@ fn drawn_traces(
     let mut fragments = Vec::new();
     for (partition, result) in answer.absorb(results) {
         let Found::Drawn(found) = result else { return Err(QueryError::unexpected_answer()) };
-        fragments.extend(found.traces.into_iter().map(|trace| (partition, trace)));
+        let weight = weights.get(&partition).copied().unwrap_or(1.0);
+        for trace in found.traces {
+            fragments.push((partition, DrawnTrace { weight: trace.weight * weight, ..trace }));
+        }
     }
 
     answer.value.add(fragments);

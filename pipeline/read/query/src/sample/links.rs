@@ -11,7 +11,7 @@ use vivace_trace::shared_ids::id_number;
 use vivace_traceql::ast::Pipeline;
 
 use super::draw::{Drawn, Population};
-use super::{Coverage, Sample, SampledTrace};
+use super::{Coverage, SHRINK_FACTOR, Sample, SampledTrace};
 use crate::answer::Reply;
 use crate::search::series::is_too_large;
 use crate::{Answer, Caller, Engine, compute};
@@ -19,9 +19,8 @@ use crate::{Answer, Caller, Engine, compute};
 /// Each link that is followed costs a whole trace.
 const LINKS_MAX: usize = 100;
 
-const TOO_LARGE: &str = "linked traces are too large, so waits in queues are missing";
-
 /// The first link of a consumer. In a batch, that is usually the oldest message.
+#[derive(Clone, Copy)]
 struct Link {
     consumer: LinkEnd,
     producer: LinkEnd,
@@ -40,16 +39,12 @@ impl Engine {
     /// Sets [`Sample::sent`] and [`Sample::unfound_producers`], from producers that the caller may see.
     pub fn follow_links<'a>(&'a self, caller: &'a Caller, sample: Sample) -> Reply<'a, Sample> {
         self.as_one_query(caller, "links", move |caller| async move {
-            let (all_links, mut sample) = compute(move || {
+            let (all_links, sample) = compute(move || {
                 let links: Vec<Link> = sample.traces.iter().flat_map(links_of).collect();
                 Ok((links, sample))
             })
             .await?;
             let Some(range) = range_of_producers(&all_links) else { return Ok(Answer::new(sample)) };
-
-            let link_count = all_links.len();
-            let links: Vec<Link> = all_links.into_iter().step_by(link_count.div_ceil(LINKS_MAX)).collect();
-            sample.link_weight = link_count as f64 / links.len() as f64;
 
             let mut answer = Answer::new(sample);
             let population = Population {
@@ -58,14 +53,21 @@ impl Engine {
                 range,
                 coverage: Coverage::Even,
             };
-            let producers = match self.spans_of(&population, &producers_of(&links)).await {
-                Ok(producers) => answer.absorb(producers),
-                Err(error) if is_too_large(&error) => {
-                    answer.warnings.truncated = Some(TOO_LARGE.into());
-                    return Ok(answer);
+
+            let mut links_max = LINKS_MAX;
+            let (links, producers) = loop {
+                let links: Vec<Link> =
+                    all_links.iter().copied().step_by(all_links.len().div_ceil(links_max)).collect();
+                let drawn = producers_of(&links);
+                match self.spans_of(&population, &drawn).await {
+                    Ok(producers) => break (links, answer.absorb(producers)),
+                    Err(error) if !is_too_large(&error) => return Err(error),
+                    // The sample counts these producers as not found.
+                    Err(_) if links.len() < SHRINK_FACTOR => break (links, Vec::new()),
+                    Err(_) => links_max = links.len() / SHRINK_FACTOR,
                 }
-                Err(error) => return Err(error),
             };
+            answer.value.link_weight = all_links.len() as f64 / links.len() as f64;
 
             compute(move || {
                 add_send_times(&mut answer.value, &links, &producers);

@@ -1,7 +1,7 @@
 //! When a metrics query is estimated, and from how much: by its hint `sample`, its cost, and the stored samples.
 //! Pure. Does not own: the jobs (`plan`), choosing the traces and weighing them (querier).
 //!
-//! Only a plan shows how much rollups and indexes leave to scan. So a query makes *attempts*, the most exact first,
+//! Only a plan shows how much counts and indexes leave to scan. So a query makes *attempts*, the most exact first,
 //! and gives one up as soon as it would scan too much.
 
 use vivace_digest::samples::TIERS;
@@ -17,8 +17,8 @@ use crate::plan::{Inventory, SearchQuery, TierSize};
 const SINGLE_SPANS_BUDGET: f64 = 4e6;
 const FULL_TRACES_BUDGET: f64 = 1.2e6;
 const COMPARISON_BUDGET: f64 = 250_000.0;
-/// The bytes of digests that take a few seconds of processor time to count. Hundreds of services have more in a month.
-const COUNTED_BYTES_BUDGET: u64 = 256 << 20;
+/// Where counts answer, the scans of their gaps and their tail may have this many times the spans of the budget.
+const BESIDE_COUNTS_TIMES: f64 = 4.0;
 /// Up to this many spans, no query is estimated.
 const EXACT_SPANS_MIN: f64 = 1e6;
 /// The scans beside stored samples aim at this share of the budget.
@@ -66,8 +66,8 @@ pub(crate) struct Attempt {
     pub(crate) rate: Option<SampleRate>,
     /// It is given up if it would scan more; none: it is the last.
     pub(crate) spans_max: Option<f64>,
-    /// It is also given up if it would count more bytes of digests.
-    pub(crate) counted_bytes_max: Option<u64>,
+    /// Whether it is also given up if no counts answer.
+    pub(crate) needs_counts: bool,
 }
 
 /// Chooses the attempts of a query.
@@ -96,12 +96,17 @@ impl SampleHint {
 }
 
 impl Attempt {
+    /// It comes before all others: counts are exact, and cheaper than a sample.
+    pub(crate) fn beside_counts(search: &SearchQuery) -> Self {
+        let budget = if search.full_traces { FULL_TRACES_BUDGET } else { SINGLE_SPANS_BUDGET };
+        Self { spans_max: Some(BESIDE_COUNTS_TIMES * budget), needs_counts: true, ..Self::default() }
+    }
+
     /// The search that makes it.
     pub(crate) fn search(&self, original: &SearchQuery) -> SearchQuery {
         let mut search = original.clone();
         if let Some(spans_max) = self.spans_max {
-            search.portion =
-                Portion::Attempt { spans_max, counted_bytes_max: self.counted_bytes_max, tier: self.tier };
+            search.portion = Portion::Attempt { spans_max, needs_counts: self.needs_counts, tier: self.tier };
         }
         if let Some(Kind::Series(kind)) = &mut search.search.kind {
             kind.sample = self.rate;
@@ -141,33 +146,32 @@ impl<'a> Sampling<'a> {
     /// The attempts in their order.
     pub(crate) fn attempts(&self) -> Vec<Attempt> {
         let exact_within = |spans_max| Attempt { spans_max: Some(spans_max), ..Attempt::default() };
-        let quick_within =
-            |spans_max| Attempt { counted_bytes_max: self.counted_bytes_max(), ..exact_within(spans_max) };
+        let suits_counts = self.search.counted_with(&[]).is_ok();
         let suits = &self.search.suits;
         let mut attempts = Vec::new();
 
         match self.hint {
-            SampleHint::IfRolledUp if suits.rollups.is_ok() => {
+            SampleHint::IfRolledUp if suits_counts => {
                 return vec![exact_within(
                     self.inventory.unsampled_spans + LAST_RESORT_TIMES * self.budget(),
                 )];
             }
             SampleHint::Exact | SampleHint::IfRolledUp => return vec![Attempt::default()],
             SampleHint::Fixed(one_in) => {
-                // Counts in digests are exact, and cheaper than a sample.
-                if suits.rollups.is_ok() || suits.calls.is_ok() {
-                    attempts.push(quick_within(self.exact_spans_max()));
+                // Few spans are scanned, so that the answer is exact also before they are counted.
+                if suits_counts {
+                    attempts.push(exact_within(self.exact_spans_max()));
                 }
                 attempts.extend(self.fixed_attempts(one_in));
                 return attempts;
             }
-            SampleHint::Adaptive => attempts.push(quick_within(self.exact_spans_max() + self.pruned_spans())),
+            SampleHint::Adaptive => attempts.push(exact_within(self.exact_spans_max() + self.pruned_spans())),
             SampleHint::UnlessRefused => attempts.push(exact_within(f64::INFINITY)),
         }
 
         if self.inventory.has_samples() {
             // Where only the newest blocks are too many, rollups still answer for all others.
-            if suits.rollups.is_ok() && self.unsampled_rate().is_some() {
+            if suits_counts && self.unsampled_rate().is_some() {
                 attempts.push(self.beside_digests(None));
             }
 
@@ -271,13 +275,8 @@ impl<'a> Sampling<'a> {
             tier: tier.map(|tier| tier.one_in),
             rate: self.unsampled_rate(),
             spans_max: Some(self.inventory.unsampled_spans + self.exact_spans_max()),
-            counted_bytes_max: self.counted_bytes_max(),
+            needs_counts: false,
         }
-    }
-
-    /// Without stored samples, the estimate would be a sampled scan, which is no quicker than any counts.
-    fn counted_bytes_max(&self) -> Option<u64> {
-        self.inventory.has_samples().then_some(COUNTED_BYTES_BUDGET)
     }
 
     fn unsampled_rate(&self) -> Option<SampleRate> {

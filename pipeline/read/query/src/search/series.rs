@@ -121,7 +121,7 @@ impl Engine {
         reports: Reports<TimeSeries>,
         finish: impl FnOnce(&SeriesMerger) -> Result<T, QueryError> + Send + 'static,
     ) -> Result<Answer<T>, QueryError> {
-        // The hourly count answers any range of the map and of error groups, but not for these callers.
+        // Counts answer any range of the map and of error groups, but not for these callers.
         let caller = &query.search.caller;
         let lacks_calls = query.search.limits_joins() && (caller.is_masked() || caller.tenants().len() > 1);
         let may_estimate = lacks_calls || self.settings_for(caller).estimate_long_queries;
@@ -192,9 +192,13 @@ impl<'a> SeriesSearch<'a> {
     /// Adds up the series of the remote source and those of the rest of the time, and reserves memory to finish them.
     fn run(mut self) -> Reply<'a, MergedSeries> {
         Box::pin(async move {
-            let (remote, local_search) = self.engine.remote_series(self.query, self.body).await;
+            let (mut remote, local_search) = self.engine.remote_series(self.query, self.body).await;
             let mut answer = self.count_within_memory(&local_search).await?;
 
+            // Nobody has asked a summary for role fields, and it lacks no span.
+            if self.is_aggregate {
+                answer.totals.freshness.plain_history = std::mem::take(&mut remote.warnings.plain_roles);
+            }
             answer.warnings.merge(remote.warnings);
             if !remote.value.is_empty() {
                 let remote_series = PendingSeries { found: remote.value, permit: remote.memory };
@@ -229,6 +233,14 @@ impl<'a> SeriesSearch<'a> {
     async fn count_sample(&mut self, search: &SearchQuery) -> Result<Answer<MergedSeries>, QueryError> {
         if self.hint == SampleHint::Exact {
             return self.count(search).await.map_err(|error| self.with_advice(error));
+        }
+
+        // This needs no inventory, which would read a catalog of each partition.
+        if search.tries_counts() {
+            match self.count(&Attempt::beside_counts(search).search(search)).await {
+                Err(QueryError::GivenUp) => {}
+                counted => return counted,
+            }
         }
 
         let inventory = self.engine.inventory(search).await?;
@@ -364,7 +376,10 @@ impl<'a> SeriesSearch<'a> {
                         runner.restart(other_shard, NO_TRACE_LIMIT)?;
                     }
                 }
-                None => return Ok(runner.answer(results.merged)),
+                None => {
+                    let merged = results.finish().await?;
+                    return Ok(runner.answer(merged));
+                }
             }
         }
     }

@@ -89,6 +89,17 @@ impl SeriesResults {
         Ok(self)
     }
 
+    /// Merges all pending results.
+    pub(super) async fn finish(self) -> Result<MergedSeries, QueryError> {
+        let mut merged = self.merged;
+        for pending in self.pending {
+            if !pending.found.is_empty() {
+                merged = merged.add(pending).await?;
+            }
+        }
+        Ok(merged)
+    }
+
     /// Drops the results of a shard. Merged results cannot be taken out again, so those of other shards may go with
     /// them. Returns these other shards.
     pub(super) fn reset(&mut self, shard: usize, empty: impl FnOnce() -> MergedSeries) -> BTreeSet<usize> {

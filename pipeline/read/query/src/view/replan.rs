@@ -2,13 +2,13 @@
 //! Owns: the number of attempts and the pauses between them, when to bypass the owner, which blocks to leave out.
 //! Does not own: planning jobs, dropping the results of the old plan.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use tracing::debug;
-use vivace_digest::rollups::RollupHours;
 use vivace_digest::{Catalog, Cover, DigestFolder, DigestMeta, SectionKind};
 use vivace_ledger::{BlockMeta, PartitionState};
+use vivace_model::scan::TimeRange;
 use vivace_model::{BlockId, TenantId};
 use vivace_proto::internal::DigestSection;
 
@@ -33,6 +33,8 @@ pub(crate) struct PlannedPartition {
     pub(crate) log_only: bool,
     /// Blocks that cannot be read, so no job includes them.
     pub(crate) damaged: Vec<DamagedFile>,
+    /// Catalogs of counts, which know how the spans of long blocks are spread over time.
+    pub(crate) count_catalogs: Vec<Arc<vivace_counts::Catalog>>,
     digests: Vec<TenantDigests>,
     /// How often the partition was planned again.
     replans: usize,
@@ -44,14 +46,11 @@ pub(super) struct TenantDigests {
     tenant: TenantId,
     folder: DigestFolder,
     catalog: Arc<Catalog>,
-    /// For each digest of the catalog. A query needs few of them, so they are decoded at their first use.
-    rollup_hours: Arc<[OnceLock<Option<RollupHours>>]>,
 }
 
 impl TenantDigests {
-    pub(super) fn new(tenant: TenantId, folder: DigestFolder, catalog: Arc<Catalog>) -> Self {
-        let rollup_hours = catalog.digests.iter().map(|_| OnceLock::new()).collect();
-        Self { tenant, folder, catalog, rollup_hours }
+    pub(super) const fn new(tenant: TenantId, folder: DigestFolder, catalog: Arc<Catalog>) -> Self {
+        Self { tenant, folder, catalog }
     }
 
     fn sections(&self, kind: SectionKind) -> impl Iterator<Item = (&Arc<DigestMeta>, DigestSection)> {
@@ -64,7 +63,14 @@ impl TenantDigests {
 
 impl PlannedPartition {
     pub(crate) const fn new(state: PartitionState) -> Self {
-        Self { state, log_only: false, damaged: Vec::new(), digests: Vec::new(), replans: 0 }
+        Self {
+            state,
+            log_only: false,
+            damaged: Vec::new(),
+            count_catalogs: Vec::new(),
+            digests: Vec::new(),
+            replans: 0,
+        }
     }
 
     pub(super) fn with_digests(self, digests: Vec<TenantDigests>) -> Self {
@@ -79,22 +85,10 @@ impl PlannedPartition {
 
     /// Divides blocks of this state among the digests that have a usable section of this kind.
     pub(crate) fn cover(&self, kind: SectionKind, blocks: Vec<Arc<BlockMeta>>) -> Cover {
-        self.cover_with_any(kind, &[kind], blocks)
-    }
-
-    /// As [`Self::cover`], where any of several formats of the kind will do. Digests of different formats may share
-    /// blocks, so covering with one format after the other would count those twice.
-    pub(crate) fn cover_with_any(
-        &self,
-        kind: SectionKind,
-        formats: &[SectionKind],
-        blocks: Vec<Arc<BlockMeta>>,
-    ) -> Cover {
         let mut all = Cover { covered: Vec::new(), rest: blocks };
 
         for TenantDigests { folder, catalog, .. } in &self.digests {
-            let section_of =
-                |digest: &DigestMeta| formats.iter().find_map(|format| folder.section(digest, *format));
+            let section_of = |digest: &DigestMeta| folder.section(digest, kind);
             let of_tenant = catalog.cover(kind, all.rest, |id| self.is_live(id), section_of);
 
             all.covered.extend(of_tenant.covered);
@@ -114,17 +108,9 @@ impl PlannedPartition {
         of_tenant.flat_map(move |digests| digests.sections(kind))
     }
 
-    /// The spans in each hour of the digest that has the rollups of a block. They include those of its other blocks.
-    pub(crate) fn rollup_hours(&self, block: &BlockMeta) -> Option<&RollupHours> {
-        let TenantDigests { folder, catalog, rollup_hours, .. } =
-            self.digests.iter().find(|digests| digests.tenant == block.tenant)?;
-
-        let counts_block =
-            |digest: &Arc<DigestMeta>| digest.blocks.contains(&block.id) && digest.has(SectionKind::Rollups);
-        let position = catalog.digests.iter().position(counts_block)?;
-
-        let decode = || RollupHours::of(&folder.section(&catalog.digests[position], SectionKind::Rollups)?);
-        rollup_hours[position].get_or_init(decode).as_ref()
+    /// About the spans of a block that started in a time; none unless it is counted.
+    pub(crate) fn counted_spans(&self, block: &BlockMeta, time: &TimeRange) -> Option<f64> {
+        self.count_catalogs.iter().find_map(|catalog| catalog.spans_of(block, time))
     }
 
     /// Whether the block is live, and jobs may include it.
@@ -155,7 +141,7 @@ impl PlannedPartition {
         metrics: &Metrics,
         message: String,
     ) -> Result<Self, QueryError> {
-        let Self { state, damaged, digests, replans, .. } = self;
+        let Self { state, damaged, count_catalogs, digests, replans, .. } = self;
         let partition = state.partition();
         debug!(%partition, sequence = state.sequence(), message, "the View is too old");
 
@@ -170,7 +156,7 @@ impl PlannedPartition {
         }
 
         let log_only = replans >= REPLANS_WITH_OWNER;
-        Ok(Self { state: fresh, log_only, damaged, digests, replans: replans + 1 })
+        Ok(Self { state: fresh, log_only, damaged, count_catalogs, digests, replans: replans + 1 })
     }
 
     /// Excludes a block that a querier could not read. If its file is missing, the View is refreshed first: most likely

@@ -25,6 +25,19 @@ impl BlockReader {
         (parts, counters.stats())
     }
 
+    /// Reads the end of a derived file, which every query of it needs. Concurrent callers share the request, and the
+    /// bytes are cached.
+    pub async fn digest_footer(
+        &self,
+        path: &Path,
+        range: Range<u64>,
+    ) -> (Result<Bytes, BlockError>, ReadStats) {
+        let counters = Counters::default();
+        let used_bytes = range.end - range.start;
+        let read = self.source(path, range.end, &counters).shared_range(range, used_bytes).await;
+        (read, counters.stats())
+    }
+
     /// Counts that blocks are read because their digest could not be.
     pub fn count_digest_fallback(&self, reason: &'static str) {
         self.metrics.digest_fallbacks.get_or_create(&ReasonLabel { reason }).inc();

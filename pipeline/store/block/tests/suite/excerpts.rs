@@ -58,7 +58,7 @@ fn rows_of_spans(data: &TracesData) -> Vec<Row> {
     let row = |(service, span): (&str, &Span)| {
         let (start, code) = (span.start_time_unix_nano, span.status.as_ref().map_or(0, |status| status.code));
         let duration = span.end_time_unix_nano.saturating_sub(start).min(i64::MAX as u64);
-        let flags = OutlineFlags::of(code, !span.events.is_empty(), !span.links.is_empty());
+        let flags = OutlineFlags::of(code == 2, !span.events.is_empty(), !span.links.is_empty());
         let numbers = [number(&span.span_id), number(&span.parent_span_id), start, duration];
         (numbers, [span.name.clone(), service.to_owned()], [u8::try_from(span.kind).unwrap_or(0), flags])
     };

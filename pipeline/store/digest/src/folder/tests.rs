@@ -1,6 +1,6 @@
 //! Files are read as they were written, or not at all.
 
-use vivace_model::UnixNanos;
+use vivace_model::{Partition, UnixNanos};
 
 use super::*;
 use crate::SectionReader;

@@ -1,5 +1,6 @@
 //! Redaction and audit of a bucket with digests.
 
+use vivace_counts::{CountsFolder, Dependencies, count_all};
 use vivace_digest::DigestFolder;
 use vivace_digest::testing::digest_blocks;
 
@@ -38,4 +39,58 @@ async fn a_missing_digest_is_a_warning_and_a_damaged_one_fails_a_deep_audit() {
     let [missing] = &report.warnings.listed[..] else { panic!("{report:?}") };
     let [damaged] = &report.violations.listed[..] else { panic!("{report:?}") };
     assert!(missing.contains("does not exist") && damaged.contains("is damaged"), "{report:?}");
+}
+
+async fn count(rig: &Rig) -> CountsFolder {
+    rig.clock.advance(Duration::from_mins(1));
+    let Bucket { store, topic, clock, .. } = &rig.bucket;
+    let dependencies = Dependencies {
+        store: Arc::clone(store),
+        reader: BlockReader::new(Arc::clone(store), ReaderConfig::default(), Metrics::default()),
+        clock: Arc::clone(clock),
+        random: Random::seeded(clock.now().0),
+        memory: vivace_memory::Governor::unlimited(),
+        attributes: Vec::new(),
+    };
+
+    count_all(&dependencies, &TenantId::default(), &[rig.state().await]).await.unwrap();
+    CountsFolder::new(store, topic, &TenantId::default())
+}
+
+#[tokio::test]
+async fn a_redaction_deletes_listed_and_unlisted_count_files_even_if_it_was_interrupted() {
+    let rig = Rig::new();
+    rig.ingest(&[5, 9]).await;
+    let folder = count(&rig).await;
+    let unlisted = folder.path(BlockId::new(rig.clock.now(), [1; 10]));
+    rig.bucket.store.put(&unlisted, "secret".into()).await.unwrap();
+    assert_eq!(folder.files().await.unwrap().len(), 2);
+
+    let redactor = Redactor::new(rig.bucket.clone(), BlockConfig::default(), RedactLimits::default());
+    let found = redactor.find(&Target::Query("{ name = \"secret\" }".into()), None).await.unwrap();
+    redactor.remove(&found, "interrupted").await.unwrap();
+    let done = redactor.remove(&found, "again").await.unwrap();
+    redactor.delete_replaced(&done).await.unwrap();
+    assert_eq!(folder.files().await.unwrap(), BTreeSet::new());
+    assert!(rig.audit().await.warnings.is_empty());
+
+    // What is counted afterwards stays.
+    count(&rig).await;
+    redactor.delete_replaced(&done).await.unwrap();
+    assert_eq!(folder.files().await.unwrap().len(), 1);
+}
+
+#[tokio::test]
+async fn an_audit_finds_damaged_and_missing_count_files() {
+    let rig = Rig::new();
+    rig.ingest(&[1, 2]).await;
+    let folder = count(&rig).await;
+    let id = folder.files().await.unwrap().pop_first().unwrap();
+    assert!(rig.audit().await.violations.is_empty());
+
+    rig.bucket.store.put(&folder.path(id), "damaged".into()).await.unwrap();
+    assert!(rig.audit().await.violations.listed[0].contains("is damaged"));
+
+    folder.delete(id).await.unwrap();
+    assert!(rig.audit().await.warnings.listed[0].contains("does not exist"));
 }

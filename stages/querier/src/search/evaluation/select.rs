@@ -55,7 +55,8 @@ impl Evaluation {
             task = UnitTask { traces: Some(drawn), sparse: true, ..task };
         }
 
-        if pages.is_some() && !self.goes_by_trace(&task) {
+        // A draw reports the size of each trace, and some pages would show only a part of a large one.
+        if pages.is_some() && !self.goes_by_trace(&task) && !matches!(self.plan.kind(), PlanKind::Draw) {
             match self.select_in(task.clone(), pages, pinned.clone(), Arc::clone(&permit)).await? {
                 Some(cut) if cut.has_cut_off_trace() => self.count(|metrics| cut.filter.uncount(metrics)),
                 selection => return Ok(selection),
@@ -164,6 +165,10 @@ impl Evaluation {
             let _permits = permits;
             if sparse && let Some(runs) = &mut filter.runs {
                 *runs = Arc::new(runs_of_traces(runs, traces.as_deref().unwrap_or_default()));
+            }
+
+            if let Some(extended) = plan.with_derived(&filter.spans())? {
+                filter.columns = extended;
             }
 
             let spans = filter.spans();

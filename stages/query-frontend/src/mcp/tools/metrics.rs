@@ -69,6 +69,7 @@ async fn metrics(call: Call) -> Result<ToolOutput, QueryError> {
         let title =
             format!("{} series {}. Rates are per second, durations in seconds.", all.len(), during(&range));
         let mut answer = ToolOutput::new(&title, found.warnings.message());
+        answer.note_freshness(found.totals.freshness);
         answer.suggestions(&suggestions);
         if found.value.finished.sampling.sampled {
             answer.add(ESTIMATED);

@@ -5,7 +5,7 @@ use vivace_analysis::service_map::{self, Edge, Node, ServiceMap, Unjoined};
 use vivace_analysis::suggestions::Outcome;
 use vivace_analysis::{Latency, Scope, services};
 use vivace_model::{UnixNanos, counted};
-use vivace_query::{ESTIMATED, QueryError, Warnings};
+use vivace_query::{Answer, ESTIMATED, QueryError};
 use vivace_traceql::ast::{Attribute, Field, Pipeline};
 
 use crate::mcp::answer::{ToolOutput, refusal};
@@ -45,7 +45,7 @@ async fn all_services(call: Call) -> Result<ToolOutput, QueryError> {
     let services = &found.value.services;
     let title = format!("{} {}; {ESTIMATES}.", counted(services.len(), "service"), during(&call.range()?));
     let line = |row: &services::Service| format!("{}: {}", data(&row.name), numbers(&row.latency, "request"));
-    let mut answer = begin(&title, &scope, &found.warnings);
+    let mut answer = begin(&title, &scope, &found);
     answer.suggestions(&call.suggestions("{ }", Outcome::Count(services.len())).await?);
     if call.arguments.number(OFFSET) == 0 {
         add_silent(&scope, &mut answer).await;
@@ -78,8 +78,7 @@ async fn operations(call: Call, service: String) -> Result<ToolOutput, QueryErro
     let query = spans.to_string();
     let found = scope.run(&query, |scope| services::operations(scope, spans)).await?;
     let (count, range) = (counted(found.value.len(), "operation"), during(&call.range()?));
-    let mut answer =
-        begin(&format!("{count} of {} {range}; {ESTIMATES}.", data(&service)), &scope, &found.warnings);
+    let mut answer = begin(&format!("{count} of {} {range}; {ESTIMATES}.", data(&service)), &scope, &found);
     answer.suggestions(&call.suggestions(&query, Outcome::Count(found.value.len())).await?);
     Ok(page(&call, answer, &found.value, |((name, kind), of)| {
         format!("{} {kind}: {}", data(name), numbers(of, "span"))
@@ -88,7 +87,8 @@ async fn operations(call: Call, service: String) -> Result<ToolOutput, QueryErro
 
 async fn service_map(call: Call) -> Result<ToolOutput, QueryError> {
     let scope = call.scope()?.extrapolating(true);
-    let found = scope.run("service map", |scope| service_map::service_map(scope, Unjoined::WarnedOf)).await?;
+    let found =
+        scope.run("service map", |scope| service_map::service_map(scope, None, Unjoined::WarnedOf)).await?;
     let ServiceMap { nodes, edges, .. } = &found.value;
     let node_of = |name: &str| nodes.iter().find(|node| node.name == name);
 
@@ -105,7 +105,7 @@ async fn service_map(call: Call) -> Result<ToolOutput, QueryError> {
         format!("{from} -> {to}{queued}: {}", numbers(&edge.latency, "call"))
     };
     let title = format!("{} {}; {ESTIMATES}.", counted(edges.len(), "edge"), during(&call.range()?));
-    Ok(page(&call, begin(&title, &scope, &found.warnings), &edges, line))
+    Ok(page(&call, begin(&title, &scope, &found), &edges, line))
 }
 
 fn has_name(node: &Node, name: &str) -> bool {
@@ -124,8 +124,9 @@ fn described(node: &Node) -> String {
 }
 
 /// An answer that says whether the summary is partial or extrapolated.
-fn begin(title: &str, scope: &Scope, warnings: &Warnings) -> ToolOutput {
-    let mut answer = ToolOutput::new(title, warnings.message());
+fn begin<T>(title: &str, scope: &Scope, found: &Answer<T>) -> ToolOutput {
+    let mut answer = ToolOutput::new(title, found.warnings.message());
+    answer.note_freshness(found.totals.freshness);
     if scope.is_extrapolated() {
         answer.add(&format!(
             "{ESTIMATED} The tool metrics does the same if its query ends in with(extrapolate=true)."

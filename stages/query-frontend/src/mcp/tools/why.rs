@@ -71,6 +71,7 @@ async fn what_changed(call: Call) -> Result<ToolOutput, QueryError> {
         Some(_) => format!("Nothing changed {period}, and no incident is open."),
     };
     let mut answer = ToolOutput::new(&title, found.warnings.message());
+    answer.note_freshness(found.totals.freshness);
     let explained = all.len().min(EXPLAINED_MAX);
     let mut shown = 0;
     while shown < all.len() && answer.add(&change_line(shown + 1, &all[shown])) {

@@ -25,6 +25,7 @@ use crate::api::Api;
 use crate::error::ApiError;
 use crate::openapi::{Content, Operation, Parameter};
 use crate::request::ApiRequest;
+use crate::request::max_age::{MAX_AGE, with_max_age};
 use crate::request::params::{END, LIMIT_DEFAULT, Params, SINCE, SINCE_OR_HOUR, START, trace_order};
 use crate::request::sample::{SAMPLE, with_sample_hint};
 use crate::response::encoded_body::encode_json;
@@ -60,6 +61,7 @@ const SEARCH_PARAMETERS: &[&str] = &[
     "start",
     "end",
     "since",
+    "maxAge",
     "spss",
     "mode",
     "skip_ast_transformations",
@@ -72,6 +74,7 @@ const SERIES_PARAMETERS: &[&str] = &[
     "start",
     "end",
     "since",
+    "maxAge",
     "step",
     "timeZone",
     "exemplars",
@@ -129,6 +132,7 @@ pub(super) const SEARCH: Operation = Operation {
         START,
         END,
         SINCE,
+        MAX_AGE,
         Parameter::text(
             "service",
             "The service of a span. Like the next three, it is added to the first filter of `q`.",
@@ -171,6 +175,7 @@ pub(super) async fn all_traces(request: ApiRequest) -> Result<Response, ApiError
 /// With `stream`, the answer comes in lines, and its request is counted at their end.
 async fn search(request: ApiRequest, stream: Option<Uncounted>) -> Result<Response, ApiError> {
     let ApiRequest { api, caller, params, headers } = request;
+    let caller = with_max_age(&caller, &params)?;
     let query = query_of(&params).await?;
     let range = params.range_or_since(api.now())?;
     let requested = Suggestions::of(&params, &headers, SEARCH_PARAMETERS, others_are_tags(&params))?;
@@ -261,6 +266,7 @@ pub(super) const RANGE: Operation = Operation {
         START,
         END,
         SINCE_OR_HOUR,
+        MAX_AGE,
         Parameter::text(
             "step",
             "Seconds, or a duration such as `30s`. The default depends on the time range. \
@@ -297,7 +303,17 @@ pub(super) const INSTANT: Operation = Operation {
     path: "/api/metrics/query",
     summary: "One value for each series of a metrics query, for exactly the time range",
     description: "`VIVACE_QUERY_FRONTEND_METRICS_RANGE_MAX` limits the time range.",
-    parameters: &[METRICS_QUERY, START, END, SINCE_OR_HOUR, SERIES_MAX, EXTRAPOLATE, SAMPLE, METRICS_HINTS],
+    parameters: &[
+        METRICS_QUERY,
+        START,
+        END,
+        SINCE_OR_HOUR,
+        MAX_AGE,
+        SERIES_MAX,
+        EXTRAPOLATE,
+        SAMPLE,
+        METRICS_HINTS,
+    ],
     response: Some(Content::json::<InstantResponse>()),
     ..Operation::GET
 };
@@ -324,7 +340,7 @@ async fn series(request: &ApiRequest, instant: bool) -> Result<(Answer<TimeSerie
         query: with_sample_hint(api.parse(caller, query, Some(range.clone())).await?, params)?,
         range: range.clone(),
     };
-    let mut found = api.engine.series(caller, request, Reports::none()).await?;
+    let mut found = api.engine.series(&with_max_age(caller, params)?, request, Reports::none()).await?;
 
     // Suggestions would explain an absence that a sample cannot show.
     let mut remarks = Remarks::default();

@@ -85,6 +85,7 @@ impl WriteJson for SearchLine {
         if self.done {
             object.field("done")?.write_all(b"true")?;
         }
+        object.string("asOf", &self.as_of)?;
         object.u64("searchedSince", self.searched_since)?;
         object.list("warnings", &self.warnings, |out, warning| string(out, warning))?;
         object.string("message", &self.message)

@@ -31,6 +31,8 @@ pub(crate) struct SearchProgress {
     answer: SearchResponse,
     /// Marks the last line.
     done: Option<bool>,
+    /// Only with `maxAge`: traces from this time on may be missing. It is in RFC 3339.
+    as_of: Option<String>,
     /// How far back a search for the newest traces has looked for certain, in Unix nanoseconds. In the last line it
     /// means that the time ran out: the same request with this as its `end` finds the rest.
     searched_since: Option<String>,

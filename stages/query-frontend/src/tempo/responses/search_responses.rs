@@ -4,7 +4,7 @@ use prost::Message;
 use vivace_api::messages::NO_ROOT;
 use vivace_proto::internal::{FoundSpan, FoundSpanset, FoundTrace, TraceSummary};
 use vivace_proto::tempopb::{SearchResponse, ServiceStats, Span, SpanSet, TraceSearchMetadata};
-use vivace_query::Answer;
+use vivace_query::{Answer, rfc_3339};
 
 use super::{key_value, search_metrics};
 
@@ -36,6 +36,9 @@ pub(crate) struct SearchLine {
     /// The parts of `message`, except the one that `searched_since` stands for.
     #[prost(string, repeated, tag = 6)]
     pub(crate) warnings: Vec<String>,
+    /// What `X-Vivace-As-Of` would say; empty if the answer has all acknowledged spans.
+    #[prost(string, tag = 7)]
+    pub(crate) as_of: String,
 }
 
 /// The answer of a search so far, or the final one.
@@ -52,7 +55,8 @@ pub(crate) fn search_line(mut found: Answer<Vec<FoundTrace>>, done: bool) -> Sea
     let message = if done { final_message } else { found.warnings.message() }.unwrap_or_default();
 
     let warnings = found.warnings.reasons();
-    SearchLine { answer: search_response(found), summaries, done, message, searched_since, warnings }
+    let as_of = found.totals.freshness.as_of.map(rfc_3339).unwrap_or_default();
+    SearchLine { answer: search_response(found), summaries, done, message, searched_since, warnings, as_of }
 }
 
 fn trace(found: FoundTrace) -> TraceSearchMetadata {

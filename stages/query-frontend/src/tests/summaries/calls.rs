@@ -1,14 +1,10 @@
-//! The service map, metrics by the calling service, error groups and the slowest traces are the same with the hourly
-//! count as without it.
+//! The service map, metrics by the calling service, error groups and the slowest traces are the same with counts as
+//! without them.
 
 mod late_spans;
 
 use serde_json::json;
-use vivace_block::{BlockReader, ReaderConfig};
-use vivace_digest::calls::{FAR_SLACK, Update};
 use vivace_digest::testing::digest_blocks;
-use vivace_digest::{DigestFolder, DigestId, SectionKind, build};
-use vivace_model::UnixNanos;
 use vivace_proto::otlp::common::{AnyValue, ArrayValue};
 use vivace_proto::otlp::trace::Status;
 use vivace_testkit::{attribute, of_service};
@@ -100,7 +96,8 @@ impl Pair {
     async fn configured(config: Config, spans: Vec<ResourceSpans>) -> Self {
         let mut blocks = blocks();
         blocks[0].resource_spans.extend(spans);
-        // Beside such small jobs, the blocks are worth the bounds of durations for any filter.
+        // Beside such small jobs, the blocks are worth the bounds of durations for any filter. All traces are in one
+        // partition, whatever their ids hash to.
         let config =
             || Config { result_cache_bytes: vivace_model::ByteSize(0), job_rows_max: 30, ..config.clone() };
         let caller = |config| Box::pin(Caller::new(config, &blocks, TracesData::default()));
@@ -108,37 +105,16 @@ impl Pair {
             [caller(config()).await, caller(config()).await]
                 .map(|it| Caller { range: FIRST..FIRST + 11 * HOUR, ..it }),
         );
-        let fixture = &pair.0[1].fixture;
-        let store = Arc::clone(&fixture.store) as _;
-        digest_blocks(&store, &fixture.chain(home()).load().await.unwrap(), 16).await.unwrap();
-        assert_eq!(pair.count_calls(NOW).await, 2);
+        pair.count_calls().await;
         pair
     }
 
-    /// Does what the compactor does, and returns the number of updates.
-    async fn count_calls(&self, now: UnixNanos) -> u8 {
+    /// Does what the compactor does.
+    async fn count_calls(&self) {
         let fixture = &self.0[1].fixture;
-        let (store, state) = (Arc::clone(&fixture.store) as _, fixture.chain(home()).load().await.unwrap());
-        let blocks = state.live().by_tenant().next().unwrap();
-        let folder = DigestFolder::new(&store, state.topic(), home(), &blocks[0].tenant);
-        let reader = BlockReader::new(store, ReaderConfig::default(), Default::default());
-        let (mut catalog, mut updates) = (folder.catalog().await.unwrap(), 0);
-        let is_new = |id| catalog.digests.iter().all(|digest| !digest.blocks.contains(&id));
-        let new: Vec<_> = blocks.iter().filter(|block| is_new(block.id)).cloned().collect();
-        let id = |number| DigestId::new(UnixNanos(now.0 + state.sequence() * S), [number; 10]);
-        if !new.is_empty() {
-            catalog
-                .digests
-                .push(Arc::new(build(&folder, &reader, id(0), &new, &SectionKind::OF_BLOCKS).await.unwrap()));
-        }
-        while let Some(update) = Update::next(&blocks, &catalog, 0, now) {
-            updates += 1;
-            let failure =
-                update.run(&folder, &reader, &mut catalog, &[], id(updates), 32 << 20).await.unwrap();
-            assert!(failure.is_none(), "{failure:?}");
-        }
-        folder.save(&catalog).await.unwrap();
-        updates
+        digest_blocks(&fixture.store, &fixture.chain(home()).load().await.unwrap(), 16).await.unwrap();
+        fixture.count_spans().await;
+        expire_catalogs().await;
     }
 
     /// Compares the answers. Returns the map, and how many spans were read for it in spite of digests.
@@ -173,21 +149,12 @@ impl Pair {
 
     /// The answer of both, and how many spans were read for it in spite of digests.
     async fn same_answer(&self, path: &str) -> (Json, u64) {
-        if path.contains("service-map") {
-            self.learn_requests().await;
-        }
-
         let inspected = &self.0[1].fixture.metrics.spans_inspected;
         let before = inspected.get();
 
         let [without, with] = [self.0[0].get(path).await, self.0[1].get(path).await].map(without_examples);
         assert_eq!(without, with, "{path}");
         (with, inspected.get() - before)
-    }
-
-    /// Which spans are requests is learned from a sample, once in some minutes.
-    async fn learn_requests(&self) {
-        self.0[1].get("/api/metrics/services?").await;
     }
 
     fn set_range(&mut self, minutes: Range<u64>) {
@@ -210,24 +177,12 @@ fn slowest(query: &str, limit: u32) -> String {
     format!("/api/search?order=slowest&spss=10&limit={limit}&q={}", encoded(query))
 }
 
-/// Removes the costs, and the examples, which a scan chooses differently.
-fn without_examples(mut answer: Json) -> Json {
-    answer["metrics"].take();
-    for series in answer["series"].as_array_mut().into_iter().flatten() {
-        series["exemplars"].take();
-    }
-    for group in answer["groups"].as_array_mut().into_iter().flatten() {
-        assert!(group["traceID"].take().is_string() && group["spanID"].take().is_string(), "{group}");
-    }
-    answer
-}
-
 fn requests(map: &Json, from: &str, to: &str) -> Option<u64> {
     list(map, "edges").iter().find(|edge| edge["from"] == from && edge["to"] == to)?["requests"].as_u64()
 }
 
 #[tokio::test]
-async fn whole_hours_need_no_spans() {
+async fn whole_minutes_need_no_spans() {
     let mut pair = Pair::new().await;
     let (map, inspected) = pair.compare().await;
     let edges = ["cart", "bank.test", "mail", "kafka"].map(|to| requests(&map, "web", to));
@@ -236,7 +191,10 @@ async fn whole_hours_need_no_spans() {
         ([Some(33), Some(33), Some(1), None], Some(32), 0)
     );
     pair.0.iter_mut().for_each(|caller| caller.range = FIRST + 20 * MINUTE..FIRST + 14 * HOUR);
-    assert!(pair.compare().await.1 > 0);
+    assert_eq!(pair.compare().await.1, 0);
+
+    pair.0.iter_mut().for_each(|caller| caller.range.start += S);
+    pair.compare().await;
 }
 
 #[tokio::test]
@@ -302,10 +260,14 @@ async fn dependencies_and_namespaces_need_no_spans() {
 
     let (map, inspected) = pair.same_answer(MAP).await;
     let callees = ["billing/api", "redis at cache", "mail.test"].map(|to| requests(&map, "shop/api", to));
-    assert_eq!((callees, requests(&map, "sqs", "shop/api"), inspected), ([Some(1); 3], Some(1), 0));
+    assert_eq!(
+        (callees, requests(&map, "sqs", "shop/api"), inspected),
+        ([Some(1), Some(1), Some(2)], Some(1), 0),
+        "{map}"
+    );
 
     let (found, inspected) = pair.same_answer("/api/metrics/dependencies?name=mail.test").await;
-    assert_eq!((&found["dependencies"][0]["requests"], inspected), (&json!(1), 0));
+    assert_eq!((&found["dependencies"][0]["requests"], inspected), (&json!(2), 0));
 }
 
 #[tokio::test]
@@ -326,7 +288,7 @@ async fn of_very_many_counted_groups_the_frequent_ones_are_listed() {
     let error =
         |minute, trace, message: &str| at(minute, trace, "job", failed(message, span(1, 0, SERVER, vec![])));
     let rare =
-        (0..6000).map(|number| error(number / 10, 1000 + number, &format!("no user {}", word(number))));
+        (0..21_000).map(|number| error(number / 35, 1000 + number, &format!("no user {}", word(number))));
     let frequent = (0..40).map(|number| error(610, 200 + number, "disk full"));
     let pair = Pair::with(rare.chain(frequent).collect()).await;
 
@@ -340,7 +302,7 @@ async fn of_very_many_counted_groups_the_frequent_ones_are_listed() {
         json!([answer["groups"][0]["message"], answer["groups"][0]["count"]]),
         json!(["disk full", 40])
     );
-    assert_eq!(json!([answer["total"], answer["message"]]), json!([6040, vivace_query::TOO_MANY_GROUPS]));
+    assert_eq!(json!([answer["total"], answer["message"]]), json!([21_040, vivace_query::TOO_MANY_GROUPS]));
 }
 
 #[tokio::test]
@@ -418,7 +380,7 @@ async fn an_hour_that_is_counted_in_parts_gives_the_same_answers() {
             at(minute, minute, "cart", span(2, 1, SERVER, vec![])),
         ])
         .await;
-        assert!(pair.count_calls(NOW).await > 0);
+        pair.count_calls().await;
     }
 
     pair.compare().await;

@@ -75,7 +75,7 @@ async fn a_new_mix_of_operations_is_no_slowdown_where_they_are_not_compared() {
         let is_slow = number / 600 % 10 < if second < 420 { 1 } else { 7 };
         Span {
             trace_id: u128::from(1 << 40 | number).to_be_bytes().to_vec(),
-            name: if is_slow { "report".into() } else { format!("ping {number}") },
+            name: if is_slow { "report".into() } else { format!("ping {}", word(number)) },
             start_time_unix_nano: BEGIN + second * S,
             end_time_unix_nano: BEGIN + second * S + if is_slow { 200_000_000 } else { 10_000_000 },
             ..span(1, 0, 2, vec![])
@@ -101,7 +101,7 @@ async fn a_table_of_very_many_rows_has_longer_steps() {
 
     let request = |number: u64| Span {
         trace_id: u128::from(number + 1).to_be_bytes().to_vec(),
-        name: format!("operation {}", number % 4000),
+        name: format!("operation {}", word(number % 4000)),
         start_time_unix_nano: BEGIN + number % 599 * S,
         end_time_unix_nano: BEGIN + number % 599 * S + 1_000_000,
         ..span(1, 0, 2, vec![])
@@ -118,13 +118,13 @@ async fn a_table_of_very_many_rows_has_longer_steps() {
 async fn a_table_gets_longer_steps_if_its_many_rows_end_before_the_range_does() {
     let request = |number: u64| Span {
         trace_id: u128::from(number + 1).to_be_bytes().to_vec(),
-        name: format!("operation {}", number % 2000),
+        name: format!("operation {}", word(number % 2000)),
         start_time_unix_nano: NOW.0 - (4 * 3600 - number % 3599) * S,
         end_time_unix_nano: NOW.0 - (4 * 3600 - number % 3599) * S + 1_000_000,
         ..span(1, 0, 2, vec![])
     };
     let block = TracesData { resource_spans: vec![of_service("batch", (0..40_000).map(request).collect())] };
-    let querier = vivace_querier::Config { search_group_bytes_max: ByteSize::mib(3), ..Default::default() };
+    let querier = vivace_querier::Config { search_group_bytes_max: ByteSize::mib(5), ..Default::default() };
     let mut caller =
         Caller::with(Options { querier, ..Options::default() }, &[block], TracesData::default()).await;
     caller.range = NOW.0 - 4 * 3600 * S..NOW.0;
@@ -153,19 +153,16 @@ async fn among_too_many_operations_those_of_a_changed_service_are_compared() {
 }
 
 #[tokio::test]
-async fn services_are_compared_as_a_whole_where_rollups_lack_their_operations() {
-    // Rollups keep no names of this length.
-    let name = "x".repeat(5000);
+async fn services_are_compared_as_a_whole_while_many_spans_are_not_counted() {
     let request = |minute: u64| Span {
         trace_id: u128::from(minute + 1).to_be_bytes().to_vec(),
-        name: name.clone(),
         start_time_unix_nano: NOW.0 - (minute + 1) * 60 * S,
         end_time_unix_nano: NOW.0 - (minute + 1) * 60 * S + 1_000_000,
         ..span(1, 0, 2, vec![])
     };
     let blocks = [TracesData { resource_spans: vec![of_service("orders", (0..600).map(request).collect())] }];
 
-    for (claimed_rows, is_too_large) in [(None, false), (Some(200_000_000), true)] {
+    for (claimed_rows, is_too_large) in [(None, false), (Some(25_000_000), true)] {
         let options = Options { claimed_rows, ..Options::default() };
         let mut caller = Box::pin(Caller::with(options, &blocks, TracesData::default())).await;
         let fixture = &caller.fixture;
@@ -186,7 +183,7 @@ async fn services_are_compared_as_a_whole_where_rollups_lack_their_operations() 
 async fn services_are_compared_as_a_whole_if_their_operations_would_take_until_the_timeout() {
     let pause = |job: &SearchJob| {
         let query = &job.search.as_ref().unwrap().query;
-        let is_by_operation = query.contains("quantile_over_time") && query.contains(", name)");
+        let is_by_operation = query.contains("quantile_over_time") && query.contains(", span:operation");
         if is_by_operation { Duration::from_hours(1) } else { Duration::ZERO }
     };
     let querier = Scripted::with_pause(pause, |_| Ok(Found::Series(FoundSeries::default())));
@@ -240,7 +237,7 @@ async fn a_month_that_takes_too_long_has_the_changes_of_its_last_day_and_its_own
 }
 
 #[tokio::test]
-async fn a_long_range_says_if_its_requests_used_to_be_nested_differently() {
+async fn a_long_range_counts_each_request_once_however_it_was_nested_then() {
     let trace = |hours_ago: u64, is_nested: bool| {
         let server = |id, parent, name: &str| Span {
             trace_id: u128::from(hours_ago).to_be_bytes().to_vec(),
@@ -263,8 +260,8 @@ async fn a_long_range_says_if_its_requests_used_to_be_nested_differently() {
             Caller { range: NOW.0 - 144 * 3600 * S..NOW.0, ..Caller::of_block(traces.collect()).await };
 
         let answer = caller.get("/api/metrics/services?").await;
-        let is_told = answer["message"].to_string().contains("earlier requests of orders are left out");
-        assert_eq!(is_told, was_nested != is_nested, "{answer}");
+        let orders = list(&answer, "services").iter().find(|service| service["name"] == "orders").unwrap();
+        assert_eq!(json!([orders["requests"], answer["message"]]), json!([59, null]));
     }
 }
 

@@ -77,6 +77,23 @@ async fn a_dependency_is_found_by_its_host_or_its_system() {
 }
 
 #[tokio::test]
+async fn the_names_of_one_dependency_are_joined_and_each_finds_it() {
+    let calls = [
+        "db.system=redis",
+        "db.system=redis|server.address=cache",
+        "db.system=redis|server.address=cache.shop.svc",
+    ];
+    let caller = shop_with(&calls).await;
+    let expected = json!([["cache.shop.svc", 3]]);
+    assert_eq!(columns(&list(&checked_map(&caller).await, "nodes")[1..], &["host", "requests"]), expected);
+
+    for name in ["redis", "cache", "cache:6379", "cache.shop.svc"] {
+        let answer = caller.get(&format!("/api/metrics/dependencies?name={name}")).await;
+        assert_eq!(columns(list(&answer, "dependencies"), &["host", "requests"]), expected);
+    }
+}
+
+#[tokio::test]
 async fn messages_go_from_a_queue_to_the_consumer_that_fetches_them() {
     let sender = vec![span(1, 0, SERVER, vec![]), call(2, PRODUCER, "messaging.system=sqs")];
     let polls = vec![

@@ -165,6 +165,26 @@ async fn a_span_that_only_writes_the_response_is_no_origin() {
 }
 
 #[tokio::test]
+async fn a_handler_that_repeats_an_error_is_no_origin() {
+    let query = Span { kind: 3, ..failed(2, 1, "connection refused") };
+    let handler =
+        Span { name: "ErrorController.error".into(), kind: 1, ..failed(4, 1, "connection refused") };
+    let request = Span { end_time_unix_nano: BEGIN + 6 * S, ..failed(1, 0, "connection refused") };
+
+    let caller = Caller::of_block(vec![of_service("a", vec![request, query, handler])]).await;
+    assert_eq!(checked(&caller).await, json!([["a", "connection refused", 1]]));
+}
+
+#[tokio::test]
+async fn the_error_log_of_opentracing_is_a_reason() {
+    let attributes = vec![attribute("message", "connection refused")];
+    let events = vec![Event { name: "error".into(), attributes, ..Event::default() }];
+
+    let caller = Caller::of_block(vec![of_service("a", vec![Span { events, ..failed(1, 0, "") }])]).await;
+    assert_eq!(checked(&caller).await, json!([["a", "connection refused", 1]]));
+}
+
+#[tokio::test]
 async fn sampled_errors_count_by_their_weight() {
     let sampled = Span { trace_state: "ot=th:f".into(), ..failed(1, 0, "lost") };
     let caller = Caller::of_block(vec![of_service("a", vec![sampled, failed(2, 0, "lost")])]).await;
@@ -202,13 +222,13 @@ async fn names_that_differ_in_ids_are_one_group() {
 async fn rare_groups_beyond_the_limit_count_only_in_the_total() {
     let status = failed(1, 0, "").status;
     let named = |id: u64| {
-        let name = if id > 9000 { "zzz".to_owned() } else { word(id) };
+        let name = if id > 21_000 { "zzz".to_owned() } else { word(id) };
         Span { name, status: status.clone(), ..span(id, 0, 2, vec![]) }
     };
-    let caller = Caller::of_block(vec![of_service("a", (1..=9050).map(named).collect())]).await;
+    let caller = Caller::of_block(vec![of_service("a", (1..=21_050).map(named).collect())]).await;
 
     let answer = caller.get("/api/metrics/errors?").await;
-    assert_eq!(json!([answer["total"], answer["message"]]), json!([9050, vivace_query::TOO_MANY_GROUPS]));
+    assert_eq!(json!([answer["total"], answer["message"]]), json!([21_050, vivace_query::TOO_MANY_GROUPS]));
     assert_eq!(json!([answer["groups"][0]["operation"], answer["groups"][0]["count"]]), json!(["zzz", 50]));
 }
 

@@ -5,6 +5,7 @@ mod drivers;
 mod messages;
 mod namesakes;
 mod overlaps;
+mod roles;
 
 use serde_json::json;
 use vivace_proto::otlp::trace::Status;
@@ -270,12 +271,20 @@ async fn neither_a_cancelled_call_nor_one_that_always_failed_is_the_culprit() {
     assert_eq!(only_change(&caller).await["dependency"], "price");
 
     let errors = caller.get("/api/metrics/errors?").await;
+    assert_eq!(texts(list(&errors, "groups"), "message"), ["timeout", "canceling statement due to timeout"]);
+}
+
+#[tokio::test]
+async fn cancellations_without_a_failure_beside_them_are_the_last_error_group() {
+    let caller = hour_of(|number, _| {
+        let message = if number % 3 == 0 { "canceling statement due to timeout" } else { "context canceled" };
+        vec![failing(span(1, 0, 2, vec![]), true, message)]
+    });
+
+    let errors = caller.await.get("/api/metrics/errors?").await;
     let groups = list(&errors, "groups");
-    assert_eq!(
-        texts(groups, "message"),
-        ["timeout", "canceling statement due to timeout", "context canceled"]
-    );
-    assert_eq!(json!([groups[1]["cancelled"], groups[2]["cancelled"]]), json!([null, true]));
+    assert_eq!(texts(groups, "message"), ["canceling statement due to timeout", "context canceled"]);
+    assert_eq!(json!([groups[0]["cancelled"], groups[1]["cancelled"]]), json!([null, true]));
 }
 
 #[tokio::test]
@@ -396,18 +405,19 @@ async fn a_database_is_not_blamed_for_a_new_statement_that_fails() {
 }
 
 #[tokio::test]
-async fn every_answer_about_an_ended_incident_says_that_its_sample_lacks_a_trace() {
+async fn only_an_explanation_says_that_its_sample_lacks_a_giant_trace() {
     let caller = hour_of(|number, _| {
-        let steps = if number == 700 { 2..7000 } else { 0..0 };
+        let steps = if number == 700 { 2..17_000 } else { 0..0 };
         let request = failing(span(1, 0, 2, vec![]), (600..900).contains(&number), "no");
         [request].into_iter().chain(steps.map(|id| span(id, 1, 1, vec![]))).collect()
     });
     let caller = caller.await;
 
-    for _ in 0..2 {
-        let answer = caller.get("/api/changes?").await;
-        assert!(answer["message"].as_str().is_some_and(|text| text.contains("are left out")), "{answer}");
-    }
+    assert_eq!(only_change(&caller).await["state"], "ended");
+
+    let answer = Caller { range: NOW.0 - 30 * MINUTE..NOW.0, ..caller }.get("/api/explain?").await;
+    assert_eq!(answer["message"], json!(null));
+    assert!(answer["notes"].to_string().contains("more than 16384 spans are left out"), "{answer}");
 }
 
 #[tokio::test]
@@ -453,11 +463,11 @@ async fn an_explanation_counts_neither_polls_nor_pings_as_requests() {
 }
 
 #[tokio::test]
-async fn an_answer_says_if_nested_servers_have_the_name_of_their_request() {
+async fn nested_servers_count_once_although_they_have_the_name_of_their_request() {
     let caller =
         hour_of(|_, _| vec![span(1, 0, 3, vec![]), span(2, 1, 2, vec![]), span(3, 2, 2, vec![])]).await;
     let answer = caller.get("/api/changes?").await;
-    assert!(answer["message"].as_str().unwrap().contains("some requests of orders count twice"));
+    assert_eq!(json!([answer["services"][0]["requests"], answer["message"]]), json!([300, null]));
 }
 
 #[tokio::test]

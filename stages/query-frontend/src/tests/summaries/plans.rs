@@ -1,7 +1,10 @@
 //! A plan says what its query then reads, scans nothing itself, and tells a caller with a mask nothing of the data.
 
+use vivace_analysis::Scope;
+use vivace_analysis::service_map::{Unjoined, service_map};
 use vivace_api::plan::{AccessPath, Plan};
 use vivace_digest::testing::digest_blocks;
+use vivace_model::UnixNanos;
 use vivace_query::PathLabels;
 use vivace_testkit::{attribute, of_service};
 
@@ -33,6 +36,7 @@ async fn with_digests(config: Config, block: TracesData) -> Caller {
     let caller = Box::pin(Caller::new(config, &[block], TracesData::default())).await;
     let fixture = &caller.fixture;
     digest_blocks(&fixture.store, &fixture.chain(home()).load().await.unwrap(), 1).await.unwrap();
+    fixture.count_spans().await;
 
     Caller { range: FIRST..FIRST + 6 * HOUR, ..caller }
 }
@@ -121,12 +125,14 @@ async fn a_plan_has_the_gaps_that_only_the_rollups_know() {
 
 #[tokio::test]
 async fn gaps_count_their_own_spans_and_each_block_once() {
-    // The first minute has half of all spans. It and the last one have a name that rollups lack.
+    // The first five minutes have half of all spans. They and the last one have a name that rollups lack.
     let mut crowded = block(true);
     let spans = &mut crowded.resource_spans[0].scope_spans[0].spans;
-    spans[SPANS as usize - 1].name = spans[0].name.clone();
+    for number in [200, 400, 600, 800, SPANS as usize - 1] {
+        spans[number].name = spans[0].name.clone();
+    }
     for (number, span) in (0..SPANS / 2).zip(spans) {
-        span.start_time_unix_nano = FIRST + 60 * S * number / (SPANS / 2);
+        span.start_time_unix_nano = FIRST + 300 * S * number / (SPANS / 2);
         span.end_time_unix_nano = span.start_time_unix_nano + 1000;
     }
 
@@ -162,14 +168,14 @@ async fn every_kind_of_query_has_a_plan_that_changes_no_later_answer() {
 
     for (route, path) in [
         (format!("search?q={}", encoded("{ span.order.id = \"order-7\" }")), AccessPath::ValueIndex),
-        ("search?q=%7B%7D&order=slowest&hints=true".into(), AccessPath::Scan),
+        ("search?q=%7B%7D&order=slowest&hints=true".into(), AccessPath::Calls),
         (format!("metrics/query?q={}", encoded(BY_SERVICE)), AccessPath::Rollups),
         ("v2/search/tags?".into(), AccessPath::Names),
         ("v2/search/tag/resource.service.name/values?".into(), AccessPath::Names),
         (format!("v2/traces/{TRACE_HEX}?"), AccessPath::TraceIdIndex),
         ("metrics/services?points=6".into(), AccessPath::Rollups),
-        ("metrics/service-map?".into(), AccessPath::Scan),
-        ("metrics/errors?".into(), AccessPath::Scan),
+        ("metrics/service-map?".into(), AccessPath::Calls),
+        ("metrics/errors?".into(), AccessPath::Calls),
     ] {
         let plan = caller.plan(&route).await;
         assert!(plan.reads.iter().any(|read| read.path == path), "{route}: {plan:?}");
@@ -188,12 +194,22 @@ async fn several_passes_over_the_same_spans_count_them_once() {
         Box::pin(Caller::new(Config::default(), &[block(false)], TracesData::default())).await;
     let caller = Caller { range: FIRST..FIRST + 6 * HOUR, ..without_digests };
 
-    let plan = caller.plan("metrics/service-map?").await;
-    assert!(plan.summary.starts_with("Scans up to 1,800 spans in 3 passes, because "), "{plan:?}");
+    let engine = &caller.fixture.engine;
+    let range = UnixNanos(caller.range.start)..UnixNanos(caller.range.end);
+    let three_maps = |planning: vivace_query::Caller| async move {
+        for _ in 0..3 {
+            let scope = Scope::new(engine, &planning, range.clone());
+            Box::pin(service_map(scope, None, Unjoined::Counted)).await?;
+        }
+        Ok::<_, vivace_query::QueryError>(())
+    };
+
+    let anybody = vivace_query::Caller::new(vec![Default::default()], None);
+    let plan = engine.plan(&anybody, three_maps).await.unwrap();
+    assert!(plan.summary.starts_with("Scans about 1,800 spans in 3 passes, because "), "{plan:?}");
     assert_eq!(spans_of(&plan, AccessPath::Scan), SPANS);
     assert!(plan.obstacles.iter().all(|obstacle| obstacle.spans <= Some(SPANS)), "{plan:?}");
 
-    // An index answers the first pass, and the second scans.
     let plan = with_digests(Config::default(), block(false)).await.plan("metrics/service-map?").await;
     assert_eq!(plan.reads.iter().filter_map(|read| read.spans).sum::<u64>(), SPANS, "{plan:?}");
 }

@@ -45,7 +45,9 @@ async fn a_refresh_reads_only_the_edge_of_its_range() {
     };
     // With the most that a refresh inspects, in percent of the spans.
     for (path, percent) in [
-        ("/api/metrics/services?step=15s".to_owned(), 20),
+        ("/api/metrics/heatmap?".to_owned(), 20),
+        // Roles need full traces, which are cached in larger parts than single spans.
+        ("/api/metrics/services?step=15s".to_owned(), 60),
         (series("rate()"), 0),
         (series("quantile_over_time(duration, 0.9)"), 0),
         (format!("/api/metrics/query?q={}", encoded("{ } | count_over_time()")), 60),

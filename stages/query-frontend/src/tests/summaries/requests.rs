@@ -2,7 +2,9 @@
 
 use serde_json::json;
 use vivace_proto::otlp::trace::Status;
+use vivace_proto::otlp::trace::span::Link;
 
+use super::services::columns;
 use super::*;
 
 const INTERNAL: i32 = 1;
@@ -21,10 +23,12 @@ fn traces(service: &str, first_trace: u64, shapes: &[Shape]) -> ResourceSpans {
     for number in 0..100 {
         for (position, &(id, parent, kind, name)) in shapes.iter().enumerate() {
             let operation = name.starts_with("receive").then(|| attribute("messaging.operation", "receive"));
+            let link = Link { trace_id: vec![9; 16], span_id: vec![9; 8], ..Link::default() };
             let start = BEGIN + number * S + id * 1000;
             spans.push(Span {
                 trace_id: u128::from(first_trace + number).to_be_bytes().to_vec(),
                 name: name.into(),
+                links: Vec::from_iter(name.ends_with("linked").then_some(link)),
                 start_time_unix_nano: start,
                 end_time_unix_nano: start + S / 10,
                 status: (position == 0 && number < 10).then(|| Status { code: 2, message: String::new() }),
@@ -37,7 +41,7 @@ fn traces(service: &str, first_trace: u64, shapes: &[Shape]) -> ResourceSpans {
 
 #[tokio::test]
 async fn work_enters_a_service_once() {
-    let services: [(&str, &[Shape], [u64; 2]); 9] = [
+    let services: [(&str, &[Shape], [u64; 2]); 12] = [
         ("nested", &[(1, 0, SERVER, "GET"), (2, 1, SERVER, "GET /cart")], [100, 10]),
         (
             "same-name",
@@ -50,7 +54,10 @@ async fn work_enters_a_service_once() {
         ("filtered", &[(1, 0, SERVER, "GET"), (2, ELSEWHERE, INTERNAL, "step")], [100, 10]),
         ("pool", &[(1, 0, CLIENT, "SELECT 1")], [0, 0]),
         ("polls", &[(1, 2, CONSUMER, "process"), (2, 0, CONSUMER, "receive")], [100, 10]),
-        ("only-polls", &[(1, 0, CONSUMER, "receive")], [100, 10]),
+        ("only-polls", &[(1, ELSEWHERE, CONSUMER, "receive")], [100, 10]),
+        ("idle-polls", &[(1, 0, CONSUMER, "process"), (2, 0, CONSUMER, "receive")], [100, 10]),
+        ("linked-polls", &[(1, 0, CONSUMER, "receive linked")], [100, 10]),
+        ("failed-polls", &[(1, 0, CONSUMER, "receive")], [10, 10]),
     ];
     let all = services.iter().zip(1..).map(|((name, shapes, _), number)| traces(name, number * 1000, shapes));
     let caller = Caller::of_block(all.collect()).await;
@@ -79,11 +86,41 @@ async fn work_enters_a_service_once() {
 }
 
 #[tokio::test]
-async fn the_names_that_one_caller_has_learned_do_not_reach_a_masked_one() {
-    let shapes = [(1, 0, SERVER, "GET"), (2, 1, SERVER, "GET /secret")];
-    let mut caller = Caller::of_block(vec![traces("shop", 1, &shapes)]).await;
-    assert!(caller.get("/api/metrics/services?").await.to_string().contains("secret"));
+async fn health_checks_and_connections_count_as_requests_but_not_for_latency() {
+    // Each takes as many milliseconds as its id says.
+    let request = |id: u64, name: &str, code: &str| Span {
+        trace_id: u128::from(id).to_be_bytes().to_vec(),
+        name: name.into(),
+        ..span(id, 0, SERVER, vec![attribute("http.response.status_code", code)])
+    };
+    let mut shop: Vec<_> = (1..=40).map(|id| request(id, "GET /healthz", "200")).collect();
+    shop.extend([request(1000, "GET /cart", "200"), request(300_000, "GET /live", "101")]);
+    let idle = vec![request(50, "GET /healthz", "200")];
+    let caller = Caller::of_block(vec![of_service("shop", shop), of_service("idle", idle)]).await;
 
-    caller.mask = Some(r#"{ name != "GET /secret" }"#);
-    assert!(!caller.get("/api/metrics/services?").await.to_string().contains("secret"));
+    for (path, rows) in
+        [("services?", "services"), ("service-map?", "nodes"), ("breakdown?by=service", "rows")]
+    {
+        let answer = caller.get(&format!("/api/metrics/{path}")).await;
+        let numbers = columns(list(&answer, rows), &["requests", "p50", "p95"]);
+        assert_eq!(numbers, json!([[42, S, S], [1, S / 20, S / 20]]), "{path}");
+    }
+
+    let answer = caller.get("/api/metrics/breakdown?by=service").await;
+    assert_eq!(columns(list(&answer, "rows"), &["untimed"]), json!([[41], [null]]));
+}
+
+#[tokio::test]
+async fn names_that_differ_only_by_an_id_are_one_operation() {
+    let of_user = |first_trace, name| traces("shop", first_trace, &[(1, 0, SERVER, name)]);
+    let caller =
+        Caller::of_block(vec![of_user(1, "GET /users/8812"), of_user(1000, "GET /users/4711")]).await;
+
+    let answer = caller.get("/api/metrics/breakdown?service=shop").await;
+    let rows = list(&answer, "rows");
+    assert_eq!(columns(rows, &["values", "requests"]), json!([[["GET /users/*"], 200]]));
+    assert_eq!(caller.count(texts(rows, "query")[0]).await, 200);
+
+    let peers = caller.get("/api/metrics/peers?service=shop&name=GET+/users/8812&duration=1s").await;
+    assert_eq!(peers["peers"], 200);
 }

@@ -4,9 +4,9 @@ use std::ops::Range;
 
 use serde_json::{Value as Json, json};
 use vivace_proto::otlp::trace::{Span, TracesData};
-use vivace_testkit::of_service;
+use vivace_testkit::{attribute, of_service};
 
-use super::{BEGIN, Caller, NOW, S, encoded, span};
+use super::{BEGIN, Caller, NOW, S, encoded, list, span, texts};
 use crate::Config;
 use crate::tests::fixture::{Answer, TRACE_HEX};
 use crate::tests::scripted::with_range_limits;
@@ -56,6 +56,26 @@ async fn a_string_is_traceql_traces_or_words() {
     let expected = json!({"kind": "words", "query": query, "slowest": true, "traces": []});
     assert_eq!(resolve(&caller, "Chekout slow", "").await, expected);
     assert_eq!(resolve(&caller, "checkout slow", "&environment=other").await["query"], CHECKOUT);
+}
+
+#[tokio::test]
+async fn words_find_what_the_summaries_count() {
+    // Each takes as many milliseconds as its id says, and none has a status.
+    let requests = [(1, "GET /users/7", "503"), (20, "GET /users/8", "200"), (300_000, "GET /live", "101")];
+    let spans = requests.map(|(id, name, code)| Span {
+        trace_id: u128::from(id).to_be_bytes().to_vec(),
+        name: name.into(),
+        ..span(id, 0, 2, vec![attribute("http.response.status_code", code)])
+    });
+    let caller = Caller::of_block(vec![of_service("shop", spans.to_vec())]).await;
+
+    for (words, spans) in [("shop errors", 1), ("shop ok", 2), ("GET /users/*", 2), ("shop slow", 1)] {
+        let answer = resolve(&caller, words, "").await;
+        assert_eq!(caller.count(answer["query"].as_str().unwrap()).await, spans, "{answer}");
+    }
+
+    let found = caller.get("/api/search?service=shop&errors=true").await;
+    assert_eq!(texts(list(&found, "traces"), "rootTraceName"), ["GET /users/7"]);
 }
 
 #[tokio::test]

@@ -1,15 +1,11 @@
 //! Metrics from rollups equal those from spans, and read spans only where a period is cut or a value is unknown.
 
 use futures::TryStreamExt;
-use vivace_block::BlockReader;
-use vivace_digest::testing::digest_blocks;
-use vivace_digest::{Catalog, DigestFolder, MergedInput, derive};
 use vivace_proto::otlp::trace::Status;
 use vivace_proto::otlp::trace::span::Event;
 use vivace_testkit::{array_value, attribute, of_resource};
 
 use super::*;
-use crate::tests::fixture::{span, traces};
 
 const HOUR: u64 = 3600 * S;
 const FIRST: u64 = (NOW.0 / HOUR - 12) * HOUR;
@@ -69,10 +65,12 @@ fn resource_spans(number: u64, service: &str) -> ResourceSpans {
     attributes.retain(|_| service != "nameless");
     attributes.push(attribute("k8s.pod.name", format!("{service}-{}", pick(37, 2))));
     attributes.push(attribute("host.name", "node"));
+    // This makes the clients among the roots requests, too.
+    attributes.push(attribute("telemetry.sdk.language", "webjs"));
     of_resource(attributes, vec![span])
 }
 
-/// The same blocks without digests and with them.
+/// The same blocks without counts and with them.
 struct Pair([Caller; 2]);
 
 impl Pair {
@@ -87,8 +85,7 @@ impl Pair {
             .extend((0..300).map(|number| resource_spans(number, odd_service.unwrap_or("db"))));
         let caller = || Box::pin(Caller::new(Config::default(), &blocks, TracesData::default()));
         let mut pair = Self([caller().await, caller().await]);
-        let fixture = &pair.0[1].fixture;
-        digest_blocks(&fixture.store, &fixture.chain(home()).load().await.unwrap(), 3).await.unwrap();
+        pair.0[1].fixture.count_spans().await;
         pair.ask_about(FIRST..FIRST + 6 * HOUR);
         pair
     }
@@ -99,9 +96,6 @@ impl Pair {
 
     /// Compares the answers, and returns how many spans were read in spite of rollups.
     async fn compare(&self, path: &str) -> u64 {
-        // What the requests are is learned from a sample, once in some minutes.
-        self.0[1].get("/api/metrics/services?points=1").await;
-
         let inspected = &self.0[1].fixture.metrics.spans_inspected;
         let before = inspected.get();
         let mut answers = [self.0[0].get(path).await, self.0[1].get(path).await];
@@ -239,29 +233,19 @@ async fn exemplars_are_spans_of_their_series() {
 }
 
 #[tokio::test]
-async fn a_server_that_meets_its_client_in_a_merge_is_no_root() {
-    let mut caller = Caller::new(Config::default(), &[], TracesData::default()).await;
-    let (fixture, mut blocks) = (&caller.fixture, Vec::new());
-    for kinds in [&[2][..], &[3], &[2, 3]] {
-        let spans = kinds.iter().map(|&kind| Span { kind, ..span("shared", FIRST / S) }).collect();
-        fixture.append(home(), &[TracesData::default()]).await;
-        blocks.push(Arc::new(fixture.ingest(home(), 1, &traces(spans)).await));
-    }
-    let merged = blocks.split_off(2);
-    let folder = DigestFolder::new(&fixture.store, crate::tests::fixture::SPANS, home(), &merged[0].tenant);
-    let reader = BlockReader::new(Arc::clone(&fixture.store), Default::default(), Default::default());
-    let input = |block| MergedInput { block, digest: None, copies: Default::default() };
-    let inputs: Vec<_> = blocks.into_iter().map(input).collect();
-    let digest = Box::pin(derive(&folder, &reader, merged[0].id, &merged[0], &inputs)).await.unwrap();
-    folder.save(&Catalog { digests: vec![Arc::new(digest)], ..Catalog::default() }).await.unwrap();
-    fixture.refresh().await;
-    caller.range = FIRST..FIRST + HOUR;
-    assert_eq!(caller.measure("{ nestedSetParent < 0 } | count_over_time()").await, 3.0, "one in each block");
-    assert_eq!(caller.fixture.metrics.spans_inspected.get(), 2);
+async fn a_server_that_shares_the_id_of_its_client_in_another_block_is_no_root() {
+    let block =
+        |kind| TracesData { resource_spans: vec![of_service("shop", vec![span(1, 0, kind, vec![])])] };
+    let mut caller = Caller::new(Config::default(), &[block(2), block(3)], TracesData::default()).await;
+    caller.fixture.count_spans().await;
+
+    caller.range.start = FIRST;
+    assert_eq!(caller.count("{ nestedSetParent < 0 }").await, 1);
+    assert_eq!(caller.fixture.metrics.spans_inspected.get(), 0);
 }
 
 #[tokio::test]
-async fn a_damaged_digest_leads_to_a_scan() {
+async fn a_damaged_count_file_leads_to_a_scan() {
     let pair = Pair::new(None).await;
     assert_eq!(pair.compare(&series("{ } | rate()", "1h")).await, 0);
     let store = &pair.0[1].fixture.store;

@@ -15,7 +15,11 @@ const ODD: &str = "a \"b\"\\\n";
 async fn check_counts(caller: &Caller, items: &[Json]) {
     for (item, query) in items.iter().zip(texts(items, "query")) {
         assert_eq!(item["requests"], caller.count(query).await, "{item}");
-        assert_eq!(item["errors"], caller.count(&format!("{query} | {{ status = error }}")).await, "{item}");
+        assert_eq!(
+            item["errors"],
+            caller.count(&format!("{query} | {{ span:outcome = `failed` }}")).await,
+            "{item}"
+        );
     }
 }
 
@@ -57,6 +61,18 @@ async fn services_have_the_numbers_of_their_queries() {
         caller.range = start..range.end.min(start + step);
         assert_eq!(services[0]["series"][slice], caller.count(query).await);
     }
+}
+
+#[tokio::test]
+async fn a_table_of_totals_has_the_numbers_of_its_queries_in_one_step() {
+    let caller = Caller::of_shop().await;
+    let answer = caller.get("/api/metrics/breakdown?by=service&by=operation&limit=5&totals=true").await;
+
+    let rows = list(&answer, "rows");
+    assert_eq!(json!([rows.len(), answer["more"], answer["timeline"]["points"]]), json!([5, true, 1]));
+    assert!(rows.is_sorted_by(|row, next| row["requests"].as_u64() >= next["requests"].as_u64()));
+    check_counts(&caller, rows).await;
+    check_quantiles(&caller, &rows[0]).await;
 }
 
 #[tokio::test]
@@ -102,28 +118,19 @@ async fn odd_names_are_unique_and_their_queries_work() {
     let mut caller = odd_system().await;
     let map = checked_map(&caller).await;
     let external = format!("{ODD} (external)");
-    let with_host = format!("redis at {ODD}");
     let nodes = json!([
         ["", "service", 1, 1],
         [ODD, "service", 1, 0],
-        ["redis", "service", 0, 0],
+        ["redis", "service", 1, 0],
+        ["redis (database)", "database", 2, 1],
         [external, "external", 1, 0],
         ["kafka", "queue", 1, 0],
-        ["redis (database)", "database", 1, 1],
-        [with_host, "database", 1, 0],
     ]);
     assert_eq!(columns(list(&map, "nodes"), &["name", "type", "requests", "errors"]), nodes);
-    let edges = json!([
-        ["", "redis"],
-        [ODD, ""],
-        [ODD, external],
-        [ODD, "kafka"],
-        [ODD, "redis (database)"],
-        [ODD, with_host]
-    ]);
+    let edges = json!([[ODD, "redis (database)"], ["", "redis"], [ODD, ""], [ODD, external], [ODD, "kafka"]]);
     assert_eq!(columns(list(&map, "edges"), &["from", "to"]), edges);
     let services = caller.get("/api/metrics/services?points=2").await;
-    let expected = json!([["", 20_000_000, [1, 0]], [ODD, 1_000_000, [1, 0]], ["redis", 0, [0, 0]]]);
+    let expected = json!([["", 20_000_000, [1, 0]], [ODD, 1_000_000, [1, 0]], ["redis", 30_000_000, [1, 0]]]);
     assert_eq!(columns(list(&services, "services"), &["name", "p95", "series"]), expected);
     // The caller of the only span of this range has none in it.
     caller.range = BEGIN + 30..BEGIN + 31;
@@ -132,7 +139,7 @@ async fn odd_names_are_unique_and_their_queries_work() {
 }
 
 #[tokio::test]
-async fn hosts_are_found_among_more_urls_than_a_job_returns() {
+async fn hosts_are_found_in_urls() {
     let call = |id, url: &str| span(id, 1, CLIENT, vec![attribute("http.url", url)]);
     let mut spans: Vec<_> = (10..510).map(|id| call(id, &format!("https://a.example/{id}"))).collect();
     spans.extend([
@@ -144,6 +151,90 @@ async fn hosts_are_found_among_more_urls_than_a_job_returns() {
     let map = checked_map(&Caller::of_block(groups).await).await;
     let edges = json!([["a.example", 500], ["inner", 1], ["mail", 1]]);
     assert_eq!((columns(list(&map, "edges"), &["to", "requests"]), &map["message"]), (edges, &Json::Null));
+}
+
+/// A proxy calls `cart` at two pods and by its name. Only one call to each pod is answered.
+async fn outage() -> Caller {
+    let call = |id, parent, host: &str| span(id, parent, CLIENT, vec![attribute("server.address", host)]);
+    let lost = |id, host| Span { status: Some(Status { code: 2, ..Status::default() }), ..call(id, 1, host) };
+    let proxy = vec![
+        span(1, 0, SERVER, vec![]),
+        call(2, 1, "192.0.2.1"),
+        call(3, 1, "192.0.2.2"),
+        lost(4, "192.0.2.1"),
+        lost(5, "192.0.2.1"),
+        lost(6, "192.0.2.2"),
+        lost(7, "cart.shop.svc"),
+        lost(8, "bank.test"),
+    ];
+    let cart = vec![span(10, 2, SERVER, vec![]), span(11, 3, SERVER, vec![]), call(12, 11, "bank.test")];
+    Caller::of_block(vec![of_service("proxy", proxy), of_service("cart", cart)]).await
+}
+
+fn edges_of(map: &Json) -> Json {
+    columns(list(map, "edges"), &["from", "to", "requests", "errors"])
+}
+
+#[tokio::test]
+async fn unanswered_calls_belong_to_the_edge_of_their_service() {
+    let mut caller = outage().await;
+    for mask in [None, Some("{ name = `work` }")] {
+        caller.mask = mask;
+        let edges =
+            json!([["proxy", "cart", 6, 4], ["cart", "bank.test", 1, 0], ["proxy", "bank.test", 1, 1]]);
+        assert_eq!(edges_of(&checked_map(&caller).await), edges);
+
+        let of_cart = caller.get("/api/metrics/service-map?service=cart").await;
+        assert_eq!(edges_of(&of_cart), json!([edges[0], edges[1]]));
+        check_counts(&caller, list(&of_cart, "nodes")).await;
+    }
+}
+
+#[tokio::test]
+async fn a_call_counts_once_although_the_clock_of_its_callee_is_wrong() {
+    let call = span(2, 1, CLIENT, vec![attribute("server.address", "cart")]);
+    let mut answer = span(3, 2, SERVER, vec![]);
+    answer.start_time_unix_nano += 150 * S;
+    answer.end_time_unix_nano += 150 * S;
+
+    let web = of_service("web", vec![span(1, 0, SERVER, vec![]), call]);
+    let caller = Caller::of_block(vec![web, of_service("cart", vec![answer])]).await;
+    assert_eq!(edges_of(&checked_map(&caller).await), json!([["web", "cart", 1, 0]]));
+}
+
+#[tokio::test]
+async fn the_retries_of_a_proxy_hide_no_refused_call() {
+    let call = |id| span(id, 1, CLIENT, vec![attribute("server.address", "cart")]);
+    let failed = |span| Span { status: Some(Status { code: 2, ..Status::default() }), ..span };
+    let web = vec![span(1, 0, SERVER, vec![]), call(2), failed(call(3))];
+    let cart = vec![failed(span(4, 2, SERVER, vec![])), span(5, 2, SERVER, vec![])];
+
+    let caller = Caller::of_block(vec![of_service("web", web), of_service("cart", cart)]).await;
+    assert_eq!(edges_of(&checked_map(&caller).await), json!([["web", "cart", 3, 2]]));
+}
+
+#[tokio::test]
+async fn no_address_is_resolved_to_a_hidden_service() {
+    let caller = Caller { mask: Some("{ resource.service.name = `proxy` }"), ..outage().await };
+    let map = checked_map(&caller).await;
+    assert_eq!(texts(list(&map, "edges"), "to"), ["192.0.2.1", "192.0.2.2", "bank.test", "cart.shop.svc"]);
+}
+
+#[tokio::test]
+async fn a_gateway_is_on_the_map_only_with_the_calls_that_it_has_lost() {
+    let call = |id| span(id, 1, CLIENT, vec![attribute("server.address", "gateway")]);
+    for (code, callees) in [(0, &["cart", "mail"][..]), (2, &["cart", "mail", "gateway"])] {
+        let unanswered = Span { status: Some(Status { code, ..Status::default() }), ..call(4) };
+        let caller = Caller::of_block(vec![
+            of_service("web", vec![span(1, 0, SERVER, vec![]), call(2), call(3), unanswered]),
+            of_service("cart", vec![span(5, 2, SERVER, vec![])]),
+            of_service("mail", vec![span(6, 3, SERVER, vec![])]),
+        ])
+        .await;
+
+        let expected: Json = callees.iter().map(|callee| json!([callee, 1])).collect();
+        assert_eq!(columns(list(&checked_map(&caller).await, "edges"), &["to", "requests"]), expected);
+    }
 }
 
 #[tokio::test]

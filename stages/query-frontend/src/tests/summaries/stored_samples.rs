@@ -20,6 +20,8 @@ const TRACES: u64 = 8000;
 const STORED: &str = "with(sample=0.015625)";
 const REFUNDS: &str = "{ span.step = `refund` } | count_over_time()";
 const CHILDREN: &str = "{ span.step != nil } | count_over_time()";
+/// Counts lack this attribute, so the hint is followed however few spans there are.
+const SELF_TIME: &str = "{ } | sum_over_time(span:selfTime) by (span.step)";
 
 fn trace_id(number: u64) -> [u8; 16] {
     u128::from(number + 1).to_be_bytes()
@@ -93,7 +95,7 @@ async fn spans_structure_self_time_and_comparisons_are_estimated_from_few_spans(
     for query in [
         CHILDREN,
         "{ name = `root` } > { span.step = `pay` } | count_over_time()",
-        "{ } | sum_over_time(span:selfTime)",
+        SELF_TIME,
         "{ } | compare({ name = `root` })",
     ] {
         let exact = caller.sum_of(query).await;
@@ -128,7 +130,7 @@ async fn a_single_error_counts_once_but_gives_no_better_chance_under_a_mask() {
     caller.mask = Some("{ name = `root` }");
     let drawn = (0..TRACES).filter(|number| is_drawn(&trace_id(*number), 64)).count();
     for visible in ["{ }", "{ duration > 1ms }", "{ traceDuration > 1ms }"] {
-        let roots = caller.sum_of(&format!("{visible} | count_over_time() {STORED}")).await;
+        let roots = caller.sum_of(&format!("{visible} | count_over_time() by (span.step) {STORED}")).await;
         assert_eq!(roots, 64.0 * drawn as f64, "{visible}");
     }
 }
@@ -193,7 +195,7 @@ async fn the_blocks_are_scanned_if_queriers_know_no_samples() {
     let older = Scripted::new(|_: &SearchJob| Ok(Found::Series(FoundSeries::default())));
     let caller = with_samples(Options { fake: Some(Arc::clone(&older) as _), ..Options::default() }).await;
 
-    for query in [CHILDREN, "{ } | sum_over_time(span:selfTime)"] {
+    for query in [CHILDREN, SELF_TIME] {
         older.jobs.lock().clear();
         caller.instant(&format!("{query} {STORED}")).await;
 
@@ -289,6 +291,7 @@ async fn a_caller_with_a_mask_gets_an_estimated_map_in_place_of_a_refusal() {
 #[tokio::test]
 async fn estimated_facets_have_an_exact_total_where_rollups_have_it() {
     let mut caller = without_scans().await;
+    caller.fixture.count_spans().await;
     caller.range = BEGIN / HOUR * HOUR - HOUR..NOW.0.next_multiple_of(HOUR);
 
     let all = caller.get("/api/search/facets?sample=true").await;

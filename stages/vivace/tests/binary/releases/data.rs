@@ -189,12 +189,13 @@ fn ticks(checkpoints: &Path) -> Vec<PathBuf> {
     ticks
 }
 
-/// Whether an answer has all that is expected. Its objects may have new fields.
+/// Whether an answer has all that is expected. Its objects may have new fields. Counts choose other exemplars than
+/// a scan, so those only have to be there.
 fn includes(found: &Value, expected: &Value) -> bool {
     match (found, expected) {
-        (Value::Object(found), Value::Object(expected)) => expected
-            .iter()
-            .all(|(key, expected)| found.get(key).is_some_and(|found| includes(found, expected))),
+        (Value::Object(found), Value::Object(expected)) => expected.iter().all(|(key, expected)| {
+            found.get(key).is_some_and(|found| key == "exemplars" || includes(found, expected))
+        }),
         (Value::Array(found), Value::Array(expected)) => {
             found.len() == expected.len()
                 && found.iter().zip(expected).all(|(found, expected)| includes(found, expected))

@@ -1,6 +1,7 @@
 // What changed, and how services are doing. Times are Unix milliseconds, and durations nanoseconds.
 
-import { ask, askForCounts } from "./summaries";
+import { MAX_AGE } from "./freshness";
+import { ask, askCounted, askForSteps } from "./summaries";
 import type { BreakdownRow, Change } from "./types";
 
 /** `null` where a value is unknown. */
@@ -8,7 +9,7 @@ export type Curve = Change["curve"];
 /** What services and the rows of a breakdown have in common. */
 export type Numbers = Omit<BreakdownRow, "values" | "sinceMs">;
 
-export const changes = ask("/api/changes", { extrapolate: true });
-export const incidents = ask("/api/incidents");
-export const breakdown = ask("/api/metrics/breakdown", { extrapolate: true });
-export const errors = askForCounts("/api/metrics/errors");
+export const changes = askCounted("/api/changes", { extrapolate: true });
+export const incidents = ask("/api/incidents", { maxAge: MAX_AGE });
+export const breakdown = askCounted("/api/metrics/breakdown", { extrapolate: true });
+export const errors = askForSteps("/api/metrics/errors");

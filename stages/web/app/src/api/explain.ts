@@ -4,7 +4,8 @@ import { href, type Range } from "../address";
 import { inEnvironment, withoutEnvironment } from "../environment";
 import { BASELINE_PARAMETERS, type Question } from "../explain/question";
 import { readTime } from "../time";
-import { during, getJson } from "./http";
+import { during } from "./http";
+import { getCounted } from "./summaries";
 import type { Explanation } from "./types";
 
 export function explain(range: Range, question: Question, signal?: AbortSignal): Promise<Explanation> {
@@ -12,7 +13,7 @@ export function explain(range: Range, question: Question, signal?: AbortSignal):
     inEnvironment(question.q),
     question.baselineQuery && inEnvironment(question.baselineQuery),
   ];
-  return getJson("/api/explain", { ...during(range), ...question, q, baselineQuery }, signal);
+  return getCounted("/api/explain", { ...during(range), ...question, q, baselineQuery }, signal);
 }
 
 /** The URL of the view that answers a question. Without times, it has the range of the page. */

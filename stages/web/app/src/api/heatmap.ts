@@ -3,7 +3,7 @@
 import type { Range } from "../address";
 import type { Counted } from "../charts/steps";
 import type { Params } from "./http";
-import { askForCounts, firstWholeStepOf } from "./summaries";
+import { askForSteps, firstWholeStepOf } from "./summaries";
 import type { Heatmap } from "./types";
 
 export async function heatmap(
@@ -11,7 +11,7 @@ export async function heatmap(
   params: Params<"/api/metrics/heatmap">,
   signal?: AbortSignal,
 ): Promise<Heatmap & Counted> {
-  const answer = await askForCounts("/api/metrics/heatmap")(range, params, signal);
+  const answer = await askForSteps("/api/metrics/heatmap")(range, params, signal);
   const counts = answer.counts.map((column) => column.reduce((sum, spans) => sum + spans, 0));
   return { ...answer, firstWholeStep: await firstWholeStepOf(counts, answer.timeline, signal) };
 }

@@ -3,6 +3,7 @@
 import type { Range } from "../address";
 import { inEnvironment } from "../environment";
 import type { Report } from "../load";
+import { MAX_AGE, noteFreshness } from "./freshness";
 import { ApiError, during, getJson, hasCode, type Params, request } from "./http";
 import type { FoundTrace, Plan, SearchLine, SearchProgress } from "./types";
 
@@ -32,7 +33,7 @@ async function* lines(response: Response): AsyncGenerator<string> {
 }
 
 function paramsOf({ range, ...params }: Search): Params<"/api/search"> {
-  return { ...params, q: inEnvironment(params.q), ...during(range), spss: 1 };
+  return { ...params, q: inEnvironment(params.q), ...during(range), spss: 1, maxAge: MAX_AGE };
 }
 
 export function searchPlan(question: Search, signal: AbortSignal): Promise<Plan> {
@@ -62,6 +63,8 @@ export async function searchSoFar(
     else if (found.traces.length || found.searchedSince) report?.(found, progressOf(found));
   }
   if (!answer) throw new ApiError(0, "The answer broke off");
+
+  if (answer.asOf) noteFreshness({ asOf: Date.parse(answer.asOf) });
   return answer;
 }
 

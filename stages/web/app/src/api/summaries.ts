@@ -3,7 +3,8 @@
 import { param, type Range } from "../address";
 import { arrivedPart, findFirstWholeStep, type Steps } from "../charts/steps";
 import { inEnvironment } from "../environment";
-import { during, getJson, type Json, type Params, type Route } from "./http";
+import { type Freshness, freshnessOf, MAX_AGE, noteFreshness } from "./freshness";
+import { during, getJson, type Json, type Params, type Route, request } from "./http";
 import type { Services } from "./types";
 
 /** What all summaries say about their own completeness. */
@@ -11,7 +12,25 @@ export type Answer = Pick<Services, "message" | "onlySampled" | "extrapolated">;
 
 /** The routes that have this parameter. */
 type RouteWith<Name> = { [R in Route]: Name extends keyof Params<R> ? R : never }[Route];
-type Ask<R extends Route> = (range: Range, params: Params<R>, signal?: AbortSignal) => Promise<Json<R>>;
+type Ask<R extends Route, More = unknown> = (
+  range: Range,
+  params: Params<R>,
+  signal?: AbortSignal,
+) => Promise<Json<R> & More>;
+
+/** An answer that may lack the last seconds. The footer says so. */
+export async function getCounted<R extends RouteWith<"maxAge">>(
+  route: R,
+  params: Params<R>,
+  signal?: AbortSignal,
+): Promise<Json<R> & Freshness> {
+  const response = await request(route, { ...params, maxAge: MAX_AGE }, signal);
+  const freshness = freshnessOf(response.headers);
+  const answer = await response.json();
+
+  noteFreshness(freshness);
+  return { ...answer, ...freshness };
+}
 
 /** A route that answers for the chosen environment. */
 export function ask<R extends RouteWith<"environment">>(route: R, always?: Partial<Params<R>>): Ask<R> {
@@ -19,27 +38,36 @@ export function ask<R extends RouteWith<"environment">>(route: R, always?: Parti
     getJson(route, { ...during(range), environment: param("environment"), ...always, ...params }, signal);
 }
 
+type CountedRoute = RouteWith<"environment"> & RouteWith<"maxAge">;
+
+/** The same for a route that counts can answer. */
+export function askCounted<R extends CountedRoute>(route: R, always?: Partial<Params<R>>): Ask<R, Freshness> {
+  return (range, params, signal) =>
+    getCounted(route, { ...during(range), environment: param("environment"), ...always, ...params }, signal);
+}
+
 /** An answer with counts by step, and the time of which it has all spans. */
 export type WithComplete<T> = T & { complete: Range };
 
 /** For routes that count only the spans of the range, also in the steps that it cuts. */
-export function askForCounts<R extends RouteWith<"environment">>(route: R) {
+export function askForSteps<R extends CountedRoute>(route: R) {
   return async (range: Range, params: Params<R>, signal?: AbortSignal): Promise<WithComplete<Json<R>>> => {
-    const complete = arrivedPart(range);
-    return { ...(await ask(route)(range, params, signal)), complete };
+    const askedAt = Date.now();
+    const answer = await askCounted(route)(range, params, signal);
+    return { ...answer, complete: arrivedPart(range, answer.asOf ?? askedAt) };
   };
 }
 
 /** The routes of TraceQL take the environment as a part of the query. */
-function evaluate<R extends RouteWith<"maxSeries">>(route: R): Ask<R> {
-  return (range, params, signal) => getJson(route, { ...during(range), ...params, q: inEnvironment(params.q) }, signal);
+function evaluate<R extends RouteWith<"maxSeries">>(route: R): Ask<R, Freshness> {
+  return (range, params, signal) =>
+    getCounted(route, { ...during(range), ...params, q: inEnvironment(params.q) }, signal);
 }
 
 export const facets = ask("/api/search/facets");
-export const services = ask("/api/metrics/services", { extrapolate: true });
-export const serviceMap = ask("/api/metrics/service-map", { extrapolate: true, quiet: true });
+export const serviceMap = askCounted("/api/metrics/service-map", { extrapolate: true, quiet: true });
 export const differences = ask("/api/metrics/differences");
-export const peers = ask("/api/metrics/peers");
+export const peers = ask("/api/metrics/peers", { maxAge: MAX_AGE });
 export const overTime = evaluate("/api/metrics/query_range");
 export const overTimePlan = evaluate("/api/plan/metrics/query_range");
 export const instant = evaluate("/api/metrics/query");

@@ -5,6 +5,7 @@ import { during, type Json, type Params, type Route, request } from "../api/http
 import { isSignedIn } from "../api/login";
 import { facets } from "../api/summaries";
 import type { Facets } from "../api/types";
+import { rangeEnding } from "../periods";
 import { attributeName, type Scope } from "../query/conditions";
 
 const KEPT_MILLIS = 20_000;
@@ -29,7 +30,7 @@ function keep<T>(question: unknown[], ask: () => Promise<T>): Promise<T> {
 /** A range that ends now has moved on since the view was loaded, and a search will move it. */
 export function present(): Range {
   const length = last();
-  return length ? { from: Date.now() - length, to: Date.now() } : range();
+  return length ? rangeEnding(Date.now(), length) : range();
 }
 
 const lookup = () => ({ ...during(present()), limit: NAMES_MAX });

@@ -12,10 +12,15 @@ import { type Interaction, Overlay } from "./Overlay";
 import "./charts.css";
 
 const SECONDS = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 10_800, 21_600, 43_200, 86_400];
+/** Counts have no shorter steps, so only the chart of a short range gets them, by a scan. Milliseconds. */
+const COUNTED_STEP_MIN = 15_000;
+const COUNTED_LENGTH_MIN = 15 * 60_000;
 
 /** The shortest round step, in milliseconds, that divides the range into no more than `steps`. */
 export function stepFor(range: Range, steps: number): number {
-  return (SECONDS.find((seconds) => seconds * 1000 * steps >= range.to - range.from) ?? 7 * 86_400) * 1000;
+  const length = range.to - range.from;
+  const step = SECONDS.find((seconds) => seconds * 1000 * steps >= length) ?? 7 * 86_400;
+  return Math.max(step * 1000, length >= COUNTED_LENGTH_MIN ? COUNTED_STEP_MIN : 0);
 }
 
 /** A line in a colour of the stylesheet. A value without neighbours has no line, so it is a dot. */

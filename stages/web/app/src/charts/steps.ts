@@ -26,9 +26,9 @@ export interface Counted {
   firstWholeStep?: number;
 }
 
-/** The part of a range whose spans have arrived by now. */
-export function arrivedPart({ from, to }: Range): Range {
-  return { from, to: Math.min(to, Date.now() - EXPORT_DELAY) };
+/** The part of a range whose spans had arrived when they were counted. */
+export function arrivedPart({ from, to }: Range, countedAt: number): Range {
+  return { from, to: Math.min(to, countedAt - EXPORT_DELAY) };
 }
 
 export interface StepParams {
@@ -48,7 +48,7 @@ function timeOfClock(clock: number): number {
 }
 
 /** The steps of a metrics query that touch its range. The server counts them whole, also beyond that range. */
-export function stepsOfQuery({ from, to }: Range, stepMs: number): Counted {
+export function stepsOfQuery({ from, to }: Range, stepMs: number, countedAt = Date.now()): Counted {
   const isLocal = stepMs % DAY === 0;
   const clockOf = (time: number): number => (isLocal ? wallClock(time).getTime() : time);
   const origin = stepMs % (7 * DAY) === 0 ? FIRST_MONDAY : 0;
@@ -58,7 +58,7 @@ export function stepsOfQuery({ from, to }: Range, stepMs: number): Counted {
   const points = Math.ceil((clockOf(to) - firstClock) / stepMs);
 
   const timeline = { startMs, endMs: to, stepMs, points, isLocal };
-  return { timeline, complete: arrivedPart({ from: startMs, to: timeOfStep(timeline, points).from }) };
+  return { timeline, complete: arrivedPart({ from: startMs, to: timeOfStep(timeline, points).from }, countedAt) };
 }
 
 /** The step of a sample of a metrics query, which has the time at which its step ends. */

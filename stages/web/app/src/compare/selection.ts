@@ -1,6 +1,6 @@
 // Which spans are compared with which. Owns: the choices that a query offers, their names in the URL, the default.
 
-import { conditionsOf, queryOf } from "../query/conditions";
+import { conditionsOf, HAS_FAILED, isFailure, queryOf } from "../query/conditions";
 import { durationLiteral, QUANTILE_ERROR } from "../query/slow";
 import { tokensOf } from "../query/tokens";
 
@@ -18,7 +18,6 @@ export const FAILED = "failed";
 export const SLOWEST = "slowest";
 
 const spelled = (condition: string): string[] => tokensOf(condition).map(({ text }) => text.replace(/^span:/, ""));
-const isFailed = (condition: string): boolean => spelled(condition).join(" ") === "status = error";
 
 /** "Failed", "Slowest 5 %", and each condition of the query. */
 export function selectionsOf(query: string): Selection[] {
@@ -26,10 +25,11 @@ export function selectionsOf(query: string): Selection[] {
   const without = (leaves: (condition: string) => boolean): string =>
     conditions.some(leaves) ? queryOf(conditions.filter((condition) => !leaves(condition))) : query;
   const own = (by: string): Selection => ({ by, label: by, population: without((it) => it === by), condition: by });
+  const failed = conditions.includes(HAS_FAILED) ? HAS_FAILED : "status = error";
   return [
-    { by: FAILED, label: "Failed", population: without(isFailed), condition: "status = error" },
+    { by: FAILED, label: "Failed", population: without(isFailure), condition: failed },
     { by: SLOWEST, label: "Slowest 5 %", population: query, condition: undefined },
-    ...conditions.filter((condition) => !isFailed(condition)).map(own),
+    ...conditions.filter((condition) => !isFailure(condition)).map(own),
   ];
 }
 
@@ -37,10 +37,10 @@ export function selectionsOf(query: string): Selection[] {
 export function selectionOf(query: string, by: string | undefined, otherwise = FAILED): Selection {
   const all = selectionsOf(query);
   const telling = conditionsOf(query)?.findLast((condition) =>
-    spelled(condition).some((word) => /^(status|duration|traceDuration|trace:duration)$/.test(word)),
+    spelled(condition).some((word) => /^(status|outcome|duration|traceDuration|trace:duration)$/.test(word)),
   );
   const named = (name: string | undefined): Selection | undefined => all.find((it) => it.by === name);
-  return named(by) ?? named(telling && isFailed(telling) ? FAILED : telling) ?? (named(otherwise) as Selection);
+  return named(by) ?? named(telling && isFailure(telling) ? FAILED : telling) ?? (named(otherwise) as Selection);
 }
 
 /** The condition for spans that take longer. It has three significant digits, so it is the one that people read. */

@@ -9,7 +9,7 @@ import { duration, percent } from "../format";
 import { hasTooFew, TOO_FEW } from "../health/evidence";
 import { createPacedRefinedLoad } from "../health/paced";
 import { errorShare, isFailing } from "../health/trouble";
-import { withCondition } from "../query/conditions";
+import { HAS_FAILED, withCondition } from "../query/conditions";
 import { createListLength } from "../shell/scrolling";
 import { EstimateNote } from "../ui/EstimateNote";
 import { Loaded, Partial } from "../ui/states";
@@ -45,7 +45,7 @@ function Row(props: { statement: Statement; found: Found; type: DependencyType }
           <a
             class="amount"
             classList={{ failing: isFailing(props.statement, props.found.estimate) }}
-            href={href("search", { q: withCondition(props.statement.query, "status = error") })}
+            href={href("search", { q: withCondition(props.statement.query, HAS_FAILED) })}
             title="Show the failed ones"
           >
             {errors()}

@@ -7,8 +7,8 @@ import { explainHref } from "../api/explain";
 import type { Timeline } from "../api/types";
 import { about, type Estimate } from "../estimate";
 import { duration, ESTIMATED, percent, rate } from "../format";
-import { withCondition } from "../query/conditions";
-import { QUANTILE_ERROR, slowerThan } from "../query/slow";
+import { HAS_FAILED, withCondition } from "../query/conditions";
+import { QUANTILE_ERROR, slowerThan, timedSpans } from "../query/slow";
 import { hasTooFew, supportedCurve, TOO_FEW, TOO_FEW_TITLE } from "./evidence";
 import { Minute } from "./parts";
 import { Sparkline } from "./Sparkline";
@@ -48,9 +48,14 @@ export function Figure(props: {
       ? {
           text: percent(errorShare(props.numbers)),
           which: "failed ones",
-          q: errors && withCondition(query, "status = error"),
+          q: errors && withCondition(query, HAS_FAILED),
         }
-      : { text: duration(p95), which: "slowest", q: slowerThan(query, p95 * (1 - QUANTILE_ERROR)), order: "slowest" };
+      : {
+          text: duration(p95),
+          which: props.numbers.untimed ? "slowest, without health checks and lasting connections" : "slowest",
+          q: slowerThan(timedSpans(props.numbers), p95 * (1 - QUANTILE_ERROR)),
+          order: "slowest",
+        };
   };
   const isTooFew = (): boolean =>
     props.of !== "rate" &&

@@ -128,7 +128,7 @@ export default function Home(): JSX.Element {
     <Show when={!isEmpty()}>
       <div class="halves">
         <ErrorGroups overview={overview.value()} />
-        <RequestKinds />
+        <RequestKinds overview={overview.value()} />
       </div>
     </Show>
   );

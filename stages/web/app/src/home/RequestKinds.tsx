@@ -4,13 +4,13 @@ import { Index, type JSX, Show } from "solid-js";
 import { href } from "../address";
 import { breakdown } from "../api/changes";
 import { explain, explainHref } from "../api/explain";
-import type { BreakdownRow, Explanation } from "../api/types";
+import type { BreakdownRow, Explanation, Overview } from "../api/types";
 import { serviceColor } from "../colors";
 import { type Estimate, gapsOf } from "../estimate";
 import { duration, ESTIMATED, percent, shortName } from "../format";
 import { Figure } from "../health/HealthTable";
 import { createPacedLoad, createPacedRefinedLoad } from "../health/paced";
-import { rootsNamed } from "../query/conditions";
+import { quote, rootsOf } from "../query/conditions";
 import { createListLength } from "../shell/scrolling";
 import { EstimateNote } from "../ui/EstimateNote";
 import { Dot } from "../ui/parts";
@@ -19,14 +19,16 @@ import { type Spent, spentBy } from "./spent";
 
 const ROOTS = "{ nestedSetParent < 0 }";
 /** Pools ping their databases and consumers poll their queues, each in a trace of its own. Those are no requests. */
-const FIRST_REQUESTS = `{ ${[
-  "nestedSetParent < 0",
-  ...["span.db.system.name", "span.db.system"].map((key) => `${key} = nil`),
-  ...["span.messaging.operation.type", "span.messaging.operation"].map(
-    (key) => `(${key} = nil || ${key} != "receive")`,
-  ),
-].join(" && ")} }`;
+const FIRST_REQUESTS = '{ nestedSetParent < 0 && (span:request || span:call = "remote") && !span:connection }';
 const [FIRST, ROWS_MAX] = [8, 50];
+
+/** A table of totals has no trends, so a row gets those of its service that name its operation. */
+function withTrends(row: BreakdownRow, overview: Overview | undefined): BreakdownRow {
+  const [service, operation] = row.values;
+  const condition = `span:operation = ${quote(operation ?? "")}`;
+  const trends = overview?.services.find(({ name }) => name === service)?.trends ?? [];
+  return { ...row, trends: trends.filter((trend) => trend.explain.q?.includes(condition)) };
+}
 
 function Shares(props: { spent: Spent }): JSX.Element {
   return (
@@ -51,7 +53,7 @@ function Shares(props: { spent: Spent }): JSX.Element {
 
 function Kind(props: { row: BreakdownRow; tree: Explanation["tree"]; estimate: Estimate | undefined }): JSX.Element {
   const [service, operation] = [(): string => props.row.values[0] ?? "", (): string => props.row.values[1] ?? ""];
-  const query = (): string => (service() && operation() ? rootsNamed(service(), operation()) : props.row.query);
+  const query = (): string => (service() && operation() ? rootsOf(service(), operation()) : props.row.query);
   // A sample may lack the slowest request.
   const slowest = (): string => `${props.estimate ? "≥ " : ""}${duration(props.row.max)}`;
   return (
@@ -78,11 +80,11 @@ function Kind(props: { row: BreakdownRow; tree: Explanation["tree"]; estimate: E
   );
 }
 
-export function RequestKinds(): JSX.Element {
+export function RequestKinds(props: { overview: Overview | undefined }): JSX.Element {
   const [limit, setLimit] = createListLength("requests", FIRST);
   const kinds = createPacedRefinedLoad(
     "counts",
-    () => ({ q: FIRST_REQUESTS, by: ["service", "operation"], limit: limit() }),
+    () => ({ q: FIRST_REQUESTS, by: ["service", "operation"], limit: limit(), totals: true }),
     breakdown,
   );
   const mean = createPacedLoad("traces", () => ({ q: ROOTS }), explain);
@@ -118,7 +120,13 @@ export function RequestKinds(): JSX.Element {
                 </thead>
                 <tbody>
                   <Index each={kinds().rows}>
-                    {(row) => <Kind row={row()} tree={mean.value()?.tree ?? []} estimate={kinds().estimate} />}
+                    {(row) => (
+                      <Kind
+                        row={withTrends(row(), props.overview)}
+                        tree={mean.value()?.tree ?? []}
+                        estimate={kinds().estimate}
+                      />
+                    )}
                   </Index>
                 </tbody>
               </table>

@@ -7,6 +7,7 @@ import { challenge } from "../api/http";
 import { account } from "../api/login";
 import type { Change, Incidents } from "../api/types";
 import { FILE_PATH } from "../file/Drop";
+import { rangeEnding } from "../periods";
 
 /** The view has its own questions first. A hidden tab goes on asking, since its title is all that shows. */
 const FIRST_AFTER_MS = 3000;
@@ -34,9 +35,8 @@ export function watchIncidents(): void {
     // An expired login would send the tab to the provider, after which the file is uploaded and drawn again.
     if (account() && path() === FILE_PATH) return;
 
-    const to = Date.now();
     // The view reports a server that fails. The title then keeps what is known.
-    incidents({ from: to - TODAY_MS, to }, {}, signal).then(setToday, () => undefined);
+    incidents(rangeEnding(Date.now(), TODAY_MS), {}, signal).then(setToday, () => undefined);
   };
 
   const begin = (): void => {

@@ -12,14 +12,28 @@ const PASSING = /^(select|by|coalesce)$/;
 /** Operators between filters that return spans of their right side only. */
 const RIGHT_SIDE = /^!?(>>?|<<?|~)$/;
 
+/** The spans that summaries count as errors. Unlike `status = error`, it has the failures that a status omits. */
+export const HAS_FAILED = 'span:outcome = "failed"';
+
 /** A string as a literal. */
 export function quote(text: string): string {
   return JSON.stringify(text.replace(/\p{Surrogate}/gu, "\ufffd"));
 }
 
 /** The query for the root spans of an operation. */
+export function rootsOf(service: string, operation: string): string {
+  return `{ nestedSetParent < 0 && resource.service.name = ${quote(service)} && span:operation = ${quote(operation)} }`;
+}
+
+/** The same by the name of the spans. */
 export function rootsNamed(service: string, name: string): string {
   return `{ nestedSetParent < 0 && resource.service.name = ${quote(service)} && name = ${quote(name)} }`;
+}
+
+/** Whether a condition selects the failed spans. */
+export function isFailure(condition: string): boolean {
+  const words = tokensOf(condition).map(({ text }) => text);
+  return ["status = error", "span:status = error", HAS_FAILED].includes(words.join(" "));
 }
 
 /** A string as a regular expression. */

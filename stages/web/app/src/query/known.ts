@@ -8,7 +8,9 @@ const list = (words: string): string[] => words.trim().split(/\s+/);
 export const INTRINSICS = list(`name status duration kind statusMessage rootServiceName rootName traceDuration
   span:selfTime span:criticalTime
   event:name event:timeSinceStart span:id span:parentID span:childCount trace:id link:traceID link:spanID
-  instrumentation:name instrumentation:version nestedSetParent nestedSetLeft nestedSetRight span:startTime span:endTime`);
+  instrumentation:name instrumentation:version nestedSetParent nestedSetLeft nestedSetRight span:startTime span:endTime
+  span:request span:operation span:outcome span:origin span:healed span:healthCheck span:connection
+  span:call span:peer span:peerSystem span:callee span:calleeNamespace`);
 export const ALL_INTRINSICS = INTRINSICS.concat(
   list(`span:name span:status span:duration span:kind span:statusMessage
     trace:rootService trace:rootName trace:duration`),

@@ -25,6 +25,11 @@ function literal(nanos: number): string {
   return durationLiteral(Math.floor(nanos / step) * step);
 }
 
+/** The spans that give a row its durations. */
+export function timedSpans({ query, untimed }: { query: string; untimed?: number }): string {
+  return untimed ? withCondition(query, "!span:healthCheck && !span:connection") : query;
+}
+
 /** Those spans of a query that took at least this long; all if that is not known. */
 export function slowerThan(query: string, nanos: number | null | undefined): string {
   return nanos ? withCondition(query, `duration >= ${literal(nanos)}`) : query;

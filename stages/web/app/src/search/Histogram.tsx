@@ -61,10 +61,11 @@ async function fetchBars(
   sample: boolean,
   signal: AbortSignal,
 ): Promise<Bars> {
-  const steps = stepsOfQuery(range, stepMs);
+  const askedAt = Date.now();
   const q = withStage(query, "count_over_time() by (status)");
   const params = { q, ...stepping, exemplars: 1, hints: true, sample };
-  const { series, estimate, message, onlySampled } = await overTime(range, params, signal);
+  const { series, estimate, message, onlySampled, asOf } = await overTime(range, params, signal);
+  const steps = stepsOfQuery(range, stepMs, asOf ?? askedAt);
 
   const empty = (): Bar => ({ all: 0, failed: 0, low: 0, high: 0, isSupported: !estimate, hasFewFailed: false });
   const bars = Array.from({ length: steps.timeline.points }, empty);

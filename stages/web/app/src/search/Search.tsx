@@ -8,7 +8,7 @@ import type { Suggestion } from "../api/types";
 import { isExplained, unresolved } from "../box/check";
 import { Durations } from "../charts/Heatmap";
 import { count, counted } from "../format";
-import { conditionsOf, isMetrics, withStage } from "../query/conditions";
+import { conditionsOf, isFailure, isMetrics, withStage } from "../query/conditions";
 import { SERVICE } from "../query/known";
 import { suggestionsOf } from "../sentence";
 import { createNewest, Earlier } from "../ui/Earlier";
@@ -37,7 +37,7 @@ const isScatter = (): boolean => param("view") === "scatter";
 function withColumns(query: string): string {
   const conditions = conditionsOf(query);
   if (!conditions?.length) return query;
-  return withStage(query, `select(${SERVICE}${conditions.includes("status = error") ? ", statusMessage" : ""})`);
+  return withStage(query, `select(${SERVICE}${conditions.some(isFailure) ? ", statusMessage" : ""})`);
 }
 
 function Invalid(): JSX.Element {

@@ -48,9 +48,10 @@ export function createSeries(query: () => string): SeriesLoad {
     },
     async (question, sample, signal) => {
       const pass = { ...question, sample };
-      const steps = stepsOfQuery(question.range, question.stepMs);
+      const askedAt = Date.now();
       const answer = await watch(pass, overTime(question.range, paramsOf(pass), signal), signal);
 
+      const steps = stepsOfQuery(question.range, question.stepMs, answer.asOf ?? askedAt);
       const answered = { ...question, ...steps, ...answer };
       return { ...answered, firstWholeStep: await firstWholeStepOf(totalsByStep(answered), steps.timeline, signal) };
     },

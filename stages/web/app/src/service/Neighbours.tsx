@@ -97,7 +97,7 @@ export function Neighbours(props: {
   namespace?: string;
   overview: Overview | undefined;
 }): JSX.Element {
-  const calls = createPacedRefinedLoad("traces", () => ({}), serviceMap);
+  const calls = createPacedRefinedLoad("traces", () => ({ service: props.service }), serviceMap);
   const load = withDetails(calls, () => props.overview, props.service);
   /** The names of its nodes. It has several if it has namesakes, and no namespace is chosen. */
   const names = (): string[] => {

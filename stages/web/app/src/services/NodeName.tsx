@@ -44,7 +44,7 @@ export function NodeName(props: { name: string; node: Named | undefined }): JSX.
           <i class="dot hollow" />
           <bdi>{node().system ?? node().host}</bdi>{" "}
           <bdi class="soft" title={node().host}>
-            {node().system && node().host ? `at ${node().host}` : node().type}
+            {node().system && node().host && node().host !== node().system ? `at ${node().host}` : node().type}
           </bdi>
         </>
       )}

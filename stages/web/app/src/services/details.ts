@@ -7,6 +7,7 @@ import type { Overview, ServiceMap } from "../api/types";
 import { attribute } from "../api/values";
 import { gapsOf } from "../estimate";
 import { createLoad, type RefinedLoad } from "../load";
+import { lastMinutesOf, rangeEnding } from "../periods";
 import { SERVICE } from "../query/known";
 import { annotated, type Edge, type Graph, REPEATED } from "./calls";
 
@@ -20,25 +21,30 @@ const SILENCES_MAX = 3;
 const DESTINATIONS = ["span.messaging.destination.name", "span.messaging.destination"];
 const MESSAGES = `{ kind = producer || kind = consumer } | count_over_time() by (${SERVICE}, kind, ${DESTINATIONS})`;
 
-const endOf = ({ from, to }: Range, length: number): Range => ({ from: Math.max(from, to - length), to });
 const keyOf = ({ from, to }: Edge): string => JSON.stringify([from, to]);
 
-async function edgesOf(time: Range, signal: AbortSignal): Promise<Map<string, Edge>> {
-  return new Map(annotated(await serviceMap(time, {}, signal)).edges.map((edge) => [keyOf(edge), edge]));
+async function edgesOf(time: Range, service: string | undefined, signal: AbortSignal): Promise<Map<string, Edge>> {
+  return new Map(annotated(await serviceMap(time, { service }, signal)).edges.map((edge) => [keyOf(edge), edge]));
 }
 
 /** The end of the baseline of the worst change, and the end of the change. */
 function aroundChange(overview: Overview | undefined): Range[] {
   const times = overview?.changes.find(({ kind, untilMs }) => !untilMs && kind !== "silent")?.explain;
   const slice = (start?: string, end?: string): Range =>
-    endOf({ from: Number(start) * 1000, to: Number(end) * 1000 }, SLICE);
+    lastMinutesOf({ from: Number(start) * 1000, to: Number(end) * 1000 }, SLICE);
   return times ? [slice(times.baselineStart, times.baselineEnd), slice(times.start, times.end)] : [];
 }
 
 /** The last times of services that have no spans in the range. */
 function beforeSilences(overview: Overview | undefined): Range[] {
   const ends = overview?.services.flatMap(({ requests, lastSeenMs }) => (lastSeenMs && !requests ? [lastSeenMs] : []));
-  return [...new Set(ends)].slice(0, SILENCES_MAX).map((to) => ({ from: to - LAST_SEEN_STEP - SLICE, to }));
+  const minutes = ends?.map((end) => Math.ceil(end / MINUTE) * MINUTE);
+  return [...new Set(minutes)].slice(0, SILENCES_MAX).map((to) => ({ from: to - LAST_SEEN_STEP - SLICE, to }));
+}
+
+/** The time whose messages name the queues. It has the newest ones, and begins at a whole minute. */
+function endOf({ from, to }: Range): Range {
+  return { from: Math.max(from, rangeEnding(to, 3 * SLICE).from), to };
 }
 
 /** Returns a function for the queues of an edge: those that both ends name, or the only end that names any. */
@@ -65,14 +71,12 @@ export function withDetails(
   overview: () => Overview | undefined,
   service?: string,
 ): RefinedLoad<Graph> {
-  const edgesAt = (times: Range[], signal: AbortSignal) => Promise.all(times.map((time) => edgesOf(time, signal)));
+  const edgesAt = (times: Range[], signal: AbortSignal) =>
+    Promise.all(times.map((time) => edgesOf(time, service, signal)));
   const sides = createLoad(() => aroundChange(overview()), edgesAt);
   const former = createLoad(() => beforeSilences(overview()), edgesAt);
   const isShownQueue = ({ from, to, queued }: Edge): boolean => !!queued && [undefined, from, to].includes(service);
-  const queues = createLoad(
-    () => (calls.value()?.edges.some(isShownQueue) ? endOf(range(), 3 * SLICE) : undefined),
-    queuesOf,
-  );
+  const queues = createLoad(() => (calls.value()?.edges.some(isShownQueue) ? endOf(range()) : undefined), queuesOf);
   const detailed = (edge: Edge): Edge => {
     const [before, now] = (sides.value() ?? []).map((edges) => edges.get(keyOf(edge))?.perRequest);
     const isBusy = Number(sides.value()?.[1]?.get(keyOf(edge))?.requests) >= CALLS_MIN;

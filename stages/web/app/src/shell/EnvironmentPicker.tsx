@@ -2,13 +2,14 @@
 
 import { For, type JSX, Show } from "solid-js";
 import { go, hrefWith, last, param, range } from "../address";
+import { MAX_AGE } from "../api/freshness";
 import { during, getJson } from "../api/http";
 import { withoutEnvironment } from "../environment";
 import { createLoad } from "../load";
 
 /** The header has no error boundary, so an answer of an unexpected shape must fail here, while it is loaded. */
 async function environmentNames(signal: AbortSignal): Promise<string[]> {
-  const answer = await getJson("/api/metrics/environments", during(range()), signal);
+  const answer = await getJson("/api/metrics/environments", { ...during(range()), maxAge: MAX_AGE }, signal);
   return answer.environments.map(({ name }) => name);
 }
 

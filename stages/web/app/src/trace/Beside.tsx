@@ -31,7 +31,7 @@ async function othersOf(trace: Trace, signal: AbortSignal): Promise<(FoundTrace 
     const { traces } = await search({ q, range, order: "newest", limit }, signal);
     return traces.filter(({ traceID }) => traceID.padStart(32, "0") !== trace.traceId);
   };
-  const succeeded = withCondition(all, "status != error");
+  const succeeded = withCondition(all, 'span:outcome != "failed"');
   const { series } = await instant(range, { q: withStage(succeeded, "quantile_over_time(duration, 0.5)") }, signal);
   const [least, most] = [-2, 2].map((errors) =>
     durationLiteral(Number(series[0]?.value ?? 0) * 1e9 * (1 + errors * QUANTILE_ERROR)),

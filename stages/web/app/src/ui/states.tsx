@@ -45,7 +45,7 @@ export function Extrapolated(props: { when: boolean | undefined }): JSX.Element 
 /** What went wrong, and what to do next. */
 export function Failure(props: { error: Error; retry: () => void; isRetrying?: boolean }): JSX.Element {
   const status = (): number => (props.error instanceof ApiError ? props.error.status : 500);
-  const shorter = (): number | undefined => SHORTER.find((length) => length < range().to - range().from);
+  const shorter = (): number | undefined => SHORTER.find((length) => length < (last() ?? range().to - range().from));
   const isTooMuch = (): boolean => isTimeout(props.error) || isTooLarge(props.error);
   const shorten = (length: number): void => setRange(last() ? length : { from: range().to - length, to: range().to });
   return (

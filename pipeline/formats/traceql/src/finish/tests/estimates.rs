@@ -251,6 +251,7 @@ fn failed_and_slow_spans_that_a_sample_has_completely_have_no_margin() {
 
     for incomplete in [
         "duration > 1s",
+        "span:origin && resource.service.name = `shop`",
         "traceDuration > 2s",
         "parent.duration > 2s",
         "status = error && resource.service.name = `mail`",
@@ -278,6 +279,9 @@ fn a_margin_allows_for_those_spans_of_a_large_trace_that_may_match_unless_that_r
     let filters = ["", "status = error", "kind = server", "nestedSetParent < 0", "duration > 1s"];
     assert_eq!(filters.map(|filter| allowance(filter, false)), [70_000.0, 700.0, 70.0, 7.0, 7.0]);
     assert_eq!(filters.map(|filter| allowance(filter, true)), [70_000.0, 70_000.0, 70_000.0, 7.0, 70_000.0]);
+
+    let roles = ["span:origin", "span:outcome = `failed`", "span:request", "!span:request"];
+    assert_eq!(roles.map(|filter| allowance(filter, false)), [700.0, 700.0, 77.0, 70_000.0]);
 }
 
 #[test]

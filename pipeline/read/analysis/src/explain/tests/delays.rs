@@ -32,7 +32,7 @@ fn a_database_is_the_culprit_only_if_all_its_statements_are_slower() {
     assert_eq!(all.summary, format!("checkout takes 300 ms longer, because {cause}"));
     assert_eq!(significant(&all), [FindingKind::Slower]);
     assert!(all.rest_ms.abs() < TOLERANCE);
-    assert!(all.findings[0].query.contains(r#"span.server.address = "pg""#), "{}", all.findings[0].query);
+    assert!(all.findings[0].query.contains(r#"span:peer = "pg""#), "{}", all.findings[0].query);
 
     assert!(
         answer([155, 5]).summary.ends_with("cart waits 150 ms more for the query SELECT … FROM items on pg")
@@ -157,4 +157,22 @@ fn values_that_fit_equally_are_named_and_one_that_services_share_comes_first() {
         format!("Only with k8s.pod.name = pay-1: {shares} The same holds for k8s.node.name = node-1.");
     assert_eq!(who(&[PAY]).summary, alone);
     assert_eq!(who(&[CART, PAY]).condition, r#"resource.k8s.node.name = "node-1""#);
+}
+
+#[test]
+fn neither_ids_in_names_nor_connections_hide_a_slowdown() {
+    let lasting = |start: u64, ms: u64| {
+        sample(start, |request, number| {
+            *request = step("web", &format!("GET /users/{}", start + number), SERVER, ms, vec![]);
+            if number % 50 == 1 {
+                request.ms = 300_000;
+                request.attribute = Some(attribute("http.response.status_code", 101));
+            }
+        })
+    };
+
+    let answer = explain(&[lasting(WINDOW_START, 130), lasting(BASELINE_START, 30)]);
+    assert_eq!(answer.window.mean_ms, 130.0);
+    assert_eq!(answer.findings[0].figure, "+100 ms");
+    assert!(answer.findings[0].query.contains(r#"span:operation = "GET /users/*""#), "{answer:?}");
 }

@@ -125,13 +125,49 @@ fn the_unanswered_calls_of_a_proxy_count_for_the_routes_that_they_were_for() {
 }
 
 #[test]
-fn a_callee_with_an_exception_but_no_status_gives_the_reason() {
-    check("pay", "100 % of the calls from web to pay charge fail with no rate", |request, _| {
+fn a_callee_with_an_exception_but_no_status_is_the_origin() {
+    check("pay", "100 % of pay charge fail with no rate", |request, _| {
         fail_payment(request, "");
         let attributes = vec![attribute("exception.message", "no rate")];
         request.receiver(PAY).event =
             Some(Event { name: "exception".into(), attributes, ..Event::default() });
     });
+}
+
+#[test]
+fn a_failure_passes_through_a_server_without_a_status() {
+    let window = sample(WINDOW_START, |request, _| {
+        fail_payment(request, "");
+        request.receiver(PAY).event = Some(Event { name: "exception".into(), ..Event::default() });
+        request
+            .receiver(PAY)
+            .calls
+            .push(Step { error: "reset", ..step("pay", "connect", CLIENT, 0, vec![]) });
+    });
+
+    let answer = explain(&[window, healthy_baseline()]);
+    let errors = answer.findings.iter().filter(|finding| finding.kind == FindingKind::Errors);
+    assert_eq!(errors.map(|finding| finding.detail.as_deref()).collect::<Vec<_>>(), [Some("reset")]);
+}
+
+#[test]
+fn a_call_without_a_reason_does_not_get_the_status_code_of_its_caller() {
+    check("pay", "100 % of the calls from web to pay charge fail, up from 0 %", |request, _| {
+        request.error = "HTTP 500";
+        request.calls[PAY] = Step { error: " ", ..client("charge", 12) };
+    });
+}
+
+#[test]
+fn a_call_that_cannot_connect_counts_for_the_service_at_its_address() {
+    let address = || Some(attribute("server.address", "10.0.0.7"));
+    let window = sample(WINDOW_START, |request, _| {
+        request.calls[PAY] = Step { error: "refused", attribute: address(), ..client("connect", 12) };
+    });
+
+    let answer =
+        explain(&[window, sample(BASELINE_START, |request, _| request.calls[PAY].attribute = address())]);
+    assert_eq!(answer.summary, "100 % of the calls from web to pay charge fail with refused");
 }
 
 #[test]

@@ -9,7 +9,7 @@ use super::tokens::{Token, TokenKind, bracketed, find, source, split, starts_wit
 use super::vocabulary::Vocabulary;
 use crate::pattern::escaped;
 use crate::suggestions::conditions::{ALWAYS, Condition, joined, parse_filter};
-use crate::suggestions::names::without_scope;
+use crate::suggestions::names::{similar, without_scope};
 use crate::suggestions::written::{Written, literal};
 
 const TRACE_ID_DIGITS: usize = 32;
@@ -103,6 +103,9 @@ impl Vocabulary {
         }
         if let Some(valid) = parse_filter(&source(tokens)).or_else(|| respelled_expression(tokens)) {
             return Some(valid);
+        }
+        if let Some(condition) = with_respelled_role(&source(tokens)) {
+            return Some(condition);
         }
         if let Some(name) = tested_for_existence(tokens) {
             return Some(self.attribute(&[*name])?.is_present());
@@ -287,6 +290,15 @@ fn respelled_expression(tokens: &[Token<'_>]) -> Option<FieldExpr> {
 
     // The value of a simple condition may still need to be read as people write it.
     parse_filter(&respelled.collect::<String>()).filter(|expr| Condition::of(expr).is_none())
+}
+
+/// A condition that begins with a misspelt part of the role, such as `span:requests`.
+fn with_respelled_role(text: &str) -> Option<FieldExpr> {
+    let text = text.trim_start().strip_prefix("span:")?;
+    let (name, rest) = text.split_at(text.find(|char: char| !char.is_alphabetic()).unwrap_or(text.len()));
+
+    let name = similar(name, &Intrinsic::ROLES.map(|field| field.name().trim_start_matches("span:")))?;
+    parse_filter(&format!("span:{name}{rest}"))
 }
 
 /// Lucene's minus keeps the spans that lack the attribute, which TraceQL's `!` alone would lose.

@@ -1,4 +1,4 @@
-//! The ledger and the digests of one partition with a month of spans. No file of them exists.
+//! The ledger, the digests and the counts of one partition with a month of spans. No file of them exists.
 
 use std::sync::Arc;
 
@@ -7,16 +7,19 @@ use object_store::ObjectStore;
 use object_store::memory::InMemory;
 use prost::Message;
 use serde_json::json;
-use vivace_digest::calls::Page;
+use vivace_counts::{CountsFolder, Coverage, DayFiles, Tail, UsableFile, Windows};
 use vivace_digest::samples::{Header, TIERS, Tier, TierFile};
 use vivace_digest::{Catalog, DigestFolder, DigestMeta, SectionKind};
+use vivace_job::FollowUp;
 use vivace_ledger::{BlockMeta, Entry, EntryBody, PartitionState};
 use vivace_model::reach::ReachRule;
 use vivace_model::time_units::{HOUR, MINUTE};
 use vivace_model::{BlockId, Offset, OffsetRange, Partition, TenantId, UnixNanos};
 
-use crate::plan::{Inventory, Planner, SearchQuery, examples};
-use crate::view::PlannedPartition;
+use crate::plan::{
+    CountsPlanner, CountsRead, Inventory, Plan, Planner, Reason, Remainder, SearchQuery, Work, examples,
+};
+use crate::view::{PlannedPartition, TenantCounts};
 use crate::{Caller, Config};
 
 pub(super) const DAY: u64 = 24 * HOUR;
@@ -30,32 +33,26 @@ const BLOCKS_PER_DAY: u64 = 4;
 const SPANS_PER_MINUTE: u64 = 120_000;
 const SPAN_BYTES: u64 = 45;
 
-/// Each day has a digest of its blocks, and one of its calls. The block of the last minute has none.
+/// Each day has a digest of its blocks, and a count file. The block of the last minute has neither.
 pub(super) struct Month {
     pub(super) config: Config,
+    pub(super) counts: TenantCounts,
     partition: PlannedPartition,
     rule: ReachRule,
 }
 
-/// The fields of a header of calls that the planner reads.
-#[derive(Message)]
-struct CallsHeader {
-    #[prost(uint32, tag = "1")]
-    day: u32,
-    #[prost(message, repeated, tag = "2")]
-    hours: Vec<HourHeader>,
+/// A query whose jobs of counts have answered.
+pub(super) struct AfterCounts<'a> {
+    /// These jobs.
+    pub(super) first_plan: Plan,
+    counts: Result<Remainder, Reason>,
+    without_counts: Planner<'a>,
 }
 
-#[derive(Message)]
-struct HourHeader {
-    #[prost(uint32, tag = "1")]
-    hour: u32,
-    #[prost(uint32, repeated, tag = "2")]
-    sources: Vec<u32>,
-    #[prost(uint32, tag = "5")]
-    minutes: u32,
-    #[prost(uint64, repeated, tag = "6")]
-    pages: Vec<u64>,
+impl AfterCounts<'_> {
+    pub(super) const fn planner(&self) -> Planner<'_> {
+        Planner { counts: self.counts.as_ref(), ..self.without_counts }
+    }
 }
 
 pub(super) fn caller() -> Caller {
@@ -64,18 +61,6 @@ pub(super) fn caller() -> Caller {
 
 impl Month {
     pub(super) fn new() -> Self {
-        Self::with_digests(|number, day| vec![digest(number, day, &SectionKind::OF_BLOCKS, &[])])
-    }
-
-    /// Each day has a digest of 0.4, and half of its blocks also have a new one.
-    pub(super) fn during_upgrade() -> Self {
-        Self::with_digests(|number, day| {
-            let earlier = digest(number, day, &[SectionKind::Names, SectionKind::RollupsV1], &[]);
-            vec![earlier, digest(number + 2 * DAYS, &day[..day.len() / 2], &SectionKind::OF_BLOCKS, &[])]
-        })
-    }
-
-    fn with_digests(digests_of_day: impl Fn(u64, &[BlockMeta]) -> Vec<Arc<DigestMeta>>) -> Self {
         let first = NOW.0 - DAYS * DAY;
         let block_time = DAY / BLOCKS_PER_DAY;
 
@@ -87,19 +72,27 @@ impl Month {
 
         let mut catalog = Catalog::default();
         for (number, day) in (0..).zip(blocks.chunks(BLOCKS_PER_DAY as usize)) {
-            catalog.digests.extend(digests_of_day(2 * number, day));
-            catalog.digests.push(digest(2 * number + 1, day, &[SectionKind::Calls], &calls_header(day)));
+            catalog.digests.push(digest(number, day));
         }
         blocks.push(block(DAYS * BLOCKS_PER_DAY, NOW.0 - MINUTE, NOW.0));
 
         let tenant = TenantId::default();
         let store: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
+        let counts = TenantCounts {
+            tenant: tenant.clone(),
+            folder: CountsFolder::new(&store, TOPIC, &tenant),
+            catalog: Arc::default(),
+            coverage: Arc::new(coverage_of(&blocks)),
+            tail: None,
+            recent_sharding: None,
+        };
+
         let folder = DigestFolder::new(&store, TOPIC, Partition(0), &tenant);
         let partition = PlannedPartition::new(state_of(blocks)).with_catalog(tenant, folder, catalog);
 
         let config = Config::default();
         let rule = ReachRule::new(config.trace_slack, config.trace_slack_without_root, NOW);
-        Self { config, partition, rule }
+        Self { config, counts, partition, rule }
     }
 
     pub(super) fn inventory(&self, query: &SearchQuery) -> Inventory {
@@ -108,12 +101,38 @@ impl Month {
         inventory
     }
 
+    /// Plans the jobs of counts, and lets `querier` answer them.
+    pub(super) fn after_counts<'a>(
+        &'a self,
+        query: &'a SearchQuery,
+        querier: impl Fn(&CountsRead) -> FollowUp,
+    ) -> AfterCounts<'a> {
+        let partitions = std::slice::from_ref(&self.partition);
+        let planner =
+            CountsPlanner { query, tenants: query.caller.tenants(), partitions, config: &self.config };
+        let all_counts = Vec::from_iter(query.tries_counts().then(|| self.counts.clone()));
+
+        let (first_plan, counts) = match planner.plan(&all_counts) {
+            Ok((plan, mut remainder)) => {
+                for work in &plan.jobs {
+                    let Work::Counts(read) = work else { panic!("{work:?}") };
+                    planner.follow(&mut remainder, read, querier(read)).unwrap();
+                }
+                (plan, remainder.failure().map_or(Ok(remainder), Err))
+            }
+            Err(reason) => (Plan::default(), Err(reason)),
+        };
+        AfterCounts { first_plan, counts, without_counts: self.planner(query) }
+    }
+
+    /// Plans as if nothing were counted.
     pub(super) fn planner<'a>(&'a self, query: &'a SearchQuery) -> Planner<'a> {
         Planner {
             query,
             shard: 0,
             tenants: query.caller.tenants(),
             partition: &self.partition,
+            counts: Err(&Reason::NoDigest),
             config: &self.config,
             rule: &self.rule,
             may_split: true,
@@ -142,13 +161,13 @@ fn block(number: u64, start: u64, end: u64) -> BlockMeta {
     }
 }
 
-fn digest(number: u64, blocks: &[BlockMeta], kinds: &[SectionKind], header: &[u8]) -> Arc<DigestMeta> {
+fn digest(number: u64, blocks: &[BlockMeta]) -> Arc<DigestMeta> {
     let section = |kind: &SectionKind| {
-        let header = if *kind == SectionKind::Samples { &samples_header(blocks) } else { header };
+        let header = if *kind == SectionKind::Samples { samples_header(blocks) } else { Vec::new() };
         json!({"range": {"start": 0, "end": 100}, "header": BASE64_STANDARD.encode(header)})
     };
     let sections: serde_json::Map<_, _> =
-        kinds.iter().map(|kind| (kind.format().into(), section(kind))).collect();
+        SectionKind::OF_BLOCKS.iter().map(|kind| (kind.format().into(), section(kind))).collect();
     let blocks: Vec<_> = blocks.iter().map(|block| block.id).collect();
 
     let meta = json!({"id": id(number), "blocks": blocks, "bytes": 100, "checksum": 0, "sections": sections});
@@ -165,17 +184,22 @@ fn samples_header(blocks: &[BlockMeta]) -> Vec<u8> {
     Header { rows, tiers: TIERS.map(tier).into(), ..Header::default() }.encode_to_vec()
 }
 
-/// All hours of a day are counted, but for the last one before now.
-fn calls_header(blocks: &[BlockMeta]) -> Vec<u8> {
-    let day_start = blocks[0].start_min.0;
-    let hours = (0..24_u32).filter(|hour| day_start + u64::from(hour + 1) * HOUR < NOW.0);
-    let sources: Vec<_> = (0..blocks.len() as u32).collect();
+/// All spans before the newest block are counted, and the partition is not idle.
+fn coverage_of(blocks: &[BlockMeta]) -> Coverage {
+    let [.., previous, newest] = blocks else { panic!("a month has many blocks") };
+    let tail = Tail {
+        watermark: newest.start_min,
+        counted: vec![Arc::new(previous.clone())],
+        uncounted: vec![Arc::new(newest.clone())],
+    };
+    let mut coverage = Coverage { tails: [(Partition(0), tail)].into(), ..Coverage::default() };
 
-    // Each hour has all pages but that of open traces.
-    let pages = [0, 10].repeat(Page::Open as usize);
-    let hours =
-        hours.map(|hour| HourHeader { hour, sources: sources.clone(), minutes: 60, pages: pages.clone() });
-    CallsHeader { day: (day_start / DAY) as u32, hours: hours.collect() }.encode_to_vec()
+    for day in NOW.0 / DAY - DAYS..NOW.0 / DAY {
+        let valid = Windows::of_day(day as u32);
+        let file = UsableFile { id: id(day), meta: Arc::default(), valid, invalid: Windows::default() };
+        coverage.days.insert(day as u32, DayFiles { files: vec![file], summarized: Vec::new() });
+    }
+    coverage
 }
 
 fn state_of(blocks: Vec<BlockMeta>) -> PartitionState {

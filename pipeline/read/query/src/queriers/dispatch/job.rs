@@ -5,6 +5,7 @@ use futures::TryStreamExt;
 use prost::Message;
 use tonic::{Request, Status};
 use vivace_job::{FollowUp, FullTraceScan, Job, Outcome, Task, TraceSeeds};
+use vivace_model::time_units::DAY;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::trace_job::Source;
 use vivace_proto::internal::{
@@ -143,6 +144,8 @@ pub(crate) struct SearchJobAnswer {
     pub(crate) metrics: SearchJobMetrics,
     /// Memory of the parts.
     pub(crate) permit: MemoryPermit,
+    /// It is the answer of an older querier to the nearest search without role fields.
+    pub(crate) is_plain: bool,
 }
 
 impl SearchJobAnswer {
@@ -174,7 +177,8 @@ impl SearchJobAnswer {
 
     /// Adds the answer for other blocks, or for another time.
     pub(crate) fn merge(&mut self, other: Self) {
-        let Self { outcome, metrics, permit } = other;
+        let Self { outcome, metrics, permit, is_plain } = other;
+        self.is_plain |= is_plain;
         self.outcome.results.extend(outcome.results);
         self.permit.merge(permit);
 
@@ -222,7 +226,11 @@ impl Dispatchable for Job {
                 Some(partition? ^ !window.last)
             }
             _ if partition.is_some() => partition,
-            Task::Rollups(section) => Some(xxh3_64(section.path.as_bytes())),
+            // A day stays with its querier while its files are merged.
+            Task::Counts(counts) => {
+                Some(xxh3_64(self.search.tenant.as_bytes()) ^ (counts.times.first()?.start / DAY))
+            }
+            Task::Tail(tail) => Some(tail.partitions.first()?.recent?.partition.into()),
             Task::Samples(scan) => {
                 scan.samples.sections.first().map(|section| xxh3_64(section.path.as_bytes()))
             }
@@ -268,7 +276,7 @@ impl Dispatchable for Job {
             // Only the last part has metrics.
             if let Some(metrics) = part.metrics {
                 let outcome = Outcome::of_parts(&self.task, parts);
-                return Ok(SearchJobAnswer { outcome, metrics, permit });
+                return Ok(SearchJobAnswer { outcome, metrics, permit, is_plain: false });
             }
         }
 

@@ -109,6 +109,18 @@ async fn a_failed_job_is_retried_elsewhere_without_its_partial_answer() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_single_newer_querier_is_found_among_many_older_ones() {
+    let unknown = Failure::Code(Code::Unimplemented);
+    let older = [(); 20].map(|()| Flaky::new(usize::MAX, unknown));
+    let newer = Flaky::new(0, unknown);
+    let dispatcher = dispatcher(&Vec::from_iter(older.iter().chain([&newer])));
+
+    for _ in 0..10 {
+        assert_eq!(run(&dispatcher).await.unwrap(), ["one", "two"]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_only_querier_is_tried_again_a_few_times() {
     let flaky = Flaky::new(3, Failure::Code(Code::Unavailable));
     assert!(run(&dispatcher(&[&flaky])).await.is_ok());

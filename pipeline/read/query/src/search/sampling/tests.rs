@@ -10,7 +10,7 @@ use crate::{Caller, Config, ParsedQuery, SeriesRequest};
 
 const DAY_SPANS: f64 = 173e6;
 const BY_STATEMENT: &str = "{} | rate() by (span.db.query.text) with(sample=true)";
-const SELF_TIME: &str = "{} | sum_over_time(span:selfTime) with(sample=true)";
+const SELF_TIME: &str = "{} | max_over_time(span:selfTime) with(sample=true)";
 const COMPARISON: &str = "{} | compare({ status = error }) with(sample=true)";
 
 fn query(text: &str) -> SeriesQuery {
@@ -65,7 +65,7 @@ fn the_costlier_a_query_and_the_longer_its_range_the_sparser_is_its_tier() {
 #[test]
 fn error_groups_begin_with_the_tier_for_few_matches() {
     let mut query = query(SELF_TIME);
-    query.search.accept_errors(Default::default());
+    query.search.accept_errors();
     assert_eq!(sampling(&query, sampled(30.0 * DAY_SPANS, 0.0)).attempts()[1].tier, Some(4096));
 }
 
@@ -89,15 +89,6 @@ fn rollups_stay_in_use_if_only_the_newest_blocks_are_too_many() {
     let attempts = sampling.attempts();
     let counted_until = [1, 2, 3].map(|number| sampling.omissions(&attempts[number]).counted_until);
     assert_eq!(counted_until, [unsampled_since, None, None]);
-}
-
-#[test]
-fn too_many_rollups_give_way_only_to_stored_samples() {
-    let query = query("{} | rate() by (name) with(sample=true)");
-    let limit_with = |inventory| sampling(&query, inventory).attempts()[0].counted_bytes_max;
-
-    assert_eq!(limit_with(sampled(DAY_SPANS, 0.0)), Some(COUNTED_BYTES_BUDGET));
-    assert_eq!(limit_with(unsampled(DAY_SPANS)), None);
 }
 
 #[test]

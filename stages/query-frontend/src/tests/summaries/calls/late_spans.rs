@@ -1,6 +1,6 @@
-//! Spans that arrive after their hour was counted, or far from the rest of their trace.
+//! Spans that arrive after their time was counted, or far from the rest of their trace.
 
-use vivace_digest::calls::TraceKey;
+use vivace_memory::{Governor, Part, Shares};
 use vivace_query::{FAR_TRACES, UNJOINED_TRACE};
 
 use super::*;
@@ -10,20 +10,35 @@ fn late_parent() -> Vec<ResourceSpans> {
     vec![at(130, 100, "cron", span(1, 0, SERVER, vec![]))]
 }
 
-#[tokio::test]
-async fn a_late_parent_counts_from_recent_data() {
-    let pair = Pair::new().await;
-    for caller in &pair.0 {
-        caller.fixture.append(home(), &[TracesData { resource_spans: late_parent() }]).await;
-    }
-    assert_eq!(requests(&pair.compare().await.0, "cron", "mail"), Some(1));
+/// Checks that the map has the requests of late spans at once, and says that their calls may be missing.
+async fn assert_lagging(pair: &Pair) {
+    assert!(pair.0[1].roles_may_lag(MAP).await);
+    assert!(!pair.0[0].roles_may_lag(MAP).await);
+
+    let requests = "{ span:request } | count_over_time() by (resource.service.name)";
+    pair.same_answer(&format!("/api/metrics/query?q={}", encoded(requests))).await;
 }
 
 #[tokio::test]
-async fn a_late_parent_counts_from_a_block() {
+async fn a_late_parent_counts_from_recent_data() {
+    let pair = Pair::new().await;
+    assert!(!pair.0[1].roles_may_lag(MAP).await);
+
+    for caller in &pair.0 {
+        caller.fixture.append(home(), &[TracesData { resource_spans: late_parent() }]).await;
+    }
+    assert_lagging(&pair).await;
+}
+
+#[tokio::test]
+async fn a_late_parent_counts_from_a_block_and_gets_its_child_with_the_recount() {
     let pair = Pair::new().await;
     pair.add_block(late_parent()).await;
+    assert_lagging(&pair).await;
+
+    pair.count_calls().await;
     assert_eq!(requests(&pair.compare().await.0, "cron", "mail"), Some(1));
+    assert!(!pair.0[1].roles_may_lag(MAP).await);
 }
 
 #[tokio::test]
@@ -32,7 +47,7 @@ async fn a_wrong_clock_makes_no_other_hour_stale() {
     let of_1970 = Span { start_time_unix_nano: S, end_time_unix_nano: 2 * S, ..span(1, 0, SERVER, vec![]) };
     pair.add_block(vec![of_service("web", vec![of_1970]), at(800, 101, "web", span(1, 0, SERVER, vec![]))])
         .await;
-    assert_eq!(pair.compare().await.1, 0);
+    assert_eq!(pair.compare().await.1, 2, "only the uncounted block is read");
 }
 
 fn changed(mut spans: ResourceSpans, change: impl FnOnce(&mut Span)) -> ResourceSpans {
@@ -54,22 +69,24 @@ fn with_unset_times(minute: u64) -> Vec<ResourceSpans> {
 async fn unset_times_in_a_later_trace_make_no_hour_stale() {
     let pair = Pair::new().await;
     pair.add_block(with_unset_times(800)).await;
-    assert_eq!(pair.compare().await.1, 0);
+    assert_eq!(pair.compare().await.1, 3, "only the uncounted block is read");
 }
 
 #[tokio::test]
-async fn days_without_spans_get_no_digest() {
-    // It checks that only two days are written.
+async fn unset_times_in_a_counted_trace_cost_no_scan() {
     let pair = Pair::with(with_unset_times(10)).await;
     assert_eq!(pair.compare().await.1, 0);
 }
 
 #[tokio::test]
-async fn a_late_child_answers_a_long_call_at_once() {
+async fn a_late_child_answers_a_long_call() {
     let call = at(10, 102, "job", span(1, 0, CLIENT, vec![attribute("peer.service", "x")]));
     let pair = Pair::with(vec![changed(call, |it| it.end_time_unix_nano += 3 * HOUR)]).await;
     assert_eq!(requests(&pair.compare().await.0, "job", "x"), Some(1));
     pair.add_block(vec![at(130, 102, "worker", span(2, 1, SERVER, vec![]))]).await;
+    assert_lagging(&pair).await;
+
+    pair.count_calls().await;
     let map = pair.compare().await.0;
     assert_eq!(["x", "worker"].map(|to| requests(&map, "job", to)), [None, Some(1)]);
 }
@@ -80,77 +97,48 @@ fn open_traces() -> Vec<ResourceSpans> {
     vec![at(10, 9002, "job", message), at(70, 9003, "early", span(2, 1, SERVER, vec![]))]
 }
 
-/// The rest of [`open_traces`], nine and ten hours later.
+/// The rest of [`open_traces`]: a consumer ten hours after its producer, and a parent an hour before its child.
 fn continuations() -> Vec<ResourceSpans> {
     vec![
         at(610, 9002, "worker", span(2, 1, CONSUMER, vec![])),
-        at(610, 9003, "job", span(1, 0, SERVER, vec![])),
+        at(10, 9003, "job", span(1, 0, SERVER, vec![])),
     ]
 }
 
-/// Checks that the map has the [`continuations`], and returns how many spans were read for it.
-async fn assert_continued(pair: &Pair) -> u64 {
+#[tokio::test]
+async fn open_traces_that_went_on_are_counted_again() {
+    let pair = Pair::with(open_traces()).await;
+    pair.add_block(continuations()).await;
+    assert_lagging(&pair).await;
+
+    pair.count_calls().await;
     let (map, inspected) = pair.compare().await;
     assert_eq!(["kafka", "worker", "early"].map(|to| requests(&map, "job", to)), [None, Some(1), Some(1)]);
-    inspected
+    assert_eq!(inspected, 0);
+}
+
+/// Whether the answer from counts has this warning.
+async fn warns(pair: &Pair, path: &str, warning: &str) -> bool {
+    pair.0[1].get(path).await["message"].as_str().is_some_and(|message| message.contains(warning))
+}
+
+fn count_of(filter: &str) -> String {
+    format!("/api/metrics/query?q={}", encoded(&format!("{{ {filter} }} | count_over_time()")))
 }
 
 #[tokio::test]
-async fn open_traces_go_on_in_recent_data() {
-    let pair = Pair::with(open_traces()).await;
-    for caller in &pair.0 {
-        caller.fixture.append(home(), &[TracesData { resource_spans: continuations() }]).await;
-    }
-    assert_continued(&pair).await;
-}
+async fn a_time_with_too_many_missing_parents_to_look_up_warns_where_parents_matter() {
+    let orphans = (10_000..14_200).map(|trace| {
+        changed(at(70, trace, "log", span(2, 1, SERVER, vec![])), |span| {
+            span.end_time_unix_nano = span.start_time_unix_nano + S
+        })
+    });
+    let mut pair = Pair::with(orphans.collect()).await;
+    assert!(warns(&pair, MAP, FAR_TRACES).await);
+    assert!(!warns(&pair, &count_of("span:request"), FAR_TRACES).await);
 
-#[tokio::test]
-async fn open_traces_go_on_in_a_block() {
-    let pair = Pair::with(open_traces()).await;
-    pair.add_block(continuations()).await;
-    assert_continued(&pair).await;
-}
-
-#[tokio::test]
-async fn hours_whose_open_traces_went_on_are_counted_again() {
-    let pair = Pair::with(open_traces()).await;
-    pair.add_block(continuations()).await;
-    pair.count_calls(NOW).await;
-    assert_eq!(assert_continued(&pair).await, 0);
-}
-
-/// [`open_traces`], and so many others that the sample of their hour lacks the span without a parent.
-fn too_many_open_traces() -> Vec<ResourceSpans> {
-    let key = |trace: u64| TraceKey::of(&u128::from(trace + 1).to_be_bytes());
-    let others = (10_000..).filter(|trace| key(*trace) < key(9003)).take(4200);
-    others.map(|trace| at(70, trace, "log", span(2, 1, SERVER, vec![]))).chain(open_traces()).collect()
-}
-
-#[tokio::test]
-async fn an_hour_with_too_many_open_traces_is_counted_once_more() {
-    let pair = Pair::with(too_many_open_traces()).await;
-    let next_day = NOW.after(FAR_SLACK);
-    assert_eq!(pair.count_calls(next_day).await, 0, "nothing has arrived");
-
-    pair.add_block(continuations()).await;
-    pair.count_calls(NOW).await;
-    pair.count_calls(next_day).await;
-    assert_continued(&pair).await;
-    assert_eq!(pair.count_calls(next_day.after(FAR_SLACK)).await, 0);
-}
-
-#[tokio::test]
-async fn an_hour_with_too_many_open_traces_warns_until_it_is_counted_again() {
-    for is_checked in [false, true] {
-        let pair = Pair::with(too_many_open_traces()).await;
-        pair.add_block(continuations()).await;
-        if is_checked {
-            pair.count_calls(NOW).await;
-        }
-
-        let map = pair.0[1].get(MAP).await;
-        assert!(map["message"].as_str().unwrap().contains(FAR_TRACES), "{map}");
-    }
+    pair.set_range(75..660);
+    assert!(!warns(&pair, MAP, FAR_TRACES).await);
 }
 
 #[tokio::test]
@@ -163,8 +151,11 @@ async fn thousands_of_calls_that_outlast_their_period_cause_no_warning_and_get_t
 
     let far_span = at(300, 103, "feed", span(1, 0, SERVER, vec![]));
     pair.add_block(vec![far_span, at(23, 10_000, "worker", span(2, 1, SERVER, vec![]))]).await;
+    pair.count_calls().await;
+
     let (map, _) = pair.same_answer(&format!("{MAP}quiet=true&")).await;
-    assert_eq!(["x", "worker"].map(|to| requests(&map, "job", to)), [Some(5000), Some(1)]);
+    // The one answer shows whose address it is.
+    assert_eq!(["x", "worker"].map(|to| requests(&map, "job", to)), [None, Some(5000)]);
     assert_eq!(map.get("message"), None);
 }
 
@@ -173,7 +164,7 @@ async fn a_consumer_beyond_the_reach_of_its_producer_makes_no_edge_but_a_warning
     let message = span(1, 0, PRODUCER, vec![attribute("messaging.system", "jobs")]);
     let mut pair = Pair::with(vec![at(10, 9002, "job", message)]).await;
     pair.add_block(vec![at(10 + 25 * 60, 9002, "worker", span(2, 1, CONSUMER, vec![]))]).await;
-    pair.count_calls(NOW).await;
+    pair.count_calls().await;
     pair.set_range(0..26 * 60);
 
     let (map, _) = pair.same_answer(MAP).await;
@@ -234,7 +225,7 @@ async fn a_late_span_makes_a_counted_trace_the_slowest_of_its_service() {
         let pair = Pair::with(vec![at(10, 105, "job", span(1, 0, PRODUCER, vec![]))]).await;
         pair.add_block(vec![at(500, 105, "worker", span(2, 1, CONSUMER, vec![]))]).await;
         if is_counted {
-            pair.count_calls(NOW).await;
+            pair.count_calls().await;
         }
 
         let (answer, _) = pair.same_answer(&slowest("{ resource.service.name = \"job\" }", 1)).await;
@@ -246,16 +237,16 @@ async fn a_late_span_makes_a_counted_trace_the_slowest_of_its_service() {
 async fn a_trace_that_resumes_within_its_hour_is_ranked_whole() {
     let pair = Pair::with(vec![at(5, 105, "job", span(1, 0, PRODUCER, vec![]))]).await;
     pair.add_block(vec![at(55, 105, "worker", span(2, 1, CONSUMER, vec![]))]).await;
-    pair.count_calls(NOW).await;
+    pair.count_calls().await;
 
     let (answer, _) = pair.same_answer(&slowest("{ resource.service.name = \"job\" }", 1)).await;
     assert!(answer["traces"][0]["durationMs"].as_u64() > Some(50 * 60_000), "{answer}");
 }
 
-#[tokio::test]
-async fn a_leaked_trace_id_costs_no_scan_but_a_warning() {
+/// A trace with about this many spans in each of two blocks, which is counted with the least memory.
+async fn with_large_trace(spans: u64) -> Pair {
     let leaked = |minute: u64| {
-        let spans = (2..9000).map(|id| {
+        let spans = (2..spans).map(|id| {
             changed(at(minute, 0, "leak", span(2, 1, SERVER, vec![])), |span| {
                 span.trace_id = vec![7; 16];
                 span.span_id = ((minute << 32) + id).to_be_bytes().to_vec();
@@ -265,14 +256,29 @@ async fn a_leaked_trace_id_costs_no_scan_but_a_warning() {
     };
     let pair = Pair::with(leaked(10)).await;
     pair.add_block(leaked(200)).await;
-    pair.count_calls(NOW).await;
-    pair.learn_requests().await;
+
+    let memory = Governor::new(Shares::exact(64 << 20, &[(Part::Decode, 64 << 20, 0)]));
+    pair.0[1].fixture.count_spans_within(memory).await;
+    expire_catalogs().await;
+    pair
+}
+
+#[tokio::test]
+async fn a_large_trace_causes_no_warning() {
+    assert!(!warns(&with_large_trace(9000).await, MAP, UNJOINED_TRACE).await);
+}
+
+#[tokio::test]
+async fn a_leaked_trace_id_costs_no_scan_but_a_warning() {
+    let pair = with_large_trace(17_000).await;
 
     let inspected = &pair.0[1].fixture.metrics.spans_inspected;
     let before = inspected.get();
     let counted = pair.0[1].get(MAP).await;
     assert_eq!(inspected.get(), before);
     assert!(counted["message"].as_str().unwrap().contains(UNJOINED_TRACE), "{counted}");
+    assert!(warns(&pair, ERRORS, UNJOINED_TRACE).await);
+    assert!(!warns(&pair, &count_of("kind = server"), UNJOINED_TRACE).await);
 
     let scanned = pair.0[0].get(MAP).await;
     assert_eq!((&counted["nodes"], &counted["edges"]), (&scanned["nodes"], &scanned["edges"]));
@@ -303,7 +309,7 @@ async fn a_late_consumer_makes_its_trace_the_slowest_without_a_slack_for_missing
 async fn a_search_by_bounds_says_that_it_may_not_join_a_second_root() {
     let pair = Pair::with(vec![at(10, 105, "job", span(1, 0, SERVER, vec![]))]).await;
     pair.add_block(vec![at(500, 105, "job", span(2, 0, SERVER, vec![]))]).await;
-    pair.count_calls(NOW).await;
+    pair.count_calls().await;
     let search = format!("{}&hints=true", slowest("{ }", 1));
 
     let scanned = pair.0[0].get(&search).await;

@@ -1,0 +1,93 @@
+//! The company's spans in the order in which they arrive. Each pod exports its ended spans every five seconds, so a
+//! trace arrives in pieces, and some exports are late.
+
+use std::collections::BTreeMap;
+use std::mem;
+
+use vivace_model::time_units::{DAY, SECOND};
+use vivace_proto::otlp::collector::trace::ExportTraceServiceRequest;
+use vivace_proto::otlp::trace::Span;
+use vivace_testkit::of_resource;
+
+use super::services::Pod;
+use super::traces;
+use crate::Payload;
+use crate::stack::dice::Dice;
+
+const EXPORT_SECONDS: u64 = 5;
+/// A late export is delayed by up to this many seconds.
+const DELAY_MAX: u64 = 300;
+/// Collectors send requests of about this many spans.
+const REQUEST_SPANS: usize = 2000;
+
+/// The traffic.
+#[derive(Debug)]
+pub(super) struct Exports {
+    /// The Unix second whose traces are generated next.
+    pub(super) second: u64,
+    /// The spans that it has returned.
+    pub(super) spans: u64,
+    /// One in this many exports is late; 0: none.
+    late_one_in: u64,
+    dice: Dice,
+    /// The spans that large traces have added beyond the rate.
+    surplus: u64,
+    /// By the second of their arrival.
+    waiting: BTreeMap<(u64, Pod), Vec<Span>>,
+}
+
+impl Exports {
+    pub(super) fn starting(second: u64, late_one_in: u64) -> Self {
+        Self { second, spans: 0, late_one_in, dice: Dice::of(&[]), surplus: 0, waiting: BTreeMap::new() }
+    }
+
+    /// Generates `rate` spans a second until the second `end`, and returns what has arrived by then.
+    pub(super) fn until(&mut self, end: u64, rate: u64) -> Payload {
+        let mut payload = Payload::default();
+        let mut request = ExportTraceServiceRequest::default();
+        let mut pushed = 0;
+
+        while self.second < end {
+            self.generate_second(rate);
+            while let Some(export) = self.waiting.first_entry().filter(|export| export.key().0 <= self.second)
+            {
+                let ((arrival, pod), spans) = export.remove_entry();
+                payload.spans += spans.len();
+                request.resource_spans.push(of_resource(pod.attributes(arrival * SECOND / DAY), spans));
+                if payload.spans >= pushed + REQUEST_SPANS {
+                    payload.push(&mem::take(&mut request));
+                    pushed = payload.spans;
+                }
+            }
+        }
+
+        if payload.spans > pushed {
+            payload.push(&request);
+        }
+        self.spans += payload.spans as u64;
+        payload
+    }
+
+    fn generate_second(&mut self, rate: u64) {
+        while self.surplus < rate {
+            let start = self.second * SECOND + self.dice.below(SECOND);
+            for (pod, span) in traces::generate(&mut self.dice, start) {
+                let arrival = self.arrival(pod, span.end_time_unix_nano / SECOND);
+                self.waiting.entry((arrival, pod)).or_default().push(span);
+                self.surplus += 1;
+            }
+        }
+        self.surplus -= rate;
+        self.second += 1;
+    }
+
+    /// The second in which a pod's spans arrive that ended in this one.
+    fn arrival(&self, pod: Pod, ended: u64) -> u64 {
+        let phase = pod.service + pod.number;
+        let exported = (ended + 1 + phase).next_multiple_of(EXPORT_SECONDS) - phase;
+
+        let mut dice = Dice::of(&[pod.service, pod.number, exported]);
+        let is_late = self.late_one_in > 0 && dice.one_in(self.late_one_in);
+        exported + if is_late { dice.below(DELAY_MAX) } else { 0 }
+    }
+}

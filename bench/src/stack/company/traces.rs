@@ -1,0 +1,134 @@
+//! One trace of the company. Calls branch at random, so most traces are small and a few have thousands of spans.
+
+use std::ops::Range;
+
+use vivace_proto::otlp::trace::status::StatusCode;
+use vivace_proto::otlp::trace::{Span, Status};
+use vivace_testkit::attribute;
+
+use super::services::{Operation, PODS, Pod, SERVICES, TEAMS, popular};
+use crate::stack::dice::Dice;
+
+/// A trace makes no further calls once it has this many spans.
+const SPANS_MAX: usize = 10_000;
+/// A request makes at most this many calls.
+const FAN_OUT_MAX: u64 = 100;
+const FAILURES_ONE_IN: u64 = 500;
+
+/// A trace while it is generated.
+struct Trace<'a> {
+    dice: &'a mut Dice,
+    id: Vec<u8>,
+    is_staging: bool,
+    spans: Vec<(Pod, Span)>,
+}
+
+/// Where a span is in its trace. A root has the parent 0.
+struct Place {
+    pod: Pod,
+    id: u64,
+    parent: u64,
+    time: Range<u64>,
+}
+
+/// How a request or call has ended.
+struct Reply {
+    end: u64,
+    has_failed: bool,
+}
+
+/// The spans of a trace that starts at these Unix nanoseconds.
+pub(super) fn generate(dice: &mut Dice, start: u64) -> Vec<(Pod, Span)> {
+    let service = if dice.one_in(10) { dice.below(SERVICES) } else { popular(dice, TEAMS) };
+    let operation = Operation::any_of(service, dice);
+    let id = [dice.number().to_be_bytes(), dice.number().to_be_bytes()].concat();
+
+    let mut trace = Trace { id, is_staging: dice.one_in(10), dice, spans: Vec::new() };
+    trace.handle(operation, 0, start);
+    trace.spans
+}
+
+impl Trace<'_> {
+    fn handle(&mut self, operation: Operation, parent: u64, start: u64) -> Reply {
+        let number = if self.is_staging { 0 } else { 1 + self.dice.below(PODS - 1) };
+        let pod = Pod { service: operation.service, number };
+        let id = self.span_id();
+
+        let queried = start + self.work();
+        let place = Place { pod, id: self.span_id(), parent: id, time: start..queried };
+        self.add(operation.query(), &place, false);
+
+        let mut reply = Reply { end: queried, has_failed: false };
+        for _ in 0..self.fan_out() {
+            if let Some(callee) = operation.callee(self.dice).filter(|_| self.spans.len() < SPANS_MAX) {
+                let call = self.call(callee, pod, id, queried);
+                reply.end = reply.end.max(call.end);
+                reply.has_failed |= call.has_failed && self.dice.one_in(2);
+            }
+        }
+        reply.end += self.work();
+        reply.has_failed |= self.dice.one_in(FAILURES_ONE_IN);
+
+        let mut span = operation.request(reply.has_failed);
+        if parent == 0 {
+            span.attributes.push(attribute("request.id", format!("{:x}", self.dice.number())));
+        }
+        self.add(span, &Place { pod, id, parent, time: start..reply.end }, reply.has_failed);
+        reply
+    }
+
+    fn call(&mut self, callee: Operation, pod: Pod, parent: u64, start: u64) -> Reply {
+        let id = self.span_id();
+        let arrival = start + self.work() / 10;
+        let handled = self.handle(callee, id, arrival);
+
+        let reply = if callee.is_consumer() { Reply { end: arrival, has_failed: false } } else { handled };
+        let place = Place { pod, id, parent, time: start..reply.end };
+        self.add(callee.call(reply.has_failed), &place, reply.has_failed);
+        reply
+    }
+
+    fn add(&mut self, mut span: Span, place: &Place, has_failed: bool) {
+        span.trace_id.clone_from(&self.id);
+        span.span_id = place.id.to_be_bytes().into();
+        if place.parent != 0 {
+            span.parent_span_id = place.parent.to_be_bytes().into();
+        }
+        span.start_time_unix_nano = place.time.start;
+        span.end_time_unix_nano = place.time.end;
+        if has_failed {
+            let message = format!("no connection within {} ms", self.dice.below(9000));
+            span.status = Some(Status { code: StatusCode::Error.into(), message });
+        }
+        self.spans.push((place.pod, span));
+    }
+
+    /// The number of calls of a request: about 1.2 on average.
+    fn fan_out(&mut self) -> u64 {
+        if self.dice.one_in(100) { popular(self.dice, FAN_OUT_MAX) } else { self.dice.below(3) }
+    }
+
+    /// Some milliseconds, in nanoseconds, by a Pareto distribution.
+    fn work(&mut self) -> u64 {
+        (1e6 / self.dice.fraction().sqrt()) as u64
+    }
+
+    const fn span_id(&mut self) -> u64 {
+        self.dice.number() | 1
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn most_traces_are_small_and_some_are_large() {
+        let mut dice = Dice::of(&[1]);
+        let mut sizes: Vec<usize> = (0..2000).map(|_| generate(&mut dice, 0).len()).collect();
+        sizes.sort_unstable();
+
+        assert!((40..90).contains(&(sizes.iter().sum::<usize>() / sizes.len())));
+        assert!(sizes[1000] < 20 && sizes[1999] > 1000);
+    }
+}

@@ -1,0 +1,67 @@
+//! The self times and critical times that the outline of a trace has, without the cost of its strings.
+
+use std::collections::HashMap;
+
+use super::queues::WaitRows;
+use super::rows::{Labels, Row, sort_by_start};
+use super::{clocks, copies, queues};
+use crate::OutlineFlags;
+use crate::span_tree::{SpanTree, TreeSpan};
+
+/// The tree of an outline. Of the copies of a span only one has a time, so that sums are right.
+#[derive(Debug)]
+pub struct OutlineTimes(SpanTree<Labels>);
+
+/// What the times of an outline depend on, besides the place of a span.
+#[derive(Clone, Copy, Debug)]
+pub struct BareSpan {
+    /// Equal for the spans of one service; 0 without one.
+    pub service: u32,
+    /// Equal for spans of one name.
+    pub name: u32,
+    /// Whether its outcome is a failure.
+    pub has_failed: bool,
+}
+
+impl OutlineTimes {
+    /// Shapes the spans of one trace.
+    pub fn new(spans: impl Iterator<Item = TreeSpan<BareSpan>>) -> Self {
+        let rows = spans.zip(0..).map(|(span, source)| {
+            let TreeSpan { id, parent_id, start, end, kind, data: BareSpan { service, name, has_failed } } =
+                span;
+            let flags = OutlineFlags::of(has_failed, false, false);
+            let data = Labels { service, name, flags, source, ..Labels::default() };
+            Row { id, parent_id, start, end, kind, data }
+        });
+        let mut rows: Vec<Row> = rows.collect();
+        sort_by_start(&mut rows);
+        copies::merge(&mut rows, |service| service != 0);
+
+        let (tree, _) = clocks::adjust(SpanTree::new(rows));
+        let (tree, _) =
+            queues::add_waits(tree, &HashMap::new(), &mut vec![String::new()], WaitRows::Included);
+        Self(tree)
+    }
+
+    /// Sets the self time of each span, in the order in which they were given.
+    pub fn write_self_times(&self, times: &mut [Option<u64>]) {
+        self.write(times, |row| self.0.self_time(row));
+    }
+
+    /// The same for their times on the critical path.
+    pub fn write_critical_times(&self, times: &mut [Option<u64>]) {
+        let mut by_row = vec![0; self.0.spans().len()];
+        for section in self.0.critical_path() {
+            by_row[section.row as usize] += section.end - section.start;
+        }
+        self.write(times, |row| by_row[row]);
+    }
+
+    fn write(&self, times: &mut [Option<u64>], time_of: impl Fn(usize) -> u64) {
+        for (row, span) in self.0.spans().iter().enumerate() {
+            if !span.data.has(OutlineFlags::WAIT) {
+                times[span.data.source as usize] = Some(time_of(row));
+            }
+        }
+    }
+}

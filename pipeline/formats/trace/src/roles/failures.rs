@@ -1,0 +1,120 @@
+//! Finds where failures began. An origin is a failed span to which no child has passed a failure, and which is no echo.
+//! An echo only follows from a failure beside or above it.
+
+use super::facts::Facts;
+use super::role::Role;
+use crate::span_tree::{CLIENT, CLOCK_RESOLUTION, CONSUMER, SERVER};
+
+/// Finds the origins of one trace after another.
+pub(super) struct Failures<'a> {
+    spans: &'a [Facts],
+    surroundings: Vec<Surroundings>,
+}
+
+/// What has happened above and below a span.
+#[derive(Clone, Copy, Default)]
+struct Surroundings {
+    has_children: bool,
+    /// The child that failed first, other than by being cancelled.
+    first_failure: Option<u32>,
+    /// A child has passed a failure on to it.
+    failed_below: bool,
+    /// It is a client whose server failed.
+    failed_remotely: bool,
+    /// It or an ancestor was cancelled because a sibling failed.
+    is_cancelled: bool,
+    is_within_failure: bool,
+    is_within_successful_request: bool,
+    /// It or an ancestor is a failed root or consumer, which nobody can make up for.
+    is_lost: bool,
+}
+
+impl<'a> Failures<'a> {
+    pub(super) fn new(spans: &'a [Facts]) -> Self {
+        Self { spans, surroundings: vec![Surroundings::default(); spans.len()] }
+    }
+
+    /// The requests of the trace must be known.
+    pub(super) fn assign(&mut self, trace: &[u32], roles: &mut [Role]) {
+        let rows = || trace.iter().map(|row| *row as usize);
+        if !rows().any(|row| self.spans[row].has_failed()) {
+            return;
+        }
+
+        rows().for_each(|row| self.note_child(row));
+        rows().for_each(|row| self.pass_down(row, roles));
+        rows().rev().for_each(|row| self.pass_up(row, &mut roles[row]));
+    }
+
+    fn note_child(&mut self, row: usize) {
+        let span = &self.spans[row];
+        let Some(parent) = span.parent else { return };
+        let above = &mut self.surroundings[parent as usize];
+        above.has_children = true;
+
+        let is_first = above.first_failure.is_none_or(|first| span.end < self.spans[first as usize].end);
+        if is_first && span.has_failed() && !span.failure.is_cancellation && !span.failure.is_of_response {
+            above.first_failure = Some(row as u32);
+        }
+    }
+
+    fn pass_down(&mut self, row: usize, roles: &mut [Role]) {
+        let span = &self.spans[row];
+        self.surroundings[row].is_lost = span.has_failed() && (span.is_root || span.kind == CONSUMER);
+        roles[row].is_echo = span.failure.is_of_response;
+
+        let Some(parent_row) = span.parent.map(|parent| parent as usize) else { return };
+        let parent = &self.spans[parent_row];
+        let above = self.surroundings[parent_row];
+        let sibling = above.first_failure.filter(|first| *first as usize != row);
+        let sibling = sibling.map(|first| &self.spans[first as usize]);
+
+        let own = &mut self.surroundings[row];
+        let was_running = sibling.is_some_and(|sibling| runs_at(span, sibling.end));
+        own.is_cancelled = above.is_cancelled || (was_running && span.failure.is_cancellation);
+        own.is_within_failure = above.is_within_failure || parent.has_failed();
+        own.is_within_successful_request =
+            above.is_within_successful_request || (roles[parent_row].is_request && !parent.has_failed());
+        own.is_lost |= above.is_lost;
+
+        let is_step = own.is_within_failure && span.kind < SERVER && !own.has_children;
+        let only_reports =
+            sibling.is_some_and(|sibling| handles(span, sibling)) || writes_response(span, parent);
+        roles[row].is_echo |= span.has_failed() && (own.is_cancelled || (is_step && only_reports));
+    }
+
+    fn pass_up(&mut self, row: usize, role: &mut Role) {
+        let span = &self.spans[row];
+        let own = self.surroundings[row];
+        let has_failed = span.has_failed() && !role.is_echo;
+        role.is_origin = has_failed && !own.failed_below;
+        role.is_healed = role.is_origin && own.is_within_successful_request && !own.is_lost;
+
+        // A request that succeeded has passed on no failure, but middleware and clients often do so without a status.
+        role.passes_failure = has_failed || own.failed_remotely || (own.failed_below && span.kind < SERVER);
+
+        let Some(parent) = span.parent.map(|parent| parent as usize) else { return };
+        // A sender that had ended before its message was consumed has failed by itself.
+        role.passes_failure &= span.kind != CONSUMER || span.start <= self.spans[parent].end;
+
+        let above = &mut self.surroundings[parent];
+        above.failed_below |= role.passes_failure;
+        above.failed_remotely |= has_failed && span.kind == SERVER && self.spans[parent].kind == CLIENT;
+    }
+}
+
+const fn runs_at(span: &Facts, time: u64) -> bool {
+    span.start <= time && time <= span.end.saturating_add(CLOCK_RESOLUTION)
+}
+
+/// Whether a step follows another kind of step, and has no reason of its own. In a loop, each step fails by itself.
+const fn handles(step: &Facts, earlier: &Facts) -> bool {
+    earlier.end.saturating_sub(step.start) < CLOCK_RESOLUTION
+        && (step.operation != earlier.operation || step.instance != earlier.instance)
+        && (step.failure.reason == 0 || step.failure.reason == earlier.failure.reason)
+}
+
+/// Such a step has nothing but the status code of its request. A call whose span lacks a kind takes long.
+const fn writes_response(step: &Facts, parent: &Facts) -> bool {
+    step.failure.is_status_code && step.end - step.start <= (parent.end - parent.start) / 2
+}

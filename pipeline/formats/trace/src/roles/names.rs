@@ -1,0 +1,237 @@
+//! The names in a role, each in one spelling: the operation, and the product and address that a span calls.
+
+use std::borrow::Cow;
+
+use vivace_model::conventions::{METHODS, bare_method, host_of, path_of};
+
+use super::keys;
+use super::table::{Dictionary, Field, SpanTable, TextColumn};
+use crate::span_tree::CLIENT;
+
+/// Marks a row that needs no value, so that [`SpanTable::fill`] skips it.
+const SKIPPED: u32 = u32::MAX;
+const NOT_FOUND: i64 = 404;
+
+/// A word with this many digits is an id. Status codes and `sha256` have fewer.
+const ID_DIGITS_MIN: usize = 4;
+/// A hexadecimal word of this length is an id. Words of a language, such as `decade`, are shorter.
+const HEX_ID_BYTES_MIN: usize = 8;
+const UUID_SHAPE: &[u8] = b"00000000-0000-0000-0000-000000000000";
+
+/// Other names of products, and those of today's semantic conventions.
+const SYSTEM_ALIASES: [(&str, &str); 9] = [
+    ("postgres", "postgresql"),
+    ("mssql", "microsoft.sql_server"),
+    ("oracle", "oracle.db"),
+    ("db2", "ibm.db2"),
+    ("h2", "h2database"),
+    ("dynamodb", "aws.dynamodb"),
+    ("redshift", "aws.redshift"),
+    ("cosmosdb", "azure.cosmosdb"),
+    ("spanner", "gcp.spanner"),
+];
+
+/// The name of each span without ids. A name that is only an HTTP method gets the route, or else the path.
+///
+/// # Errors
+/// As [`SpanTable::fill`].
+pub fn operations<'a, S: SpanTable<'a>>(spans: &S) -> Result<TextColumn<'a>, S::Error> {
+    let mut operations = Dictionary::default();
+    let mut rows = spans.first(&[Field::Name], |name| {
+        Some(operations.number(without_ids(name.text().unwrap_or_default())))
+    })?;
+
+    let methods: Vec<_> = operations.texts.iter().map(|name| bare_method(name)).collect();
+    if methods.iter().all(Option::is_none) {
+        return Ok(TextColumn { texts: operations.texts, rows });
+    }
+
+    let method_of = |name: Option<u32>| methods[name? as usize];
+    let routes = routes(spans, rows.iter().map(|name| method_of(*name).is_some()))?;
+
+    let mut joined = vec![[None; METHODS.len()]; routes.texts.len()];
+    for (name, route) in rows.iter_mut().zip(&routes.rows) {
+        let Some((method, route)) = method_of(*name).zip(*route) else { continue };
+        *name = Some(*joined[route as usize][method].get_or_insert_with(|| {
+            operations.number(format!("{} {}", METHODS[method], routes.texts[route as usize]).into())
+        }));
+    }
+    Ok(TextColumn { texts: operations.texts, rows })
+}
+
+fn routes<'a, S: SpanTable<'a>>(
+    spans: &S,
+    are_needed: impl Iterator<Item = bool>,
+) -> Result<TextColumn<'a>, S::Error> {
+    let mut routes = Dictionary::default();
+    let mut rows: Vec<_> = are_needed.map(|is_needed| (!is_needed).then_some(SKIPPED)).collect();
+    for key in keys::ROUTE {
+        spans.fill(Field::Span(key), &mut rows, |route| Some(routes.number(route.text()?.into())))?;
+    }
+
+    // The paths that scanners try have no end. Nor have those that a client asks for, such as the keys of a bucket.
+    for key in keys::HTTP_STATUS {
+        spans.fill(Field::Span(key), &mut rows, |code| (code.number()? == NOT_FOUND).then_some(SKIPPED))?;
+    }
+    for (row, kind) in rows.iter_mut().zip(spans.kinds()) {
+        if *kind == CLIENT {
+            row.get_or_insert(SKIPPED);
+        }
+    }
+    for key in keys::PATH {
+        spans.fill(Field::Span(key), &mut rows, |url| {
+            let path = path_of(url.text()?);
+            (!path.is_empty()).then(|| routes.number(without_ids(path)))
+        })?;
+    }
+    Ok(without_skipped(routes, rows))
+}
+
+/// The host that each client, producer or consumer names, without its port.
+///
+/// # Errors
+/// As [`SpanTable::fill`].
+pub fn peers<'a, S: SpanTable<'a>>(spans: &S) -> Result<TextColumn<'a>, S::Error> {
+    let mut hosts = Dictionary::default();
+    let mut number_of = |host: &'a str| {
+        let host = peer_name(host);
+        (!host.is_empty()).then(|| hosts.number(host.into()))
+    };
+
+    let mut rows = only_callers(spans.kinds());
+    for key in keys::HOST {
+        spans.fill(Field::Span(key), &mut rows, |address| number_of(address.text()?))?;
+    }
+    for key in keys::URL {
+        spans.fill(Field::Span(key), &mut rows, |url| number_of(host_of(url.text()?)))?;
+    }
+    Ok(without_skipped(hosts, rows))
+}
+
+/// The database or broker that each client, producer or consumer names.
+///
+/// # Errors
+/// As [`SpanTable::fill`].
+pub fn peer_systems<'a, S: SpanTable<'a>>(spans: &S) -> Result<TextColumn<'a>, S::Error> {
+    let mut systems = Dictionary::default();
+    let mut rows = only_callers(spans.kinds());
+    for key in keys::SYSTEM {
+        spans.fill(Field::Span(key), &mut rows, |system| {
+            Some(systems.number(system_name(system.text()?).into()))
+        })?;
+    }
+    Ok(without_skipped(systems, rows))
+}
+
+/// The name that `span:peerSystem` has for a product.
+#[must_use]
+pub fn system_name(system: &str) -> &str {
+    SYSTEM_ALIASES.iter().find(|(alias, _)| *alias == system).map_or(system, |(_, name)| *name)
+}
+
+/// The name that `span:peer` has for an address.
+#[must_use]
+pub fn peer_name(address: &str) -> &str {
+    without_port(address).trim_matches(['[', ']']).trim_end_matches('.')
+}
+
+fn only_callers(kinds: &[u8]) -> Vec<Option<u32>> {
+    kinds.iter().map(|kind| (*kind < CLIENT).then_some(SKIPPED)).collect()
+}
+
+fn without_skipped(dictionary: Dictionary<'_>, mut rows: Vec<Option<u32>>) -> TextColumn<'_> {
+    for row in &mut rows {
+        row.take_if(|number| *number == SKIPPED);
+    }
+    TextColumn { texts: dictionary.texts, rows }
+}
+
+/// An IPv6 address has a port only after its brackets.
+fn without_port(address: &str) -> &str {
+    match address.rsplit_once(':') {
+        Some((host, port)) if port.parse::<u16>().is_ok() && (host.ends_with(']') || !host.contains(':')) => {
+            host
+        }
+        _ => address,
+    }
+}
+
+/// `GET /users/*` for `GET /users/7`. An id is a UUID, a long hexadecimal number, or a word with four digits. In a
+/// path, any number is one, too.
+#[must_use]
+pub fn without_ids(name: &str) -> Cow<'_, str> {
+    let bytes = name.as_bytes();
+    let mut replaced = String::new();
+    let mut copied = 0;
+    let mut start = 0;
+
+    while start < bytes.len() {
+        let is_uuid = starts_with_uuid(&bytes[start..]);
+        let rest = if is_uuid { start + UUID_SHAPE.len() } else { start };
+        let end = rest + bytes[rest..].iter().take_while(|byte| byte.is_ascii_alphanumeric()).count();
+
+        if is_uuid || (start < end && is_id(&bytes[..start], &bytes[start..end], &bytes[end..])) {
+            replaced.push_str(&name[copied..start]);
+            replaced.push('*');
+            copied = end;
+        }
+        start = end + 1;
+    }
+
+    if copied == 0 {
+        return name.into();
+    }
+    replaced.push_str(&name[copied..]);
+    replaced.into()
+}
+
+fn starts_with_uuid(text: &[u8]) -> bool {
+    let fits =
+        |(byte, shape): (&u8, &u8)| if *shape == b'-' { byte == shape } else { byte.is_ascii_hexdigit() };
+    text.len() >= UUID_SHAPE.len() && text.iter().zip(UUID_SHAPE).all(fits)
+}
+
+fn is_id(before: &[u8], word: &[u8], after: &[u8]) -> bool {
+    let digits = word.iter().filter(|byte| byte.is_ascii_digit()).count();
+    let is_in_path = before.ends_with(b"/");
+    let is_port = before.ends_with(b":") && after.starts_with(b"/");
+    // Such as `Form1099` and `ISO8583`.
+    let is_proper_name = !is_in_path
+        && digits == ID_DIGITS_MIN
+        && word[0].is_ascii_uppercase()
+        && word[1].is_ascii_alphabetic();
+
+    (digits >= ID_DIGITS_MIN && !is_port && !is_proper_name)
+        || (is_in_path && digits == word.len())
+        || (word.len() >= HEX_ID_BYTES_MIN && word.iter().all(u8::is_ascii_hexdigit))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_ids_of_a_name_are_replaced() {
+        for (name, expected) in [
+            ("GET /v2/users/7/orders/ord-58213", "GET /v2/users/*/orders/ord-*"),
+            ("ship order A1234", "ship order *"),
+            ("GET /é/7fb1babe/é", "GET /é/*/é"),
+            ("job 0b6f3c1e-9d2a-4c55-8f10-7a3e5d9c2b41 done", "job * done"),
+        ] {
+            assert_eq!(without_ids(name), expected);
+        }
+        for name in [
+            "",
+            "S3.GetObject",
+            "step 2",
+            "sha256",
+            "HTTP 503",
+            "POST /oauth2//token",
+            "task-07",
+            "Form1099",
+            "cart:8080/*",
+        ] {
+            assert_eq!(without_ids(name), name);
+        }
+    }
+}

@@ -1,0 +1,169 @@
+//! Scans what counts lack of one partition: the gaps, and the tail unless that is counted.
+//!
+//! ```text
+//!                                  │ counted │ gap │ counted │ from the watermark on
+//! counted blocks                   │         │ ### │         │ #####################
+//! uncounted blocks and recent data │  late   │ ### │  late   │ #####################
+//! ```
+//!
+//! Single spans are scanned by the rows of this table, so that each job serves many ranges. Full traces are scanned by
+//! its columns, because a trace may be in both rows.
+//! Guarantee: each span that the counts lack is in one job, and no other span is.
+
+use std::cmp::Reverse;
+use std::collections::HashSet;
+
+use vivace_counts::{Tail, Times};
+use vivace_model::UnixNanos;
+use vivace_model::scan::{TimeRange, widened};
+use vivace_proto::internal::search::Kind;
+use vivace_traceql::ast::Reach;
+use vivace_traceql::joins::{CLOSE_SLACK, PARENT_REACH};
+
+use super::planner::{Planner, Remainder};
+use super::reason::Reason;
+use super::scope::{Window, ranges_of};
+use super::work::{Blocks, Plan, SpanPart, TracePart, TraceScan, Work};
+
+impl Planner<'_> {
+    /// The jobs of the partition, after all jobs of counts have answered.
+    pub(super) fn remainder_plan(&self, remainder: &Remainder) -> Plan {
+        let path = self.query.suits.counts_path;
+        let mut plan =
+            if self.query.is_for_slowest() { self.slowest_plan(remainder) } else { self.scans_of(remainder) };
+
+        for reason in &remainder.reasons {
+            plan.reject(path, reason.clone());
+        }
+        if plan.rejections.is_empty() {
+            plan.reject(path, Reason::NoDigest);
+        }
+
+        let estimator = self.estimator();
+        let scanned: f64 = plan.jobs.iter().map(|work| work.scan_spans(estimator)).sum();
+        plan.counted_spans = (estimator.spans_of_all(&self.blocks(&self.query.blocks)) - scanned).max(0.0);
+
+        let lagging = &remainder.counts.coverage.lagging;
+        let has_roles = self.query.suits.counts.as_ref().is_ok_and(|counted| counted.reach() > Reach::Span);
+        plan.roles_may_lag |=
+            has_roles && self.counted_times(remainder).iter().any(|time| lagging.overlaps(time));
+        plan
+    }
+
+    /// Whether its plan gains by digests. Beside counts, only traces that reach far need an index.
+    pub(crate) fn needs_digests(&self) -> bool {
+        let Ok(remainder) = self.counts else { return true };
+        if self.query.is_for_slowest() {
+            return true;
+        }
+
+        let jobs = self.scans_of(remainder).jobs;
+        jobs.iter().any(|work| !work.out_of_range().is_empty() && work.scan_spans(self.estimator()) > 0.0)
+    }
+
+    /// The tail of the partition; none if that is counted.
+    pub(super) fn tail<'r>(&self, remainder: &'r Remainder) -> Option<&'r Tail> {
+        let counts = &remainder.counts;
+        counts.coverage.tails.get(&self.partition.state.partition()).filter(|_| counts.tail.is_none())
+    }
+
+    /// Scans the late spans of full traces. They are not joined with the counted spans of their traces.
+    pub(crate) fn late_scans(&self) -> Plan {
+        let Ok(remainder) = self.counts else { return Plan::default() };
+
+        let mut plan = Plan { roles_may_lag: true, ..Plan::default() };
+        if self.query.is_for_slowest() {
+            plan.jobs.extend(self.late_slowest_scan(remainder));
+            return plan;
+        }
+
+        for time in self.counted_times(remainder) {
+            let near = widened(&time, self.trace_slack());
+            let uncounted = self.uncounted_blocks(remainder, &widened(&time, PARENT_REACH));
+            let (blocks, out_of_range) = uncounted.into_iter().partition(|block| block.overlaps(&near));
+            plan.jobs.push(Work::FullTraces(TraceScan {
+                blocks,
+                out_of_range,
+                part: TracePart::During(time),
+            }));
+        }
+        plan
+    }
+
+    fn scans_of(&self, remainder: &Remainder) -> Plan {
+        let times = ranges_of(&self.scanned_times(remainder));
+
+        let mut plan = match self.tail(remainder) {
+            None => Plan::default(),
+            Some(tail) if self.query.full_traces => self.late_plan(remainder, tail),
+            Some(_) => return Plan::of(self.single_span_scans(remainder, times)),
+        };
+        plan.jobs.extend(times.into_iter().flat_map(|time| self.scans_during(time)));
+        plan
+    }
+
+    fn single_span_scans(&self, remainder: &Remainder, times: Vec<TimeRange>) -> Vec<Work> {
+        let uncounted = self.uncounted_blocks(remainder, &self.query.range());
+        let uncounted_ids: HashSet<_> = uncounted.iter().map(|block| block.id).collect();
+
+        let mut jobs = vec![Work::Recent { during: None }];
+        jobs.extend(self.span_scans(uncounted, &SpanPart::All));
+
+        for time in times {
+            let mut counted = self.blocks(&Window::Of(time.clone()));
+            counted.retain(|block| !uncounted_ids.contains(&block.id));
+            jobs.extend(self.span_scans(counted, &SpanPart::During(time)));
+        }
+        jobs
+    }
+
+    /// The ledger shows whether blocks have late spans. Recent data is asked first, which costs far less than its scan.
+    fn late_plan(&self, remainder: &Remainder, tail: &Tail) -> Plan {
+        let times = self.counted_times(remainder);
+        let Some((first, last)) = times.first().zip(times.last()) else { return Plan::default() };
+
+        // The watermark passes all spans of the blocks only after idle minutes, so a span soon after it is late, too.
+        let late_end =
+            if tail.counted.is_empty() { tail.watermark.after(CLOSE_SLACK) } else { tail.watermark };
+
+        // A late span outside the range may change the role of one inside.
+        let reach = if self.query.limits_joins() { PARENT_REACH } else { CLOSE_SLACK };
+        let time = first.start.before(reach)..last.end.after(reach).min(late_end);
+
+        if self.uncounted_blocks(remainder, &time).is_empty() {
+            Plan::of(vec![Work::LateCheck(time)])
+        } else {
+            self.late_scans()
+        }
+    }
+
+    /// The parts of the range in which all spans of the partition are scanned.
+    fn scanned_times(&self, remainder: &Remainder) -> Times {
+        let range = self.query.range();
+        let mut times = remainder.gaps.clone();
+        times.extend(self.tail(remainder).map(|tail| tail.watermark.min(range.end)..range.end));
+
+        // Counts go by the starts of spans, but a lookup also finds those that still ran when its range began.
+        if matches!(self.query.search.kind, Some(Kind::TagValues(_))) {
+            let instant = range.start..UnixNanos(range.start.0.saturating_add(1));
+            if self.blocks(&Window::Of(instant.clone())).iter().any(|block| block.start_min < range.start) {
+                times.push(instant);
+            }
+        }
+
+        Times::from_iter(times).intersection(&Times::from_iter([range]))
+    }
+
+    /// The other parts of the range.
+    fn counted_times(&self, remainder: &Remainder) -> Vec<TimeRange> {
+        ranges_of(&Times::from_iter([self.query.range()]).difference(&self.scanned_times(remainder)))
+    }
+
+    pub(super) fn uncounted_blocks(&self, remainder: &Remainder, time: &TimeRange) -> Blocks {
+        let all = self.tail(remainder).into_iter().flat_map(|tail| &tail.uncounted);
+        let mut blocks: Blocks =
+            all.filter(|block| block.overlaps(time) && self.partition.reads(block)).cloned().collect();
+        blocks.sort_by_key(|block| Reverse(block.end_max));
+        blocks
+    }
+}

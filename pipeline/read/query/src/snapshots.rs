@@ -1,0 +1,153 @@
+//! Counts the tail of a busy tenant once, for all callers who accept an older answer.
+//! Owns: who gets a snapshot, and when it is renewed or dropped. Does not own: making one (`counted_tail`).
+//! Guarantee: no query fails because of a snapshot. Without one, it scans the tail.
+
+mod counted_tail;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{StreamExt, stream};
+use tokio::time::{Instant, timeout, timeout_at};
+use tracing::warn;
+use vivace_compute::TenantContext;
+use vivace_counts::Coverage;
+use vivace_model::scan::TimeRange;
+use vivace_model::time_units::SECOND;
+use vivace_model::{UnixNanos, causes};
+
+use self::counted_tail::TailError;
+use crate::view::snapshot::{Slot, Snapshot};
+use crate::{Caller, Engine, QueryError};
+
+/// A caller who meets a snapshot of this age starts the next count, without waiting for it. No timer does: a count
+/// costs seconds of processor time, and nobody may ask again.
+const RENEWAL_AGE: Duration = Duration::from_secs(24);
+/// How long a failed count is remembered, so that callers do not wait for the next attempt.
+const FAILURE_KEPT: Duration = Duration::from_mins(10);
+/// The pause after a failed count grows by this many times what that took, so that little work is wasted.
+const FAILURE_PAUSE_FACTOR: u32 = 10;
+/// The share of its time that a query waits for a count. A scan would slow that down, and often cost as much.
+const WAIT_SHARE: f64 = 0.8;
+/// The most spans in uncounted blocks for each querier, which is about what it counts while that is of use. There
+/// are more only while compactors are behind.
+const UNCOUNTED_SPANS_MAX: u64 = 5_000_000;
+
+impl Engine {
+    /// The same caller, all of whose queries use one snapshot, or none. So the parts of an analysis fit together, and
+    /// it can tell the seconds after [`Caller::as_of`] from a silence.
+    pub async fn with_snapshot(&self, caller: &Caller, range: &TimeRange) -> Result<Caller, QueryError> {
+        if !caller.accepts_snapshot {
+            return Ok(caller.clone());
+        }
+
+        let find = |admitted: Caller| async move { self.snapshot(&admitted, range).await };
+        let snapshot = self.as_one_query(caller, "snapshot", find).await?;
+        Ok(Caller { snapshot, accepts_snapshot: false, ..caller.clone() })
+    }
+
+    /// The snapshot for a query of this range; none if it scans the tail.
+    pub(crate) async fn snapshot(
+        &self,
+        caller: &Caller,
+        range: &TimeRange,
+    ) -> Result<Option<Arc<Snapshot>>, QueryError> {
+        if caller.snapshot.is_some() || !caller.accepts_snapshot || !self.config.digests_enabled {
+            return Ok(caller.snapshot.clone());
+        }
+        let [tenant] = caller.tenants() else { return Ok(None) };
+
+        let (_, counts) = self.counts.read(&self.views, caller.tenants()).await?;
+        if !counts.first().is_some_and(|counts| self.is_worth_counting(&counts.coverage, range)) {
+            return Ok(None);
+        }
+
+        let Some(slot) = self.snapshots.slot(tenant) else { return Ok(None) };
+        let wait = self.time_left(caller).mul_f64(WAIT_SHARE);
+        let Ok(Some(snapshot)) = timeout(wait, self.snapshots.wait_for(&slot)).await else { return Ok(None) };
+        if !snapshot.is_valid_in(&self.views.current()?) {
+            slot.discard();
+            return Ok(None);
+        }
+
+        Ok((range.start < snapshot.as_of).then_some(snapshot))
+    }
+
+    /// Whether the range has a large tail. The ledger does not know recent data, but that grows to about the size of
+    /// the newest blocks. Those are in the tail unless their partition is idle.
+    fn is_worth_counting(&self, coverage: &Coverage, range: &TimeRange) -> bool {
+        let mut spans = 0;
+        let mut uncounted_spans = 0;
+        for tail in coverage.tails.values() {
+            uncounted_spans += tail.uncounted.iter().map(|block| block.rows).sum::<u64>();
+            if tail.watermark < range.end {
+                spans += tail.counted.iter().chain(&tail.uncounted).map(|block| block.rows).sum::<u64>();
+            }
+        }
+
+        let queriers = self.dispatcher.queriers.reachable().max(1) as u64;
+        spans >= self.config.shared_tail_spans_min && uncounted_spans <= UNCOUNTED_SPANS_MAX * queriers
+    }
+
+    /// Makes and renews the snapshots that callers ask for. It never ends.
+    pub(crate) async fn keep_snapshots(&self) {
+        let Some(mut new_slots) = self.snapshots.take_new_slots() else { return };
+
+        let slots = stream::poll_fn(|context| new_slots.poll_recv(context));
+        slots
+            .for_each_concurrent(None, |slot| TenantContext::of(slot.tenant.as_str()).run(self.keep(slot)))
+            .await;
+    }
+
+    /// Renews the snapshot of a tenant until one expires unused.
+    async fn keep(&self, slot: Arc<Slot>) {
+        let mut states = slot.state.subscribe();
+        let mut has_failed = false;
+
+        loop {
+            let began = Instant::now();
+            let now = self.now();
+            let as_of = UnixNanos(now.0 / SECOND * SECOND);
+            let expiry = began + Caller::AGE_MAX - now.since(as_of);
+            slot.state.send_modify(|state| {
+                state.renewal = began + RENEWAL_AGE - now.since(as_of);
+                state.is_wanted = false;
+                state.is_expected = !has_failed;
+            });
+
+            let counted = timeout_at(expiry, self.count_tail(&slot.tenant, as_of)).await;
+            self.dispatcher.metrics.tail_counts.inc();
+
+            match counted.unwrap_or(Err(TailError::Timeout)) {
+                Ok(snapshot) => {
+                    has_failed = false;
+                    slot.state.send_modify(|state| {
+                        state.snapshot = Some(Arc::new(snapshot));
+                        state.expiry = expiry;
+                        state.is_expected = true;
+                    });
+                }
+                Err(error) => {
+                    self.dispatcher.metrics.tail_count_failures.inc();
+                    if !has_failed {
+                        warn!(tenant = %slot.tenant, error = causes(&error), "failed to count the newest spans; each query scans them instead");
+                    }
+
+                    has_failed = true;
+                    slot.discard();
+                    slot.state.send_modify(|state| {
+                        state.renewal += FAILURE_PAUSE_FACTOR * began.elapsed();
+                        state.is_wanted = false;
+                    });
+                }
+            }
+
+            let end = if has_failed { expiry + FAILURE_KEPT } else { expiry };
+            if timeout_at(end, states.wait_for(|state| state.is_wanted)).await.is_err() {
+                break;
+            }
+        }
+
+        self.snapshots.remove(&slot);
+    }
+}

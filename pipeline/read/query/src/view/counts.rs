@@ -1,0 +1,163 @@
+//! Caches each tenant's catalog of counts, and what it covers of the View.
+//! Owns: when a catalog is read. Does not own: comparing it with the View (vivace-counts).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::{join_all, try_join_all};
+use object_store::ObjectStore;
+use tokio::sync::{Mutex, OnceCell};
+use tracing::debug;
+use vivace_counts::{Catalog, CountsFolder, Coverage};
+use vivace_ledger::View;
+use vivace_memory::Governor;
+use vivace_model::TenantId;
+use vivace_proto::internal::{CountedTail, RecentSharding};
+
+use super::catalog_cache::CatalogCache;
+use super::keeper::Views;
+use crate::{Metrics, QueryError, compute};
+
+/// An older catalog is read again.
+const AGE_MAX: Duration = Duration::from_secs(30);
+/// The same for one that lacks blocks of the View. Its successor is due, and would save their scans.
+const AGE_MAX_IF_BEHIND: Duration = Duration::from_secs(2);
+
+/// What the counts of a tenant cover of one View.
+#[derive(Clone, Debug)]
+pub(crate) struct TenantCounts {
+    pub(crate) tenant: TenantId,
+    pub(crate) folder: CountsFolder,
+    pub(crate) catalog: Arc<Catalog>,
+    pub(crate) coverage: Arc<Coverage>,
+    /// The counts of the whole tail, by day since 1970; none if it has to be scanned.
+    pub(crate) tail: Option<Arc<BTreeMap<u32, Vec<CountedTail>>>>,
+    /// How the recent data of a counted tail was hashed over partitions. The View does not know that yet.
+    pub(crate) recent_sharding: Option<RecentSharding>,
+}
+
+/// The catalogs of counts of all tenants.
+#[derive(Debug)]
+pub(crate) struct CountCatalogs {
+    store: Arc<dyn ObjectStore>,
+    cache: CatalogCache<TenantId, Version>,
+}
+
+/// A catalog as it was read once.
+#[derive(Debug, Default)]
+struct Version {
+    catalog: Arc<Catalog>,
+    /// Concurrent queries wait for one comparison.
+    latest: Mutex<Comparison>,
+    /// Set once the View was refreshed because this catalog was ahead of it.
+    view_refreshed: OnceCell<()>,
+}
+
+/// The coverage of one View.
+#[derive(Debug, Default)]
+struct Comparison {
+    /// The sequence number and the head of each partition.
+    positions: Vec<(u64, Option<String>)>,
+    coverage: Option<Arc<Coverage>>,
+}
+
+impl CountCatalogs {
+    pub(crate) fn new(store: &Arc<dyn ObjectStore>, memory: &Arc<Governor>, metrics: &Metrics) -> Self {
+        let cache = CatalogCache::new(memory, |version: &Version| version.catalog.memory_bytes(), metrics);
+        Self { store: Arc::clone(store), cache }
+    }
+
+    /// The newest View, and the counts of those tenants whose catalogs are not ahead of it.
+    pub(crate) async fn read(
+        &self,
+        views: &Views,
+        tenants: &[TenantId],
+    ) -> Result<(View, Vec<TenantCounts>), QueryError> {
+        let versions = try_join_all(tenants.iter().map(|tenant| self.fitting_version(views, tenant))).await?;
+        let view = views.current()?;
+
+        let mut counts = Vec::new();
+        for (tenant, version) in tenants.iter().zip(versions) {
+            let Some(coverage) = version.coverage(tenant, &view).await? else { continue };
+            counts.push(TenantCounts {
+                tenant: tenant.clone(),
+                folder: CountsFolder::new(&self.store, views.topic(), tenant),
+                catalog: Arc::clone(&version.catalog),
+                coverage,
+                tail: None,
+                recent_sharding: None,
+            });
+        }
+        Ok((view, counts))
+    }
+
+    /// A tenant's catalog, whether it fits the View or not.
+    pub(crate) async fn catalog(&self, views: &Views, tenant: &TenantId) -> Arc<Catalog> {
+        Arc::clone(&self.version(views, tenant, AGE_MAX).await.catalog)
+    }
+
+    /// Reads catalogs again, however young they are.
+    pub(crate) async fn refresh(&self, views: &Views, tenants: &[TenantId]) {
+        join_all(tenants.iter().map(|tenant| self.version(views, tenant, Duration::ZERO))).await;
+    }
+
+    /// If the catalog and the View disagree, the one that is behind is read again.
+    async fn fitting_version(&self, views: &Views, tenant: &TenantId) -> Result<Arc<Version>, QueryError> {
+        let view = views.current()?;
+        let has_blocks = view.partitions().iter().any(|state| state.blocks(tenant, None).next().is_some());
+        if !has_blocks {
+            return Ok(Arc::default());
+        }
+
+        let mut version = self.version(views, tenant, AGE_MAX).await;
+        if version.coverage(tenant, &view).await?.is_some_and(|coverage| lacks_blocks(&coverage)) {
+            version = self.version(views, tenant, AGE_MAX_IF_BEHIND).await;
+        }
+
+        let view = views.current()?;
+        if version.coverage(tenant, &view).await?.is_none() {
+            version.view_refreshed.get_or_init(|| refresh_all(views, &view)).await;
+        }
+        Ok(version)
+    }
+
+    async fn version(&self, views: &Views, tenant: &TenantId, age_max: Duration) -> Arc<Version> {
+        let read = async {
+            let catalog = CountsFolder::new(&self.store, views.topic(), tenant).catalog().await?;
+            Ok(Version { catalog: Arc::new(catalog), ..Version::default() })
+        };
+        self.cache.get(tenant.clone(), age_max, Box::pin(read)).await
+    }
+}
+
+impl Version {
+    /// None if the catalog is ahead of the View.
+    async fn coverage(&self, tenant: &TenantId, view: &View) -> Result<Option<Arc<Coverage>>, QueryError> {
+        let states = view.partitions();
+        let positions: Vec<_> =
+            states.iter().map(|state| (state.sequence(), state.head().map(str::to_owned))).collect();
+
+        let mut latest = self.latest.lock().await;
+        if latest.positions != positions {
+            let catalog = Arc::clone(&self.catalog);
+            let tenant = tenant.clone();
+            let states = states.to_vec();
+            let coverage = compute(move || Ok(Coverage::new(&catalog, &tenant, &states))).await?;
+            *latest = Comparison { positions, coverage: coverage.map(Arc::new) };
+        }
+        Ok(latest.coverage.clone())
+    }
+}
+
+fn lacks_blocks(coverage: &Coverage) -> bool {
+    !coverage.stale.is_empty() || coverage.tails.values().any(|tail| !tail.uncounted.is_empty())
+}
+
+/// After a failure, queries scan until the View has caught up by itself.
+async fn refresh_all(views: &Views, view: &View) {
+    let refreshes = view.partitions().iter().map(|state| views.refresh(state.partition()));
+    if let Err(error) = try_join_all(refreshes).await {
+        debug!(%error, "failed to refresh a View that is behind a catalog of counts");
+    }
+}

@@ -1,0 +1,158 @@
+//! Reads the spans of a partition into a counter: `parts ─► fragments: where the traces are ─► tally ─► counter`.
+//! Owns: what looking for distant spans may cost.
+//! Guarantee: each span is counted once. Its trace is assembled as a search assembles it, unless it exceeds the memory.
+
+mod distant;
+mod fragments;
+mod parts;
+mod tally;
+
+use std::collections::BTreeMap;
+
+use arrow::array::RecordBatch;
+use futures::future::try_join;
+use vivace_block::{BlockReader, merge_ranges};
+use vivace_digest::DigestError;
+use vivace_model::scan::{Projection, TimeRange, widened};
+use vivace_model::time_units::SECOND;
+use vivace_model::{Partition, UnixNanos};
+use vivace_traceql::joins::{CLOSE_SLACK, PARENT_REACH};
+
+pub use self::distant::Distant;
+use self::fragments::{FoundRowGroup, Fragment, Fragments, Pass};
+pub use self::parts::{Part, Rows};
+pub use self::tally::Report;
+use self::tally::{Limit, OpenTraces, Tally};
+use crate::counter::Counter;
+use crate::times::Times;
+
+/// The close children of a span start within this many nanoseconds of it, unless it lasts longer than half of that.
+pub const CONTEXT: u64 = 2 * CLOSE_SLACK.as_secs() * SECOND;
+
+/// Assembling gets half of the memory, and takes about half of this for each row.
+const BYTES_PER_ASSEMBLED_ROW: usize = 1024;
+/// Looking up more traces reads most of the indexes of two days. Where roots are never sent, that finds nothing, so a
+/// sample is looked up first.
+const UNSAMPLED_TRACES_MAX: usize = 1024;
+const SAMPLED_TRACES: usize = 64;
+
+/// The spans of one partition that are counted, and where the rest of their traces is looked for.
+#[derive(Debug, Default)]
+pub struct PartitionSpans<'a> {
+    /// The oldest first. Of duplicates, only the first can count.
+    pub parts: Vec<Part>,
+    /// The row groups of the parts that have starts in these times complete traces, as do those with counted spans.
+    pub context: Times,
+    /// If set, missing parents and the children of long spans are looked for within a day.
+    pub distant: Option<Distant<'a>>,
+}
+
+/// What a row group has of the traces of a pass.
+struct ReadGroup {
+    part: Option<usize>,
+    batch: RecordBatch,
+    fragments: Vec<Fragment>,
+}
+
+impl Counter {
+    /// Counts spans of one partition. The ids of their traces must fit into its memory.
+    ///
+    /// # Errors
+    /// If a block cannot be read.
+    pub async fn add_partition(
+        self,
+        reader: &BlockReader,
+        partition: Partition,
+        spans: PartitionSpans<'_>,
+    ) -> Result<(Self, Report), DigestError> {
+        let PartitionSpans { parts, context, distant } = spans;
+        let mut fragments = Box::pin(Fragments::find(reader, &parts, &context)).await?;
+        let reach = reach_of(&parts);
+
+        let mut tally = Box::new(Tally::new(self, partition, parts, context));
+        tally.open_traces = distant.map(|_| OpenTraces::default());
+        tally = count(tally, &fragments, &fragments.needed_traces()).await?;
+
+        if let Some((distant, open)) = distant.zip(tally.open_traces.take()) {
+            tally.unfollowed = Box::pin(follow(&mut fragments, reader, distant, &open, &reach)).await?;
+            let ids = [open.long, open.of_consumers, open.others].concat();
+            tally = count(tally, &fragments, &ids).await?;
+        }
+        Ok(tally.finish(fragments.counted_rows, fragments.stats()))
+    }
+}
+
+/// When the parents of the counted spans may have started.
+fn reach_of(parts: &[Part]) -> TimeRange {
+    let counted: Times = parts.iter().flat_map(|part| part.counted.ranges()).cloned().collect();
+    let time = counted.extent_within(&(0..u64::MAX)).unwrap_or_default();
+    widened(&(UnixNanos(time.start)..UnixNanos(time.end)), PARENT_REACH)
+}
+
+/// Reads and counts these traces. While a compute thread has the tally, the next row group is read.
+async fn count(
+    mut tally: Box<Tally>,
+    fragments: &Fragments,
+    ids: &[[u8; 16]],
+) -> Result<Box<Tally>, DigestError> {
+    let projection = tally.counter.projection().clone();
+
+    for pass in fragments.passes(ids, tally.counter.memory_bytes() / BYTES_PER_ASSEMBLED_ROW) {
+        let mut groups = fragments.groups.iter();
+        let mut next = Box::pin(read_next(fragments, &mut groups, &pass, &projection)).await?;
+
+        while let Some(ReadGroup { part, batch, fragments: own }) = next {
+            let counting =
+                vivace_compute::run(move || tally.add_fragments(part, &batch, &own).map(|()| tally));
+            let reading = Box::pin(read_next(fragments, &mut groups, &pass, &projection));
+            (tally, next) = try_join(counting, reading).await?;
+        }
+        tally = vivace_compute::run(move || tally.add_assembled().map(|()| tally)).await?;
+    }
+    Ok(tally)
+}
+
+/// Reads the next of the row groups that has any trace of the pass.
+async fn read_next(
+    fragments: &Fragments,
+    groups: &mut std::slice::Iter<'_, FoundRowGroup>,
+    pass: &Pass,
+    projection: &Projection,
+) -> Result<Option<ReadGroup>, DigestError> {
+    for group in groups {
+        let fragments = fragments.of_pass(group, pass);
+        if !fragments.is_empty() {
+            let rows = merge_ranges(fragments.iter().map(|fragment| fragment.rows.clone()));
+            let batch = group.rows.read(projection, rows).await?;
+            return Ok(Some(ReadGroup { part: group.part, batch, fragments }));
+        }
+    }
+    Ok(None)
+}
+
+/// Adds the distant fragments of the open traces. Returns the traces that were not followed.
+async fn follow(
+    fragments: &mut Fragments,
+    reader: &BlockReader,
+    distant: Distant<'_>,
+    open: &OpenTraces,
+    reach: &TimeRange,
+) -> Result<BTreeMap<[u8; 16], Limit>, DigestError> {
+    let mut followed = open.long.clone();
+    let mut unfollowed = BTreeMap::new();
+
+    for ids in [&open.of_consumers, &open.others] {
+        if ids.len() > UNSAMPLED_TRACES_MAX {
+            let sample: Vec<_> = ids.iter().step_by(ids.len() / SAMPLED_TRACES).copied().collect();
+            if !fragments.follow(reader, distant, &sample, reach).await? {
+                unfollowed.extend(ids.iter().map(|id| (*id, Limit::Lookups)));
+                continue;
+            }
+        }
+        followed.extend(ids);
+    }
+
+    fragments.follow(reader, distant, &followed, reach).await?;
+    unfollowed.extend(fragments.endless.iter().map(|id| (*id, Limit::Size)));
+    Ok(unfollowed)
+}

@@ -1,0 +1,303 @@
+//! Finds the fragments that row groups have of the counted traces.
+//! Owns: in which pass a trace is read, and which traces are too large to be assembled.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::sync::Arc;
+
+use ahash::RandomState;
+use futures::future::try_join_all;
+use hashbrown::HashMap;
+use object_store::path::Path;
+use vivace_block::{BlockReader, BlockScan, ReadStats};
+use vivace_digest::DigestError;
+use vivace_model::scan::{TimeRange, TraceRuns};
+
+use super::distant::{Candidates, Distant, FoundTraces, SortedIds};
+use super::parts::{Part, RowGroup, Rows};
+use crate::file::add_stats;
+use crate::times::Times;
+
+/// Footers and trace ids are read with this many requests at a time.
+const READS_AT_ONCE: usize = 16;
+/// A reader fetches such a block as a whole. Without a cache, it would do that again for each column.
+const IN_MEMORY_BYTES_MAX: u64 = 512 << 10;
+
+/// The traces that have a counted or a new span, and where their spans are. Traces are numbered as they are found.
+#[derive(Debug, Default)]
+pub(super) struct Fragments {
+    traces: Vec<Trace>,
+    numbers: HashMap<[u8; 16], usize, RandomState>,
+    /// In the order of the parts. Distant ones come last.
+    pub(super) groups: Vec<FoundRowGroup>,
+    /// The row groups whose trace ids were read, by block and number.
+    read_groups: BTreeSet<(Path, usize)>,
+    scans: Vec<BlockScan>,
+    /// The number of rows whose start is counted.
+    pub(super) counted_rows: u64,
+    /// The traces that are in too many row groups to be followed.
+    pub(super) endless: BTreeSet<[u8; 16]>,
+}
+
+#[derive(Debug, Default)]
+struct Trace {
+    id: [u8; 16],
+    /// It has a counted span, or is in memory, where leaving it out would copy all others.
+    is_needed: bool,
+    fragments: usize,
+    rows: usize,
+}
+
+#[derive(Debug)]
+pub(super) struct FoundRowGroup {
+    /// The index of its part; none if it is distant.
+    pub(super) part: Option<usize>,
+    pub(super) rows: RowGroup,
+    /// The number and the rows of each trace, in the order of the rows.
+    fragments: Vec<(usize, Range<usize>)>,
+}
+
+/// The traces that are counted in one pass over the row groups, by number. Each says whether it is assembled.
+pub(super) type Pass = HashMap<usize, bool, RandomState>;
+
+/// The spans that a row group has of a trace.
+#[derive(Debug)]
+pub(super) struct Fragment {
+    pub(super) id: [u8; 16],
+    pub(super) rows: Range<usize>,
+    /// Whether other row groups have more of the trace.
+    pub(super) is_split: bool,
+    /// Whether it is counted together with those.
+    pub(super) is_assembled: bool,
+}
+
+impl Fragments {
+    /// Looks in the row groups that are new, or may have a start that is counted or in the `context`.
+    pub(super) async fn find(
+        reader: &BlockReader,
+        parts: &[Part],
+        context: &Times,
+    ) -> Result<Self, DigestError> {
+        let mut found = Self::default();
+        let groups = found.open(reader, parts).await?;
+
+        let mut own_groups = Vec::new();
+        let mut context_groups = Vec::new();
+        for (part, group) in groups {
+            if parts[part].is_new || parts[part].counted.overlaps(&group.time()) {
+                own_groups.push((Some(part), group));
+            } else if context.overlaps(&group.time()) {
+                context_groups.push((Some(part), group));
+            }
+        }
+
+        // A row group may complete the traces of a later one, so all traces are known before any fragment is added.
+        let mut all_runs = Vec::new();
+        for groups in own_groups.chunks(READS_AT_ONCE) {
+            let runs = runs_of(groups).await?;
+            let own_parts =
+                Vec::from_iter(groups.iter().map(|(part, _)| &parts[part.expect("it is not distant")]));
+
+            let mut reads = Vec::new();
+            for (index, (_, group)) in groups.iter().enumerate() {
+                reads.push(group.spans_during(&runs[index], &own_parts[index].counted));
+            }
+            let counted_rows = try_join_all(reads).await?;
+
+            for (index, (_, group)) in groups.iter().enumerate() {
+                found.add_traces(group, &runs[index], &counted_rows[index], own_parts[index].is_new);
+            }
+            all_runs.extend(runs);
+        }
+        for ((part, group), runs) in own_groups.iter().zip(all_runs) {
+            found.add_fragments(*part, group, &runs);
+        }
+
+        if !found.traces.is_empty() {
+            found.add_completing(&context_groups).await?;
+        }
+        found.groups.sort_by_key(|group| group.part);
+        Ok(found)
+    }
+
+    /// The row groups of the parts, each with the index of its part.
+    async fn open(
+        &mut self,
+        reader: &BlockReader,
+        parts: &[Part],
+    ) -> Result<Vec<(usize, RowGroup)>, DigestError> {
+        let mut by_part = Vec::new();
+        for parts in parts.chunks(READS_AT_ONCE) {
+            let opening: Vec<_> = parts.iter().map(|part| row_groups_of(reader, &part.rows)).collect();
+            by_part.extend(try_join_all(opening).await?);
+        }
+
+        let mut all = Vec::new();
+        for (part, groups) in by_part.into_iter().enumerate() {
+            if let Some(RowGroup::Stored(scan, _)) = groups.first() {
+                self.scans.push(scan.clone());
+            }
+            all.extend(groups.into_iter().map(|group| (part, group)));
+        }
+        Ok(all)
+    }
+
+    fn add_traces(&mut self, group: &RowGroup, runs: &TraceRuns, counted_rows: &[usize], is_new: bool) {
+        for (&id, &rows) in runs.ids().iter().zip(counted_rows) {
+            self.counted_rows += rows as u64;
+            if rows > 0 || is_new {
+                let number = *self.numbers.entry(id).or_insert_with(|| {
+                    self.traces.push(Trace { id, ..Trace::default() });
+                    self.traces.len() - 1
+                });
+                self.traces[number].is_needed |= rows > 0 || matches!(group, RowGroup::InMemory(..));
+            }
+        }
+    }
+
+    /// Adds what further row groups have of the known traces.
+    async fn add_completing(&mut self, groups: &[(Option<usize>, RowGroup)]) -> Result<(), DigestError> {
+        for groups in groups.chunks(READS_AT_ONCE) {
+            for ((part, group), runs) in groups.iter().zip(runs_of(groups).await?) {
+                self.add_fragments(*part, group, &runs);
+            }
+        }
+        Ok(())
+    }
+
+    fn add_fragments(&mut self, part: Option<usize>, group: &RowGroup, runs: &TraceRuns) {
+        if let RowGroup::Stored(scan, number) = group {
+            self.read_groups.insert((scan.path().clone(), *number));
+        }
+
+        let mut fragments = Vec::new();
+        for (position, id) in runs.ids().iter().enumerate() {
+            let Some(&number) = self.numbers.get(id) else { continue };
+            self.traces[number].fragments += 1;
+            self.traces[number].rows += runs.rows_of(position).len();
+            fragments.push((number, runs.rows_of(position)));
+        }
+        if !fragments.is_empty() {
+            self.groups.push(FoundRowGroup { part, rows: group.clone(), fragments });
+        }
+    }
+
+    /// Adds the fragments that these traces have in the blocks of a time. Returns whether they have any distant ones.
+    pub(super) async fn follow(
+        &mut self,
+        reader: &BlockReader,
+        distant: Distant<'_>,
+        ids: &[[u8; 16]],
+        time: &TimeRange,
+    ) -> Result<bool, DigestError> {
+        let mut followed: BTreeSet<[u8; 16]> = ids.iter().copied().collect();
+
+        // Smaller indexes still name the row groups of an endless trace, so the lookup is repeated without it.
+        let candidates = loop {
+            if followed.is_empty() {
+                return Ok(false);
+            }
+
+            let sorted: SortedIds = followed.iter().copied().collect();
+            let FoundTraces { candidates, endless } = distant.find_traces(reader, &sorted, time).await?;
+            if endless.is_empty() {
+                break candidates;
+            }
+            self.endless.extend(endless);
+            followed.retain(|id| !self.endless.contains(id));
+        };
+
+        for Candidates { block, mut row_groups } in candidates {
+            let path = block.path();
+            row_groups.retain(|number| !self.read_groups.contains(&(path.clone(), *number)));
+            if row_groups.is_empty() {
+                continue;
+            }
+
+            let scan = reader.open(&path, block.bytes).await?;
+            row_groups.retain(|number| *number < scan.row_groups());
+            let groups: Vec<_> =
+                row_groups.iter().map(|number| (None, RowGroup::Stored(scan.clone(), *number))).collect();
+            self.add_completing(&groups).await?;
+            self.scans.push(scan);
+        }
+
+        let distant_groups = self.groups.iter().filter(|group| group.part.is_none());
+        let mut fragments = distant_groups.flat_map(|group| &group.fragments);
+        Ok(fragments.any(|(number, _)| followed.contains(&self.traces[*number].id)))
+    }
+
+    /// The traces that have to be read. A new one without counted spans matters only if it continues another fragment.
+    pub(super) fn needed_traces(&self) -> Vec<[u8; 16]> {
+        let needed = self.traces.iter().filter(|trace| trace.is_needed || trace.fragments > 1);
+        needed.map(|trace| trace.id).collect()
+    }
+
+    /// Divides traces into passes that assemble at most `rows_max`. Each fragment of a larger trace stays by itself.
+    pub(super) fn passes(&self, ids: &[[u8; 16]], rows_max: usize) -> Vec<Pass> {
+        let mut passes = Vec::new();
+        let mut pass = Pass::default();
+        let mut assembled_rows = 0;
+
+        for number in ids.iter().map(|id| self.numbers[id]) {
+            let Trace { fragments, rows, .. } = self.traces[number];
+            let is_assembled = fragments > 1 && rows <= rows_max;
+            if is_assembled {
+                assembled_rows += rows;
+            }
+            if assembled_rows > rows_max {
+                passes.push(std::mem::take(&mut pass));
+                assembled_rows = rows;
+            }
+            pass.insert(number, is_assembled);
+        }
+        passes.push(pass);
+        passes
+    }
+
+    /// What a row group has of the traces of a pass, in the order of its rows.
+    pub(super) fn of_pass(&self, group: &FoundRowGroup, pass: &Pass) -> Vec<Fragment> {
+        let fragments = group.fragments.iter().filter_map(|(number, rows)| {
+            let Trace { id, fragments, .. } = self.traces[*number];
+            Some(Fragment {
+                id,
+                rows: rows.clone(),
+                is_split: fragments > 1,
+                is_assembled: *pass.get(number)?,
+            })
+        });
+        fragments.collect()
+    }
+
+    /// What reading the blocks has cost so far.
+    pub(super) fn stats(&self) -> ReadStats {
+        let mut total = ReadStats::default();
+        for scan in &self.scans {
+            add_stats(&mut total, scan.stats());
+        }
+        total
+    }
+}
+
+async fn row_groups_of(reader: &BlockReader, rows: &Rows) -> Result<Vec<RowGroup>, DigestError> {
+    match rows {
+        Rows::Block { path, bytes } => {
+            let scan = if *bytes <= IN_MEMORY_BYTES_MAX {
+                reader.open_in_memory(path, *bytes).await?
+            } else {
+                reader.open(path, *bytes).await?
+            };
+            Ok((0..scan.row_groups()).map(|number| RowGroup::Stored(scan.clone(), number)).collect())
+        }
+        Rows::Batches(batches) if batches.is_empty() => Ok(Vec::new()),
+        Rows::Batches(batches) => {
+            let batches = batches.clone();
+            Ok(vec![vivace_compute::run(move || RowGroup::of_batches(&batches)).await?])
+        }
+    }
+}
+
+async fn runs_of(groups: &[(Option<usize>, RowGroup)]) -> Result<Vec<Arc<TraceRuns>>, DigestError> {
+    let reads: Vec<_> = groups.iter().map(|(_, group)| group.runs()).collect();
+    try_join_all(reads).await
+}

@@ -1,0 +1,301 @@
+//! Gives the rows that were read to the counter, and notes whose roles may be incomplete. All of it is CPU-bound.
+//! Owns: which rows count, and which traces wait for their distant spans.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use arrow::array::RecordBatch;
+use arrow::datatypes::{Int32Type, Int64Type};
+use vivace_block::{ReadStats, merge_ranges};
+use vivace_digest::DigestError;
+use vivace_model::scan::TraceRuns;
+use vivace_model::schema::{DURATION_NANOS, KIND, NESTED_SET_PARENT};
+use vivace_model::{Partition, UnixNanos, nanos};
+use vivace_spans::{assemble_trees, numbers};
+use vivace_traceql::Spans;
+use vivace_traceql::ast::Kind;
+use vivace_traceql::joins::CLOSE_SLACK;
+
+use super::fragments::Fragment;
+use super::parts::{Part, select, starts_of};
+use crate::counter::Counter;
+use crate::partial_roles::PartialRoles;
+use crate::times::Times;
+use crate::windows::{Window, Windows};
+
+/// What counting a partition has found.
+#[derive(Clone, Debug, Default)]
+pub struct Report {
+    /// The number of spans that were counted.
+    pub spans: u64,
+    /// The number of rows that were not counted only because they repeat another.
+    pub duplicates: u64,
+    /// The windows in which a counted span lacks its parent.
+    pub orphans: Windows,
+    /// The windows of spans that are neither new nor counted, and have a new parent or child.
+    pub joined: Windows,
+    /// The windows of long spans before the context, which have a counted child.
+    pub parents: Windows,
+    /// What reading the blocks has cost.
+    pub stats: ReadStats,
+}
+
+/// The traces that may have spans outside the context.
+#[derive(Debug, Default)]
+pub(super) struct OpenTraces {
+    /// A span is so long that its children may start there.
+    pub(super) long: Vec<[u8; 16]>,
+    /// A consumer lacks its parent. These are apart, so that a gateway's traces do not push them out of a sample.
+    pub(super) of_consumers: Vec<[u8; 16]>,
+    /// Another span does.
+    pub(super) others: Vec<[u8; 16]>,
+}
+
+/// Why a trace is counted without all of its spans.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Limit {
+    /// It has too many rows, or is in too many row groups.
+    Size,
+    /// Too many traces lack a parent.
+    Lookups,
+}
+
+#[derive(Debug)]
+pub(super) struct Tally {
+    pub(super) counter: Counter,
+    partition: Partition,
+    parts: Vec<Part>,
+    context: Times,
+    /// While this is set, open traces are listed here, and not counted.
+    pub(super) open_traces: Option<OpenTraces>,
+    /// The open traces whose distant spans were not looked for.
+    pub(super) unfollowed: BTreeMap<[u8; 16], Limit>,
+    /// The windows in which the rows that are counted next have met a limit.
+    limited: BTreeSet<(Limit, Window)>,
+    /// The fragments that wait to be assembled, each batch with the index of its part.
+    waiting: Vec<(Option<usize>, RecordBatch)>,
+    spans: u64,
+    orphans: BTreeSet<Window>,
+    joined: BTreeSet<Window>,
+    parents: BTreeSet<Window>,
+}
+
+/// The columns of a batch that show how its spans are related.
+struct Trees<'a> {
+    starts: &'a [i64],
+    durations: &'a [i64],
+    kinds: &'a [i32],
+    nested_set_parents: &'a [i32],
+    parent_rows: Vec<Option<u32>>,
+}
+
+impl Tally {
+    pub(super) fn new(counter: Counter, partition: Partition, parts: Vec<Part>, context: Times) -> Self {
+        Self {
+            counter,
+            partition,
+            parts,
+            context,
+            open_traces: None,
+            unfollowed: BTreeMap::new(),
+            limited: BTreeSet::new(),
+            waiting: Vec::new(),
+            spans: 0,
+            orphans: BTreeSet::new(),
+            joined: BTreeSet::new(),
+            parents: BTreeSet::new(),
+        }
+    }
+
+    /// Counts the fragments of a row group, or keeps them to be assembled. The batch has only their rows.
+    pub(super) fn add_fragments(
+        &mut self,
+        part: Option<usize>,
+        batch: &RecordBatch,
+        fragments: &[Fragment],
+    ) -> Result<(), DigestError> {
+        let runs = TraceRuns::of_runs(fragments.iter().map(|fragment| (&fragment.id, fragment.rows.len())));
+        let trees = Trees::of(batch, &runs)?;
+
+        let mut counted_rows = Vec::new();
+        let mut waiting_rows = Vec::new();
+        for (trace, fragment) in fragments.iter().enumerate() {
+            let rows = runs.rows_of(trace);
+            if fragment.is_assembled {
+                waiting_rows.push(rows);
+                continue;
+            }
+
+            let first = counted_rows.len();
+            counted_rows
+                .extend(rows.filter(|row| self.counts(part, trees.start(*row))).map(|row| row as u32));
+            // Looking further would not complete a trace that is too large to be assembled.
+            if fragment.is_split {
+                self.note_limit(Limit::Size, &trees, &counted_rows[first..]);
+            } else if !self.admit(&trees, fragment.id, &counted_rows[first..]) {
+                counted_rows.truncate(first);
+            }
+        }
+
+        if !waiting_rows.is_empty() {
+            self.waiting.push((part, select(batch, &merge_ranges(waiting_rows))?.0));
+        }
+        self.count(batch, &runs, &counted_rows)
+    }
+
+    /// Assembles the fragments that wait, and counts their traces.
+    pub(super) fn add_assembled(&mut self) -> Result<(), DigestError> {
+        let (parts, batches): (Vec<_>, Vec<_>) = std::mem::take(&mut self.waiting).into_iter().unzip();
+        if batches.is_empty() {
+            return Ok(());
+        }
+
+        let all_rows: Vec<_> = batches.iter().map(|batch| 0..batch.num_rows()).collect();
+        let inputs: Vec<_> = batches.iter().zip(all_rows.chunks(1)).collect();
+        let (batch, runs, sources) = assemble_trees(&inputs).map_err(DigestError::build)?;
+        drop(batches);
+
+        let part_of_row: Vec<Option<usize>> = sources.into_iter().map(|(input, _)| parts[input]).collect();
+        let trees = Trees::of(&batch, &runs)?;
+
+        let mut counted_rows = Vec::new();
+        for (trace, id) in runs.ids().iter().enumerate() {
+            self.note_joined(&trees, runs.rows_of(trace), &part_of_row);
+
+            let first = counted_rows.len();
+            let rows = runs.rows_of(trace).filter(|row| self.counts(part_of_row[*row], trees.start(*row)));
+            counted_rows.extend(rows.map(|row| row as u32));
+            if !self.admit(&trees, *id, &counted_rows[first..]) {
+                counted_rows.truncate(first);
+            }
+        }
+        self.count(&batch, &runs, &counted_rows)
+    }
+
+    fn count(&mut self, batch: &RecordBatch, runs: &TraceRuns, rows: &[u32]) -> Result<(), DigestError> {
+        self.spans += rows.len() as u64;
+
+        let partial_roles = PartialRoles {
+            fragmented: self.times_of(Limit::Size),
+            skipped_parents: self.times_of(Limit::Lookups),
+        };
+        self.limited.clear();
+        self.counter.add_partial_roles(&partial_roles);
+        self.counter.add(self.partition, batch, runs, rows)
+    }
+
+    fn note_limit(&mut self, limit: Limit, trees: &Trees<'_>, rows: &[u32]) {
+        self.limited.extend(rows.iter().map(|row| (limit, trees.window(*row as usize))));
+    }
+
+    fn times_of(&self, limit: Limit) -> Times {
+        let of_limit = self.limited.iter().filter(|(own, _)| *own == limit);
+        let windows: Windows = of_limit.map(|(_, window)| *window).collect();
+        windows.ranges().collect()
+    }
+
+    fn counts(&self, part: Option<usize>, start: u64) -> bool {
+        part.is_some_and(|part| self.parts[part].counted.contains(start))
+    }
+
+    fn is_new(&self, part: Option<usize>) -> bool {
+        part.is_some_and(|part| self.parts[part].is_new)
+    }
+
+    /// Whether these rows of a trace are counted now. If so, it notes the parents that are missing or distant.
+    fn admit(&mut self, trees: &Trees<'_>, id: [u8; 16], rows: &[u32]) -> bool {
+        if let Some(list) = self.open_traces.as_mut().and_then(|open| open.list_for(trees, rows)) {
+            list.push(id);
+            return false;
+        }
+
+        if let Some(&limit) = self.unfollowed.get(&id) {
+            self.note_limit(limit, trees, rows);
+        }
+        for row in rows.iter().map(|row| *row as usize) {
+            if trees.is_orphan(row) {
+                self.orphans.insert(trees.window(row));
+            } else if let Some(parent) = trees.long_parent(row)
+                && !self.context.contains(trees.start(parent))
+            {
+                self.parents.insert(trees.window(parent));
+            }
+        }
+        true
+    }
+
+    fn note_joined(&mut self, trees: &Trees<'_>, rows: Range<usize>, part_of_row: &[Option<usize>]) {
+        for row in rows {
+            let Some(parent) = trees.parent_rows[row].map(|parent| parent as usize) else { continue };
+            let earlier = match (self.is_new(part_of_row[row]), self.is_new(part_of_row[parent])) {
+                (true, false) => parent,
+                (false, true) => row,
+                _ => continue,
+            };
+            if !self.counts(part_of_row[earlier], trees.start(earlier)) {
+                self.joined.insert(trees.window(earlier));
+            }
+        }
+    }
+
+    /// `rows` is the number of rows whose start is counted.
+    pub(super) fn finish(self, rows: u64, stats: ReadStats) -> (Counter, Report) {
+        let report = Report {
+            spans: self.spans,
+            duplicates: rows.saturating_sub(self.spans),
+            orphans: self.orphans.into_iter().collect(),
+            joined: self.joined.into_iter().collect(),
+            parents: self.parents.into_iter().collect(),
+            stats,
+        };
+        (self.counter, report)
+    }
+}
+
+impl OpenTraces {
+    /// The list for a trace with these counted rows; none if it is not open.
+    fn list_for(&mut self, trees: &Trees<'_>, rows: &[u32]) -> Option<&mut Vec<[u8; 16]>> {
+        if rows.iter().any(|row| trees.is_long(*row as usize)) {
+            return Some(&mut self.long);
+        }
+
+        let orphans = rows.iter().map(|row| *row as usize).filter(|row| trees.is_orphan(*row));
+        let has_consumer = orphans.map(|row| trees.kinds[row] == Kind::Consumer as i32).max()?;
+        Some(if has_consumer { &mut self.of_consumers } else { &mut self.others })
+    }
+}
+
+impl<'a> Trees<'a> {
+    fn of(batch: &'a RecordBatch, runs: &TraceRuns) -> Result<Self, DigestError> {
+        let spans = Spans::new(batch, runs).with_limited_joins(true);
+        Ok(Self {
+            starts: starts_of(batch)?,
+            durations: numbers::<Int64Type>(batch, DURATION_NANOS).map_err(DigestError::build)?,
+            kinds: numbers::<Int32Type>(batch, KIND).map_err(DigestError::build)?,
+            nested_set_parents: numbers::<Int32Type>(batch, NESTED_SET_PARENT).map_err(DigestError::build)?,
+            parent_rows: spans.parent_rows().map_err(DigestError::build)?,
+        })
+    }
+
+    const fn start(&self, row: usize) -> u64 {
+        self.starts[row].cast_unsigned()
+    }
+
+    const fn window(&self, row: usize) -> Window {
+        Window::of(UnixNanos(self.start(row)))
+    }
+
+    fn is_orphan(&self, row: usize) -> bool {
+        self.parent_rows[row].is_none() && self.nested_set_parents[row] >= 0
+    }
+
+    fn is_long(&self, row: usize) -> bool {
+        self.durations[row] > nanos(CLOSE_SLACK).cast_signed()
+    }
+
+    /// The parent, if it is long and began earlier. A shorter one is within the context, or not joined closely.
+    fn long_parent(&self, row: usize) -> Option<usize> {
+        let parent = self.parent_rows[row]? as usize;
+        (self.is_long(parent) && self.start(parent) < self.start(row)).then_some(parent)
+    }
+}

@@ -1,0 +1,204 @@
+//! What is counted of a tenant, and in which files.
+//! Owns: the stored form, and which windows the files have completely. Does not own: the ledger's part (`sources`).
+//!
+//! Each change of a window's spans adds a random number to its *token*. A file has the sum of the numbers of the
+//! changes that it contains. So the files of a window are complete if their tokens add up to that of the window, and a
+//! missing, repeated or outdated file makes it stale without anybody marking it.
+
+mod change;
+
+use std::collections::BTreeMap;
+use std::io::{self, Read};
+use std::ops::Range;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use vivace_digest::{DigestId, RetiredDigest};
+use vivace_ledger::BlockMeta;
+use vivace_model::{Partition, TenantId, UnixNanos};
+
+pub(crate) use self::change::{Advance, Change, Recount};
+use crate::file::FileMeta;
+use crate::sources::{Source, Sources};
+use crate::windows::{WINDOW, Window, WindowSums, Windows};
+
+/// Any change of the bytes or meaning of catalogs, count files or roles needs a new version.
+const FORMAT: &str = "counts/1";
+/// A catalog with more JSON counts as damaged.
+const JSON_BYTES_MAX: u64 = 256 << 20;
+const ZSTD_LEVEL: i32 = 1;
+
+/// The counts of a tenant. It may be out of date: [`Coverage`](crate::Coverage) compares it with the ledger.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Catalog {
+    pub(crate) attributes: Vec<String>,
+    /// Earlier days are not counted.
+    pub(crate) first_day: u32,
+    /// Each has at least one block.
+    pub(crate) partitions: BTreeMap<Partition, Arc<Sources>>,
+    /// The token of each window in which the sources have spans.
+    pub(crate) tokens: WindowSums,
+    pub(crate) files: Vec<ListedFile>,
+    /// By day.
+    pub(crate) summaries: BTreeMap<u32, Summary>,
+    pub(crate) lagging: BTreeMap<Window, Lag>,
+    /// The windows in which a counted span lacks its parent.
+    pub(crate) orphans: Windows,
+    /// Files that stay for queries with an older catalog.
+    pub(crate) retired: Vec<RetiredDigest>,
+}
+
+/// A count file.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ListedFile {
+    pub(crate) id: DigestId,
+    pub(crate) meta: FileMeta,
+    pub(crate) day: u32,
+    /// The first and the last of the files that were merged into it, at any depth; else its own id.
+    pub(crate) oldest_part: DigestId,
+    pub(crate) newest_part: DigestId,
+    /// Its valid windows.
+    pub(crate) tokens: WindowSums,
+    /// The other windows in which it has spans.
+    pub(crate) invalid: Windows,
+}
+
+/// A file with the longer periods of several files of a day. It is listed while all of them are, and are fully valid.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Summary {
+    pub(crate) id: DigestId,
+    pub(crate) meta: FileMeta,
+    pub(crate) inputs: Vec<DigestId>,
+}
+
+/// Says that the roles of a window may be out of date.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Lag {
+    /// When the window was last marked, or got spans. Each mark increases it.
+    pub(crate) changed: UnixNanos,
+    /// Whether its recount marks the windows of distant parents. Their recounts do not, or one could follow another.
+    pub(crate) reaches_parents: bool,
+}
+
+impl Catalog {
+    /// The configured resource attributes. All files have them as dimensions.
+    #[must_use]
+    pub fn attributes(&self) -> &[String] {
+        &self.attributes
+    }
+
+    /// Whether no block is counted.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.partitions.is_empty()
+    }
+
+    /// An estimate of the spans of a block that start during a time; none if the block is not counted.
+    #[must_use]
+    pub fn spans_of(&self, block: &BlockMeta, time: &Range<UnixNanos>) -> Option<f64> {
+        let source = self.source(block).filter(|source| source.is_read)?;
+
+        let mut estimate = 0.0;
+        for (window, spans) in source.spans.iter() {
+            let overlap = window.range().end.min(time.end).since(window.range().start.max(time.start));
+            estimate += f64::from(spans) * overlap.div_duration_f64(WINDOW);
+        }
+        if source.pending.is_some_and(|first| first < time.end && time.start <= block.end_max) {
+            estimate += block.rows.saturating_sub(source.spans.total()) as f64;
+        }
+        Some(estimate)
+    }
+
+    /// Approximate memory use.
+    #[must_use]
+    pub fn memory_bytes(&self) -> usize {
+        /// A source or a file, without its windows.
+        const ITEM_BYTES: usize = 224;
+
+        let sums =
+            self.sources().map(|source| &source.spans).chain(self.files.iter().map(|file| &file.tokens));
+        let sum_bytes: usize =
+            sums.chain([&self.tokens]).map(|sums| ITEM_BYTES + sums.len() * size_of::<(Window, u32)>()).sum();
+        sum_bytes + self.lagging.len() * size_of::<(Window, Lag)>() + size_of_val(&self.retired[..])
+    }
+
+    /// The files that queries may use, with the summaries.
+    #[must_use]
+    pub fn listed(&self) -> BTreeMap<DigestId, FileMeta> {
+        let summaries = self.summaries.values().map(|summary| (summary.id, summary.meta));
+        self.files.iter().map(|file| (file.id, file.meta)).chain(summaries).collect()
+    }
+
+    /// Whether a file is listed or retired.
+    pub(crate) fn names(&self, id: DigestId) -> bool {
+        self.files.iter().any(|file| file.id == id)
+            || self.summaries.values().any(|summary| summary.id == id)
+            || self.retired.iter().any(|retired| retired.id == id)
+    }
+
+    pub(crate) fn sources_of(&self, partition: Partition) -> Arc<Sources> {
+        self.partitions.get(&partition).cloned().unwrap_or_default()
+    }
+
+    pub(crate) fn source(&self, block: &BlockMeta) -> Option<&Source> {
+        self.partitions.get(&block.partition)?.blocks.get(&block.id)
+    }
+
+    pub(crate) fn sources(&self) -> impl Iterator<Item = &Source> {
+        self.partitions.values().flat_map(|sources| sources.blocks.values())
+    }
+
+    /// The number of spans that the sources have in these windows.
+    pub(crate) fn spans_in(&self, windows: &Windows) -> WindowSums {
+        self.sources()
+            .flat_map(|source| source.spans.iter())
+            .filter(|(window, _)| windows.contains(*window))
+            .collect()
+    }
+
+    /// The windows whose files do not have the spans of the sources.
+    pub(crate) fn stale(&self) -> Windows {
+        self.tokens.differences(&tokens_of(&self.files))
+    }
+
+    pub(crate) fn encode(&self, tenant: &TenantId) -> io::Result<Vec<u8>> {
+        let mut text = format!("\"{FORMAT}\"\n\"{tenant}\"\n").into_bytes();
+        serde_json::to_writer(&mut text, self)?;
+
+        let mut compressor = zstd::bulk::Compressor::new(ZSTD_LEVEL)?;
+        compressor.include_checksum(true)?;
+        compressor.compress(&text)
+    }
+
+    /// The catalog of another format is empty, so that its counts are made again.
+    pub(crate) fn decode(file: &[u8], tenant: &TenantId) -> io::Result<Self> {
+        let mut text = String::new();
+        zstd::Decoder::with_buffer(file)?.take(JSON_BYTES_MAX).read_to_string(&mut text)?;
+
+        let (format, rest) = text.split_once('\n').ok_or_else(|| io::Error::other("it names no format"))?;
+        if format.trim_matches('"') != FORMAT {
+            return Ok(Self::default());
+        }
+
+        // The sources of another tenant could pass for the inputs of merges.
+        let json = rest.strip_prefix(&format!("\"{tenant}\"\n"));
+        let json = json.ok_or_else(|| io::Error::other("it is of another tenant"))?;
+        Ok(serde_json::from_str(json)?)
+    }
+}
+
+impl ListedFile {
+    /// A file that was counted from blocks.
+    pub(crate) fn new(id: DigestId, meta: FileMeta, day: u32, tokens: WindowSums) -> Self {
+        Self { id, meta, day, oldest_part: id, newest_part: id, tokens, invalid: Windows::default() }
+    }
+
+    fn invalidate(&mut self, windows: &Windows) {
+        self.invalid.add(&self.tokens.within(windows).windows());
+        self.tokens.remove(windows);
+    }
+}
+
+fn tokens_of<'a>(files: impl IntoIterator<Item = &'a ListedFile>) -> WindowSums {
+    files.into_iter().flat_map(|file| file.tokens.iter()).collect()
+}

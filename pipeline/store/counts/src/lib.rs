@@ -1,0 +1,49 @@
+//! Counts: the number and the durations of spans by period, attribute and role, summed over all partitions.
+//!
+//! ```text
+//! updater ─► blocks ─► counter ─► merge ─► file ─► reading ─► metrics, errors, slowest
+//!    └─► catalog ─► coverage: which files a query may read, and what it must scan
+//! ```
+//!
+//! Owns: the tables, their files, the catalog that lists them, and keeping it up to date.
+//! Does not own: roles (`vivace_trace`), which queries use counts (`vivace_query`).
+//! Guarantee: an answer from counts, with the scans of its gaps and of the tail, has each span once.
+
+mod blocks;
+mod catalog;
+mod copies;
+mod counter;
+mod coverage;
+mod dictionary;
+pub mod errors;
+mod file;
+mod folder;
+mod merge;
+mod metrics;
+mod partial_roles;
+mod reading;
+mod schedule;
+pub mod slowest;
+mod sources;
+mod table;
+#[cfg(test)]
+mod tests;
+mod times;
+mod updater;
+mod windows;
+
+pub use blocks::{CONTEXT, Distant, Part, PartitionSpans, Report, Rows};
+pub use catalog::Catalog;
+pub use copies::Original;
+pub use counter::{Counter, Counts};
+pub use coverage::{Coverage, DayFiles, Tail, UsableFile};
+pub use file::{CountFile, FileMeta, Input};
+pub use folder::CountsFolder;
+pub use merge::Merge;
+pub use metrics::Metrics;
+pub use partial_roles::PartialRoles;
+pub use reading::{Answer, Need, Page, PageRun, Pages, ReadError, Reading};
+pub use table::Table;
+pub use times::Times;
+pub use updater::{Activity, Dependencies, IsExpiring, Policy, Progress, Updater, add_once, count_all};
+pub use windows::{WINDOW, Window, Windows};

@@ -1,0 +1,76 @@
+//! Answers a metrics query, or a lookup of an attribute's values, from the tables of rollups.
+//! Owns: which pipelines get a page. Does not own: filtering and adding its cells (`vivace_traceql::rollup`).
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use vivace_proto::internal::search_job_part::Found;
+use vivace_traceql::rollup::{Detail, RollupCollector};
+use vivace_traceql::{GroupLimit, ScanPlan};
+
+use crate::file::shards::Shards;
+use crate::reading::{Answer, Need, Page, ReadError};
+use crate::table::{Table, name_of};
+use crate::times::Times;
+
+/// The series of a metrics query, or the values of a lookup.
+#[derive(Debug)]
+pub struct Metrics {
+    collector: RollupCollector,
+    /// The names of the attributes of the query.
+    dimensions: Vec<String>,
+    /// One for each pipeline.
+    needs: Vec<Need>,
+}
+
+impl Metrics {
+    /// None if counts with these configured `attributes` cannot answer the search.
+    #[must_use]
+    pub fn new(plan: &Arc<ScanPlan>, attributes: &[String], groups: GroupLimit) -> Option<Self> {
+        let collector = RollupCollector::new(plan, groups)?;
+        let of_query = plan.rollup_needs()?;
+
+        let mut needs = Vec::new();
+        for (pipeline, table) in Table::of_pipelines(of_query, attributes)?.into_iter().enumerate() {
+            let shards = Shards::of_pipeline(&collector, pipeline);
+            needs.push(Need { table, shards, detail: collector.detail(pipeline) });
+        }
+        Some(Self { collector, dimensions: of_query.attributes.iter().map(name_of).collect(), needs })
+    }
+
+    /// Estimated bytes of the results.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        self.collector.bytes()
+    }
+
+    /// The series, or the first values of the spans that started in the range. CPU-bound.
+    #[must_use]
+    pub fn finish(self) -> Found {
+        self.collector.finish()
+    }
+}
+
+impl Answer for Metrics {
+    fn needs(&self) -> Vec<Need> {
+        self.needs.clone()
+    }
+
+    fn can_use(&self, time: &Range<u64>) -> bool {
+        self.collector.cuts().interval(time).is_some()
+    }
+
+    fn add(&mut self, page: &Page<'_>) -> Result<Times, ReadError> {
+        let pipelines: Vec<usize> =
+            (0..self.needs.len()).filter(|pipeline| page.is_for(self.needs[*pipeline])).collect();
+        let detail =
+            pipelines.iter().map(|pipeline| self.needs[*pipeline].detail).fold(Detail::Counts, Ord::max);
+
+        let rollup = page.rollup(&self.dimensions, detail)?;
+        Ok(self.collector.add(&rollup, &pipelines, page.extents())?.into_iter().collect())
+    }
+
+    fn clear(&mut self) {
+        self.collector.clear();
+    }
+}

@@ -1,0 +1,230 @@
+//! The tables of counts. There are several, because one would multiply operations by instances and callers.
+//! Owns: their dimensions and periods, and which table answers a pipeline.
+
+use vivace_model::schema::AttributeScope;
+use vivace_model::time_units::{DAY, HOUR, MINUTE, SECOND};
+use vivace_traceql::RollupNeeds;
+use vivace_traceql::ast::{Attribute, Intrinsic, Target};
+
+/// Traces Drilldown divides a range into 64 steps. For 12 hours, a day or a week, these are multiples of this.
+pub(crate) const QUARTER_MINUTE: u64 = 15 * SECOND;
+/// The lengths of periods. Each divides the next.
+pub(crate) const PERIODS: [u64; 6] = [QUARTER_MINUTE, MINUTE, 5 * MINUTE, HOUR, 6 * HOUR, DAY];
+
+/// A table may have one tuple for this many bytes of memory, and at least enough for hundreds of services.
+const BYTES_PER_TUPLE: usize = 1024;
+const TUPLES_MIN: usize = 128 << 10;
+
+/// Attributes of the resource that say which service runs where. They add next to no tuples.
+const SERVICE_KEYS: [&str; 10] = [
+    "service.name",
+    "service.version",
+    "deployment.environment.name",
+    "deployment.environment",
+    "service.namespace",
+    "k8s.namespace.name",
+    "k8s.cluster.name",
+    // Grafana's Traces Drilldown offers these, too.
+    "cluster",
+    "environment",
+    "namespace",
+];
+const SERVICE_INTRINSICS: [Intrinsic; 9] = [
+    Intrinsic::Kind,
+    Intrinsic::Status,
+    Intrinsic::NestedSetParent,
+    Intrinsic::Request,
+    Intrinsic::HealthCheck,
+    Intrinsic::Connection,
+    Intrinsic::Outcome,
+    Intrinsic::Call,
+    Intrinsic::Origin,
+];
+
+/// Attributes of the span that nearly follow from its name, in the current and the earlier conventions.
+const OPERATION_KEYS: [&str; 11] = [
+    // What was asked.
+    "http.route",
+    "http.request.method",
+    "http.method",
+    "rpc.service",
+    "rpc.method",
+    // How it ended.
+    "http.response.status_code",
+    "http.status_code",
+    "rpc.status_code",
+    "rpc.response.status_code",
+    "rpc.grpc.status_code",
+    "error.type",
+];
+
+/// Attributes of the span that say which dependency it calls.
+const DEPENDENCY_KEYS: [&str; 15] = [
+    "db.system.name",
+    "db.system",
+    "db.namespace",
+    "db.name",
+    "messaging.system",
+    "messaging.operation.type",
+    "messaging.operation",
+    "messaging.destination.name",
+    "messaging.destination",
+    "rpc.system",
+    "service.peer.name",
+    "peer.service",
+    "server.address",
+    "server.port",
+    "net.peer.name",
+];
+
+/// Attributes of the resource that follow from the process.
+const INSTANCE_KEYS: [&str; 8] = [
+    "k8s.pod.name",
+    "k8s.container.name",
+    "k8s.deployment.name",
+    "k8s.node.name",
+    "host.name",
+    "service.instance.id",
+    "cloud.availability_zone",
+    "cloud.region",
+];
+
+/// A table of counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Table {
+    /// The service and its environment, and the kind, status and flags of the span. The next four begin so, too.
+    Services,
+    /// Also the operation and the name of the span, its route and status code, and the dependency that it calls.
+    Operations,
+    /// Also the pod, the host and the zone.
+    Instances,
+    /// Also the service of the parent, and whom the span calls.
+    Links,
+    /// Also the service of the parent, and the operation.
+    Callers,
+    /// The origins of failures.
+    Errors,
+    /// The slowest traces.
+    Slowest,
+}
+
+impl Table {
+    /// The tables whose pages are rollups, the smallest first.
+    pub const OF_METRICS: [Self; 5] =
+        [Self::Services, Self::Links, Self::Operations, Self::Instances, Self::Callers];
+
+    pub(crate) fn all() -> impl Iterator<Item = Self> {
+        Self::OF_METRICS.into_iter().chain([Self::Errors, Self::Slowest])
+    }
+
+    /// Its name in files.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Services => "services",
+            Self::Operations => "operations",
+            Self::Instances => "instances",
+            Self::Links => "links",
+            Self::Callers => "callers",
+            Self::Errors => "errors",
+            Self::Slowest => "slowest",
+        }
+    }
+
+    /// For each pipeline: the smallest table that has all its attributes. None if one has no such table.
+    #[must_use]
+    pub fn of_pipelines(needs: &RollupNeeds, attributes: &[String]) -> Option<Vec<Self>> {
+        let tables = Self::OF_METRICS.map(|table| (table, table.dimensions(attributes)));
+
+        let mut chosen = Vec::new();
+        for indexes in &needs.by_pipeline {
+            let (table, _) = tables.iter().find(|(_, dimensions)| {
+                indexes.iter().all(|index| needs.attributes[*index].position_in(dimensions).is_some())
+            })?;
+            chosen.push(*table);
+        }
+        Some(chosen)
+    }
+
+    /// Its dimensions, given the configured resource `attributes`. Where there are too many tuples, the first ones keep
+    /// their values longest. Of errors and the slowest traces, only those of the resource are listed.
+    #[must_use]
+    pub fn dimensions(self, attributes: &[String]) -> Vec<Attribute> {
+        let mut dimensions = in_both_spellings(AttributeScope::Resource, &resource_keys(attributes));
+        dimensions.extend(SERVICE_INTRINSICS.map(Attribute::from));
+
+        let operation = [Intrinsic::Operation, Intrinsic::Name].map(Attribute::from);
+        let peer = [Intrinsic::PeerSystem, Intrinsic::Peer].map(Attribute::from);
+        let caller = [Attribute::parent_service(), Attribute::resource("service.namespace").of_parent()];
+        match self {
+            Self::Services => {}
+            Self::Operations => {
+                dimensions.extend(operation);
+                dimensions.extend(in_both_spellings(AttributeScope::Span, &OPERATION_KEYS));
+                dimensions.extend(in_both_spellings(AttributeScope::Span, &DEPENDENCY_KEYS));
+                dimensions.extend(peer);
+            }
+            Self::Instances => dimensions.extend(in_both_spellings(AttributeScope::Resource, &INSTANCE_KEYS)),
+            Self::Links => {
+                dimensions.extend(caller);
+                dimensions.extend([Intrinsic::Callee, Intrinsic::CalleeNamespace].map(Attribute::from));
+                dimensions.push(Attribute::from(Intrinsic::PeerSystem).of_parent());
+                dimensions.extend(peer);
+            }
+            Self::Callers => {
+                dimensions.extend(caller);
+                dimensions.extend(operation);
+                dimensions.extend(DEPENDENCY_KEYS.map(Attribute::span));
+            }
+            Self::Errors | Self::Slowest => return resource_dimensions(attributes),
+        }
+        dimensions
+    }
+
+    /// The length of its shortest periods, in nanoseconds.
+    #[must_use]
+    pub const fn shortest_period(self) -> u64 {
+        match self {
+            Self::Services => QUARTER_MINUTE,
+            Self::Operations | Self::Instances | Self::Links | Self::Errors => MINUTE,
+            Self::Callers | Self::Slowest => 5 * MINUTE,
+        }
+    }
+
+    /// The length of its shortest periods in a summary. The graphs of a day need the services by less than the hour.
+    pub(crate) const fn shortest_summarized_period(self) -> u64 {
+        if matches!(self, Self::Services) { 5 * MINUTE } else { HOUR }
+    }
+}
+
+/// The budget of a rollup that is made with this much memory.
+pub(crate) fn tuples_max(memory_bytes: usize) -> usize {
+    TUPLES_MIN.max(memory_bytes / BYTES_PER_TUPLE)
+}
+
+/// The attributes of the resource that all tables have, the service first.
+pub(crate) fn resource_dimensions(attributes: &[String]) -> Vec<Attribute> {
+    resource_keys(attributes).into_iter().map(Attribute::resource).collect()
+}
+
+fn resource_keys(attributes: &[String]) -> Vec<&str> {
+    let configured = attributes.iter().map(String::as_str).filter(|key| !SERVICE_KEYS.contains(key));
+    SERVICE_KEYS.into_iter().chain(configured).collect()
+}
+
+/// The name of a dimension in files. All spellings of an attribute have the same.
+pub(crate) fn name_of(attribute: &Attribute) -> String {
+    let prefix = if attribute.parent { "parent." } else { "" };
+    format!("{prefix}{}", attribute.target)
+}
+
+/// Each key with its scope, and without. The second differs only where another scope has the key, too. Otherwise it
+/// repeats the column before it, which costs nothing.
+fn in_both_spellings(scope: AttributeScope, keys: &[&str]) -> Vec<Attribute> {
+    let spellings = |key: &&str| [scoped(scope, key), Attribute::new(Target::Unscoped((*key).into()))];
+    keys.iter().flat_map(spellings).collect()
+}
+
+fn scoped(scope: AttributeScope, key: &str) -> Attribute {
+    Attribute::new(Target::Scoped(scope, key.into()))
+}

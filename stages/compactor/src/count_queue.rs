@@ -1,0 +1,134 @@
+//! What the work on partitions hands to the work on counts: states of the ledger, and merges that wait.
+//! Owns also: the backlog of digests, to which both contribute.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::{Notify, oneshot};
+use tokio::time::timeout;
+use vivace_ledger::{BlockMeta, PartitionState};
+use vivace_model::{Partition, TenantId};
+
+use crate::Metrics;
+
+/// Fewer spans of a tenant are cheap to scan or recount, and not worth the requests of an add.
+pub(crate) const SPANS_MIN: u64 = 10_000;
+/// A merge does not wait longer for the counts of its inputs.
+const WAIT_MAX: Duration = Duration::from_mins(1);
+
+/// It has one entry for each partition of the compactor whose ledger was read.
+#[derive(Debug)]
+pub(crate) struct CountQueue {
+    state: Mutex<State>,
+    wake: Notify,
+    metrics: Metrics,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    partitions: BTreeMap<Partition, Slot>,
+    tenant_backlog: usize,
+    is_hurried: bool,
+}
+
+#[derive(Debug)]
+struct Slot {
+    state: PartitionState,
+    digest_backlog: usize,
+    /// The inputs of the merges that wait. Dropping the sender releases them.
+    waiting: Option<(Vec<Arc<BlockMeta>>, oneshot::Sender<()>)>,
+}
+
+impl CountQueue {
+    pub(crate) fn new(metrics: Metrics) -> Self {
+        Self { state: Mutex::default(), wake: Notify::new(), metrics }
+    }
+
+    pub(crate) fn publish(&self, state: &PartitionState) {
+        let is_new = !self.state.lock().partitions.contains_key(&state.partition());
+        let new = Slot { state: state.clone(), digest_backlog: 0, waiting: None };
+        self.state.lock().partitions.entry(state.partition()).or_insert(new).state = state.clone();
+
+        if is_new {
+            self.hurry();
+        }
+    }
+
+    pub(crate) fn remove(&self, partition: Partition) {
+        self.state.lock().partitions.remove(&partition);
+    }
+
+    pub(crate) fn states(&self) -> Vec<PartitionState> {
+        self.state.lock().partitions.values().map(|slot| slot.state.clone()).collect()
+    }
+
+    /// Waits until the inputs of large merges are counted. A block of counted and uncounted spans would have its whole
+    /// time recounted, in all partitions.
+    pub(crate) async fn wait_for_inputs(&self, partition: Partition, inputs: Vec<Arc<BlockMeta>>) {
+        if inputs.is_empty() {
+            return;
+        }
+
+        let (sender, released) = oneshot::channel();
+        self.state
+            .lock()
+            .partitions
+            .entry(partition)
+            .and_modify(|slot| slot.waiting = Some((inputs, sender)));
+        self.wake.notify_one();
+        if timeout(WAIT_MAX, released).await.is_err() {
+            tracing::debug!(%partition, "merging blocks that are not counted yet");
+        }
+    }
+
+    /// Begins the next round early.
+    pub(crate) fn hurry(&self) {
+        self.state.lock().is_hurried = true;
+        self.wake.notify_one();
+    }
+
+    pub(crate) fn take_hurry(&self) -> bool {
+        std::mem::take(&mut self.state.lock().is_hurried)
+    }
+
+    pub(crate) async fn woken(&self) {
+        self.wake.notified().await;
+    }
+
+    pub(crate) fn has_merge_of(&self, tenant: &TenantId) -> bool {
+        let state = self.state.lock();
+        let waiting = state.partitions.values().filter_map(|slot| slot.waiting.as_ref());
+        waiting.flat_map(|(inputs, _)| inputs).any(|block| block.tenant == *tenant)
+    }
+
+    pub(crate) fn release(&self, is_ready: impl Fn(&BlockMeta) -> bool) {
+        for slot in self.state.lock().partitions.values_mut() {
+            slot.waiting.take_if(|(inputs, sender)| {
+                inputs.retain(|block| !is_ready(block));
+                inputs.is_empty() || sender.is_closed()
+            });
+        }
+    }
+
+    pub(crate) fn set_digest_backlog(&self, partition: Partition, digests: usize) {
+        let mut state = self.state.lock();
+        state.partitions.entry(partition).and_modify(|slot| slot.digest_backlog = digests);
+        self.report(&state);
+    }
+
+    pub(crate) fn set_tenant_backlog(&self, tenants: usize) {
+        let mut state = self.state.lock();
+        state.tenant_backlog = tenants;
+        self.report(&state);
+    }
+
+    /// Counts belong to no partition, so the first one reports them.
+    fn report(&self, state: &State) {
+        let mut tenants = state.tenant_backlog;
+        for (partition, slot) in &state.partitions {
+            self.metrics.set_digest_backlog(*partition, slot.digest_backlog + std::mem::take(&mut tenants));
+        }
+    }
+}
