@@ -22,7 +22,7 @@ const READS_PER_ROW_GROUP: usize = 32;
 const DECODE_ONE_IN: usize = 2;
 /// A job reads this many times more row groups at once of a bucket than of a folder.
 const JOB_WIDENING: usize = 8;
-/// So many jobs for each processor may add up pages of counts.
+/// Maximum number of jobs, for each processor, that add up pages of counts at the same time.
 const SUMS_PER_PROCESSOR: usize = 2;
 
 /// Clones share the budget.

@@ -8,7 +8,7 @@ use crate::times::Times;
 pub struct PartialRoles {
     /// A trace was too large to be assembled, so each fragment was counted by itself.
     pub fragmented: Times,
-    /// So many traces lacked a parent that only a sample of them was looked up.
+    /// The times in which over 1,024 traces lacked a parent, and only a sample of them was looked up.
     pub skipped_parents: Times,
 }
 

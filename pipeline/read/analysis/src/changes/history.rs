@@ -34,7 +34,7 @@ const YOUNG_DATA_STEP: u64 = 15 * SECOND;
 /// Operations are counted by the minute, so those steps take a scan. With more spans than this, minutes have to do.
 const YOUNG_DATA_SPANS_MAX: u64 = 1_000_000;
 
-/// Where counts cannot answer, the whole history is scanned only if it has at most so many spans.
+/// Maximum number of spans of a history that is scanned whole, where counts cannot answer.
 const SCANNED_SPANS_MAX: u64 = 20_000_000;
 
 /// What an answer says if its history is shorter than usual.

@@ -191,7 +191,7 @@ impl ServiceCalls {
 }
 
 impl Links {
-    /// Names the service with most unknown callers, if any has so many that an edge may be missing.
+    /// Names the service with most unknown callers, among those where at least a tenth of the calls lack a parent.
     pub(super) fn why_callers_are_unknown(&self) -> Option<String> {
         let affected = self.arrivals.iter().filter(|(_, arrivals)| {
             arrivals.unjoined > 0 && arrivals.unjoined.saturating_mul(UNJOINED_ONE_IN) >= arrivals.all

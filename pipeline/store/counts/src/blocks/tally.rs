@@ -43,7 +43,7 @@ pub struct Report {
 /// The traces that may have spans outside the context.
 #[derive(Debug, Default)]
 pub(super) struct OpenTraces {
-    /// A span is so long that its children may start there.
+    /// Ids of traces with a long span, whose children may start outside the times that were read.
     pub(super) long: Vec<[u8; 16]>,
     /// A consumer lacks its parent. These are apart, so that a gateway's traces do not push them out of a sample.
     pub(super) of_consumers: Vec<[u8; 16]>,

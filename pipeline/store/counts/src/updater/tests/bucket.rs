@@ -151,7 +151,7 @@ impl Bucket {
         Arc::new(block)
     }
 
-    /// Merges blocks into at most so many outputs. If it drops their first spans, it is a redaction.
+    /// Merges blocks into at most `outputs_max` blocks. If it drops their first spans, it is a redaction.
     pub(super) async fn merge(&self, blocks: &[Arc<BlockMeta>], outputs_max: usize, removed: u64) {
         let partition = blocks[0].partition.0 as usize;
         let start = blocks.iter().map(|block| block.offsets.start).min().unwrap();
