@@ -195,6 +195,13 @@ mod tests {
     }
 
     #[test]
+    fn a_small_querier_does_not_reduce_its_caches_of_footers_and_ids() {
+        let (Settings { reader, .. }, _) = started("querier", 400, true);
+        assert_eq!([reader.index_cache_bytes, reader.runs_cache_bytes], [ByteSize::mib(64); 2]);
+        assert!(reader.small_file_cache_bytes < ByteSize::mib(32));
+    }
+
+    #[test]
     fn an_ingester_of_600_mib_keeps_most_for_recent_data() {
         let (settings, shares) = started("ingester", 600, true);
         assert!(shares.is_scaled());

@@ -140,6 +140,30 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_large_cache_makes_room_for_a_small_one() {
+        let memory = memory();
+        let [small, large] = [(); 2].map(|()| cache(&memory, 1_000_000));
+        fill(&large, 0..1000).await;
+
+        fill(&small, 0..300).await;
+        fill(&large, 1000..3000).await;
+        assert!((0..300).all(|key| small.contains(&key)));
+        assert!(memory.used(Part::Caches) <= 10_000);
+    }
+
+    #[tokio::test]
+    async fn caches_keep_their_guaranteed_share() {
+        let parts = [(Part::Caches, 10_000, 2000), (Part::Answers, 10_000, 0)];
+        let memory = Governor::new(Shares::exact(10_000, &parts));
+        let cache = cache(&memory, 10_000);
+        fill(&cache, 0..500).await;
+
+        let _answers = memory.reserve(Part::Answers, 8000).unwrap();
+        assert!(memory.reserve(Part::Answers, 1).is_err());
+        assert_eq!(cache.bytes(), 2000);
+    }
+
+    #[tokio::test]
     async fn others_get_all_of_it() {
         let memory = memory();
         let cache = cache(&memory, 10_000);

@@ -169,7 +169,7 @@ impl Governor {
     fn shrink_for(&self, part: Part, bytes: usize) {
         let fit = self.state.lock().fit(&self.shares, part, bytes);
         if let Fit::Budget(lacking) = fit {
-            self.shrinkers.shrink(lacking);
+            self.shrink_caches(lacking);
         }
     }
 
@@ -178,7 +178,7 @@ impl Governor {
         let mut fit = self.try_take(part, bytes, place);
         if let Err(Fit::Budget(lacking)) = fit
             && part != Part::Caches
-            && self.shrinkers.shrink(lacking)
+            && self.shrink_caches(lacking)
         {
             fit = self.try_take(part, bytes, place);
         }

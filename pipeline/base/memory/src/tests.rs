@@ -204,7 +204,7 @@ fn cache(governor: &Arc<Governor>) -> (CacheAccount, crate::Registration, Arc<Mu
     let account = governor.cache_account();
     let entries: Arc<Mutex<Vec<[u8; 10]>>> = Arc::default();
     let (reserved, own) = (Arc::clone(&entries), account.clone());
-    let registration = governor.register_cache(&account, move || {
+    let registration = governor.register_cache(&account, move |_| {
         own.remove(10 * std::mem::take(&mut *reserved.lock()).len());
     });
     (account, registration, entries)

@@ -21,7 +21,9 @@ mod table;
 pub use vivace_model::conventions::is_health_check;
 
 pub(crate) use self::facts::Failure;
-pub use self::facts::{CLOSE_SLACK, Facts, PARENT_REACH, is_close, read_facts, tells_of_cancellation};
+pub use self::facts::{
+    CLOSE_SLACK, Facts, PARENT_REACH, instances, is_close, read_facts, tells_of_cancellation,
+};
 pub use self::messages::{operation_of, peer_of, peer_system_of, reason_of};
 pub use self::names::{operations, peer_name, peer_systems, peers, system_name, without_ids};
 pub use self::outcome::{EXCEPTION_EVENT, GRPC_REFUSALS, has_failed, is_failure_code, outcomes};

@@ -19,7 +19,7 @@ use vivace_model::schema::{
     AttributeScope, DURATION_NANOS, EVENTS, KIND, LINKS, NAME, NESTED_SET_LEFT, NESTED_SET_PARENT,
     PARENT_SPAN_ID, SPAN_ID, START_TIME, STATUS_CODE, STATUS_MESSAGE,
 };
-use vivace_trace::roles::keys;
+use vivace_trace::roles::{self, keys};
 
 use self::role_columns::RoleColumns;
 use self::span_columns::SpanColumns;
@@ -47,6 +47,11 @@ pub fn role_columns() -> Projection {
 /// [`EvalError`] for a batch of another form, or if memory is short.
 pub fn with_roles(batch: &RecordBatch, runs: &TraceRuns) -> Result<RecordBatch, EvalError> {
     Ok(DerivedFields::counted().add_to(&Spans::new(batch, runs))?.unwrap_or_else(|| batch.clone()))
+}
+
+/// For each span, a number that is equal within an instance of a service.
+pub(crate) fn instances(spans: &Spans<'_>) -> Result<Vec<u64>, EvalError> {
+    roles::instances(&SpanColumns::new(spans, &[])?)
 }
 
 impl DerivedFields {
@@ -127,11 +132,15 @@ fn add_columns(field: Intrinsic, columns: &mut Projection) {
     }
     if matches!(field, Peer | Call | Callee | CalleeNamespace) {
         add_keys(columns, AttributeScope::Span, keys::HOST.into_iter().chain(keys::URL));
+        add_keys(columns, AttributeScope::Span, keys::IP_ADDRESS.into_iter().chain(keys::SYSTEM));
     }
 
     match field {
         PeerSystem => add_keys(columns, AttributeScope::Span, keys::SYSTEM),
-        Connection => add_keys(columns, AttributeScope::Span, keys::HTTP_STATUS),
+        Connection => {
+            add_columns(Outcome, columns);
+            add_keys(columns, AttributeScope::Span, keys::RPC_TYPE.into_iter().chain(keys::CONTENT_TYPE));
+        }
         Call | Callee | CalleeNamespace => columns.fixed.extend([STATUS_CODE]),
         Outcome => {
             columns.fixed.insert(STATUS_CODE);

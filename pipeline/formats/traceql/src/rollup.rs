@@ -19,6 +19,7 @@ mod limit;
 mod merge;
 mod pipeline;
 mod sketch_sum;
+mod split_keys;
 mod tuples;
 mod value;
 
@@ -28,6 +29,7 @@ pub use self::builder::RollupBuilder;
 pub use self::collector::RollupCollector;
 pub use self::cuts::Cuts;
 pub use self::fingerprints::fingerprints;
+pub use self::split_keys::with_split_keys;
 pub use self::tuples::{Column, Tuples};
 pub use self::value::TupleValue;
 

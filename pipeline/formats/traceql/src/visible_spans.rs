@@ -6,7 +6,6 @@
 use std::fmt;
 
 use vivace_model::schema::AttributeScope;
-use vivace_trace::roles::keys;
 
 use crate::ast::{
     Attribute, BinaryOp, Body, FieldExpr, Intrinsic, IntrinsicScope, Literal, MetricsExpr, Pipeline, Query,
@@ -113,12 +112,11 @@ impl VisibleSpans {
         Ok(if same { both } else { self.0.clone() })
     }
 
-    /// Whether the spans of one instance of a service are all visible, or all hidden. A sidecar may have another team.
+    /// Whether the spans of one resource are all visible, or all hidden.
     #[must_use]
-    pub fn hides_whole_instances(&self) -> bool {
-        self.0.is_only_about(&|attribute| match &attribute.target {
-            Target::Scoped(AttributeScope::Resource, key) => keys::DEPLOYMENT.contains(&&**key),
-            _ => false,
+    pub fn tests_only_resources(&self) -> bool {
+        self.0.is_only_about(&|attribute| {
+            matches!(attribute.target, Target::Scoped(AttributeScope::Resource, _))
         })
     }
 

@@ -63,12 +63,12 @@ pub(crate) struct Calls {
 /// The dependencies with this host or this system. A host may be listed although it sends spans itself.
 pub async fn named(scope: Scope, name: &str) -> Result<Dependencies, QueryError> {
     let mut aggregate = scope.aggregate();
-    let candidates = Pipeline::filter([Intrinsic::Call.is_present(), may_be_named(peer_name(name))]);
+    let candidates = Pipeline::filter([Intrinsic::Call.is_present(), may_be_named(&peer_name(name))]);
     let by = [&call_attributes()[..], &[Attribute::service()]].concat();
     let by_address = Tally::grouping(&mut aggregate, candidates, &by);
 
-    let host = Some(peer_name(name).to_owned());
-    let system = Some(system_name(name).to_owned());
+    let host = Some(peer_name(name).into_owned());
+    let system = Some(system_name(name).into_owned());
     let list_scope = scope.clone();
     let read = move |groups: &Groups| {
         let mut found = Vec::from_iter(calls_by_dependency(groups, by_address));
@@ -95,7 +95,7 @@ pub async fn named(scope: Scope, name: &str) -> Result<Dependencies, QueryError>
 /// Leaves out the external hosts that cannot be another form of this name. A crawler calls countless ones.
 fn may_be_named(name: &str) -> FieldExpr {
     let label = name.split('.').next().unwrap_or_default();
-    let pattern = format!("{}.*", escaped(&label[..label.floor_char_boundary(LABEL_BYTES_MAX)]));
+    let pattern = format!("(?i){}.*", escaped(&label[..label.floor_char_boundary(LABEL_BYTES_MAX)]));
     FieldExpr::any([
         Intrinsic::PeerSystem.is_present(),
         Intrinsic::Peer.op(BinaryOp::Matches, pattern.as_str()),

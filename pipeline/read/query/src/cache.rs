@@ -41,6 +41,7 @@ struct Entry {
     /// The metrics that lead to warnings.
     far_traces_skipped: bool,
     has_unjoined_trace: bool,
+    assembled_start_min: Option<u64>,
 }
 
 /// The key of a result. The search in it has the tenant and the mask.
@@ -94,7 +95,8 @@ impl ResultCache {
         job: &Job,
         budget: &MemoryBudget,
     ) -> Result<Option<CachedAnswer>, QueryError> {
-        let Some(Entry { encoded, start, far_traces_skipped, has_unjoined_trace }) = self.entry(key).await
+        let Some(Entry { encoded, start, far_traces_skipped, has_unjoined_trace, assembled_start_min }) =
+            self.entry(key).await
         else {
             return Ok(None);
         };
@@ -104,6 +106,7 @@ impl ResultCache {
         let mut answer = reserved.with_outcome(Outcome::of_parts(&job.task, parts), budget)?;
         answer.metrics.far_traces_skipped = far_traces_skipped;
         answer.metrics.has_unjoined_trace = has_unjoined_trace;
+        answer.metrics.assembled_start_min = assembled_start_min;
         Ok(Some(CachedAnswer { answer, start }))
     }
 
@@ -128,6 +131,7 @@ impl ResultCache {
             start: start_of(&job.search),
             far_traces_skipped: metrics.far_traces_skipped,
             has_unjoined_trace: metrics.has_unjoined_trace,
+            assembled_start_min: metrics.assembled_start_min,
         };
         self.insert_entry(key, entry).await;
     }

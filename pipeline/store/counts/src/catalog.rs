@@ -19,11 +19,10 @@ use vivace_model::{Partition, TenantId, UnixNanos};
 
 pub(crate) use self::change::{Advance, Change, Recount};
 use crate::file::FileMeta;
+use crate::file::footer::FORMAT;
 use crate::sources::{Source, Sources};
 use crate::windows::{WINDOW, Window, WindowSums, Windows};
 
-/// Any change of the bytes or meaning of catalogs, count files or roles needs a new version.
-const FORMAT: &str = "counts/1";
 /// A catalog with more JSON counts as damaged.
 const JSON_BYTES_MAX: u64 = 256 << 20;
 const ZSTD_LEVEL: i32 = 1;

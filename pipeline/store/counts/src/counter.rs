@@ -16,8 +16,8 @@ use vivace_model::schema::{START_TIME, TRACE_STATE};
 use vivace_model::time_units::HOUR;
 use vivace_spans::{ASSEMBLE_COLUMNS, numbers};
 use vivace_traceql::ast::{Attribute, Target};
-use vivace_traceql::rollup::RollupBuilder;
-use vivace_traceql::{EvalError, Spans, role_columns, with_roles};
+use vivace_traceql::rollup::{RollupBuilder, with_split_keys};
+use vivace_traceql::{EvalError, RollupNeeds, Spans, role_columns, with_roles};
 
 use crate::errors::Errors;
 use crate::file::page::EncodedPage;
@@ -26,7 +26,7 @@ use crate::file::{CountFile, IN_MEMORY, Input};
 use crate::merge::{Listing, Merge};
 use crate::partial_roles::PartialRoles;
 use crate::slowest::Slowest;
-use crate::table::{QUARTER_MINUTE, Table, resource_dimensions, tuples_max};
+use crate::table::{QUARTER_MINUTE, Table, instance_dimensions, resource_dimensions, tuples_max};
 use crate::times::Times;
 
 /// Adds up the spans of any number of batches and partitions.
@@ -91,7 +91,8 @@ impl Counter {
         for attribute in dimensions.chain(Errors::attributes()).chain(Slowest::attributes()) {
             let is_role =
                 matches!(attribute.target, Target::Intrinsic(field) if field.role_reach().is_some());
-            if !is_role && attribute.position_in(&attributes).is_none() {
+            let is_derived = is_role || attribute == RollupNeeds::split_keys();
+            if !is_derived && attribute.position_in(&attributes).is_none() {
                 attributes.push(attribute);
             }
         }
@@ -193,6 +194,7 @@ impl OpenTables {
         resource: &[Attribute],
     ) -> Result<(), EvalError> {
         let batch = with_roles(batch, runs)?;
+        let batch = with_split_keys(&batch, runs, &[resource, instance_dimensions().as_slice()].concat())?;
         let spans = Spans::new(&batch, runs).with_limited_joins(true);
 
         self.rollups.add(&spans, rows)?;

@@ -152,6 +152,7 @@ impl Table {
     pub fn dimensions(self, attributes: &[String]) -> Vec<Attribute> {
         let mut dimensions = in_both_spellings(AttributeScope::Resource, &resource_keys(attributes));
         dimensions.extend(SERVICE_INTRINSICS.map(Attribute::from));
+        dimensions.push(RollupNeeds::split_keys());
 
         let operation = [Intrinsic::Operation, Intrinsic::Name].map(Attribute::from);
         let peer = [Intrinsic::PeerSystem, Intrinsic::Peer].map(Attribute::from);
@@ -205,6 +206,11 @@ pub(crate) fn tuples_max(memory_bytes: usize) -> usize {
 /// The attributes of the resource that all tables have, the service first.
 pub(crate) fn resource_dimensions(attributes: &[String]) -> Vec<Attribute> {
     resource_keys(attributes).into_iter().map(Attribute::resource).collect()
+}
+
+/// The attributes of the resource that only the table of instances has.
+pub(crate) fn instance_dimensions() -> [Attribute; INSTANCE_KEYS.len()] {
+    INSTANCE_KEYS.map(Attribute::resource)
 }
 
 fn resource_keys(attributes: &[String]) -> Vec<&str> {

@@ -35,5 +35,6 @@ pub use health::{CHECK_FOLDER, StoreHealth};
 pub use monitored::MonitoredStore;
 pub use numbered_files::NumberedFiles;
 pub use open::{StorageError, aws_credentials, base, check_url, open, open_counted, open_existing};
+pub use remote::coalesce;
 pub use requests::StoreRequests;
 pub use transfer::{BACKUP_PREFIX, Keys, open_backup, open_for_transfer};

@@ -48,8 +48,9 @@ impl RemoteStore {
     }
 }
 
-/// The ranges of the requests, in file order.
-fn coalesce(ranges: &[Range<u64>]) -> Vec<Range<u64>> {
+/// The ranges of the requests with which a bucket reads these, in file order.
+#[must_use]
+pub fn coalesce(ranges: &[Range<u64>]) -> Vec<Range<u64>> {
     let mut requests = ranges.to_vec();
     requests.sort_unstable_by_key(|range| range.start);
     requests.dedup_by(|next, request| {

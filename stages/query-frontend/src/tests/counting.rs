@@ -13,7 +13,7 @@ use object_store::{
     PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
 };
 
-/// Ranges of one call are one request to a real store, too: they are close together.
+/// The ranges of one call count as the requests that a bucket needs for them.
 #[derive(Debug, Default)]
 pub(super) struct CountingStore {
     inner: InMemory,
@@ -74,7 +74,9 @@ impl ObjectStore for CountingStore {
     }
 
     async fn get_ranges(&self, path: &Path, ranges: &[Range<u64>]) -> Result<Vec<Bytes>> {
-        self.count(path);
+        for _ in vivace_storage::coalesce(ranges) {
+            self.count(path);
+        }
         self.inner.get_ranges(path, ranges).await
     }
 

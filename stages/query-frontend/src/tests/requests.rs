@@ -201,8 +201,48 @@ async fn the_services_and_their_map_read_each_uncounted_block_once() {
         requests.push(stored.store.take_of_blocks());
     }
 
-    // A block takes a request for its footer, and three for its columns.
-    assert_eq!(requests, [4 * BLOCKS as u64; 4]);
+    // A block takes a request for its footer, one for its ids, and one for its columns.
+    assert_eq!(requests, [3 * BLOCKS as u64; 4]);
+}
+
+/// Only in row groups of the usual size do columns lie so far apart that a bucket divides a read.
+#[tokio::test]
+async fn large_uncounted_blocks_that_share_traces_take_few_requests() {
+    const LARGE_BLOCKS: u64 = 3;
+    let store = Arc::<CountingStore>::default();
+    let writer = Fixture::new(Options { store: Some(Arc::clone(&store) as _), ..Options::default() }).await;
+    let mut shop = Shop::new(vivace_sample::Options {
+        start: NOW.0 - 600_000_000_000,
+        trace_interval: Duration::from_millis(50),
+        ..vivace_sample::Options::default()
+    });
+
+    let mut rest = Vec::new();
+    for _ in 0..LARGE_BLOCKS {
+        let mut resource_spans = std::mem::take(&mut rest);
+        for number in 0..1800 {
+            let mut trace = shop.next_trace().resource_spans;
+            // The end of a block cuts its last traces.
+            if number >= 1790 {
+                rest.extend(trace.pop());
+            }
+            resource_spans.extend(trace);
+        }
+        writer.ingest(Partition(0), 1, &TracesData { resource_spans }).await;
+    }
+
+    let mut requests = Vec::new();
+    for view in ["services", "service-map"] {
+        let querier = vivace_querier::Config { owner_wait: Duration::ZERO, ..Default::default() };
+        let options = Options { store: Some(Arc::clone(&store) as _), querier, ..Options::default() };
+        let fixture = Fixture::new(options).await;
+        store.take_of_blocks();
+
+        assert_eq!(fixture.get(&format!("/api/metrics/{view}"), &[]).await.status, 200);
+        requests.push(store.take_of_blocks());
+    }
+    // Three for each block, and one for either side of each cut.
+    assert_eq!(requests, [13, 13]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -37,10 +37,9 @@ pub(super) static QUERIER: StageSpec = StageSpec {
     demands: |settings, _| demands(settings),
     scale: |settings, shares| {
         let Settings { reader, querier, cache, .. } = settings;
+        // A search for full traces needs footers and ids several times, so their caches may use what other parts leave.
         let sizes = [
             &mut reader.filter_cache_bytes,
-            &mut reader.index_cache_bytes,
-            &mut reader.runs_cache_bytes,
             &mut reader.facts_cache_bytes,
             &mut reader.small_file_cache_bytes,
             &mut cache.write_bytes_max,

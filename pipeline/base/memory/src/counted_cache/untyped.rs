@@ -18,15 +18,13 @@ type Entries = moka::future::Cache<Box<dyn AnyKey>, Entry, RandomState>;
 
 /// Upper bound of the steps in which the cache evicts its entries.
 const STEPS_MAX: usize = 10_000;
-/// A cache that is short of memory evicts this share of its bytes at once, because finding the oldest visits all.
-const EVICTED_ONE_IN: usize = 8;
 
 pub(super) struct UntypedCache {
     pub(super) entries: Entries,
     account: CacheAccount,
     /// The number of the next entry.
     next: AtomicU64,
-    _registration: Registration,
+    registration: Registration,
 }
 
 #[derive(Clone)]
@@ -46,8 +44,10 @@ impl UntypedCache {
             .eviction_listener(move |_, entry, _| evicted.remove(entry.bytes))
             .build_with_hasher(RandomState::new());
         let (own, held) = (entries.clone(), account.clone());
-        let registration = memory.register_cache(&account, move || evict_all(&own, &held));
-        Self { entries, account, next: 0.into(), _registration: registration }
+        let registration = memory.register_cache(&account, move |bytes| {
+            if bytes < held.bytes() { evict_oldest(&own, bytes) } else { evict_all(&own, &held) }
+        });
+        Self { entries, account, next: 0.into(), registration }
     }
 
     pub(super) fn entry(&self, bytes: usize, value: AnyValue) -> Entry {
@@ -79,27 +79,27 @@ impl UntypedCache {
         self.account.bytes()
     }
 
-    /// Adds an entry to the account. If there is no memory for it, evicts the oldest ones.
+    /// Adds an entry to the account. If there is no memory for it, evicts old entries of any cache.
     fn count(&self, entry: &Entry) {
         if !self.account.try_add(entry.bytes) {
-            self.evict_oldest(entry.bytes.max(self.account.bytes() / EVICTED_ONE_IN));
+            self.registration.make_room(entry.bytes);
             self.account.add(entry.bytes);
         }
     }
+}
 
-    fn evict_oldest(&self, mut bytes: usize) {
-        let mut all: Vec<_> = self.entries.iter().map(|(key, entry)| (entry.number, key)).collect();
-        all.sort_unstable_by_key(|(number, _)| *number);
-        for (_, key) in all {
-            // Pending while another thread changes the same entry.
-            let removed = self.entries.remove::<dyn AnyKey>(&**key).now_or_never().flatten();
-            bytes = bytes.saturating_sub(removed.map_or(0, |entry| entry.bytes));
-            if bytes == 0 {
-                break;
-            }
+fn evict_oldest(entries: &Entries, mut bytes: usize) {
+    let mut all: Vec<_> = entries.iter().map(|(key, entry)| (entry.number, key)).collect();
+    all.sort_unstable_by_key(|(number, _)| *number);
+    for (_, key) in all {
+        // Pending while another thread changes the same entry.
+        let removed = entries.remove::<dyn AnyKey>(&**key).now_or_never().flatten();
+        bytes = bytes.saturating_sub(removed.map_or(0, |entry| entry.bytes));
+        if bytes == 0 {
+            break;
         }
-        self.entries.run_pending_tasks().now_or_never();
     }
+    entries.run_pending_tasks().now_or_never();
 }
 
 /// Evicts all current entries. Entries that are inserted meanwhile stay.

@@ -10,7 +10,10 @@ use parking_lot::Mutex;
 
 use crate::{Governor, Part, Permit};
 
-type Shrink = dyn Fn() + Send + Sync;
+/// A cache that makes room for an entry evicts this share of its bytes at once, because finding the oldest visits all.
+const EVICTED_ONE_IN: usize = 8;
+
+type Shrink = dyn Fn(usize) + Send + Sync;
 
 /// Callbacks that shrink the registered caches.
 #[derive(Default)]
@@ -23,8 +26,8 @@ impl fmt::Debug for Shrinkers {
 }
 
 impl Shrinkers {
-    /// Shrinks caches, the largest first, until they returned this many bytes. False if all were empty.
-    pub(super) fn shrink(&self, bytes: usize) -> bool {
+    /// The caches that are not empty, with their bytes.
+    fn largest_first(&self) -> Vec<(usize, Arc<Shrink>)> {
         let caches = self.0.lock();
         let mut full: Vec<_> = caches
             .iter()
@@ -36,15 +39,7 @@ impl Shrinkers {
         // The callbacks return memory, and may drop the last reference to a cache.
         drop(caches);
         full.sort_by_key(|(used, _)| std::cmp::Reverse(*used));
-        let mut freed = 0;
-        for (used, shrink) in &full {
-            if freed >= bytes {
-                break;
-            }
-            shrink();
-            freed += used;
-        }
-        !full.is_empty()
+        full
     }
 }
 
@@ -97,6 +92,16 @@ pub struct Registration {
     account: CacheAccount,
 }
 
+impl Registration {
+    /// Evicts from the largest cache, whichever needs the room. Otherwise the bytes that a scan reads once would take
+    /// all that the other caches return, until those have no footer left.
+    pub(crate) fn make_room(&self, bytes: usize) {
+        if let Some((used, shrink)) = self.governor.shrinkers.largest_first().first() {
+            shrink(bytes.max(used / EVICTED_ONE_IN));
+        }
+    }
+}
+
 impl Drop for Registration {
     fn drop(&mut self) {
         let mut caches = self.governor.shrinkers.0.lock();
@@ -110,19 +115,35 @@ impl Drop for Registration {
 }
 
 impl Governor {
+    /// Empties caches, the largest first, until they returned this many bytes. They keep their guaranteed share, which
+    /// no other part could use. False if they had no more than that.
+    pub(super) fn shrink_caches(&self, bytes: usize) -> bool {
+        let spare = self.used(Part::Caches).saturating_sub(self.shares.of(Part::Caches).guaranteed);
+
+        let mut freed = 0;
+        for (used, shrink) in self.shrinkers.largest_first() {
+            if freed >= bytes.min(spare) {
+                break;
+            }
+            shrink(spare - freed);
+            freed += used;
+        }
+        freed > 0
+    }
+
     /// Creates an account for a cache.
     #[must_use]
     pub fn cache_account(self: &Arc<Self>) -> CacheAccount {
         CacheAccount(Arc::new(Entries(Mutex::new(self.empty(Part::Caches)))))
     }
 
-    /// Registers `shrink`, which is called when other parts need the cache's memory. It must update the account before
+    /// Registers `shrink`, which is called with the bytes that the cache should evict. It must update the account before
     /// it returns, and must not reserve memory.
     #[must_use]
     pub fn register_cache(
         self: &Arc<Self>,
         account: &CacheAccount,
-        shrink: impl Fn() + Send + Sync + 'static,
+        shrink: impl Fn(usize) + Send + Sync + 'static,
     ) -> Registration {
         self.shrinkers.0.lock().push((Arc::downgrade(&account.0), Arc::new(shrink)));
         Registration { governor: Arc::clone(self), account: account.clone() }

@@ -30,6 +30,8 @@ const DRIVER_STEPS: [&str; 9] = [
 ];
 /// The HTTP status code with which a WebSocket begins.
 const SWITCHING_PROTOCOLS: i64 = 101;
+/// A gRPC call that is no stream has a request and a response.
+const UNARY_MESSAGES: i64 = 2;
 
 /// What the rules know of a span. Whoever has its trace sets the public fields.
 #[derive(Clone, Copy, Debug, Default)]
@@ -62,6 +64,8 @@ pub struct Facts {
     /// Its operation is that of a health check.
     pub(crate) is_probe: bool,
     pub(crate) switches_protocols: bool,
+    /// It is a gRPC stream, or has server-sent events.
+    pub(crate) is_stream: bool,
 }
 
 /// What a failed span says of the cause.
@@ -152,6 +156,7 @@ pub fn read_facts<'a, S: SpanTable<'a>>(
     let is_backend = backends(spans)?;
     let switches = spans
         .first(&keys::HTTP_STATUS.map(Field::Span), |code| Some(code.number()? == SWITCHING_PROTOCOLS))?;
+    let streams = streams(spans)?;
 
     let mut systems =
         spans.first(&keys::DATABASE.map(Field::Span), |name| name.text().and(Some(Call::Database)))?;
@@ -197,6 +202,7 @@ pub fn read_facts<'a, S: SpanTable<'a>>(
             is_fetch: call == Some(Call::Remote) && named.is_http && is_backend[row] != Some(true),
             is_probe: named.is_probe,
             switches_protocols: switches[row] == Some(true),
+            is_stream: streams[row] == Some(true),
             ..Facts::default()
         });
     }
@@ -204,7 +210,10 @@ pub fn read_facts<'a, S: SpanTable<'a>>(
 }
 
 /// For each span, a hash of its deployment and instance.
-fn instances<'a, S: SpanTable<'a>>(spans: &S) -> Result<Vec<u64>, S::Error> {
+///
+/// # Errors
+/// As [`SpanTable::fill`].
+pub fn instances<'a, S: SpanTable<'a>>(spans: &S) -> Result<Vec<u64>, S::Error> {
     let deployment = keys::DEPLOYMENT.map(Field::Resource);
     let name = keys::INSTANCE.map(Field::Resource);
 
@@ -223,6 +232,33 @@ fn backends<'a, S: SpanTable<'a>>(spans: &S) -> Result<Vec<Option<bool>>, S::Err
         }
     }
     Ok(is_backend)
+}
+
+/// For each span, whether it is a stream, if anything tells.
+fn streams<'a, S: SpanTable<'a>>(spans: &S) -> Result<Vec<Option<bool>>, S::Error> {
+    let mut is_stream = spans.first(&[Field::EventCount(&keys::MESSAGE_EVENT)], |count| {
+        (count.number()? > UNARY_MESSAGES).then_some(true)
+    })?;
+
+    // The lines of a log may have the same name.
+    if is_stream.contains(&Some(true)) {
+        let rpcs = spans.first(&keys::RPC_STATUS.map(Field::Span), |_| Some(()))?;
+        for (is_stream, rpc) in is_stream.iter_mut().zip(rpcs) {
+            *is_stream = rpc.and(*is_stream);
+        }
+    }
+
+    for key in keys::RPC_TYPE {
+        spans.fill(Field::Span(key), &mut is_stream, |name| {
+            name.text().map(|name| name.contains("stream") || name.contains("STREAM"))
+        })?;
+    }
+    for key in keys::CONTENT_TYPE {
+        spans.fill(Field::Elements(key), &mut is_stream, |name| {
+            Some(name.text()?.starts_with("text/event-stream"))
+        })?;
+    }
+    Ok(is_stream)
 }
 
 fn call_of(kind: u8, system: Option<Call>, messaging: Option<Messaging>) -> Option<Call> {

@@ -34,3 +34,13 @@ pub const MESSAGE: [&str; 4] = [
 pub const HOST: [&str; 4] = ["service.peer.name", "peer.service", "server.address", "net.peer.name"];
 /// The URL that is called.
 pub const URL: [&str; 2] = ["url.full", "http.url"];
+/// The IP address that is called.
+pub const IP_ADDRESS: [&str; 3] = ["network.peer.address", "net.sock.peer.addr", "net.peer.ip"];
+
+/// Whether a gRPC method is unary or a stream.
+pub const RPC_TYPE: [&str; 2] = ["grpc.method.kind", "grpc.method_type"];
+/// The names of the event for each message of a gRPC call.
+pub const MESSAGE_EVENT: [&str; 2] = ["rpc.message", "message"];
+/// The media type of an HTTP response.
+pub const CONTENT_TYPE: [&str; 2] =
+    ["http.response.header.content-type", "http.response.header.content_type"];

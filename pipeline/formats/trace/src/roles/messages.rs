@@ -111,17 +111,27 @@ impl<'a> SpanTable<'a> for Messages<'a> {
             *row = match field {
                 Field::Name => read(Scalar::Text(&span.name)),
                 Field::EventName => span.events.iter().find_map(|event| read(Scalar::Text(&event.name))),
+                Field::EventCount(names) => {
+                    let named = span.events.iter().filter(|event| names.contains(&event.name.as_str()));
+                    read(Scalar::Number(named.count() as i64))
+                }
                 Field::Link => span.links.iter().find_map(|_| read(Scalar::Number(1))),
-                Field::Span(key) => scalar(&span.attributes, key).and_then(&mut read),
-                Field::Resource(key) => scalar(resource, key).and_then(&mut read),
+                Field::Span(key) => value(&span.attributes, key).and_then(scalar).and_then(&mut read),
+                Field::Elements(key) => match value(&span.attributes, key) {
+                    Some(Value::ArrayValue(list)) => {
+                        list.values.iter().find_map(|element| read(scalar(element.value.as_ref()?)?))
+                    }
+                    single => single.and_then(scalar).and_then(&mut read),
+                },
+                Field::Resource(key) => value(resource, key).and_then(scalar).and_then(&mut read),
             };
         }
         Ok(true)
     }
 }
 
-fn scalar<'a>(attributes: &'a [KeyValue], key: &str) -> Option<Scalar<'a>> {
-    match value(attributes, key)? {
+fn scalar(value: &Value) -> Option<Scalar<'_>> {
+    match value {
         Value::StringValue(text) if text.len() <= LARGE_VALUE_BYTES => Some(Scalar::Text(text)),
         Value::IntValue(number) => Some(Scalar::Number(*number)),
         Value::DoubleValue(number) => Some(Scalar::Number(*number as i64)),

@@ -95,7 +95,7 @@ pub fn peers<'a, S: SpanTable<'a>>(spans: &S) -> Result<TextColumn<'a>, S::Error
     let mut hosts = Dictionary::default();
     let mut number_of = |host: &'a str| {
         let host = peer_name(host);
-        (!host.is_empty()).then(|| hosts.number(host.into()))
+        (!host.is_empty()).then(|| hosts.number(host))
     };
 
     let mut rows = only_callers(spans.kinds());
@@ -104,6 +104,14 @@ pub fn peers<'a, S: SpanTable<'a>>(spans: &S) -> Result<TextColumn<'a>, S::Error
     }
     for key in keys::URL {
         spans.fill(Field::Span(key), &mut rows, |url| number_of(host_of(url.text()?)))?;
+    }
+
+    // A database or broker is better known by its product than by the changing addresses of its servers.
+    for key in keys::SYSTEM {
+        spans.fill(Field::Span(key), &mut rows, |system| system.text().and(Some(SKIPPED)))?;
+    }
+    for key in keys::IP_ADDRESS {
+        spans.fill(Field::Span(key), &mut rows, |address| number_of(address.text()?))?;
     }
     Ok(without_skipped(hosts, rows))
 }
@@ -116,23 +124,32 @@ pub fn peer_systems<'a, S: SpanTable<'a>>(spans: &S) -> Result<TextColumn<'a>, S
     let mut systems = Dictionary::default();
     let mut rows = only_callers(spans.kinds());
     for key in keys::SYSTEM {
-        spans.fill(Field::Span(key), &mut rows, |system| {
-            Some(systems.number(system_name(system.text()?).into()))
-        })?;
+        spans
+            .fill(Field::Span(key), &mut rows, |system| Some(systems.number(system_name(system.text()?))))?;
     }
     Ok(without_skipped(systems, rows))
 }
 
 /// The name that `span:peerSystem` has for a product.
 #[must_use]
-pub fn system_name(system: &str) -> &str {
-    SYSTEM_ALIASES.iter().find(|(alias, _)| *alias == system).map_or(system, |(_, name)| *name)
+pub fn system_name(system: &str) -> Cow<'_, str> {
+    let known = SYSTEM_ALIASES.iter().find(|(alias, _)| alias.eq_ignore_ascii_case(system));
+    lower_case(known.map_or(system, |(_, name)| *name))
 }
 
-/// The name that `span:peer` has for an address.
+/// The name that `span:peer` has for an address. Without a dot it may be the name of a service, which keeps its case.
 #[must_use]
-pub fn peer_name(address: &str) -> &str {
-    without_port(address).trim_matches(['[', ']']).trim_end_matches('.')
+pub fn peer_name(address: &str) -> Cow<'_, str> {
+    let host = without_port(address).trim_matches(['[', ']']).trim_end_matches('.');
+    if host.contains('.') { lower_case(host) } else { host.into() }
+}
+
+fn lower_case(text: &str) -> Cow<'_, str> {
+    if text.bytes().any(|byte| byte.is_ascii_uppercase()) {
+        text.to_ascii_lowercase().into()
+    } else {
+        text.into()
+    }
 }
 
 fn only_callers(kinds: &[u8]) -> Vec<Option<u32>> {

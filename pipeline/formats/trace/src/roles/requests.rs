@@ -28,7 +28,7 @@ impl<'a> Requests<'a> {
 
         for row in trace.iter().map(|row| *row as usize) {
             let span = &self.spans[row];
-            has_probe_or_connection |= span.is_probe | span.switches_protocols;
+            has_probe_or_connection |= span.is_probe | span.switches_protocols | span.is_stream;
 
             let parent = span.local_parent(self.spans);
             if let Some(parent) = parent {
@@ -120,8 +120,9 @@ impl<'a> Requests<'a> {
             let owner = self.owners[row] as usize;
             roles[owner].is_health_check |= span.is_probe && (owner == row || span.kind == SERVER);
 
-            if span.switches_protocols {
-                roles[row].is_connection = true;
+            // A request that reads a stream from elsewhere still has a latency.
+            roles[row].is_connection |= span.switches_protocols | span.is_stream;
+            if span.switches_protocols || (span.is_stream && span.kind == SERVER) {
                 roles[owner].is_connection |= self.spans[owner].kind == SERVER;
             }
         }

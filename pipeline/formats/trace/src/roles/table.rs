@@ -55,10 +55,14 @@ pub enum Field {
     Name,
     /// The names of its events.
     EventName,
+    /// The number of its events that have one of these names. It may be absent instead of 0.
+    EventCount(&'static [&'static str]),
     /// Its links, each as the number 1.
     Link,
     /// One of its attributes.
     Span(&'static str),
+    /// One of its attributes, or the elements if that is a list.
+    Elements(&'static str),
     /// An attribute of its resource.
     Resource(&'static str),
 }

@@ -103,6 +103,19 @@ impl<'a> SpanTable<'a> for SpanColumns<'a> {
         let attribute = match field {
             Field::Name => Intrinsic::Name.into(),
             Field::EventName => Intrinsic::EventName.into(),
+            Field::EventCount(names) => {
+                let vectors = self.spans.values(&Intrinsic::EventName.into())?.vectors;
+                let [ColumnVector::Sparse(events)] = vectors.as_slice() else { return Ok(false) };
+
+                for of_span in events.chunk_by(|one, next| one.0 == next.0) {
+                    let named = of_span
+                        .iter()
+                        .filter(|(_, name)| matches!(name, Value::Text(name) if names.contains(name)));
+                    let found = &mut rows[of_span[0].0 as usize];
+                    *found = found.or_else(|| read(Scalar::Number(named.count() as i64)));
+                }
+                return Ok(true);
+            }
             Field::Link => {
                 // A scan reads how many links a span has, but leaves their ids blank.
                 let links = self.spans.batch().column_by_name(LINKS);
@@ -114,7 +127,7 @@ impl<'a> SpanTable<'a> for SpanColumns<'a> {
                 fill_valid(rows, links.nulls(), |row| found.filter(|_| links.value_length(row) > 0));
                 return Ok(true);
             }
-            Field::Span(key) => Attribute::span(key),
+            Field::Span(key) | Field::Elements(key) => Attribute::span(key),
             Field::Resource(key) => Attribute::resource(key),
         };
         let mut read_value = |value: Value<'a>| match (field, value) {
@@ -122,7 +135,8 @@ impl<'a> SpanTable<'a> for SpanColumns<'a> {
             _ => read(scalar(value)?),
         };
 
-        let vectors = self.spans.values(&attribute)?.vectors;
+        let lists = if matches!(field, Field::Elements(_)) { Lists::Elements } else { Lists::Whole };
+        let vectors = self.spans.with_lists(lists).values(&attribute)?.vectors;
         for vector in &vectors {
             match vector {
                 ColumnVector::Text(texts) => {

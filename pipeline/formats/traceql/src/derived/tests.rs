@@ -2,6 +2,8 @@
 
 mod properties;
 
+use vivace_proto::otlp::common::any_value::Value;
+use vivace_proto::otlp::common::{AnyValue, ArrayValue};
 use vivace_testkit::attribute;
 use vivace_trace::outline::{Outline, OutlineBuilder, WaitRows};
 use vivace_trace::roles::of_spans;
@@ -103,10 +105,6 @@ fn a_sidecar_and_its_application_count_once() {
         span
     };
     assert_eq!(flagged("request", &[server(1, "a"), server(2, "a"), server(3, "b")]), [1, 3]);
-
-    let may_count = |mask| VisibleSpans::parse(mask).unwrap().hides_whole_instances();
-    assert!(may_count("{ resource.k8s.namespace.name = `a` }"));
-    assert!(!may_count("{ resource.team = `a` }"));
 }
 
 #[test]
@@ -137,6 +135,40 @@ fn a_request_is_a_probe_or_a_connection_if_its_inner_span_says_so() {
     ];
     assert_eq!(flagged("healthCheck", &spans), [1, 2, 3]);
     assert_eq!(flagged("connection", &spans), [4, 6, 7]);
+}
+
+#[test]
+fn a_stream_is_a_connection_but_a_request_that_reads_one_is_not() {
+    let with_messages = |count, span| TestSpan {
+        events: vec![Event { name: "message".into(), ..Event::default() }; count],
+        ..span
+    };
+    let mut header = attribute("http.response.header.content-type", "text/event-stream; charset=utf-8");
+    let values = Vec::from_iter(header.value.take());
+    header.value = Some(AnyValue { value: Some(Value::ArrayValue(ArrayValue { values })) });
+
+    let spans = [
+        with_messages(3, step(1, 0, SERVER, "Watch", "rpc.grpc.status_code=0")),
+        with_messages(2, step(2, 0, SERVER, "Get", "rpc.grpc.status_code=0|grpc.method.kind=unary")),
+        with_messages(3, plain(3, 0, SERVER)),
+        step(4, 3, CLIENT, "List", "grpc.method_type=SERVER_STREAMING"),
+        plain(5, 0, SERVER),
+        TestSpan { attributes: vec![header], ..plain(6, 5, SERVER) },
+        step(7, 0, SERVER, "GET", "http.response.header.content_type=text/event-stream"),
+        step(8, 0, SERVER, "GET", "http.response.header.content_type=text/html"),
+    ];
+    assert_eq!(flagged("connection", &spans), [1, 4, 5, 6, 7]);
+}
+
+#[test]
+fn an_ip_address_is_the_peer_of_a_call_that_names_nothing_else() {
+    let spans = [
+        step(1, 0, CLIENT, "a", "network.peer.address=10.0.0.1"),
+        step(2, 0, CLIENT, "a", "network.peer.address=10.0.0.1|url.full=http://cart/"),
+        step(3, 0, CLIENT, "a", "network.peer.address=10.0.0.1|db.system=redis"),
+        step(4, 0, SERVER, "a", "network.peer.address=10.0.0.1"),
+    ];
+    assert_eq!(found("{ span:peer = `10.0.0.1` }", &spans), [1]);
 }
 
 #[test]
@@ -190,6 +222,17 @@ fn a_call_counts_once_and_in_one_spelling() {
         found(r#"{ span:callee = "cart" && span:calleeNamespace = nil && span:peer = "::1" }"#, &spans),
         [4]
     );
+}
+
+#[test]
+fn products_and_domain_names_are_in_lower_case() {
+    let spans = [
+        step(1, 0, CLIENT, "a", "db.system=Postgres|server.address=DB.Example.com"),
+        step(2, 0, CLIENT, "a", "db.system=postgresql|server.address=db.example.com"),
+        step(3, 0, CLIENT, "a", "peer.service=PayPal"),
+    ];
+    assert_eq!(found("{ span:peerSystem = `postgresql` && span:peer = `db.example.com` }", &spans), [1, 2]);
+    assert_eq!(found("{ span:peer = `PayPal` }", &spans), [3]);
 }
 
 #[test]

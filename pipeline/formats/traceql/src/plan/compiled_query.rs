@@ -16,11 +16,11 @@ use super::trace_context::TraceContext;
 use super::{
     Grid, Hints, PlanKind, RollupNeeds, SamplingUnit, derived_fields, full_trace, output, projection,
 };
-use crate::ast::{Attribute, Body, Intrinsic, Literal, MetricsFunction, Pipeline, Query, Target};
+use crate::ast::{Attribute, Body, Intrinsic, Literal, MetricsFunction, Pipeline, Query, Reach, Target};
 use crate::derived::DerivedFields;
 use crate::eval;
 use crate::select::Selector;
-use crate::{EvalError, TraceOrder, parse, parse_lenient_filter};
+use crate::{EvalError, TraceOrder, VisibleSpans, parse, parse_lenient_filter};
 
 /// A query that is compiled for one kind of output.
 #[derive(Debug)]
@@ -62,6 +62,13 @@ impl CompiledQuery {
             // Whoever gets the spans evaluates the query.
             Kind::Spans(_) => drop(derived_fields::of(query, output, &mut compiled.output_columns)?),
             _ => compiled.derived = derived_fields::of(query, output, &mut compiled.filter_columns)?,
+        }
+
+        if let Some(needs) = &mut compiled.rollup_needs
+            && needs.reach() > Reach::Span
+            && let Some(mask) = VisibleSpans::of_hint(query)?
+        {
+            needs.add_mask(&mask);
         }
 
         let Self { filter_columns, output_columns, exemplar_columns, .. } = &mut compiled;

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use vivace_model::scan::Projection;
 use vivace_proto::internal::SeriesKind;
+use vivace_trace::roles::keys;
 
 use super::references::{Metrics, References};
 use super::{full_trace, projection};
@@ -26,9 +27,35 @@ pub struct RollupNeeds {
     pub durations: bool,
     /// Whether it adds up self times, which depend on other spans.
     pub self_times: bool,
+    /// The attributes of a mask that may change its roles. If it has any, the last of `attributes` is the split keys.
+    pub(crate) of_mask: Vec<Attribute>,
 }
 
 impl RollupNeeds {
+    /// The dimension that names the resource attributes in which the spans of one instance and trace differ.
+    #[must_use]
+    pub fn split_keys() -> Attribute {
+        Attribute::resource("vivace.split_keys")
+    }
+
+    /// Counted roles hold under a mask only where it splits no instance, so each pipeline needs the split keys.
+    pub(super) fn add_mask(&mut self, mask: &FieldExpr) {
+        let mut references = References::default();
+        references.field(mask);
+
+        // These attributes define an instance, so they split none.
+        self.of_mask = references.in_conditions;
+        self.of_mask.retain(|attribute| !keys::DEPLOYMENT.contains(&attribute.answer_key()));
+        if self.of_mask.is_empty() {
+            return;
+        }
+
+        for indexes in &mut self.by_pipeline {
+            indexes.push(self.attributes.len());
+        }
+        self.attributes.push(Self::split_keys());
+    }
+
     /// Which other spans decide what a span adds to the answer.
     #[must_use]
     pub fn reach(&self) -> Reach {
@@ -90,7 +117,9 @@ impl RollupNeeds {
 
         self.tested.extend(&indexes[..tested.len()]);
         self.by_pipeline.push(indexes);
-        Some(())
+
+        // No query may read the split keys, which tell of hidden spans.
+        Self::split_keys().position_in(&self.attributes).is_none().then_some(())
     }
 }
 

@@ -1,12 +1,11 @@
 //! Counts durations in bins from which both the sketch of quantiles and the buckets of histograms follow exactly.
 //! A bin is a value of the sketch, except that a power of two has two bins, because a bucket ends there.
 
-use std::hint::select_unpredictable;
 use std::ops::Range;
 
 use prost::encoding::{decode_varint, encode_varint};
 
-use super::Rollup;
+use super::{Durations, Rollup};
 use crate::PackedSketch;
 use crate::collect::series::sketch::DROPPED_BITS;
 
@@ -14,9 +13,12 @@ use crate::collect::series::sketch::DROPPED_BITS;
 const VALUES: usize = 32;
 const BINS: usize = 64 * (VALUES + 1);
 const WORD_BITS: usize = u64::BITS as usize;
+/// The lowest bits of a sketch's entry have the number of empty bins before it, up to [`SKIP_MAX`].
+const SKIP_BITS: u32 = 3;
+const SKIP_MAX: u64 = (1 << SKIP_BITS) - 1;
 
-/// Adds up durations and encoded sketches. In these, a varint `2n` is the count `n` of the next bin, and `2n + 1` skips
-/// `n` bins.
+/// Adds up durations and encoded sketches. These have a varint `8 * (count - 1) + skip` for each bin with a count. If
+/// the skip is 7, the next varint adds to it.
 #[derive(Debug)]
 pub(super) struct Bins {
     counts: Vec<u64>,
@@ -25,23 +27,19 @@ pub(super) struct Bins {
 }
 
 /// The durations of a cell, as it stores them.
-pub(super) enum CellDurations<'a> {
-    Sketch(&'a [u8]),
-    /// The bin of each span. Up to two spans need no sketch: they are the shortest and the longest.
-    Single([Option<usize>; 2]),
+pub(super) struct CellDurations<'a> {
+    /// The bins of the shortest and of the longest. A single span is only the shortest.
+    pub(super) bounds: [Option<usize>; 2],
+    /// The other durations, from the bin of the shortest on. Most cells have few, so that saves much of their size.
+    pub(super) sketch: &'a [u8],
 }
 
 impl<'a> CellDurations<'a> {
     #[inline]
     pub(super) fn of(rollup: &'a Rollup, index: usize) -> Self {
-        let cell = &rollup.cells[index];
         let durations = &rollup.durations[index];
-        if cell.has_sketch() {
-            return Self::Sketch(rollup.sketch(durations));
-        }
-
-        let bin_if = |is_there: bool, duration: i64| is_there.then(|| bin_of_duration(duration)).flatten();
-        Self::Single([bin_if(cell.count >= 1, durations.min), bin_if(cell.count >= 2, durations.max)])
+        let longest = bin_of_duration(durations.max).filter(|_| rollup.cells[index].count > 1);
+        Self { bounds: [bin_of_duration(durations.min), longest], sketch: rollup.sketch(durations) }
     }
 }
 
@@ -50,23 +48,26 @@ impl Bins {
         Self { counts: vec![0; BINS], used: [0; BINS / WORD_BITS] }
     }
 
-    /// Adds the durations of the cell with this index.
-    pub(super) fn add_cell(&mut self, rollup: &Rollup, index: usize) {
-        match CellDurations::of(rollup, index) {
-            CellDurations::Sketch(sketch) => self.add_sketch(sketch, 1),
-            CellDurations::Single(bins) => bins.into_iter().flatten().for_each(|bin| self.add(bin, 1)),
+    /// Adds each duration of a cell `weight` times.
+    pub(super) fn add_cell(&mut self, cell: &CellDurations<'_>, weight: u64) {
+        for bin in cell.bounds.into_iter().flatten() {
+            self.add(bin, weight);
         }
-    }
 
-    pub(super) fn add_sketch(&mut self, mut sketch: &[u8], weight: u64) {
-        let mut bin = 0_usize;
+        let mut sketch = cell.sketch;
+        let mut bin = cell.bounds[0].unwrap_or(0);
         while !sketch.is_empty()
-            && let Ok(number) = decode_varint(&mut sketch)
+            && let Ok(entry) = decode_varint(&mut sketch)
         {
-            // Counts and skips alternate at random, so a skip adds a count of 0 instead of taking a branch.
-            let is_count = number.is_multiple_of(2);
-            self.add(bin, select_unpredictable(is_count, number / 2, 0).saturating_mul(weight));
-            bin = bin.wrapping_add(select_unpredictable(is_count, 1, (number / 2) as usize));
+            let mut skip = entry & SKIP_MAX;
+            if skip == SKIP_MAX {
+                let Ok(further) = decode_varint(&mut sketch) else { return };
+                skip = skip.wrapping_add(further);
+            }
+
+            bin = bin.wrapping_add(skip as usize);
+            self.add(bin, ((entry >> SKIP_BITS) + 1).saturating_mul(weight));
+            bin = bin.wrapping_add(1);
         }
     }
 
@@ -98,16 +99,28 @@ impl Bins {
         PackedSketch::of(self.take().map(|(bin, count)| (rounded(bin), count)))
     }
 
-    /// Appends the encoded sketch, and empties the bins. Returns where the sketch is in `sketches`.
-    pub(super) fn drain_into(&mut self, sketches: &mut Vec<u8>) -> Range<u32> {
+    /// As [`Self::drain_into`], for the sketch of a cell with these bounds. The bins have all its durations, or none.
+    pub(super) fn drain_cell_into(&mut self, durations: &Durations, sketches: &mut Vec<u8>) -> Range<u32> {
+        let bounds = [durations.min, durations.max].map(bin_of_duration);
+        for bin in bounds.into_iter().flatten() {
+            self.counts[bin] = self.counts[bin].saturating_sub(1);
+            self.used[bin / WORD_BITS] &= !(u64::from(self.counts[bin] == 0) << (bin % WORD_BITS));
+        }
+        self.drain_into(bounds[0].unwrap_or(0), sketches)
+    }
+
+    /// Appends a sketch that begins at `first_bin`, and empties the bins. Returns where the sketch is in `sketches`.
+    pub(super) fn drain_into(&mut self, first_bin: usize, sketches: &mut Vec<u8>) -> Range<u32> {
         let start = sketches.len() as u32;
 
-        let mut next_bin = 0;
+        let mut next_bin = first_bin;
         for (bin, count) in self.take() {
-            if bin > next_bin {
-                push_varint(2 * (bin - next_bin) as u64 + 1, sketches);
+            let skip = bin.saturating_sub(next_bin) as u64;
+            let further_spans = (count - 1).min(u64::MAX >> SKIP_BITS);
+            push_varint((further_spans << SKIP_BITS) | skip.min(SKIP_MAX), sketches);
+            if skip >= SKIP_MAX {
+                push_varint(skip - SKIP_MAX, sketches);
             }
-            push_varint(2 * count.min(u64::MAX / 2), sketches);
             next_bin = bin + 1;
         }
         start..sketches.len() as u32
@@ -157,6 +170,35 @@ pub(super) const fn bucket(bin: usize) -> u32 {
 mod tests {
     use super::*;
     use crate::collect::series::{buckets, sketch};
+
+    #[test]
+    fn a_sketch_and_the_bounds_of_its_cell_have_each_duration_once() {
+        let cases: [(&[i64], usize); 5] = [
+            (&[900, 950, 1 << 40], 1),
+            (&[5; 100], 2),
+            (&[-2, -1, 7], 0),
+            (&[-1, 0, 7], 1),
+            (&[1, 1 << 20, i64::MAX], 3),
+        ];
+
+        for (all, bytes) in cases {
+            let mut bins = Bins::new();
+            let mut expected = Bins::new();
+            for bin in all.iter().copied().filter_map(bin_of_duration) {
+                bins.add(bin, 1);
+                expected.add(bin, 3);
+            }
+
+            let durations = Durations { min: all[0], max: all[all.len() - 1], ..Durations::NONE };
+            let mut sketch = Vec::new();
+            bins.drain_cell_into(&durations, &mut sketch);
+            assert_eq!(sketch.len(), bytes, "{all:?}");
+
+            let bounds = [durations.min, durations.max].map(bin_of_duration);
+            bins.add_cell(&CellDurations { bounds, sketch: &sketch }, 3);
+            assert_eq!(Vec::from_iter(bins.take()), Vec::from_iter(expected.take()), "{all:?}");
+        }
+    }
 
     #[test]
     fn a_bin_has_one_value_of_a_sketch_and_one_bucket() {

@@ -330,7 +330,7 @@ impl OpenTable {
             for (_, number) in equal.iter().filter(|_| cell.has_sketch()) {
                 by_cell.add_to(&mut bins, *number);
             }
-            durations.sketch = bins.drain_into(&mut rollup.sketches);
+            durations.sketch = bins.drain_cell_into(&durations, &mut rollup.sketches);
 
             rollup.cells.push(cell);
             rollup.durations.push(durations);

@@ -11,6 +11,7 @@ use arrow::datatypes::Schema;
 use vivace_model::WorkMeter;
 
 use super::TupleValue;
+use super::split_keys::has_key;
 use super::tuples::{Column, Groups, Tuples};
 use crate::ast::Attribute;
 use crate::eval::{Leaf, LeafTest, Node, TextTest};
@@ -45,7 +46,8 @@ impl TupleFilter {
     pub(super) fn may_select(&self, pipeline: usize, values: &[(Attribute, LabelKey)]) -> bool {
         may_pass(&self.plan.selectors()[pipeline], &|leaf| {
             let known = values.iter().find(|(attribute, _)| attribute.is_same_as(&leaf.attribute));
-            known.is_none_or(|(_, value)| leaf.test.passes(value.value().as_slice()))
+            self.may_mask_change(leaf)
+                || known.is_none_or(|(_, value)| leaf.test.passes(value.value().as_slice()))
         })
     }
 
@@ -113,14 +115,26 @@ impl TupleFilter {
             *is_unknown |= may_pass(&self.plan.selectors()[pipeline], &|leaf| {
                 let index = leaf.attribute.position_in(&self.needs.attributes);
                 let value = index.and_then(|index| columns[index].value(tuple)?.plain());
-                value.is_none_or(|value| leaf.test.passes(value.value().as_slice()))
+                self.may_mask_change(leaf)
+                    || value.is_none_or(|value| leaf.test.passes(value.value().as_slice()))
             });
         }
         Ok(())
     }
 
+    /// Whether a test may have another result under the caller's mask than for the counted role.
+    fn may_mask_change(&self, leaf: &Leaf) -> bool {
+        !self.needs.of_mask.is_empty() && leaf.attribute.needs_trace()
+    }
+
     /// Whether this value of the column at an index tells what a scan would find.
     fn is_known(&self, index: usize, value: Option<&TupleValue>) -> bool {
+        let RollupNeeds { of_mask, attributes, .. } = &self.needs;
+        if !of_mask.is_empty() && index == attributes.len() - 1 {
+            let Some(TupleValue::Plain(LabelKey::Text(split_keys))) = value else { return false };
+            return !of_mask.iter().any(|attribute| has_key(split_keys, attribute.answer_key()));
+        }
+
         // A lookup returns a string that was sent empty, but not one that is missing. Rollups have both as empty.
         if let PlanKind::TagValues { attribute, .. } = self.plan.kind()
             && attribute.target.always_text()

@@ -1,7 +1,7 @@
 //! Adds up rollups, into longer periods if asked, and divides them.
 //! Owns: which exemplars a rollup keeps.
 
-use super::bins::Bins;
+use super::bins::{Bins, CellDurations};
 use super::tuples::Tuples;
 use super::{Cell, Durations, Rollup, Shape, TupleExemplar, limit};
 use crate::collect::series::exemplars::rank_of;
@@ -129,11 +129,11 @@ impl Rollup {
 
             sum.include(durations);
             if cell.has_sketch() {
-                bins.add_cell(part, summand.cell as usize);
+                bins.add_cell(&CellDurations::of(part, summand.cell as usize), 1);
             }
         }
 
-        sum.sketch = bins.drain_into(&mut self.sketches);
+        sum.sketch = bins.drain_cell_into(&sum, &mut self.sketches);
         self.durations.push(sum);
     }
 

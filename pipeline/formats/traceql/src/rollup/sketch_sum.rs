@@ -11,8 +11,8 @@ use super::bins::{Bins, CellDurations};
 /// Parts are not added up for fewer bytes.
 const PENDING_BYTES: usize = 512;
 
-/// A list of parts. Each has a varint with its weight, and then `2n` before an encoded sketch of `n` bytes, or `2n + 1`
-/// for one duration in the bin `n`.
+/// A list of parts. Each has four varints before its sketch: its weight, one more than the bin of each bound or 0, and
+/// the size of the sketch.
 #[derive(Debug, Default)]
 pub(super) struct SketchSum {
     parts: Vec<u8>,
@@ -23,16 +23,7 @@ pub(super) struct SketchSum {
 impl SketchSum {
     /// Adds each duration of the cell with this index `weight` times. The bins must be empty, and stay so.
     pub(super) fn add_cell(&mut self, rollup: &Rollup, index: usize, weight: u64, bins: &mut Bins) {
-        match CellDurations::of(rollup, index) {
-            CellDurations::Sketch(sketch) => self.push_sketch(sketch, weight),
-            CellDurations::Single(own) => {
-                for bin in own.into_iter().flatten() {
-                    encode_varint(weight, &mut self.parts);
-                    encode_varint(2 * bin as u64 + 1, &mut self.parts);
-                }
-            }
-        }
-
+        self.push(&CellDurations::of(rollup, index), weight);
         if self.parts.len() > 2 * self.summed_bytes + PENDING_BYTES {
             self.add_up(bins);
         }
@@ -41,17 +32,14 @@ impl SketchSum {
     /// Adds its durations to the bins.
     pub(super) fn add_to(&self, bins: &mut Bins) {
         let mut parts = self.parts.as_slice();
-        while !parts.is_empty()
-            && let (Ok(weight), Ok(kind)) = (decode_varint(&mut parts), decode_varint(&mut parts))
-        {
-            let number = (kind / 2) as usize;
-            if kind % 2 == 1 {
-                bins.add(number, weight);
-            } else {
-                let sketch;
-                (sketch, parts) = parts.split_at(number);
-                bins.add_sketch(sketch, weight);
-            }
+        while !parts.is_empty() {
+            let [weight, shortest, longest, bytes]: [u64; 4] =
+                std::array::from_fn(|_| decode_varint(&mut parts).expect("it has written each part"));
+            let bounds = [shortest, longest].map(|bin| (bin as usize).checked_sub(1));
+
+            let sketch;
+            (sketch, parts) = parts.split_at(bytes as usize);
+            bins.add_cell(&CellDurations { bounds, sketch }, weight);
         }
     }
 
@@ -60,19 +48,21 @@ impl SketchSum {
         self.parts.capacity()
     }
 
-    fn push_sketch(&mut self, sketch: &[u8], weight: u64) {
-        encode_varint(weight, &mut self.parts);
-        encode_varint(2 * sketch.len() as u64, &mut self.parts);
-        self.parts.extend_from_slice(sketch);
+    fn push(&mut self, cell: &CellDurations<'_>, weight: u64) {
+        let [shortest, longest] = cell.bounds.map(|bin| bin.map_or(0, |bin| bin as u64 + 1));
+        for number in [weight, shortest, longest, cell.sketch.len() as u64] {
+            encode_varint(number, &mut self.parts);
+        }
+        self.parts.extend_from_slice(cell.sketch);
     }
 
     fn add_up(&mut self, bins: &mut Bins) {
         self.add_to(bins);
         let mut sum = Vec::with_capacity(self.parts.len());
-        bins.drain_into(&mut sum);
+        bins.drain_into(0, &mut sum);
 
         self.parts.clear();
-        self.push_sketch(&sum, 1);
+        self.push(&CellDurations { bounds: [None; 2], sketch: &sum }, 1);
         self.summed_bytes = self.parts.len();
     }
 }

@@ -458,6 +458,7 @@ impl<'a> JobRunner<'a> {
         self.warnings.plain_roles |= is_plain;
         self.groups[self.shards[shard].group].run.renumber(&mut outcome.results);
         self.shards[shard].totals.count(&metrics, &work);
+        self.note_continued_traces(shard, &work, metrics.assembled_start_min);
         // The warning advises this setting, which says that roots are never sent.
         self.warnings.far_traces |= metrics.far_traces_skipped && !self.rule.slack_without_root.is_zero();
         self.warnings.unjoined_trace |= metrics.has_unjoined_trace;
@@ -474,8 +475,8 @@ impl<'a> JobRunner<'a> {
                     outcome.results.clear();
                 }
             }
-            (Work::LateCheck(_), _) => {
-                self.late_check_answered(shard, &std::mem::take(&mut outcome.results))?
+            (Work::LateCheck(time), _) => {
+                self.late_check_answered(shard, time, &std::mem::take(&mut outcome.results))?
             }
             (_, Some(follow_up)) => self.follow(shard, &work, follow_up)?,
             (_, None) => {}

@@ -59,7 +59,8 @@ impl SearchQuery {
     fn accept(&mut self, counted: Result<Counted, Reason>) {
         let reach_max = match &self.caller.mask {
             None => Reach::Trace,
-            Some(mask) if mask.hides_whole_instances() => Reach::Instance,
+            // Where it splits an instance, the job leaves a gap.
+            Some(mask) if mask.tests_only_resources() => Reach::Instance,
             Some(_) => Reach::Span,
         };
 

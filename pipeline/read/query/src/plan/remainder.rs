@@ -44,9 +44,8 @@ impl Planner<'_> {
         plan.counted_spans = (estimator.spans_of_all(&self.blocks(&self.query.blocks)) - scanned).max(0.0);
 
         let lagging = &remainder.counts.coverage.lagging;
-        let has_roles = self.query.suits.counts.as_ref().is_ok_and(|counted| counted.reach() > Reach::Span);
         plan.roles_may_lag |=
-            has_roles && self.counted_times(remainder).iter().any(|time| lagging.overlaps(time));
+            self.has_roles() && self.counted_times(remainder).iter().any(|time| lagging.overlaps(time));
         plan
     }
 
@@ -67,13 +66,16 @@ impl Planner<'_> {
         counts.coverage.tails.get(&self.partition.state.partition()).filter(|_| counts.tail.is_none())
     }
 
-    /// Scans the late spans of full traces. They are not joined with the counted spans of their traces.
-    pub(crate) fn late_scans(&self) -> Plan {
+    /// Scans the late spans of full traces, if `found` is a time of such. They are not joined with counted spans.
+    pub(crate) fn late_scans(&self, found: &TimeRange) -> Plan {
         let Ok(remainder) = self.counts else { return Plan::default() };
 
         let mut plan = Plan { roles_may_lag: true, ..Plan::default() };
         if self.query.is_for_slowest() {
             plan.jobs.extend(self.late_slowest_scan(remainder));
+            return plan;
+        }
+        if self.tail(remainder).is_some_and(|tail| tail.watermark <= found.start) {
             return plan;
         }
 
@@ -122,19 +124,43 @@ impl Planner<'_> {
         let times = self.counted_times(remainder);
         let Some((first, last)) = times.first().zip(times.last()) else { return Plan::default() };
 
-        // The watermark passes all spans of the blocks only after idle minutes, so a span soon after it is late, too.
-        let late_end =
-            if tail.counted.is_empty() { tail.watermark.after(CLOSE_SLACK) } else { tail.watermark };
-
         // A late span outside the range may change the role of one inside.
         let reach = if self.query.limits_joins() { PARENT_REACH } else { CLOSE_SLACK };
-        let time = first.start.before(reach)..last.end.after(reach).min(late_end);
+        let late = first.start.before(reach)..last.end.after(reach).min(tail.watermark);
+        let children = self.unscanned_children(first.start..last.end, tail);
 
-        if self.uncounted_blocks(remainder, &time).is_empty() {
-            Plan::of(vec![Work::LateCheck(time)])
-        } else {
-            self.late_scans()
+        let mut plan = Plan::default();
+        for time in [late].into_iter().chain(children) {
+            if self.uncounted_blocks(remainder, &time).is_empty() {
+                plan.jobs.push(Work::LateCheck(time));
+            } else {
+                plan.jobs.extend(self.late_scans(&time).jobs);
+                return Plan { roles_may_lag: true, ..plan };
+            }
         }
+        plan
+    }
+
+    /// When children of the spans of a time may start that are neither late nor in the range, so that no job sees them.
+    fn unscanned_children(&self, counted: TimeRange, tail: &Tail) -> Option<TimeRange> {
+        let horizon = counted.end.after(PARENT_REACH);
+        let last_end = self.blocks(&Window::Of(counted)).iter().map(|block| block.end_max).max()?;
+
+        let time = tail.watermark.max(self.query.range().end)..last_end.after(CLOSE_SLACK).min(horizon);
+        (self.has_roles() && !time.is_empty()).then_some(time)
+    }
+
+    /// Whether a job scans the tail, and a trace of it that began at `start` may have counted spans in the range.
+    pub(crate) fn continues_counted(&self, work: &Work, start: UnixNanos) -> bool {
+        let Ok(remainder) = self.counts else { return false };
+        let Some((tail, time)) = self.tail(remainder).zip(work.during()) else { return false };
+
+        self.has_roles() && tail.watermark < time.end && start.max(self.query.range().start) < time.start
+    }
+
+    /// Whether what it counts of a span depends on other spans.
+    fn has_roles(&self) -> bool {
+        self.query.suits.counts.as_ref().is_ok_and(|counted| counted.reach() > Reach::Span)
     }
 
     /// The parts of the range in which all spans of the partition are scanned.

@@ -42,7 +42,7 @@ pub(crate) enum Work {
     FullTraces(TraceScan),
     Subjob(Box<PlannedSubjob>),
     Counts(CountsRead),
-    /// Finds out whether recent data has spans that started in this time, which counts have already passed.
+    /// Finds out whether recent data has spans that started in this time, and so may change what is counted.
     LateCheck(TimeRange),
     /// Leads to a scan of the whole range for the slowest traces, which is needed for traces of up to this duration.
     /// So that scan counts, and may be refused, only if it is needed.

@@ -18,8 +18,9 @@ use crate::partial_roles::PartialRoles;
 use crate::table::{PERIODS, Table};
 use crate::times::{Times, period_at};
 
-/// Any change of the bytes or the meaning of a page needs a new version.
-const FORMAT: &str = "counts/1";
+/// Any change of the bytes or meaning of catalogs, count files or roles needs a new version. They share it, so a
+/// catalog never lists a file of another.
+pub(crate) const FORMAT: &str = "counts/2";
 
 #[derive(Debug)]
 pub(crate) struct Footer {

@@ -152,7 +152,7 @@ async fn a_file_is_damaged_under_another_name() {
 
 #[tokio::test]
 async fn a_query_that_needs_no_sketches_reads_a_copy_without_them() {
-    let spans = traffic(0..120_000, HOUR / 120_000, 1, 8);
+    let spans = traffic(0..180_000, HOUR / 180_000, 1, 12);
     let spans = Vec::from_iter(
         spans.into_iter().map(|span| TestSpan { duration: span.duration >> (span.duration % 24), ..span }),
     );

@@ -3,13 +3,16 @@
 mod bucket;
 mod interleavings;
 
+use object_store::ObjectStoreExt;
+use vivace_digest::DigestFolder;
 use vivace_ledger::EntryBody;
 use vivace_model::time_units::{DAY, HOUR, MINUTE, SECOND};
 use vivace_storage::Faults;
 
-use self::bucket::{Bucket, MIDNIGHT, span};
+use self::bucket::{Bucket, MIDNIGHT, TOPIC, span};
 use super::*;
 use crate::catalog::{Advance, ListedFile, Recount, Summary};
+use crate::file::footer::FORMAT;
 use crate::schedule::{Job, Schedule};
 use crate::windows::WindowSums;
 use crate::{Coverage, Window};
@@ -103,6 +106,26 @@ async fn a_removed_span_has_only_its_window_recounted() {
     // Only the retired file still has the span.
     bucket.folder().purge(&bucket.states(), bucket.clock.now()).await.unwrap();
     assert_eq!(bucket.folder().files().await.unwrap(), catalog.listed().into_keys().collect());
+}
+
+#[tokio::test]
+async fn counts_of_another_format_are_not_used_but_rebuilt_and_deleted() {
+    let bucket = Bucket::new(3);
+    bucket.ingest(0, &[span(1, 0, NOON), span(2, 0, NOON + HOUR)]).await;
+    update_when_quiet(&bucket).await;
+
+    let catalog = bucket.folder().catalog().await.unwrap();
+    let text = zstd::decode_all(&catalog.encode(&bucket.tenant).unwrap()[..]).unwrap();
+    let older = String::from_utf8(text).unwrap().replace(FORMAT, "counts/1");
+    let store = bucket.store.inner();
+    let path = DigestFolder::new(store, TOPIC, "counts", &bucket.tenant).catalog_path();
+    store.put(&path, zstd::encode_all(older.as_bytes(), 1).unwrap().into()).await.unwrap();
+    assert_eq!(bucket.check().await.1, 2);
+
+    bucket.clock.advance(Duration::from_hours(2));
+    update(&bucket).await;
+    assert_eq!(bucket.check().await.1, 0);
+    assert!(bucket.folder().files().await.unwrap().iter().all(|id| !catalog.names(*id)));
 }
 
 #[tokio::test]

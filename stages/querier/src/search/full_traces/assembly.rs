@@ -12,11 +12,14 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
+use arrow::datatypes::TimestampNanosecondType;
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
 use vivace_block::merge_ranges;
-use vivace_model::scan::{Projection, TraceRuns};
-use vivace_spans::{ASSEMBLE_COLUMNS, assemble};
+use vivace_model::UnixNanos;
+use vivace_model::scan::{Projection, TimeRange, TraceRuns};
+use vivace_model::schema::START_TIME;
+use vivace_spans::{ASSEMBLE_COLUMNS, assemble, numbers};
 use vivace_traceql::{Collector, EvalError};
 
 use super::candidates::Candidates;
@@ -111,9 +114,22 @@ async fn evaluate_fragmented(
         // For the fragments and for the assembled traces.
         let permit = evaluation.permit(bytes + bytes).await?;
         let (batch, runs) = assemble_fragments(evaluation, fragments, &columns, &permit).await?;
+        let start = start_min(&batch, &runs, evaluation.plan().range());
+        evaluation.count(|metrics| {
+            metrics.assembled_start_min = metrics.assembled_start_min.into_iter().chain(start).min();
+        });
         collector = evaluation.run_assembled(collector, batch, runs, permit).await?;
     }
     Ok(collector)
+}
+
+/// The earliest start in the traces that have a span which starts in the range.
+fn start_min(batch: &RecordBatch, runs: &TraceRuns, range: &TimeRange) -> Option<u64> {
+    let starts = numbers::<TimestampNanosecondType>(batch, START_TIME).ok()?;
+    let traces =
+        (0..runs.len()).map(|trace| starts[runs.rows_of(trace)].iter().map(|start| start.cast_unsigned()));
+
+    traces.filter(|starts| starts.clone().any(|start| range.contains(&UnixNanos(start)))).flatten().min()
 }
 
 impl AssemblyPlan {
@@ -261,6 +277,11 @@ async fn read_fragments(
     match unit {
         ScanUnit::Recent(batch, _) => Ok((batch, rows)),
         ScanUnit::RowGroup(..) => {
+            // Otherwise the dictionaries of lists would take requests of their own.
+            let pinned = unit.pin().await?;
+            let with_trace_ids = false;
+            pinned.prefetch(&[&*columns], with_trace_ids, Some(&rows)).await?;
+
             let batch = unit.read(&columns, Some(&rows), &permit).await?;
             let all = 0..batch.num_rows();
             Ok((batch, vec![all]))

@@ -19,7 +19,7 @@ const MAP: &str = "/api/metrics/service-map?";
 const SERVICES: &str = "/api/metrics/services?step=5m";
 const BY_TEAM: &str = "{ resource.team = `back` }";
 const BY_SERVICE: &str = "{ resource.service.name = `cart` }";
-const MASKS: [Option<&str>; 4] = [None, None, Some(BY_SERVICE), Some("{ kind != client }")];
+const MASKS: [Option<&str>; 4] = [None, None, Some(BY_TEAM), Some("{ kind != client }")];
 
 fn series(query: &str) -> String {
     format!("/api/metrics/query_range?step=5m&q={}", encoded(query))
@@ -144,6 +144,40 @@ async fn a_child_that_starts_after_all_counted_spans_says_that_its_parent_may_la
 }
 
 #[tokio::test]
+async fn the_child_of_a_long_counted_call_says_that_roles_may_lag_but_another_trace_does_not() {
+    let mut store = Store::with_counted_traces(0..0).await;
+    let mut spans = trace(4);
+    let mut child = spans.split_off(2).remove(0);
+    spans[1].scope_spans[0].spans[0].end_time_unix_nano += 10 * MINUTE;
+    child.scope_spans[0].spans[0].start_time_unix_nano += 11 * MINUTE;
+    child.scope_spans[0].spans[0].end_time_unix_nano += 11 * MINUTE;
+    store.send(spans).await;
+    store.settle().await;
+
+    let origins = series("{ span:origin && resource.service.name = `web` } | count_over_time()");
+    store.send((27..40).flat_map(trace).collect()).await;
+    assert!(!store.counting.roles_may_lag(&origins).await);
+
+    store.send(vec![child]).await;
+    for place in ["recent data", "a block", "the cache"] {
+        // The shorter range ends before the child starts.
+        for minutes in [60, 5] {
+            store.ask_about(FIRST..FIRST + minutes * MINUTE, None);
+            assert!(store.counting.roles_may_lag(&origins).await, "{place}, {minutes} minutes");
+        }
+
+        for partition in 0..PARTITIONS {
+            store.seal(Partition(partition)).await;
+        }
+        store.catch_up().await;
+    }
+
+    store.settle().await;
+    assert!(!store.counting.roles_may_lag(&origins).await);
+    store.assert_same(&origins, "recounted").await;
+}
+
+#[tokio::test]
 async fn the_whole_days_of_a_week_share_a_job_for_totals() {
     const DAY: u64 = 1440 * MINUTE;
     let mut store = Store::with_counted_traces(0..0).await;
@@ -173,7 +207,7 @@ async fn a_snapshot_shows_a_masked_caller_nothing_of_hidden_spans() {
     let paths = Vec::from_iter(totals().iter().chain(&views()).map(|path| format!("{path}&maxAge=30s")));
 
     // The first caller fills the cache with the results of all spans.
-    for mask in [None, Some("{ kind != client }"), Some(BY_TEAM), Some(BY_SERVICE)] {
+    for mask in [None, Some("{ kind != client }"), Some(BY_SERVICE), Some(BY_TEAM)] {
         store.ask_about(FIRST..FIRST + 30 * MINUTE, mask);
         for path in &paths {
             store.assert_same(path, "with a snapshot").await;
@@ -181,24 +215,23 @@ async fn a_snapshot_shows_a_masked_caller_nothing_of_hidden_spans() {
     }
 
     let services = format!("{SERVICES}&maxAge=30s");
-    assert_eq!(store.assert_same(&services, "service").await, 0);
+    assert_eq!(store.assert_same(&services, "team").await, 0);
     assert_eq!(texts(list(&store.counting.get(&services).await, "services"), "name"), ["cart"]);
 }
 
 #[tokio::test]
-async fn a_mask_on_services_keeps_the_counts_of_requests_but_not_those_of_calls() {
+async fn a_mask_on_resources_keeps_the_counts_of_requests_but_not_those_of_calls() {
     let mut store = Store::with_counted_traces(0..30).await;
 
-    store.ask_about(FIRST..FIRST + 15 * MINUTE, Some(BY_SERVICE));
-    assert_eq!(store.assert_same(SERVICES, "service").await, 0);
-    assert!(store.assert_same(&series("{ span:origin } | rate()"), "service").await > 0);
-
-    // These may hide a sidecar, which decides whether the span below it is a request.
-    for mask in [BY_TEAM, "{ kind != client }"] {
+    for mask in [BY_SERVICE, BY_TEAM] {
         store.ask_about(FIRST..FIRST + 15 * MINUTE, Some(mask));
-        assert_eq!(store.assert_same(&totals()[0], mask).await, 0);
-        assert!(store.assert_same(SERVICES, mask).await > 0);
+        assert_eq!(store.assert_same(SERVICES, mask).await, 0);
+        assert!(store.assert_same(&series("{ span:origin } | rate()"), mask).await > 0);
     }
+
+    store.ask_about(FIRST..FIRST + 15 * MINUTE, Some("{ kind != client }"));
+    assert_eq!(store.assert_same(&totals()[0], "kind").await, 0);
+    assert!(store.assert_same(SERVICES, "kind").await > 0);
 }
 
 #[tokio::test]

@@ -115,3 +115,29 @@ async fn a_call_to_a_hidden_service_is_an_unanswered_origin() {
         }
     }
 }
+
+#[tokio::test]
+async fn only_a_mask_that_splits_an_instance_scans_for_its_requests() {
+    let server = |id, team: &str| {
+        let resource =
+            [("service.name", "web"), ("k8s.pod.name", "web-1"), ("cluster", "eu"), ("team", team)];
+        of_resource(
+            resource.map(|(key, value)| attribute(key, value)).to_vec(),
+            vec![timed(id, 2, "work", false)],
+        )
+    };
+    let mut caller = Caller::of_block(vec![server(1, "mesh"), server(2, "shop")]).await;
+    caller.fixture.count_spans().await;
+    caller.range = START..START + 60 * MINUTE;
+
+    for (mask, scans) in [
+        (None, false),
+        (Some("{ resource.cluster = `eu` }"), false),
+        (Some("{ resource.team = `shop` }"), true),
+    ] {
+        caller.mask = mask;
+        assert_eq!(caller.count("{ span:request }").await, 1, "{mask:?}");
+        assert_eq!(caller.fixture.metrics.spans_inspected.get() > 0, scans, "{mask:?}");
+    }
+    assert_eq!(caller.count("{ resource.vivace.split_keys != nil }").await, 0);
+}

@@ -8,6 +8,8 @@ use std::ops::Range;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use vivace_job::FollowUp;
+use vivace_model::UnixNanos;
+use vivace_model::scan::TimeRange;
 use vivace_proto::internal::search_job_part::Found;
 
 use super::{JobRunner, TaskResult};
@@ -128,15 +130,28 @@ impl<'a> JobRunner<'a> {
         Ok(is_used)
     }
 
+    /// Says that roles may lag if a job has assembled a trace that began with counted spans.
+    pub(super) fn note_continued_traces(&mut self, shard: usize, work: &Work, start_min: Option<u64>) {
+        let Some((planner, start)) = self.planner(shard).zip(start_min) else { return };
+        if planner.continues_counted(work, UnixNanos(start)) {
+            self.shards[shard].totals.freshness.roles_may_lag = true;
+        }
+    }
+
     /// Scans the late spans of a shard, if the check has counted any.
-    pub(super) fn late_check_answered(&mut self, shard: usize, results: &[Found]) -> Result<(), QueryError> {
+    pub(super) fn late_check_answered(
+        &mut self,
+        shard: usize,
+        time: &TimeRange,
+        results: &[Found],
+    ) -> Result<(), QueryError> {
         let has_late_spans = results.iter().any(|result| match result {
             Found::Series(found) => found.series.iter().any(|series| !series.counts.is_empty()),
             _ => false,
         });
 
         match self.planner(shard) {
-            Some(planner) if has_late_spans => self.add_plan(shard, planner.late_scans(), None),
+            Some(planner) if has_late_spans => self.add_plan(shard, planner.late_scans(time), None),
             _ => Ok(()),
         }
     }

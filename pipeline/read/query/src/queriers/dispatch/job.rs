@@ -201,6 +201,8 @@ impl SearchJobAnswer {
         self.metrics.lacks_log_end |= metrics.lacks_log_end;
         self.metrics.lacks_bucket |= metrics.lacks_bucket;
         self.metrics.is_other_topic |= metrics.is_other_topic;
+        self.metrics.assembled_start_min =
+            self.metrics.assembled_start_min.into_iter().chain(metrics.assembled_start_min).min();
         self.metrics.recent_sharding =
             RecentSharding::of_both(self.metrics.recent_sharding, metrics.recent_sharding);
         self.metrics.processors = self.metrics.processors.max(metrics.processors);

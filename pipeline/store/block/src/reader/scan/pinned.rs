@@ -13,6 +13,9 @@ use super::group::Group;
 use super::{BlockScan, projection};
 use crate::BlockError;
 
+/// The leaves of lists up to this size are read before it is known whether they are needed.
+const SMALL_LEAF_BYTES_MAX: u64 = 16 << 10;
+
 /// While this lives, the methods of [`BlockScan`] use what it keeps of the row group.
 #[derive(Clone, Debug)]
 pub struct PinnedGroup(Arc<Group>);
@@ -69,11 +72,44 @@ impl PinnedGroup {
             if with_trace_ids {
                 ranges.extend(group.ranges(vec![block.file.index.trace_id_leaf], &all)?);
             }
+
+            // These have the dictionaries of keys, so looking at those at the same time would read them twice.
+            let small_leaves = self.small_list_leaves(projections, &ranges)?;
+            if !small_leaves.is_empty() {
+                ranges.extend(small_leaves);
+                group.prefetch(std::mem::take(&mut ranges)).await?;
+            }
+
             // The dictionaries of keys say which lists are needed. Mostly none is.
             let leaves = try_join_all(projections.iter().map(|columns| self.leaves(columns, rows)));
             let ((), leaves) = try_join(group.prefetch(ranges), leaves).await?;
             group.prefetch(group.ranges(leaves.concat(), rows)?).await
         })
+    }
+
+    /// The small leaves of the lists that may be needed, as far as they lie between the `flat` ranges. Reading them
+    /// spares later requests, and bridges a gap at which a bucket would divide this one.
+    fn small_list_leaves(
+        &self,
+        projections: &[&Projection],
+        flat: &[Range<u64>],
+    ) -> Result<Vec<Range<u64>>, BlockError> {
+        let group = &self.0;
+        let read = flat.iter().filter(|range| !range.is_empty());
+        let start = read.clone().map(|range| range.start).min().unwrap_or(0);
+        let end = read.map(|range| range.end).max().unwrap_or(0);
+
+        let columns = projections.iter().flat_map(|columns| projection::possible_columns(group, columns));
+        let lists = columns.map(|column| group.block.leaves(column)).filter(|leaves| leaves.len() > 1);
+
+        let mut small = Vec::new();
+        for leaf in lists.flatten() {
+            let range = group.checked(|| Ok(group.index.chunk(leaf)?.range.clone()))?;
+            if start <= range.start && range.end <= end && range.end - range.start <= SMALL_LEAF_BYTES_MAX {
+                small.push(range);
+            }
+        }
+        Ok(small)
     }
 
     /// The leaves that a read of the projection begins with.
