@@ -21,7 +21,7 @@ if [ -z "${VIVACE_PREVIOUS_BINARY:-}" ]; then
 fi
 export VIVACE_PREVIOUS_BINARY
 cargo build --workspace --bins --tests --locked
-cargo test --workspace --test services -- --ignored --nocapture --test-threads=1 upgrades::
+cargo test --workspace --test services -- --ignored --nocapture --test-threads=1 upgrades:: incidents::upgrades
 
 # Only its own sources can pack the previous version.
 if [ -n "${source:-}" ]; then

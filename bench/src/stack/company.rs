@@ -8,6 +8,7 @@ mod exports;
 mod services;
 mod traces;
 mod views;
+mod watching;
 
 use std::ops::Range;
 use std::path::PathBuf;
@@ -56,6 +57,9 @@ pub struct Company {
     /// Minutes of live traffic before the first question. Late spans are recounted after four.
     #[arg(long, default_value_t = 5, value_parser = value_parser!(u64).range(..=1440))]
     live_minutes: u64,
+    /// Further live minutes in which the watcher follows a slow service. It is measured in place of the views.
+    #[arg(long, requires = "kafka", default_value_t = 0, value_parser = value_parser!(u64).range(..=1440))]
+    watched_minutes: u64,
     /// Days before the past minutes, with new pods each day. Their views are measured, too.
     #[arg(long, default_value_t = 0, value_parser = value_parser!(u64).range(..=30))]
     days: u64,
@@ -102,12 +106,18 @@ impl Company {
             deployment.api.timeout = Duration::from_mins(11);
 
             let first = now() - self.minutes * MINUTE - self.days * DAY;
-            let exports = Exports::starting(first, self.late_one_in);
+            let mut exports = Exports::starting(first, self.late_one_in);
+            exports.faulty_since = (self.watched_minutes > 0).then(|| now() - watching::FAULT_AGE);
+
             let mut run = Run { company: self, binary, deployment, exports, tables };
             run.store().await?;
-            run.look("First answers for 15 minutes", MINUTE, PAGE_MINUTES).await?;
-            if self.days > 0 {
-                run.look("First answers for all days", DAY, self.days).await?;
+            if self.watched_minutes > 0 {
+                run.watch().await?;
+            } else {
+                run.look("First answers for 15 minutes", MINUTE, PAGE_MINUTES).await?;
+                if self.days > 0 {
+                    run.look("First answers for all days", DAY, self.days).await?;
+                }
             }
             run.report_processes()?;
             run.check_total(first).await?;
@@ -122,7 +132,6 @@ impl Company {
             ("VIVACE_INGESTER_ROWS_MAX", rows.as_str()),
             ("VIVACE_COMPACTOR_RETENTION", "0s"),
             ("VIVACE_QUERY_FRONTEND_QUERY_TIMEOUT", "10m"),
-            ("VIVACE_INCIDENTS_WATCH", "false"),
         ];
         let defaults = Stack::with_settings(binary, &own, &self.settings)?;
         Ok(Stack { data: self.data.clone(), partitions: self.partitions, ..defaults })
@@ -134,12 +143,7 @@ impl Run<'_> {
         let Company { days, rate, rate_of_days, live_minutes, .. } = *self.company;
         self.send_until(self.exports.second + days * DAY, rate_of_days).await?;
         self.send_until(now(), rate).await?;
-
-        let end = now() + live_minutes * MINUTE;
-        while self.exports.second < end {
-            tokio::time::sleep(Duration::from_secs(1)).await;
-            self.send_until(now(), rate).await?;
-        }
+        self.follow_clock(live_minutes).await?;
 
         let millions = self.exports.spans as f64 / 1e6;
         let cells = vec![("CPU-s per million spans", self.deployment.cpu_seconds()? / millions, 1)];
@@ -149,13 +153,25 @@ impl Run<'_> {
         Ok(())
     }
 
+    async fn follow_clock(&mut self, minutes: u64) -> Result<()> {
+        let end = now() + minutes * MINUTE;
+        while self.exports.second < end {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            self.send_until(now(), self.company.rate).await?;
+        }
+        Ok(())
+    }
+
     /// Lets the processes catch up after each set of blocks, as they would in real time.
     async fn send_until(&mut self, end: u64, rate: u64) -> Result<()> {
         let seconds = (SEAL_SECONDS * self.company.rate).div_ceil(rate);
         while self.exports.second < end {
             let payload = self.exports.until(end.min(self.exports.second + seconds), rate);
             self.deployment.send(payload).await?;
-            self.deployment.wait_idle().await?;
+            // Pauses would look like an outage to the watcher.
+            if self.company.watched_minutes == 0 {
+                self.deployment.wait_idle().await?;
+            }
         }
         Ok(())
     }

@@ -1,6 +1,8 @@
 //! An incident reaches a real Alertmanager and a webhook when it opens and when it ends, also across a restart.
+//! An upgrade and a rollback repeat no message.
 
 use std::ops::Range;
+use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,18 +13,20 @@ use axum::routing::post;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
+use tokio::task::JoinSet;
 use vivace_integration_tests::{Vivace, VivaceOptions, bounded, eventually, free_port, tool};
 use vivace_model::{Clock, SystemClock};
 use vivace_testkit::Process;
 
-/// The watcher looks twice a minute.
-const LOOK_LIMIT: Duration = Duration::from_secs(100);
+/// The watcher has a round twice a minute. After a restart, it first waits for the lease to run out.
+const LOOK_LIMIT: Duration = Duration::from_secs(180);
 
 type Received = Arc<Mutex<Vec<(String, Value)>>>;
 
 /// Sends a request a second of two operations, for these minutes before `now`. Those of `pay` fail in some minutes.
 async fn send(
     vivace: &Vivace,
+    service: &str,
     now: u64,
     minutes: Range<u64>,
     failing: Range<u64>,
@@ -35,7 +39,7 @@ async fn send(
         let start = (now - ago - 1) * 1_000_000_000;
         let has_failed = *name == "pay" && failing.contains(&(ago / 60));
         spans.push(json!({
-            "traceId": format!("{:032x}", (ago + 1) << 8 | name.len() as u64),
+            "traceId": format!("{:032x}", (ago + 1) << 16 | (service.len() << 8 | name.len()) as u64),
             "spanId": "0000000000000001",
             "name": name,
             "kind": 2,
@@ -45,7 +49,7 @@ async fn send(
         }));
     }
 
-    let resource = json!({"attributes": [{"key": "service.name", "value": {"stringValue": "checkout"}}]});
+    let resource = json!({"attributes": [{"key": "service.name", "value": {"stringValue": service}}]});
     let request = json!({"resourceSpans": [{"resource": resource, "scopeSpans": [{"spans": spans}]}]});
     let url = format!("{}/v1/traces", vivace.otlp_http());
     reqwest::Client::new().post(url).json(&request).send().await?.error_for_status()?;
@@ -91,17 +95,23 @@ async fn an_incident_is_sent_when_it_opens_and_when_it_ends() {
     bounded(3 * LOOK_LIMIT, Box::pin(open_and_end())).await.unwrap();
 }
 
-async fn open_and_end() -> Result<()> {
+/// Starts a server that notes what is posted to any path. Returns that, its URL, and its task.
+async fn start_webhooks() -> Result<(Received, String, JoinSet<std::io::Result<()>>)> {
     let received = Received::default();
     let noted = Arc::clone(&received);
     let note = async move |uri: axum::http::Uri, body: String| {
         noted.lock().push((uri.path().to_owned(), serde_json::from_str(&body).unwrap_or_default()));
     };
-    let listener = TcpListener::bind("127.0.0.1:0").await?;
-    let hooks = format!("http://{}", listener.local_addr()?);
-    let mut server = tokio::task::JoinSet::new();
-    server.spawn(axum::serve(listener, Router::new().route("/{name}", post(note))).into_future());
 
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let url = format!("http://{}", listener.local_addr()?);
+    let mut server = JoinSet::new();
+    server.spawn(axum::serve(listener, Router::new().route("/{*path}", post(note))).into_future());
+    Ok((received, url, server))
+}
+
+async fn open_and_end() -> Result<()> {
+    let (received, hooks, _server) = start_webhooks().await?;
     let folder = tempfile::tempdir()?;
     let port = free_port()?;
     let _alertmanager = start_alertmanager(folder.path(), port, &format!("{hooks}/routed"))?;
@@ -113,8 +123,8 @@ async fn open_and_end() -> Result<()> {
 
     // The spans that show the recovery are held back.
     let now = SystemClock.now().as_secs();
-    send(&vivace, now, 0..40, 0..0, &["show"]).await?;
-    send(&vivace, now, 8..40, 8..14, &["pay"]).await?;
+    send(&vivace, "checkout", now, 0..40, 0..0, &["show"]).await?;
+    send(&vivace, "checkout", now, 8..40, 8..14, &["pay"]).await?;
 
     let opened = bodies(&received, "/direct", 1).await?.remove(0);
     ensure!(opened["summary"] == "checkout pay has 100 % errors" && opened["state"] == "open", "{opened}");
@@ -123,20 +133,12 @@ async fn open_and_end() -> Result<()> {
     ensure!(firing["status"] == "firing" && firing["commonLabels"]["incident"] == opened["id"], "{firing}");
     ensure!(!firing.to_string().contains("<!channel>"), "{firing}");
 
-    let metrics = || async {
-        let text = vivace.client().get("/metrics").send().await?.text();
-        ensure!(
-            text.contains(r#"vivace_incidents_open{tenant="single-tenant",urgent="true"} 1"#),
-            "no gauge"
-        );
-        Ok(())
-    };
-    eventually(LOOK_LIMIT, metrics).await?;
+    has_urgent_incidents(&vivace, 1).await?;
 
     vivace.sigkill()?;
     vivace.spawn()?;
     vivace.wait_ready().await?;
-    send(&vivace, now, 0..8, 0..0, &["pay"]).await?;
+    send(&vivace, "checkout", now, 0..8, 0..0, &["pay"]).await?;
 
     let direct = bodies(&received, "/direct", 2).await?;
     ensure!(
@@ -154,4 +156,67 @@ async fn open_and_end() -> Result<()> {
     ensure!(tried.status.success() && output.contains("would have sent 1 incident."), "{tried:?}");
     ensure!(bodies(&received, "/routed", 3).await?[2]["commonLabels"]["service"] == "vivace-test");
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the binary"]
+async fn upgrades_and_rollbacks_repeat_no_message() {
+    bounded(3 * LOOK_LIMIT, Box::pin(upgrade_and_roll_back())).await.unwrap();
+}
+
+/// Under each version, one more service fails. Without a previous version, the current one takes both parts.
+async fn upgrade_and_roll_back() -> Result<()> {
+    let previous = std::env::var_os("VIVACE_PREVIOUS_BINARY").map(PathBuf::from).filter(|binary| {
+        Command::new(binary).args(["notify", "--help"]).output().is_ok_and(|output| output.status.success())
+    });
+    let (received, hooks, _server) = start_webhooks().await?;
+    let options = VivaceOptions::embedded()
+        .blocks_every(Duration::from_secs(1))
+        .set("VIVACE_INCIDENTS_ALERTMANAGER_URL", &hooks)
+        .set("VIVACE_INCIDENTS_WEBHOOK_URL", format!("{hooks}/direct"));
+    let mut vivace = Vivace::prepare(options)?;
+
+    // The spans reach beyond the end of the test.
+    let end = SystemClock.now().as_secs() + 10 * 60;
+    let services = ["cart", "orders", "checkout"];
+    for (turn, binary) in [previous.as_deref(), None, previous.as_deref()].into_iter().enumerate() {
+        vivace.reconfigure(|options| options.binary(binary));
+        vivace.spawn()?;
+        vivace.wait_ready().await?;
+        send(&vivace, services[turn], end, 0..90, 0..20, &["pay"]).await?;
+
+        // The gauge is set when a round has sent all its messages, and has stored that.
+        bodies(&received, "/direct", turn + 1).await?;
+        has_urgent_incidents(&vivace, turn + 1).await?;
+
+        let messages = bodies(&received, "/direct", 0).await?;
+        ensure!(messages.iter().map(|message| &message["service"]).eq(&services[..=turn]), "{messages:?}");
+        for message in messages {
+            let path = format!("/api/incidents?id={}", message["id"].as_str().unwrap_or_default());
+            let found: Value = serde_json::from_str(&vivace.client().get(&path).send().await?.text())?;
+            ensure!(found["incidents"][0]["id"] == message["id"], "{path}: {found}");
+        }
+        vivace.sigterm().await?;
+    }
+
+    let requests = bodies(&received, "/api/v2/alerts", 3).await?;
+    let alerts = requests.iter().filter_map(Value::as_array).flatten();
+    let mut labels: Vec<_> = alerts.filter_map(|alert| alert["labels"].as_object().cloned()).collect();
+    labels.retain(|labels| labels["service"] == services[0]);
+    for labels in &mut labels {
+        // Alertmanager ignores empty labels.
+        labels.retain(|_, value| value != "");
+    }
+    labels.dedup();
+    ensure!(labels.len() == 1, "the first alert has changed its labels: {labels:?}");
+    Ok(())
+}
+
+async fn has_urgent_incidents(vivace: &Vivace, count: usize) -> Result<()> {
+    let line = format!(r#"vivace_incidents_open{{tenant="single-tenant",urgent="true"}} {count}"#);
+    eventually(LOOK_LIMIT, || async {
+        ensure!(vivace.client().get("/metrics").send().await?.text().contains(&line), "no {line}");
+        Ok(())
+    })
+    .await
 }

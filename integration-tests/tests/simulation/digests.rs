@@ -123,9 +123,15 @@ impl Findings {
                         continue;
                     }
 
+                    // Uncounted spans after the range cause the warning, too. The numbers must be equal all the same.
+                    let mut found = found.clone();
+                    if let Some(fields) = found.as_object_mut() {
+                        fields.remove(Freshness::ROLES_HEADER);
+                    }
+
                     let seed = history.world.plan.seed;
                     let describe = |place| format!("SEED={seed}, {name} digests, {query}\n    {place}");
-                    self.differences.extend(difference(expected, found).map(describe));
+                    self.differences.extend(difference(expected, &found).map(describe));
                 }
             }
         }

@@ -90,7 +90,12 @@ impl QueryPath {
         };
         let querier = Querier::new(vivace_querier::Config::default(), parts);
         let dependencies = vivace_query::Dependencies {
-            views: ViewKeeper::new(store, &world.topics.spans, world.plan.partitions, Arc::clone(&clock)),
+            views: ViewKeeper::new(
+                Arc::clone(&store),
+                &world.topics.spans,
+                world.plan.partitions,
+                Arc::clone(&clock),
+            ),
             clock,
             log,
             partitions: tokio::sync::watch::channel(world.topics.partitions).1,
@@ -103,6 +108,8 @@ impl QueryPath {
             metrics: vivace_query::Metrics::new(&mut Registry::default()),
         };
         let frontend = QueryFrontend::new(vivace_query_frontend::Dependencies {
+            store,
+            incidents: vivace_query_frontend::IncidentsConfig::default(),
             llm_mapping: vivace_query_frontend::LlmMapping::default(),
             build: BuildInfo::new("0"),
             services: Arc::new(String::new),

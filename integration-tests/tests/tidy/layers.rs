@@ -10,7 +10,7 @@ use crate::sources::ROOT;
 
 /// The crates, lowest layer first.
 const LAYERS: &[&[&str]] = &[
-    &["vivace-compute", "vivace-allocator", "vivace-kafka-ffi"],
+    &["vivace-compute", "vivace-allocator", "vivace-kafka-ffi", "vivace-incidents"],
     &["vivace-proto", "vivace-arrow", "vivace-runtime"],
     &["vivace-model", "vivace-parquet", "vivace-sample", "vivace-testkit"],
     &["vivace-api", "vivace-memory", "vivace-otlp"],

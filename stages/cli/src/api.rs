@@ -7,8 +7,8 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use anyhow::{Context, Result, anyhow, bail};
 use reqwest::{StatusCode, Url};
-use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use vivace_api::{ApiError, Client, PROTOBUF, Request, Response};
 use vivace_model::{ErrorCode, TraceId};
@@ -180,6 +180,20 @@ impl Api {
     ) -> Option<T> {
         let response = self.request(path, parameters, JSON).send_unchecked().await.ok()?;
         memory::decode_json(&response.error_for_status().ok()?).ok()
+    }
+
+    /// Sends a message in JSON.
+    pub(super) async fn post(&self, path: &[&str], message: &impl Serialize) -> Result<Response> {
+        let request = self.request(path, &[], JSON).header("content-type", JSON);
+        let response = request.post_unchecked(serde_json::to_vec(message)?.into()).await;
+
+        // An unknown route has the same status, but no code.
+        if let Ok(refusal) = &response
+            && refusal.header(ErrorCode::HEADER).as_deref() == Some(ErrorCode::NotFound.name())
+        {
+            bail!("{}", printable(&refusal.text()));
+        }
+        self.checked(response)
     }
 
     /// Prints the server's response for `--json`, with the fields that no type has.

@@ -65,7 +65,8 @@ impl Certificates {
     ///
     /// # Errors
     /// If a file cannot be used.
-    pub fn for_http(&self, mut client: ClientBuilder) -> Result<ClientBuilder> {
+    pub fn for_http(&self, client: ClientBuilder) -> Result<ClientBuilder> {
+        let mut client = client.user_agent(vivace_api::USER_AGENT);
         if let Some(cas) = read(CA, self.ca.as_deref())? {
             let cas = reqwest::Certificate::from_pem_bundle(&cas);
             client = client.tls_certs_only(cas.with_context(|| format!("{CA} has no certificates in PEM"))?);

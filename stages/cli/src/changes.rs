@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use vivace_api::changes::{Change, ChangeKind, Overview};
+use vivace_api::changes::{Change, ChangeKind, CulpritKind, Overview};
 use vivace_api::explain::{PartKind, SentencePart};
 use vivace_model::UnixNanos;
 
@@ -69,13 +69,29 @@ pub(super) fn headline(change: &Change, terminal: Terminal) -> Line {
         None => format!("since {}", clock(since)),
     };
 
+    let place = change.environment.as_ref().map(|name| format!(" in {name}")).unwrap_or_default();
     let summary = sentence(&change.summary, &change.summary_parts, terminal);
-    mark.add(Style::Bold, &summary).add(Style::Plain, &format!(" {time}"))
+    mark.add(Style::Bold, &summary).add(Style::Plain, &format!("{place} {time}"))
 }
 
-/// The sentences about its impact and its details.
+/// The sentences about its impact, its details and its answers.
 pub(super) fn facts(change: &Change) -> String {
-    format!("{} {}", change.impact, change.detail).trim().to_owned()
+    let mut sentences = vec![look_at(change), change.impact.clone(), change.detail.clone()];
+    sentences.extend(change.answers.iter().map(|answer| format!("[{}]", crate::answer::sentence(answer))));
+    sentences.retain(|sentence| !sentence.is_empty());
+    sentences.join(" ")
+}
+
+/// `Look at pg or orders.` The summary begins with the service, so that alone needs no sentence.
+fn look_at(change: &Change) -> String {
+    match change.culprits.as_slice() {
+        [] => String::new(),
+        [only] if only.kind == CulpritKind::Service => String::new(),
+        culprits => {
+            let names: Vec<_> = culprits.iter().map(|culprit| culprit.name.as_str()).collect();
+            format!("Look at {}.", names.join(" or "))
+        }
+    }
 }
 
 /// A sentence of the server, written from its parts without the packages of its RPC methods.
@@ -102,6 +118,19 @@ pub(super) const fn style(kind: ChangeKind) -> Style {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_change_names_its_environment_and_both_culprits() {
+        let change: Change = crate::response::message(serde_json::json!({
+            "summary": "orders is slower", "environment": "staging", "impact": "About 9 requests failed.",
+            "culprits": [{"kind": "dependency", "name": "pg"}, {"kind": "service", "name": "orders"}],
+        }));
+
+        let mut line = String::new();
+        headline(&change, Terminal::default()).end(Terminal::default(), &mut line);
+        assert!(line.contains("orders is slower in staging since "), "{line}");
+        assert_eq!(facts(&change), "Look at pg or orders. About 9 requests failed.");
+    }
 
     #[test]
     fn only_a_terminal_gets_operations_without_their_package() {

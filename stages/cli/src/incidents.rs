@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
 use clap::Args;
-use vivace_api::changes::{Change, Incidents, NOTHING_COMPARED, START_SLACK_MS};
+use vivace_api::answers::Action;
+use vivace_api::changes::{Change, Incidents, NOTHING_COMPARED};
 use vivace_model::{Clock, SystemClock, UnixNanos, counted};
 
 use super::api::{Api, QUERY_API, UnknownRoute};
@@ -16,11 +17,8 @@ use super::terminal::{Line, Style, Terminal};
 use super::{Options, changes, response};
 use crate::times::during;
 
-/// The server has short steps only for the last day of a range, so a longer one is asked for day by day.
 const DAY: Duration = Duration::from_hours(24);
 const WEEK: Duration = Duration::from_hours(7 * 24);
-/// The oldest day of a longer range has all that remains.
-const DAYS_MAX: usize = 31;
 
 /// Arguments of `vivace incidents`.
 #[derive(Args, Clone, Debug)]
@@ -96,7 +94,7 @@ async fn show_week_of(options: &Options, environments: &[String]) -> Result<Exit
     let names = environments.iter().map(|name| Some(name.trim()));
     for environment in names.chain(environments.is_empty().then_some(None)) {
         let found = find(&api, &(now.before(WEEK)..now), environment).await?;
-        week.incidents.extend(found.incidents.into_iter().filter(|incident| incident.urgent));
+        week.incidents.extend(found.incidents.into_iter().filter(would_be_sent));
         week.message = week.message.or(found.message);
     }
     if api.json {
@@ -111,42 +109,20 @@ async fn show_week_of(options: &Options, environments: &[String]) -> Result<Exit
     api.output(out + &list(&week, terminal), None).print()
 }
 
-/// The incidents of a range, each once.
+/// A mute that began after the incident may have come too late for its message.
+fn would_be_sent(incident: &Change) -> bool {
+    let mut mutes = incident.answers.iter().filter(|answer| answer.action == Action::Mute);
+    let was_muted = incident.muted && mutes.any(|mute| mute.since_ms <= incident.since_ms);
+    incident.urgent && !was_muted
+}
+
 async fn find(api: &Api, range: &Range<UnixNanos>, environment: Option<&str>) -> Result<Incidents> {
-    let mut all = Incidents::default();
-    let mut end = range.end;
-    for days in 1..=DAYS_MAX {
-        let start = if days == DAYS_MAX { range.start } else { end.before(DAY).max(range.start) };
-        let mut question = parameters(Some(&(start..end)));
-        question.extend(environment.map(|name| ("environment", name.to_owned())));
-        let day: Incidents = match api.json(&["api", "incidents"], &question).await {
-            Err(error) if error.is::<UnknownRoute>() => {
-                bail!("{error} Servers before 0.5 have no incidents.")
-            }
-            day => day?,
-        };
-
-        // What was open at the end of an earlier day is known better from the later one.
-        let is_known = |incident: &Change| {
-            let is_same = |known: &Change| {
-                known.service == incident.service
-                    && known.namespace == incident.namespace
-                    && known.since_ms.abs_diff(incident.since_ms) <= START_SLACK_MS
-            };
-            days > 1 && incident.until_ms.is_none() && all.incidents.iter().any(is_same)
-        };
-        let new: Vec<_> = day.incidents.into_iter().filter(|incident| !is_known(incident)).collect();
-        all.incidents.extend(
-            new.into_iter().map(|incident| Change { trouble: incident.trouble && days == 1, ..incident }),
-        );
-        all.message =
-            all.message.or(day.message.filter(|message| days == 1 || !message.contains(NOTHING_COMPARED)));
-
-        if start == range.start {
-            break;
-        }
-        end = start;
-    }
+    let mut question = parameters(Some(range));
+    question.extend(environment.map(|name| ("environment", name.to_owned())));
+    let all: Incidents = match api.json(&["api", "incidents"], &question).await {
+        Err(error) if error.is::<UnknownRoute>() => bail!("{error} Servers before 0.5 have no incidents."),
+        answer => answer?,
+    };
 
     if all.message.as_ref().is_some_and(|message| message.contains(NOTHING_COMPARED)) {
         api.note_partial();

@@ -2,6 +2,7 @@
 //! Owns: the commands of [`ClientCommand`] and `metrics-generator status`, and their output.
 //! Does not own: the evaluation of queries, which the server does.
 
+mod answer;
 mod api;
 mod certificates;
 mod changes;
@@ -105,6 +106,11 @@ pub enum ClientCommand {
         #[command(flatten)]
         options: Options,
     },
+    /// Acknowledges or mutes an incident, marks it as normal, or plans maintenance.
+    ///
+    /// `vivace incidents` prints the ids. With access control, it needs the verb `answer`.
+    #[command(subcommand)]
+    Answer(answer::AnswerCommand),
     /// Lists services with their rate, errors and latency, those in trouble first.
     Services {
         #[command(flatten)]
@@ -195,6 +201,7 @@ pub async fn run(command: ClientCommand) -> Result<ExitCode> {
             let (text, page) = query::run(&api, query, terminal).await?;
             api.output(text, page)
         }
+        ClientCommand::Answer(command) => answer::run(command, terminal).await?,
         ClientCommand::Trace(options) => trace::run(options, terminal).await?,
         ClientCommand::Import(options) => return import::run(options).await,
         ClientCommand::Export(options) => return export::run(options).await,

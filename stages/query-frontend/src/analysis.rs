@@ -1,6 +1,7 @@
 //! The routes of summaries: their parameters, and the JSON around their results.
 //! Does not own: what is counted (vivace-analysis).
 
+pub(crate) mod answers;
 mod dependencies;
 mod explain;
 mod incidents;
@@ -75,6 +76,7 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
         Endpoint::json(ERRORS, errors),
         Endpoint::json(incidents::CHANGES, incidents::changes),
         Endpoint::json(incidents::INCIDENTS, incidents::incidents),
+        answers::list_endpoint(),
         Endpoint::json(BREAKDOWN, breakdown),
         Endpoint::json(HEATMAP, heatmap),
         Endpoint::json(ENVIRONMENTS, environments),
@@ -509,7 +511,7 @@ async fn respond_to<T: Serialize + Send + 'static, F: Future<Output = Result<T, 
     name: &str,
     analysis: impl FnOnce(Scope) -> F + Send,
 ) -> Summary<T> {
-    let scope = Scope::new(&api.engine, caller, params.range_or_last_hour(api.now())?);
+    let scope = api.scope(caller, params.range_or_last_hour(api.now())?);
     let scope = scope.in_environment(params.get("environment"));
     let answer = scope.run(name, analysis).await?;
 

@@ -5,22 +5,23 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use axum::http::{Extensions, HeaderMap};
-use parking_lot::Mutex;
 use vivace_access::Mask;
 use vivace_analysis::Scope;
+use vivace_analysis::changes::Detection;
 use vivace_analysis::suggestions::SentQuery;
 use vivace_api::REMOTE_HEADER;
-use vivace_api::changes::Change;
 use vivace_memory::Governor;
 use vivace_model::UnixNanos;
 use vivace_query::{Caller, Config, Engine, ParsedQuery, QueryError};
 use vivace_runtime::BuildInfo;
 
-use crate::incidents::Records;
+use crate::incidents::answer_store::AnswerStore;
+use crate::incidents::record_store::RecordStore;
 use crate::request::tenants::Tenancy;
 use crate::{LlmMapping, Metrics};
 
 /// The state of all handlers.
+#[cfg_attr(test, derive(Clone))]
 pub(crate) struct Api {
     pub(crate) config: Config,
     pub(crate) engine: Arc<Engine>,
@@ -32,8 +33,10 @@ pub(crate) struct Api {
     /// For answers.
     pub(crate) memory: Arc<Governor>,
     pub(crate) llm_mapping: Arc<LlmMapping>,
-    /// What the watch has last recorded.
-    pub(crate) incidents: Mutex<Arc<Records>>,
+    pub(crate) records: Arc<RecordStore>,
+    pub(crate) answers: Arc<AnswerStore>,
+    /// Lets analyses read both.
+    pub(crate) detection: Detection,
 }
 
 impl Api {
@@ -50,15 +53,9 @@ impl Api {
         Ok(if is_local { caller.without_remote() } else { caller })
     }
 
-    /// Lets a scope find the backlogs whose end the watch has recorded.
-    pub(crate) fn with_backlogs(&self, caller: &Caller, scope: Scope) -> Scope {
-        scope.with_former_backlogs(self.incidents.lock().former_backlogs(caller.tenants()))
-    }
-
-    /// Gives incidents the ids that the watch has recorded.
-    pub(crate) fn identify(&self, caller: &Caller, environment: Option<&str>, changes: &mut [Change]) {
-        let records = Arc::clone(&self.incidents.lock());
-        records.identify(caller.tenants(), environment, changes);
+    /// The scope of an analysis, which knows the stored incidents.
+    pub(crate) fn scope(&self, caller: &Caller, range: Range<UnixNanos>) -> Scope {
+        Scope::new(&self.engine, caller, range).with_detection(self.detection.clone())
     }
 
     /// Parses a user's query. A syntax error suggests a correction, with names and values from the time range.

@@ -9,12 +9,15 @@ use axum::routing::get;
 use object_store::ObjectStore;
 use reqwest::Url;
 use vivace_access::Routes;
+use vivace_analysis::changes::Detection;
 use vivace_proto::tempopb::streaming_querier_server::StreamingQuerierServer;
 use vivace_query::{Config, Engine, compute};
 use vivace_runtime::{BuildInfo, WebPages};
 
 use crate::api::Api;
 use crate::error::ApiError;
+use crate::incidents::answer_store::AnswerStore;
+use crate::incidents::record_store::RecordStore;
 use crate::incidents::{IncidentMetrics, IncidentsConfig, SendError, Watcher};
 use crate::openapi::{self, Operation};
 use crate::request::tenants::Tenancy;
@@ -25,6 +28,10 @@ use crate::{JaegerApi, Metrics, StreamingApi, jaeger, mcp, tempo};
 pub struct Dependencies {
     /// Runs the queries.
     pub engine: Engine,
+    /// The bucket, for incidents and the answers to them.
+    pub store: Arc<dyn ObjectStore>,
+    /// The settings of incidents, which must be valid.
+    pub incidents: IncidentsConfig,
     /// For `/api/status/buildinfo`.
     pub build: BuildInfo,
     /// For `/api/status/services`: the page as text, one line for each running service.
@@ -41,13 +48,22 @@ pub struct QueryFrontend(Arc<Api>);
 
 impl QueryFrontend {
     /// A query-frontend that refuses queries until [`Engine::run`] has read the ledger.
+    ///
+    /// # Panics
+    /// If the settings of incidents are invalid.
     #[must_use]
     pub fn new(dependencies: Dependencies) -> Self {
-        let Dependencies { engine, build, services, llm_mapping, metrics } = dependencies;
+        let Dependencies { engine, store, incidents, build, services, llm_mapping, metrics } = dependencies;
         let (config, memory) = (engine.config().clone(), Arc::clone(engine.memory()));
         let tenancy = Tenancy { enabled: engine.has_tenants(), several: config.multi_tenant_queries_enabled };
         let (engine, llm_mapping) = (Arc::new(engine), Arc::new(llm_mapping));
-        let incidents = parking_lot::Mutex::default();
+
+        let answers = Arc::new(AnswerStore::new(Arc::clone(&store)));
+        let records = Arc::new(RecordStore::new(store, Arc::clone(&answers), Arc::clone(&memory)));
+        let detection = Detection {
+            records: Some(Arc::clone(&records) as _),
+            ignored: incidents.ignored().expect("settings are validated at the start"),
+        };
         Self(Arc::new(Api {
             config,
             engine,
@@ -57,7 +73,9 @@ impl QueryFrontend {
             metrics,
             memory,
             llm_mapping,
-            incidents,
+            records,
+            answers,
+            detection,
         }))
     }
 
@@ -103,10 +121,19 @@ impl QueryFrontend {
         &self,
         config: IncidentsConfig,
         page: Url,
-        store: Arc<dyn ObjectStore>,
         metrics: IncidentMetrics,
     ) -> Result<Watcher, SendError> {
-        Watcher::new(Arc::clone(&self.0), config, page, store, metrics)
+        Watcher::new(Arc::clone(&self.0), config, page, metrics)
+    }
+
+    /// Another query-frontend, which shares only the engine.
+    #[cfg(test)]
+    pub(crate) fn replica(&self, store: Arc<dyn ObjectStore>) -> Self {
+        let api = &self.0;
+        let answers = Arc::new(AnswerStore::new(Arc::clone(&store)));
+        let records = Arc::new(RecordStore::new(store, Arc::clone(&answers), Arc::clone(&api.memory)));
+        let detection = Detection { records: Some(Arc::clone(&records) as _), ..api.detection.clone() };
+        Self(Arc::new(Api { records, answers, detection, ..Api::clone(api) }))
     }
 
     #[cfg(test)]

@@ -1,23 +1,28 @@
-//! Watches all tenants for incidents, and tells the operator's destinations when one opens and when it ends.
+//! Watches all tenants for incidents, stores them, and tells the operator's destinations when one opens and ends.
 //!
 //! ```text
-//! watcher: a look ─► vivace-analysis: incidents ─► records: ids, states, what was told ─► journal: in the bucket
-//!                                                     └─► message ─► destination: Alertmanager, webhook, Slack
+//! watcher ─► vivace-analysis: a round ─► step: records and notices ─► record_store: in the bucket ─► views
+//!                                         ▲         └─► sender ─► message ─► destination
+//!                    answer_store: mutes ─┘
 //! ```
 //!
-//! Does not own: what an incident is, and which are urgent (vivace-analysis); routing, silences and paging
-//! (Alertmanager).
+//! Does not own: what an incident is, and which are urgent (vivace-incidents); routing and paging (Alertmanager).
 //! Guarantee: restarts and replicas neither lose a message nor repeat it, but for a retry with the same id.
 
+pub(crate) mod answer_store;
 mod config;
 mod destination;
-mod journal;
-mod matching;
+mod document;
+mod labels;
 mod message;
 mod metrics;
-mod pace;
-mod record;
+mod notices;
+mod old_journal;
+pub(crate) mod record_store;
 mod records;
+mod retention;
+mod sender;
+mod step;
 #[cfg(test)]
 mod tests;
 mod watcher;
@@ -25,7 +30,4 @@ mod watcher;
 pub use self::config::IncidentsConfig;
 pub use self::destination::{SendError, send_test};
 pub use self::metrics::IncidentMetrics;
-pub(crate) use self::records::Records;
-#[cfg(test)]
-pub(crate) use self::tests::Replica;
 pub use self::watcher::Watcher;

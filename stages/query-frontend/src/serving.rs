@@ -31,12 +31,17 @@ pub(crate) type Route = (&'static str, MethodRouter<Arc<Api>>);
 
 /// The routes below each of the prefixes. They need the verb `read`, and are counted by their path without a prefix.
 pub(crate) fn serve(api: &Arc<Api>, prefixes: &[String], table: Vec<Route>) -> Routes {
+    serve_with(Need::READ, api, prefixes, table)
+}
+
+/// The same with another permission.
+pub(crate) fn serve_with(need: Need, api: &Arc<Api>, prefixes: &[String], table: Vec<Route>) -> Routes {
     let mut routes = Routes::default();
     for (route, handler) in table {
         let counted = middleware::from_fn_with_state((api.metrics.clone(), route), count);
         let handler = handler.layer(counted).with_state(Arc::clone(api));
         for prefix in prefixes {
-            routes = routes.route(&format!("{prefix}{route}"), Need::READ, handler.clone());
+            routes = routes.route(&format!("{prefix}{route}"), need, handler.clone());
         }
     }
     // To halve a large outline takes longer than to send it, and would keep an async thread busy.

@@ -14,6 +14,7 @@ const INVESTIGATE: Commands<'_> = &[
     ("query", "finds traces by words or TraceQL, and draws metrics"),
     ("trace", "shows a trace of the server or of a file as a tree"),
     ("tags", "lists attributes, or the values of one"),
+    ("answer", "acknowledges or mutes an incident, or plans maintenance"),
     ("import", "stores the spans of files and folders"),
     ("export", "writes the traces of a query to a file"),
 ];

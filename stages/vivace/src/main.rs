@@ -298,16 +298,21 @@ mod tests {
         assert_eq!(
             found,
             [
+                "acknowledge",
                 "compare-with-tempo",
                 "export",
                 "import",
                 "incidents",
+                "list",
+                "mute",
+                "normal",
                 "notify",
                 "probe",
                 "query",
                 "services",
                 "tags",
                 "trace",
+                "undo",
                 "why"
             ]
         );

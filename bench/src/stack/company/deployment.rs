@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context, Result, bail};
 use vivace_api::Client;
 use vivace_integration_tests::Stage;
 
@@ -24,13 +24,14 @@ pub(super) struct Deployment<'a> {
 
 enum Processes<'a> {
     One(Box<Server>),
-    Stages { pods: Vec<(Stage, Pod)>, _services: Box<Installation<'a>> },
+    Stages { pods: Vec<(Stage, Pod)>, services: Box<Installation<'a>> },
 }
 
 impl<'a> Deployment<'a> {
     pub(super) async fn on_folder(options: &Stack, binary: &Binary) -> Result<Self> {
         let mut settings = vec![
             ("VIVACE_MEMORY_LIMIT".to_owned(), "4GiB".to_owned()),
+            ("VIVACE_INCIDENTS_WATCH".to_owned(), "false".to_owned()),
             ("VIVACE_TOPICS_PARTITIONS".to_owned(), options.partitions.to_string()),
         ];
         settings.extend_from_slice(&options.settings);
@@ -51,8 +52,11 @@ impl<'a> Deployment<'a> {
         let ingester = services.start_stage(Stage::Ingester, &[]).await?;
         let compactor = services.start_stage(Stage::Compactor, &[]).await?;
         let querier = services.start_stage(Stage::Querier, &[]).await?;
-        let queriers = [("VIVACE_QUERY_FRONTEND_QUERIERS", querier.vivace.internal())];
-        let frontend = services.start_stage(Stage::QueryFrontend, &queriers).await?;
+        let settings = [
+            ("VIVACE_QUERY_FRONTEND_QUERIERS", querier.vivace.internal()),
+            ("VIVACE_INCIDENTS_WATCH", "false".to_owned()),
+        ];
+        let frontend = services.start_stage(Stage::QueryFrontend, &settings).await?;
 
         let api = frontend.vivace.client();
         let otlp = distributor.vivace.otlp_grpc();
@@ -63,7 +67,29 @@ impl<'a> Deployment<'a> {
             (Stage::Querier, querier),
             (Stage::QueryFrontend, frontend),
         ];
-        Ok(Self { api, otlp, processes: Processes::Stages { pods, _services: Box::new(services) } })
+        Ok(Self { api, otlp, processes: Processes::Stages { pods, services: Box::new(services) } })
+    }
+
+    /// Replaces the query-frontend by one that watches, and has the memory for all operations.
+    pub(super) async fn start_watcher(&mut self) -> Result<()> {
+        let Processes::Stages { pods, services } = &mut self.processes else {
+            bail!("the watcher is measured only with --kafka");
+        };
+        pods.retain(|(stage, _)| *stage != Stage::QueryFrontend);
+        let (_, querier) =
+            pods.iter().find(|(stage, _)| *stage == Stage::Querier).context("no querier runs")?;
+
+        let settings = [
+            ("VIVACE_QUERY_FRONTEND_QUERIERS", querier.vivace.internal()),
+            ("VIVACE_INCIDENTS_WATCH", "true".to_owned()),
+            ("VIVACE_MEMORY_LIMIT", "2GiB".to_owned()),
+        ];
+        let frontend = services.start_stage(Stage::QueryFrontend, &settings).await?;
+        let timeout = self.api.timeout;
+        self.api = frontend.vivace.client();
+        self.api.timeout = timeout;
+        pods.push((Stage::QueryFrontend, frontend));
+        Ok(())
     }
 
     pub(super) async fn send(&mut self, payload: Payload) -> Result<()> {
@@ -80,6 +106,14 @@ impl<'a> Deployment<'a> {
             Processes::One(server) => Ok(server.cpu()?.total()),
             Processes::Stages { pods, .. } => pods.iter_mut().map(|(_, pod)| pod.cpu()).sum(),
         }
+    }
+
+    /// The same for those that answer queries.
+    pub(super) fn reading_cpu_seconds(&mut self) -> Result<f64> {
+        let Processes::Stages { pods, .. } = &mut self.processes else { return self.cpu_seconds() };
+        let readers =
+            pods.iter_mut().filter(|(stage, _)| matches!(stage, Stage::Querier | Stage::QueryFrontend));
+        readers.map(|(_, pod)| pod.cpu()).sum()
     }
 
     /// The name of each process, with its CPU-seconds and its peak memory in bytes.

@@ -27,6 +27,8 @@ pub(super) struct Exports {
     pub(super) second: u64,
     /// The spans that it has returned.
     pub(super) spans: u64,
+    /// The second from which one service is slow.
+    pub(super) faulty_since: Option<u64>,
     /// One in this many exports is late; 0: none.
     late_one_in: u64,
     dice: Dice,
@@ -38,7 +40,15 @@ pub(super) struct Exports {
 
 impl Exports {
     pub(super) fn starting(second: u64, late_one_in: u64) -> Self {
-        Self { second, spans: 0, late_one_in, dice: Dice::of(&[]), surplus: 0, waiting: BTreeMap::new() }
+        Self {
+            second,
+            spans: 0,
+            faulty_since: None,
+            late_one_in,
+            dice: Dice::of(&[]),
+            surplus: 0,
+            waiting: BTreeMap::new(),
+        }
     }
 
     /// Generates `rate` spans a second until the second `end`, and returns what has arrived by then.
@@ -69,9 +79,10 @@ impl Exports {
     }
 
     fn generate_second(&mut self, rate: u64) {
+        let is_faulty = self.faulty_since.is_some_and(|since| self.second >= since);
         while self.surplus < rate {
             let start = self.second * SECOND + self.dice.below(SECOND);
-            for (pod, span) in traces::generate(&mut self.dice, start) {
+            for (pod, span) in traces::generate(&mut self.dice, start, is_faulty) {
                 let arrival = self.arrival(pod, span.end_time_unix_nano / SECOND);
                 self.waiting.entry((arrival, pod)).or_default().push(span);
                 self.surplus += 1;

@@ -10,6 +10,8 @@ use crate::stack::dice::Dice;
 /// Each team has one service in each tier, and a service calls only deeper tiers.
 pub(super) const TEAMS: u64 = 20;
 pub(super) const SERVICES: u64 = 300;
+/// The service whose queries become slow while the watcher is measured.
+pub(super) const FAULTY_SERVICE: u64 = 6 * TEAMS;
 const OPERATIONS: u64 = 20;
 /// The pods of a service. The first is in staging.
 pub(super) const PODS: u64 = 10;

@@ -6,7 +6,7 @@ use vivace_proto::otlp::trace::status::StatusCode;
 use vivace_proto::otlp::trace::{Span, Status};
 use vivace_testkit::attribute;
 
-use super::services::{Operation, PODS, Pod, SERVICES, TEAMS, popular};
+use super::services::{FAULTY_SERVICE, Operation, PODS, Pod, SERVICES, TEAMS, popular};
 use crate::stack::dice::Dice;
 
 /// A trace makes no further calls once it has this many spans.
@@ -14,12 +14,15 @@ const SPANS_MAX: usize = 10_000;
 /// A request makes at most this many calls.
 const FAN_OUT_MAX: u64 = 100;
 const FAILURES_ONE_IN: u64 = 500;
+/// What the fault adds to each query of its service in production, in nanoseconds.
+const FAULT_DELAY: u64 = 300_000_000;
 
 /// A trace while it is generated.
 struct Trace<'a> {
     dice: &'a mut Dice,
     id: Vec<u8>,
     is_staging: bool,
+    is_faulty: bool,
     spans: Vec<(Pod, Span)>,
 }
 
@@ -38,12 +41,12 @@ struct Reply {
 }
 
 /// The spans of a trace that starts at these Unix nanoseconds.
-pub(super) fn generate(dice: &mut Dice, start: u64) -> Vec<(Pod, Span)> {
+pub(super) fn generate(dice: &mut Dice, start: u64, is_faulty: bool) -> Vec<(Pod, Span)> {
     let service = if dice.one_in(10) { dice.below(SERVICES) } else { popular(dice, TEAMS) };
     let operation = Operation::any_of(service, dice);
     let id = [dice.number().to_be_bytes(), dice.number().to_be_bytes()].concat();
 
-    let mut trace = Trace { id, is_staging: dice.one_in(10), dice, spans: Vec::new() };
+    let mut trace = Trace { id, is_staging: dice.one_in(10), is_faulty, dice, spans: Vec::new() };
     trace.handle(operation, 0, start);
     trace.spans
 }
@@ -54,7 +57,8 @@ impl Trace<'_> {
         let pod = Pod { service: operation.service, number };
         let id = self.span_id();
 
-        let queried = start + self.work();
+        let is_slow = self.is_faulty && !self.is_staging && operation.service == FAULTY_SERVICE;
+        let queried = start + self.work() + if is_slow { FAULT_DELAY } else { 0 };
         let place = Place { pod, id: self.span_id(), parent: id, time: start..queried };
         self.add(operation.query(), &place, false);
 
@@ -125,7 +129,7 @@ mod tests {
     #[test]
     fn most_traces_are_small_and_some_are_large() {
         let mut dice = Dice::of(&[1]);
-        let mut sizes: Vec<usize> = (0..2000).map(|_| generate(&mut dice, 0).len()).collect();
+        let mut sizes: Vec<usize> = (0..2000).map(|_| generate(&mut dice, 0, false).len()).collect();
         sizes.sort_unstable();
 
         assert!((40..90).contains(&(sizes.iter().sum::<usize>() / sizes.len())));

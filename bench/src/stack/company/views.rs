@@ -1,4 +1,4 @@
-//! What the company's people look at. Pages are asked without the detection of incidents.
+//! What the company's people look at.
 
 use super::services::{TEAMS, service_name};
 use crate::stack::requests::Query;
@@ -8,7 +8,21 @@ pub(super) fn total() -> Query {
     accepting_age("the first viewer", "/api/metrics/query?", Some("{ } | count_over_time()"))
 }
 
-/// The requests of all views, for series with this step in seconds. Those of one view have the same name.
+/// The incidents, and the rows of services.
+pub(super) fn changes() -> Query {
+    accepting_age("the start page", "/api/changes?extrapolate=true", None)
+}
+
+/// The start page with [`changes`] in place of its first request.
+pub(super) fn start_page_with_incidents() -> Vec<Query> {
+    let mut page = all(60);
+    page[0] = changes();
+    page.retain(|query| query.name == "the start page");
+    page
+}
+
+/// The requests of all views without incidents, for series with this step in seconds.
+/// Those of one view have the same name.
 pub(super) fn all(step: u64) -> Vec<Query> {
     let service = service_name(2 * TEAMS);
     let summary =

@@ -138,7 +138,11 @@ fn searches(needle: &Needle) -> Vec<Question> {
         search("a structure that never matches", structure),
         question(SLOWEST, SLOWEST_SEARCH, Some("{ }"), Aim::Query),
         question("slowest of a service", SLOWEST_SEARCH, Some(OF_SERVICE), Aim::Query),
-        question("slowest of an operation", SLOWEST_SEARCH, Some(&operation), Aim::Query),
+        // The days are copies, whose spans release 0.5 adds up in each trace.
+        Question {
+            check: Check::MayDiffer,
+            ..question("slowest of an operation", SLOWEST_SEARCH, Some(&operation), Aim::Query)
+        },
     ]
 }
 

@@ -28,6 +28,8 @@ named_enum! {
         Values = "values",
         /// Buffers of connections, and of requests that no other part counts.
         Connections = "connections",
+        /// The series in which a query-frontend looks for incidents.
+        Histories = "histories",
         /// Caches. They shrink before any other part is refused memory.
         Caches = "caches",
     }

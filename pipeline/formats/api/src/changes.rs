@@ -7,9 +7,10 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::answers::Answer;
 use crate::explain::SentencePart;
 
-/// A later look has longer steps, which move the start of an incident by up to so much.
+/// How far the time in an id of release 0.5 may be from the start of its incident, in milliseconds.
 pub const START_SLACK_MS: u64 = 2 * 3_600_000;
 /// What the message about incidents says if no span has their environment.
 pub const NOTHING_COMPARED: &str = "no incident can be found";
@@ -85,9 +86,9 @@ pub struct Timeline {
 pub struct Change {
     /// Set if it is an incident: any change but a harmless version or more traffic. `/incident?id=ID` is its link.
     pub id: Option<String>,
-    /// How the ids of its symptoms would end if they were incidents of their own. Only the server knows them.
-    #[serde(skip)]
-    pub parts: Vec<String>,
+    /// The ids of the incidents that were merged into it. Their links open this one.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub aliases: Vec<String>,
     /// Set if it is an incident.
     pub state: Option<IncidentState>,
     /// What changed.
@@ -96,6 +97,15 @@ pub struct Change {
     pub trouble: bool,
     /// Whether it has lasted and mattered enough for a message.
     pub urgent: bool,
+    /// Whether a mute holds back its messages.
+    pub muted: bool,
+    /// The answers that apply to it. A caller with a mask gets only their actions and times.
+    pub answers: Vec<Answer>,
+    /// Its `deployment.environment.name`, if its spans have one. Each environment has incidents of its own.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub environment: Option<String>,
+    /// What to look at, the likeliest first. There are several if the spans fit each. Earlier releases send none.
+    pub culprits: Vec<Culprit>,
     /// The service in which it began; empty if the spans of all services are missing.
     pub service: String,
     /// Its `service.namespace`, if services of several namespaces have its name.
@@ -125,6 +135,9 @@ pub struct Change {
     pub since_ms: u64,
     /// When it ended.
     pub until_ms: Option<u64>,
+    /// The start of its last bad minute so far. Only the server knows it.
+    #[serde(skip)]
+    pub last_bad_ms: u64,
     /// When it became the norm.
     pub norm_since_ms: Option<u64>,
     /// Set while it is far worse than in its first time.
@@ -143,6 +156,50 @@ pub struct Change {
     pub query: String,
     /// The parameters of `/api/explain` that explain it.
     pub explain: ExplainParameters,
+}
+
+/// A node or link of the service graph that accounts for an incident.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+#[schemars(!default)]
+pub struct Culprit {
+    /// What it is.
+    pub kind: CulpritKind,
+    /// For display: `orders`, `orders (instance orders-2)`, `orders-db`, `the link from gateway to orders`.
+    pub name: String,
+    /// The service itself, that of the instance, or the one that the link leads to.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub service: Option<String>,
+    /// The `service.namespace` of that service, if services of several namespaces have its name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
+    /// The pod or host, if the other instances of the service are healthy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub instance: Option<String>,
+    /// The database or host itself, or the one that the link leads to.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dependency: Option<String>,
+    /// The service at which the link starts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub caller: Option<String>,
+}
+
+/// What a culprit is.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum CulpritKind {
+    /// A service as a whole.
+    Service,
+    /// One pod or host of a service.
+    Instance,
+    /// A database or host that sends no spans.
+    Dependency,
+    /// The calls of one service to a callee that serves its other callers well.
+    Link,
+    /// A kind of a later release.
+    #[default]
+    #[serde(other)]
+    Other,
 }
 
 /// An outage within a milder incident. It gets a message of its own.
@@ -184,6 +241,12 @@ pub enum ChangeKind {
 }
 
 impl ChangeKind {
+    /// Whether users get no responses, and not just late ones.
+    #[must_use]
+    pub const fn is_critical(self) -> bool {
+        matches!(self, Self::Errors | Self::Silent)
+    }
+
     /// Whether it is found by spans that are missing.
     #[must_use]
     pub const fn is_absence(self) -> bool {
@@ -259,6 +322,9 @@ pub struct Trend {
     pub kind: ChangeKind,
     /// Such as "5.2 times slower" or "9 % fail".
     pub figure: String,
+    /// The environment that has it, if the row also has requests of another.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub environment: Option<String>,
     /// The namespace that has it, if services of several namespaces share the row.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,

@@ -13,6 +13,7 @@ use vivace_model::time_units::MILLISECOND;
 
 pub use self::baseline::{Baseline, UnknownBaseline};
 pub use self::sentence::{PartKind, SentencePart};
+use crate::changes::Culprit;
 use crate::differences::Comparison;
 
 /// How requests differ from a baseline, and why.
@@ -26,6 +27,8 @@ pub struct Explanation {
     pub summary_parts: Vec<SentencePart>,
     /// What kind of answer it is.
     pub verdict: Verdict,
+    /// What to look at, the likeliest first: for an incident, its culprits. Earlier releases send none.
+    pub culprits: Vec<Culprit>,
     /// TraceQL for the spans that were asked about, before a named baseline divides them. None for all roots.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub query: Option<String>,
@@ -138,6 +141,9 @@ pub struct Finding {
     pub kind: FindingKind,
     /// The service to look at.
     pub service: String,
+    /// The database or host to look at, if the finding is about calls to one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dependency: Option<String>,
     /// One sentence with numbers. It has neither `detail` nor `who`.
     pub summary: String,
     /// The same sentence in parts. Earlier releases send none.
@@ -145,9 +151,12 @@ pub struct Finding {
     /// The statement or the error message that the sentence is about.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub detail: Option<String>,
+    /// Marks further evidence against the culprit of the finding before it. Clients fold it into that one.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub same_culprit: bool,
     /// Whether it is clearly more than chance, and large enough to matter.
     pub significant: bool,
-    /// Its size in a few characters: `+118 ms`, `8 % fail`, `× 3`.
+    /// Its size in a few characters: `+118 ms` for the mean request, `8 % fail`, `× 3`.
     pub figure: String,
     /// What it adds to the mean duration of all requests.
     pub change_ms: f64,

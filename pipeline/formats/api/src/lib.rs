@@ -6,6 +6,7 @@
 //! The comments of types with `JsonSchema` are their descriptions in the OpenAPI document. That describes what the
 //! server writes, so `!default` keeps the defaults of readers out of it.
 
+pub mod answers;
 pub mod changes;
 mod check;
 mod client;
@@ -33,3 +34,6 @@ pub use response::Response;
 pub use suggestion::{SEE_DOCS, Suggestion};
 pub use value::{KeyValue, Number};
 pub use vivace_model::conventions::is_health_check;
+
+/// Names Vivace in its requests. Firewalls refuse those without a `User-Agent`.
+pub const USER_AGENT: &str = concat!("vivace/", env!("CARGO_PKG_VERSION"));

@@ -160,7 +160,7 @@ impl Operation {
 
             let mut conditions = healthy.clone();
             for fault in faults.iter().filter(|fault| fault.holds_at(minute as f64 + second / 60.0)) {
-                fault.apply(&mut conditions, minute);
+                fault.apply(&mut conditions);
             }
             if conditions.requests >= healthy.requests
                 || random.random_bool(conditions.requests / healthy.requests)

@@ -17,6 +17,13 @@ pub(crate) fn claim_at<'a>(claims: &'a Claims, name: &str) -> Option<&'a Value> 
     })
 }
 
+/// The name by which colleagues know the owner of a token.
+pub(crate) fn account_name(claims: &Claims) -> String {
+    let name =
+        ["email", "preferred_username", "sub"].into_iter().find_map(|claim| claims.get(claim)?.as_str());
+    name.unwrap_or_default().to_owned()
+}
+
 /// The words of a claim: a list, or one text.
 pub(crate) fn words(claim: Option<&Value>) -> BTreeSet<&str> {
     match claim {

@@ -20,8 +20,7 @@ use crate::secret_hash::SecretHash;
 /// All callers of the file.
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct Credentials {
-    /// Names, for basic authentication, and what they permit.
-    by_secret: HashMap<SecretHash, (String, Arc<Permissions>)>,
+    by_secret: HashMap<SecretHash, Arc<Permissions>>,
     by_certificate: HashMap<String, Arc<Permissions>>,
     /// The entries that count.
     pub(crate) entries: Entries,
@@ -83,15 +82,22 @@ impl Credentials {
         if mask.is_some() && verbs.contains(&Verb::Admin) {
             return Err("whoever has the verb admin sees everything, so a mask has no effect".into());
         }
+        if mask.is_some() && verbs.contains(&Verb::Answer) {
+            return Err("an answer holds for all spans of a tenant, so the verb answer allows no mask".into());
+        }
 
         let visible = mask.as_deref().map(VisibleSpans::parse).transpose();
         let mask = visible.map_err(|error| format!("mask: {error}"))?.map(|visible| Mask(Arc::new(visible)));
-        let permissions =
-            Arc::new(Permissions { tenants: read_tenants(tenants)?, verbs: verbs.clone(), mask });
+        let permissions = Arc::new(Permissions {
+            account: name.to_owned(),
+            tenants: read_tenants(tenants)?,
+            verbs: verbs.clone(),
+            mask,
+        });
         let hashes = secrets.iter().map(|secret| secret.parse()).collect::<Result<Vec<SecretHash>, _>>()?;
 
         for hash in hashes {
-            self.by_secret.insert(hash, (name.to_owned(), Arc::clone(&permissions)));
+            self.by_secret.insert(hash, Arc::clone(&permissions));
         }
         for certificate in certificates {
             self.by_certificate.insert(certificate.clone(), Arc::clone(&permissions));
@@ -100,12 +106,11 @@ impl Credentials {
     }
 
     pub(crate) fn of_token(&self, secret: &str) -> Option<Arc<Permissions>> {
-        self.by_secret.get(&SecretHash::of(secret)).map(|(_, permissions)| Arc::clone(permissions))
+        self.by_secret.get(&SecretHash::of(secret)).cloned()
     }
 
     pub(crate) fn of_name(&self, name: &str, secret: &str) -> Option<Arc<Permissions>> {
-        let (owner, permissions) = self.by_secret.get(&SecretHash::of(secret))?;
-        (owner == name).then(|| Arc::clone(permissions))
+        self.of_token(secret).filter(|permissions| permissions.account == name)
     }
 
     /// The first of these names that is listed counts.

@@ -22,7 +22,7 @@ use vivace_runtime::{Anonymous, ClientCertificate, Guard, ReadinessCheck, Watche
 use crate::jwt::{KeysError, Tokens};
 use crate::login::seal::{BrowserKey, Content};
 use crate::oidc::Oidc;
-use crate::permissions::{Permissions, Reason, Refusal, Tenants, Verb};
+use crate::permissions::{Account, Permissions, Reason, Refusal, Tenants, Verb};
 use crate::policy::{Policy, TokenUse};
 use crate::refusal::Refusals;
 use crate::reload::CurrentCredentials;
@@ -344,7 +344,7 @@ impl PortGuard {
             let may_be_listed = refusal.reason == Reason::Unknown && access.credentials.has_problem();
             if may_be_listed && verb == Verb::Write { Reason::CredentialsFile.into() } else { refusal }
         })?;
-        if !permissions.verbs.contains(&verb) {
+        if !permissions.permits(verb) {
             return Err(Reason::Verb.into());
         }
         let multitenancy_enabled = access.surroundings.multitenancy_enabled;
@@ -354,6 +354,10 @@ impl PortGuard {
         permissions.tenants.choose(&mut request.headers, multitenancy_enabled)?;
         if let Some(mask) = &permissions.mask {
             request.extensions.insert(mask.clone());
+        }
+        if verb != Verb::Write {
+            let may_answer = permissions.permits(Verb::Answer);
+            request.extensions.insert(Account { name: permissions.account.clone(), may_answer });
         }
         // No route needs the credential; without it, none can leak it.
         request.headers.remove(AUTHORIZATION);

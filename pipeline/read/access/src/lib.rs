@@ -29,6 +29,9 @@ pub use credentials::new_entry;
 pub use credentials_file::CredentialsFile;
 pub use entries::{Entry, WrittenTenants};
 pub use guard::{Access, AccessError, STARTING, Surroundings};
-pub use permissions::{Mask, Verb};
+pub use permissions::{Account, Mask, Verb};
 pub use routes::Routes;
 pub use rules::{Need, Port};
+
+/// Names Vivace in its requests. Firewalls refuse those without a `User-Agent`.
+const USER_AGENT: &str = concat!("vivace/", env!("CARGO_PKG_VERSION"));

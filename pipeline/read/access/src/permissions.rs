@@ -22,6 +22,8 @@ named_enum! {
         Write = "write",
         /// Queries spans.
         Read = "read",
+        /// Acknowledges and mutes incidents, or marks them as normal.
+        Answer = "answer",
         /// Changes limits of tenants. For all tenants also: looks at metrics, settings and other pages of the process.
         Admin = "admin",
     }
@@ -32,7 +34,7 @@ impl FromStr for Verb {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let verb = Self::ALL.into_iter().find(|verb| verb.name() == text);
-        verb.ok_or("a verb is write, read or admin")
+        verb.ok_or("a verb is write, read, answer or admin")
     }
 }
 
@@ -41,15 +43,30 @@ impl FromStr for Verb {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Mask(pub Arc<VisibleSpans>);
 
+/// Who has sent a request. An extension of each request with a credential, except those that send spans.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Account {
+    /// The name of the credential, or the mail address, user name or subject of a token.
+    pub name: String,
+    /// Whether its verbs permit answering incidents.
+    pub may_answer: bool,
+}
+
 /// What a credential permits.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Permissions {
+    pub(crate) account: String,
     pub(crate) tenants: Tenants,
     pub(crate) verbs: BTreeSet<Verb>,
     pub(crate) mask: Option<Mask>,
 }
 
 impl Permissions {
+    /// An admin may answer, too: release 0.5 refuses a credential with that verb, and must accept theirs in a rollback.
+    pub(crate) fn permits(&self, verb: Verb) -> bool {
+        self.verbs.contains(&verb) || (verb == Verb::Answer && self.verbs.contains(&Verb::Admin))
+    }
+
     /// Refuses a sign-in after which the web page could show nothing.
     pub(crate) fn check_for_page(&self, multitenancy_enabled: bool) -> Result<(), Refusal> {
         if !self.verbs.contains(&Verb::Read) && !self.verbs.contains(&Verb::Admin) {
@@ -184,7 +201,12 @@ mod tests {
     #[test]
     fn a_sign_in_needs_something_to_show() {
         let refusal = |tenants: &[&str], verb: Verb, multitenancy_enabled: bool| {
-            let permissions = Permissions { tenants: named(tenants), verbs: [verb].into(), mask: None };
+            let permissions = Permissions {
+                account: String::new(),
+                tenants: named(tenants),
+                verbs: [verb].into(),
+                mask: None,
+            };
             permissions.check_for_page(multitenancy_enabled).err().map(|refusal| refusal.reason)
         };
 

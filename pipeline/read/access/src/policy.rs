@@ -17,7 +17,7 @@ use vivace_traceql::VisibleSpans;
 
 use self::machines::{CLIENT_CLAIMS, is_machine};
 use crate::Config;
-use crate::claims::{Claims, claim_at, words};
+use crate::claims::{Claims, account_name, claim_at, words};
 use crate::oidc::admission::Admission;
 use crate::permissions::{ALL, Mask, Permissions, Reason, Refusal, Tenants, Verb};
 
@@ -63,7 +63,9 @@ impl Policy {
             TokenUse::SignOn => true,
             // A sender that is mistaken for a person would drop its spans. Only a claim grants `write`.
             TokenUse::Bearer(Verb::Write) => false,
-            TokenUse::Bearer(Verb::Read | Verb::Admin) => config.has_oidc() && !is_machine(claims),
+            TokenUse::Bearer(Verb::Read | Verb::Answer | Verb::Admin) => {
+                config.has_oidc() && !is_machine(claims)
+            }
         };
         if needs_allow_rule && !self.admission.admits(claims) {
             let detail =
@@ -78,7 +80,7 @@ impl Policy {
         let verbs = self.verbs(claims, has_defaults);
         let tenants = self.tenants(claims, has_defaults).ok_or(Reason::NoTenant)?;
         let mask = self.mask(claims, &verbs)?;
-        Ok(Arc::new(Permissions { tenants, verbs, mask }))
+        Ok(Arc::new(Permissions { account: account_name(claims), tenants, verbs, mask }))
     }
 
     /// Whether a bearer token has the issuer and the client of single sign-on. Other applications hold tokens of the

@@ -1,23 +1,26 @@
 //! A table of spans by operation, version, pod, caller or any attribute, with curves and trends.
 
+mod trends;
+
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 use vivace_api::changes::{Breakdown, Row};
+use vivace_incidents::Symptom;
 use vivace_model::time_units::{HOUR, MINUTE};
 use vivace_model::{IndirectSort, UnixNanos};
 use vivace_query::{Group, Groups, Measures, QueryError, compute};
-use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Literal, Pipeline, Relation};
+use vivace_traceql::ast::{Attribute, Field, Intrinsic, Pipeline, Relation};
 use vivace_traceql::{Accuracy, LabelKey};
 
 use crate::Scope;
 use crate::changes::presence::arrival;
+use crate::changes::report::trend_of;
 use crate::changes::series::{self, Frame, NOT_COMPARED, Series};
-use crate::changes::shifts::{Shift, shifts};
 use crate::changes::steps::Steps;
 use crate::name::Name;
-use crate::roles::{latency_flags, requests_of};
+use crate::roles::{POD_KEYS, latency_flags};
 use crate::suggestions::SentQuery;
 use crate::timeline::{Axis, millis};
 
@@ -31,8 +34,6 @@ const SCANNED_RANGE_MAX: u64 = STEPS_MIN as u64 * MINUTE;
 const HOURLY_RANGE_MIN: u64 = 12 * HOUR;
 /// A table that turns out too large is counted again, with at most one step in so many.
 const RETRY_STEPS_ONE_IN: usize = 3;
-/// The first of these keys that a resource has names its pod.
-const POD_KEYS: [&str; 3] = ["k8s.pod.name", "service.instance.id", "host.name"];
 
 /// A column of the table. Its value is that of the first of these attributes that a span has.
 #[derive(Clone, Debug)]
@@ -74,8 +75,8 @@ struct Table {
 struct RankedRow<'a> {
     key: &'a Key,
     series: &'a Series,
-    /// Its shifts that are not over.
-    shifts: Vec<Shift>,
+    /// Those that are not over.
+    symptoms: Vec<Symptom>,
 }
 
 impl By {
@@ -176,7 +177,7 @@ pub async fn breakdown(
     let hint = table.hint(&scope, &rows).await;
 
     compute(move || {
-        Series::weigh(&mut rows, &stored_rows, 0);
+        Series::weigh(&mut rows, &stored_rows);
         Series::join(&mut rows, earlier_rows);
 
         let sampled_one_in = scope.sampled_one_in();
@@ -187,16 +188,6 @@ pub async fn breakdown(
         Ok(Breakdown { hint, ..table.finish(&scope, &rows, limit) })
     })
     .await
-}
-
-fn are_requests_of_a_service(spans: &Pipeline) -> bool {
-    if let Some(FieldExpr::Binary { left: first_condition, .. }) = spans.as_filter()
-        && let FieldExpr::Binary { right: value, .. } = &**first_condition
-        && let FieldExpr::Literal(Literal::Text(service)) = &**value
-    {
-        return *spans == requests_of(service);
-    }
-    false
 }
 
 fn has_many_steps(axis: Axis) -> bool {
@@ -222,9 +213,7 @@ impl Table {
             _ => MINUTE,
         };
 
-        // Counts have the built-in columns, and are divided by service, so a further day of these is cheap.
-        let is_cheap = are_requests_of_a_service(&spans) && columns.iter().all(|column| !column.is_spelled);
-        Self { spans, columns, axis: series::axis(scope, step_min, is_cheap) }
+        Self { spans, columns, axis: series::axis(scope, step_min) }
     }
 
     /// Its axis, with longer steps if the end of the range has very many rows.
@@ -253,7 +242,7 @@ impl Table {
         let count_earlier = async {
             let Some(earlier) = series::earlier(scope, self.axis) else { return Ok(Rows::new()) };
             let count = async {
-                match self.count(&earlier, series::means()).await {
+                match self.count(&earlier, series::quantiles()).await {
                     Err(error @ QueryError::TooLarge(_)) if has_many_steps(self.axis) => Ok(Err(error)),
                     counted => counted.map(Ok),
                 }
@@ -322,12 +311,12 @@ impl Table {
         scope.note_accuracy(|one_in| Accuracy::of_totals(totals, one_in));
 
         let mut listed = Vec::new();
-        for RankedRow { key, series, shifts } in ranked.iter().take(limit) {
+        for RankedRow { key, series, symptoms } in ranked.iter().take(limit) {
             let spans = self.spans_of(scope, key);
             listed.push(Row {
                 values: key.iter().map(|cell| cell.as_ref().map(|cell| cell.value.text.clone())).collect(),
                 numbers: series.numbers(&frame, &spans),
-                trends: shifts.iter().map(|shift| shift.trend(&spans)).collect(),
+                trends: symptoms.iter().map(|symptom| trend_of(symptom, &spans)).collect(),
                 since_ms: arrival(series, &all_rows).map(|step| millis(self.axis.time(step))),
                 sender_weight: series.weight.map(|weight| weight.round().max(1.0) as u64),
                 too_few: series.is_too_few(series.total.count),
@@ -352,17 +341,16 @@ impl Table {
     }
 }
 
-/// The rows that have spans in the range. Those that have shifted come first, then those with most spans.
+/// The rows that have spans in the range. Those that have changed come first, then those with most spans.
 fn rank<'a>(rows: &'a Rows, frame: &Frame) -> Vec<RankedRow<'a>> {
-    let mut ranked = Vec::new();
-    for (key, series) in rows.iter().filter(|(_, series)| series.total.count > 0) {
-        let lasting = shifts(series, frame).into_iter().filter(Shift::is_open).collect();
-        ranked.push(RankedRow { key, series, shifts: lasting });
-    }
+    let shown = rows.iter().filter(|(_, series)| series.total.count > 0);
+    let symptoms = trends::symptoms(shown.clone().map(|(_, series)| series), frame);
 
+    let mut ranked: Vec<_> =
+        shown.zip(symptoms).map(|((key, series), symptoms)| RankedRow { key, series, symptoms }).collect();
     ranked.indirect_sort_by_key(|row| {
-        let first_kind = row.shifts.first().map(|shift| shift.kind);
-        (row.shifts.is_empty(), first_kind, Reverse(row.series.total.count))
+        let first_kind = row.symptoms.first().map(|symptom| symptom.signal);
+        (row.symptoms.is_empty(), first_kind, Reverse(row.series.total.count))
     });
     ranked
 }

@@ -51,7 +51,7 @@ pub async fn environments(scope: Scope) -> Result<Environments, QueryError> {
 }
 
 /// The first of the attributes that has a name, for spans that were grouped by them.
-fn environment_of(group: Group<'_>, attributes: &[Attribute]) -> Option<String> {
+pub(crate) fn environment_of(group: Group<'_>, attributes: &[Attribute]) -> Option<String> {
     attributes.iter().find_map(|attribute| match group.label(attribute) {
         LabelKey::Text(name) if !name.is_empty() => Some(name.to_string()),
         _ => None,

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! two samples ─► requests ─► time, dependencies, instances, calls, errors, refusals, silence, traffic ─► candidates
-//!             ─► causes, ranking ─► who, tree, headline ─► wording ─► report
+//!             ─► causes, culprits, links, ranking ─► who, tree, headline ─► wording ─► report
 //! ```
 //!
 //! Owns: which samples a question needs. Does not own: drawing them, masks and limits (the engine).
@@ -14,6 +14,7 @@ mod call_site;
 mod calls;
 mod candidate;
 mod causes;
+mod culprits;
 mod dependencies;
 mod dependency;
 mod errors;
@@ -22,6 +23,7 @@ mod features;
 mod gaps;
 mod headline;
 mod instances;
+mod links;
 mod open_incident;
 mod outlined_trace;
 mod overlap;
@@ -117,7 +119,9 @@ async fn compare(
         let query = (!question.requests.is_all()).then(|| question.requests.text());
         let service = baseline::service_with_versions(&question.requests);
 
-        let scope = Scope::new(engine, &caller, question.range.clone()).extrapolating(true);
+        let scope = Scope::new(engine, &caller, question.range.clone())
+            .extrapolating(true)
+            .with_detection(question.detection.clone());
         let asked = &mut question;
         let apply = |scope: Scope| async move { baseline::apply(&scope, asked, baselines).await };
 

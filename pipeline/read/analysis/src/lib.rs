@@ -2,6 +2,7 @@
 //!
 //! Does not own: routes, parameters and encodings (the query-frontend); masks, limits and caches (the engine).
 mod addresses;
+pub mod answers;
 pub mod breakdown;
 pub mod changes;
 pub mod dependencies;
@@ -21,6 +22,7 @@ mod outcome;
 pub mod pattern;
 pub mod peers;
 pub mod plain;
+mod records;
 pub mod resolve;
 mod roles;
 mod samples;

@@ -3,13 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
-use vivace_proto::otlp::trace::ResourceSpans;
 use vivace_query::Group;
 use vivace_traceql::LabelKey;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic};
 
 use crate::name::Name;
-use crate::plain::{attributes_of, text};
 use crate::services::service_of;
 
 /// The names that services of several namespaces have, with these services.
@@ -44,7 +42,7 @@ impl Of {
         &self.name_and_namespace()[0]
     }
 
-    fn namespace(self) -> &'static Attribute {
+    pub(crate) fn namespace(self) -> &'static Attribute {
         &self.name_and_namespace()[1]
     }
 
@@ -76,48 +74,9 @@ impl Namesakes {
         Self(by_name)
     }
 
-    /// Tells a service from the spans of its name that have no namespace.
-    pub(crate) fn add(&mut self, service: ServiceKey) {
-        self.0.entry(service.name.text.clone()).or_default().insert(service);
-    }
-
-    /// Keeps the names whose services pass a test.
-    pub(crate) fn retain(&mut self, are_apart: impl Fn(&BTreeSet<ServiceKey>) -> bool) {
-        self.0.retain(|_, services| are_apart(services));
-    }
-
-    /// The services with this name in their namespaces; none if it has no namesakes.
-    pub(crate) fn named(&self, name: &Name) -> Vec<ServiceKey> {
-        self.0
-            .get(&name.text)
-            .into_iter()
-            .flatten()
-            .filter(|service| service.name == *name)
-            .cloned()
-            .collect()
-    }
-
     /// The service without its namespace, unless that tells it from another.
     pub(crate) fn shortest(&self, service: ServiceKey) -> ServiceKey {
         if self.0.contains_key(&service.name.text) { service } else { ServiceKey::new(service.name, None) }
-    }
-
-    /// The [text](ServiceKey::text) of the service that has sent some spans.
-    pub(crate) fn text_of<'a>(&'a self, resource: &'a ResourceSpans) -> &'a str {
-        let attributes = attributes_of(resource);
-        let name = text(attributes, "service.name").unwrap_or_default();
-        let namespace = text(attributes, "service.namespace");
-
-        let mut namesakes = self.0.get(name).into_iter().flatten();
-        namesakes
-            .find(|service| service.namespace_text().as_deref() == namespace)
-            .map_or(name, |service| &service.text)
-    }
-
-    /// The service that has such a text.
-    pub(crate) fn with_text(&self, text: &str) -> ServiceKey {
-        let namesake = self.0.values().flatten().find(|service| service.text == text).cloned();
-        namesake.unwrap_or_else(|| self.shortest(ServiceKey::new(Name::of_text(text), Some(LabelKey::Nil))))
     }
 
     pub(crate) fn service(&self, of: Of, group: Group<'_>) -> ServiceKey {

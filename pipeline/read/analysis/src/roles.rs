@@ -7,6 +7,9 @@ use vivace_query::Group;
 use vivace_traceql::LabelKey;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Pipeline};
 
+/// The first of these keys that a resource has names its pod.
+pub(crate) const POD_KEYS: [&str; 3] = ["k8s.pod.name", "service.instance.id", "host.name"];
+
 /// The condition that work enters a service with a span.
 pub(crate) fn is_request() -> FieldExpr {
     Intrinsic::Request.expr()

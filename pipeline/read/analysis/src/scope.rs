@@ -11,12 +11,13 @@ use serde::de::DeserializeOwned;
 use vivace_model::UnixNanos;
 use vivace_query::{
     Aggregate, Answer, Caller, Coverage, Engine, Groups, Omission, QueryError, Sample, SampleRequest,
-    TOO_MANY_GROUPS, compute,
+    TOO_MANY_GROUPS, Warnings, compute,
 };
 use vivace_traceql::Accuracy;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Pipeline, Query};
 use xxhash_rust::xxh3::xxh3_128;
 
+use crate::records::Detection;
 use crate::timeline::Axis;
 
 /// The attribute of today's semantic conventions, and the older one.
@@ -40,17 +41,9 @@ pub struct Scope {
     extrapolate: bool,
     pub(crate) estimate: bool,
     coverage: Coverage,
-    /// The times in which consumers are known to have been behind, the last first. No count shows them.
-    pub(crate) former_backlogs: Arc<[Range<u64>]>,
+    pub(crate) detection: Detection,
     /// What the aggregates so far add to the answer. Its value says whether any was extrapolated.
     notes: Arc<Mutex<Answer<bool>>>,
-}
-
-/// What the ledger says of the blocks of a time.
-#[derive(Clone, Copy)]
-pub(crate) struct StoredSpans {
-    pub(crate) count: u64,
-    pub(crate) start: u64,
 }
 
 impl Scope {
@@ -65,7 +58,7 @@ impl Scope {
             extrapolate: false,
             estimate: false,
             coverage: Coverage::Even,
-            former_backlogs: Arc::default(),
+            detection: Detection::default(),
             notes: Arc::default(),
         }
     }
@@ -88,20 +81,10 @@ impl Scope {
         Self { environment: name.map(is_in_environment), environment_name: name.map(str::to_owned), ..self }
     }
 
-    /// The same for an environment that conditions on resources describe. Their text is its name.
-    pub(crate) fn within(self, conditions: Vec<FieldExpr>) -> Self {
-        if conditions.is_empty() {
-            return self;
-        }
-
-        let name = Pipeline::filter(conditions.clone()).to_string();
-        Self { environment: Some(FieldExpr::all(conditions)), environment_name: Some(name), ..self }
-    }
-
-    /// Makes changes look for backlogs in these Unix nanoseconds, too. They count only as far as the spans show them.
+    /// Gives it the records of incidents, and the settings with which they are found.
     #[must_use]
-    pub fn with_former_backlogs(self, times: Vec<Range<u64>>) -> Self {
-        Self { former_backlogs: times.into(), ..self }
+    pub fn with_detection(self, detection: Detection) -> Self {
+        Self { detection, ..self }
     }
 
     /// Runs an analysis as one query. `name` is what Vivace's own traces show of it.
@@ -144,18 +127,16 @@ impl Scope {
         warnings.accuracy = warnings.sampled.map(accuracy_of);
     }
 
-    /// The number of spans in the blocks that overlap a time, and the start of the first.
-    pub(crate) fn stored_spans(&self, time: &Range<u64>) -> StoredSpans {
-        let mut stored = StoredSpans { count: 0, start: u64::MAX };
+    /// The number of spans in the blocks that overlap a time.
+    pub(crate) fn stored_spans(&self, time: &Range<u64>) -> u64 {
+        let mut spans = 0;
         for partition in self.engine.partitions() {
             for tenant in self.caller.tenants() {
-                for block in partition.blocks(tenant, Some(UnixNanos(time.start)..UnixNanos(time.end))) {
-                    stored.count += block.rows;
-                    stored.start = stored.start.min(block.start_min.0);
-                }
+                let blocks = partition.blocks(tenant, Some(UnixNanos(time.start)..UnixNanos(time.end)));
+                spans += blocks.map(|block| block.rows).sum::<u64>();
             }
         }
-        stored
+        spans
     }
 
     /// The length of the range, in seconds.
@@ -194,7 +175,9 @@ impl Scope {
 
     /// Vivace's own spans of a time, in all environments, for a look whose warnings are not those of the answer.
     pub(crate) fn apart(&self, range: Range<UnixNanos>) -> Self {
-        Self::new(&self.engine, &self.caller.without_remote(), range).estimating(true)
+        Self::new(&self.engine, &self.caller.without_remote(), range)
+            .estimating(true)
+            .with_detection(self.detection.clone())
     }
 
     /// The same answer, from Vivace's own spans alone.
@@ -221,6 +204,7 @@ impl Scope {
         let timeout = share.min(self.engine.time_left(&self.caller) / 2);
         let cause = match tokio::time::timeout(timeout, part).await {
             Ok(Ok(value)) => return Some(value),
+            Ok(Err(QueryError::GivenUp)) => "counts leave too many spans to scan".to_owned(),
             Ok(Err(error)) => error.to_string(),
             Err(_) => "that took too long".to_owned(),
         };
@@ -372,6 +356,17 @@ impl Scope {
         let is_extrapolated = self.note(notes);
         self.note_extrapolation(is_extrapolated);
         is_whole
+    }
+
+    /// The same for a part that extrapolates, whether or not the numbers of the answer do.
+    pub(crate) fn note_warnings_of(&self, part: &Self) {
+        part.notes.lock().value &= self.extrapolate;
+        self.note_part(part);
+    }
+
+    /// The warnings so far.
+    pub(crate) fn warnings(&self) -> Warnings {
+        self.notes.lock().warnings.clone()
     }
 
     /// Makes the answer say that there were too many values to count all.

@@ -6,7 +6,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use tokio::sync::watch;
+use tokio::sync::{Mutex, watch};
 use tokio_util::sync::CancellationToken;
 use vivace_compute::FairSemaphore;
 use vivace_ledger::{PartitionState, ViewKeeper};
@@ -25,7 +25,9 @@ use crate::view::snapshot::Snapshots;
 use crate::view::{Catalogs, CountCatalogs, Views};
 use crate::{Caller, Config, Metrics};
 
-const MEMO_BYTES_MAX: u64 = 8 << 20;
+const MEMO_BYTES_MAX: u64 = 32 << 20;
+/// The number of locks into which the names of memos are hashed.
+const MEMO_TURNS: usize = 256;
 
 /// Runs queries.
 #[derive(Debug)]
@@ -40,6 +42,7 @@ pub struct Engine {
     pub(crate) damage: Damage,
     pub(crate) cache: ResultCache,
     pub(crate) memos: CountedCache<String, Arc<str>>,
+    pub(crate) memo_turns: Vec<Mutex<()>>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) memory: Arc<Governor>,
     pub(crate) remote: Option<RemoteSource>,
@@ -100,6 +103,7 @@ impl Engine {
             remote: RemoteSource::new(&config, dependencies.multitenancy_enabled, &views, &memory, &metrics),
             cache: ResultCache::new(&config, &memory, metrics),
             memos: CountedCache::new(&memory, MEMO_BYTES_MAX, |key, memo| key.len() + memo.len()),
+            memo_turns: (0..MEMO_TURNS).map(|_| Mutex::new(())).collect(),
             snapshots: Snapshots::new(),
             running: FairSemaphore::new(running_max, queued_max),
             multitenancy: dependencies.multitenancy_enabled,
@@ -153,6 +157,13 @@ impl Engine {
 
         let usable = view.partitions().iter().filter(|state| self.views.refused(state.partition()).is_none());
         usable.cloned().collect()
+    }
+
+    /// The same, but none if any is left out.
+    #[must_use]
+    pub fn all_partitions(&self) -> Option<Vec<PartitionState>> {
+        let usable = self.partitions();
+        (usable.len() == self.views.current().ok()?.partitions().len()).then_some(usable)
     }
 
     /// Refreshes the View, the list of queriers and snapshots until shutdown. Ready when the ledger was read and a

@@ -178,7 +178,7 @@ impl QueryError {
     }
 
     /// Whether a job, or its answer, has found no room at that moment.
-    pub(crate) fn lacks_memory(&self) -> bool {
+    pub fn lacks_memory(&self) -> bool {
         match self {
             Self::Job(status) => status.code() == Code::ResourceExhausted,
             Self::Memory(exhausted) => !exhausted.never,

@@ -3,6 +3,10 @@
 
 use std::sync::Arc;
 
+use tokio::sync::MutexGuard;
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::view::snapshot::repairs;
 use crate::{Caller, Engine, QueryError};
 
 impl Engine {
@@ -15,6 +19,19 @@ impl Engine {
     pub async fn keep_memo(&self, caller: &Caller, name: &str, memo: &str) -> Result<(), QueryError> {
         self.memos.insert(key(caller, name)?, memo.into()).await;
         Ok(())
+    }
+
+    /// Waits until no other caller works on the memos of this name. Never take a second turn while holding one.
+    pub async fn memo_turn(&self, caller: &Caller, name: &str) -> Result<MutexGuard<'_, ()>, QueryError> {
+        let hash = xxh3_64(key(caller, name)?.as_bytes()) as usize;
+        Ok(self.memo_turns[hash % self.memo_turns.len()].lock().await)
+    }
+
+    /// A number for the names of memos, which changes when some of the caller's spans are redacted or replayed.
+    pub fn repairs_fingerprint(&self, caller: &Caller) -> Result<u64, QueryError> {
+        let view = self.views.current()?;
+        let all: Vec<_> = caller.tenants().iter().map(|tenant| repairs(&view, tenant)).collect();
+        Ok(xxh3_64(format!("{all:?}").as_bytes()))
     }
 }
 

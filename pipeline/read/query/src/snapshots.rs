@@ -12,6 +12,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tracing::warn;
 use vivace_compute::TenantContext;
 use vivace_counts::Coverage;
+use vivace_memory::Part;
 use vivace_model::scan::TimeRange;
 use vivace_model::time_units::SECOND;
 use vivace_model::{UnixNanos, causes};
@@ -32,6 +33,10 @@ const WAIT_SHARE: f64 = 0.8;
 /// The most spans in uncounted blocks for each querier, which is about what it counts while that is of use. There
 /// are more only while compactors are behind.
 const UNCOUNTED_SPANS_MAX: u64 = 5_000_000;
+/// A tail of this many times the size from which it is shared is too costly to count twice a minute.
+const COSTLY_TAIL_FACTOR: u64 = 4;
+/// Maximum time by which stored counts trail the clock while spans flow. They stall if the spans stop.
+const STORED_LAG_MAX: Duration = Duration::from_mins(5);
 
 impl Engine {
     /// The same caller, all of whose queries use one snapshot, or none. So the parts of an analysis fit together, and
@@ -44,6 +49,38 @@ impl Engine {
         let find = |admitted: Caller| async move { self.snapshot(&admitted, range).await };
         let snapshot = self.as_one_query(caller, "snapshot", find).await?;
         Ok(Caller { snapshot, accepts_snapshot: false, ..caller.clone() })
+    }
+
+    /// The same for a caller who asks all day, and can wait some minutes. If the tail is large, it gets only the stored
+    /// counts, and [`Caller::as_of`] says where they end. It then sees late spans once these are counted.
+    pub async fn with_stored_counts(&self, caller: &Caller, range: &TimeRange) -> Result<Caller, QueryError> {
+        let (view, mut counts) = self.counts.read(&self.views, caller.tenants()).await?;
+        if self.config.digests_enabled
+            && caller.tenants().len() == 1
+            && let Some(mut counts) = counts.pop()
+            && let Some(as_of) = self.start_of_costly_tail(&counts.coverage)
+        {
+            counts.tail = Some(Arc::default());
+            let snapshot = Snapshot::new(counts, as_of, &view, self.memory.empty(Part::Groups));
+            return Ok(Caller {
+                snapshot: Some(Arc::new(snapshot)),
+                accepts_snapshot: false,
+                ..caller.clone()
+            });
+        }
+        self.with_snapshot(caller, range).await
+    }
+
+    /// The earliest watermark of the partitions that get spans; none if their tails are small, or it has stalled.
+    fn start_of_costly_tail(&self, coverage: &Coverage) -> Option<UnixNanos> {
+        let busy =
+            coverage.tails.values().filter(|tail| !tail.counted.is_empty() || !tail.uncounted.is_empty());
+        let blocks = busy.clone().flat_map(|tail| tail.counted.iter().chain(&tail.uncounted));
+        let spans: u64 = blocks.map(|block| block.rows).sum();
+
+        let start = busy.map(|tail| tail.watermark).min()?.min(self.now());
+        let is_costly = spans / COSTLY_TAIL_FACTOR >= self.config.shared_tail_spans_min;
+        (is_costly && self.now().since(start) <= STORED_LAG_MAX).then_some(start)
     }
 
     /// The snapshot for a query of this range; none if it scans the tail.

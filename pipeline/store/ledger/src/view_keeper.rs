@@ -145,9 +145,12 @@ impl ViewKeeper {
 
     /// Refreshes all partitions and returns those where that failed: they keep their state.
     pub async fn refresh_each(&self) -> Vec<(Partition, LedgerError)> {
-        let read =
-            async |slot: Arc<Slot>| slot.refresh().await.err().map(|error| (slot.chain.partition(), error));
-        let reads = self.slots.read().clone().into_iter().map(read);
+        let slots = self.slots.read().clone();
+        let mut reads = Vec::new();
+        for slot in slots {
+            reads
+                .push(async move { slot.refresh().await.err().map(|error| (slot.chain.partition(), error)) });
+        }
         stream::iter(reads).buffered(PARTITIONS_AT_ONCE).filter_map(std::future::ready).collect().await
     }
 

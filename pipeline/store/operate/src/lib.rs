@@ -13,6 +13,7 @@ pub mod commands;
 mod digests;
 mod discard;
 mod error;
+mod incidents;
 pub mod installation;
 mod layouts;
 mod listing;

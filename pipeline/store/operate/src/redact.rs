@@ -25,7 +25,7 @@ use vivace_spans::BlockConfig;
 
 use self::journal::{Journal, RedactedTraces, RedactionName};
 use self::locate::Locator;
-use crate::{Bucket, OperateError, digests};
+use crate::{Bucket, OperateError, digests, incidents};
 
 /// Most passes over the live blocks, as compaction may move the traces to other blocks meanwhile. A pass reads only
 /// the blocks that are new.
@@ -220,7 +220,8 @@ impl Redactor {
         })
     }
 
-    /// Deletes the files of replaced blocks that have the traces, their digests and counts. That ends the redaction.
+    /// Deletes the files of replaced blocks that have the traces, their digests and counts, and the details of their
+    /// tenants' incidents. That ends the redaction.
     ///
     /// # Errors
     /// If any may remain.
@@ -234,6 +235,16 @@ impl Redactor {
         }
         let is_affected = |tenant: &TenantId| done.replaced.iter().any(|block| block.tenant == *tenant);
         Box::pin(digests::delete_stale_counts(&self.bucket, &states, is_affected)).await?;
+
+        // An interrupted redaction may have left no block that names its tenant.
+        let is_redacted = |tenant: &TenantId| {
+            done.affected.iter().any(|affected| affected.block.tenant == *tenant)
+                || is_affected(tenant)
+                || (done.interrupted > 0 && done.locator.traces().concerns(tenant))
+        };
+        Box::pin(incidents::erase_details(&self.bucket.store, is_redacted))
+            .await
+            .map_err(|source| OperateError::Store { action: "erase the details of incidents", source })?;
         if undeleted > 0 {
             return Err(OperateError::Undeleted(undeleted));
         }

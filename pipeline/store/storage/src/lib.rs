@@ -4,7 +4,8 @@
 //! `RemoteStore`, which coalesces and hedges reads of a bucket;
 //! `StoreRequests`, which counts what providers bill; `TaggedStore`, which gives files a storage class and tags;
 //! `ExplainedStore`, whose errors are short, and `lasting_problem`, which says what to change if one can never work;
-//! [`NumberedFiles`], a document that several processes change; and [`FaultyStore`], which fails for tests.
+//! [`NumberedFiles`], a document that several processes change, and [`watch`], the layout of those about incidents;
+//! and [`FaultyStore`], which fails for tests.
 //! Does not own: what is stored, and caches in memory (`vivace_block`).
 
 mod address;
@@ -25,6 +26,7 @@ mod requests;
 mod tagged;
 mod transfer;
 mod variables;
+pub mod watch;
 
 pub use address::is_local;
 pub use cache::{CacheConfig, CacheMetrics, CachedStore, STORE_READ, UNUSED_CACHED_MAX, empty_disk_cache};

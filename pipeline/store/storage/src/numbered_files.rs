@@ -23,27 +23,27 @@ const KEPT_HOURS: i64 = 1;
 /// interval is shorter than the time for which files are kept, so the next version is still there.
 const LIST_EVERY: Duration = Duration::from_mins(30);
 /// Files that one change deletes.
-const DELETED_MAX: usize = 10;
+const DELETED_MAX: usize = 30;
 
 /// The versions in one folder.
 #[derive(Debug)]
 pub struct NumberedFiles {
     store: Arc<dyn ObjectStore>,
-    folder: &'static str,
+    folder: Path,
     /// When all files were listed.
     listed: Mutex<Option<Instant>>,
 }
 
 impl NumberedFiles {
     /// It sends no request.
-    pub fn new(store: Arc<dyn ObjectStore>, folder: &'static str) -> Self {
-        Self { store, folder, listed: Mutex::default() }
+    pub fn new(store: Arc<dyn ObjectStore>, folder: impl Into<Path>) -> Self {
+        Self { store, folder: folder.into(), listed: Mutex::default() }
     }
 
     /// The file of a version.
     #[must_use]
     pub fn path(&self, number: u64) -> Path {
-        Path::from(format!("{}/{number:020}.json", self.folder))
+        self.folder.clone().join(format!("{number:020}.json"))
     }
 
     /// Whether the version after the last known one may have been deleted meanwhile.
@@ -56,7 +56,7 @@ impl NumberedFiles {
     /// # Errors
     /// If the store does not answer. This applies to all methods that make requests.
     pub async fn newest_after(&self, known: u64) -> Result<Option<u64>> {
-        let newer = self.store.list_with_offset(Some(&Path::from(self.folder)), &self.path(known));
+        let newer = self.store.list_with_offset(Some(&self.folder), &self.path(known));
         let newer: Vec<ObjectMeta> = answered(newer.try_collect()).await?;
 
         *self.listed.lock() = Some(Instant::now());
@@ -100,8 +100,7 @@ impl NumberedFiles {
     /// # Errors
     /// As [`Self::newest_after`].
     pub async fn clean_up(&self, newest: u64) -> Result<()> {
-        let files: Vec<ObjectMeta> =
-            answered(self.store.list(Some(&Path::from(self.folder))).try_collect()).await?;
+        let files: Vec<ObjectMeta> = answered(self.store.list(Some(&self.folder)).try_collect()).await?;
         let Some(last) = files.iter().find(|file| number(file) == Some(newest)) else { return Ok(()) };
 
         let is_old = |file: &&ObjectMeta| {

@@ -37,9 +37,10 @@ impl Layout {
         let is_compared = baseline.as_ref().is_some_and(|side| side.sampled > 0);
 
         // Beside a clear cause, the others only distract. A pipe gets all.
-        let significant = findings.iter().take_while(|finding| finding.significant).count();
-        let is_folded = significant > 0 && !self.details && self.terminal.columns.is_some();
-        let (shown, folded) = findings.split_at(if is_folded { significant } else { findings.len() });
+        let has_cause = findings.iter().any(|finding| finding.significant);
+        let is_folded = has_cause && !self.details && self.terminal.columns.is_some();
+        let (folded, shown): (Vec<_>, Vec<_>) =
+            findings.iter().partition(|finding| is_folded && (finding.same_culprit || !finding.significant));
 
         let figure_columns =
             shown.iter().map(|finding| Line::new(&finding.figure).columns()).max().unwrap_or(0);
@@ -78,7 +79,7 @@ impl Layout {
         }
 
         if folded > 0 {
-            let findings = counted(folded, "minor finding");
+            let findings = counted(folded, "more finding");
             self.paragraph(
                 Style::Dim,
                 &format!("--details adds {findings}, queries and the mean request."),
@@ -93,7 +94,7 @@ impl Layout {
         finding: &Finding,
         figure_columns: usize,
         is_compared: bool,
-        earlier: &[Finding],
+        earlier: &[&Finding],
         out: &mut String,
     ) {
         let is_doubtful = is_compared && !finding.significant;
@@ -261,6 +262,20 @@ mod tests {
     }
 
     #[test]
+    fn a_terminal_shows_one_finding_for_each_culprit() {
+        let explanation = message(json!({"baseline": {"sampled": 9}, "findings": [
+            {"summary": "orders waits.", "significant": true},
+            {"summary": "orders fails.", "significant": true, "sameCulprit": true},
+            {"summary": "cart fails.", "significant": true},
+        ]}));
+        let terminal = Terminal { colors: false, columns: Some(80) };
+
+        let drawn = Layout { terminal, ..Layout::default() }.draw(&explanation);
+        assert!(drawn.contains("cart fails") && !drawn.contains("orders fails"), "{drawn}");
+        assert!(Layout::default().draw(&explanation).contains("orders fails"), "a pipe gets all");
+    }
+
+    #[test]
     fn findings_keep_their_order_are_wrapped_and_stay_text() {
         let explanation = message(json!({"summary": "It is slow", "baseline": {"sampled": 9}, "findings": [
             {"figure": "+118 ms", "summary": "orders runs a new query 25 times in a row, 4.7 ms each.",
@@ -292,7 +307,7 @@ baseline  calls      time  calls  the mean request
 ";
         assert_eq!(layout.draw(&explanation).split("\nWindow").next(), Some(expected));
         let folded = Layout { details: false, ..layout }.draw(&explanation);
-        assert!(!folded.contains("cart") && folded.contains("--details adds 1 minor finding"), "{folded}");
+        assert!(!folded.contains("cart") && folded.contains("--details adds 1 more finding"), "{folded}");
         let described = layout.draw(&Explanation { baseline: Some(Side::default()), ..explanation });
         assert!(described.contains("cart is slower.\n"), "{described}");
     }

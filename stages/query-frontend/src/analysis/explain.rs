@@ -14,7 +14,7 @@ use crate::error::ApiError;
 use crate::openapi::{Operation, Parameter};
 use crate::request::ApiRequest;
 use crate::request::max_age::{MAX_AGE, with_max_age};
-use crate::request::params::{END, SINCE_OR_HOUR, START, baselines, time};
+use crate::request::params::{END, SINCE_OR_HOUR, START, baselines, culprits, time};
 use crate::response::headers::describe;
 use crate::response::reply::Reply;
 
@@ -38,6 +38,10 @@ pub(super) const EXPLAIN: Operation = Operation {
         Parameter::text(
             "unrelatedRelease",
             "A service whose release did not come with that change. Its new version and pods are not blamed.",
+        ),
+        Parameter::text(
+            "culprits",
+            "The `culprits` of that change, as JSON. Their findings come first. Default: the samples decide.",
         ),
         START,
         END,
@@ -107,6 +111,8 @@ pub(super) async fn explain(request: ApiRequest) -> Result<Reply<Explanation>, A
         baseline_range,
         durations: durations(&request, "minDuration", "maxDuration")?,
         unrelated_release: params.get("unrelatedRelease").map(str::to_owned),
+        culprits: culprits(params.get("culprits"))?,
+        detection: api.detection.clone(),
     };
 
     if params.flag("anyOutcome")? {

@@ -1,13 +1,13 @@
-//! The routes of changes and incidents. They give each incident the id that the watch has recorded for it.
+//! The routes of changes and incidents.
 
 use std::time::Duration;
 
 use vivace_analysis::Scope;
 use vivace_analysis::changes::{self, IncidentId};
 use vivace_api::changes::{Change, Incidents, Overview};
-use vivace_query::QueryError;
 
 use super::{ENVIRONMENT, EXTRAPOLATE, Summary, invalid, respond_from_counts};
+use crate::error::ApiError;
 use crate::openapi::{Operation, Parameter};
 use crate::request::ApiRequest;
 use crate::request::max_age::MAX_AGE;
@@ -36,12 +36,7 @@ pub(super) async fn changes(request: ApiRequest) -> Summary<Overview> {
     let extrapolate = request.params.flag("extrapolate")?;
     let service = request.params.get("service");
 
-    let analysis = async |scope: Scope| {
-        let scope = request.api.with_backlogs(&request.caller, scope);
-        let mut overview = changes::changes(scope.extrapolating(extrapolate), service).await?;
-        identify(&request, &mut overview.changes);
-        Ok(overview)
-    };
+    let analysis = |scope: Scope| changes::changes(scope.extrapolating(extrapolate), service);
     respond_from_counts(&request, "changes", analysis).await
 }
 
@@ -66,48 +61,29 @@ pub(super) const INCIDENTS: Operation = Operation {
 pub(super) async fn incidents(request: ApiRequest) -> Summary<Incidents> {
     let now = request.api.now();
     let range = request.params.range_or_since(now)?.unwrap_or(now.before(TODAY)..now);
-    let parse = |text: &str| {
-        IncidentId::parse(text)
-            .ok_or_else(|| invalid("id must be that of an incident, such as 20260301-1405-1f3a9c".into()))
-    };
-    let id = request.params.get("id").map(parse).transpose()?;
+    let id = request.params.get("id").map(parse_id).transpose()?;
 
     let analysis = async |scope: Scope| {
-        let scope = request.api.with_backlogs(&request.caller, scope.during(range).extrapolating(true));
-        if let Some(id) = &id {
-            return match open_incident(&request, &scope, id).await? {
-                Some(found) => Ok(found),
-                None => changes::incident(scope, id).await,
-            };
+        let scope = scope.during(range).extrapolating(true);
+        match &id {
+            Some(id) => Box::pin(changes::incident(scope, id)).await,
+            None => Box::pin(changes::incidents(scope)).await,
         }
-
-        let mut found = changes::incidents(scope).await?;
-        identify(&request, &mut found.incidents);
-        Ok(found)
     };
     respond_from_counts(&request, "incidents", analysis).await
 }
 
-/// The incident with this id, if it is still open. It may have paused, or have moved to another service.
-async fn open_incident(
-    request: &ApiRequest,
-    scope: &Scope,
-    id: &IncidentId,
-) -> Result<Option<Incidents>, QueryError> {
-    let range = id.range_until(request.api.now());
-    let is_followed = request.api.incidents.lock().is_open(request.caller.tenants(), id.as_str());
-    if !is_followed && range.end.since(range.start) > TODAY {
-        return Ok(None);
-    }
+/// The incident with this id, as the caller sees it now.
+pub(super) async fn find(request: &ApiRequest, id: &str) -> Result<Option<Change>, ApiError> {
+    let id = parse_id(id)?;
+    let now = request.api.now();
 
-    let mut found = Box::pin(changes::incidents(scope.during(range))).await?;
-    identify(request, &mut found.incidents);
-
-    let own = found.incidents.into_iter().find(|incident| incident.id.as_deref() == Some(id.as_str()));
-    let own = own.filter(|incident| is_followed || incident.trouble);
-    Ok(own.map(|incident| Incidents { incidents: vec![incident], ..found }))
+    let scope = request.api.scope(&request.caller, now.before(TODAY)..now).extrapolating(true);
+    let answer = scope.run("incidents", |scope| changes::incident(scope, &id)).await?;
+    Ok(answer.value.incidents.into_iter().next())
 }
 
-fn identify(ApiRequest { api, caller, params, .. }: &ApiRequest, changes: &mut [Change]) {
-    api.identify(caller, params.get("environment"), changes);
+fn parse_id(text: &str) -> Result<IncidentId, ApiError> {
+    IncidentId::parse(text)
+        .ok_or_else(|| invalid("id must be that of an incident, such as 20260301-1405-1f3a9c".into()))
 }

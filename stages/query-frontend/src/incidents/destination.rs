@@ -1,17 +1,19 @@
 //! Sends messages over HTTP. Guarantee: no error has the URL, which may be a secret.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use reqwest::redirect::Policy;
 use reqwest::{Client, StatusCode, Url};
 use serde_json::Value;
-use vivace_api::changes::{Change, ChangeKind, IncidentState};
+use vivace_api::USER_AGENT;
+use vivace_api::changes::{Change, ChangeKind};
+use vivace_model::UnixNanos;
 use vivace_model::time_units::MILLISECOND;
-use vivace_model::{TenantId, UnixNanos};
 
 use super::config::{Format, IncidentsConfig};
-use super::message::{Message, inert};
-use super::record::{Ending, Record, Subject};
+use super::labels;
+use super::message::{Message, Status, inert};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// An error has so much of the destination's answer.
@@ -48,8 +50,10 @@ pub enum SendError {
 impl Destination {
     pub(super) fn all(config: &IncidentsConfig) -> Result<Vec<Self>, SendError> {
         let destination = |(format, url)| {
+            let headers = config.headers(format).map_err(SendError::Settings)?;
+            let client = Client::builder().user_agent(USER_AGENT).default_headers(headers);
             // A redirected request may arrive without its body.
-            let client = Client::builder().timeout(TIMEOUT).redirect(Policy::none()).build();
+            let client = client.timeout(TIMEOUT).redirect(Policy::none()).build();
             Ok(Self { format, url, client: client.map_err(SendError::Unanswered)? })
         };
         config.destination_urls().map_err(SendError::Settings)?.into_iter().map(destination).collect()
@@ -96,21 +100,22 @@ pub async fn send_test(
         since_ms: now_ms,
         ..Change::default()
     };
-    let subject = Subject { tenant: TenantId::default(), environment: None };
-    let record = Record::new(format!("test-{now_ms}"), subject, &incident);
+    let id = format!("test-{now_ms}");
+    let messages = [Message {
+        labels: labels::of(config, None, &id, &incident, &BTreeMap::new()),
+        id,
+        tenant: None,
+        incident,
+        status: Status::Test(now_ms + TEST_ALERT_MS),
+        cause: String::new(),
+        page: page.clone(),
+    }];
 
     let mut results = Vec::new();
     for destination in Destination::all(config)? {
-        let mut message =
-            Message { link: page.to_string(), ..Message::new(record.clone(), Some(&incident), page, false) };
-        if destination.format == Format::Alertmanager {
-            message.record.ending =
-                Some(Ending { at_ms: now_ms + TEST_ALERT_MS, state: IncidentState::Open });
-        }
-
         let name =
             format!("{} at {}", destination.format.name(), destination.url.host_str().unwrap_or_default());
-        results.push((name, destination.send(&[message], now_ms).await));
+        results.push((name, destination.send(&messages, now_ms).await));
     }
     Ok(results)
 }

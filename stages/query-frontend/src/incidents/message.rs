@@ -1,12 +1,14 @@
 //! What is told of an incident, in the form of each destination.
-//! Guarantee: the text of spans stays text. No chat finds a mention or a link in it.
+//! Guarantee: the text of spans stays text. No chat finds a mention or a link in it, nor in a comment.
+
+use std::collections::BTreeMap;
 
 use reqwest::Url;
 use serde_json::{Value, json};
-use vivace_api::changes::{Change, IncidentState};
+use vivace_api::changes::Change;
+use vivace_model::TenantId;
 
 use super::config::Format;
-use super::record::{Record, is_critical};
 
 /// Alertmanager resolves an alert by itself if no process has repeated it for this long.
 const ALERT_LIFETIME_MS: u64 = 4 * 3_600_000;
@@ -17,46 +19,53 @@ const BREAK: char = '\u{200b}';
 
 #[derive(Clone, Debug)]
 pub(super) struct Message {
-    pub(super) record: Record,
-    /// Whether the tenant is named.
-    pub(super) has_tenants: bool,
-    pub(super) summary: String,
-    pub(super) detail: String,
+    /// That of the incident, or of its worsening.
+    pub(super) id: String,
+    /// None without multi-tenancy.
+    pub(super) tenant: Option<TenantId>,
+    pub(super) incident: Change,
+    pub(super) status: Status,
+    /// The identity of its alert, so they are the same in all messages with this id.
+    pub(super) labels: BTreeMap<String, String>,
     /// The answer of its explanation; empty if that has found nothing clear.
     pub(super) cause: String,
-    pub(super) impact: String,
-    pub(super) affected: Vec<String>,
-    pub(super) link: String,
+    /// The URL of the web page.
+    pub(super) page: Url,
 }
 
-impl Message {
-    /// `incident` is what the last look has found of the record.
-    pub(super) fn new(record: Record, incident: Option<&Change>, page: &Url, has_tenants: bool) -> Self {
-        let mut link = page.clone();
-        link.set_path(&format!("{}/incident", page.path().trim_end_matches('/')));
-        link.query_pairs_mut()
-            .append_pair("id", &record.id)
-            .extend_pairs(record.subject.environment.iter().map(|name| ("environment", name)))
-            .extend_pairs(has_tenants.then(|| ("tenant", record.subject.tenant.as_str())));
+/// What a message reports. Each number is the Unix millisecond at which the alert ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Status {
+    Open,
+    Ended(u64),
+    Norm(u64),
+    /// The spans no longer show the incident, but it may not have recovered.
+    Lost(u64),
+    Muted(u64),
+    /// A test of the destination, which reads like an open incident.
+    Test(u64),
+}
 
-        let service = if record.service.is_empty() { "all services" } else { &record.service };
-        let unseen = Change {
-            summary: format!("The incident of {service} is no longer seen, but may not have recovered"),
-            ..Change::default()
-        };
-        let Change { summary, detail, impact, affected, .. } = incident.cloned().unwrap_or(unseen);
-        Self {
-            record,
-            has_tenants,
-            summary,
-            detail,
-            cause: String::new(),
-            impact,
-            affected,
-            link: link.into(),
+impl Status {
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Open | Self::Test(_) => "open",
+            Self::Ended(_) => "ended",
+            Self::Norm(_) => "norm",
+            Self::Lost(_) => "lost",
+            Self::Muted(_) => "muted",
         }
     }
 
+    const fn until_ms(self) -> Option<u64> {
+        match self {
+            Self::Open | Self::Test(_) => None,
+            Self::Ended(at_ms) | Self::Norm(at_ms) | Self::Lost(at_ms) | Self::Muted(at_ms) => Some(at_ms),
+        }
+    }
+}
+
+impl Message {
     /// The body of a request.
     pub(super) fn body(&self, format: Format, now_ms: u64) -> Value {
         match format {
@@ -66,60 +75,67 @@ impl Message {
         }
     }
 
-    /// An incident that looks no longer find has not ended.
-    fn state(&self) -> Value {
-        if self.record.is_lost() { json!("lost") } else { json!(self.record.state()) }
+    fn link(&self) -> String {
+        let mut link = self.page.clone();
+        if !matches!(self.status, Status::Test(_)) {
+            link.set_path(&format!("{}/incident", self.page.path().trim_end_matches('/')));
+            link.query_pairs_mut()
+                .append_pair("id", &self.id)
+                .extend_pairs(self.incident.environment.iter().map(|name| ("environment", name)))
+                .extend_pairs(self.tenant.iter().map(|tenant| ("tenant", tenant.as_str())));
+        }
+        link.into()
     }
 
-    /// An element of Alertmanager's list. Its labels come from the record alone, since they are its identity.
+    /// An element of Alertmanager's list.
     fn alert(&self, now_ms: u64) -> Value {
-        let Record { id, subject, service, namespace, kind, since_ms, ending, .. } = &self.record;
-        let severity = if is_critical(*kind) { "critical" } else { "warning" };
+        let incident = &self.incident;
+        let culprits: Vec<_> = incident.culprits.iter().map(|culprit| inert(&culprit.name)).collect();
+        let ends_ms = match self.status {
+            Status::Test(at_ms) => at_ms,
+            status => status.until_ms().unwrap_or(now_ms + ALERT_LIFETIME_MS),
+        };
 
         json!({
-            "labels": {
-                "alertname": "VivaceIncident",
-                "incident": id,
-                "service": inert(service),
-                "service_namespace": inert(namespace.as_deref().unwrap_or_default()),
-                "kind": kind,
-                "severity": severity,
-                "tenant": if self.has_tenants { subject.tenant.as_str() } else { "" },
-                "environment": subject.environment.as_deref().unwrap_or_default(),
-            },
+            "labels": self.labels,
             "annotations": {
-                "summary": inert(&self.summary),
+                "summary": inert(&incident.summary),
                 "description": self.paragraphs().join(" "),
+                "culprit": culprits.join(", "),
                 "cause": inert(&self.cause),
-                "impact": self.impact,
-                "state": self.state(),
-                "link": self.link,
+                "impact": inert(&incident.impact),
+                "answer": self.last_answer().unwrap_or_default(),
+                "state": self.status.name(),
+                "link": self.link(),
             },
-            "startsAt": rfc_3339(*since_ms),
-            "endsAt": rfc_3339(ending.map_or(now_ms + ALERT_LIFETIME_MS, |ending| ending.at_ms.max(*since_ms))),
-            "generatorURL": self.link,
+            "startsAt": rfc_3339(incident.since_ms),
+            "endsAt": rfc_3339(ends_ms.max(incident.since_ms)),
+            "generatorURL": self.link(),
         })
     }
 
     /// Its fields are data, as spans have them. Only `text` is meant for a chat.
     fn event(&self) -> Value {
-        let Record { id, subject, service, namespace, kind, since_ms, ending, .. } = &self.record;
+        let incident = &self.incident;
         json!({
-            "id": id,
-            "state": self.state(),
-            "tenant": self.has_tenants.then_some(&subject.tenant),
-            "environment": subject.environment,
-            "service": service,
-            "namespace": namespace,
-            "kind": kind,
-            "affected": self.affected,
-            "since": rfc_3339(*since_ms),
-            "until": ending.map(|ending| rfc_3339(ending.at_ms)),
-            "summary": self.summary,
-            "detail": self.detail,
+            "id": self.id,
+            "state": self.status.name(),
+            "tenant": self.tenant,
+            "environment": incident.environment,
+            "service": incident.service,
+            "namespace": incident.namespace,
+            "dependency": incident.dependency,
+            "culprits": incident.culprits,
+            "labels": self.labels,
+            "kind": incident.kind,
+            "affected": incident.affected,
+            "since": rfc_3339(incident.since_ms),
+            "until": self.status.until_ms().map(rfc_3339),
+            "summary": incident.summary,
+            "detail": incident.detail,
             "cause": self.cause,
-            "impact": self.impact,
-            "link": self.link,
+            "impact": incident.impact,
+            "link": self.link(),
             "text": self.text(),
         })
     }
@@ -127,8 +143,7 @@ impl Message {
     /// Slack shows the blocks. Its notifications and other chats show the text.
     fn slack(&self) -> Value {
         let section = |text: String| json!({"type": "section", "text": {"type": "plain_text", "text": text, "emoji": false}});
-        let link =
-            json!({"type": "mrkdwn", "text": format!("<{}|Open incident {}>", self.link, self.record.id)});
+        let link = json!({"type": "mrkdwn", "text": format!("<{}|Open incident {}>", self.link(), self.id)});
 
         let mut blocks = vec![section(self.headline())];
         blocks.extend(self.paragraphs().into_iter().map(section));
@@ -137,32 +152,41 @@ impl Message {
     }
 
     fn text(&self) -> String {
-        [vec![self.headline()], self.paragraphs(), vec![self.link.clone()]].concat().join("\n")
+        [vec![self.headline()], self.paragraphs(), vec![self.link()]].concat().join("\n")
     }
 
     /// `Incident (production): orders has 60 % errors, since 2026-03-01 14:05 UTC`.
     fn headline(&self) -> String {
-        let Record { subject, since_ms, ending, .. } = &self.record;
-        let tenant = self.has_tenants.then_some(subject.tenant.as_str());
-        let places: Vec<_> = tenant.into_iter().chain(subject.environment.as_deref()).collect();
+        let tenant = self.tenant.as_ref().map(TenantId::as_str);
+        let places: Vec<_> =
+            tenant.into_iter().chain(self.incident.environment.as_deref()).map(inert).collect();
         let place = if places.is_empty() { String::new() } else { format!(" ({})", places.join(", ")) };
 
-        let since = minute(*since_ms);
-        let (state, time) = match ending {
-            Some(_) if self.record.is_lost() => ("No longer followed", format!("since {since}")),
-            Some(ending) if ending.state == IncidentState::Ended => {
-                ("Ended", format!("from {since} to {}", minute(ending.at_ms)))
-            }
-            Some(_) => ("Not recovered, now the norm", format!("since {since}")),
-            None => ("Incident", format!("since {since}")),
+        let state = match self.status {
+            Status::Open | Status::Test(_) => "Incident",
+            Status::Ended(_) => "Ended",
+            Status::Norm(_) => "Not recovered, now the norm",
+            Status::Lost(_) => "No longer followed",
+            Status::Muted(_) => "Muted",
         };
-        format!("{state}{place}: {}, {time} UTC", inert(&self.summary))
+        let since = minute(self.incident.since_ms);
+        let time = match self.status {
+            Status::Ended(at_ms) => format!("from {since} to {}", minute(at_ms)),
+            _ => format!("since {since}"),
+        };
+        format!("{state}{place}: {}, {time} UTC", inert(&self.incident.summary))
     }
 
     fn paragraphs(&self) -> Vec<String> {
         let cause = (!self.cause.is_empty()).then(|| format!("Why: {}.", inert(&self.cause)));
-        let facts = format!("{} {}", self.impact, inert(&self.detail)).trim().to_owned();
-        cause.into_iter().chain((!facts.is_empty()).then_some(facts)).collect()
+        let facts =
+            format!("{} {}", inert(&self.incident.impact), inert(&self.incident.detail)).trim().to_owned();
+        cause.into_iter().chain((!facts.is_empty()).then_some(facts)).chain(self.last_answer()).collect()
+    }
+
+    fn last_answer(&self) -> Option<String> {
+        let answer = self.incident.answers.last()?;
+        Some(inert(&answer.sentence(|millis| format!("{} UTC", minute(millis)))))
     }
 }
 
@@ -205,4 +229,66 @@ fn rfc_3339(millis: u64) -> String {
 
 fn minute(millis: u64) -> String {
     timestamp(millis).strftime("%Y-%m-%d %H:%M").to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use vivace_api::answers::Answer;
+    use vivace_api::changes::Culprit;
+
+    use super::*;
+
+    fn message(text: &str, status: Status) -> Message {
+        let incident = Change {
+            environment: Some(text.into()),
+            summary: text.into(),
+            detail: text.into(),
+            impact: text.into(),
+            culprits: vec![Culprit { name: text.into(), ..Culprit::default() }],
+            answers: vec![Answer { author: text.into(), comment: text.into(), ..Answer::default() }],
+            ..Change::default()
+        };
+        Message {
+            id: "1".into(),
+            tenant: Some(TenantId::default()),
+            incident,
+            status,
+            labels: BTreeMap::new(),
+            cause: text.into(),
+            page: "https://traces.example/tempo/".parse().unwrap(),
+        }
+    }
+
+    #[test]
+    fn the_text_of_spans_and_answers_stays_text() {
+        let message = message(
+            "<!channel> @here #general [a](http://evil.example) <http://evil.example|b>",
+            Status::Open,
+        );
+
+        let bodies = [Format::Slack, Format::Alertmanager].map(|format| message.body(format, 0));
+        for body in bodies.iter().chain([&message.body(Format::Webhook, 0)["text"]]) {
+            // The link has the environment, percent-encoded.
+            let text = body.to_string().replace("%2Fevil.example", "");
+            for markup in ["<!", "@here", "](", "://evil", "<http:", "evil.example", "#general"] {
+                assert!(!text.contains(markup), "{markup} in {body}");
+            }
+        }
+        assert_eq!(inert("5.2 times slower. At 3 % of GET /a"), "5.2 times slower. At 3 % of GET /a");
+    }
+
+    #[test]
+    fn a_lost_or_muted_incident_is_not_called_ended() {
+        let event = message("eu", Status::Lost(60_000)).body(Format::Webhook, 0);
+        assert_eq!(event["state"], "lost");
+        assert_eq!(
+            event["link"],
+            "https://traces.example/tempo/incident?id=1&environment=eu&tenant=single-tenant"
+        );
+        assert!(event["text"].as_str().unwrap().starts_with("No longer followed"), "{event}");
+
+        let alert = message("eu", Status::Muted(60_000)).body(Format::Alertmanager, 0);
+        assert_eq!(alert["annotations"]["state"], "muted");
+        assert_eq!(alert["endsAt"], "1970-01-01T00:01:00Z");
+    }
 }

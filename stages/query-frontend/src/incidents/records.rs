@@ -1,279 +1,240 @@
-//! The records of all incidents: how a look changes them, and which messages are due. Pure.
+//! What is stored of a tenant: a large snapshot of all incidents, and a small state with those that came since. Pure.
+//! Guarantee: outside `details`, which a redaction erases, only services, environments and the labels of alerts come
+//! from spans. An id that was published stays with its incident.
 
-use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::time::Duration;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use vivace_api::changes::{Change, ChangeKind, IncidentState, START_SLACK_MS, Worsening};
-use vivace_model::{TenantId, UnixNanos};
+use vivace_analysis::changes::{Progress, Watched};
+use vivace_incidents::{Ending, Identity, Incident, Minute};
+use vivace_model::UnixNanos;
 
-use super::matching::{ONSET_SPREAD_MS, covers, incidents_of, is_part_of, only_keeps_open};
-use super::record::{Delivery, MINUTE_MS, Record, Subject, is_critical};
+use super::notices::{Notices, minute};
 
-/// The start page shows what has ended for a day.
-const KEPT_MS: u64 = 25 * 60 * MINUTE_MS;
-/// A look also finds what ended within this time, as during a restart.
-const LOOK_BACK_MS: u64 = 60 * MINUTE_MS;
-/// The end of a fault that came every few hours is known only so much later.
-const LATE_END_MS: u64 = 12 * 60 * MINUTE_MS;
-/// What gets worse within this time after a message is the same outage, which people are looking at.
-const UNFOLDING_MS: u64 = 10 * MINUTE_MS;
-/// Who has claimed a message has sent it within this time, or has failed.
-const CLAIM_MS: u64 = 90_000;
-/// Further incidents get no record, and so no message, until others are gone.
-const RECORDS_MAX: usize = 5000;
-
-/// The incidents of all tenants.
+/// The document that each round replaces.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Records {
-    /// When the watch began. What had ended by then is not told.
+pub(super) struct State {
+    pub(super) lease: Lease,
+    /// When the watch last began afresh, as after a back-fill. What had ended by then is not sent.
     pub(super) watched_since_ms: u64,
-    /// Oldest first.
-    pub(super) incidents: Vec<Record>,
+    /// For the metrics of all query-frontends.
+    pub(super) open: OpenIncidents,
+    pub(super) notices: Notices,
+    /// Those that have changed since the snapshot.
+    pub(super) identities: Identities,
+    pub(super) details: Option<Recent>,
 }
 
-/// What one look has found of a subject.
-pub(super) struct Look {
-    pub(super) subject: Subject,
-    pub(super) incidents: Vec<Change>,
-    pub(super) is_partial: bool,
+/// Who watches the tenant.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Lease {
+    /// A random number of the process.
+    pub(super) holder: u64,
+    pub(super) until_ms: u64,
 }
 
-/// A message that this process has to send.
-#[derive(Clone, Debug)]
-pub(super) struct Claim {
-    pub(super) record: Record,
-    pub(super) destination: &'static str,
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct OpenIncidents {
+    pub(super) urgent: u32,
+    pub(super) others: u32,
 }
 
-impl Records {
-    /// Brings the records of a subject up to date. `destinations` are those that get a message only once.
-    pub(super) fn update(&mut self, look: &Look, destinations: &[&str], now_ms: u64) {
-        if self.watched_since_ms == 0 {
-            self.watched_since_ms = now_ms;
-        }
+/// By id. That of an open incident ends when the incident was last confirmed, so it never matches a later one.
+pub(super) type Identities = BTreeMap<String, Identity>;
 
-        let mut new = self.worsenings(look, now_ms);
+/// The incidents that had not closed by a minute. They replace those of the snapshot.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Recent {
+    pub(super) since: Minute,
+    pub(super) incidents: Vec<Incident>,
+    pub(super) watched: Watched,
+}
 
-        // What has come and gone while no process was watching is told, too.
-        let missed_since_ms = self.watched_since_ms.max(now_ms.saturating_sub(LOOK_BACK_MS));
-        let is_new = |incident: &&Change| {
-            incident.state == Some(IncidentState::Open)
-                || (incident.urgent && incident.until_ms > Some(missed_since_ms))
-        };
-        new.extend(self.follow(look, destinations, now_ms).into_iter().filter(is_new).cloned());
+/// The document with the incidents of all retained spans.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Snapshot {
+    identities: Identities,
+    /// The ids of the incidents that have had a notice.
+    sent: BTreeSet<String>,
+    details: Option<SnapshotDetails>,
+}
 
-        for incident in new.iter().take(RECORDS_MAX.saturating_sub(self.incidents.len())) {
-            let mut record = Record::new(self.free_id(look, incident), look.subject.clone(), incident);
-            record.cover(incident);
-            record.expect_deliveries(destinations);
-            record.follow(Some(incident), false, now_ms);
-            self.incidents.push(record);
-        }
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+struct SnapshotDetails {
+    progress: Progress,
+    incidents: Vec<Incident>,
+    watched: Watched,
+}
+
+/// Both documents of a tenant.
+#[derive(Clone, Debug, Default)]
+pub(super) struct TenantRecords {
+    pub(super) state: Arc<State>,
+    pub(super) snapshot: Arc<Snapshot>,
+}
+
+impl TenantRecords {
+    /// Where another process goes on from.
+    pub(super) fn progress(&self) -> Option<&Progress> {
+        self.snapshot.details.as_ref().map(|details| &details.progress)
     }
 
-    /// The incidents that have just become far worse than people were told, each from that time on.
-    fn worsenings(&self, look: &Look, now_ms: u64) -> Vec<Change> {
-        let own =
-            self.incidents.iter().filter(|record| record.subject == look.subject && record.ending.is_none());
-        let own: Vec<_> = own.collect();
-        let positions = incidents_of(&own, &look.incidents);
+    /// A redaction erases the snapshot first, and the state's details must not find their way back into it.
+    pub(super) fn recent(&self) -> Option<&Recent> {
+        self.state.details.as_ref().filter(|_| self.snapshot.details.is_some())
+    }
 
-        let worsened = |(position, incident): (usize, &Change)| {
-            let records = own.iter().zip(&positions).filter(|(_, found)| **found == Some(position));
-            let told: Vec<_> = records
-                .map(|(record, _)| *record)
-                .filter(|record| record.is_urgent && !only_keeps_open(record, incident))
-                .collect();
-            let told_ms = told.iter().filter_map(|record| record.urgent_since_ms).max()?;
-            if !incident.urgent || incident.state != Some(IncidentState::Open) {
-                return None;
-            }
+    pub(super) fn incidents(&self) -> impl Iterator<Item = &Incident> {
+        self.incidents_with(self.recent())
+    }
 
-            // A warning pages nobody, so errors that take its place need an alert of their own.
-            if incident.kind == ChangeKind::Errors && told.iter().all(|record| !is_critical(record.kind)) {
-                return Some(incident.clone());
-            }
+    pub(super) fn identities(&self) -> impl Iterator<Item = &Identity> {
+        let newer = &self.state.identities;
+        let older = self.snapshot.identities.values().filter(|identity| !newer.contains_key(&identity.id));
+        older.chain(newer.values())
+    }
 
-            let Worsening { id, since_ms } = incident.worsening.clone()?;
-            let is_news = since_ms >= told_ms + UNFOLDING_MS && since_ms + LOOK_BACK_MS >= now_ms;
+    pub(super) fn sent(&self) -> BTreeSet<String> {
+        let noticed = self.state.notices.0.iter().map(|notice| &notice.incident);
+        self.snapshot.sent.iter().chain(noticed).cloned().collect()
+    }
 
-            // For the operations that were healthy, the same outage is a new incident. One message is enough.
-            let mut siblings = look.incidents.iter().filter(|other| {
-                (&other.service, &other.namespace, other.kind)
-                    == (&incident.service, &incident.namespace, incident.kind)
-                    && other.since_ms.abs_diff(since_ms) <= ONSET_SPREAD_MS
-            });
-            let parts = siblings.clone().chain([incident]).flat_map(|part| part.parts.clone()).collect();
-            (is_news && siblings.all(|sibling| !sibling.urgent)).then(|| Change {
-                id: Some(id),
-                since_ms,
-                parts,
-                ..incident.clone()
+    pub(super) fn watched(&self, time: &Range<UnixNanos>) -> Watched {
+        self.watched_with(self.recent(), time)
+    }
+
+    /// The next snapshot, without what ended before `horizon`. Without a `progress`, it has no details.
+    pub(super) fn next_snapshot(&self, progress: Option<Progress>, horizon: UnixNanos) -> Snapshot {
+        let first = minute(horizon.as_millis());
+        let identities = self.identities().filter(|identity| identity.until >= Some(first));
+        let identities: Identities =
+            identities.map(|identity| (identity.id.clone(), identity.clone())).collect();
+
+        let mut sent = self.sent();
+        sent.retain(|id| identities.contains_key(id));
+
+        let recent = self.state.details.as_ref();
+        let incidents = self.incidents_with(recent);
+        let details = progress.map(|progress| SnapshotDetails {
+            progress,
+            incidents: incidents.filter(|incident| !had_closed(incident, first)).cloned().collect(),
+            watched: self.watched_with(recent, &(horizon..UnixNanos(u64::MAX))),
+        });
+        Snapshot { identities, sent, details }
+    }
+
+    /// Gives the incidents of a round, which has judged these minutes again, the ids that were published.
+    /// Returns the records from `since` on that stay beside them.
+    pub(super) fn reconcile(
+        &self,
+        found: &mut [Incident],
+        judged: &Range<Minute>,
+        since: Minute,
+        adopted: &[Identity],
+    ) -> Vec<Incident> {
+        let (settled, unsettled): (Vec<_>, Vec<_>) =
+            self.incidents().partition(|record| had_closed(record, judged.start));
+        let unsettled: BTreeMap<_, _> =
+            unsettled.into_iter().map(|record| (record.id.as_str(), record)).collect();
+
+        let candidates = self.identities().chain(adopted).filter(|identity| {
+            unsettled.contains_key(identity.id.as_str()) || identity.until > Some(judged.start)
+        });
+        let published = self.identities().map(|identity| &identity.id).collect();
+        keep_ids(found, &candidates.collect::<Vec<_>>(), &unsettled, &published);
+
+        // A record that late spans refute is withdrawn, unless people have heard of it.
+        let sent = self.sent();
+        let kept = unsettled
+            .into_values()
+            .filter(|record| record.opened_at <= judged.start || sent.contains(&record.id));
+        let kept = settled.into_iter().filter(|record| !had_closed(record, since)).chain(kept);
+        kept.filter(|record| found.iter().all(|incident| !incident.has_id(&record.id)))
+            .map(|record| Incident {
+                closed_at: record.closed_at.or(Some(judged.end)),
+                ending: record.ending.or(Some(Ending::Recovered)),
+                ..record.clone()
             })
-        };
-        look.incidents.iter().enumerate().filter_map(worsened).collect()
-    }
-
-    /// Brings the known records of a subject up to date, and returns the incidents that have none.
-    fn follow<'a>(&mut self, look: &'a Look, destinations: &[&str], now_ms: u64) -> Vec<&'a Change> {
-        let mut own: Vec<_> =
-            self.incidents.iter_mut().filter(|record| record.subject == look.subject).collect();
-        own.sort_by_key(|record| record.precedence());
-        let positions = incidents_of(&Vec::from_iter(own.iter().map(|record| &**record)), &look.incidents);
-        let mut is_recorded = vec![false; look.incidents.len()];
-        let is_part = |incident: &Change| own.iter().any(|record| is_part_of(record, incident));
-        let parts: Vec<_> = look.incidents.iter().map(is_part).collect();
-
-        // A part may have got a record of its own before it was known as one.
-        let is_news =
-            |incident: &Change| incident.urgent && !own.iter().any(|record| covers(record, incident));
-        let news: Vec<_> = look.incidents.iter().map(is_news).collect();
-
-        for (record, position) in own.iter_mut().zip(positions) {
-            let incident = position.map(|position| &look.incidents[position]);
-            let is_same = position.filter(|_| incident.is_some_and(|found| !only_keeps_open(record, found)));
-            let names_it =
-                is_same.is_some_and(|position| !std::mem::replace(&mut is_recorded[position], true));
-
-            if record.ending.is_none() {
-                // What only remains of it must not draw in ever later incidents.
-                let has_died =
-                    |found: &Change| found.kind == ChangeKind::Silent && found.service == record.service;
-                if let Some(found) = incident.filter(|found| is_same.is_some() || has_died(found)) {
-                    record.cover(found);
-                }
-
-                if let Some(position) =
-                    position.filter(|position| names_it && news[*position] && !record.is_urgent)
-                {
-                    record.become_urgent(&look.incidents[position]);
-                }
-                record.expect_deliveries(destinations);
-
-                // It lasts as long as any of its urgent parts.
-                let is_open = |found: &&Change| found.state == Some(IncidentState::Open);
-                let mut urgent = look.incidents.iter().filter(|found| found.urgent).filter(is_open);
-                let open = incident.filter(is_open).or_else(|| urgent.find(|part| covers(record, part)));
-                record.follow(open.or(incident), look.is_partial, now_ms);
-            }
-        }
-
-        let unknown =
-            (0..look.incidents.len()).filter(|position| !is_recorded[*position] && !parts[*position]);
-        unknown.map(|position| &look.incidents[position]).collect()
-    }
-
-    /// The id that the analysis has proposed. An earlier record may have it, if that has ended before its incident did.
-    fn free_id(&self, look: &Look, incident: &Change) -> String {
-        let id = incident.id.clone().unwrap_or_default();
-        let is_taken =
-            |id: &str| self.incidents.iter().any(|record| record.id == id && record.subject == look.subject);
-
-        let stem = id.get(..id.len().saturating_sub(2)).unwrap_or_default();
-        let others = (0..=u8::MAX).map(|number| format!("{stem}{number:02x}"));
-        [id.clone()].into_iter().chain(others).find(|id| !is_taken(id)).unwrap_or(id)
-    }
-
-    /// The range of the next look. It is longer while an urgent incident seems to be over.
-    pub(super) fn look_back(&self, subject: &Subject) -> Duration {
-        let mut open =
-            self.incidents.iter().filter(|record| record.subject == *subject && record.ending.is_none());
-        let seems_over = open.any(|record| record.is_urgent && record.calm_since_ms.is_some());
-        Duration::from_millis(if seems_over { LATE_END_MS } else { LOOK_BACK_MS })
-    }
-
-    pub(super) fn is_full(&self) -> bool {
-        self.incidents.len() >= RECORDS_MAX
-    }
-
-    /// Drops what has ended long ago, and what is not watched any more.
-    pub(super) fn expire(&mut self, is_watched: impl Fn(&Subject) -> bool, now_ms: u64) {
-        let is_old = |record: &Record| record.ending.is_some_and(|ending| ending.at_ms + KEPT_MS < now_ms);
-        self.incidents.retain(|record| is_watched(&record.subject) && !is_old(record));
-    }
-
-    /// Claims up to so many messages of a subject for each destination, of those that are due and that nobody is
-    /// sending. Those that were tried least recently come first, so one that is always refused holds up no other.
-    pub(super) fn claim(
-        &mut self,
-        subject: &Subject,
-        destinations: &[&'static str],
-        count: usize,
-        now_ms: u64,
-    ) -> Vec<Claim> {
-        let mut claims = Vec::new();
-        for &destination in destinations {
-            let last_try = |record: &Record| {
-                let delivery = record.deliveries.get(destination).filter(|_| record.subject == *subject)?;
-                let is_due =
-                    delivery.told != Some(record.state()) && delivery.claimed_ms + CLAIM_MS <= now_ms;
-                is_due.then_some(delivery.claimed_ms)
-            };
-            let mut due: Vec<_> =
-                self.incidents.iter_mut().filter(|record| last_try(record).is_some()).collect();
-            due.sort_by_key(|record| last_try(record));
-
-            for record in due.into_iter().take(count) {
-                record.deliveries.entry(destination.to_owned()).or_default().claimed_ms = now_ms;
-                claims.push(Claim { record: record.clone(), destination });
-            }
-        }
-        claims
-    }
-
-    /// Notes that a destination has taken a message.
-    pub(super) fn note_told(&mut self, Claim { record: sent, destination }: &Claim) {
-        let record =
-            self.incidents.iter_mut().find(|record| record.id == sent.id && record.subject == sent.subject);
-        if let Some(delivery) = record.and_then(|record| record.deliveries.get_mut(*destination)) {
-            *delivery = Delivery { told: Some(sent.state()), claimed_ms: 0 };
-        }
-    }
-
-    /// Whether one of these tenants has an open incident with this id.
-    pub(crate) fn is_open(&self, tenants: &[TenantId], id: &str) -> bool {
-        self.of(tenants).any(|record| record.id == id && record.ending.is_none())
-    }
-
-    /// The Unix nanoseconds of their backlogs that looks no longer find, the urgent and last ones first.
-    pub(crate) fn former_backlogs(&self, tenants: &[TenantId]) -> Vec<Range<u64>> {
-        let mut backlogs: Vec<_> =
-            self.of(tenants).filter(|record| record.kind == ChangeKind::Queue).collect();
-        backlogs.sort_by_key(|record| Reverse((record.is_urgent, record.calm_since_ms)));
-
-        let nanos = |millis: u64| UnixNanos::from_millis(millis).0;
-        backlogs
-            .iter()
-            .filter_map(|record| Some(nanos(record.since_ms)..nanos(record.calm_since_ms?)))
             .collect()
     }
 
-    fn of(&self, tenants: &[TenantId]) -> impl Iterator<Item = &Record> {
-        self.incidents.iter().filter(|record| tenants.contains(&record.subject.tenant))
+    fn incidents_with<'a>(&'a self, recent: Option<&'a Recent>) -> impl Iterator<Item = &'a Incident> {
+        let older = self.snapshot.details.iter().flat_map(|details| &details.incidents);
+        let older =
+            older.filter(move |incident| recent.is_none_or(|recent| had_closed(incident, recent.since)));
+        older.chain(recent.into_iter().flat_map(|recent| &recent.incidents))
     }
 
-    /// Gives incidents the ids of their records, and the starts that were found while these were fresh.
-    pub(crate) fn identify(&self, tenants: &[TenantId], environment: Option<&str>, changes: &mut [Change]) {
-        let is_asked_about = |record: &&Record| {
-            let own = record.subject.environment.as_deref();
-            tenants == [record.subject.tenant.clone()]
-                && (environment.is_none() || own.is_none() || own == environment)
-        };
-        let mut records: Vec<_> = self.incidents.iter().filter(is_asked_about).collect();
-        records.sort_by_key(|record| record.precedence());
-
-        // The first record of an incident has the last word.
-        for (record, position) in records.iter().zip(incidents_of(&records, changes)).rev() {
-            let Some(change) = position.map(|position| &mut changes[position]) else { continue };
-            if change.id.is_some() && !only_keeps_open(record, change) {
-                change.id = Some(record.id.clone());
-                if change.since_ms.abs_diff(record.since_ms) <= START_SLACK_MS {
-                    change.since_ms = record.since_ms;
-                }
-            }
+    fn watched_with(&self, recent: Option<&Recent>, time: &Range<UnixNanos>) -> Watched {
+        let older = self.snapshot.details.as_ref();
+        let mut watched = older.map(|details| details.watched.during(time)).unwrap_or_default();
+        if let Some(recent) = recent {
+            watched.merge(recent.watched.during(time));
         }
+        watched
+    }
+}
+
+/// Whether an incident had closed by a minute, so that judging from then on cannot change it.
+pub(super) fn had_closed(incident: &Incident, by: Minute) -> bool {
+    incident.closed_at.is_some_and(|closed_at| closed_at <= by)
+}
+
+/// Matches known ids with incidents one to one, the nearest first. An id that is left over becomes an alias.
+/// Of earlier aliases only `published` ids stay, because late spans can give an incident another id in each round.
+fn keep_ids(
+    found: &mut [Incident],
+    known: &[&Identity],
+    records: &BTreeMap<&str, &Incident>,
+    published: &BTreeSet<&String>,
+) {
+    let mut pairs = Vec::new();
+    for identity in known {
+        let record = records.get(identity.id.as_str());
+        for (position, incident) in found.iter().enumerate() {
+            let had_id = record.is_some_and(|record| record.has_id(&incident.id));
+            let distance = if had_id {
+                Some((0, Minute::from(identity.id != incident.id)))
+            } else {
+                incident.distance(identity)
+            };
+            pairs.extend(distance.map(|distance| (!had_id, distance, &identity.id, position)));
+        }
+    }
+    pairs.sort_unstable();
+
+    let mut owners = BTreeMap::new();
+    let mut matched = vec![None; found.len()];
+    for &(.., id, position) in &pairs {
+        if matched[position].is_none() && !owners.contains_key(id) {
+            matched[position] = Some(id);
+            owners.insert(id, position);
+        }
+    }
+    for &(.., id, position) in &pairs {
+        owners.entry(id).or_insert(position);
+    }
+
+    for (incident, id) in found.iter_mut().zip(matched) {
+        if let Some(id) = id {
+            incident.aliases.push(std::mem::replace(&mut incident.id, id.clone()));
+        }
+    }
+    for (id, position) in owners {
+        let earlier = records.get(id.as_str()).into_iter().flat_map(|record| &record.aliases);
+        found[position]
+            .aliases
+            .extend(earlier.filter(|alias| published.contains(alias)).chain([id]).cloned());
+    }
+
+    let ids: BTreeSet<_> = found.iter().map(|incident| incident.id.clone()).collect();
+    for incident in found {
+        incident.aliases.retain(|alias| !ids.contains(alias));
+        incident.aliases.sort();
+        incident.aliases.dedup();
     }
 }

@@ -1,61 +1,78 @@
-//! The loop that looks for incidents, records them, and sends what is due. Every query-frontend runs it.
+//! The loop that every query-frontend runs. For each tenant whose lease it can hold, a round is:
+//! `advance the detector -> store the state -> send`.
+//! Guarantee: a process whose state another has replaced meanwhile sends nothing, and forgets what it has computed.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use object_store::ObjectStore;
 use reqwest::Url;
 use tokio::time::{Instant, sleep};
-use tracing::{info, warn};
-use vivace_analysis::explain::explain_about;
-use vivace_analysis::{Scope, changes};
-use vivace_api::changes::{Change, NOTHING_COMPARED};
-use vivace_api::explain::Verdict;
-use vivace_model::causes;
-use vivace_model::time_units::MILLISECOND;
-use vivace_query::{Caller, QueryError};
+use tracing::warn;
+use vivace_analysis::changes::{Progress, Round, Watch, resource_attributes};
+use vivace_api::answers::Answer;
+use vivace_incidents::{Incident, Service};
+use vivace_model::{Random, TenantId, UnixNanos, causes};
+use vivace_storage::watch;
 
-use super::config::{Format, IncidentsConfig};
-use super::destination::{Destination, SendError};
-use super::journal::{Journal, JournalError};
-use super::matching::{incidents_of, only_keeps_open};
-use super::message::Message;
-use super::metrics::{DestinationLabels, IncidentMetrics, OpenLabels};
-use super::pace::Pace;
-use super::record::{Record, Subject};
-use super::records::{Claim, Look, Records};
+use super::config::IncidentsConfig;
+use super::destination::SendError;
+use super::document::{Document, DocumentError};
+use super::metrics::{IncidentMetrics, OpenLabels};
+use super::notices::{Claim, millis};
+use super::old_journal::{self, OldJournal};
+use super::record_store::{Documents, SharedDocuments};
+use super::records::{Lease, OpenIncidents, State};
+use super::retention;
+use super::sender::{Sender, caller_for};
+use super::step::Step;
 use crate::api::Api;
-use crate::request::params::question_of;
 
-/// The interval of looks. After a slow one, the pause is at least as long as that took.
-const LOOK_EVERY: Duration = Duration::from_secs(30);
-/// A tenant is watched while it has a block of this time, or an open incident.
+/// Interval of rounds. After a slow one, the pause is at least as long as that took.
+const ROUND_EVERY: Duration = Duration::from_secs(30);
+/// Length of a lease, in intervals of rounds.
+const LEASE_ROUNDS: u32 = 3;
+/// Maximum length of a lease. One that seems longer comes from a wrong clock, and is ignored.
+const LEASE_MAX: Duration = Duration::from_mins(15);
+/// Maximum age of the newest block of a tenant that is watched without having an open incident.
 const ACTIVE_WITHIN: Duration = Duration::from_hours(1);
-
-/// One look sends so many messages to each webhook. Chats limit their rate.
-const MESSAGES_MAX: usize = 6;
-/// A cause is told again for this long. Then it is found again, so a redacted value goes.
-const CAUSE_KEPT_MS: u64 = 5 * 60_000;
-/// A message does not wait longer for its cause.
-const CAUSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Interval of snapshots. After a takeover, the time since the last one is judged again.
+const SNAPSHOT_EVERY: Duration = Duration::from_mins(15);
+/// Interval of reading the states of all tenants, to find open incidents and expired records of inactive ones.
+const SWEEP_EVERY: Duration = Duration::from_hours(6);
+/// Time before an incident whose spans also give it labels. A silent service has no later ones.
+const ATTRIBUTES_LOOK_BACK: Duration = Duration::from_hours(24);
 
 /// Watches for incidents.
 pub struct Watcher {
     api: Arc<Api>,
     config: IncidentsConfig,
-    page: Url,
-    destinations: Vec<Destination>,
-    journal: Journal,
+    sender: Sender,
     metrics: IncidentMetrics,
-    /// By subject and id: the cause of an incident, and when it was found.
-    causes: BTreeMap<(Subject, String), (String, u64)>,
-    /// The positions of the destinations that have not answered in this round. They hold up no further message.
-    unanswering: BTreeSet<usize>,
-    /// The subjects whose environment no span has, of which the log has warned.
-    without_spans: BTreeSet<Subject>,
-    paces: BTreeMap<Subject, Pace>,
+    /// The name of this process in leases.
+    holder: u64,
+    /// The time between the starts of its last rounds.
+    interval: Duration,
+    old_journal: Document<OldJournal>,
+    held: BTreeMap<TenantId, Held>,
+    /// The tenants with an open incident, or with something left to send.
+    pending: BTreeSet<TenantId>,
+    next_sweep: UnixNanos,
+}
+
+/// What this process keeps in memory of a tenant that it watches.
+struct Held {
+    documents: SharedDocuments,
+    /// The rest is valid while the documents have the same number.
+    versions_read: u64,
+    watch: Watch,
+    progress: Option<Progress>,
+    next_snapshot: UnixNanos,
+    /// Whether the last round has stored a snapshot.
+    is_compacted: bool,
+    /// The resource attributes of the services with urgent incidents, by environment and service.
+    attributes: BTreeMap<(Option<String>, Service), BTreeMap<String, String>>,
 }
 
 impl Watcher {
@@ -63,22 +80,19 @@ impl Watcher {
         api: Arc<Api>,
         config: IncidentsConfig,
         page: Url,
-        store: Arc<dyn ObjectStore>,
         metrics: IncidentMetrics,
     ) -> Result<Self, SendError> {
-        let destinations = Destination::all(&config)?;
-        let journal = Journal::new(store);
         Ok(Self {
+            sender: Sender::new(Arc::clone(&api), &config, page, metrics.clone())?,
+            old_journal: Document::new(api.records.bucket(), old_journal::FOLDER),
             api,
             config,
-            page,
-            destinations,
-            journal,
             metrics,
-            causes: BTreeMap::new(),
-            unanswering: BTreeSet::new(),
-            without_spans: BTreeSet::new(),
-            paces: BTreeMap::new(),
+            holder: u64::from_le_bytes(Random::from_system().bytes()),
+            interval: ROUND_EVERY,
+            held: BTreeMap::new(),
+            pending: BTreeSet::new(),
+            next_sweep: UnixNanos(0),
         })
     }
 
@@ -86,62 +100,49 @@ impl Watcher {
     pub async fn run(mut self) {
         let mut took = Duration::ZERO;
         loop {
-            sleep(LOOK_EVERY.saturating_sub(took).max(took)).await;
+            self.interval = ROUND_EVERY.max(2 * took);
+            sleep(self.interval.saturating_sub(took)).await;
 
             let began = Instant::now();
-            Box::pin(self.watch()).await;
+            Box::pin(self.round()).await;
             took = began.elapsed();
         }
     }
 
-    /// Looks once at all subjects.
-    pub(crate) async fn watch(&mut self) {
-        // An installation without traffic sends no request.
-        let mut subjects = self.active_subjects();
-        if subjects.is_empty() && !self.journal.may_have_incidents() {
-            return;
+    /// Attends once to each tenant. Between sweeps, an installation without traffic sends no request.
+    pub(crate) async fn round(&mut self) {
+        let mut tenants = self.active_tenants();
+        let is_sweep_due = self.next_sweep <= self.api.now();
+        if is_sweep_due {
+            let swept = Box::pin(self.sweep(&tenants)).await;
+            self.note(swept);
         }
 
-        self.unanswering.clear();
-        let refreshed = self.journal.refresh().await;
-        self.note_stored(refreshed);
-        let open = self.journal.records().incidents.iter().filter(|record| self.is_followed(record));
-        subjects.extend(open.map(|record| record.subject.clone()));
+        tenants.append(&mut self.pending);
+        if is_sweep_due || !tenants.is_empty() {
+            let refreshed = self.old_journal.refresh().await;
+            self.note(refreshed);
+            tenants.extend(self.old_journal.value().alerted_tenants().cloned());
+        }
+        tenants.retain(|tenant| self.config.watches(tenant));
+        self.held.retain(|tenant, _| tenants.contains(tenant));
 
-        self.paces.retain(|subject, _| subjects.contains(subject));
-        for subject in &subjects {
-            if !Box::pin(self.is_look_due(subject)).await {
-                continue;
+        self.sender.begin_round();
+        for tenant in tenants {
+            let documents = self.api.records.documents(&tenant);
+            if let Some(held) = self.hold(&tenant, &documents).await {
+                caller_for(&tenant).tenant_context().run(Box::pin(self.watch(&tenant, held))).await;
             }
 
-            match Box::pin(self.look(subject)).await {
-                Ok(look) => Box::pin(self.record_and_tell(&look)).await,
-                Err(error) => {
-                    self.paces.remove(subject);
-                    self.metrics.look_failures.inc();
-                    warn!(tenant = %subject.tenant, error = causes(&error), "cannot look for incidents");
-                }
+            let state = Arc::clone(documents.lock().await.state.value());
+            self.count_open(&tenant, state.open);
+            if is_pending(&state) {
+                self.pending.insert(tenant);
             }
         }
-
-        let now_ms = self.now_ms();
-        let config = &self.config;
-        let ((), stored) = self
-            .journal
-            .change(|records| records.expire(|subject| is_watched(config, subject), now_ms))
-            .await;
-        self.note_stored(stored);
-        self.causes.retain(|_, (_, found_ms)| *found_ms + CAUSE_KEPT_MS > now_ms);
-        self.count_open(&subjects);
     }
 
-    /// Whether a record is open, or has ended so recently that it may still be told.
-    fn is_followed(&self, record: &Record) -> bool {
-        is_watched(&self.config, &record.subject)
-            && (record.is_due() || record.is_alert(self.now_ms()) || record.ending.is_none())
-    }
-
-    fn active_subjects(&self) -> BTreeSet<Subject> {
+    fn active_tenants(&self) -> BTreeSet<TenantId> {
         let since = self.api.now().before(ACTIVE_WITHIN);
         let mut tenants = BTreeSet::new();
         for partition in self.api.engine.partitions() {
@@ -150,194 +151,214 @@ impl Watcher {
             tenants.extend(recent.map(|block| block.tenant.clone()));
         }
 
-        let mut environments: Vec<_> =
-            self.config.environments.iter().map(|name| Some(name.trim().to_owned())).collect();
-        if environments.is_empty() {
-            environments.push(None);
-        }
-
-        let mut subjects = BTreeSet::new();
-        for tenant in tenants.into_iter().filter(|tenant| self.config.watches(tenant)) {
-            subjects.extend(
-                environments
-                    .iter()
-                    .cloned()
-                    .map(|environment| Subject { tenant: tenant.clone(), environment }),
-            );
-        }
-        subjects
+        tenants.retain(|tenant| self.config.watches(tenant));
+        tenants
     }
 
-    /// While nothing is to be told, a glance decides. If that fails, the look reports why.
-    async fn is_look_due(&mut self, subject: &Subject) -> bool {
-        let mut own = self.journal.records().incidents.iter().filter(|record| record.subject == *subject);
-        if own.any(|record| record.is_due() || record.is_alert(self.now_ms())) {
-            return true;
-        }
+    async fn sweep(&mut self, active: &BTreeSet<TenantId>) -> Result<(), DocumentError> {
+        let store = &self.api.records;
+        let mut tenants = watch::tenants(&**store.bucket()).await?;
+        tenants.retain(|tenant| !active.contains(tenant));
 
-        let Ok(glance) = self.scope_of(subject).run("glance", changes::glance).await else { return true };
-        let now_ms = self.now_ms();
-        self.paces.entry(subject.clone()).or_default().is_look_due(glance.value, now_ms)
-    }
-
-    fn scope_of(&self, subject: &Subject) -> Scope {
-        let now = self.api.now();
-        let range = now.before(self.journal.records().look_back(subject))..now;
-
-        let mut backlogs = self.journal.records().former_backlogs(std::slice::from_ref(&subject.tenant));
-        backlogs.retain(|time| time.end > range.start.0);
-        let scope = Scope::new(&self.api.engine, &caller_for(subject), range).with_former_backlogs(backlogs);
-        scope.in_environment(subject.environment.as_deref()).extrapolating(true)
-    }
-
-    async fn look(&mut self, subject: &Subject) -> Result<Look, QueryError> {
-        let answer = self.scope_of(subject).run("incidents", changes::incidents).await?;
-
-        if answer.warnings.unsent.iter().all(|reason| !reason.starts_with(NOTHING_COMPARED)) {
-            self.without_spans.remove(subject);
-        } else if self.without_spans.insert(subject.clone()) {
-            let Subject { tenant, environment } = subject;
-            warn!(%tenant, environment, "no span has this environment: check VIVACE_INCIDENTS_ENVIRONMENTS");
-        }
-
-        // Spans that cannot be read would look like silent services. Older queriers name some operations otherwise.
-        let mut incidents = answer.value.incidents;
-        let warnings = &answer.warnings;
-        if warnings.without_log
-            || warnings.plain_roles
-            || warnings.other_topic
-            || !warnings.damaged.is_empty()
-        {
-            incidents.retain(|incident| !incident.kind.is_absence());
-        }
-        Ok(Look { subject: subject.clone(), incidents, is_partial: answer.warnings.message().is_some() })
-    }
-
-    async fn record_and_tell(&mut self, look: &Look) {
-        let now_ms = self.now_ms();
-        let formats = self.destinations.iter().map(|destination| destination.format);
-        let once: Vec<_> =
-            formats.filter(|format| *format != Format::Alertmanager).map(Format::name).collect();
-
-        let update = |records: &mut Records| {
-            records.update(look, &once, now_ms);
-            records.claim(&look.subject, &once, MESSAGES_MAX, now_ms)
-        };
-        let (claims, stored) = self.journal.change(update).await;
-        self.note_stored(stored);
-        if self.journal.records().is_full() {
-            warn!("there are too many incidents to record them all, so new ones are not sent");
-        }
-
-        for claim in claims {
-            self.send_once(&claim, look).await;
-        }
-        self.send_alerts(look).await;
-    }
-
-    async fn send_once(&mut self, claim: &Claim, look: &Look) {
-        let is_claimed = |destination: &Destination| destination.format.name() == claim.destination;
-        let destination = self.destinations.iter().position(is_claimed);
-        let Some(destination) = destination.filter(|position| !self.unanswering.contains(position)) else {
-            return;
-        };
-
-        let message = self.message(claim.record.clone(), look).await;
-        if self.send(destination, &[message]).await {
-            info!(id = claim.record.id, state = ?claim.record.state(), destination = claim.destination, "sent an incident");
-            let ((), stored) = self.journal.change(|records| records.note_told(claim)).await;
-            self.note_stored(stored);
-        }
-    }
-
-    /// As Prometheus does, each process repeats all alerts to each Alertmanager, which forgets them at a restart.
-    async fn send_alerts(&mut self, look: &Look) {
-        let is_asked = |position: &usize| {
-            self.destinations[*position].format == Format::Alertmanager
-                && !self.unanswering.contains(position)
-        };
-        let alertmanagers: Vec<_> = (0..self.destinations.len()).filter(is_asked).collect();
-        if alertmanagers.is_empty() {
-            return;
-        }
-
-        let records = Arc::clone(self.journal.records());
-        let alerts = records
-            .incidents
-            .iter()
-            .filter(|record| record.subject == look.subject && record.is_alert(self.now_ms()));
-        let mut messages = Vec::new();
-        for record in alerts.cloned().collect::<Vec<_>>() {
-            messages.push(self.message(record, look).await);
-        }
-
-        for destination in alertmanagers.into_iter().filter(|_| !messages.is_empty()) {
-            self.send(destination, &messages).await;
-        }
-    }
-
-    /// Returns whether the destination at this position has taken them.
-    async fn send(&mut self, position: usize, messages: &[Message]) -> bool {
-        let destination = &self.destinations[position];
-        let Err(error) = destination.send(messages, self.now_ms()).await else { return true };
-        if matches!(error, SendError::Unanswered(_)) {
-            self.unanswering.insert(position);
-        }
-
-        let destination = destination.format.name();
-        self.metrics.send_failures.get_or_create(&DestinationLabels { destination }).inc();
-        warn!(destination, error = causes(&error), "cannot send an incident, trying again");
-        false
-    }
-
-    async fn message(&mut self, record: Record, look: &Look) -> Message {
-        let position = incidents_of(&[&record], &look.incidents)[0];
-        let incident = position.map(|position| &look.incidents[position]);
-        let mut message = Message::new(record, incident, &self.page, self.api.engine.has_tenants());
-
-        if let Some(incident) = incident.filter(|incident| !only_keeps_open(&message.record, incident)) {
-            let key = (look.subject.clone(), message.record.id.clone());
-            if !self.causes.contains_key(&key) {
-                let cause = self.cause_of(incident, &look.subject).await;
-                self.causes.insert(key.clone(), (cause, self.now_ms()));
+        for tenant in tenants {
+            let mut documents = store.unshared(&tenant);
+            documents.state.refresh().await?;
+            if self.config.watches(&tenant) && is_pending(documents.state.value()) {
+                self.pending.insert(tenant);
+            } else {
+                self.note(retention::sweep(&self.api.engine, store, &tenant, documents).await);
             }
-            message.cause.clone_from(&self.causes[&key].0);
         }
-        message
+        self.next_sweep = self.api.now().after(SWEEP_EVERY);
+        Ok(())
     }
 
-    /// The answer of an incident's explanation; empty unless that is clear.
-    async fn cause_of(&self, incident: &Change, subject: &Subject) -> String {
-        // The explanation of a gap would blame one of its services.
-        if incident.service.is_empty() {
-            return String::new();
+    /// None if another process has the lease. It is only taken with the next state, so of two processes that start
+    /// at once, the faster one gets it.
+    async fn hold(&mut self, tenant: &TenantId, shared: &SharedDocuments) -> Option<Held> {
+        let held = self.held.remove(tenant);
+        let mut documents = shared.lock().await;
+        self.note(documents.state.refresh().await);
+
+        let holder = self.holder_of(documents.state.value().lease);
+        let is_unchanged = held.as_ref().is_some_and(|held| held.versions_read == documents.versions_read());
+        if holder.is_none() || (holder == Some(self.holder) && !is_unchanged) {
+            self.note(documents.refresh_by_listing().await);
+        }
+        if self.holder_of(documents.state.value().lease).is_some_and(|holder| holder != self.holder) {
+            return None;
         }
 
-        let explaining = async {
-            let question = question_of(&incident.explain, self.api.now())?;
-            Box::pin(explain_about(
-                &self.api.engine,
-                &caller_for(subject),
-                question,
-                &[],
-                Some(incident.kind),
-            ))
-            .await
-        };
-        let error = match tokio::time::timeout(CAUSE_TIMEOUT, explaining).await {
-            Ok(Ok(answer)) if answer.value.verdict == Verdict::Changed => return answer.value.summary,
-            Ok(Ok(_)) => return String::new(),
-            Ok(Err(error)) => causes(&error),
-            Err(elapsed) => elapsed.to_string(),
-        };
-        warn!(tenant = %subject.tenant, error, "cannot explain an incident, so it is sent without its cause");
-        String::new()
+        let versions_read = documents.versions_read();
+        Some(held.filter(|held| held.versions_read == versions_read).unwrap_or_else(|| Held {
+            documents: Arc::clone(shared),
+            versions_read,
+            watch: Watch::new(&self.api.engine, tenant.clone(), self.api.detection.ignored.clone()),
+            progress: documents.records().progress().cloned(),
+            next_snapshot: UnixNanos(0),
+            is_compacted: false,
+            attributes: BTreeMap::new(),
+        }))
     }
 
-    /// Makes the records known to the API, and notes if they are not in the bucket.
-    fn note_stored(&self, stored: Result<(), JournalError>) {
-        *self.api.incidents.lock() = Arc::clone(self.journal.records());
-        if let Err(error) = stored {
+    fn holder_of(&self, lease: Lease) -> Option<u64> {
+        let left = UnixNanos::from_millis(lease.until_ms).since(self.api.now());
+        (!left.is_zero() && left <= LEASE_MAX).then_some(lease.holder)
+    }
+
+    async fn watch(&mut self, tenant: &TenantId, mut held: Held) {
+        let answers = self.api.answers.list(tenant).await.unwrap_or_else(|error| {
+            warn!(%tenant, error = causes(&error), "cannot read the answers, so muted incidents may be sent");
+            Arc::default()
+        });
+        let mut round = Box::pin(self.advance(tenant, &mut held, &answers)).await;
+        if let Some(round) = round.as_mut().filter(|_| !self.sender.formats().is_empty()) {
+            Box::pin(self.add_attributes(tenant, &mut held, &mut round.incidents)).await;
+        }
+
+        let Some(claims) = Box::pin(self.record(tenant, &mut held, round, &answers)).await else { return };
+        let records = held.documents.lock().await.records();
+        Box::pin(self.sender.send_alerts(tenant, &records)).await;
+        for claim in claims {
+            if Box::pin(self.sender.send_claimed(tenant, &records, &claim)).await {
+                self.note_sent(tenant, &mut *held.documents.lock().await, &claim).await;
+            }
+        }
+        self.held.insert(tenant.clone(), held);
+    }
+
+    async fn advance(&self, tenant: &TenantId, held: &mut Held, answers: &[Answer]) -> Option<Round> {
+        let round = match held.watch.advance(held.progress.clone(), answers).await {
+            Ok(round) => round,
+            Err(error) => {
+                self.metrics.look_failures.inc();
+                warn!(%tenant, error = causes(&error), "cannot look for incidents");
+                return None;
+            }
+        };
+
+        let is_first = held.next_snapshot == UnixNanos(0);
+        for environment in self.config.environments.iter().map(|name| name.trim()) {
+            if is_first && !round.environments.contains(environment) {
+                warn!(%tenant, environment, "no span has this environment: check VIVACE_INCIDENTS_ENVIRONMENTS");
+            }
+        }
+        Some(round)
+    }
+
+    /// Gives the urgent incidents what the labels of their alerts need.
+    async fn add_attributes(&self, tenant: &TenantId, held: &mut Held, incidents: &mut [Incident]) {
+        let known = std::mem::take(&mut held.attributes);
+        let keys = self.config.attributes();
+
+        for incident in incidents.iter_mut().filter(|incident| incident.urgent_at.is_some()) {
+            let Some(service) = incident.service().cloned() else { continue };
+            let subject = (incident.environment.clone(), service.clone());
+
+            if let Some(attributes) = known.get(&subject) {
+                incident.attributes.clone_from(attributes);
+            } else {
+                let start = UnixNanos::from_millis(millis(incident.since)).before(ATTRIBUTES_LOOK_BACK);
+                let end = UnixNanos::from_millis(millis(incident.opened_at));
+                let scope = self
+                    .api
+                    .scope(&caller_for(tenant), start..end)
+                    .in_environment(incident.environment.as_deref());
+                let reading = scope.run("incidents", |scope| {
+                    resource_attributes(scope, &service.name, service.namespace.as_deref(), &keys)
+                });
+                match reading.await {
+                    Ok(answer) => incident.attributes = answer.value,
+                    Err(error) => {
+                        warn!(%tenant, error = causes(&error), "an alert lacks the labels of its service")
+                    }
+                }
+            }
+            held.attributes.insert(subject, incident.attributes.clone());
+        }
+    }
+
+    /// Stores the result of a round, and returns the messages to send; none if another process was first.
+    async fn record(
+        &mut self,
+        tenant: &TenantId,
+        held: &mut Held,
+        round: Option<Round>,
+        answers: &[Answer],
+    ) -> Option<Vec<Claim>> {
+        let mut documents = held.documents.lock().await;
+        if documents.versions_read() != held.versions_read {
+            return None;
+        }
+
+        let now = self.api.now();
+        let records = documents.records();
+        let step = Step {
+            config: &self.config,
+            formats: &self.sender.formats(),
+            tenant,
+            has_tenants: self.api.engine.has_tenants(),
+            records: &records,
+            is_compacted: std::mem::take(&mut held.is_compacted),
+            round: round.as_ref(),
+            answers,
+            now_ms: now.as_millis(),
+        };
+        let (mut state, claims) = if self.old_journal.exists() {
+            let (next, stored) = self.old_journal.change(|journal| step.apply(Some(journal))).await;
+            self.note(stored);
+            next
+        } else {
+            step.apply(None)
+        };
+        if state.notices.is_full() {
+            warn!(%tenant, "there are too many incidents, so new ones are not sent");
+        }
+
+        // A process that cannot read spans lets its lease run out, so that another one tries.
+        let length = LEASE_MAX.min(LEASE_ROUNDS * self.interval);
+        let is_running_out = state.lease.until_ms < now.after(length / 2).as_millis();
+        if round.is_some() && (is_running_out || state != *records.state) {
+            state.lease = Lease { holder: self.holder, until_ms: now.after(length).as_millis() };
+        }
+        match documents.state.replace(state).await {
+            Err(DocumentError::Conflict) => return None,
+            stored => self.note(stored),
+        }
+
+        let Some(round) = round else { return Some(claims) };
+        held.progress = Some(round.progress);
+        if round.is_rewound || held.next_snapshot <= now {
+            self.note(documents.snapshot.refresh().await);
+            if documents.versions_read() == held.versions_read {
+                let stored =
+                    retention::compact(&self.api.engine, tenant, &mut documents, held.progress.clone()).await;
+                held.is_compacted = stored.is_ok();
+                held.next_snapshot = if stored.is_ok() { now.after(SNAPSHOT_EVERY) } else { now };
+                self.note(stored);
+            }
+        }
+        Some(claims)
+    }
+
+    async fn note_sent(&mut self, tenant: &TenantId, documents: &mut Documents, claim: &Claim) {
+        let ((), stored) = documents.state.change(|state| state.notices.note_sent(claim)).await;
+        self.note(stored);
+
+        if self.old_journal.exists() {
+            let now_ms = self.api.now().as_millis();
+            let notices = &documents.state.value().notices;
+            let ((), stored) = self
+                .old_journal
+                .change(|journal| journal.export(tenant, notices, &self.config, now_ms))
+                .await;
+            self.note(stored);
+        }
+    }
+
+    /// The watch goes on after a failure of the bucket.
+    fn note(&self, result: Result<(), DocumentError>) {
+        if let Err(error) = result {
             self.metrics.look_failures.inc();
             warn!(
                 error = causes(&error),
@@ -346,39 +367,19 @@ impl Watcher {
         }
     }
 
-    fn count_open(&self, subjects: &BTreeSet<Subject>) {
-        let labels = |subject: &Subject, urgent| OpenLabels { tenant: subject.tenant.to_string(), urgent };
-        let mut counts = HashMap::<OpenLabels, i64>::new();
-        for subject in subjects {
-            counts.extend([true, false].map(|urgent| (labels(subject, urgent), 0)));
+    /// The series of a tenant that is no longer active stay, at 0.
+    fn count_open(&self, tenant: &TenantId, open: OpenIncidents) {
+        for (urgent, count) in [(true, open.urgent), (false, open.others)] {
+            self.metrics
+                .open
+                .get_or_create(&OpenLabels { tenant: tenant.to_string(), urgent })
+                .set(count.into());
         }
-        for record in self.journal.records().incidents.iter().filter(|record| record.ending.is_none()) {
-            *counts.entry(labels(&record.subject, record.is_urgent)).or_default() += 1;
-        }
-
-        // The series of a tenant that is no longer active stay, at 0.
-        for (labels, count) in counts {
-            self.metrics.open.get_or_create(&labels).set(count);
-        }
-    }
-
-    fn now_ms(&self) -> u64 {
-        self.api.now().0 / MILLISECOND
     }
 }
 
-fn is_watched(config: &IncidentsConfig, subject: &Subject) -> bool {
-    let has_environment = match &subject.environment {
-        Some(own) => config.environments.iter().any(|name| name.trim() == own),
-        None => config.environments.is_empty(),
-    };
-    has_environment && config.watches(&subject.tenant)
-}
-
-/// The watch is the operator's, so it sees all spans of a tenant. It leaves a Tempo in peace, and shares the
-/// counted tail with the viewers.
-fn caller_for(subject: &Subject) -> Caller {
-    Caller::new(vec![subject.tenant.clone()], None).without_remote().with_max_age(Caller::AGE_MAX)
+fn is_pending(state: &State) -> bool {
+    state.open != OpenIncidents::default() || state.notices.are_pending()
 }
 
 impl fmt::Debug for Watcher {

@@ -89,8 +89,7 @@ impl Call {
     }
 
     pub(super) fn scope(&self) -> Result<Scope, QueryError> {
-        Ok(Scope::new(&self.api.engine, &self.caller, self.range()?)
-            .in_environment(self.arguments.text(ENVIRONMENT)))
+        Ok(self.api.scope(&self.caller, self.range()?).in_environment(self.arguments.text(ENVIRONMENT)))
     }
 
     /// As [`Self::query`], but the error has no advice.

@@ -7,7 +7,7 @@ use axum::extract::Query;
 use axum::http::Uri;
 use jiff::tz::TimeZone;
 use vivace_analysis::explain::{Question, RequestQuery};
-use vivace_api::changes::ExplainParameters;
+use vivace_api::changes::{Culprit, ExplainParameters};
 use vivace_api::explain::Baseline;
 use vivace_input::{SimpleSearch, SimpleSearchError, read_duration, read_seconds_or_duration, read_time};
 use vivace_model::UnixNanos;
@@ -216,11 +216,17 @@ pub(crate) fn question_of(parameters: &ExplainParameters, now: UnixNanos) -> Res
     Ok(Question {
         requests: RequestQuery::parse(text("q"))?,
         range: at("start")?..at("end")?,
-        baseline_requests: None,
         baseline_range: Some(at("baselineStart")?..at("baselineEnd")?),
-        durations: None,
         unrelated_release: parameters.get("unrelatedRelease").cloned(),
+        culprits: culprits(parameters.get("culprits").map(String::as_str))?,
+        ..Question::default()
     })
+}
+
+/// The value of the parameter `culprits`.
+pub(crate) fn culprits(json: Option<&str>) -> Result<Vec<Culprit>, QueryError> {
+    serde_json::from_str(json.unwrap_or("[]"))
+        .map_err(|error| QueryError::Invalid(format!("culprits must be those of a change, as JSON: {error}")))
 }
 
 /// The time of a parameter. Without an offset it is in UTC: the caller's zone is unknown, and all servers must agree.

@@ -13,10 +13,11 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use vivace_access::Routes;
 
+use crate::analysis::answers;
 use crate::api::Api;
 use crate::openapi::{Content, Operation};
 use crate::serving::endpoint::Endpoint;
-use crate::serving::serve;
+use crate::serving::{serve, serve_with};
 
 mod accept;
 mod diff_handler;
@@ -80,7 +81,7 @@ fn table() -> Vec<Endpoint> {
     table
 }
 
-/// The paths of all routes, without the prefix.
+/// The paths of all routes that only read, without the prefix.
 pub(crate) fn paths() -> Vec<&'static str> {
     table().into_iter().map(|endpoint| endpoint.path).collect()
 }
@@ -88,16 +89,18 @@ pub(crate) fn paths() -> Vec<&'static str> {
 /// The routes of Tempo's API and of the analyses, for the OpenAPI document.
 #[must_use]
 pub fn operations() -> Vec<Operation> {
-    table().into_iter().flat_map(|endpoint| endpoint.operations).collect()
+    table().into_iter().chain(answers::writing_endpoints()).flat_map(|endpoint| endpoint.operations).collect()
 }
 
-/// All routes, below the configured prefix. All but the diff and the trace file accept GET only (405).
+/// All routes, below the configured prefix. All but answers, the diff and the trace file accept GET only (405).
 pub(crate) fn routes(api: &Arc<Api>) -> Routes {
     let routes = table().into_iter().map(|endpoint| (endpoint.path, endpoint.handler)).collect();
+    let writing = answers::writing_endpoints().map(|endpoint| (endpoint.path, endpoint.handler));
 
     // The configured URL of a data source may end with a slash.
     let prefix = &api.config.http_api_prefix;
-    serve(api, &[prefix.clone(), format!("{prefix}/")], routes)
+    let prefixes = [prefix.clone(), format!("{prefix}/")];
+    serve(api, &prefixes, routes).merge(serve_with(answers::NEED, api, &prefixes, writing.into()))
 }
 
 async fn build_info(State(api): State<Arc<Api>>) -> Json<BuildInfo> {

@@ -48,7 +48,13 @@ fn web_pages_may_use_the_queries_alone() {
         let path = format!("/tempo{}", path.replace("{id}", TRACE_HEX).replace("{*tag}", "x/values"));
         assert!(pages.may_use(b"https://a.example", &path), "{path}");
     }
-    for path in ["/tempo/api/overrides", "/metrics", "/tempopb.StreamingQuerier/Search"] {
+    for path in [
+        "/tempo/api/overrides",
+        "/tempo/api/answer",
+        "/tempo/api/answer/undo",
+        "/metrics",
+        "/tempopb.StreamingQuerier/Search",
+    ] {
         assert!(!pages.may_use(b"https://a.example", path), "{path}");
     }
 }

@@ -39,7 +39,7 @@ use vivace_runtime::{BuildInfo, GrpcClient, Readiness, Watched};
 use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock};
 use vivace_testkit::of_service;
 
-use crate::{Config, Dependencies, Metrics, QueryFrontend, StreamingApi};
+use crate::{Config, Dependencies, IncidentsConfig, Metrics, QueryFrontend, StreamingApi};
 
 pub(super) const SPANS: &str = "vivace.spans";
 pub(super) const LEDGER: &str = "vivace.ledger";
@@ -104,6 +104,7 @@ pub(super) struct Fixture {
     pub(super) views: ViewKeeper,
     pub(super) ingester: Arc<FakeIngester>,
     pub(super) querier: Querier,
+    pub(super) frontend: QueryFrontend,
     pub(super) engine: Arc<Engine>,
     pub(super) metrics: vivace_query::Metrics,
     pub(super) routes_metrics: Metrics,
@@ -139,6 +140,9 @@ pub(super) struct Options {
     pub(super) reader: Option<ReaderConfig>,
     /// The spans that each block has by the ledger, so that plans take it for large.
     pub(super) claimed_rows: Option<u64>,
+    pub(super) incidents: IncidentsConfig,
+    /// The present of queries; none: [`NOW`].
+    pub(super) clock: Option<Arc<dyn Clock>>,
 }
 
 async fn make_topics(log: &SharedLog) {
@@ -184,19 +188,21 @@ impl Fixture {
             ledger_topic: LEDGER.into(),
             querier: Some(options.fake.unwrap_or_else(|| querier.service())),
             client: GrpcClient::default(),
-            clock: Arc::clone(&clock),
+            clock: options.clock.unwrap_or_else(|| Arc::clone(&clock)),
             multitenancy_enabled: options.multitenancy,
             memory,
             metrics: metrics.clone(),
         };
-        let frontend = frontend(Engine::new(options.config, dependencies), routes_metrics.clone());
+        let engine = Engine::new(options.config, dependencies);
+        let frontend = frontend(engine, Arc::clone(&store), options.incidents, routes_metrics.clone());
         let (engine, routes, streaming) = (frontend.engine(), frontend.routes(), frontend.streaming_api());
         let (mut tasks, readiness) = (JoinSet::new(), Readiness::default());
         let (running, ready) = (querier.clone(), readiness.check("querier"));
         tasks.spawn(async move { running.run(ready, CancellationToken::new()).await.unwrap() });
         if !options.not_started {
             let ready = readiness.check("query-frontend");
-            tasks.spawn(async move { frontend.engine().run(ready, CancellationToken::new()).await.unwrap() });
+            let engine = frontend.engine();
+            tasks.spawn(async move { engine.run(ready, CancellationToken::new()).await.unwrap() });
             while readiness.state().is_err() {
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
@@ -208,6 +214,7 @@ impl Fixture {
             views,
             ingester,
             querier,
+            frontend,
             engine,
             metrics,
             routes_metrics,
@@ -453,12 +460,19 @@ fn block_reader(store: &Arc<dyn ObjectStore>, config: Option<ReaderConfig>) -> A
     Arc::new(reader)
 }
 
-fn frontend(engine: Engine, metrics: Metrics) -> QueryFrontend {
+fn frontend(
+    engine: Engine,
+    store: Arc<dyn ObjectStore>,
+    incidents: IncidentsConfig,
+    metrics: Metrics,
+) -> QueryFrontend {
     QueryFrontend::new(Dependencies {
         build: BuildInfo::new("1.2.3"),
         services: Arc::new(|| "querier running\n".into()),
         llm_mapping: crate::LlmMapping::load(&engine.config().llm_file).unwrap(),
         metrics,
         engine,
+        store,
+        incidents,
     })
 }

@@ -135,20 +135,19 @@ async fn the_watcher_records_no_absence_until_a_querier_is_upgraded() {
     let fixture =
         Fixture::new(Options { fake: Some(Arc::clone(&older) as _), store, ..Options::default() }).await;
 
-    for incidents in [0, 1] {
+    for (failures, incidents) in [(1, 0), (0, 1)] {
         let mut registry = Registry::default();
         let watcher = Watcher::new(
             Arc::clone(&fixture.streaming.0),
             IncidentsConfig::default(),
             "http://localhost/".parse().unwrap(),
-            Arc::clone(&fixture.store),
             IncidentMetrics::new(&mut registry),
         );
-        Box::pin(watcher.unwrap().watch()).await;
+        Box::pin(watcher.unwrap().round()).await;
 
         let mut metrics = String::new();
         encode(&mut metrics, &registry).unwrap();
-        assert!(metrics.contains("look_failures_total 0"), "{metrics}");
+        assert!(metrics.contains(&format!("look_failures_total {failures}")), "{metrics}");
         assert_eq!(metrics.matches("} 1").count(), incidents, "{metrics}");
         older.is_upgraded.store(true, Ordering::Relaxed);
     }

@@ -320,3 +320,17 @@ async fn a_mean_request_with_a_warning_is_not_shared() {
         assert!(answer.json()["message"].to_string().contains("damaged"), "{}", answer.text());
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_watcher_of_a_busy_tenant_judges_only_what_is_counted() {
+    // The newest counted block ends 100 seconds before now, which is 40 seconds into its minute.
+    for (shared_tail_spans_min, lag_seconds, tail_counts) in [(100, 160, 0), (500, 40, 1)] {
+        let fixture = busy(shared_tail_spans_min).await;
+        let mut watch = vivace_analysis::changes::Watch::new(&fixture.engine, Default::default(), None);
+        let context = vivace_query::Caller::new(Vec::new(), None).tenant_context();
+        let round = context.run(Box::pin(watch.advance(None, &[]))).await.unwrap();
+
+        assert_eq!(NOW.since(round.judged.end).as_secs(), lag_seconds);
+        assert_eq!(fixture.metrics.tail_counts.get(), tail_counts);
+    }
+}

@@ -66,7 +66,7 @@ pub(super) fn examples(path: &str) -> Option<(bool, Vec<String>)> {
         "/api/search/resolve" => (false, &["q=%7B%7D", "q=shop+slow", "q=name+status+5xx"]),
         "/api/metrics/differences" => (false, &["q=%7B%7D%7Ccompare(%7Bfalse%7D)"]),
         "/api/metrics/peers" => (false, &["service=shop&name=&duration=1s", "service=&name=&duration=1s"]),
-        "/api/metrics/services" | "/api/metrics/service-map" => (false, &[""]),
+        "/api/metrics/services" | "/api/metrics/service-map" | "/api/incidents/answers" => (false, &[""]),
         "/api/metrics/errors" | "/api/metrics/statements" => (true, &[""]),
         "/api/metrics/dependencies" => (false, &["name=postgresql"]),
         "/api/incidents" => (false, &["", "id=20260528-2016-1f3a9c"]),

@@ -45,7 +45,11 @@ impl TokenEndpoint {
     pub(super) fn new(config: &KafkaConfig) -> Result<Self> {
         let url = config.sasl_token_url.parse().context("VIVACE_KAFKA_SASL_TOKEN_URL is not a URL")?;
         // A redirect would take the credentials elsewhere.
-        Ok(Self { client: Client::builder().redirect(Policy::none()).build()?, url, config: config.clone() })
+        Ok(Self {
+            client: Client::builder().user_agent(vivace_api::USER_AGENT).redirect(Policy::none()).build()?,
+            url,
+            config: config.clone(),
+        })
     }
 
     async fn request(&self) -> Result<RequestBuilder> {

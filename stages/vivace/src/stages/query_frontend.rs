@@ -57,6 +57,7 @@ fn demands(settings: &Settings) -> Vec<Demand> {
         demand(Part::Answers, answers, "VIVACE_QUERY_FRONTEND_BYTES_IN_FLIGHT_MAX", Claim::Elastic),
         demand(Part::Groups, GROUPS, LIMIT, Claim::Elastic),
         demand(Part::Caches, cache, "VIVACE_QUERY_FRONTEND_RESULT_CACHE_BYTES", Claim::Elastic),
+        Demand { part: Part::Histories, ..LEDGER },
         LEDGER,
     ]
 }
@@ -74,8 +75,7 @@ fn watch_incidents(wiring: &mut Wiring, frontend: &QueryFrontend) -> anyhow::Res
     }
 
     let metrics = IncidentMetrics::new(&mut wiring.registry.lock());
-    let store = Arc::clone(&wiring.queries_store);
-    let watcher = frontend.watcher(config, wiring.settings.page_url()?, store, metrics)?;
+    let watcher = frontend.watcher(config, wiring.settings.page_url()?, metrics)?;
     wiring.spawn(&QUERY_FRONTEND, |shutdown| async move {
         shutdown.run_until_cancelled(Box::pin(watcher.run())).await;
         Ok::<_, Infallible>(())
@@ -103,6 +103,8 @@ fn start(wiring: &mut Wiring) -> anyhow::Result<()> {
         metrics: vivace_query::Metrics::new(&mut wiring.registry.lock()),
     };
     let frontend = QueryFrontend::new(Dependencies {
+        store: Arc::clone(&wiring.queries_store),
+        incidents: wiring.settings.incidents.clone(),
         build: BUILD,
         llm_mapping: vivace_query_frontend::LlmMapping::load(&query_frontend.llm_file)
             .map_err(anyhow::Error::msg)?,

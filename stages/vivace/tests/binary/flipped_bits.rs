@@ -103,7 +103,7 @@ async fn a_deep_audit_finds_a_flip_in_every_file() {
     assert!(redaction.status.success(), "{redaction:?}");
 
     // This run writes none of these files. The audit ignores their meaning, and each reader has its own test.
-    for folder in ["incidents", "metrics-generator", "overrides"] {
+    for folder in ["incidents", "metrics-generator", "overrides", "watch"] {
         let folder = data.path().join("store").join(folder);
         fs::create_dir_all(&folder).unwrap();
         fs::write(folder.join("sample.json"), checked_json::to_vec(&json!({"version": 1})).unwrap()).unwrap();

@@ -76,7 +76,7 @@ test("slow requests are compared with requests, not with their statements", asyn
   await until(async () => (await plain.api<{ traces: [] }>("search", { q })).traces.length > 0);
   await page.goto(`${plain.url}/compare?${new URLSearchParams({ q })}`);
   await expect(page.locator(".summary")).toContainText("against 192 others of the same operations");
-  await expect(page.locator(".verdict")).toHaveText(/^Within mixed GET .*region/);
+  await expect(page.locator(".verdict")).toHaveText(/region.*This compares only mixed GET /);
 });
 
 test("loading, error, partial and empty", async ({ page }) => {

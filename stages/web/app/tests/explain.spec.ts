@@ -98,7 +98,7 @@ test("each baseline gives its own answer", async ({ page }) => {
     // Half of the requests are slow, so the quickest of them are the median, which is usual.
     "Slow vs usual": ["120", "80"],
     "Failed vs OK": ["200", "0"],
-    None: ["200"],
+    "Where time goes": ["200"],
     Before: ["200", "200"],
   })) {
     await follow(page, baseline);
@@ -142,7 +142,7 @@ test("after a drag over a chart of errors, the search box has the query that is 
   await expect(page.locator(".sides a")).toHaveText(["200", "200"]);
   await expect.poll(() => new URL(page.url()).searchParams.get("q")).toBe('{ resource.service.name = "orders" }');
 
-  await follow(page, "None");
+  await follow(page, "Where time goes");
   await expect(page.locator(".sides a")).toHaveText(["200"]);
 });
 

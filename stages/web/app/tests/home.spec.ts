@@ -24,7 +24,12 @@ test("its numbers are those of the API, and two clicks lead to why a service is 
   const { services, changes } = await demo.server.api<Overview>("changes", { ...demo.range, extrapolate: "true" });
   const table = page.getByRole("table", { name: "Services" });
   await expect(table.locator("td .amount, td.number")).toHaveText(
-    services.flatMap((it) => [rate(it.rate), percent(it.errors / it.requests), duration(it.p95), duration(it.p50)]),
+    services.flatMap((it) => [
+      it.requests > 0 && it.requests < 10 ? `${it.requests} in all` : rate(it.rate),
+      percent(it.errors / it.requests),
+      duration(it.p95),
+      duration(it.p50),
+    ]),
   );
   await expect(page.locator(".changes li")).toContainText(changes.map(({ summary }) => withShortNames(summary)));
   await expect(table.locator("tbody tr").first()).toContainText(/^checkout.*slower.*2\.32\.0 since/);

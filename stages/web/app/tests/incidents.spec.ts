@@ -62,7 +62,7 @@ const CASES: Record<Exclude<Fault, "none">, Case> = {
   },
   network: {
     title: "the network between two services is slow",
-    change: /orders POST \/orders is .* slower/,
+    change: /payments makes gateway POST \/checkout .* slower/,
     kind: /waiting/,
     cause: ["between orders and payments"],
   },
@@ -125,7 +125,8 @@ async function askAsAgent(server: Server, range?: Range): Promise<string> {
 for (const [fault, { title, change, kind, cause, who }] of Object.entries(CASES)) {
   test(`the cause is found when ${title}`, async ({ page, start }) => {
     const server = await start([], SETTINGS);
-    const range = await fill(server, fault as Fault, 15);
+    // A rise of errors from 1 % to 9 % stands out within minutes only if the usual rate is well known.
+    const range = await fill(server, fault as Fault, fault === "customer" ? 45 : 15);
 
     const { changes } = await server.api<Overview>("changes", range);
     expect(changes.map(({ summary }) => summary)).toEqual([expect.stringMatching(change)]);

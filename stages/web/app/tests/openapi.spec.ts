@@ -168,6 +168,7 @@ const PLANNED = [
   get("/api/metrics/errors"),
 ];
 
+const AS_JSON = { "Content-Type": "application/json" };
 const OVERRIDES = { metrics_generator: { processors: ["span-metrics"] } };
 
 const EXAMPLES: Example[] = [
@@ -211,7 +212,10 @@ const EXAMPLES: Example[] = [
   get("/api/metrics/differences", { q: '{ name = "aks" } | compare({ status = error })', hints: "true" }),
   get("/api/metrics/dependencies", { name: "postgresql" }),
   get("/api/metrics/statements"),
+  { operation: "post /api/answer", headers: AS_JSON, body: { action: "mute", service: "orders", duration: "1h" } },
   get("/api/incidents"),
+  { operation: "post /api/answer/undo", headers: AS_JSON, body: { id: 1 } },
+  get("/api/incidents/answers"),
   get("/api/metrics/peers", { service: "chat", name: "ask", duration: "50ms" }),
   get("/api/llm/sessions", { text: "hi" }),
   get("/api/llm/usage"),

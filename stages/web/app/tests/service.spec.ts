@@ -16,7 +16,12 @@ test("it has the numbers of the API, and leads to its neighbours and to version 
   await expect(page.locator(".curves .amount")).toHaveText(
     services
       .filter(({ name }) => name === "checkout")
-      .flatMap((it) => [rate(it.rate), percent(it.errors / it.requests), duration(it.p95), duration(it.p50)]),
+      .flatMap((it) => [
+        it.requests > 0 && it.requests < 10 ? `${it.requests} in all` : rate(it.rate),
+        percent(it.errors / it.requests),
+        duration(it.p95),
+        duration(it.p50),
+      ]),
   );
   await expect(page.locator(".identity")).toContainText("2.32.0 since");
   await expect(page.getByRole("table", { name: "Requests by operation" })).toContainText(/PlaceOrder.*slower/);

@@ -137,7 +137,7 @@ impl Governor {
         CacheAccount(Arc::new(Entries(Mutex::new(self.empty(Part::Caches)))))
     }
 
-    /// Registers `shrink`, which is called with the bytes that the cache should evict. It must update the account before
+    /// Registers `shrink`, which gets the bytes that the cache should evict. It must update the account before
     /// it returns, and must not reserve memory.
     #[must_use]
     pub fn register_cache(

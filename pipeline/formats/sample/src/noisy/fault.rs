@@ -18,16 +18,8 @@ pub struct Fault {
 pub enum FaultKind {
     /// This share of the requests fails.
     Errors(f64),
-    /// This share is refused.
-    Refusals(f64),
     /// Requests take so many times as long.
     Slower(f64),
-    /// The same factor is reached little by little, at the end of the fault.
-    Ramp(f64),
-    /// The process stops for a second at intervals of so many seconds.
-    Pauses(u32),
-    /// Only this share of the requests comes.
-    Fewer(f64),
     /// No requests come.
     Absence,
 }
@@ -49,19 +41,10 @@ impl Fault {
         self.minutes.contains(&minute)
     }
 
-    pub(super) fn apply(&self, faulty: &mut Conditions, minute: u64) {
+    pub(super) fn apply(&self, faulty: &mut Conditions) {
         match self.kind {
             FaultKind::Errors(share) => faulty.error_share = share,
-            FaultKind::Refusals(share) => faulty.refusal_share = share,
             FaultKind::Slower(factor) => faulty.slowdown *= factor,
-            FaultKind::Ramp(factor) => {
-                let progress = (minute as f64 - self.minutes.start) / (self.minutes.end - self.minutes.start);
-                faulty.slowdown *= 1.0 + (factor - 1.0) * progress.clamp(0.0, 1.0);
-            }
-            FaultKind::Pauses(seconds) => {
-                faulty.pauses = (0..60).step_by(seconds as usize).map(f64::from).collect();
-            }
-            FaultKind::Fewer(share) => faulty.requests *= share,
             FaultKind::Absence => faulty.requests = 0.0,
         }
     }

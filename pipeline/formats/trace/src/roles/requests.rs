@@ -5,6 +5,9 @@ use super::facts::{CLOSE_SLACK_NANOS, Facts};
 use super::role::Role;
 use crate::span_tree::{CLIENT, CONSUMER, SERVER};
 
+/// Minimum duration of a stream that is a connection. A shorter one is a reply that somebody waits for, as in a chat.
+const LASTING_STREAM_NANOS: u64 = 60_000_000_000;
+
 /// Finds the requests of one trace after another.
 pub(super) struct Requests<'a> {
     spans: &'a [Facts],
@@ -121,8 +124,9 @@ impl<'a> Requests<'a> {
             roles[owner].is_health_check |= span.is_probe && (owner == row || span.kind == SERVER);
 
             // A request that reads a stream from elsewhere still has a latency.
-            roles[row].is_connection |= span.switches_protocols | span.is_stream;
-            if span.switches_protocols || (span.is_stream && span.kind == SERVER) {
+            let is_lasting_stream = span.is_stream && span.end - span.start >= LASTING_STREAM_NANOS;
+            roles[row].is_connection |= span.switches_protocols | is_lasting_stream;
+            if span.switches_protocols || (is_lasting_stream && span.kind == SERVER) {
                 roles[owner].is_connection |= self.spans[owner].kind == SERVER;
             }
         }

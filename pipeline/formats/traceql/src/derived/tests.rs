@@ -138,7 +138,7 @@ fn a_request_is_a_probe_or_a_connection_if_its_inner_span_says_so() {
 }
 
 #[test]
-fn a_stream_is_a_connection_but_a_request_that_reads_one_is_not() {
+fn a_lasting_stream_is_a_connection_but_a_request_that_reads_one_is_not() {
     let with_messages = |count, span| TestSpan {
         events: vec![Event { name: "message".into(), ..Event::default() }; count],
         ..span
@@ -157,7 +157,10 @@ fn a_stream_is_a_connection_but_a_request_that_reads_one_is_not() {
         step(7, 0, SERVER, "GET", "http.response.header.content_type=text/event-stream"),
         step(8, 0, SERVER, "GET", "http.response.header.content_type=text/html"),
     ];
-    assert_eq!(flagged("connection", &spans), [1, 4, 5, 6, 7]);
+    assert!(flagged("connection", &spans).is_empty());
+
+    let lasting = spans.map(|span| TestSpan { duration: 60 * SECOND, ..span });
+    assert_eq!(flagged("connection", &lasting), [1, 4, 5, 6, 7]);
 }
 
 #[test]

@@ -86,7 +86,11 @@ impl Keys {
     /// Reads the keys. Only a file must be there already.
     pub(super) async fn open(source: &str) -> Result<Self, KeysError> {
         // Whoever could change the answer on its way could sign tokens, so no redirect may lead away from TLS.
-        let client = Client::builder().https_only(source.starts_with("https://")).timeout(TIMEOUT).build()?;
+        let client = Client::builder()
+            .user_agent(crate::USER_AGENT)
+            .https_only(source.starts_with("https://"))
+            .timeout(TIMEOUT)
+            .build()?;
         let keys = Self {
             source: source.to_owned(),
             client,

@@ -38,7 +38,12 @@ impl<'a> AsyncHttpClient<'a> for Http {
 
 impl Http {
     pub(super) fn new() -> reqwest::Result<Self> {
-        Client::builder().redirect(Policy::none()).timeout(TIMEOUT).build().map(Self)
+        Client::builder()
+            .user_agent(crate::USER_AGENT)
+            .redirect(Policy::none())
+            .timeout(TIMEOUT)
+            .build()
+            .map(Self)
     }
 
     pub(super) async fn send(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {

@@ -23,7 +23,7 @@ use super::google;
 use super::http::{Http, HttpError, is_secure};
 use super::user_info::{ADDRESS_CLAIMS, UserInfo};
 use crate::Config;
-use crate::claims::{Claims, claim_at, words};
+use crate::claims::{Claims, account_name, claim_at, words};
 use crate::config::DISCOVERY_PATH;
 use crate::jwt::Tokens;
 use crate::permissions::{Permissions, Reason, Refusal};
@@ -247,10 +247,7 @@ impl Provider {
         let identity = Identity { id_token, access_token };
         self.add_address(&mut claims, &identity).await?;
 
-        let text = |name: &str| claims.get(name).and_then(Value::as_str);
-        let name =
-            ["email", "preferred_username", "sub"].into_iter().find_map(text).unwrap_or_default().to_owned();
-
+        let name = account_name(&claims);
         self.permissions_of(&claims)
             .and_then(|permissions| permissions.check_for_page(self.multitenancy_enabled))
             .map_err(|refusal| self.explain(refusal, &claims, &name))?;

@@ -1,102 +1,350 @@
-//! The symptoms that an answer is about, and the calls between them.
-//! Owns: which symptoms of a history are still worth telling.
+//! The incidents that a view shows: the records of the watched time, and a replay of the rest.
+//! Guarantee: a masked caller gets nothing of a record but its id.
 
-use std::cmp::Reverse;
+use std::ops::Range;
+use std::sync::Arc;
 
-use vivace_api::changes::ChangeKind;
-use vivace_model::IndirectSort;
-use vivace_model::time_units::MINUTE;
-use vivace_query::{QueryError, compute};
+use vivace_api::answers::Answer;
+use vivace_api::changes::NOTHING_COMPARED;
+use vivace_incidents::{DAY, Ending, HOUR, Identity, Incident, Minute, Signal};
+use vivace_model::UnixNanos;
+use vivace_query::{QueryError, rfc_3339};
 
-use super::calls::{Calls, NOT_TRACED};
-use super::history::History;
-use super::shifts::{Shift, State};
-use super::survey::{Survey, Symptom};
-use super::{consumers, queues};
+use super::counting::{aggregate, hour_of, judged_until, minute_of, nanos_of};
+use super::details;
+use super::incident_id::IncidentId;
+use super::queues::{Backlogs, accept_normals, close};
+use super::reader::{Normals, normals};
+use super::replay::Replay;
+use super::survey::{Depth, SharedNames};
+use super::totals::Totals;
 use crate::Scope;
+use crate::records::{Recorded, time_of};
 
-/// What an answer says if it has left out the least important changes.
-pub(super) const NOT_ALL_LISTED: &str = "only the most important changes are listed";
-/// The worst so many symptoms are traced to their sources.
-const SYMPTOMS_MAX: usize = 150;
-/// The queues of so many consumers without messages are counted.
-const DEAD_CONSUMERS_MAX: usize = 6;
-/// More traffic is no incident. It is told if it began in the range, or at most so long before it.
-const MORE_TRAFFIC_LOOKBACK: u64 = 45 * MINUTE;
+/// What an answer says if it does not cover all its time.
+const EARLIER_NOT_READ: &str = "earlier incidents may be missing";
+/// And if it has to show a record in place of what was known at its end.
+const LATER_FIGURES: &str = "the figures of some incidents include the time after the range";
+/// Records stand for the present if they end at most this many minutes before it. Stored counts trail the clock.
+const RECORDS_LAG_MAX: Minute = 8;
+/// Maximum number of minutes in which incidents are looked for.
+const TIME_MAX: Minute = 400 * DAY;
+/// The minutes after the start of an incident in which its id is looked up: first a short time, in which most end.
+const LOOKUP_TIMES: [Minute; 2] = [HOUR, 8 * DAY];
 
-pub(super) struct Findings {
-    pub(super) survey: Survey,
-    /// The worst first. Other things name them by their position.
-    pub(super) symptoms: Vec<Symptom>,
-    pub(super) calls: Calls,
+/// The incidents of a time.
+struct Search<'a> {
+    /// Of all environments.
+    scope: &'a Scope,
+    time: Range<Minute>,
+    recorded: Recorded,
+    normals: Normals,
 }
 
-impl Findings {
-    /// Those of all services, or of one. Of the incidents before the range, it has those that ended within `lookback`
-    /// nanoseconds of its end.
-    pub(super) async fn of(scope: &Scope, service: Option<&str>, lookback: u64) -> Result<Self, QueryError> {
-        let history = History::of(scope).await?;
-        let mut survey = Box::pin(Survey::of(&history, service)).await?;
-        if let Some(young) = history.of_young_data(&survey.frame) {
-            survey = Box::pin(Survey::of(&young, service)).await?;
-        }
+/// The incidents of the range, as they were known at its end, and those that ended within `lookback` nanoseconds of
+/// that. With a service, only those that it causes or suffers from.
+pub(crate) async fn incidents_in(
+    scope: &Scope,
+    service: Option<&str>,
+    lookback: u64,
+) -> Result<Vec<Incident>, QueryError> {
+    Box::pin(search(scope, lookback, &|incident| service.is_none_or(|name| involves(incident, name)))).await
+}
 
-        let backlogs = Box::pin(queues::backlogs(scope, &survey));
-        let mut symptoms =
-            scope.optional("waits in queues are not compared", backlogs).await.unwrap_or_default();
-        let search = move || {
-            let range_start = survey.frame.range.start;
-            let ended_since = survey.frame.steps.end().saturating_sub(lookback);
+async fn search(
+    scope: &Scope,
+    lookback: u64,
+    is_wanted: &(dyn Fn(&Incident) -> bool + Sync),
+) -> Result<Vec<Incident>, QueryError> {
+    let end = judged_until(scope);
+    let range_start = minute_of(scope.range.start.0);
+    let start =
+        range_start.min(end.saturating_sub(minute_of(lookback).max(1))).max(end.saturating_sub(TIME_MAX));
+    if end <= DAY {
+        return Ok(Vec::new());
+    }
 
-            symptoms.extend(survey.symptoms());
-            symptoms.retain(|symptom| {
-                is_told(&symptom.shift, range_start, ended_since)
-                    || (may_be_dead_consumer(symptom, &survey) && symptom.shift.time.end >= ended_since)
-            });
-            sort_worst_first(&mut symptoms);
-            Ok((symptoms, survey))
+    let all = scope.part().in_environment(None).estimating(false).extrapolating(true);
+    let recorded = recorded(scope, time_of(&(start..end + 1))).await;
+    let normals = normals(scope, &recorded.answers, end);
+    let mut search = Search { scope: &all, time: start..end, recorded, normals };
+    let (mut records, mut replayed) = Box::pin(search.run()).await?;
+
+    let is_shown = |incident: &Incident| {
+        let shown_since = if incident.is_harmless() { range_start } else { start };
+        let last = if incident.ending == Some(Ending::Recovered) {
+            Some(incident.until)
+        } else {
+            incident.closed_at
         };
-        let (mut symptoms, survey) = compute(search).await?;
+        last.is_none_or(|last| last > shown_since)
+            && (scope.environment_name.is_none() || scope.environment_name == incident.environment)
+            && is_wanted(incident)
+    };
+    records.retain(is_shown);
+    replayed.retain(is_shown);
+    replayed.extend(Box::pin(search.replay_cut_records(&mut records)).await);
+    Box::pin(details::add(&all, &mut replayed)).await;
+    scope.note_warnings_of(&all);
 
-        if symptoms.len() > SYMPTOMS_MAX {
-            symptoms.truncate(SYMPTOMS_MAX);
-            scope.note_omission(NOT_ALL_LISTED, format!("over {SYMPTOMS_MAX} operations have changed"));
+    replayed.extend(records);
+    Ok(replayed)
+}
+
+/// Makes the answer say if no span of the last days has its environment, which is then probably misspelt.
+pub(super) async fn check_environment(scope: &Scope) {
+    let Some(name) = &scope.environment_name else { return };
+    let time = minute_of(scope.range.start.0.min(scope.range.end.0))..minute_of(scope.range.end.0) + 1;
+    let time = time.start.max(time.end.saturating_sub(TIME_MAX))..time.end;
+
+    let local = scope.without_remote();
+    let totals = scope.optional("the environment is not checked", Depth::Days.totals(&local, &time)).await;
+    if totals.is_some_and(|totals| totals.senders.is_empty()) {
+        scope.note_unsent(format!("{NOTHING_COMPARED}: no span has the environment {name:?}"));
+    }
+}
+
+/// The incident with an id. The range of the scope does not matter.
+pub(crate) async fn find(scope: &Scope, id: &IncidentId) -> Result<Option<Incident>, QueryError> {
+    let now = scope.now();
+    let mut found = None;
+    let records = recorded(scope, id.range_until(now)).await.incidents;
+    let record = records.into_iter().find(|record| record.has_id(id.as_str()));
+
+    for length in LOOKUP_TIMES {
+        let recorded_end = record.as_ref().map(|record| record.closed_at.map_or(now.0, nanos_of));
+        let end =
+            now.min(UnixNanos(id.start.0.saturating_add(nanos_of(length)).max(recorded_end.unwrap_or(0))));
+        let is_wanted = |incident: &Incident| record.is_none() || incident.has_id(id.as_str());
+        let incidents = Box::pin(search(&scope.during(id.range_until(end)), 0, &is_wanted)).await?;
+        found = id.select(incidents).or(found);
+
+        let is_over =
+            found.as_ref().is_some_and(|incident| incident.ending.is_some() && incident.has_id(id.as_str()));
+        if is_over || end == now {
+            break;
         }
-        let calls = scope
-            .optional(NOT_TRACED, Box::pin(Calls::of(scope, &symptoms, &survey.counts.namesakes)))
-            .await
-            .unwrap_or_default();
+    }
 
-        let suspects = calls.consumers.iter().filter(|position| {
-            symptoms[**position].has_lost_operation && !symptoms[**position].shift.is_urgent
+    // A link that was sent still opens after back-filled spans have disproved its incident.
+    if let Some(own) = found.take_if(|incident| incident.has_id(id.as_str())).or(record) {
+        return Ok(Some(own));
+    }
+
+    if let Some(nearest) = &mut found {
+        nearest.aliases.push(std::mem::replace(&mut nearest.id, id.as_str().to_owned()));
+    }
+    Ok(found)
+}
+
+/// What people have said about the incidents of the caller's tenant.
+pub(crate) async fn answers(scope: &Scope) -> Result<Arc<[Answer]>, QueryError> {
+    Ok(recorded(scope, scope.range.end..scope.range.end).await.answers)
+}
+
+/// Several tenants have no common records. Without records, all time is replayed.
+async fn recorded(scope: &Scope, time: Range<UnixNanos>) -> Recorded {
+    let (Some(records), [tenant]) = (&scope.detection.records, scope.caller.tenants()) else {
+        return Recorded::default();
+    };
+    let read = scope.optional("recorded incidents and mutes are not known", records.read(tenant, time));
+    let mut recorded = read.await.unwrap_or_default();
+
+    recorded.identities.extend(recorded.incidents.iter().map(Incident::identity));
+    if scope.caller.is_masked() {
+        return Recorded {
+            identities: recorded.identities,
+            answers: recorded.answers,
+            ..Recorded::default()
+        };
+    }
+    recorded
+}
+
+fn involves(incident: &Incident, service: &str) -> bool {
+    incident.cause.culprits.iter().any(|culprit| culprit.service().name == service)
+        || incident.symptoms().any(|symptom| symptom.key.service.name == service)
+}
+
+impl Search<'_> {
+    /// The records that hold, and the incidents that only a replay has.
+    async fn run(&mut self) -> Result<(Vec<Incident>, Vec<Incident>), QueryError> {
+        let end = self.time.end;
+        let unwatched = Box::pin(self.unwatched()).await;
+        let mut records: Vec<_> =
+            self.recorded.incidents.iter().filter_map(|record| record.as_of(end)).collect();
+
+        let mut replayed = Vec::new();
+        if let Some(unwatched) = unwatched {
+            let (time, incidents) = Box::pin(self.replay(unwatched)).await?;
+            replayed = incidents;
+            adopt_ids(&mut replayed, &self.recorded.identities);
+            self.join(&mut records, &mut replayed, &time);
+        }
+
+        // The watcher learns of an answer only in its next round.
+        accept_normals(&mut records, &self.normals);
+        Ok((records, replayed))
+    }
+
+    /// A record has only its final figures. So those that went on after a past end are taken out, and replayed.
+    async fn replay_cut_records(&self, records: &mut Vec<Incident>) -> Vec<Incident> {
+        let end = self.time.end;
+        // The range of a live view may end a minute before the last round.
+        let longer = self.recorded.incidents.iter().filter(|record| record.until > end + 1);
+        let cut: Vec<_> = longer.filter(|record| records.iter().any(|own| own.id == record.id)).collect();
+        let Some(start) = cut.iter().map(|record| record.since).min() else { return Vec::new() };
+
+        let scope = &self.scope.without_remote();
+        let replay = async {
+            let replay = Replay::plan(scope, Depth::Days, start..end).await?;
+            if replay.origin > start { Ok(Vec::new()) } else { replay.run(scope, &self.normals).await }
+        };
+        let mut replayed = scope.optional(LATER_FIGURES, Box::pin(replay)).await.unwrap_or_default();
+        adopt_ids(&mut replayed, &self.recorded.identities);
+        replayed.retain(|incident| cut.iter().any(|record| record.id == incident.id));
+
+        if replayed.len() < cut.len() {
+            scope.note_omission(LATER_FIGURES, "they cannot be replayed".to_owned());
+        }
+        records.retain(|record| replayed.iter().all(|incident| incident.id != record.id));
+        replayed
+    }
+
+    /// From the first to the last hour that the watcher has not judged with the spans that it has now.
+    async fn unwatched(&mut self) -> Option<Range<Minute>> {
+        let Range { start, end } = self.time;
+        let watched = &mut self.recorded.watched;
+        let Some(known) =
+            watched.minutes().filter(|known| known.start < end && hour_of(start) < known.end + HOUR)
+        else {
+            return Some(start..end);
+        };
+
+        let compared = hour_of(start.min(known.end))..known.end.min(end.next_multiple_of(HOUR));
+        let local = self.scope.without_remote();
+        let totals = Totals::of(&local, aggregate(&local, &compared, HOUR));
+
+        let mut first_hour = hour_of(start);
+        if let Some(totals) = local.optional("spans that came late may not be judged", totals).await {
+            watched.remove_grown(&totals.watched(&compared));
+            if !self.scope.engine.asks_remote(&self.scope.caller, self.scope.range.start) {
+                first_hour = first_hour.max(totals.first().unwrap_or(known.start).min(known.start));
+            }
+        }
+
+        let required_end = if known.end + RECORDS_LAG_MAX >= end { known.end.min(end) } else { end };
+        let hours = (first_hour.min(hour_of(required_end - 1))..required_end).step_by(HOUR as usize);
+        let missing: Vec<_> =
+            hours.filter(|hour| !watched.contains(required_end.min(hour + HOUR) - 1)).collect();
+
+        // An incident of the last such hour may end in the next.
+        Some(start.max(*missing.first()?)..end.min(missing.last()? + 2 * HOUR))
+    }
+
+    /// Returns the time that it has covered, too.
+    async fn replay(&self, wanted: Range<Minute>) -> Result<(Range<Minute>, Vec<Incident>), QueryError> {
+        let scope = self.scope;
+        let is_until_end = wanted.end == self.time.end;
+        let has_records_of_end =
+            self.recorded.watched.contains(self.time.end.saturating_sub(RECORDS_LAG_MAX));
+
+        let mut found =
+            scope.optional(EARLIER_NOT_READ, Box::pin(self.replay_all(&wanted, has_records_of_end))).await;
+        if found.is_none() && !has_records_of_end {
+            let depth = Depth::shortest(wanted.end);
+            let replay = Replay::plan(scope, depth, depth.first_hour(wanted.end)..wanted.end).await?;
+            found = Some((replay.time.clone(), Box::pin(replay.run(scope, &self.normals)).await?));
+        }
+
+        let (time, mut incidents) = found.unwrap_or_default();
+        if is_until_end && !has_records_of_end {
+            let mut backlogs = Backlogs::default();
+            Box::pin(backlogs.advance(scope, &SharedNames::default(), wanted.end, &self.normals)).await;
+            backlogs.drop_effects_of(&incidents);
+            incidents.extend(backlogs.since(wanted.start).cloned());
+        }
+        Ok((time, incidents))
+    }
+
+    async fn replay_all(
+        &self,
+        wanted: &Range<Minute>,
+        has_records_of_end: bool,
+    ) -> Result<(Range<Minute>, Vec<Incident>), QueryError> {
+        // A remote source is not asked for days that the caller has not asked for.
+        let shortly_before =
+            hour_of(minute_of(self.scope.range.start.0).min(wanted.end)).saturating_sub(HOUR);
+        let asks_remote =
+            self.scope.engine.asks_remote(&self.scope.caller, UnixNanos(nanos_of(shortly_before)));
+        let scope = &if asks_remote { self.scope.clone() } else { self.scope.without_remote() };
+        let depth = if asks_remote { Depth::Since(shortly_before) } else { Depth::Days };
+
+        let replay = Replay::plan(scope, depth, wanted.clone()).await?;
+        if replay.time.start > wanted.start {
+            let start = if has_records_of_end { wanted.end } else { replay.time.start };
+            let time = rfc_3339(UnixNanos(nanos_of(start)));
+            let cause =
+                format!("the time before {time} has too many series to replay; ask for an hour of it");
+            scope.note_omission(EARLIER_NOT_READ, cause);
+            if has_records_of_end {
+                return Ok(Default::default());
+            }
+        }
+        Ok((replay.time.clone(), Box::pin(replay.run(scope, &self.normals)).await?))
+    }
+
+    /// Keeps each incident once: as its record if the watcher saw all of it, and otherwise as it was replayed.
+    fn join(&self, records: &mut Vec<Incident>, replayed: &mut Vec<Incident>, time: &Range<Minute>) {
+        let Recorded { watched, sent, .. } = &self.recorded;
+        let is_until_end = time.end == self.time.end;
+
+        records.retain(|record| {
+            let last = record
+                .closed_at
+                .unwrap_or(self.time.end.saturating_sub(RECORDS_LAG_MAX))
+                .max(record.opened_at);
+            let is_outdated =
+                (record.since.max(time.start)..last.min(time.end)).any(|minute| !watched.contains(minute));
+            match replayed.iter().find(|incident| incident.id == record.id) {
+                _ if !is_outdated => true,
+                Some(incident) => incident.ending.is_none() && !is_until_end,
+                // A replay finds only the backlogs at its end.
+                None => sent.contains(&record.id) || record.lead.signal == Signal::Queue || last > time.end,
+            }
         });
-        for &position in suspects.take(DEAD_CONSUMERS_MAX).collect::<Vec<_>>() {
-            let is_dead = Box::pin(consumers::do_messages_pile_up(scope, &symptoms[position]));
-            let is_dead = scope.optional("a dead consumer may not be urgent", is_dead).await;
-            symptoms[position].shift.is_urgent = is_dead == Some(true);
+
+        replayed.retain(|incident| {
+            let is_recorded = self.recorded.incidents.iter().any(|record| record.id == incident.id);
+            let was_watched = watched.contains(incident.since) && watched.contains(incident.opened_at);
+            (is_recorded || !was_watched) && records.iter().all(|record| record.id != incident.id)
+        });
+        for incident in replayed.iter_mut().filter(|incident| incident.ending.is_none() && !is_until_end) {
+            close(incident, Ending::Recovered, time.end);
         }
-        Ok(Self { survey, symptoms, calls })
     }
 }
 
-fn may_be_dead_consumer(symptom: &Symptom, survey: &Survey) -> bool {
-    symptom.has_lost_operation && survey.counts.consumers.contains(&symptom.service.name)
-}
-
-fn is_told(shift: &Shift, range_start: u64, ended_since: u64) -> bool {
-    let is_in_range = shift.time.end > range_start;
-    match (shift.kind, shift.state) {
-        (ChangeKind::MoreTraffic, _) => {
-            is_in_range && shift.time.start + MORE_TRAFFIC_LOOKBACK >= range_start
-        }
-        (_, State::Open) => true,
-        (ChangeKind::LessTraffic, State::Ended) if !shift.is_urgent => is_in_range,
-        _ => is_in_range || shift.time.end >= ended_since,
+/// Gives incidents the ids under which they are known, one to one and the nearest first.
+fn adopt_ids(incidents: &mut [Incident], known: &[Identity]) {
+    let mut pairs = Vec::new();
+    for (position, incident) in incidents.iter().enumerate() {
+        pairs.extend(
+            known.iter().filter_map(|identity| Some((incident.distance(identity)?, position, &identity.id))),
+        );
     }
-}
+    pairs.sort_unstable();
 
-/// Those that are open come first, then the worse kinds, then the larger ones.
-fn sort_worst_first(symptoms: &mut [Symptom]) {
-    symptoms.indirect_sort_by(|left, right| right.shift.excess.total_cmp(&left.shift.excess));
-    symptoms.indirect_sort_by_key(|Symptom { shift, .. }| (Reverse(shift.is_open()), shift.kind));
+    let mut adopted = vec![None; incidents.len()];
+    for (_, position, id) in pairs {
+        if adopted[position].is_none() && !adopted.contains(&Some(id)) {
+            adopted[position] = Some(id);
+        }
+    }
+
+    for (incident, id) in incidents.iter_mut().zip(adopted) {
+        if let Some(id) = id.filter(|id| **id != incident.id) {
+            incident.aliases.push(std::mem::replace(&mut incident.id, id.clone()));
+        }
+    }
 }

@@ -1,17 +1,18 @@
-//! The id of an incident: `20261230-0825-1f3a9c`.
-//! It has the minute of its start in UTC, and a hash of its service and kind.
-//! So an incident can be found again without any record, also if a later look puts its start a little earlier.
+//! Reads the id of an incident: `20261230-0825-1f3a9c`. It has the minute of its start and a hash of a service.
+//! So a link finds its incident without any record, also one of release 0.5.
 
 use std::ops::Range;
+use std::time::Duration;
 
-use vivace_api::changes::{Change, ChangeKind, START_SLACK_MS};
+use vivace_api::changes::START_SLACK_MS;
+use vivace_incidents::{Incident, service_hash};
 use vivace_model::UnixNanos;
 use vivace_model::time_units::MILLISECOND;
-use xxhash_rust::xxh3::xxh3_64;
 
-use super::AROUND_START;
-use crate::namesakes::ServiceKey;
+use super::counting::minute_of;
 
+/// The time before its start that is shown of an incident.
+const AROUND_START: Duration = Duration::from_mins(30);
 const MINUTE_FORMAT: &str = "%Y%m%d-%H%M";
 const HASHES_LENGTH: usize = 6;
 
@@ -50,42 +51,19 @@ impl IncidentId {
 
     /// The incident with this id, or else that of its service which began nearest to it. Its source may have moved to
     /// another service, which then affects the first.
-    pub(super) fn select(&self, incidents: Vec<Change>) -> Option<Change> {
-        let start_ms = self.start.0 / MILLISECOND;
-        let is_candidate = |change: &Change| {
-            let mut services = change.affected.iter().chain([&change.service]);
-            let time = change.since_ms.saturating_sub(START_SLACK_MS)..change.until_ms.unwrap_or(u64::MAX);
-            time.contains(&start_ms) && services.any(|service| hash_of_service(service) == self.service_hash)
-        };
-        let distance = |change: &Change| (!self.is_alike(change), change.since_ms.abs_diff(start_ms));
-        incidents.into_iter().filter(is_candidate).min_by_key(distance)
+    pub(super) fn select(&self, incidents: Vec<Incident>) -> Option<Incident> {
+        let start = minute_of(self.start.0);
+        let slack = minute_of(START_SLACK_MS * MILLISECOND);
+
+        let candidates = incidents.into_iter().filter(|incident| {
+            let own = incident.service().map_or("", |service| service.name.as_str());
+            let mut services =
+                incident.symptoms().map(|symptom| symptom.key.service.name.as_str()).chain([own]);
+            let is_near = (incident.since.saturating_sub(slack)..=incident.until).contains(&start)
+                && !incident.is_harmless()
+                && services.any(|name| service_hash(name) == self.service_hash);
+            is_near || incident.has_id(&self.text)
+        });
+        candidates.min_by_key(|incident| (!incident.has_id(&self.text), incident.since.abs_diff(start)))
     }
-
-    /// Whether an incident has its service, kind and operation.
-    pub(super) fn is_alike(&self, change: &Change) -> bool {
-        let hashes = &self.text[self.text.len() - HASHES_LENGTH..];
-        change.id.as_ref().is_some_and(|id| id.ends_with(hashes))
-    }
-}
-
-/// The id of an incident that is seen for the first time.
-pub(super) fn incident_id(
-    start: u64,
-    service: &ServiceKey,
-    kind: ChangeKind,
-    operation: Option<&str>,
-) -> String {
-    let time = jiff::Timestamp::from_nanosecond(start.into()).expect("64 bits end in the year 2554");
-    format!("{}-{}", time.strftime(MINUTE_FORMAT), hashes(service, kind, operation))
-}
-
-/// The last part of an id.
-pub(super) fn hashes(service: &ServiceKey, kind: ChangeKind, operation: Option<&str>) -> String {
-    let namespace = service.namespace_text().unwrap_or_default();
-    let rest = xxh3_64(format!("{namespace}{kind:?} {}", operation.unwrap_or_default()).as_bytes()) & 0xff;
-    format!("{}{rest:02x}", hash_of_service(&service.name.text))
-}
-
-fn hash_of_service(service: &str) -> String {
-    format!("{:04x}", xxh3_64(service.as_bytes()) & 0xffff)
 }

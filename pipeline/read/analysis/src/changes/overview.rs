@@ -1,54 +1,108 @@
 //! The rows of services, with the numbers and curves of the range itself.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use vivace_api::changes::{Change, ChangeKind, Overview, Service, Version};
-use vivace_model::time_units::{DAY, MINUTE};
+use vivace_api::changes::{Change, ChangeKind, Overview, Service, Trend, Version};
+use vivace_incidents::Incident;
+use vivace_model::time_units::{DAY, SECOND};
 use vivace_model::{IndirectSort, UnixNanos};
-use vivace_query::{Groups, QueryError};
+use vivace_query::{Groups, QueryError, compute};
 use vivace_traceql::ast::{Attribute, Field, Pipeline};
 
-use super::report::Report;
+use super::counting::nanos_of;
+use super::findings::incidents_in;
+use super::question::kind_of;
+use super::report;
 use super::series::{self, Frame, Series};
-use super::shifts::BASELINE_STEPS_MIN;
 use super::steps::Steps;
+use super::versions::Versions;
+use super::wording::is_of_calls;
 use crate::Scope;
+use crate::environments::environment_of;
 use crate::name::{Name, UniqueNames};
 use crate::roles::{is_request, latency_flags};
+use crate::scope::ENVIRONMENT_KEYS;
 use crate::services::service_of;
 use crate::timeline::{Axis, millis};
 
+/// The most rows in one response.
 const SERVICES_MAX: usize = 2000;
 
 /// The requests of each service in the steps of the range.
-pub(super) struct Shown {
-    pub(super) axis: Axis,
+struct Shown {
+    axis: Axis,
     requests: BTreeMap<Name, Series>,
+    /// The environments in which each has requests.
+    environments: BTreeMap<Name, BTreeSet<Option<String>>>,
+}
+
+/// What is known of the services with one name, besides their requests.
+#[derive(Default)]
+struct Row {
+    last_seen: u64,
+    trends: Vec<Trend>,
+    versions: Vec<Version>,
+}
+
+/// The changes and the rows of all services, or of one.
+pub(super) async fn overview(scope: Scope, service: Option<&str>) -> Result<Overview, QueryError> {
+    let (shown, versions, mut incidents) = tokio::try_join!(
+        Box::pin(Shown::of(&scope, service)),
+        Box::pin(Versions::of(&scope, service)),
+        Box::pin(incidents_in(&scope, service, DAY))
+    )?;
+
+    // More traffic is news only in the range in which it began.
+    incidents
+        .retain(|incident| !incident.is_harmless() || nanos_of(incident.opened_at) >= scope.range.start.0);
+    report::sort(&mut incidents);
+    let deploys = report::deploys(&scope, &versions, &incidents);
+    let changes = report::changes(&scope, shown.axis, &incidents, deploys).await?;
+
+    let only = service.map(str::to_owned);
+    compute(move || {
+        let mut rows = shown.rows(&scope, &versions);
+        shown.add_trends(&incidents, &mut rows);
+        rows.retain(|name, _| only.as_ref().is_none_or(|only| *only == name.text));
+
+        Ok(Overview {
+            timeline: shown.axis.timeline(),
+            services: shown.services(&scope, &versions, rows, &changes),
+            changes,
+            compared_since_ms: versions.compared_since.map(millis),
+            message: None,
+        })
+    })
+    .await
 }
 
 impl Shown {
-    pub(super) async fn of(scope: &Scope, only: Option<&str>) -> Result<Self, QueryError> {
+    async fn of(scope: &Scope, only: Option<&str>) -> Result<Self, QueryError> {
         // One step before the range tells that its first one is not the first with data.
         let axis = Axis::new(&scope.range, 0);
         let axis = axis.looking_back(axis.step);
         let service = Attribute::service();
         let requests =
             Pipeline::filter(only.map(|name| service.equals(name)).into_iter().chain([is_request()]));
-        let by: Vec<_> = [service].into_iter().chain(latency_flags()).collect();
+        let environment = ENVIRONMENT_KEYS.map(Attribute::resource);
+        let by: Vec<_> = [service].into_iter().chain(environment.clone()).chain(latency_flags()).collect();
 
         let count = async |scope: Option<Scope>, measures| {
-            let Some(scope) = scope else { return Ok(BTreeMap::new()) };
+            let mut shown = Self { axis, requests: BTreeMap::new(), environments: BTreeMap::new() };
+            let Some(scope) = scope else { return Ok(shown) };
             let mut aggregate = scope.aggregate();
             aggregate.grid = Some(axis.grid());
             let by_service = aggregate.group(requests.clone(), &by, measures);
 
+            let environment = environment.clone();
             let read = move |groups: &Groups| {
-                let mut all = BTreeMap::<Name, Series>::new();
                 for group in groups.of(by_service) {
-                    all.entry(service_of(group)).or_default().add_requests(group);
+                    let name = service_of(group);
+                    shown.requests.entry(name.clone()).or_default().add_requests(group);
+                    shown.environments.entry(name).or_default().insert(environment_of(group, &environment));
                 }
-                all
+                shown
             };
             scope.read(aggregate, read).await
         };
@@ -57,127 +111,125 @@ impl Shown {
         let before_range = axis.time(axis.earlier)..scope.range.start.0;
         let before_range = (!before_range.is_empty())
             .then(|| scope.during(UnixNanos(before_range.start)..scope.range.start));
-        let (mut requests, earlier) = tokio::try_join!(
+        let (mut shown, earlier) = tokio::try_join!(
             count(Some(scope.clone()), series::quantiles()),
             count(before_range, series::means())
         )?;
 
-        Series::join(&mut requests, earlier);
-        Ok(Self { axis, requests })
+        Series::join(&mut shown.requests, earlier.requests);
+        Ok(shown)
     }
 
-    pub(super) fn overview(&self, report: &Report<'_>) -> Overview {
-        let changes = report.changes();
-        let history = &report.findings.survey.frame;
-        let has_baseline =
-            history.active.len() > BASELINE_STEPS_MIN && history.steps.nanos(&history.active) > MINUTE;
+    /// The services with spans in the range, or in the day before its end.
+    fn rows(&self, scope: &Scope, versions: &Versions) -> BTreeMap<Name, Row> {
+        let since = scope.range.start.0.min(scope.range.end.0.saturating_sub(DAY));
 
-        Overview {
-            timeline: self.axis.timeline(),
-            services: self.services(report, &changes),
-            changes,
-            compared_since_ms: has_baseline.then(|| millis(history.steps.time(history.active.start + 1))),
-            message: None,
+        let mut rows = BTreeMap::<Name, Row>::new();
+        for (service, presence) in versions.services.iter().filter(|(_, presence)| presence.last_seen > since)
+        {
+            let row = rows.entry(service.name.clone()).or_default();
+            row.last_seen = row.last_seen.max(presence.last_seen);
+
+            for release in presence.releases.iter().filter(|release| release.last_seen > scope.range.start.0)
+            {
+                row.versions.push(Version {
+                    name: release.name.clone(),
+                    namespace: service.namespace_text(),
+                    since_ms: release.arrival.map(millis),
+                    last_seen_ms: millis(release.last_seen),
+                });
+            }
+            row.versions.indirect_sort_by_key(|version| version.since_ms);
         }
+
+        for (name, requests) in &self.requests {
+            let last_seen = self.axis.time(requests.active().end);
+            rows.entry(name.clone()).or_insert_with(|| Row { last_seen, ..Row::default() });
+        }
+        rows
     }
 
-    /// When each service last had spans, if that was in the range or in the day before its end, or if it has changed.
-    fn last_seen(&self, report: &Report<'_>) -> BTreeMap<Name, u64> {
-        let survey = &report.findings.survey;
-        let steps = &survey.frame.steps;
-        let since = survey.frame.range.start.min(steps.end().saturating_sub(DAY));
+    /// Gives each service its open symptoms: the most telling one of each kind, environment and namespace.
+    fn add_trends(&self, incidents: &[Incident], rows: &mut BTreeMap<Name, Row>) {
+        let mut seen = BTreeSet::new();
+        for incident in
+            incidents.iter().filter(|incident| incident.ending.is_none() && incident.service().is_some())
+        {
+            for symptom in
+                incident.symptoms().filter(|symptom| symptom.ending.is_none() && !is_of_calls(symptom))
+            {
+                if !seen.insert((
+                    &incident.environment,
+                    &symptom.key.service,
+                    kind_of(symptom.signal.family()),
+                )) {
+                    continue;
+                }
 
-        let mut last_seen = BTreeMap::<Name, u64>::new();
-        for (service, spans) in &survey.counts.spans {
-            let time = steps.time(spans.active().end);
-            if time > since || report.findings.symptoms.iter().any(|symptom| symptom.service == *service) {
-                let of_name = last_seen.entry(service.name.clone()).or_default();
-                *of_name = time.max(*of_name);
+                let name = Name::of_text(&symptom.key.service.name);
+                let mut environments = self.environments.get(&name).into_iter().flatten();
+                let is_shared = environments.any(|environment| *environment != incident.environment);
+                let environment = incident.environment.as_deref().filter(|_| is_shared);
+
+                let last_seen = nanos_of(symptom.since);
+                let row = rows.entry(name).or_insert_with(|| Row { last_seen, ..Row::default() });
+                row.trends.push(report::trend_in(incident, symptom, environment));
+                row.trends.indirect_sort_by_key(|trend| trend.kind);
             }
         }
-        for (service, requests) in &self.requests {
-            last_seen.entry(service.clone()).or_insert_with(|| self.axis.time(requests.active().end));
-        }
-        last_seen
     }
 
-    /// The sources of trouble, then the services with other symptoms, then the rest by their requests.
-    fn services(&self, report: &Report<'_>, changes: &[Change]) -> Vec<Service> {
-        let symptoms = &report.findings.symptoms;
-        let mut ranked: Vec<_> = self.last_seen(report).into_iter().collect();
-        ranked.indirect_sort_by_key(|(name, _)| {
-            let as_source = changes.iter().position(|change| change.trouble && change.service == name.text);
-            let as_affected =
-                symptoms.iter().position(|symptom| symptom.shift.is_open() && symptom.service.name == *name);
+    /// The culprits, then the services with other symptoms, then the rest by their requests.
+    fn services(
+        &self,
+        scope: &Scope,
+        versions: &Versions,
+        rows: BTreeMap<Name, Row>,
+        changes: &[Change],
+    ) -> Vec<Service> {
+        let mut ranked = Vec::from_iter(rows);
+        ranked.indirect_sort_by_key(|(name, row)| {
+            let as_culprit = changes.iter().position(|change| change.trouble && change.service == name.text);
+            let worst_kind = row.trends.first().map_or(ChangeKind::Other, |trend| trend.kind);
             let requests = self.requests.get(name).map_or(0, |series| series.total.count);
-            (as_source.unwrap_or(usize::MAX), as_affected.unwrap_or(usize::MAX), Reverse(requests))
+            (as_culprit.unwrap_or(usize::MAX), worst_kind, Reverse(requests))
         });
         if ranked.len() > SERVICES_MAX {
             ranked.truncate(SERVICES_MAX);
-            report.scope.note_truncated();
+            scope.note_truncated();
         }
 
-        // The history knows whether there was data before the range.
-        let history = &report.findings.survey.frame;
-        let mut frame = Frame::new(report.scope, Steps::of(&[self.axis]), self.requests.values());
-        let first_data = history.steps.times(&(history.active.start..history.active.start + 1));
-        if !history.active.is_empty() && first_data.end <= frame.steps.time(frame.active.start) {
-            frame.active.start = frame.steps.step_of(first_data.end.saturating_sub(1));
+        // The versions reach further back, so they know whether there was data before the range.
+        let mut frame = Frame::new(scope, Steps::of(&[self.axis]), self.requests.values());
+        if let Some(since) = versions.compared_since {
+            frame.active.start = frame.active.start.min(frame.steps.step_of(since.saturating_sub(1)));
         }
+
+        // Rates count from the first data. A long step of the range may begin well before that.
+        let first_step = frame.steps.times(&(frame.active.start..frame.active.start + 1));
+        let first_data =
+            if first_step.contains(&versions.data.start) { versions.data.start } else { first_step.start };
+        let nanos_with_data = frame.range.end.saturating_sub(first_data.max(frame.range.start)).max(1);
 
         let mut names = UniqueNames::default();
-        ranked
-            .iter()
-            .map(|(name, last_seen)| self.service(report, &frame, name, *last_seen, &mut names))
-            .collect()
-    }
+        let mut services = Vec::new();
+        for (name, Row { last_seen, trends, versions }) in ranked {
+            let requests = scope.narrow(Pipeline::filter([name.is_in(&Attribute::service()), is_request()]));
+            let mut numbers =
+                self.requests.get(&name).unwrap_or(&Series::default()).numbers(&frame, &requests);
+            numbers.rate = numbers.requests as f64 * SECOND as f64 / nanos_with_data as f64;
 
-    fn service(
-        &self,
-        report: &Report<'_>,
-        frame: &Frame,
-        name: &Name,
-        last_seen: u64,
-        names: &mut UniqueNames,
-    ) -> Service {
-        let survey = &report.findings.survey;
-        let trends = report.trends_of(name);
-        let is_silent =
-            trends.iter().any(|trend| trend.kind == ChangeKind::Silent && trend.namespace.is_none());
-
-        let requests = report.requests_among(name.is_in(&Attribute::service()));
-        let mut numbers = self.requests.get(name).unwrap_or(&Series::default()).numbers(frame, &requests);
-
-        // The history knows better when young data began, unless it lacks the older days of the range.
-        let history_start = survey.frame.steps.time(survey.frame.active.start);
-        if history_start < frame.steps.time(frame.active.start + 1) {
-            numbers.rate = survey.frame.mean_rate(numbers.requests);
+            let is_silent = trends.iter().any(|trend| {
+                trend.kind == ChangeKind::Silent && trend.namespace.is_none() && trend.environment.is_none()
+            });
+            services.push(Service {
+                name: names.give(&name.text, "service"),
+                last_seen_ms: (is_silent || last_seen <= frame.range.start).then_some(millis(last_seen)),
+                numbers,
+                trends,
+                versions,
+            });
         }
-
-        let services = survey.counts.spans.keys().filter(|service| service.name == *name);
-        let releases = services
-            .flat_map(|service| survey.releases(service).into_iter().map(move |release| (service, release)));
-
-        let mut versions = Vec::new();
-        for (service, release) in releases {
-            let start_ms_of = |step: usize| millis(survey.frame.steps.time(step));
-            if release.spans.count(survey.frame.shown()) > 0 {
-                versions.push(Version {
-                    name: release.name.text.clone(),
-                    namespace: service.namespace_text(),
-                    since_ms: release.arrival.map(start_ms_of),
-                    last_seen_ms: start_ms_of(release.spans.active().end),
-                });
-            }
-        }
-        versions.indirect_sort_by_key(|version| version.since_ms);
-
-        Service {
-            name: names.give(&name.text, "service"),
-            last_seen_ms: (is_silent || last_seen <= frame.range.start).then_some(millis(last_seen)),
-            numbers,
-            trends,
-            versions,
-        }
+        services
     }
 }

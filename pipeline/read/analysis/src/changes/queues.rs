@@ -3,223 +3,266 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
-use std::sync::Arc;
 
-use vivace_api::changes::ChangeKind;
-use vivace_model::time_units::{DAY, MINUTE, SECOND};
+use serde::{Deserialize, Serialize};
+use vivace_incidents::{
+    DAY, Ending, HOUR, Incident, Minute, NORM_AFTER, Part, SeriesKey, Service, Signal, Symptom,
+};
+use vivace_model::time_units::{MINUTE, SECOND};
+use vivace_proto::otlp::trace::ResourceSpans;
 use vivace_query::{Coverage, QueryError, Sample, compute};
 use vivace_trace::OutlineFlags;
 use vivace_trace::roles::operation_of;
-use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Kind};
+use vivace_traceql::ast::{Field, FieldExpr, Intrinsic, Kind, Pipeline};
 
-use super::series::Frame;
-use super::shifts::{
-    BASELINE_NANOS_MIN, BASELINE_SPANS_MIN, DURATION_MIN, Shape, Shift, State, URGENT_BACKLOG,
-};
-use super::survey::{Survey, Symptom};
+use super::counting::{Sender, aggregate, minute_of, nanos_of};
+use super::reader::Normals;
+use super::survey::{SharedNames, kept_spans};
 use crate::Scope;
-use crate::name::Name;
-use crate::namesakes::{Namesakes, ServiceKey};
-use crate::plain::spans_of;
+use crate::plain::{attributes_of, spans_of, text};
 use crate::samples::outline;
+use crate::scope::ENVIRONMENT_KEYS;
 
-/// The time at the end of the range whose waits count as the present ones.
-const RECENT: u64 = 2 * MINUTE;
-/// The sizes of the samples of that time, and of the time before it.
-const RECENT_SPANS_MAX: usize = 3000;
-const EARLIER_SPANS_MAX: usize = 10_000;
-/// The time before is a day. If messages have waited for all of that, it reaches beyond where they became the norm.
-const LOOKBACKS: [u64; 2] = [DAY, 6 * DAY];
-/// A daily backlog may begin and end so much earlier or later.
-const DAILY_SLACK: u64 = 60 * MINUTE;
-/// An explanation gets at least so many of the sampled messages.
-const EXPLAINED_MESSAGES_MIN: usize = 60;
-/// So many backlogs that have ended are looked at.
-const FORMER_MAX: usize = 3;
-/// A consumer is behind if most of at least so many recent messages waited so long.
+/// The last minutes whose waits count as the present ones. They are sampled once in that time.
+const RECENT: Minute = 2;
+/// Maximum number of spans of one sample.
+const SPANS_MAX: usize = 5000;
+/// Minimum number of sampled messages whose median means something.
 const MESSAGES_MIN: usize = 5;
-const WAIT_MIN: u64 = SECOND;
-const URGENT_WAIT_MIN: u64 = MINUTE;
-/// They must also have waited so many times longer than this percentile of the usual waits.
+/// A wait is long if it lasts a second, and this many times the 90th percentile of the usual ones.
 const FACTOR_MIN: u64 = 3;
-const USUAL_PERCENTILE: usize = 90;
-const MEDIAN: usize = 50;
+/// A backlog is urgent after this many minutes, if messages wait a minute.
+const URGENT_AFTER: Minute = 10;
+
+/// The consumers that are behind, and those that were in the last days.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Backlogs {
+    sampled_until: Minute,
+    incidents: Vec<Incident>,
+}
 
 /// An operation that consumes messages.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Consumer {
-    service: ServiceKey,
-    operation: Name,
+    sender: Sender,
+    operation: String,
 }
 
 /// The time that one message spent in its queue. Lists of them are in time order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Wait {
-    consumed_at: u64,
+    consumed_at: Minute,
     nanos: u64,
 }
 
-/// The consumers that are behind at the end of the range, and those that have caught up at a time that the scope knows.
-pub(super) async fn backlogs(scope: &Scope, survey: &Survey) -> Result<Vec<Symptom>, QueryError> {
-    let frame = &survey.frame;
-    let end = frame.steps.time(frame.active.end);
-    let mut symptoms = backlogs_at(scope, survey, end).await?;
-    for Symptom { shift, .. } in &mut symptoms {
-        *shift = Shift { time: shift.time.start..frame.steps.end(), ..shift.clone() }.settled();
+type Waits = BTreeMap<Consumer, Vec<Wait>>;
+
+/// Reads samples of waits.
+struct Sampler<'a> {
+    scope: Scope,
+    names: &'a SharedNames,
+}
+
+impl Backlogs {
+    /// Those that were open at a minute, or later.
+    pub(super) fn since(&self, start: Minute) -> impl Iterator<Item = &Incident> {
+        self.incidents
+            .iter()
+            .filter(move |incident| incident.closed_at.is_none_or(|closed_at| closed_at >= start))
     }
 
-    for time in scope.former_backlogs.iter().filter(|time| time.end <= end).take(FORMER_MAX) {
-        for former in former_backlogs(scope, survey, time).await? {
-            let is_same = |known: &Symptom| {
-                known.condition() == former.condition() && known.shift.coincides_with(&former.shift)
-            };
-            if !symptoms.iter().any(is_same) {
-                symptoms.push(former);
-            }
+    /// Opens, extends and closes backlogs by the waits before `end`. If these cannot be read, all stay as they are.
+    pub(super) async fn advance(
+        &mut self,
+        scope: &Scope,
+        names: &SharedNames,
+        end: Minute,
+        normals: &Normals,
+    ) {
+        self.incidents
+            .retain(|incident| incident.closed_at.is_none_or(|closed_at| closed_at + 2 * NORM_AFTER > end));
+        accept_normals(&mut self.incidents, normals);
+        if end < self.sampled_until + RECENT {
+            return;
         }
-    }
-    Ok(symptoms)
-}
 
-/// The consumers that were behind in the middle of a time, and whose waits were short after it.
-async fn former_backlogs(
-    scope: &Scope,
-    survey: &Survey,
-    time: &Range<u64>,
-) -> Result<Vec<Symptom>, QueryError> {
-    let middle = time.start.midpoint(time.end + RECENT).min(time.end);
-    let mut symptoms = backlogs_at(scope, survey, middle).await?;
-    if symptoms.is_empty() {
-        return Ok(symptoms);
+        // What a sample leaves out is no loss of the answer, so its warnings stay apart.
+        let sampler = Sampler { scope: scope.part().without_remote(), names };
+        scope.optional("waits in queues are not compared", Box::pin(self.compare(&sampler, end))).await;
+        self.sampled_until = end;
+        accept_normals(&mut self.incidents, normals);
     }
 
-    let consumers = FieldExpr::any(symptoms.iter().map(Symptom::condition));
-    let after = time.end..time.end + URGENT_BACKLOG;
-    let later =
-        sample_waits(&scope.sampling(Coverage::Rough), survey, Some(consumers), after, RECENT_SPANS_MAX)
-            .await?;
-
-    symptoms.retain(|Symptom { service, operation, shift, .. }| {
-        later.iter().any(|(consumer, waits)| {
-            let is_own = consumer.service == *service && Some(&consumer.operation) == operation.as_ref();
-            is_own && percentile(waits, MEDIAN) < WAIT_MIN.max(shift.after as u64 / FACTOR_MIN)
-        })
-    });
-    for Symptom { shift, .. } in &mut symptoms {
-        shift.state = State::Ended;
-        shift.time.end = time.end;
-        shift.is_urgent = is_urgent(time.end.saturating_sub(shift.time.start), shift.after as u64);
-    }
-    Ok(symptoms)
-}
-
-/// The consumers that were behind at a time.
-async fn backlogs_at(scope: &Scope, survey: &Survey, end: u64) -> Result<Vec<Symptom>, QueryError> {
-    let frame = &survey.frame;
-    let services = &survey.counts.consumers;
-    let start = frame.steps.time(frame.active.start);
-    let recent_start = end.min(frame.settled).saturating_sub(RECENT);
-    if services.is_empty() || recent_start <= start {
-        return Ok(Vec::new());
+    /// Drops the open backlogs of consumers that are slow or fail, unless a backlog was urgent before that incident.
+    pub(super) fn drop_effects_of(&mut self, others: &[Incident]) {
+        self.incidents.retain(|backlog| {
+            backlog.ending.is_some() || !others.iter().any(|other| explains(other, backlog))
+        });
     }
 
-    let only_service = services.first().filter(|_| services.len() == 1);
-    let of_service = only_service.map(|service| service.is_in(&Attribute::service()));
-    let mut recent = sample_waits(
-        &scope.sampling(Coverage::Rough),
-        survey,
-        of_service,
-        recent_start..end,
-        RECENT_SPANS_MAX,
-    )
-    .await?;
-    recent.retain(|_, waits| waits.len() >= MESSAGES_MIN && percentile(waits, MEDIAN) >= WAIT_MIN);
-    if recent.is_empty() {
-        return Ok(Vec::new());
-    }
-
-    let mut symptoms = Vec::new();
-    for lookback in LOOKBACKS {
-        let operations = recent.keys().map(|consumer| consumer.operation.is_in(&Intrinsic::Operation.into()));
-        let of_operations = FieldExpr::any(operations);
-        let earlier_start = start.max(end.saturating_sub(lookback));
-        let earlier =
-            sample_waits(scope, survey, Some(of_operations), earlier_start..recent_start, EARLIER_SPANS_MAX)
-                .await?;
-
-        for (consumer, earlier_waits) in earlier {
-            if let Some(shift) =
-                recent.get(&consumer).and_then(|waits| growth(&earlier_waits, waits, end, frame))
-            {
-                recent.remove(&consumer);
-                let backlog = Symptom::new(consumer.service, Some(consumer.operation), shift);
-                if !Box::pin(is_daily(scope, survey, &backlog)).await? {
-                    symptoms.push(backlog);
+    async fn compare(&mut self, sampler: &Sampler<'_>, end: Minute) -> Result<(), QueryError> {
+        let mut recent = sampler.recent(end - RECENT..end).await?;
+        for incident in &mut self.incidents {
+            let own = |consumer: &Consumer, _: &mut Vec<Wait>| consumer.has(incident);
+            match incident.ending {
+                Some(Ending::Recovered) => {}
+                // Only waits that are long against the accepted ones are news.
+                Some(Ending::Norm) => recent.retain(|consumer, waits| {
+                    !own(consumer, waits)
+                        || percentile(waits, 50) / FACTOR_MIN > incident.lead.observed as u64
+                }),
+                None => {
+                    let waits = recent.extract_if(.., own).next().map(|(_, waits)| waits);
+                    follow(incident, waits.as_deref(), end);
                 }
             }
         }
-        if recent.is_empty() || earlier_start == start {
-            break;
+
+        recent.retain(|_, waits| waits.len() >= MESSAGES_MIN && percentile(waits, 50) >= SECOND);
+        for lookback in [DAY, NORM_AFTER + DAY] {
+            if recent.is_empty() {
+                break;
+            }
+            let operations =
+                recent.keys().map(|consumer| Intrinsic::Operation.equals(consumer.operation.as_str()));
+            let operations = FieldExpr::any(operations);
+            let earlier = end.saturating_sub(lookback)..end - RECENT;
+
+            for (consumer, earlier) in sampler.waits(Some(operations), earlier, Coverage::Even).await? {
+                let Some(waits) = recent.get(&consumer) else { continue };
+                let Some(mut symptom) = growth(&consumer, &earlier, waits, end) else { continue };
+
+                let former = self.incidents.iter().filter(|incident| consumer.has(incident));
+                symptom.since = former.map(|incident| incident.until).fold(symptom.since, Minute::max);
+                if !Box::pin(sampler.is_daily(&consumer, &symptom)).await? {
+                    let mut incident = Incident::of_symptom(consumer.sender.environment.clone(), symptom);
+                    follow(&mut incident, Some(waits), end);
+                    self.incidents.push(incident);
+                }
+                recent.remove(&consumer);
+            }
         }
+        Ok(())
     }
-    Ok(symptoms)
 }
 
-/// Whether the days before had a like backlog at this time, as after a nightly batch.
-async fn is_daily(scope: &Scope, survey: &Survey, backlog: &Symptom) -> Result<bool, QueryError> {
-    let Shift { time, after, .. } = &backlog.shift;
-    if time.start + DAY / 2 < time.end {
-        return Ok(false);
+fn explains(incident: &Incident, backlog: &Incident) -> bool {
+    let has_consumer = incident.symptoms().any(|symptom| {
+        matches!(symptom.signal, Signal::Errors | Signal::Slower | Signal::Tail)
+            && symptom.key.service == backlog.lead.key.service
+    });
+    let is_as_urgent = incident.urgent_at.unwrap_or(Minute::MAX) <= backlog.urgent_at.unwrap_or(Minute::MAX);
+    incident.ending.is_none() && incident.environment == backlog.environment && has_consumer && is_as_urgent
+}
+
+/// Closes those of some open incidents that somebody has declared normal.
+pub(super) fn accept_normals(incidents: &mut [Incident], normals: &Normals) {
+    for incident in incidents.iter_mut().filter(|incident| incident.ending.is_none()) {
+        if let Some(normal) = normals.values().flatten().find(|normal| incident.has_id(&normal.id)) {
+            close(incident, Ending::Norm, normal.at);
+        }
+    }
+}
+
+/// Closes an incident that no checkpoint has.
+pub(super) fn close(incident: &mut Incident, ending: Ending, at: Minute) {
+    incident.ending = Some(ending);
+    incident.closed_at = Some(at);
+    for symptom in incident.others.iter_mut().chain([&mut incident.lead]) {
+        symptom.ending.get_or_insert(ending);
+    }
+}
+
+/// Updates an open backlog. A sample may lack its consumer, so only an hour without any message ends it.
+fn follow(incident: &mut Incident, waits: Option<&[Wait]>, end: Minute) {
+    let Some(median) =
+        waits.map(|waits| percentile(waits, 50)).filter(|wait| *wait >= incident.lead.slow_nanos)
+    else {
+        if waits.is_some() || end >= incident.until + HOUR {
+            close(incident, Ending::Recovered, end);
+        }
+        return;
+    };
+
+    incident.until = end;
+    incident.lead.until = end;
+    incident.lead.observed = incident.lead.observed.max(median as f64);
+    if median >= MINUTE && end >= incident.since + URGENT_AFTER {
+        incident.lead.urgent_at = Some(*incident.urgent_at.get_or_insert(end));
+    }
+    if end >= incident.since + NORM_AFTER {
+        close(incident, Ending::Norm, end);
+    }
+}
+
+impl Consumer {
+    fn key(&self) -> SeriesKey {
+        SeriesKey { service: self.sender.service.clone(), part: Part::Operation(self.operation.clone()) }
     }
 
-    for offset in [DAY, 2 * DAY] {
-        let then = time.start.saturating_sub(offset)..time.end.saturating_sub(offset);
-        let around = then.start.saturating_sub(DAILY_SLACK)..then.end + DAILY_SLACK;
-        let sample = sample_waits(scope, survey, Some(backlog.condition()), around, RECENT_SPANS_MAX).await?;
-        let waits = || sample.values().flatten();
+    fn has(&self, incident: &Incident) -> bool {
+        self.sender.environment == incident.environment && self.key() == incident.lead.key
+    }
+}
 
-        let as_long = waits()
-            .filter(|wait| 2.0 * wait.nanos as f64 >= *after && wait.consumed_at + DAILY_SLACK >= then.end);
-        let began_alike =
-            waits().any(|wait| wait.nanos >= WAIT_MIN && wait.consumed_at <= then.start + DAILY_SLACK);
-        if as_long.count() < MESSAGES_MIN || !began_alike {
+impl Sampler<'_> {
+    /// The waits of all consumers. Counts tell first whether there are any.
+    async fn recent(&self, time: Range<Minute>) -> Result<Waits, QueryError> {
+        let mut aggregate = aggregate(&self.scope, &time, 1);
+        let consumers = aggregate.count(Pipeline::filter([Intrinsic::Kind.equals(Kind::Consumer)]), &[]);
+        if self.scope.read(aggregate, move |groups| groups.total(consumers).count).await? == 0 {
+            return Ok(Waits::new());
+        }
+        self.waits(kept_spans(&self.scope), time, Coverage::Rough).await
+    }
+
+    /// Whether the two days before had a like backlog within an hour of this time, as after a nightly batch.
+    async fn is_daily(&self, consumer: &Consumer, backlog: &Symptom) -> Result<bool, QueryError> {
+        if backlog.since + DAY / 2 < backlog.until {
             return Ok(false);
         }
+
+        for offset in [DAY, 2 * DAY] {
+            let then = backlog.until.saturating_sub(offset);
+            let around = then.saturating_sub(HOUR)..then + HOUR;
+            let sample = self.waits(Some(consumer.sender.condition()), around, Coverage::Even).await?;
+
+            let waits = sample.get(consumer).into_iter().flatten();
+            if waits.filter(|wait| 2.0 * wait.nanos as f64 >= backlog.observed).count() < MESSAGES_MIN {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
-    Ok(true)
+
+    /// A sample of the waits before the consumers that meet a condition.
+    async fn waits(
+        &self,
+        condition: Option<FieldExpr>,
+        time: Range<Minute>,
+        coverage: Coverage,
+    ) -> Result<Waits, QueryError> {
+        let scope = self.scope.sampling(coverage);
+        let consumers = FieldExpr::all(condition.into_iter().chain([Intrinsic::Kind.equals(Kind::Consumer)]));
+        let sample = scope.sample(consumers, nanos_of(time.start)..nanos_of(time.end), SPANS_MAX).await?;
+        let sample = scope.note(scope.engine.follow_links(&scope.caller, sample).await?);
+
+        let names = self.names.clone();
+        compute(move || Ok(waits_by_consumer(sample, &names))).await
+    }
 }
 
-const fn is_urgent(lasted: u64, median_wait: u64) -> bool {
-    lasted >= URGENT_BACKLOG && median_wait >= URGENT_WAIT_MIN
-}
-
-/// A sample of the waits before the consumers that meet a condition.
-async fn sample_waits(
-    scope: &Scope,
-    survey: &Survey,
-    condition: Option<FieldExpr>,
-    time: Range<u64>,
-    spans_max: usize,
-) -> Result<BTreeMap<Consumer, Vec<Wait>>, QueryError> {
-    let consumers = FieldExpr::all(condition.into_iter().chain([Intrinsic::Kind.equals(Kind::Consumer)]));
-    let sample = scope.sample(consumers, time, spans_max).await?;
-    let sample = scope.note(scope.engine.follow_links(&scope.caller, sample).await?);
-    let namesakes = Arc::clone(&survey.counts.namesakes);
-    compute(move || Ok(waits_by_consumer(sample, &namesakes))).await
-}
-
-fn waits_by_consumer(mut sample: Sample, namesakes: &Namesakes) -> BTreeMap<Consumer, Vec<Wait>> {
+fn waits_by_consumer(mut sample: Sample, names: &SharedNames) -> Waits {
     for trace in &mut sample.traces {
         trace.matched.sort_unstable();
     }
 
-    let mut waits = BTreeMap::<Consumer, Vec<Wait>>::new();
+    let mut waits = Waits::new();
     for trace in &sample.traces {
         let outline = outline(&sample, trace);
         let mut spans = HashMap::new();
         for resource in &trace.spans.resource_spans {
-            let service = namesakes.text_of(resource);
-            spans.extend(spans_of(resource).map(|span| (&*span.span_id, (service, span))));
+            spans.extend(spans_of(resource).map(|span| (&*span.span_id, (resource, span))));
         }
 
         for row in outline.tree.spans() {
@@ -227,13 +270,12 @@ fn waits_by_consumer(mut sample: Sample, namesakes: &Namesakes) -> BTreeMap<Cons
             let consumer_id = !row.id;
             if row.data.has(OutlineFlags::WAIT)
                 && trace.matched.binary_search(&consumer_id).is_ok()
-                && let Some((service, span)) = spans.get(&consumer_id.to_be_bytes()[..])
+                && let Some((resource, span)) = spans.get(&consumer_id.to_be_bytes()[..])
             {
-                let consumer = Consumer {
-                    service: namesakes.with_text(service),
-                    operation: Name::of_text(&operation_of(span)),
-                };
-                waits.entry(consumer).or_default().push(Wait { consumed_at: row.end, nanos: row.duration() });
+                let consumer =
+                    Consumer { sender: sender_of(resource, names), operation: operation_of(span).into() };
+                let wait = Wait { consumed_at: minute_of(row.end), nanos: row.duration() };
+                waits.entry(consumer).or_default().push(wait);
             }
         }
     }
@@ -244,6 +286,14 @@ fn waits_by_consumer(mut sample: Sample, namesakes: &Namesakes) -> BTreeMap<Cons
     waits
 }
 
+fn sender_of(resource: &ResourceSpans, names: &SharedNames) -> Sender {
+    let value = |key: &str| text(attributes_of(resource), key).map(str::to_owned);
+    let environment = ENVIRONMENT_KEYS.into_iter().filter_map(value).find(|name| !name.is_empty());
+    let service =
+        Service { name: value("service.name").unwrap_or_default(), namespace: value("service.namespace") };
+    Sender { service: names.shorten(&environment, service), environment }
+}
+
 /// In nanoseconds; 0 without waits.
 fn percentile(waits: &[Wait], percent: usize) -> u64 {
     let mut nanos: Vec<_> = waits.iter().map(|wait| wait.nanos).collect();
@@ -252,40 +302,32 @@ fn percentile(waits: &[Wait], percent: usize) -> u64 {
 }
 
 /// Compares the recent waits with the first quarter of the earlier ones.
-fn growth(earlier: &[Wait], recent: &[Wait], end: u64, frame: &Frame) -> Option<Shift> {
-    let usual_count = (earlier.len() / 4).max(BASELINE_SPANS_MIN as usize);
-    let usual = earlier.get(..usual_count)?;
-    let long_wait = percentile(usual, USUAL_PERCENTILE).saturating_mul(FACTOR_MIN);
-    let recent_median = percentile(recent, MEDIAN);
-
-    let all = [earlier, recent].concat();
-    let since = start_of_long_waits(&all[usual_count..], long_wait)?;
-    let lasted = recent.last()?.consumed_at.saturating_sub(since);
-    if recent_median <= long_wait || lasted < DURATION_MIN {
+fn growth(consumer: &Consumer, earlier: &[Wait], recent: &[Wait], end: Minute) -> Option<Symptom> {
+    let (usual, later) = earlier.split_at_checked((earlier.len() / 4).max(4 * MESSAGES_MIN))?;
+    let long_wait = percentile(usual, 90).saturating_mul(FACTOR_MIN);
+    let median = percentile(recent, 50);
+    if median <= long_wait {
         return None;
     }
 
-    let last_usual = all.iter().rfind(|wait| wait.consumed_at < since)?.consumed_at;
-    let step_of = |wait: &Wait| frame.steps.step_of(wait.consumed_at);
-    let steps = all.chunk_by(|left, right| step_of(left) == step_of(right));
-
-    // Waits grow, so only the last ones explain the figure.
-    let last_ones =
-        all[all.len().saturating_sub(EXPLAINED_MESSAGES_MIN)].consumed_at.min(recent[0].consumed_at);
-    let window = last_ones.max(since)..end;
-    let baseline = last_usual.saturating_sub(BASELINE_NANOS_MIN)..last_usual;
-    Some(Shift {
-        before: percentile(usual, MEDIAN) as f64,
-        after: recent_median as f64,
-        excess: recent_median as f64,
-        is_urgent: is_urgent(lasted, recent_median),
-        shape: Shape::Waits(steps.map(|step| (step[0].consumed_at, percentile(step, MEDIAN))).collect()),
-        ..Shift::during(ChangeKind::Queue, since..end, window, baseline)
+    Some(Symptom {
+        key: consumer.key(),
+        signal: Signal::Queue,
+        since: start_of_long_waits(&[later, recent].concat(), long_wait)?,
+        until: end,
+        opened_at: end,
+        urgent_at: None,
+        ending: None,
+        expected: percentile(usual, 50) as f64,
+        observed: median as f64,
+        harmed: 0.0,
+        harm: 0.0,
+        slow_nanos: long_wait.max(SECOND),
     })
 }
 
-/// The time from which on the waits above `long_wait` outnumber the others most; of several such times, the latest.
-fn start_of_long_waits(waits: &[Wait], long_wait: u64) -> Option<u64> {
+/// The minute from which on the waits above `long_wait` outnumber the others most; of several such, the latest.
+fn start_of_long_waits(waits: &[Wait], long_wait: u64) -> Option<Minute> {
     let mut lead = 0;
     let mut best = None;
     for wait in waits.iter().rev() {

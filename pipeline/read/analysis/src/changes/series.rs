@@ -8,18 +8,17 @@ use std::sync::Arc;
 
 use vivace_api::changes::{Curves, Numbers};
 use vivace_model::UnixNanos;
-use vivace_model::time_units::{DAY, HOUR, MINUTE, SECOND, WEEK};
+use vivace_model::time_units::{DAY, HOUR, MINUTE, SECOND};
 use vivace_query::{Group, Measures, Stats};
 use vivace_traceql::ast::{Intrinsic, Pipeline};
 
-use super::refusals::Refusals;
 use super::steps::Steps;
 use crate::roles::is_timed;
 use crate::timeline::Axis;
 use crate::{Latency, Scope};
 
 /// SDKs and collectors send in batches, so the spans of this last time are still arriving.
-const EXPORT_DELAY: u64 = 15 * SECOND;
+pub(super) const EXPORT_DELAY: u64 = 15 * SECOND;
 /// A step is complete if spans are still arriving for at most one part in so many of it.
 const UNSETTLED_ONE_IN: u64 = 20;
 /// A step that the end of the range cuts has a rate if at least one part in so many of it is left.
@@ -28,8 +27,6 @@ const CUT_STEP_ONE_IN: u64 = 4;
 
 /// A span is sent when it ends. The longest spans of so many last steps tell how much later than its start that is.
 const ARRIVAL_STEPS: usize = 60;
-/// A job that ran once was absent for longer than it ran. What has run for this long is no such job.
-const STEADY_NANOS: u64 = 6 * HOUR;
 
 /// Shares and quantiles of an estimate need so many sampled spans of the usual weight.
 const SAMPLED_SPANS_MIN: f64 = 10.0;
@@ -53,7 +50,6 @@ pub(crate) struct Series {
     pub(crate) steps: BTreeMap<usize, Stats>,
     /// The spans of the range itself, which may start within a step.
     pub(crate) total: Stats,
-    pub(crate) refusals: Refusals,
     /// The spans that a stored one stands for, on average, if the counts are extrapolated.
     pub(crate) weight: Option<f64>,
     /// The usual weight of a trace, if the counts are estimates from a sample.
@@ -74,11 +70,9 @@ pub(crate) struct Frame {
     pub(crate) arrived: u64,
     /// The range that was asked for.
     pub(crate) range: Range<u64>,
-    /// The number of series.
-    pub(crate) series: usize,
 }
 
-/// What finding shifts needs.
+/// What rates and means need.
 pub(crate) fn means() -> Measures {
     let duration = Some(Intrinsic::Duration.into());
     Measures { errors: true, sum: duration.clone(), max: duration, ..Measures::COUNT }
@@ -89,14 +83,11 @@ pub(crate) fn quantiles() -> Measures {
     Measures { sum: Some(Intrinsic::Duration.into()), ..Measures::latency() }
 }
 
-/// The steps of the range, and of the time that it is compared with. With counts, a range that is long enough to show
-/// a daily pattern is compared with the day before.
-pub(crate) fn axis(scope: &Scope, step_min: u64, has_rollups: bool) -> Axis {
+/// The steps of the range, and of the time that it is compared with.
+pub(crate) fn axis(scope: &Scope, step_min: u64) -> Axis {
     let length = scope.nanos();
     let lookback = if length <= SHORT_RANGE_MAX {
         (SHORT_LOOKBACK_FACTOR * length).min(SHORT_LOOKBACK_MAX).max(length)
-    } else if has_rollups && !scope.caller.is_masked() {
-        length.min(WEEK) + DAY
     } else {
         length.min(DAY)
     };
@@ -133,19 +124,14 @@ impl Series {
         }
     }
 
-    /// The same for requests that were grouped by the [`latency_flags`](crate::roles::latency_flags).
-    pub(crate) fn add_requests_from(&mut self, first_step: usize, group: Group<'_>) {
+    /// Adds requests of the range that were grouped by the [`latency_flags`](crate::roles::latency_flags).
+    pub(crate) fn add_requests(&mut self, group: Group<'_>) {
         if !is_timed(group) {
             self.split_off_timed();
         } else if let Some(timed) = &mut self.timed {
-            timed.add_from(first_step, group);
+            timed.add_from(0, group);
         }
-        self.add_from(first_step, group);
-    }
-
-    /// The same for requests of the range.
-    pub(crate) fn add_requests(&mut self, group: Group<'_>) {
-        self.add_requests_from(0, group);
+        self.add_from(0, group);
 
         let total = group.total();
         self.total.add(&total);
@@ -183,22 +169,6 @@ impl Series {
         sum
     }
 
-    /// The numbers of its spans before a step.
-    pub(crate) fn counts_before(&self, end: usize) -> Self {
-        let mut earlier = Self::sum_of([self].into_iter());
-        earlier.steps.retain(|step, _| *step < end);
-        earlier
-    }
-
-    /// Its spans, and the errors among those that are not in a part of them.
-    pub(crate) fn without_errors_of(&self, part: &Self) -> Self {
-        let mut rest = Self { steps: self.steps.clone(), weight: self.weight, ..Self::default() };
-        for (step, stats) in &mut rest.steps {
-            stats.errors = stats.errors.saturating_sub(part.steps.get(step).map_or(0, |part| part.errors));
-        }
-        rest
-    }
-
     /// Adds a series of the same history.
     pub(crate) fn absorb(&mut self, mut other: Self) {
         if self.timed.is_some() || other.timed.is_some() {
@@ -211,7 +181,6 @@ impl Series {
                 Entry::Vacant(new) => drop(new.insert(stats)),
             }
         }
-        self.refusals.join(other.refusals);
     }
 
     /// Adds the steps of other series to those with their keys. They do not count in the totals.
@@ -221,12 +190,11 @@ impl Series {
         }
     }
 
-    /// Sets the weights of extrapolated series from their `stored` spans. These were counted from one of their steps
-    /// on, in steps of any length. One that has none gets the largest.
-    pub(crate) fn weigh<K: Ord>(all: &mut BTreeMap<K, Self>, stored: &BTreeMap<K, Self>, first_step: usize) {
+    /// Sets the weights of extrapolated series from their `stored` spans. One that has none gets the largest.
+    pub(crate) fn weigh<K: Ord>(all: &mut BTreeMap<K, Self>, stored: &BTreeMap<K, Self>) {
         for (key, series) in &mut *all {
             let weight_by = |stored: &Self| {
-                series.count(first_step..usize::MAX) as f64 / stored.count(stored.active()).max(1) as f64
+                series.count(series.active()) as f64 / stored.count(stored.active()).max(1) as f64
             };
             series.weight = stored.get(key).map(weight_by);
         }
@@ -264,12 +232,6 @@ impl Series {
             (Some(first), Some(last)) => *first..last + 1,
             _ => 0..0,
         }
-    }
-
-    /// The steps between each two that have spans.
-    pub(crate) fn pauses(&self) -> impl Iterator<Item = Range<usize>> {
-        let steps = self.steps.keys();
-        steps.clone().zip(steps.skip(1)).map(|(step, next)| step + 1..*next)
     }
 
     /// The number of spans in these steps.
@@ -343,30 +305,16 @@ fn has_quantiles(stats: &Stats) -> bool {
 }
 
 impl Frame {
-    pub(crate) fn new<'a>(
-        scope: &Scope,
-        steps: Steps,
-        all: impl ExactSizeIterator<Item = &'a Series>,
-    ) -> Self {
-        Self::at(scope.now().0, scope.range.start.0..scope.range.end.0, steps, all)
-    }
-
-    /// The same at any time.
-    pub(crate) fn at<'a>(
-        now: u64,
-        range: Range<u64>,
-        steps: Steps,
-        all: impl ExactSizeIterator<Item = &'a Series>,
-    ) -> Self {
-        let series = all.len();
+    pub(crate) fn new<'a>(scope: &Scope, steps: Steps, all: impl Iterator<Item = &'a Series>) -> Self {
         let active = all
             .map(Series::active)
             .filter(|steps| !steps.is_empty())
             .reduce(|left, right| left.start.min(right.start)..left.end.max(right.end))
             .unwrap_or_default();
 
-        let arrived = now.saturating_sub(EXPORT_DELAY);
-        Self { settled: arrived.min(steps.end()), steps: Arc::new(steps), active, arrived, range, series }
+        let range = scope.range.start.0..scope.range.end.0;
+        let arrived = scope.now().0.saturating_sub(EXPORT_DELAY);
+        Self { settled: arrived.min(steps.end()), steps: Arc::new(steps), active, arrived, range }
     }
 
     /// The same for a series whose spans may be long, like streams and builds. The last steps lack those that
@@ -384,12 +332,6 @@ impl Frame {
         self.steps.during(&self.range)
     }
 
-    /// Whether something that had spans in these steps was there to stay.
-    pub(crate) fn was_steady(&self, steps: Range<usize>) -> bool {
-        let absent_nanos = self.steps.nanos(&(self.active.start..steps.start));
-        self.steps.nanos(&steps) >= absent_nanos.min(STEADY_NANOS)
-    }
-
     /// The rate of the spans of the range, since the first data.
     pub(crate) fn mean_rate(&self, spans: u64) -> f64 {
         let start = self.range.start.max(self.steps.time(self.active.start));
@@ -398,7 +340,7 @@ impl Frame {
     }
 
     /// Whether a step ends within the range, and all its spans have arrived.
-    fn is_whole(&self, step: usize) -> bool {
+    pub(crate) fn is_whole(&self, step: usize) -> bool {
         self.steps.time(step).saturating_add(self.steps.length(step)) <= self.settled
     }
 

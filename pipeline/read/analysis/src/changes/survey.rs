@@ -1,447 +1,286 @@
-//! Counts the history of all services, as finely as that is affordable, and lists the shifts of each.
+//! Decides which series the detector gets, and of which time.
+//! Owns: the limits of scans and memory, and which services are told apart by their namespace.
 
-mod gaps;
-mod releases;
-
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::sync::Arc;
 
-use vivace_api::changes::ChangeKind;
-use vivace_model::time_units::{DAY, MINUTE, SECOND};
-use vivace_query::{QueryError, compute};
-use vivace_trace::roles::is_health_check;
-use vivace_traceql::ast::{FieldExpr, Intrinsic};
+use vivace_incidents::{HOUR, HOURS_BEFORE, MINUTES_BEFORE, Minute, Point, Service};
+use vivace_memory::Part;
+use vivace_model::IndirectSort;
+use vivace_query::{Aggregate, QueryError, compute};
+use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Literal, Pipeline};
 
-pub(super) use self::releases::{ROLLOUT, Release};
-use super::counts::{Counts, Wanted, unless_given_up};
-use super::history::History;
-use super::jobs;
-use super::operations::Costs;
-use super::presence::{last_silence, silence};
-use super::renames::{former_services, join_operations};
-use super::series::{Frame, Series};
-use super::shifts::{
-    BASELINE_SPANS_MIN, BASELINE_STEPS_MIN, Shape, Shift, State, URGENT_SILENCE, WINDOW_MAX, is_traffic,
-    shifts, survived_errors,
-};
-use super::steps::Steps;
-use crate::name::Name;
-use crate::namesakes::ServiceKey;
+use super::counting::{Environment, Sender, aggregate, exact_groups, hour_of, is_too_large, nanos_of};
+use super::totals::Totals;
+use crate::Scope;
+use crate::roles::is_request;
 
-/// What an answer says if only some services are compared by operation.
-const NOT_BY_OPERATION: &str = "some services are only compared as a whole";
-/// And if none is.
-const NONE_BY_OPERATION: &str = "no operations are compared";
-const TOO_MANY_TO_SCAN: &str = "they are too many to count in so long a range, so no slowdown is found";
-const TOO_SLOW: &str = "counting them took too long, so no slowdown is found";
+/// Maximum number of spans that are scanned where counts do not suit a mask or a filter.
+const SCANNED_SPANS_MAX: u64 = 10_000_000;
+/// Maximum number of operations of a service that is judged by operation. With more, their names contain ids.
+const OPERATIONS_MAX: usize = 500;
+/// The operations of one tenant may take the memory for histories, divided by this.
+const MEMORY_DIVISOR: usize = 2;
+/// The bytes of a series that has spans in every period.
+const SERIES_BYTES: usize = size_of::<Point>() * (HOURS_BEFORE / HOUR + MINUTES_BEFORE + HOUR) as usize;
+/// Maximum number of minutes for which a service uses two namespaces, or neither, while it moves between them.
+const MOVE_MAX: Minute = 10;
 
-/// Some operations account for the failures of their service if they have this share of them.
-const PARTS_SHARE_MIN: f64 = 0.6;
-/// A service whose operations have lost their requests has an outage if at most this share of all is left.
-const OUTAGE_SHARE_MAX: f64 = 0.25;
-/// A younger namespace that goes was probably meant to.
-const PREVIEW_AGE_MAX: u64 = 3 * DAY;
+/// How much time before the judged one is read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Depth {
+    /// All that the detector can use. It fails where that would take long scans.
+    Days,
+    /// Nothing before this hour. It scans what is not counted.
+    Since(Minute),
+}
 
-/// The series of all services.
+/// The names that services of several namespaces have. All other services are known by their name alone.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct SharedNames(BTreeMap<Environment, BTreeSet<String>>);
+
+/// Which series are read.
+#[derive(Clone, Debug, PartialEq)]
 pub(super) struct Survey {
-    pub(super) frame: Frame,
-    pub(super) counts: Counts,
-    /// The spans of all services together, also if only one is asked about.
-    all_spans: Series,
-    /// The services whose operations are counted; none: those of all are.
-    by_operation: Option<Vec<Name>>,
-    /// By service and operation: the operation whose series it continues, and when that ended.
-    former_operations: BTreeMap<ServiceKey, BTreeMap<Name, (Name, u64)>>,
+    pub(super) depth: Depth,
+    pub(super) shared_names: SharedNames,
+    /// The services that are only judged as a whole; none if all are.
+    pub(super) undivided: Option<BTreeSet<String>>,
+    /// The first hour of links and self times. For a masked caller, they take a scan.
+    pub(super) graph_since: Minute,
+    /// The filter for links. Their counts know no routes, so it is none unless they have its attributes.
+    pub(super) graph_filter: Option<FieldExpr>,
+    /// A masked caller may not ask for self times, so blame goes by the durations of requests and calls.
+    pub(super) has_self_times: bool,
 }
 
-/// A shift of a service, or of one of its operations.
-#[derive(Clone, Debug)]
-pub(super) struct Symptom {
-    pub(super) service: ServiceKey,
-    pub(super) operation: Option<Name>,
-    pub(super) shift: Shift,
-    /// The name that the operation had in the baseline, if it was another.
-    pub(super) former_operation: Option<Name>,
-    /// Whether an operation has lost nearly all its requests, for long. Its service may still have others.
-    pub(super) has_lost_operation: bool,
-}
-
-impl Symptom {
-    pub(super) const fn new(service: ServiceKey, operation: Option<Name>, shift: Shift) -> Self {
-        Self { service, operation, shift, former_operation: None, has_lost_operation: false }
+impl Depth {
+    /// The last hour or two.
+    pub(super) const fn shortest(end: Minute) -> Self {
+        Self::Since(hour_of(end).saturating_sub(HOUR))
     }
 
-    pub(super) fn is_of_health_check(&self) -> bool {
-        self.operation.as_ref().is_some_and(|name| is_health_check(&name.text))
-    }
-
-    /// The condition for the spans of its service and operation.
-    pub(super) fn condition(&self) -> FieldExpr {
-        let mut conditions = vec![self.service.condition()];
-        if let Some(operation) = &self.operation {
-            let names = [operation].into_iter().chain(&self.former_operation);
-            conditions.push(FieldExpr::any(names.map(|name| name.is_in(&Intrinsic::Operation.into()))));
+    /// The first hour that is read to judge a minute.
+    pub(super) fn first_hour(self, judged: Minute) -> Minute {
+        match self {
+            Self::Days => hour_of(judged).saturating_sub(HOURS_BEFORE),
+            Self::Since(hour) => hour,
         }
-        FieldExpr::all(conditions)
+    }
+
+    pub(super) fn aggregate(self, scope: &Scope, time: &Range<Minute>, step: Minute) -> Aggregate {
+        let mut aggregate = aggregate(scope, time, step);
+        aggregate.needs_rollups = self == Self::Days;
+        aggregate
+    }
+
+    /// The hours that are read to judge a time.
+    pub(super) async fn totals(self, scope: &Scope, judged: &Range<Minute>) -> Result<Totals, QueryError> {
+        let time = self.first_hour(judged.start)..judged.end;
+        if self == Self::Days
+            && !may_scan(scope, &time)
+            && !is_counted(scope, &time, kept_spans(scope), Intrinsic::Operation).await?
+        {
+            return Err(QueryError::GivenUp);
+        }
+        Totals::of(scope, self.aggregate(scope, &time, HOUR)).await
     }
 }
 
 impl Survey {
-    /// Counts all services, or only one.
-    pub(super) async fn of(history: &History, only: Option<&str>) -> Result<Self, QueryError> {
-        let scope = &history.scope;
-        let by_operation = async {
-            let costs = if only.is_some() { Costs::default() } else { Costs::of(history).await? };
-            if !costs.all_fit() {
-                return Self::with_some_operations(history, costs).await.map(Some);
-            }
-
-            // Services alone take a fraction of the time, and are better than a timeout.
-            let patience = scope.engine.time_left(&scope.caller) / 2;
-            let counting = Box::pin(Self::of_wanted(history, Wanted::All(only)));
-            tokio::time::timeout(patience, counting).await.ok().transpose()
-        };
-        let cause = match unless_given_up(by_operation).await? {
-            Some(Some(survey)) => return Ok(survey),
-            Some(None) => TOO_SLOW,
-            None => TOO_MANY_TO_SCAN,
+    /// Surveys a time, which starts at an hour.
+    pub(super) async fn of(
+        scope: &Scope,
+        depth: Depth,
+        shared_names: SharedNames,
+        time: &Range<Minute>,
+    ) -> Result<Self, QueryError> {
+        let undivided = match undivided_services(scope, time).await {
+            Err(error) if is_too_large(&error) => None,
+            found => Some(found?),
         };
 
-        scope.note_omission(NONE_BY_OPERATION, cause.to_owned());
-        let survey = Self::of_wanted(history, Wanted::Services(only)).await?;
-        Ok(Self { by_operation: Some(Vec::new()), ..survey })
-    }
-
-    /// Counts all services, and the operations of as many as fit.
-    async fn with_some_operations(history: &History, costs: Costs) -> Result<Self, QueryError> {
-        let scope = &history.scope;
-        let survey = Self::of_wanted(history, Wanted::Services(None)).await?;
-        let (chosen, mut survey) = compute(move || {
-            let symptoms = survey.symptoms();
-            let slower = symptoms.iter().filter(|symptom| symptom.shift.kind == ChangeKind::Slower);
-            let slower = slower.map(|symptom| &symptom.service.name).collect();
-            let changed = symptoms.iter().map(|symptom| &symptom.service.name).collect();
-            Ok((costs.choose(&slower, &changed), Self { by_operation: Some(Vec::new()), ..survey }))
-        })
-        .await?;
-
-        if !chosen.is_empty() {
-            let namesakes = Arc::clone(&survey.counts.namesakes);
-            let counts = Box::pin(Counts::of(history, Wanted::OperationsOf(&chosen, &namesakes)));
-            match scope.optional(NONE_BY_OPERATION, unless_given_up(counts)).await {
-                Some(Some(counts)) => {
-                    survey.counts.operations = counts.operations;
-                    survey = compute(move || Ok(survey.with_renames())).await?;
-                }
-                Some(None) => {
-                    scope.note_omission(NONE_BY_OPERATION, TOO_MANY_TO_SCAN.to_owned());
-                    return Ok(survey);
-                }
-                None => return Ok(survey),
-            }
+        let mut graph_since = 0;
+        if !may_scan(scope, time) && !is_counted(scope, time, None, Intrinsic::Callee).await? {
+            let recent = hour_of(time.end).saturating_sub(MINUTES_BEFORE)..time.end;
+            graph_since = if may_scan(scope, &recent) { recent.start } else { Minute::MAX };
         }
 
-        let services = survey.counts.requests.len();
-        let cause = format!(
-            "the operations of {} of {services} services are too many, so only their own pages show a slowdown",
-            survey.counts.requests.keys().filter(|service| !chosen.contains(&service.name)).count()
-        );
-        scope.note_omission(NOT_BY_OPERATION, cause);
-        Ok(Self { by_operation: Some(chosen), ..survey })
-    }
-
-    pub(super) async fn of_wanted(history: &History, wanted: Wanted<'_>) -> Result<Self, QueryError> {
-        let counts = Box::pin(Counts::of(history, wanted)).await?;
-
-        let scope = history.scope.clone();
-        let steps = Steps::of(&history.tiers);
-        let only = match wanted {
-            Wanted::All(only) | Wanted::Services(only) => only.map(str::to_owned),
-            Wanted::OperationsOf(..) => None,
-        };
-        compute(move || {
-            let mut survey = Self::new(Frame::new(&scope, steps, counts.spans.values()), counts);
-            if let Some(only) = only {
-                survey.counts.spans.retain(|service, _| service.name.text == only);
-            }
-            Ok(survey)
-        })
-        .await
-    }
-
-    pub(super) fn new(frame: Frame, counts: Counts) -> Self {
-        let all_spans = Series::sum_of(counts.spans.values());
-        Self { all_spans, frame, counts, by_operation: None, former_operations: BTreeMap::new() }
-            .with_renames()
-    }
-
-    fn with_renames(mut self) -> Self {
-        for (service, operations) in &mut self.counts.operations {
-            self.former_operations.insert(service.clone(), join_operations(operations, &self.frame));
+        let mut graph_filter = kept_spans(scope);
+        if graph_filter.is_some() && !is_counted(scope, time, kept_spans(scope), Intrinsic::Callee).await? {
+            graph_filter = None;
         }
-        self
-    }
-
-    /// All symptoms of its history.
-    pub(super) fn symptoms(&self) -> Vec<Symptom> {
-        let of_services =
-            self.counts.spans.iter().flat_map(|(service, spans)| self.symptoms_of(service, spans));
-        let mut symptoms: Vec<_> = of_services.collect();
-
-        self.join_gaps(&mut symptoms);
-        end_at_silences(&mut symptoms);
-
-        let renamed = former_services(&self.counts, &self.frame);
-        symptoms.retain(|Symptom { service, shift, .. }| {
-            let is_gone = shift.kind.is_absence() && shift.state != State::Ended && shift.shape != Shape::Gap;
-            !(is_gone && renamed.contains(service))
-        });
-        symptoms
-    }
-
-    fn symptoms_of(&self, service: &ServiceKey, spans: &Series) -> Vec<Symptom> {
-        let no_requests = Series::default();
-        let requests = self.counts.requests.get(service).unwrap_or(&no_requests);
-
-        let mut symptoms = Vec::new();
-        for (operation, series) in self.operations_of(service) {
-            for shift in self.shifts_of_operation(series) {
-                let former_operation = self.former_operations.get(service).and_then(|all| all.get(operation));
-                let former_operation = former_operation
-                    .filter(|(_, renamed_at)| *renamed_at > shift.baseline.start)
-                    .map(|(name, _)| name.clone());
-                symptoms.push(Symptom {
-                    former_operation,
-                    has_lost_operation: shift.kind == ChangeKind::LessTraffic && shift.is_urgent,
-                    ..Symptom::new(service.clone(), Some(operation.clone()), shift)
-                });
-            }
-        }
-        self.add_shifts_of_whole_service(service, requests, &mut symptoms);
-
-        // A fallback hides the outage of a dependency from the requests.
-        for shift in survived_errors(spans, requests, &self.frame) {
-            let shows_it = |known: &Symptom| {
-                let is_harm = matches!(
-                    known.shift.kind,
-                    ChangeKind::Errors | ChangeKind::Refusals | ChangeKind::Slower
-                );
-                is_harm && known.shift.coincides_with(&shift)
-            };
-            if !symptoms.iter().any(shows_it) {
-                symptoms.push(Symptom::new(service.clone(), None, shift));
-            }
-        }
-
-        // A request that still runs has sent no span yet.
-        let present_silence = silence(spans, self.frame.for_series(requests).settled, &self.frame);
-        let losses: Vec<_> =
-            symptoms.iter().filter_map(|symptom| self.as_silence(&symptom.shift, spans)).collect();
-        for silence in present_silence.into_iter().chain(losses).chain(last_silence(spans, &self.frame)) {
-            self.add_silence(service, requests, silence, &mut symptoms);
-        }
-
-        symptoms.retain(|symptom| !self.is_pause_of_jobs(symptom));
-        symptoms
-    }
-
-    /// Whether only jobs are missing, and none of them was due.
-    fn is_pause_of_jobs(&self, Symptom { service, operation, shift, .. }: &Symptom) -> bool {
-        if !matches!(shift.kind, ChangeKind::Silent | ChangeKind::LessTraffic) {
-            return false;
-        }
-
-        let day_before = self.frame.steps.during(&(shift.time.start.saturating_sub(DAY)..shift.time.start));
-        let is_missing = |(name, runs): &(&Name, &Series)| {
-            operation.as_ref().is_none_or(|own| own == *name) && runs.count(day_before.clone()) > 0
-        };
-        let only_pauses = |(_, runs): (&Name, &Series)| {
-            jobs::is_job(runs, shift.time.start, &self.frame)
-                && !jobs::stops(runs, &self.frame).iter().any(|stop| stop.coincides_with(shift))
-        };
-
-        let mut missing = self.operations_of(service).filter(is_missing).peekable();
-        missing.peek().is_some() && missing.all(only_pauses)
-    }
-
-    fn shifts_of_operation(&self, requests: &Series) -> Vec<Shift> {
-        let mut found = shifts(requests, &self.frame);
-        for stop in jobs::stops(requests, &self.frame) {
-            found.retain(|shift| shift.kind != ChangeKind::LessTraffic || !shift.coincides_with(&stop));
-            found.push(stop);
-        }
-        if let Some(failures) = jobs::failures(requests, &self.frame) {
-            found.retain(|shift| shift.kind != ChangeKind::Errors || !shift.is_during(&failures));
-            found.push(failures);
-        }
-        found
-    }
-
-    fn operations_of(&self, service: &ServiceKey) -> impl Iterator<Item = (&Name, &Series)> {
-        self.counts.operations.get(service).into_iter().flatten()
-    }
-
-    /// Adds the shifts that no operation shows. One of traffic or refusals takes the place of those of its operations.
-    fn add_shifts_of_whole_service(
-        &self,
-        service: &ServiceKey,
-        requests: &Series,
-        symptoms: &mut Vec<Symptom>,
-    ) {
-        let has_ids_in_names = self.has_mostly_rare_operations(service, requests);
-        let mut of_service = shifts(requests, &self.frame);
-
-        // Releases rename and remove operations, so their loss is urgent only if little but probes is left.
-        let has_lost_checks =
-            symptoms.iter().any(|symptom| symptom.is_of_health_check() && symptom.shift.kind.is_absence());
-        let of_operations = symptoms.iter_mut().map(|symptom| &mut symptom.shift);
-        for shift in of_operations.chain(of_service.iter_mut().filter(|_| has_lost_checks)) {
-            if shift.kind == ChangeKind::LessTraffic && shift.is_urgent {
-                shift.is_urgent = self.has_lost_its_users(requests, shift);
-            }
-        }
-
-        for shift in of_service {
-            let is_part =
-                |symptom: &Symptom| symptom.shift.kind == shift.kind && symptom.shift.coincides_with(&shift);
-            let parts = symptoms.iter().filter(|symptom| is_part(symptom));
-            let in_parts: f64 = parts.clone().map(|part| part.shift.affected).sum();
-            let is_failure = matches!(shift.kind, ChangeKind::Errors | ChangeKind::Refusals);
-
-            let stands_for_service = match parts.count() {
-                // Failures that are spread thinly show in some operations by chance.
-                _ if is_failure && in_parts < PARTS_SHARE_MIN * shift.affected => true,
-                // The mean of a service moves with its mix of operations. It counts only if their names contain ids.
-                0 => shift.kind != ChangeKind::Slower || has_ids_in_names,
-                1 => false,
-                _ => is_traffic(shift.kind) || shift.kind == ChangeKind::Refusals,
-            };
-
-            if stands_for_service {
-                let is_urgent =
-                    shift.is_urgent || symptoms.iter().any(|part| is_part(part) && part.shift.is_urgent);
-                let has_lost_operation = symptoms.iter().any(|part| is_part(part) && part.has_lost_operation);
-
-                symptoms.retain(|symptom| !is_part(symptom));
-                let whole = Symptom::new(service.clone(), None, Shift { is_urgent, ..shift });
-                symptoms.push(Symptom { has_lost_operation, ..whole });
-            } else if shift.is_urgent && shift.kind == ChangeKind::LessTraffic {
-                symptoms.iter_mut().filter(|part| is_part(part)).for_each(|part| part.shift.is_urgent = true);
-            }
-        }
-    }
-
-    /// Whether few requests of a service are left during a loss, not counting its health checks and idle polls.
-    fn has_lost_its_users(&self, requests: &Series, loss: &Shift) -> bool {
-        // The night that follows a loss is no part of it.
-        let start = (loss.time.start + loss.first_step_nanos).min(loss.window.start);
-        let first_hour = start..loss.time.end.min(start + WINDOW_MAX);
-        let users = requests.timed();
-        self.rate_during(users, &first_hour) < OUTAGE_SHARE_MAX * self.rate_during(users, &loss.baseline)
-    }
-
-    /// Whether most requests of a service belong to operations that are too rare to have a baseline.
-    fn has_mostly_rare_operations(&self, service: &ServiceKey, requests: &Series) -> bool {
-        if self.by_operation.as_ref().is_some_and(|counted| !counted.contains(&service.name)) {
-            return false;
-        }
-
-        let counts = self.operations_of(service).map(|(_, series)| series.count(series.active()));
-        let of_frequent_operations: u64 = counts.filter(|count| *count >= BASELINE_SPANS_MIN).sum();
-        of_frequent_operations < requests.count(requests.active()) / 2
-    }
-
-    /// A loss of requests as a silence, if its service sent no spans at all meanwhile. That finds the silences that
-    /// have ended, and those of services that usually pause at other times.
-    fn as_silence(&self, loss: &Shift, spans: &Series) -> Option<Shift> {
-        let steps = self.frame.steps.during(&loss.time);
-        let end = if loss.is_open() { steps.end } else { steps.end.saturating_sub(1) };
-        let inner = steps.start + 1..end;
-        if loss.kind != ChangeKind::LessTraffic || inner.is_empty() || spans.count(inner) > 0 {
-            return None;
-        }
-
-        let before = self.rate_during(spans, &loss.baseline);
-        let is_urgent = loss.time.end - loss.time.start >= URGENT_SILENCE;
-        Some(Shift {
-            kind: ChangeKind::Silent,
-            before,
-            after: 0.0,
-            excess: before,
-            is_urgent,
-            ..loss.clone()
+        Ok(Self {
+            depth,
+            shared_names,
+            undivided,
+            graph_since,
+            graph_filter,
+            has_self_times: !scope.caller.is_masked(),
         })
     }
 
-    /// A silence takes the place of the loss of traffic and of the jobs that it stops.
-    fn add_silence(
-        &self,
-        service: &ServiceKey,
-        requests: &Series,
-        mut silence: Shift,
-        symptoms: &mut Vec<Symptom>,
-    ) {
-        let is_known = |symptom: &Symptom| {
-            symptom.shift.kind == ChangeKind::Silent && symptom.shift.coincides_with(&silence)
-        };
-
-        // A trickle of requests ends a silence, but not the loss that it is a part of.
-        let since_then = silence.time.end..self.frame.steps.end();
-        let only_trickles = since_then.start + 2 * MINUTE <= since_then.end
-            && self.rate_during(requests, &since_then)
-                < OUTAGE_SHARE_MAX * self.rate_during(requests, &silence.baseline);
-        let goes_on = |Symptom { shift, .. }: &Symptom| {
-            only_trickles
-                && shift.kind == ChangeKind::LessTraffic
-                && shift.is_open()
-                && silence.is_during(shift)
-        };
-        if symptoms.iter().any(|symptom| is_known(symptom) || goes_on(symptom)) {
-            return;
+    /// Makes an answer about a time say what is left out.
+    pub(super) fn note_limits(&self, scope: &Scope, judged: &Range<Minute>) {
+        match self.undivided.as_ref().map(|names| (names.first(), names.len())) {
+            None => {
+                scope.note_omission("no operations are compared", "they are too many to count".to_owned())
+            }
+            Some((Some(name), count)) => scope.note_omission(
+                "some services are only compared as a whole",
+                format!("the operations of {count} of them are too many, such as those of {name}"),
+            ),
+            Some((None, _)) => {}
         }
 
-        symptoms
-            .retain(|symptom| !symptom.shift.kind.is_absence() || !symptom.shift.coincides_with(&silence));
-
-        let seconds = (silence.time.end - silence.time.start) as f64 / SECOND as f64;
-        silence.is_urgent &= !self.is_preview(service, requests);
-        silence.affected = self.rate_during(requests, &silence.baseline) * seconds;
-        symptoms.push(Symptom::new(service.clone(), None, silence));
-    }
-
-    /// Whether a service has run beside a busier namesake only for a short time, as for a pull request.
-    fn is_preview(&self, service: &ServiceKey, requests: &Series) -> bool {
-        let active = requests.active();
-        let came_later = active.start >= self.frame.active.start + BASELINE_STEPS_MIN;
-        let mut namesakes = self.counts.requests.iter().filter(|(other, _)| other.name == service.name);
-        let is_smaller =
-            namesakes.any(|(_, other)| other.count(active.clone()) > requests.count(active.clone()));
-        is_smaller && came_later && self.frame.steps.nanos(&active) < PREVIEW_AGE_MAX
-    }
-
-    /// Spans per second in the steps of a time.
-    fn rate_during(&self, series: &Series, time: &Range<u64>) -> f64 {
-        let steps = self.frame.steps.during(time);
-        series.count(steps.clone()) as f64 * SECOND as f64 / self.frame.steps.nanos(&steps).max(1) as f64
+        if self.graph_since > judged.start {
+            let cause = "the calls that this caller may see are too many to scan".to_owned();
+            scope.note_omission("not all incidents are traced to their culprits", cause);
+        }
     }
 }
 
-/// A service that has fallen silent has that one symptom left. A gap in all spans ends nothing.
-fn end_at_silences(symptoms: &mut [Symptom]) {
-    let silences = symptoms.iter().filter(|Symptom { shift, .. }| {
-        shift.kind == ChangeKind::Silent && shift.state != State::Ended && shift.shape != Shape::Gap
-    });
-    let starts: BTreeMap<_, _> =
-        silences.map(|silence| (silence.service.clone(), silence.shift.time.start)).collect();
+/// The condition for the spans that the settings do not leave out.
+pub(super) fn kept_spans(scope: &Scope) -> Option<FieldExpr> {
+    scope.detection.ignored.as_ref().map(|ignored| is_not(ignored, true))
+}
 
-    for Symptom { service, shift, .. } in symptoms {
-        if let Some(start) =
-            starts.get(service).filter(|_| shift.is_open() && shift.kind != ChangeKind::Silent)
-        {
-            shift.state = State::Ended;
-            shift.time.end = shift.time.start.max(*start);
-            shift.surge = None;
+/// The condition that another is not true, or not false. A comparison with a missing attribute is neither, so `!` alone
+/// would leave out such spans.
+fn is_not(condition: &FieldExpr, truth: bool) -> FieldExpr {
+    match condition {
+        FieldExpr::Not(inner) => is_not(inner, !truth),
+        FieldExpr::Binary { op: op @ (BinaryOp::And | BinaryOp::Or), left, right } => {
+            let sides = [is_not(left, truth), is_not(right, truth)];
+            if (*op == BinaryOp::And) == truth { FieldExpr::any(sides) } else { FieldExpr::all(sides) }
+        }
+        _ => {
+            let opposite =
+                if truth { FieldExpr::Not(Box::new(condition.clone())) } else { condition.clone() };
+            FieldExpr::any([opposite].into_iter().chain(absences(condition)))
         }
     }
+}
+
+/// The conditions under which a comparison lacks an operand.
+fn absences(expr: &FieldExpr) -> Vec<FieldExpr> {
+    match expr {
+        // `= nil` is refused for what every span has.
+        FieldExpr::Attribute(attribute) => vec![FieldExpr::Not(Box::new(attribute.is_present()))],
+        FieldExpr::Not(inner) | FieldExpr::Negate(inner) => absences(inner),
+        FieldExpr::Binary { left, right, .. } if ![&**left, &**right].contains(&&Literal::Nil.expr()) => {
+            [absences(left), absences(right)].concat()
+        }
+        FieldExpr::Binary { .. } | FieldExpr::Literal(_) => Vec::new(),
+    }
+}
+
+pub(super) fn may_scan(scope: &Scope, time: &Range<Minute>) -> bool {
+    scope.stored_spans(&(nanos_of(time.start)..nanos_of(time.end))) <= SCANNED_SPANS_MAX
+}
+
+/// Whether counts have the filtered requests of the caller by a field.
+async fn is_counted(
+    scope: &Scope,
+    time: &Range<Minute>,
+    filter: Option<FieldExpr>,
+    by: Intrinsic,
+) -> Result<bool, QueryError> {
+    let mut aggregate = aggregate(scope, time, HOUR);
+    aggregate.count(Pipeline::filter(filter).and(is_request()), &[by.into()]);
+    scope.engine.suits_rollups(&scope.caller, aggregate).await
+}
+
+/// The services with most operations, until those of the others fit into memory.
+async fn undivided_services(scope: &Scope, time: &Range<Minute>) -> Result<BTreeSet<String>, QueryError> {
+    let mut aggregate = aggregate(scope, time, HOUR);
+    aggregate.grid = None;
+    let requests = Pipeline::filter(kept_spans(scope)).and(is_request());
+    let operations = aggregate.count(requests, &Sender::attributes_and([Intrinsic::Operation.into()]));
+    let groups = exact_groups(scope, aggregate).await?;
+
+    let series_max =
+        scope.engine.memory().shares().of(Part::Histories).ceiling / MEMORY_DIVISOR / SERIES_BYTES;
+    compute(move || {
+        let mut counts = BTreeMap::<Sender, usize>::new();
+        for group in groups.of(operations) {
+            *counts.entry(Sender::of(group)).or_default() += 1;
+        }
+        let mut counts = Vec::from_iter(counts);
+        counts.indirect_sort_by_key(|(_, count)| *count);
+
+        let mut series = 0;
+        let mut undivided = BTreeSet::new();
+        for (sender, count) in counts {
+            series += count;
+            if count > OPERATIONS_MAX || series > series_max {
+                undivided.insert(sender.service.name);
+            }
+        }
+        Ok(undivided)
+    })
+    .await
+}
+
+impl SharedNames {
+    /// A service that has moved to another namespace is no namesake of itself. The totals are by the hour, until `end`.
+    pub(super) async fn of(scope: &Scope, hours: &Totals, end: Minute) -> Result<Self, QueryError> {
+        let mut shared = Self::default();
+        // The names that may have moved, by the hour before the one in which their next namespace began.
+        let mut unclear = BTreeMap::<Minute, BTreeSet<(&Environment, &str)>>::new();
+        for ((environment, name), lifetimes) in lifetimes(hours) {
+            if lifetimes.windows(2).any(|pair| pair[0].end.abs_diff(pair[1].start) > HOUR) {
+                shared.add(environment, name);
+                continue;
+            }
+            for next in &lifetimes[1..] {
+                unclear.entry(next.start.saturating_sub(HOUR)).or_default().insert((environment, name));
+            }
+        }
+
+        for (start, names) in unclear {
+            let minutes = Totals::of(scope, aggregate(scope, &(start..end.min(start + 3 * HOUR)), 1)).await?;
+            for (key, lifetimes) in lifetimes(&minutes) {
+                let has_moved = lifetimes.windows(2).all(|pair| {
+                    pair[1].start > pair[0].start + 1 && pair[0].end.abs_diff(pair[1].start) <= MOVE_MAX
+                });
+                if names.contains(&key) && !has_moved {
+                    shared.add(key.0, key.1);
+                }
+            }
+        }
+        Ok(shared)
+    }
+
+    fn add(&mut self, environment: &Environment, name: &str) {
+        self.0.entry(environment.clone()).or_default().insert(name.to_owned());
+    }
+
+    /// The service without its namespace, unless that tells it from another.
+    pub(super) fn shorten(&self, environment: &Environment, mut service: Service) -> Service {
+        if !self.0.get(environment).is_some_and(|names| names.contains(&service.name)) {
+            service.namespace = None;
+        }
+        service
+    }
+}
+
+/// For each name: the first and the last step of each of its namespaces, in order.
+fn lifetimes(totals: &Totals) -> BTreeMap<(&Environment, &str), Vec<Range<Minute>>> {
+    let mut names = BTreeMap::<_, Vec<Range<Minute>>>::new();
+    for (sender, steps) in &totals.senders {
+        if let Some((first, last)) = steps.keys().next().zip(steps.keys().next_back()) {
+            names.entry((&sender.environment, sender.service.name.as_str())).or_default().push(*first..*last);
+        }
+    }
+
+    for lifetimes in names.values_mut() {
+        lifetimes.indirect_sort_by_key(|lifetime| lifetime.start);
+    }
+    names
+}
+
+/// The condition that a span belongs to one of these services.
+pub(super) fn is_of_any(names: &BTreeSet<String>) -> FieldExpr {
+    FieldExpr::any(names.iter().map(|name| Attribute::service().equals(name.as_str())))
 }

@@ -1,74 +1,101 @@
-//! Puts changes into words. Clients add the times, in their own time zone.
+//! Puts incidents into words. Clients add the environment, and the times in their own time zone.
 //! Guarantee: no other file of `changes` writes a sentence, and each sentence is made once, from typed values.
 
 use std::collections::BTreeSet;
 
-use vivace_api::changes::{ChangeKind, ExplainParameters, Trend};
+use vivace_api::changes::{self as api, CulpritKind};
 use vivace_api::explain::PartKind;
+use vivace_incidents::{
+    Callee, Culprit, Ending, Evidence, Incident, Minute, Part, SeriesKey, Service, Signal, Symptom,
+};
 use vivace_model::counted;
 use vivace_model::quantity::{duration, estimated_count, estimated_duration, percent, significant};
-use vivace_model::time_units::{DAY, HOUR, MINUTE};
-use vivace_traceql::ast::Pipeline;
+use vivace_model::time_units::MINUTE;
 
-use super::culprits::{Culprit, Harm, Target};
-use super::incident::Incident;
+use super::counting::nanos_of;
 use super::phrase::{Phrase, listed, phrase};
-use super::question::question;
-use super::shifts::{Shape, Shift, State, norm_after};
-use super::survey::Symptom;
+use super::question::{kind_of, operation_of};
 use crate::timeline::millis;
 
-/// From this factor on, a slowdown is written as a factor, not in percent.
+/// The least factor of a slowdown that is written as a factor, not in percent.
 const TIMES_SLOWER_MIN: f64 = 2.0;
-/// While there are any requests, their loss must not be rounded to 100 %.
+/// The largest share of lost requests that is written. While some still come, it must not round to 100 %.
 const LOSS_SHARE_MAX: f64 = 0.99;
-const HARDLY_ANY_SHARE_MAX: f64 = 0.1;
+/// The least usual share of requests that is written as a number. An expectation is never quite zero.
+const USUAL_SHARE_MIN: f64 = 0.001;
 
-impl Shift {
-    /// The shift in a few words, for a row of these requests.
-    pub(crate) fn trend(&self, requests: &Pipeline) -> Trend {
-        self.trend_with(question(self.kind, requests, &self.window, &self.baseline))
-    }
-
-    /// The same with another question.
-    pub(super) fn trend_with(&self, explain: ExplainParameters) -> Trend {
-        Trend {
-            kind: self.kind,
-            figure: figure(self),
-            namespace: None,
-            since_ms: millis(self.time.start),
-            explain,
-        }
+/// `cart`, or `shop/cart` if it has namesakes.
+pub(super) fn name_of(service: &Service) -> String {
+    match &service.namespace {
+        Some(namespace) => format!("{namespace}/{}", service.name),
+        None => service.name.clone(),
     }
 }
 
-/// `60 % errors in billing`, for a row that has the requests of several namespaces.
-pub(super) fn in_namespace(trend: Trend, namespace: Option<String>) -> Trend {
-    match &namespace {
-        Some(name) => Trend { figure: format!("{} in {name}", trend.figure), namespace, ..trend },
-        None => trend,
+fn name_of_callee(callee: &Callee) -> String {
+    match callee {
+        Callee::Service(service) => name_of(service),
+        Callee::Dependency { name, .. } => name_of_dependency(name),
+    }
+}
+
+fn name_of_dependency(name: &str) -> String {
+    if name.is_empty() { "an unnamed host" } else { name }.to_owned()
+}
+
+/// A culprit with its name. `instance` is the only pod or host of its service that has the trouble.
+pub(crate) fn culprit(culprit: &Culprit, instance: Option<&str>) -> api::Culprit {
+    let (kind, name) = match (culprit, instance) {
+        (Culprit::Service(service), None) => (CulpritKind::Service, name_of(service)),
+        (Culprit::Service(service), Some(instance)) => {
+            (CulpritKind::Instance, format!("{} (instance {instance})", name_of(service)))
+        }
+        (Culprit::Dependency { name, .. }, _) => (CulpritKind::Dependency, name_of_dependency(name)),
+        (Culprit::Link { caller, callee }, _) => {
+            (CulpritKind::Link, format!("the link from {} to {}", name_of(caller), name_of_callee(callee)))
+        }
+    };
+    let service = match culprit {
+        Culprit::Service(service) | Culprit::Link { callee: Callee::Service(service), .. } => Some(service),
+        _ => None,
+    };
+
+    api::Culprit {
+        kind,
+        name,
+        service: service.map(|service| service.name.clone()),
+        namespace: service.and_then(|service| service.namespace.clone()),
+        instance: instance.filter(|_| kind == CulpritKind::Instance).map(str::to_owned),
+        dependency: culprit.dependency().map(|(name, _)| name.to_owned()).filter(|name| !name.is_empty()),
+        caller: (kind == CulpritKind::Link).then(|| culprit.service().name.clone()),
     }
 }
 
 /// `orders GET /orders is 5.2 times slower`.
-pub(super) fn summary(incident: &Incident<'_>) -> Phrase {
-    let source = incident.source;
-    let shift = &source.shift;
-    let figure = Phrase::of(PartKind::Figure, figure(shift));
-    let is_over = shift.state == State::Ended;
+pub(super) fn summary(incident: &Incident) -> Phrase {
+    let lead = &incident.lead;
+    let figure = Phrase::of(PartKind::Figure, leading_figure(incident));
 
-    if shift.shape == Shape::Gap {
-        return phrase!["Vivace ", if is_over { "received " } else { "has received " }, figure];
+    let Some(service) = incident.service() else {
+        let whose = incident.environment.as_ref().map(|_| " from this environment");
+        return phrase!["Vivace ", tense(incident, "has received ", "received "), figure, whose];
+    };
+    if *service == lead.key.service {
+        let subject = Phrase::of(PartKind::Subject, subject(&lead.key).text());
+        return phrase![subject, " ", verb(incident, lead), " ", figure];
     }
-    if let Some(callee) = incident.culprit.and_then(Culprit::service) {
-        let callee = Phrase::of(PartKind::Subject, callee);
-        return if shift.kind == ChangeKind::Slower {
-            phrase![callee, if is_over { " made " } else { " makes " }, subject(source), " ", figure]
-        } else {
-            phrase![callee, if is_over { " caused " } else { " causes " }, figure, " in ", subject(source)]
-        };
+
+    let culprit = Phrase::of(PartKind::Subject, name_of(service));
+    let victim = subject(&lead.key);
+    match lead.signal {
+        signal if signal == Signal::Errors || is_of_calls(lead) => {
+            phrase![culprit, tense(incident, " causes ", " caused "), figure, " in ", victim]
+        }
+        Signal::Slower | Signal::Tail => {
+            phrase![culprit, tense(incident, " makes ", " made "), victim, " ", figure]
+        }
+        _ => phrase![culprit, " is why ", victim, " ", verb(incident, lead), " ", figure],
     }
-    phrase![Phrase::of(PartKind::Subject, subject(source).text()), " ", verb(shift), " ", figure]
 }
 
 /// `orders runs version 1.5.0`.
@@ -77,224 +104,252 @@ pub(super) fn summary_of_deploy(service: &str, version: &str, is_rollback: bool)
     phrase![Phrase::of(PartKind::Subject, service), verb, Phrase::of(PartKind::Figure, version)]
 }
 
-/// `About 1,200 requests failed.` It is empty if that is not known.
-pub(super) fn impact(incident: &Incident<'_>) -> String {
-    let errors_elsewhere =
-        incident.errors_elsewhere.filter(|_| incident.source.shift.kind == ChangeKind::Silent);
-    let (kind, count) = match errors_elsewhere {
-        Some(errors) => (ChangeKind::Errors, errors.shift.affected),
-        None => (incident.source.shift.kind, incident.affected_requests),
+/// `About 1,200 requests failed.` It names their service if the summary is about another, and is empty without harm.
+pub(super) fn impact(incident: &Incident) -> String {
+    let impact = &incident.impact;
+    let what_happened = match impact.signal {
+        _ if impact.requests.round() < 2.0 => return String::new(),
+        Signal::Errors => "failed",
+        Signal::Refusals => "were refused",
+        Signal::Slower | Signal::Tail => "were affected",
+        Signal::Silent | Signal::Stopped | Signal::LessTraffic => "are missing",
+        Signal::Queue | Signal::MoreTraffic => return String::new(),
+    };
+    let noun = match impact.signal {
+        Signal::Stopped => "runs",
+        _ if impact.are_calls => "calls",
+        _ => "requests",
     };
 
-    let is_retried = incident.side_effects.iter().any(|effect| effect.kind == ChangeKind::MoreTraffic);
-    let (noun, what_happened) = match kind {
-        _ if count < 1.5 => return String::new(),
-        ChangeKind::Errors if incident.source.shift.shape == Shape::Survived => ("calls", "failed"),
-        ChangeKind::Errors if is_retried => ("requests", "failed, with their retries"),
-        ChangeKind::Errors => ("requests", "failed"),
-        ChangeKind::Refusals => ("requests", "were refused"),
-        ChangeKind::Slower => ("requests", "were affected"),
-        ChangeKind::Silent | ChangeKind::LessTraffic => ("requests", "are missing"),
-        ChangeKind::Stopped => ("runs", "are missing"),
-        _ => return String::new(),
+    // Other services may lose requests of their own to the same dependency.
+    let is_shared = matches!(incident.cause.culprits.first(), Some(Culprit::Dependency { .. }))
+        && !incident.affected().is_empty();
+    let is_of_subject =
+        impact.service == incident.lead.key.service && incident.service().is_some() && !is_shared;
+    let whose = if is_of_subject { String::new() } else { format!(" of {}", name_of(&impact.service)) };
+    format!("About {} {noun}{whose} {what_happened}.", estimated_count(impact.requests))
+}
+
+/// Whole sentences: where to look, the version, the usual level, and what else has changed.
+pub(super) fn detail(incident: &Incident) -> Phrase {
+    let Some((first, others)) = incident.cause.culprits.split_first() else {
+        let place = incident.environment.as_ref().map(|name| format!(" in {name}"));
+        return phrase![
+            "All services",
+            place,
+            " lost their spans at once, so check the collectors and the way to Vivace."
+        ];
     };
-    format!("About {} {noun} {what_happened}.", estimated_count(count))
-}
 
-/// Whole sentences about the version, the level before, and what else has changed.
-pub(super) fn detail(incident: &Incident<'_>) -> Phrase {
-    let source = &incident.source.shift;
-    let version = incident.version.map(|version| match incident.culprit {
-        _ if source.first_step_nanos >= HOUR => {
-            format!("Version {version} arrived within hours of its start. ")
-        }
-        _ if source.first_step_nanos > MINUTE => {
-            format!("Version {version} arrived within minutes of its start. ")
-        }
-        Some(_) => format!("Version {version} arrived at the same time. "),
-        None => format!("It began with version {version}. "),
-    });
-    let mut detail = phrase![incident.culprit.map(origin), version, level_before(source)];
-    for sentence in consequences(incident) {
-        detail = phrase![detail, " ", sentence];
+    let mut sentences = Vec::from_iter(evidence(incident, first));
+    for other in others {
+        sentences.push(format!("The cause may also be {}.", culprit(other, None).name));
     }
-    detail
-}
-
-/// Where it begins, with a space at its end.
-fn origin(Culprit { target, harm }: &Culprit) -> String {
-    match (target, harm) {
-        (Target::Dependency { name, .. }, Harm::Delay(nanos)) => {
-            format!("Calls to {name} take about {} more. ", estimated_duration(*nanos))
-        }
-        (Target::Dependency { name, .. }, _) => format!("The errors begin in calls to {name}. "),
-        (Target::Service(name), Harm::LateAnswers) => format!("The slowest requests wait for {name}. "),
-        (Target::Service(name), Harm::NoAnswer) => {
-            format!("Calls to {name} fail, and it has no spans of them. ")
-        }
-        (Target::Service(name), _) => format!("Calls to {name} fail, although its own spans show no error. "),
+    if let Some(instance) = &incident.instance {
+        sentences.push(format!("The instance {instance} stands out from the others."));
     }
+    if let Some(version) = &incident.version {
+        sentences.push(match first {
+            Culprit::Service(_) => format!("It began with version {version}."),
+            _ => format!("Version {version} arrived at the same time."),
+        });
+    }
+    sentences.push(usual_level(&incident.lead));
+    sentences.extend(effects_in_same_service(incident));
+    sentences.extend(effects_elsewhere(incident));
+
+    let worsening = incident
+        .worsening
+        .as_ref()
+        .map(|worsening| phrase![" It became worse at ", clock(worsening.since), "."]);
+    let norm = (incident.ending == Some(Ending::Norm))
+        .then_some(" It has not recovered, and now counts as the norm.");
+    phrase![sentences.join(" "), worsening, norm]
 }
 
-/// A sentence for each kind of consequence that an incident has.
-fn consequences(incident: &Incident<'_>) -> Vec<Phrase> {
+/// What points to the first culprit; none if the summary has said it.
+fn evidence(incident: &Incident, first: &Culprit) -> Option<String> {
+    let name = culprit(first, None).name;
+    let (calls, others) = match first {
+        Culprit::Link { caller, callee } => (
+            format!("from {} to {}", name_of(caller), name_of_callee(callee)),
+            ", but not those of other callers",
+        ),
+        _ => (format!("to {name}"), ""),
+    };
+
+    Some(match incident.cause.evidence {
+        Evidence::Own | Evidence::NoSpans => return None,
+        Evidence::AllLinks => {
+            format!("Most links of {name} are slow or fail, so check its CPU and its network.")
+        }
+        Evidence::SlowCalls(nanos) => {
+            format!("Calls {calls} take about {} more{others}.", estimated_duration(nanos))
+        }
+        Evidence::FailedCalls if is_of_calls(&incident.lead) && others.is_empty() => return None,
+        Evidence::FailedCalls => format!("Calls {calls} fail{others}."),
+        Evidence::VanishedCalls => {
+            format!("Calls {calls} have stopped, and the requests that made them fail.")
+        }
+        Evidence::Unconsumed => "Its messages are still sent.".to_owned(),
+        Evidence::Unmissed if incident.lead.signal == Signal::Silent => {
+            "No caller fails, so check its exporter, unless it was retired.".to_owned()
+        }
+        Evidence::Unmissed => "No caller fails.".to_owned(),
+    })
+}
+
+fn effects_in_same_service(incident: &Incident) -> Vec<String> {
+    let lead = &incident.lead;
+    if incident.is_survived() && lead.signal == Signal::Errors {
+        return vec!["Its requests succeed all the same.".to_owned()];
+    }
+    if lead.signal == Signal::Silent {
+        return Vec::new();
+    }
+
     let mut sentences = Vec::new();
-    if let Some(surge) = incident.source.shift.surge {
-        let milder =
-            Shift { after: surge.level_before, state: State::Ended, ..incident.source.shift.clone() };
-        sentences.push(phrase!["It ", predicate(&milder), " until ", minute(surge.start), "."]);
-    }
-    if let Some(version) = incident.worsening_version {
-        sentences.push(phrase!["It became worse with version ", version, "."]);
-    }
-    if let Some(former) = &incident.source.former_operation {
-        sentences.push(phrase!["It has taken the place of ", Phrase::operation(&former.text), "."]);
-    }
-    for shift in &incident.side_effects {
-        sentences.push(phrase!["It ", predicate(shift), ", too."]);
-    }
-    if !incident.other_operations.is_empty() {
-        let operations = counted(incident.other_operations.len(), "other operation");
-        sentences.push(phrase![operations, " changed with it."]);
+    let mut kinds = BTreeSet::from([kind_of(lead.signal)]);
+    let mut operations = BTreeSet::new();
+    for other in incident.others.iter().filter(|other| other.key.service == lead.key.service) {
+        if other.key == lead.key || other.key.part == Part::Requests {
+            let subject = if other.key == lead.key { "It" } else { "The service" };
+            if kinds.insert(kind_of(other.signal)) {
+                sentences.push(format!("{subject} {} {}, too.", verb(incident, other), figure(other)));
+            }
+        } else if operation_of(&lead.key).is_some() {
+            operations.extend(operation_of(&other.key));
+        }
     }
 
-    if let Some(errors) = incident.errors_elsewhere {
-        sentences.push(phrase![subject(errors), " ", predicate(&errors.shift), " with it."]);
+    if !operations.is_empty() {
+        sentences.push(format!("{} changed with it.", counted(operations.len(), "other operation")));
     }
-    if let Some(services) = list(&incident.affected_services) {
-        let affects = if incident.source.shift.state == State::Ended { "affected" } else { "affects" };
-        sentences.push(phrase!["This ", affects, " ", services, "."]);
-    }
-    if let Some(services) = list(&incident.silent_services) {
-        sentences.push(phrase![services, " fell silent with it."]);
-    }
-    if let Some(services) = list(&incident.healthy_callers) {
-        let unharmed = incident.is_unmissed.then_some(", where no call fails now");
-        sentences.push(phrase!["It was called by ", services, unharmed, "."]);
+    sentences
+}
+
+fn effects_elsewhere(incident: &Incident) -> Vec<String> {
+    let mut affected = Vec::new();
+    let mut silent = Vec::new();
+    for service in incident.affected() {
+        let mut symptoms = incident.symptoms().filter(|symptom| symptom.key.service == *service);
+        if symptoms.any(|symptom| symptom.signal == Signal::Silent) {
+            silent.push(name_of(service));
+        } else if *service != incident.lead.key.service {
+            affected.push(name_of(service));
+        }
     }
 
-    let source = &incident.source.shift;
-    if source.is_intermittent {
-        sentences.push(phrase![
-            "It comes and goes, and has happened about ",
-            counted(source.recurrences + 1, "time"),
-            "."
-        ]);
-    } else if source.recurrences > 0 {
-        let before =
-            if source.recurrences == 1 { "once".into() } else { counted(source.recurrences, "time") };
-        sentences.push(phrase!["The same happened ", before, " in the day before."]);
+    let mut sentences = Vec::new();
+    if !affected.is_empty() {
+        sentences.push(format!("This {} {}.", tense(incident, "affects", "affected"), listed(&affected)));
     }
-    if source.state == State::Norm {
-        let days = counted(norm_after(source.kind) / DAY, "day");
-        sentences.push(phrase!["It has not recovered: after ", days, ", this counts as the norm."]);
+    if !silent.is_empty() {
+        sentences.push(format!("{} fell silent with it.", listed(&silent)));
     }
     sentences
 }
 
 /// `2026-03-01 14:05 UTC`.
-fn minute(nanos: u64) -> Phrase {
-    let time = jiff::Timestamp::from_nanosecond(nanos.into()).expect("64 bits end in the year 2554");
-    Phrase::time(time.strftime("%Y-%m-%d %H:%M UTC").to_string(), millis(nanos))
+fn clock(minute: Minute) -> Phrase {
+    let time =
+        jiff::Timestamp::from_nanosecond(nanos_of(minute).into()).expect("64 bits end in the year 2554");
+    Phrase::time(time.strftime("%Y-%m-%d %H:%M UTC").to_string(), millis(nanos_of(minute)))
 }
 
 /// `orders GET /orders`.
-fn subject(symptom: &Symptom) -> Phrase {
-    let operation = symptom.operation.as_ref().map(|name| phrase![" ", Phrase::operation(&name.text)]);
-    phrase![symptom.service.text.as_str(), operation]
+fn subject(key: &SeriesKey) -> Phrase {
+    phrase![name_of(&key.service), operation_of(key).map(|name| phrase![" ", Phrase::operation(name)])]
 }
 
-/// `is 5.2 times slower`.
-fn predicate(shift: &Shift) -> String {
-    format!("{} {}", verb(shift), figure(shift))
+pub(super) const fn is_of_calls(symptom: &Symptom) -> bool {
+    matches!(symptom.key.part, Part::Link(_))
 }
 
-const fn verb(shift: &Shift) -> &'static str {
-    let (present, past) = match shift.kind {
-        ChangeKind::Errors => ("has", "had"),
-        ChangeKind::Slower | ChangeKind::Queue => ("is", "was"),
-        ChangeKind::Silent => ("has sent", "sent"),
-        ChangeKind::Refusals => ("refuses", "refused"),
-        ChangeKind::Stopped => ("has", "had"),
-        _ => ("gets", "got"),
+fn tense(incident: &Incident, present: &'static str, past: &'static str) -> &'static str {
+    if incident.ending == Some(Ending::Recovered) { past } else { present }
+}
+
+fn verb(incident: &Incident, symptom: &Symptom) -> &'static str {
+    let (present, past) = match symptom.signal {
+        _ if is_of_calls(symptom) => ("has", "had"),
+        Signal::Errors | Signal::Stopped => ("has", "had"),
+        Signal::Slower | Signal::Tail | Signal::Queue => ("is", "was"),
+        Signal::Silent => ("has sent", "sent"),
+        Signal::Refusals => ("refuses", "refused"),
+        Signal::LessTraffic | Signal::MoreTraffic => ("gets", "got"),
     };
-    if matches!(shift.state, State::Ended) { past } else { present }
+    if symptom.ending == Some(Ending::Recovered) { past } else { tense(incident, present, past) }
+}
+
+/// The figure of an incident's summary.
+pub(super) fn leading_figure(incident: &Incident) -> String {
+    let lead = &incident.lead;
+    match (lead.signal, &incident.refusal_code) {
+        (Signal::Refusals, Some(code)) => format!("{} with {code}", percent(lead.observed)),
+        _ => figure(lead),
+    }
 }
 
 /// How much has changed: `5.2 times slower`.
-pub(super) fn figure(shift: &Shift) -> String {
-    let size = size(shift);
-    if shift.is_intermittent { format!("{size} at times") } else { size }
-}
-
-fn size(shift: &Shift) -> String {
-    let Shift { before, after, .. } = *shift;
-    let factor = after / before.max(f64::EPSILON);
-    match shift.kind {
-        ChangeKind::Errors if shift.shape == Shape::Survived => "failing calls".into(),
-        ChangeKind::Errors if shift.is_diluted() && after < 1.0 => {
-            format!("at least {} errors", percent(after))
-        }
-        ChangeKind::Errors => format!("{} errors", percent(after)),
-        ChangeKind::Refusals => match &shift.shape {
-            Shape::Code(code) => format!("{} with {code}", percent(after)),
-            _ => format!("{} of its requests", percent(after)),
-        },
-        ChangeKind::Stopped => "stopped running".into(),
-        ChangeKind::Silent if factor > HARDLY_ANY_SHARE_MAX => {
-            format!("{} fewer spans", percent(1.0 - factor))
-        }
-        ChangeKind::Silent if after > 0.0 => "hardly any spans".into(),
-        ChangeKind::Slower if shift.shape == Shape::Tail => format!("{} times slower at p99", number(factor)),
+pub(super) fn figure(symptom: &Symptom) -> String {
+    let Symptom { expected, observed, .. } = *symptom;
+    let factor = observed / expected.max(f64::EPSILON);
+    match symptom.signal {
+        Signal::Errors if is_of_calls(symptom) => "failing calls".into(),
+        Signal::Slower | Signal::Tail if is_of_calls(symptom) => "slower calls".into(),
+        Signal::Errors => format!("{} errors", percent(observed)),
+        Signal::Refusals => format!("{} of its requests", percent(observed)),
+        Signal::Stopped => "stopped running".into(),
+        Signal::Silent => "no spans".into(),
+        Signal::Tail => format!("slower in {} of its requests", percent(observed)),
         // Spans that took no time before have no factor.
-        ChangeKind::Slower if before < 1.0 => format!("{} slower", duration(after as u64)),
-        ChangeKind::Slower if factor < TIMES_SLOWER_MIN => format!("{} slower", percent(factor - 1.0)),
-        ChangeKind::Slower => format!("{} times slower", number(factor)),
+        Signal::Slower if expected <= 1.0 => format!("{} slower", duration(observed as u64)),
+        Signal::Slower if factor < TIMES_SLOWER_MIN => format!("{} slower", percent(factor - 1.0)),
+        Signal::Slower => format!("{} times slower", number(factor)),
         // Waits come from a sample.
-        ChangeKind::Queue => format!("{} behind its queue", estimated_duration(after as u64)),
-        ChangeKind::MoreTraffic => format!("{} times the requests", number(factor)),
-        ChangeKind::LessTraffic if after == 0.0 => "no requests".into(),
-        ChangeKind::LessTraffic => format!("{} fewer requests", percent((1.0 - factor).min(LOSS_SHARE_MAX))),
-        _ => "no spans".into(),
+        Signal::Queue => format!("{} behind its queue", estimated_duration(observed as u64)),
+        Signal::MoreTraffic => format!("{} times the requests", number(factor)),
+        Signal::LessTraffic if observed == 0.0 => "no requests".into(),
+        Signal::LessTraffic => format!("{} fewer requests", percent((1.0 - factor).min(LOSS_SHARE_MAX))),
     }
 }
 
-/// A sentence with the level before a shift.
-fn level_before(shift: &Shift) -> String {
-    let Shift { before, after, .. } = *shift;
-    let rise = || format!("from {} to {}", duration(before as u64), duration(after as u64));
-    match &shift.shape {
-        Shape::Ramp => return format!("The mean rose gradually {}.", rise()),
-        Shape::FromTheStart => return "Its earliest spans have failed, too.".into(),
-        Shape::Survived => return "Its requests succeed all the same.".into(),
-        Shape::Tail => return format!("The 99th percentile rose {}.", rise()),
-        Shape::Period(nanos) => return format!("It ran about every {} before.", estimated_duration(*nanos)),
-        Shape::Gap => {
-            let advice = if after > HARDLY_ANY_SHARE_MAX * before {
-                "All services lost spans at once, as when a collector restarts or all traffic falls."
-            } else {
-                "All services are missing at once, so check the collectors and the way to Vivace."
-            };
-            return format!("{} spans a second arrived before. {advice}", number(before));
+/// The expected level is called the usual one. An explanation has another base: the minutes before.
+fn usual_level(symptom: &Symptom) -> String {
+    let Symptom { expected, observed, .. } = *symptom;
+    let usual_share = if expected < USUAL_SHARE_MIN { "near 0 %".to_owned() } else { percent(expected) };
+    let calls = match &symptom.key.part {
+        Part::Link(callee) => format!(" of the calls to {}", name_of_callee(callee)),
+        _ => String::new(),
+    };
+
+    match symptom.signal {
+        Signal::Errors if is_of_calls(symptom) => {
+            format!("{}{calls} fail; usual is {usual_share}.", percent(observed))
         }
-        Shape::Step | Shape::Code(_) | Shape::Waits(_) => {}
+        Signal::Errors => format!("The usual error rate is {usual_share}."),
+        Signal::Refusals => format!("The usual share of refusals is {usual_share}."),
+        Signal::Slower => format!(
+            "The mean{calls} rose from the usual {} to {}.",
+            duration(expected as u64),
+            duration(observed as u64)
+        ),
+        Signal::Tail => {
+            format!(
+                "The slow ones take over {}; their usual share is {usual_share}.",
+                estimated_duration(symptom.slow_nanos)
+            )
+        }
+        Signal::Queue => format!("Messages usually wait about {}.", estimated_duration(expected as u64)),
+        Signal::Stopped => {
+            format!("It usually runs about every {}.", estimated_duration((MINUTE as f64 / expected) as u64))
+        }
+        Signal::Silent => format!("It usually gets {} requests a minute.", number(expected)),
+        Signal::LessTraffic | Signal::MoreTraffic => {
+            format!("Requests went from the usual {} to {} a minute.", number(expected), number(observed))
+        }
     }
-
-    match shift.kind {
-        ChangeKind::Refusals if before == 0.0 => "None were refused just before.".into(),
-        ChangeKind::Refusals => format!("{} were refused before.", percent(before)),
-        ChangeKind::Errors if before == 0.0 => "None failed just before.".into(),
-        ChangeKind::Errors => format!("{} failed before.", percent(before)),
-        ChangeKind::Slower => format!("The mean rose {}.", rise()),
-        ChangeKind::Queue => format!("Messages waited about {} before.", estimated_duration(before as u64)),
-        ChangeKind::Silent => format!("It sent {} a second before.", number(before)),
-        _ => format!("The rate went from {} to {} a second.", number(before), number(after)),
-    }
-}
-
-/// None without names.
-fn list(names: &BTreeSet<&str>) -> Option<String> {
-    (!names.is_empty()).then(|| listed(&Vec::from_iter(names)))
 }
 
 /// With two significant digits, or as a whole number.

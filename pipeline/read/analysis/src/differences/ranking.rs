@@ -37,7 +37,8 @@ const OUTCOMES: [&str; 3] = [".status.code", ".status.text", ".http.status"];
 /// These describe a span's place in its trace. Parents fail and wait with their children, so they count half.
 const STRUCTURAL: [&str; 4] = ["kind", "span:childCount", "instrumentation:name", "instrumentation:version"];
 /// The endings of attributes that mostly follow from the operation or from its outcome. They count half, too.
-const DERIVED: [&str; 10] = [
+const DERIVED: [&str; 11] = [
+    ".error.type",
     ".url",
     ".url.full",
     ".url.path",
@@ -50,8 +51,10 @@ const DERIVED: [&str; 10] = [
     ".thread.name",
 ];
 /// The endings of attributes that come first among those with equal scores. A new version also has new pods.
-const FAMILIAR: [&str; 9] = [
+const FAMILIAR: [&str; 11] = [
     ".service.name",
+    ".deployment.environment.name",
+    ".deployment.environment",
     ".service.version",
     ".pod.name",
     ".host.name",

@@ -18,8 +18,10 @@ pub(super) fn summary(
     match (among, first) {
         (None, None) => String::new(),
         (None, Some(first)) => format!("{}.", shares(first, all_spans)),
-        (Some(main), None) => format!("Within {}, no attribute differs.", operations(main)),
-        (Some(main), Some(first)) => format!("Within {}, {}.", operations(main), shares(first, all_spans)),
+        (Some(main), None) => format!("No attribute differs. This compares only {}.", operations(main)),
+        (Some(main), Some(first)) => {
+            format!("{}. This compares only {}.", shares(first, all_spans), operations(main))
+        }
     }
 }
 
@@ -46,7 +48,7 @@ fn property(attribute: &str, value: &ValueCount) -> String {
     format!("{name} = {shown}{ellipsis}")
 }
 
-/// `checkout GET /cart`, or `3 operations (85 % of the selection)`.
+/// `checkout GET /cart`, or `3 operations, with 85 % of the selected spans`.
 fn operations(main: &MainOperations) -> String {
     let name = match &main.operations[..] {
         [only] => format!("{} {}", only.service.text, only.name.text),
@@ -57,5 +59,5 @@ fn operations(main: &MainOperations) -> String {
     }
 
     let covered = percent(main.covered_spans as f64 / main.selected_spans as f64);
-    format!("{name} ({covered} of the selection)")
+    format!("{name}, with {covered} of the selected spans")
 }

@@ -214,6 +214,7 @@ impl<'a> Edge<'a, '_> {
         Some(Candidate {
             fact: Fact::CallCount(count),
             service: self.suspect(pattern),
+            culprits: Vec::new(),
             is_significant,
             change_ms,
             score: means.score.max(unusual_share.score),
@@ -342,6 +343,7 @@ impl<'a> Edge<'a, '_> {
         Some(Candidate {
             fact: Fact::EarlyEnd(EarlyEnd { caller: self.caller(), last_callee: callee, share_of_runs }),
             service: callee.serving_service(),
+            culprits: Vec::new(),
             is_significant: share_of_runs.is_clear && has_enough_requests(&sides[WINDOW]),
             change_ms: 0.0,
             score: share_of_runs.score,

@@ -1,5 +1,6 @@
 //! A possible finding, with the evidence by which it is ranked.
 
+use vivace_api::changes::Culprit;
 use vivace_api::explain::FindingKind;
 use vivace_traceql::ast::FieldExpr;
 
@@ -16,6 +17,8 @@ pub(super) struct Candidate<'a> {
     pub(super) fact: Fact<'a>,
     /// The service to look at.
     pub(super) service: &'a str,
+    /// Who is to blame, the likeliest first. It is empty until `culprits` has run, and for a change that does no harm.
+    pub(super) culprits: Vec<Culprit>,
     /// Whether it is clearly more than chance, and large enough to matter.
     pub(super) is_significant: bool,
     /// What it adds to the mean duration of all requests.
@@ -43,6 +46,12 @@ pub(super) struct Cohorts {
 impl Candidate<'_> {
     pub(super) fn kind(&self) -> FindingKind {
         self.fact.kind()
+    }
+
+    /// Whether both are significant, and have the same first culprit.
+    pub(super) fn shares_culprit_with(&self, other: &Self) -> bool {
+        let are_blamed = self.is_significant && other.is_significant && !self.culprits.is_empty();
+        are_blamed && self.culprits.first() == other.culprits.first()
     }
 
     /// Its impact, as far as it can be believed.

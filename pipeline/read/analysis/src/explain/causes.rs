@@ -62,7 +62,9 @@ pub(super) fn raise_causes(requests: &Requests<'_>, candidates: &mut [Candidate<
     let mut gains = vec![0.0_f64; candidates.len()];
     for &failure in &failures {
         for &delay in &delays {
-            if times_out_on(requests, &candidates[failure], &candidates[delay]) {
+            if times_out_on(requests, &candidates[failure], &candidates[delay])
+                || gives_up_on_pool(&candidates[failure], &candidates[delay])
+            {
                 gains[delay] = gains[delay].max(candidates[failure].impact);
             } else if comes_with(requests, &candidates[delay], &candidates[failure]) {
                 gains[failure] = gains[failure].max(candidates[delay].impact);
@@ -107,6 +109,12 @@ fn times_out_on(requests: &Requests<'_>, failure: &Candidate<'_>, delay: &Candid
             && 2.0 * delayed_ms > requests.calls[client.call].ms()
     });
     timed_out >= SHARE_MIN
+}
+
+/// Whether the failures come while their service waits for connections, and the slow calls fail, too.
+fn gives_up_on_pool(failure: &Candidate<'_>, delay: &Candidate<'_>) -> bool {
+    let do_slow_calls_fail = matches!(&delay.fact, Fact::TimeChange(change) if change.reason.is_some());
+    delay.fact.is_wait_for_pool() && do_slow_calls_fail && delay.service == failure.service
 }
 
 /// Whether retried calls fail of errors that begin further down than in their server. The retries do not tell of those.

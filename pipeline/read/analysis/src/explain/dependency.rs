@@ -26,6 +26,11 @@ impl<'a> Dependency<'a> {
         };
         Some(Self { name, system })
     }
+
+    /// Whether the map has this name for it. Callers may know a host by its short name in the cluster.
+    pub(super) fn has_name(self, name: &str) -> bool {
+        self.name.split('.').zip(name.split('.')).all(|(own, other)| own == other)
+    }
 }
 
 /// The condition that finds the calls of these clients to their dependencies. Each service may name them otherwise.

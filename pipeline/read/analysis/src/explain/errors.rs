@@ -223,7 +223,8 @@ fn failure_reason<'a>(requests: &Requests<'a>, failures: &[Observation]) -> Opti
     let commonest = pattern(message);
     let is_only_one =
         failures.iter().all(|failure| pattern(requests.calls[failure.call].reason) == commonest);
-    Some(FailureReason { message, is_only_one })
+    let is_verbatim = failures.iter().all(|failure| requests.calls[failure.call].reason == message);
+    Some(FailureReason { message, is_only_one, is_verbatim })
 }
 
 /// Whether clients fail about as often as before. If their server falls silent, its usual errors seem to begin in them.
@@ -318,6 +319,7 @@ fn change<'a>(
     Some(Candidate {
         fact: Fact::Errors(errors),
         service: site.serving_service(),
+        culprits: Vec::new(),
         is_significant: share_of_requests.is_clear
             || (share_of_requests.is_more_than_chance() && share_of_requests.change().abs() >= SHARE_JUMP),
         // No other finding has the time of calls that got no answer.

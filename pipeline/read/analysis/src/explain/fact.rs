@@ -1,6 +1,8 @@
 //! What an explanation can find, as numbers and names.
 //! Does not own: how facts are found (`time`, `calls`, `errors`, …), or the words for them (`wording`).
 
+use std::collections::BTreeSet;
+
 use vivace_api::explain::{FindingKind, NodeKind};
 
 use super::call_site::CallSite;
@@ -14,6 +16,8 @@ pub(super) enum Fact<'a> {
     TimeChange(TimeChange<'a>),
     SlowDependency(SlowDependency<'a>),
     SlowInstance(SlowInstance<'a>),
+    SlowLinks(SlowLinks<'a>),
+    LostDependency(LostDependency<'a>),
     LostOverlap(LostOverlap<'a>),
     CallCount(CallCount<'a>),
     EarlyEnd(EarlyEnd<'a>),
@@ -31,6 +35,8 @@ pub(super) struct TimeSpent<'a> {
     pub(super) ms_per_call: f64,
     /// The number of its calls in a request that has any.
     pub(super) repeats: f64,
+    /// The share of the requests that have any.
+    pub(super) reach: f64,
     /// Its share of the mean duration; none if requests do not wait for it.
     pub(super) share_of_duration: Option<f64>,
 }
@@ -78,6 +84,24 @@ pub(super) struct SlowDependency<'a> {
     pub(super) slow_calls: Option<SlowCalls>,
 }
 
+/// Several links of a service are slower, whoever is at their other end.
+pub(super) struct SlowLinks<'a> {
+    pub(super) service: &'a str,
+    /// Its callers and callees on these links, sorted.
+    pub(super) peers: Vec<&'a str>,
+    /// What they add to the mean request together.
+    pub(super) ms_per_request: f64,
+}
+
+/// Requests fail where they used to call a dependency, and have no span of that call.
+pub(super) struct LostDependency<'a> {
+    pub(super) dependency: Dependency<'a>,
+    /// The services whose requests fail.
+    pub(super) callers: BTreeSet<&'a str>,
+    /// The commonest message of each call site that fails.
+    pub(super) reasons: BTreeSet<&'a str>,
+}
+
 /// One instance of a service has more slow requests than the others, and than before.
 pub(super) struct SlowInstance<'a> {
     pub(super) service: &'a str,
@@ -98,11 +122,11 @@ pub(super) struct SlowCalls {
 /// What other findings tell about a delay.
 #[derive(Clone, Copy)]
 pub(super) enum DelayCause<'a> {
-    /// Other links of the caller are slow, too.
-    Caller,
+    /// The other callers of the callee have no such delay.
+    Link,
     /// The delay is on the way to the service that is called.
     Callee,
-    /// So many operations of the service lose their time before their first statement, and none elsewhere.
+    /// Several operations of the service lose their time before their first statement, and none elsewhere.
     ConnectionPool { operations: usize },
     /// The consumer of the queue has become slower at this call site.
     SlowConsumer { site: CallSite<'a>, ms_per_call: Delta },
@@ -219,6 +243,8 @@ pub(super) struct FailureReason<'a> {
     pub(super) message: &'a str,
     /// Whether all calls have this message, apart from the numbers in it.
     pub(super) is_only_one: bool,
+    /// Whether they have the same numbers, too.
+    pub(super) is_verbatim: bool,
 }
 
 /// A service is still called and answers, but sends no spans.
@@ -286,7 +312,8 @@ impl Fact<'_> {
             Self::TimeChange(change) => change.kind(),
             Self::SlowDependency(_) | Self::SlowInstance(_) | Self::LostOverlap(_) => FindingKind::Slower,
             Self::CallCount(count) => count.pattern.kind(),
-            Self::EarlyEnd(_) => FindingKind::MissingCall,
+            Self::SlowLinks(_) => FindingKind::Waiting,
+            Self::EarlyEnd(_) | Self::LostDependency(_) => FindingKind::MissingCall,
             Self::Errors(_) => FindingKind::Errors,
             Self::Refusals(_) => FindingKind::Refusals,
             Self::Silence(_) | Self::RequestsStopped(_) => FindingKind::Silent,
@@ -323,6 +350,10 @@ impl Fact<'_> {
             Self::Silence(_) | Self::RequestRate(_) | Self::Mix(_) => true,
             _ => false,
         }
+    }
+
+    pub(super) const fn is_wait_for_pool(&self) -> bool {
+        matches!(self, Self::TimeChange(TimeChange { cause: Some(DelayCause::ConnectionPool { .. }), .. }))
     }
 
     pub(super) const fn is_change_of_sampler(&self) -> bool {

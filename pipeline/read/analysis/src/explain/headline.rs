@@ -34,6 +34,7 @@ pub(super) enum Headline<'a> {
     /// There is no baseline.
     Description {
         mean_ms: f64,
+        error_share: f64,
         largest: Option<&'a Candidate<'a>>,
     },
     /// A side has too few requests. These are the numbers of the sampled ones.
@@ -106,7 +107,9 @@ impl<'a> Headline<'a> {
         }
 
         let mean_ms = window.mean_ms;
-        let Some(baseline) = baseline else { return Self::Description { mean_ms, largest: first } };
+        let Some(baseline) = baseline else {
+            return Self::Description { mean_ms, error_share: window.error_share, largest: first };
+        };
 
         // A new operation has no baseline, and its errors need none.
         let is_asked_about =
@@ -169,10 +172,12 @@ fn lacks_only_requests(candidate: &Candidate<'_>) -> bool {
 impl<'a> Effect<'a> {
     /// None if the finding says itself what users notice, or if the operation has not changed in its direction.
     fn of(requests: &Requests<'a>, cause: &Candidate<'_>) -> Option<Self> {
-        if matches!(
-            cause.kind(),
-            FindingKind::Errors | FindingKind::Refusals | FindingKind::Mix | FindingKind::Queue
-        ) {
+        if matches!(cause.fact, Fact::LostDependency(_))
+            || matches!(
+                cause.kind(),
+                FindingKind::Errors | FindingKind::Refusals | FindingKind::Mix | FindingKind::Queue
+            )
+        {
             return None;
         }
 
@@ -181,7 +186,11 @@ impl<'a> Effect<'a> {
         roots.retain(|root| requests.calls[*root].site == operation);
 
         let durations = Delta::of_means(&requests.observe_durations(&roots));
-        let follows_cause = durations.before > 0.0 && durations.change() * cause.change_ms > 0.0;
+        let change_ms = match &cause.fact {
+            Fact::SlowLinks(links) => links.ms_per_request,
+            _ => cause.change_ms,
+        };
+        let follows_cause = durations.before > 0.0 && durations.change() * change_ms > 0.0;
         if !follows_cause {
             return None;
         }

@@ -119,6 +119,7 @@ fn slowdown<'a>(
     Some(Candidate {
         fact: Fact::SlowInstance(SlowInstance { service, name, slow_share, delay_ms }),
         service,
+        culprits: Vec::new(),
         is_significant: slow_share.is_clear && against_before.is_clear,
         // The findings of the call sites have its time.
         change_ms: 0.0,

@@ -3,13 +3,15 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use vivace_api::changes::Change;
 use vivace_api::explain::{Explanation, Verdict};
-use vivace_traceql::ast::Attribute;
+use vivace_incidents::Incident;
+use vivace_traceql::ast::{BinaryOp, FieldExpr};
 
 use super::{RequestQuery, wording};
+use crate::Scope;
+use crate::changes::findings::incidents_in;
+use crate::changes::report::{change_of, sort};
 use crate::scope::ENVIRONMENT_KEYS;
-use crate::{Scope, changes};
 
 /// An explanation does not wait longer for incidents.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -26,33 +28,52 @@ pub(super) async fn name_if_unchanged(scope: &Scope, requests: &RequestQuery, ex
 
     let end = scope.range.end;
     let scope = scope.apart(end.before(Duration::from_mins(1))..end).estimating(false).extrapolating(true);
-    let scope = scope.within(
-        requests.conditions.iter().filter(|condition| condition.is_only_about(&is_place)).cloned().collect(),
-    );
     let patience = PATIENCE.min(scope.engine.time_left(&scope.caller) / 2);
-    let incidents = match tokio::time::timeout(patience, changes::incidents_of(scope, only)).await {
-        Ok(Ok(found)) => found.incidents,
+    let mut incidents = match tokio::time::timeout(patience, incidents_in(&scope, only, 0)).await {
+        Ok(Ok(found)) => found,
         Ok(Err(error)) => return explanation.notes.push(wording::incidents_unknown(&error)),
         Err(elapsed) => return explanation.notes.push(wording::incidents_unknown(&elapsed)),
     };
 
-    let concerns_them = |incident: &&Change| {
-        incident.trouble
-            && incident
-                .affected
-                .iter()
-                .chain([&incident.service])
-                .any(|name| services.contains(name.as_str()))
-    };
-    if let Some(incident) = incidents.iter().find(concerns_them) {
-        let headline = wording::unchanged_during(incident);
+    incidents.retain(|incident| concerns(incident, &services, requests));
+    sort(&mut incidents);
+    if let Some(incident) = incidents.first().map(change_of) {
+        let headline = wording::unchanged_during(&incident);
+        explanation.culprits = incident.culprits;
         explanation.summary = headline.text();
         explanation.summary_parts = headline.into_parts();
     }
 }
 
-/// Whether an attribute, in any scope, tells services of one name apart. An incident of staging is none of production.
-fn is_place(attribute: &Attribute) -> bool {
-    let mut keys = ENVIRONMENT_KEYS.into_iter().chain(["service.namespace", "k8s.namespace.name"]);
-    keys.any(|key| attribute.written.ends_with(key))
+/// Whether it is open in one of the services. An incident of staging is none of production.
+fn concerns(incident: &Incident, services: &BTreeSet<&str>, requests: &RequestQuery) -> bool {
+    let selects = |keys: &[&str], value: Option<&str>| {
+        value.is_none_or(|value| requests.conditions.iter().all(|condition| allows(condition, keys, value)))
+    };
+
+    let mut involved = incident.affected().into_iter().chain(incident.service());
+    incident.ending.is_none()
+        && !incident.is_harmless()
+        && selects(&ENVIRONMENT_KEYS, incident.environment.as_deref())
+        && involved.any(|service| {
+            services.contains(service.name.as_str())
+                && selects(&["service.namespace"], service.namespace.as_deref())
+        })
+}
+
+/// False if a condition plainly rules out this value of the attributes, in any scope.
+fn allows(condition: &FieldExpr, keys: &[&str], value: &str) -> bool {
+    let FieldExpr::Binary { op, left, right } = condition else { return true };
+    match (op, &**left, &**right) {
+        (BinaryOp::And, ..) => allows(left, keys, value) && allows(right, keys, value),
+        (BinaryOp::Or, ..) => allows(left, keys, value) || allows(right, keys, value),
+        (
+            BinaryOp::Equal | BinaryOp::NotEqual,
+            FieldExpr::Attribute(attribute),
+            FieldExpr::Literal(literal),
+        ) if keys.iter().any(|key| attribute.written.ends_with(key)) => {
+            (literal.plain() == value) == (*op == BinaryOp::Equal)
+        }
+        _ => true,
+    }
 }

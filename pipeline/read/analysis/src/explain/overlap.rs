@@ -52,6 +52,7 @@ pub(super) fn change<'a>(
     Some(Candidate {
         fact: Fact::LostOverlap(LostOverlap { caller, ms_per_run }),
         service: caller.service,
+        culprits: Vec::new(),
         is_significant: ms_per_run >= SHARE_MIN * request_ms,
         change_ms,
         score: parallel.score,

@@ -2,14 +2,16 @@
 
 use std::ops::Range;
 
+use vivace_api::changes::Culprit;
 use vivace_model::UnixNanos;
 use vivace_query::QueryError;
 use vivace_traceql::ast::{BinaryOp, Field, FieldExpr, Intrinsic, Literal};
 
 use super::request_query::RequestQuery;
+use crate::changes::Detection;
 
 /// What is to be explained. Without other requests, another range or durations, there is no baseline.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Question {
     /// The topmost spans that match are the requests.
     pub requests: RequestQuery,
@@ -23,6 +25,10 @@ pub struct Question {
     pub durations: Option<Range<u64>>,
     /// A service whose release since the baseline did not come with the change, and so is not its cause.
     pub unrelated_release: Option<String>,
+    /// The culprits of the incident that is asked about. Without any, the samples decide.
+    pub culprits: Vec<Culprit>,
+    /// Where to look for an open incident, if the baseline is no different.
+    pub detection: Detection,
 }
 
 /// The spans that a side is sampled from.

@@ -12,7 +12,9 @@ use super::fact::Fact;
 use super::question::Question;
 use super::requests::Requests;
 use super::statistics::{BASELINE, Observation, SIGNIFICANT_SCORE, WINDOW, has_enough_requests, ratio};
-use super::{calls, causes, dependencies, errors, instances, refusals, silence, time, traffic};
+use super::{
+    calls, causes, culprits, dependencies, errors, instances, links, refusals, silence, time, traffic,
+};
 
 const SUSPECTS_MAX: usize = 10;
 /// A few requests show what is usual if they are spread over this time. In less, they may be those of one user.
@@ -34,12 +36,27 @@ pub(super) fn candidates<'a>(
         causes::prefer_answers(&mut candidates, about);
     }
     causes::raise_causes(requests, &mut candidates);
+    if requests.population[BASELINE] > 0.0 {
+        blame(question, requests, &mut candidates);
+    }
 
     candidates.indirect_sort_by(|left, right| {
         let by_significance = right.is_significant.cmp(&left.is_significant);
         by_significance.then(right.evidence().total_cmp(&left.evidence()))
     });
     candidates
+}
+
+/// Gives the candidates their culprits, and adds the findings that sum up what a culprit has done.
+fn blame<'a>(question: &Question, requests: &Requests<'a>, candidates: &mut Vec<Candidate<'a>>) {
+    culprits::assign(requests, &question.culprits, candidates);
+    candidates.extend(links::slowdowns(requests, candidates));
+
+    let first = question.culprits.first().or_else(|| candidates.first()?.culprits.first());
+    if let Some(culprit) = first.filter(|culprit| culprit.dependency.is_some()).cloned() {
+        let lost = links::lost_dependency(requests, &culprit, candidates);
+        candidates.extend(lost);
+    }
 }
 
 fn search<'a>(question: &Question, about: Option<ChangeKind>, requests: &Requests<'a>) -> Vec<Candidate<'a>> {
@@ -112,7 +129,8 @@ fn drop_speedups_of_failing_services(candidates: &mut Vec<Candidate<'_>>) {
 /// The services by their part of the evidence of all candidates, the largest first.
 pub(super) fn suspects(candidates: &[Candidate<'_>]) -> Vec<Suspect> {
     let mut evidence_by_service = BTreeMap::<&str, f64>::new();
-    for candidate in candidates {
+    // The finding of slow links only repeats the evidence of each.
+    for candidate in candidates.iter().filter(|candidate| !matches!(candidate.fact, Fact::SlowLinks(_))) {
         *evidence_by_service.entry(candidate.service).or_default() += candidate.evidence();
     }
 

@@ -78,6 +78,7 @@ fn change<'a>(requests: &Requests<'a>, code: Refusal, mut origins: Vec<usize>) -
     Some(Candidate {
         fact: Fact::Refusals(Refusals { site, is_of_one_operation, code, refused_share }),
         service: site.serving_service(),
+        culprits: Vec::new(),
         is_significant: share_of_requests.is_clear && refused_share.change() >= SHARE_MIN,
         // A refusal is quick, but no gain.
         change_ms: 0.0,

@@ -8,6 +8,8 @@ use vivace_query::Sample;
 use vivace_traceql::ast::Query;
 
 use super::candidate::{Candidate, Cohorts};
+use super::fact::Fact;
+use super::features::Key;
 use super::headline::{Circumstances, Headline, surge};
 use super::outlined_trace::OutlinedTrace;
 use super::question::{Question, Selection};
@@ -16,7 +18,7 @@ use super::statistics::{BASELINE, MEDIAN, Observation, WINDOW, margin_of_mean, q
 use super::tree::Tree;
 use super::who::{self, Attribution};
 use super::wording::{self, Precision};
-use super::{queries, ranking, row_changes};
+use super::{culprits, queries, ranking, row_changes};
 use crate::samples::{service_name, with_roles};
 
 const FINDINGS_MAX: usize = 8;
@@ -80,6 +82,8 @@ pub(super) fn report(
         FINDINGS_MAX
     });
 
+    culprits::group(&mut candidates);
+
     let marked_calls = candidates.iter().filter_map(|candidate| candidate.calls.first().copied());
     let mut tree = Tree::new(&requests, baseline.is_some(), marked_calls);
 
@@ -93,6 +97,9 @@ pub(super) fn report(
         findings.push(report.finding(candidate, who.as_ref()));
         rest_ms -= candidate.change_ms;
     }
+    for (finding, pair) in findings.iter_mut().skip(1).zip(candidates.windows(2)) {
+        finding.same_culprit = pair[0].shares_culprit_with(&pair[1]);
+    }
     row_changes::mark_findings(&mut tree.nodes, &findings);
 
     let who_of_first = attributions.first().and_then(Option::as_ref);
@@ -101,12 +108,18 @@ pub(super) fn report(
     let surge = surge(&headline, &candidates).map(|surge| (&candidates[surge], attributions[surge].as_ref()));
     let summary = wording::headline(&headline, surge, precision);
 
+    let culprits = match headline {
+        Headline::Cause { cause, .. } if question.culprits.is_empty() => cause.culprits.clone(),
+        _ => question.culprits.clone(),
+    };
+
     let omitted = significant.saturating_sub(FINDINGS_MAX);
     let notes = wording::notes(samples, requests.is_sampled_by_senders, omitted);
     Explanation {
         summary: summary.text(),
         summary_parts: summary.into_parts(),
         verdict: headline.verdict(),
+        culprits,
         window,
         baseline,
         findings,
@@ -122,6 +135,18 @@ pub(super) fn report(
 fn is_worth_reporting(candidate: &Candidate<'_>) -> bool {
     candidate.is_significant
         || (candidate.score >= DOUBTFUL_SCORE_MIN && candidate.impact >= DOUBTFUL_IMPACT_MIN)
+}
+
+fn can_account_for(who: &Attribution<'_>, fact: &Fact<'_>) -> bool {
+    // If all calls are slower, the attributes of their spans only tell long ones from short ones.
+    let is_resource = matches!(who.best.feature.key, Key::Resource(_));
+    match fact {
+        Fact::SlowDependency(slow) => is_resource || slow.slow_calls.is_some(),
+        Fact::SlowLinks(_) => is_resource,
+        Fact::LostDependency(_) => false,
+        // A silence that began at one time is that of the whole service.
+        _ => fact.onset().is_none(),
+    }
 }
 
 fn describe_side(requests: &Requests<'_>, side: usize, selection: &Selection) -> Side {
@@ -153,13 +178,11 @@ impl<'a> Report<'a, '_> {
                 attributes_of_first = attributes;
             }
 
-            // A silence that began at one time is that of the whole service.
-            let is_of_whole_service = candidate.fact.onset().is_some();
             let is_unrelated = |who: &Attribution<'_>| {
                 self.question.unrelated_release.as_deref() == Some(candidate.service)
                     && who.best.is_new_resource(who.control)
             };
-            attributions.push(who.filter(|who| !is_of_whole_service && !is_unrelated(who)));
+            attributions.push(who.filter(|who| can_account_for(who, &candidate.fact) && !is_unrelated(who)));
         }
 
         who::share_with_errors(candidates, &mut attributions);
@@ -173,6 +196,8 @@ impl<'a> Report<'a, '_> {
         Finding {
             kind: candidate.kind(),
             service: candidate.service.into(),
+            dependency: candidate.culprits.first().and_then(|culprit| culprit.dependency.clone()),
+            same_culprit: false,
             summary: words.summary.text(),
             summary_parts: words.summary.into_parts(),
             detail: words.detail,

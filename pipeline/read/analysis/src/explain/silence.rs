@@ -55,6 +55,7 @@ fn silence<'a>(requests: &Requests<'a>, service: &'a str, calls: &[usize]) -> Op
     Some(Candidate {
         fact: Fact::Silence(Silence { service, caller, silent_share, since }),
         service,
+        culprits: Vec::new(),
         is_significant: silent_share.is_clear && (since.is_some() || silent_share.change() >= SHARE_MIN),
         change_ms: 0.0,
         score: silent_share.score,

@@ -1,5 +1,6 @@
 //! Tests of explanations, on samples of a small system with one fault at a time.
 
+mod culprits;
 mod delays;
 mod outcomes;
 mod rates;
@@ -18,7 +19,6 @@ use vivace_trace::span_tree::{CLIENT, CONSUMER, PRODUCER, SERVER};
 
 use super::question::Question;
 use super::report::report;
-use super::request_query::RequestQuery;
 
 const MS: u64 = 1_000_000;
 /// The length of the window, and of the baseline right before it.
@@ -146,12 +146,10 @@ fn healthy_baseline() -> Sample {
 
 fn question() -> Question {
     Question {
-        requests: RequestQuery::default(),
         range: UnixNanos(WINDOW_START)..UnixNanos(WINDOW_START + SECONDS * SECOND),
-        baseline_requests: None,
-        unrelated_release: None,
+
         baseline_range: Some(UnixNanos(BASELINE_START)..UnixNanos(WINDOW_START)),
-        durations: None,
+        ..Question::default()
     }
 }
 
@@ -245,12 +243,15 @@ fn a_slow_link_counts_for_the_callee_unless_the_other_links_of_the_caller_are_sl
         format!("{numbers} That is the network, or a queue in front of pay.")
     );
 
-    let answer = check("web", &format!("checkout takes 170 ms {cause}"), |request, _| {
-        request.calls[CART].ms = 82;
-        request.calls[PAY].ms = 92;
-    });
-    let advice = "Other links are slow, too, so look at the network or the CPU of web.";
-    assert_eq!(answer.findings[0].summary, format!("{numbers} {advice}"));
+    let answer =
+        check("web", "checkout takes 170 ms longer, because web is slow on 2 of its links", |request, _| {
+            request.calls[CART].ms = 82;
+            request.calls[PAY].ms = 92;
+        });
+    let links = "The links of web with cart and pay are slow, and add 170 ms to the mean request.";
+    assert_eq!(answer.findings[0].summary, format!("{links} Check the CPU and the network of web."));
+    assert_eq!(answer.findings[1].summary, numbers);
+    assert!(answer.findings[1..].iter().all(|finding| finding.same_culprit));
 }
 
 #[test]

@@ -26,14 +26,11 @@ const SLOW_SHARE_MAX: f64 = 0.6;
 const SHARE_MIN: f64 = 0.1;
 /// The same for work that requests do not wait for.
 const BACKGROUND_SHARE_MIN: f64 = 0.5;
-/// Two links share a delay if the smaller delay is this share of the larger.
-const SHARED_DELAY_MIN: f64 = 0.25;
 
 /// The change of each call site that both sides have.
 pub(super) fn changes<'a>(requests: &Requests<'a>) -> Vec<Candidate<'a>> {
     let groups = comparable_calls(requests);
     let mut candidates: Vec<_> = groups.iter().filter_map(|calls| change(requests, calls)).collect();
-    blame_links(&mut candidates);
     suspect_pools(&mut candidates);
     explain_queues(&mut candidates);
     candidates
@@ -73,10 +70,12 @@ fn part<'a>(requests: &Requests<'a>, calls: Vec<usize>) -> Option<Candidate<'a>>
         None => MINOR * requests.share_of_duration(calls_per_request * ms_per_call).min(1.0),
     };
 
-    let repeats = ratio(calls_per_request, requests.share_with(window));
+    let reach = requests.share_with(window);
+    let repeats = ratio(calls_per_request, reach);
     Some(Candidate {
-        fact: Fact::TimeSpent(TimeSpent { site, ms_per_call, repeats, share_of_duration }),
+        fact: Fact::TimeSpent(TimeSpent { site, ms_per_call, repeats, reach, share_of_duration }),
         service: site.service,
+        culprits: Vec::new(),
         is_significant: false,
         change_ms: ms_per_request,
         score: SIGNIFICANT_SCORE,
@@ -214,7 +213,8 @@ pub(super) fn change<'a>(requests: &Requests<'a>, calls: &[usize]) -> Option<Can
     };
     Some(Candidate {
         fact: Fact::TimeChange(change),
-        service: site.service,
+        service: if is_slower { site.serving_service() } else { site.service },
+        culprits: Vec::new(),
         is_significant,
         change_ms: cost.change_ms,
         score: means.score.max(tail.slow_share.score),
@@ -236,45 +236,6 @@ fn slower_than(requests: &Requests<'_>, calls: &[Observation], threshold_ms: f64
         calls.iter().all(|observation| observation.value >= requests.calls[observation.call].ms());
     let field = if are_leaves || requests.is_masked { Intrinsic::Duration } else { Intrinsic::SelfTime };
     field.op(BinaryOp::Greater, Literal::Duration(rounded))
-}
-
-/// A delay between two services counts for the one that is called, unless more of the caller's links have it.
-fn blame_links(candidates: &mut [Candidate<'_>]) {
-    // For each service, the delays of all its links, the largest first.
-    let mut delays = BTreeMap::<&str, Vec<f64>>::new();
-    for candidate in &*candidates {
-        if let Fact::TimeChange(change) = &candidate.fact
-            && change.site.is_between_services()
-        {
-            delays.entry(change.site.service).or_default().push(change.ms_per_call.change());
-            delays.entry(change.site.peer).or_default().push(change.ms_per_call.change());
-        }
-    }
-    for delays_of_service in delays.values_mut() {
-        delays_of_service.indirect_sort_by(|left, right| right.total_cmp(left));
-    }
-
-    for candidate in candidates {
-        let Fact::TimeChange(change) = &mut candidate.fact else { continue };
-        if change.kind() != FindingKind::Waiting {
-            continue;
-        }
-
-        let delay_min = SHARED_DELAY_MIN * change.ms_per_call.change();
-        let slow_links = |service: &str| delays[service].partition_point(|ms| *ms >= delay_min);
-        // One link of one is weaker evidence than five of five.
-        let suspicion = |service: &str| slow_links(service) as f64 / (delays[service].len() + 1) as f64;
-
-        let caller = change.site.service;
-        let callee = change.site.peer;
-        if slow_links(caller) > 1 && suspicion(caller) > suspicion(callee) {
-            candidate.service = caller;
-            change.cause = Some(DelayCause::Caller);
-        } else {
-            candidate.service = callee;
-            change.cause = Some(DelayCause::Callee);
-        }
-    }
 }
 
 /// What several operations have in common before their first statement is the wait for a connection.

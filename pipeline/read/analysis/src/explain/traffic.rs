@@ -90,6 +90,7 @@ pub(super) fn rate<'a>(requests: &Requests<'a>, is_asked: bool) -> Option<Candid
     Some(Candidate {
         fact: Fact::RequestRate(rate),
         service: requests.site_of(typical_request.call).service,
+        culprits: Vec::new(),
         is_significant,
         change_ms: 0.0,
         score,
@@ -142,6 +143,7 @@ pub(super) fn stop<'a>(requests: &Requests<'a>, window: &Range<UnixNanos>) -> Op
     Some(Candidate {
         fact: Fact::RequestsStopped(RequestsStopped { service, operation, since, per_second_before, period }),
         service,
+        culprits: Vec::new(),
         is_significant: score >= SIGNIFICANT_SCORE,
         change_ms: 0.0,
         score,
@@ -201,6 +203,7 @@ pub(super) fn mix<'a>(requests: &Requests<'a>) -> Option<Candidate<'a>> {
     Some(Candidate {
         fact: Fact::Mix(Mix { operation: site, share, new }),
         service: site.service,
+        culprits: Vec::new(),
         is_significant: new.is_some()
             || (share.score >= SIGNIFICANT_SCORE && share.change().abs() >= change_min),
         change_ms: ms_due_to_mix(requests, WINDOW) - ms_due_to_mix(requests, BASELINE),

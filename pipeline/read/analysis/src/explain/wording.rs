@@ -28,6 +28,10 @@ use super::who::{Attribution, Control};
 use crate::changes::phrase::{Phrase, phrase};
 
 const VERSION: Key<'_> = Key::Resource("service.version");
+/// The characters of a headline that fit on one line of the page.
+const HEADLINE_CHARS_MAX: usize = 140;
+/// The least share of failed requests that a description of their time must mention.
+const ERROR_SHARE_MIN: f64 = 0.1;
 /// The other values that fit as well, and are named.
 const ALIKE_MAX: usize = 3;
 /// From this share of the affected calls on, a value is the only one that they have.
@@ -46,7 +50,17 @@ pub(super) fn headline(
         }
         _ => None,
     });
-    phrase![main_clause(headline, precision), surge]
+
+    // The change and the two sides show the effect, too, so a long headline does without it.
+    let whole = phrase![main_clause(headline, precision), surge.clone()];
+    match *headline {
+        Headline::Cause { cause, who, effect: Some(_) }
+            if whole.text().chars().count() > HEADLINE_CHARS_MAX =>
+        {
+            phrase!["Cause: ", cause_and_who(cause, who, precision), surge]
+        }
+        _ => whole,
+    }
 }
 
 fn main_clause(headline: &Headline<'_>, precision: Precision) -> Phrase {
@@ -64,9 +78,12 @@ fn main_clause(headline: &Headline<'_>, precision: Precision) -> Phrase {
             let before = (in_baseline > 0).then(|| format!("; the baseline has {in_baseline}"));
             phrase!["There are no such requests in this time range", before]
         }
-        Headline::Description { mean_ms, largest } => {
+        Headline::Description { mean_ms, error_share, largest } => {
+            let names_errors = largest.is_some_and(|largest| matches!(largest.fact, Fact::Errors(_)));
+            let failures = (error_share >= ERROR_SHARE_MIN && !names_errors)
+                .then(|| format!(", and {} fail", percent(error_share)));
             let largest = largest.map(|largest| phrase!["; ", finding(largest, precision).clause]);
-            phrase!["The mean request takes ", precision.time(mean_ms), largest]
+            phrase!["The mean request takes ", precision.time(mean_ms), failures, largest]
         }
         Headline::TooFewRequests { window, baseline } => {
             let counts = format!("{window} in the window, and {baseline} in the baseline");
@@ -92,7 +109,8 @@ fn main_clause(headline: &Headline<'_>, precision: Precision) -> Phrase {
 
 /// The headline for requests that are like their baseline while an incident is open.
 pub(super) fn unchanged_during(incident: &Change) -> Phrase {
-    phrase!["The baseline is no different, but an incident is open: ", incident.summary.as_str()]
+    let place = incident.environment.as_ref().map(|name| format!(" in {name}"));
+    phrase!["The baseline is no different, but an incident is open", place, ": ", incident.summary.as_str()]
 }
 
 pub(super) fn incidents_unknown(cause: &dyn Error) -> String {

@@ -10,6 +10,7 @@ use super::lookups::{Lookups, computed};
 use super::names::{Names, is_service_name, key};
 use super::reasons::Reason;
 use super::written::Written;
+use crate::scope::ENVIRONMENT_KEYS;
 
 /// Corrects the attributes and services that no span has, wherever the query names them.
 pub(super) async fn check(lookups: &mut Lookups<'_>, findings: &mut Findings) {
@@ -17,6 +18,10 @@ pub(super) async fn check(lookups: &mut Lookups<'_>, findings: &mut Findings) {
     let mut query = findings.meant.clone();
     for expr in comparisons(&mut query) {
         let Some(condition) = Condition::of(expr) else { continue };
+        if is_spelled_both_ways(&condition.attribute, findings) {
+            continue;
+        }
+
         let finding = match names_if_unknown(lookups, &condition.attribute).await {
             Some(names) => Some(check_name(lookups, names, &condition).await),
             None if is_service_name(&condition.attribute) => check_value(lookups, expr).await,
@@ -38,6 +43,10 @@ pub(super) async fn check(lookups: &mut Lookups<'_>, findings: &mut Findings) {
 pub(super) async fn correct_names(lookups: &mut Lookups<'_>, findings: &mut Findings) {
     let mut query = findings.meant.clone();
     for attribute in attributes(&mut query) {
+        if is_spelled_both_ways(attribute, findings) {
+            continue;
+        }
+
         let Some(names) = names_if_unknown(lookups, attribute).await else { continue };
         let meant = meant_attribute(names, attribute).await;
 
@@ -51,6 +60,13 @@ pub(super) async fn correct_names(lookups: &mut Lookups<'_>, findings: &mut Find
         }
     }
     findings.meant = query;
+}
+
+/// Whether it is the environment, and the query has both of its names. The queries of incidents do, on purpose.
+fn is_spelled_both_ways(attribute: &Attribute, findings: &Findings) -> bool {
+    let is_named =
+        |name: &str| attributes(&mut findings.meant.clone()).into_iter().any(|other| key(other) == name);
+    ENVIRONMENT_KEYS.contains(&key(attribute)) && ENVIRONMENT_KEYS.into_iter().all(is_named)
 }
 
 /// The names that exist, if no span of the caller's range has this one. The sample alone does not show that.

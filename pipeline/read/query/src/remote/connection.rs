@@ -13,6 +13,7 @@ use reqwest::redirect::Policy;
 use reqwest::{Certificate, Client, Identity, StatusCode, Url};
 use serde::Deserialize;
 use tokio::time::Instant;
+use vivace_api::USER_AGENT;
 use vivace_memory::Permit;
 use vivace_model::{ByteSize, Secret, causes};
 use vivace_runtime::read_file;
@@ -24,7 +25,6 @@ use crate::{Config, Metrics};
 
 const CHECK_EVERY: Duration = Duration::from_secs(60);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-const USER_AGENT: &str = concat!("vivace/", env!("CARGO_PKG_VERSION"));
 
 /// The client for Tempo, and what is known about that Tempo.
 #[derive(Debug)]

@@ -29,7 +29,7 @@ pub(crate) struct Snapshot {
 
 /// What changes in the ledger of a partition when a tenant's spans are replayed or redacted.
 #[derive(Debug, PartialEq, Eq)]
-struct Repairs {
+pub(crate) struct Repairs {
     generation: u32,
     redacted: Option<OffsetRange>,
     /// The spans whose redaction would not widen that range; none before the first redaction.
@@ -49,7 +49,7 @@ impl Snapshot {
     }
 }
 
-fn repairs(view: &View, tenant: &TenantId) -> Vec<Repairs> {
+pub(crate) fn repairs(view: &View, tenant: &TenantId) -> Vec<Repairs> {
     view.partitions().iter().map(|state| Repairs::of(state, tenant)).collect()
 }
 

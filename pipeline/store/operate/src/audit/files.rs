@@ -10,13 +10,14 @@ use serde::Serialize;
 use serde::de::IgnoredAny;
 use vivace_log::local::find_damage;
 use vivace_model::{causes, checked_json};
+use vivace_storage::watch;
 
 use super::report::{Findings, Verdict};
 use crate::redact::journal::{self, RedactedTraces};
 
 /// The folders that are read. Others may belong to whoever shares the bucket.
-const FOLDERS: [&str; 6] =
-    ["compactor", "incidents", "ledger", "metrics-generator", "overrides", journal::FOLDER];
+const FOLDERS: [&str; 7] =
+    ["compactor", "incidents", "ledger", "metrics-generator", "overrides", journal::FOLDER, watch::FOLDER];
 /// Files read concurrently.
 const FILES_AT_ONCE: usize = 8;
 

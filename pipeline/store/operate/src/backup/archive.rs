@@ -180,7 +180,7 @@ impl Backup {
         Ok(files)
     }
 
-    /// The paths in a bucket of the layout file, the identity and the overrides.
+    /// The paths in a bucket of the layout file, the identity, the overrides and the incidents.
     pub(super) fn settings_paths(&self) -> Vec<Path> {
         let chains = ledger_folder().join(self.manifest.topic.as_str());
         let mut paths = self.bucket_paths(&Path::default());

@@ -12,6 +12,7 @@ use vivace_block::BlockError;
 use vivace_ledger::{BlockMeta, EntryBody};
 use vivace_model::{BlockId, ErrorKind, Partition, causes, counted};
 use vivace_spans::BlockConfig;
+use vivace_storage::watch;
 
 use super::archive::Backup;
 use super::damaged;
@@ -23,7 +24,7 @@ use super::point_writer::{PointWriter, Saved};
 use super::records;
 use super::saved_ledger::SavedLedger;
 use crate::redact::journal::{self, RedactedTraces};
-use crate::{Bucket, OperateError, RedactLimits, Redactor};
+use crate::{Bucket, OperateError, RedactLimits, Redactor, incidents};
 
 /// What becomes of a block, in all points that share it.
 #[derive(Clone)]
@@ -97,7 +98,13 @@ impl<'a> Purge<'a> {
         for path in point.settings_paths() {
             match point.bucket_file(&path).await {
                 Err(error) if error.unusable_file().is_some() => settings.omissions.push(error.to_string()),
-                content => writer.put_bucket_files(vec![(path, content?)], &mut settings).await?,
+                content => {
+                    let mut content = content?;
+                    if watch::tenant_of(&path).is_some_and(|tenant| self.traces.concerns(&tenant)) {
+                        content = incidents::without_details(&content);
+                    }
+                    writer.put_bucket_files(vec![(path, content)], &mut settings).await?;
+                }
             }
         }
 

@@ -1,10 +1,13 @@
 //! The bucket that a restore or move writes to.
 //! Guarantee: no trace in it is overwritten, and it is marked as unfinished until it is complete.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
 use vivace_ledger::{LayoutFile, ledger_folder};
+use vivace_storage::watch;
 
 use super::destination::{delete, is_backup};
 use super::error::{BackupError, Result, failed};
@@ -100,7 +103,8 @@ impl Unfinished {
 pub async fn has_data(store: &dyn ObjectStore) -> Result<bool> {
     Ok(has_ledger(store).await?
         || has_folders(store, &Path::from("blocks")).await?
-        || !sizes(store, OVERRIDES).await?.is_empty())
+        || !sizes(store, OVERRIDES).await?.is_empty()
+        || !sizes(store, watch::FOLDER).await?.is_empty())
 }
 
 /// Whether a bucket has ever stored a span.
@@ -111,11 +115,12 @@ pub async fn has_ledger(store: &dyn ObjectStore) -> Result<bool> {
     has_folders(store, &ledger_folder()).await
 }
 
-/// Deletes the chains and overrides that unfinished work has written. No process has run on them.
+/// Deletes the chains, overrides and incidents that unfinished work has written. No process has run on them.
 pub(super) async fn clear_ledger(store: &dyn ObjectStore) -> Result<()> {
     let mut files = sizes(store, ledger_folder().as_ref()).await?;
     files.retain(|path, _| path.parts().count() > 2);
     files.extend(sizes(store, OVERRIDES).await?);
+    files.extend(sizes(store, watch::FOLDER).await?);
     delete(store, files.keys()).await
 }
 
@@ -124,17 +129,32 @@ async fn has_folders(store: &dyn ObjectStore, folder: &Path) -> Result<bool> {
     Ok(!listed.common_prefixes.is_empty())
 }
 
-/// The identity of a bucket, and what operators have set in it: the layout of blocks, and overrides.
+/// The identity of a bucket, the layout of blocks, overrides, and the documents about incidents.
 pub(super) async fn settings_files(store: &dyn ObjectStore) -> Result<Vec<(Path, Bytes)>> {
     let layout = read_if_present(store, &LayoutFile::path()).await?;
     let mut files = Vec::from_iter(layout.map(|content| (LayoutFile::path(), content)));
     files.extend(InstallationId::read(store).await?.map(|id| (InstallationId::path(), id.encode())));
-    let versions = sizes(store, OVERRIDES).await?.into_keys();
-    if let Some(newest) = versions.filter(|path| path.extension() == Some("json")).max() {
-        let content = read(store, &newest).await?;
-        files.push((newest, content));
+    for folder in [OVERRIDES, watch::FOLDER] {
+        for path in newest_versions(store, folder).await? {
+            let content = read(store, &path).await?;
+            files.push((path, content));
+        }
     }
     Ok(files)
+}
+
+/// The last numbered file of a folder, and of each folder below it.
+async fn newest_versions(store: &dyn ObjectStore, folder: &str) -> Result<Vec<Path>> {
+    let mut versions: Vec<Path> = sizes(store, folder).await?.into_keys().collect();
+    versions.retain(|path| path.extension() == Some("json"));
+    versions.sort();
+
+    let mut newest = BTreeMap::new();
+    for path in versions {
+        let parent = path.as_ref().rsplit_once('/').map(|(parent, _)| parent.to_owned());
+        newest.insert(parent, path);
+    }
+    Ok(newest.into_values().collect())
 }
 
 /// Verifies one of the [`settings_files`].

@@ -1,6 +1,7 @@
 //! Backups of a bucket in memory and an embedded log, and their restores.
 
 mod damage;
+mod incidents;
 mod points;
 mod repairs;
 mod share;

@@ -2,14 +2,13 @@
 //! Does not own: changes, findings and their order (vivace-analysis). Their sentences have names of spans, so each is
 //! marked as data.
 
-use std::ops::Range;
 use std::time::Duration;
 
 use vivace_analysis::changes::changes;
 use vivace_analysis::environments;
 use vivace_analysis::explain::{Question, RequestQuery, explain, explain_about};
 use vivace_analysis::suggestions::Outcome;
-use vivace_api::changes::Change;
+use vivace_api::changes::{Change, Culprit};
 use vivace_api::explain::{Baseline, Explanation, Finding, Side};
 use vivace_model::quantity::percent;
 use vivace_model::{UnixNanos, counted};
@@ -40,7 +39,7 @@ const START: Parameter = Parameter::text(
 
 /// The default window of a comparison. A longer one would dilute what has just begun.
 const WINDOW: Duration = Duration::from_mins(15);
-/// So many changes are explained.
+/// The most changes that are explained.
 const EXPLAINED_MAX: usize = 3;
 
 pub(super) const WHY: Tool = Tool {
@@ -59,9 +58,7 @@ pub(super) const WHY: Tool = Tool {
 
 async fn what_changed(call: Call) -> Result<ToolOutput, QueryError> {
     let (service, range) = (call.arguments.text(SERVICE), call.range()?);
-    let scope = call.api.with_backlogs(&call.caller, call.scope()?);
-    let mut found = scope.extrapolating(true).run("changes", |scope| changes(scope, service)).await?;
-    call.api.identify(&call.caller, call.arguments.text(ENVIRONMENT), &mut found.value.changes);
+    let found = call.scope()?.extrapolating(true).run("changes", |scope| changes(scope, service)).await?;
 
     let (all, period) = (&found.value.changes, during(&range));
     let title = match found.value.compared_since_ms {
@@ -79,6 +76,7 @@ async fn what_changed(call: Call) -> Result<ToolOutput, QueryError> {
             // Each change that follows keeps its share of the room.
             let room = answer.room() / (all.len().min(explained + 1) - shown);
             let question = params::question_of(&all[shown].explain, call.now)?;
+            let question = Question { detection: call.api.detection.clone(), ..question };
             let about = Some(all[shown].kind);
             match Box::pin(explain_about(&call.api.engine, &call.caller, question, &[], about)).await {
                 Ok(found) => add_explanation(&mut answer, &found.value, room),
@@ -98,8 +96,8 @@ async fn what_changed(call: Call) -> Result<ToolOutput, QueryError> {
         answer.suggestions(&call.suggestions(&requests.text(), Outcome::Count(0)).await?);
     } else if all.is_empty() && service.is_some() {
         // It may always have been slow.
-        let found =
-            Box::pin(explain(&call.api.engine, &call.caller, against(requests, range, None), &[])).await?;
+        let question = Question { requests, range, ..Question::default() };
+        let found = Box::pin(explain(&call.api.engine, &call.caller, question, &[])).await?;
         add_explanation(&mut answer, &found.value, usize::MAX);
     }
     Ok(answer)
@@ -124,8 +122,13 @@ async fn comparison(call: Call) -> Result<ToolOutput, QueryError> {
         Some(_) => Some(requests(&call, BASELINE_QUERY).await?),
         None => None,
     };
-    let question =
-        Question { baseline_requests, ..against(requests(&call, QUERY).await?, range.clone(), None) };
+    let question = Question {
+        requests: requests(&call, QUERY).await?,
+        range: range.clone(),
+        baseline_requests,
+        detection: call.api.detection.clone(),
+        ..Question::default()
+    };
     let found = Box::pin(explain(&call.api.engine, &call.caller, question, &baselines)).await?;
 
     let title =
@@ -149,19 +152,10 @@ async fn requests(call: &Call, parameter: Parameter) -> Result<RequestQuery, Que
     Ok(conditions.into_iter().flatten().fold(query, RequestQuery::and))
 }
 
-fn against(
-    requests: RequestQuery,
-    range: Range<UnixNanos>,
-    baseline_range: Option<Range<UnixNanos>>,
-) -> Question {
-    Question {
-        requests,
-        range,
-        baseline_requests: None,
-        baseline_range,
-        durations: None,
-        unrelated_release: None,
-    }
+/// ` Look at «orders» or «pg».` It is empty without culprits.
+fn look_at(culprits: &[Culprit]) -> String {
+    let names: Vec<_> = culprits.iter().map(|culprit| sentence(&culprit.name)).collect();
+    if names.is_empty() { String::new() } else { format!(" Look at {}.", names.join(" or ")) }
 }
 
 fn change_line(number: usize, change: &Change) -> String {
@@ -172,23 +166,31 @@ fn change_line(number: usize, change: &Change) -> String {
     );
     let detail =
         if change.detail.is_empty() { String::new() } else { format!(" {}", sentence(&change.detail)) };
+    let place = change.environment.as_ref().map(|name| format!(" in {}", data(name))).unwrap_or_default();
+    let culprits = look_at(&change.culprits);
+    let impact =
+        if change.impact.is_empty() { String::new() } else { format!(" {}", sentence(&change.impact)) };
     let incident =
-        change.id.as_ref().map(|id| format!(" {} It is incident {id}.", change.impact)).unwrap_or_default();
-    format!("Change {number}: {} {period}.{detail}{}", sentence(&change.summary), incident.replace("  ", " "))
+        change.id.as_ref().map(|id| format!("{impact}{culprits} It is incident {id}.")).unwrap_or_default();
+    let answer =
+        change.answers.last().map(|answer| answer.sentence(|millis| time(UnixNanos::from_millis(millis))));
+    let answer = answer.map(|text| format!(" {}", sentence(&text))).unwrap_or_default();
+    format!("Change {number}: {}{place} {period}.{detail}{incident}{answer}", sentence(&change.summary))
 }
 
 /// Adds the first finding, and further ones while it has taken less than `room` bytes.
 fn add_explanation(answer: &mut ToolOutput, explanation: &Explanation, room: usize) {
     let Explanation { summary, window, baseline, findings, notes, message, .. } = explanation;
     let reserved = answer.room().saturating_sub(room);
-    answer.add(&format!("Answer: {}", sentence(summary)));
+    answer.add(&format!("Answer: {}{}", sentence(summary), look_at(&explanation.culprits)));
     answer.add_all(
         [side("Window", window)].into_iter().chain(baseline.as_ref().map(|it| side("Baseline", it))),
     );
     answer.add_all(notes.iter().map(|note| format!("Note: {}", sentence(note))));
     let mut left = answer.room().saturating_sub(reserved);
     let lines = findings.iter().enumerate().map_while(|(at, it)| {
-        let lines = finding(at + 1, it, baseline.as_ref().is_some_and(|side| side.sampled > 0));
+        let number = findings[..=at].iter().filter(|finding| !finding.same_culprit).count();
+        let lines = finding(number, it, baseline.as_ref().is_some_and(|side| side.sampled > 0));
         left = left.saturating_sub(lines.len());
         (at == 0 || left > 0).then_some(lines)
     });
@@ -208,6 +210,12 @@ fn side(label: &str, side: &Side) -> String {
 }
 
 fn finding(number: usize, finding: &Finding, is_compared: bool) -> String {
+    if finding.same_culprit {
+        let who = finding.who.as_ref().map(|who| &who.summary);
+        let texts = [&finding.summary].into_iter().chain(&finding.detail).chain(who);
+        return format!("  also: {}", texts.map(|text| sentence(text)).collect::<Vec<_>>().join(" "));
+    }
+
     let doubt = if is_compared && !finding.significant { " (minor, or may be chance)" } else { "" };
     let [example, baseline] = [&finding.example, &finding.baseline_example]
         .map(|it| it.as_ref().map(|it| format!("trace {} span {}", it.trace_id, it.span_id)));

@@ -98,6 +98,7 @@ const TABLE: &str = r#"
     Spans match, but `> 1000` keeps no value of their series.
 
 # Nothing to say
+{ resource.deployment.environment.name = "production" || resource.deployment.environment = "production" }
 { duration > 1000000 }
 { status = error }
 { } | rate() by (span.http.route)

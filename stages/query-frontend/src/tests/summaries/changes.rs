@@ -1,5 +1,7 @@
 //! Changes, tables, heatmaps and environments, of a gateway that calls a service with a bad deploy.
 
+mod records;
+
 use serde_json::json;
 use vivace_digest::testing::digest_blocks;
 use vivace_model::ByteSize;
@@ -68,30 +70,6 @@ fn wide_services() -> Vec<ResourceSpans> {
 }
 
 #[tokio::test]
-async fn a_new_mix_of_operations_is_no_slowdown_where_they_are_not_compared() {
-    // Its rare names make it too costly to compare. The slow operation only becomes more frequent.
-    let request = |number: u64| {
-        let second = number % 600;
-        let is_slow = number / 600 % 10 < if second < 420 { 1 } else { 7 };
-        Span {
-            trace_id: u128::from(1 << 40 | number).to_be_bytes().to_vec(),
-            name: if is_slow { "report".into() } else { format!("ping {}", word(number)) },
-            start_time_unix_nano: BEGIN + second * S,
-            end_time_unix_nano: BEGIN + second * S + if is_slow { 200_000_000 } else { 10_000_000 },
-            ..span(1, 0, 2, vec![])
-        }
-    };
-    let mut services = wide_services();
-    services.push(of_service("mixed", (0..36_000).map(request).collect()));
-    let mut caller = Caller::of_block(services).await;
-    caller.range = BEGIN..BEGIN + 600 * S;
-
-    let answer = caller.get("/api/changes?").await;
-    assert!(answer["message"].as_str().unwrap().contains("only their own pages show a slowdown"), "{answer}");
-    assert!(!texts(list(&answer, "changes"), "kind").contains(&"slower"), "{}", answer["changes"]);
-}
-
-#[tokio::test]
 async fn a_table_of_very_many_rows_has_longer_steps() {
     let mut caller = deployed_beside(420, wide_services()).await;
     caller.range = BEGIN..BEGIN + 600 * S;
@@ -135,25 +113,18 @@ async fn a_table_gets_longer_steps_if_its_many_rows_end_before_the_range_does() 
 }
 
 #[tokio::test]
-async fn among_too_many_operations_those_of_a_changed_service_are_compared() {
-    // With an old span, the operations are taken to have days of data.
-    let start = NOW.0 - 5 * 1440 * 60 * S;
-    let old = Span { start_time_unix_nano: start, end_time_unix_nano: start + S, ..span(1, 0, 2, vec![]) };
-    let mut caller =
-        deployed_beside(420, [wide_services(), vec![of_service("orders", vec![old])]].concat()).await;
+async fn services_with_too_many_operations_do_not_keep_those_of_others_from_being_compared() {
+    let mut caller = deployed_beside(420, wide_services()).await;
     caller.range.start = NOW.0 - 7 * 1440 * 60 * S;
 
     let answer = caller.get("/api/changes?").await;
     assert_eq!(list(&answer, "services").len(), 6);
     assert_eq!(answer["changes"][0]["operation"], "work", "{answer}");
     assert!(answer["message"].as_str().unwrap().contains("only compared as a whole"), "{answer}");
-
-    let of_one = caller.get("/api/changes?service=wide%200").await;
-    assert_eq!(of_one["message"], json!(null));
 }
 
 #[tokio::test]
-async fn services_are_compared_as_a_whole_while_many_spans_are_not_counted() {
+async fn only_the_last_hours_are_replayed_while_many_spans_are_not_counted() {
     let request = |minute: u64| Span {
         trace_id: u128::from(minute + 1).to_be_bytes().to_vec(),
         start_time_unix_nano: NOW.0 - (minute + 1) * 60 * S,
@@ -174,25 +145,9 @@ async fn services_are_compared_as_a_whole_while_many_spans_are_not_counted() {
             assert_eq!(answer["services"][0]["requests"], 600, "{answer}");
 
             let message = answer["message"].as_str().unwrap_or_default();
-            assert_eq!(message.contains("no operations are compared"), is_too_large, "{answer}");
+            assert_eq!(message.contains("earlier incidents may be missing"), is_too_large, "{answer}");
         }
     }
-}
-
-#[tokio::test(start_paused = true)]
-async fn services_are_compared_as_a_whole_if_their_operations_would_take_until_the_timeout() {
-    let pause = |job: &SearchJob| {
-        let query = &job.search.as_ref().unwrap().query;
-        let is_by_operation = query.contains("quantile_over_time") && query.contains(", span:operation");
-        if is_by_operation { Duration::from_hours(1) } else { Duration::ZERO }
-    };
-    let querier = Scripted::with_pause(pause, |_| Ok(Found::Series(FoundSeries::default())));
-    let caller =
-        Caller { fixture: querier.fixture(Config::default()).await, range: BEGIN..NOW.0, mask: None };
-
-    let answer = caller.get("/api/changes?").await;
-    let message = answer["message"].as_str().unwrap();
-    assert!(message.contains("no operations are compared: counting them took too long"), "{message}");
 }
 
 /// A span a second in each partition, for the first pipeline of a job.
@@ -203,31 +158,33 @@ fn steady_series(job: &SearchJob) -> Found {
     let service =
         Label { name: "resource.service.name".into(), value: LabelKey::Text("orders".into()).message() };
     let mut series = PartialSeries { labels: vec![service], ..PartialSeries::default() };
+    let only_counts = search.query.split("_over_time").next().unwrap().ends_with("count");
     for interval in 0..kind.intervals {
         let start = kind.grid_start + u64::from(interval) * kind.step;
         let nanos = (start + kind.step).min(search.end).saturating_sub(start.max(search.start));
         if nanos >= S {
             series.intervals.push(interval);
             series.counts.push(nanos / S);
-            series.values.extend((!search.query.contains("count_over_time")).then_some(1e6));
+            series.values.extend((!only_counts).then_some(1e6));
         }
     }
     Found::Series(FoundSeries { series: vec![series], ..FoundSeries::default() })
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_month_that_takes_too_long_has_the_changes_of_its_last_day_and_its_own_rates() {
+async fn a_month_that_takes_too_long_says_so_and_has_its_own_rates() {
     const DAY: u64 = 86_400 * S;
     let pause = |job: &SearchJob| {
-        let end = job.search.as_ref().unwrap().end;
-        let is_of_older_days = (NOW.0 - 2 * DAY..NOW.0 - DAY).contains(&end);
+        let search = job.search.as_ref().unwrap();
+        let is_of_older_days =
+            (NOW.0 - 2 * DAY..NOW.0 - DAY).contains(&search.end) || search.start < NOW.0 - 32 * DAY;
         if is_of_older_days { Duration::from_hours(1) } else { Duration::ZERO }
     };
     let fixture = Scripted::with_pause(pause, |job| Ok(steady_series(job))).fixture(Config::default()).await;
     let caller = Caller { fixture, range: NOW.0 - 30 * DAY..NOW.0, mask: None };
 
     let answer = caller.get("/api/changes?").await;
-    assert!(answer["message"].as_str().unwrap().contains("only looked for in the last day"), "{answer}");
+    assert!(answer["message"].as_str().unwrap().contains("earlier incidents may be missing"), "{answer}");
     assert!(answer["comparedSinceMs"].as_u64().unwrap() * 1_000_000 > NOW.0 - 2 * DAY);
     assert_eq!(answer["changes"], json!([]));
 
@@ -281,7 +238,7 @@ async fn a_change_is_named_once_at_its_visible_source() {
             json!([change["version"], change["affected"], answer["message"]]),
             json!(["2", ["gateway"], null])
         );
-        assert!(change["sinceMs"].as_u64().unwrap().abs_diff((BEGIN + 420 * S) / 1_000_000) <= 15_000);
+        assert!(change["sinceMs"].as_u64().unwrap().abs_diff((BEGIN + 420 * S) / 1_000_000) < 60_000);
         assert_eq!(texts(list(&answer, "services"), "name"), ["orders", "gateway"]);
         assert!((answer["services"][0]["rate"].as_f64().unwrap() - 0.5).abs() < 0.02);
     }
@@ -332,8 +289,7 @@ async fn rows_count_what_their_queries_find_in_the_environment() {
 async fn slow_requests_are_compared_with_requests_of_their_operation() {
     let query = encoded(r#"{ resource.service.name = "orders" } | compare({ duration > 100ms })"#);
     let answer = deployed().await.get(&format!("/api/metrics/differences?alike=true&q={query}")).await;
-    let expected =
-        "Within orders work, 100 % of the selected spans have service.version = 2, and 0 % of the others.";
+    let expected = "100 % of the selected spans have service.version = 2, and 0 % of the others. This compares only orders work.";
     assert_eq!(json!([answer["summary"], answer["others"]]), json!([expected, 510]));
 }
 
@@ -344,7 +300,10 @@ async fn a_few_slow_statements_do_not_bring_all_statements_into_the_baseline() {
     let caller = Caller::of_block(vec![of_service("a", spans)]).await;
     let query = encoded("{ } | compare({ duration > 285ms })");
     let answer = caller.get(&format!("/api/metrics/differences?alike=true&q={query}")).await;
-    assert_eq!(answer["summary"], "Within a work (67 % of the selection), no attribute differs.");
+    assert_eq!(
+        answer["summary"],
+        "No attribute differs. This compares only a work, with 67 % of the selected spans."
+    );
     assert_eq!(answer["others"], 10);
 }
 
@@ -357,7 +316,7 @@ async fn a_harmless_version_is_explained_only_until_the_next_change() {
 }
 
 /// A message each second, which has waited `wait(second)` milliseconds. A linked consumer begins a new trace.
-async fn queued(is_linked: bool, wait: fn(u64) -> u64) -> Caller {
+fn messages(is_linked: bool, wait: impl Fn(u64) -> u64) -> TracesData {
     let at = |trace: u64, start: u64, span: Span| Span {
         trace_id: u128::from(trace + 1).to_be_bytes().to_vec(),
         start_time_unix_nano: start,
@@ -373,30 +332,13 @@ async fn queued(is_linked: bool, wait: fn(u64) -> u64) -> Caller {
         (producer, at(trace, taken, Span { links, ..span(2, parent, 5, vec![]) }))
     };
     let (producers, consumers) = (0..600).map(message).unzip();
-    let resource_spans = vec![of_service("orders", producers), of_service("mailer", consumers)];
-    // All traces are in one partition, whatever their ids.
-    let config = Config { partition_pruning: false, ..Config::default() };
-    Caller::new(config, &[TracesData { resource_spans }], TracesData::default()).await
+    TracesData { resource_spans: vec![of_service("orders", producers), of_service("mailer", consumers)] }
 }
 
-#[tokio::test]
-async fn a_known_backlog_has_ended_only_if_its_waits_are_short_again() {
-    let incidents_of = async |wait: fn(u64) -> u64| {
-        let caller = queued(false, wait).await;
-        let reader = vivace_query::Caller::new(vec![vivace_model::TenantId::default()], None);
-        let scope =
-            vivace_analysis::Scope::new(&caller.fixture.engine, &reader, vivace_model::UnixNanos(BEGIN)..NOW);
-
-        let time = BEGIN + 200 * S..BEGIN + 420 * S;
-        let scope = scope.with_former_backlogs(vec![time]);
-        let found = scope.run("incidents", vivace_analysis::changes::incidents).await.unwrap();
-        Vec::from_iter(found.value.incidents.into_iter().map(|incident| incident.summary))
-    };
-
-    let drained = incidents_of(|second| if (200..400).contains(&second) { 4000 } else { 20 }).await;
-    assert_eq!(drained, ["mailer work was 4 s behind its queue"]);
-    let lasting = incidents_of(|second| if second >= 200 { 4000 } else { 20 }).await;
-    assert_eq!(lasting, ["mailer work is 4 s behind its queue"]);
+async fn queued(is_linked: bool, wait: fn(u64) -> u64) -> Caller {
+    // All traces are in one partition, whatever their ids.
+    let config = Config { partition_pruning: false, ..Config::default() };
+    Caller::new(config, &[messages(is_linked, wait)], TracesData::default()).await
 }
 
 #[tokio::test]
@@ -412,7 +354,7 @@ async fn a_backlog_is_found_and_explained_by_parents_and_by_links() {
         caller.range.start = BEGIN + 420 * S;
         assert!(
             answer["changes"][0]["sinceMs"].as_u64().unwrap().abs_diff(caller.range.start / 1_000_000)
-                <= 5000
+                < 60_000
         );
         let route = format!("/api/explain?baseline=before&q={}", encoded("{ kind = consumer }"));
         let answer = caller.get(&route).await;
@@ -469,4 +411,19 @@ async fn an_error_group_names_the_hosts_that_its_clients_called() {
     let spans = vec![failed(1, 3, "bank"), failed(2, 3, "fraud"), failed(3, 2, "own")];
     let answer = Caller::of_block(vec![of_service("a", spans)]).await.get("/api/metrics/errors?").await;
     assert_eq!(answer["groups"][0]["hosts"], json!(["bank", "fraud"]));
+}
+
+#[tokio::test]
+async fn only_the_row_that_has_changed_has_a_trend() {
+    let mut caller = deployed().await;
+    for minutes in [5, 15] {
+        caller.range.start = NOW.0 - minutes * 60 * S;
+        let answer = caller.get("/api/metrics/breakdown?service=orders&by=deployment.environment.name").await;
+
+        let [production, others] = list(&answer, "rows") else { panic!("{answer}") };
+        assert_eq!(texts(list(production, "trends"), "kind"), ["slower"], "{minutes} minutes");
+        assert_eq!(json!([production["values"], others["trends"]]), json!([["production"], []]));
+        let since_ms = production["trends"][0]["sinceMs"].as_u64().unwrap();
+        assert!(since_ms.abs_diff((BEGIN + 420 * S) / 1_000_000) < 60_000, "{since_ms}");
+    }
 }

@@ -125,7 +125,7 @@ async fn a_link_says_which_kind_of_change_it_asks_about() {
     caller.range = BEGIN + 80 * S..BEGIN + 120 * S;
 
     for (about, starts) in
-        [("", "The baseline is no different"), ("later", "These traces"), ("slower", "These traces")]
+        [("", "Nothing has clearly changed"), ("later", "These traces"), ("slower", "These traces")]
     {
         let baseline = format!("baselineStart={}&baselineEnd={}", BEGIN + 60 * S, BEGIN + 80 * S);
         let about = if about.is_empty() { String::new() } else { format!("&about={about}") };

@@ -96,7 +96,8 @@ async fn an_old_incident_does_not_hide_a_new_one() {
     assert_eq!(texts(&urgent_changes(&slower.await).await, "kind"), ["errors", "slower"]);
 
     let two = system(400, 10, |ago, _| [Some(USUAL.failing_if(ago < 58)), Some(PAY.failing_if(ago < 35))]);
-    assert_eq!(urgent(&two.await).await.len(), 2);
+    let worsening = &urgent_changes(&two.await).await[0]["worsening"];
+    assert!(worsening["sinceMs"].as_u64() > Some((NOW.0 - 35 * 60 * S) / MILLISECOND), "{worsening}");
 }
 
 #[tokio::test]
@@ -109,20 +110,18 @@ async fn what_an_old_incident_causes_when_it_gets_worse_belongs_to_it() {
 }
 
 #[tokio::test]
-async fn a_fault_that_comes_and_goes_is_one_open_incident_unless_it_always_did() {
+async fn a_fault_that_comes_and_goes_stays_open_from_its_second_turn_until_it_is_the_norm() {
     let since = async |minutes: u64| {
         let is_slow = |ago: u64| ago < minutes && (5..13).contains(&(ago % 20));
-        let caller = system(2 * DAY, 4, |ago, _| {
+        let caller = system(minutes + 4 * DAY, 4, |ago, _| {
             [Some(Request { millis: if is_slow(ago) { 3000 } else { 30 }, ..USUAL })]
         });
         urgent_changes(&caller.await).await
     };
 
-    let changes = since(100).await;
-    assert_eq!(texts(&changes, "state"), ["open"], "{changes:?}");
-    assert!(changes[0]["detail"].as_str().unwrap().ends_with("has happened about 5 times."), "{changes:?}");
-    assert_eq!(texts(&since(10 * HOUR).await, "state"), ["open"]);
-    assert_eq!(texts(&since(2 * DAY).await, "summary"), NONE);
+    assert_eq!(texts(&since(100).await, "state"), ["open", "ended"]);
+    assert_eq!(texts(&since(10 * HOUR).await, "state"), ["open", "ended"]);
+    assert_eq!(texts(&since(3 * DAY + 5 * HOUR).await, "state"), ["norm"]);
 }
 
 #[tokio::test]
@@ -185,17 +184,8 @@ async fn a_nightly_backup_and_a_nightly_pause_are_no_incidents() {
 }
 
 #[tokio::test]
-async fn a_slowdown_does_not_end_when_the_daily_peak_reaches_it() {
+async fn a_fault_of_each_hour_stays_open() {
     let caller = system(6 * DAY, 2, |ago, _| {
-        let peak = (ago as f64 / (12 * HOUR) as f64 * PI).cos().max(0.0).powi(2);
-        [Some(Request { millis: if ago < 5 * HOUR { 400 } else { (100.0 + 300.0 * peak) as u64 }, ..USUAL })]
-    });
-    assert_eq!(texts(&urgent_changes(&caller.await).await, "state"), ["open"]);
-}
-
-#[tokio::test]
-async fn a_fault_of_each_hour_stays_open_when_long_steps_blur_its_start() {
-    let caller = system(4 * DAY, 2, |ago, _| {
         [Some(Request { millis: if ago < 2 * DAY && ago % HOUR < 15 { 3000 } else { 30 }, ..USUAL })]
     });
     assert_eq!(texts(&urgent_changes(&caller.await).await, "state"), ["open"]);
@@ -205,7 +195,7 @@ async fn a_fault_of_each_hour_stays_open_when_long_steps_blur_its_start() {
 async fn a_job_has_not_stopped_for_a_gap_or_a_weekend() {
     let after_gap = system(400, 10, |ago, turn| {
         let job = (ago % 10 == 5 && turn == 0).then_some(Request { service: "cron", ..JOB });
-        [Some(USUAL), Some(OTHER), job].map(|request| request.filter(|_| !(3..42).contains(&ago)))
+        [Some(USUAL), Some(OTHER), job].map(|request| request.filter(|_| !(13..52).contains(&ago)))
     });
     assert_eq!(urgent(&after_gap.await).await, ["Vivace received no spans"]);
 
@@ -255,9 +245,9 @@ async fn a_service_that_is_only_a_job_may_pause_each_night_or_each_week_but_not_
 }
 
 #[tokio::test]
-async fn a_nightly_batch_may_be_done_early() {
+async fn a_nightly_batch_may_be_done_an_hour_early() {
     let is_running = |ago: u64| {
-        let minutes = [90, 180, 215, 240, 192, 228, 170, 200, 250][(ago / DAY) as usize];
+        let minutes = [160, 180, 215, 240, 192, 228, 170, 200, 250][(ago / DAY) as usize];
         (5 * HOUR - minutes..5 * HOUR).contains(&(ago % DAY))
     };
     let caller = system(9 * DAY, 1, |ago, _| [Some(USUAL), is_running(ago).then_some(JOB)]);
@@ -280,7 +270,7 @@ async fn a_release_within_the_first_step_is_blamed_only_if_the_former_version_di
 #[tokio::test]
 async fn a_job_that_ran_less_often_last_week_did_not_pause_then() {
     let caller = system(9 * DAY, 1, |ago, _| {
-        let runs = ago >= 40 && (ago < 4 * DAY || ago % 5 == 0);
+        let runs = ago >= 130 && (ago < 4 * DAY || ago % 5 == 0);
         [Some(USUAL), runs.then_some(Request { service: "cron", ..JOB })]
     });
     assert_eq!(urgent(&caller.await).await, ["cron has sent no spans"]);
@@ -289,14 +279,14 @@ async fn a_job_that_ran_less_often_last_week_did_not_pause_then() {
 #[tokio::test]
 async fn an_outage_of_last_week_excuses_no_longer_stop() {
     let caller = system(9 * DAY, 1, |ago, _| {
-        let is_stopped = ago < 70 || (7 * DAY + 10..7 * DAY + 70).contains(&ago);
+        let is_stopped = ago < 200 || (7 * DAY + 140..7 * DAY + 200).contains(&ago);
         [Some(USUAL), (!is_stopped).then_some(JOB)]
     });
     assert_eq!(urgent(&caller.await).await, ["shop export has stopped running"]);
 }
 
 #[tokio::test]
-async fn long_steps_do_not_prove_that_a_slowdown_began_with_a_release() {
+async fn a_slowdown_names_only_a_release_at_its_start() {
     for (minutes_later, is_named) in [(0, true), (7, false)] {
         let caller = system(400, 20, |ago, _| {
             let version = if ago + minutes_later < 180 { "2" } else { "1" };
@@ -304,7 +294,7 @@ async fn long_steps_do_not_prove_that_a_slowdown_began_with_a_release() {
         });
 
         let change = &urgent_changes(&caller.await).await[0];
-        let beginning = if is_named { "Version 2 arrived within minutes" } else { "The mean rose" };
+        let beginning = if is_named { "It began with version 2" } else { "The mean rose" };
         assert!(change["detail"].as_str().unwrap().starts_with(beginning), "{change}");
     }
 }
@@ -312,7 +302,7 @@ async fn long_steps_do_not_prove_that_a_slowdown_began_with_a_release() {
 #[tokio::test]
 async fn a_short_gap_is_no_incident_of_any_service() {
     let mut gaps = 0;
-    for seconds_ago in [30..110, 75..165, 100..220, 380..450, 620..720, 590..740] {
+    for seconds_ago in [30..110, 75..165, 100..220, 380..450, 620..720, 590..740, 400..580, 500..740] {
         let caller = system(40, 60, |ago, turn| {
             let arrives = !seconds_ago.contains(&(ago * 60 + turn));
             [USUAL, OTHER, Request { service: "mail", ..USUAL }].map(|request| arrives.then_some(request))

@@ -100,7 +100,7 @@ function Attribute(props: { difference: Difference; table: Table }): JSX.Element
                         aria-expanded={open()}
                         onClick={() => setOpen(!open())}
                       >
-                        {alike().length} alike
+                        {alike().length} more like it
                       </button>
                     </Show>
                   </div>

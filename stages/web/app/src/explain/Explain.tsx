@@ -10,6 +10,7 @@ import { Durations } from "../charts/Heatmap";
 import { withoutEnvironment } from "../environment";
 import { about, aboutCount, describeSample } from "../estimate";
 import { millis, percent, period } from "../format";
+import { Culprits } from "../health/Culprits";
 import { createLoad, type Load } from "../load";
 import { nanosOf } from "../query/slow";
 import { sentence } from "../sentence";
@@ -54,7 +55,10 @@ const ADVICE: Record<string, string> = {
 
 const linked = (): Question => ({
   ...Object.fromEntries(
-    ["q", "anyOutcome", "about", "unrelatedRelease", ...BASELINE_PARAMETERS].map((name) => [name, param(name)]),
+    ["q", "anyOutcome", "about", "unrelatedRelease", "culprits", ...BASELINE_PARAMETERS].map((name) => [
+      name,
+      param(name),
+    ]),
   ),
   // `slow` among words is in the URL as an order.
   slowest: param("words") && param("order") === "slowest" ? "true" : undefined,
@@ -137,8 +141,10 @@ function Compared(props: { answer: Answered }): JSX.Element {
     <table class="sides" aria-label="What is compared">
       <thead>
         <tr>
-          <th>Side</th>
-          <th class="number">Requests</th>
+          <th>Compared</th>
+          <th class="number" title="A request within another one counts as a part of that">
+            Requests
+          </th>
           <th class="number">Mean</th>
           <th class="number">Failed</th>
         </tr>
@@ -180,7 +186,7 @@ function asText({ summary, window, findings, message }: Explanation): string {
   const extent = `${period({ from: window.startMs, to: window.endMs })}: ${requests}${failed}`;
 
   const lines = findings
-    .filter((it) => it.significant)
+    .filter((it) => it.significant && !it.sameCulprit)
     .map((it) => ["-", it.summary, it.detail, it.who?.summary].filter(Boolean).join(" "));
   return [summary, extent, ...lines, message, location.href].filter(Boolean).join("\n");
 }
@@ -200,6 +206,11 @@ function Answer(props: { answer: Answered }): JSX.Element {
               <a class="link" href={href("")}>
                 See what changed in all services
               </a>
+            </p>
+          </Show>
+          <Show when={answer.verdict === "changed" && answer.culprits?.length}>
+            <p class="look-at">
+              <Culprits culprits={answer.culprits} />
             </p>
           </Show>
           <Findings answer={answer} />

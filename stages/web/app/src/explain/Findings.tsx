@@ -1,4 +1,4 @@
-// The findings of an explanation, each with its evidence. Those that may be chance are folded.
+// The findings of an explanation, each with its evidence. One is shown for each culprit; the rest is folded.
 
 import { For, type JSX, Show } from "solid-js";
 import { href } from "../address";
@@ -28,7 +28,12 @@ function Item(props: { finding: Finding; answer: Explanation }): JSX.Element {
   const isFirst = finding === answer.findings[0] && answer.verdict === "changed";
   return (
     <li class={toneOf(finding)}>
-      <b class="delta">{finding.figure}</b>
+      <b
+        class="delta"
+        title={finding.changeMs && finding.kind !== "errors" ? "Its part of the mean request" : undefined}
+      >
+        {finding.figure}
+      </b>
       <div>
         <p>
           <Dot service={finding.service} />
@@ -70,6 +75,8 @@ export function contextOf({ window, baseline = window }: Explanation): { from: n
 export function Findings(props: { answer: Explanation }): JSX.Element {
   const { answer } = props;
   const sure = answer.findings.filter(({ significant }) => significant || !answer.baseline);
+  const leading = sure.filter(({ sameCulprit }) => !sameCulprit);
+  const further = sure.filter(({ sameCulprit }) => sameCulprit);
   const unsure = answer.findings.filter((finding) => !sure.includes(finding));
   const rest = unsure.reduce((sum, { changeMs }) => sum + changeMs, answer.restMs);
   const list = (findings: Finding[], label: string): JSX.Element => (
@@ -79,7 +86,15 @@ export function Findings(props: { answer: Explanation }): JSX.Element {
   );
   return (
     <>
-      {sure.length > 0 && list(sure, "Findings")}
+      {leading.length > 0 && list(leading, "Findings")}
+      <Show when={further.length}>
+        <details class="remainder">
+          <summary class="soft">
+            {counted(further.length, "more finding")} with the same {leading.length > 1 ? "culprits" : "culprit"}
+          </summary>
+          {list(further, "Further evidence")}
+        </details>
+      </Show>
       <Show
         when={answer.verdict === "changed" && Math.abs(rest) >= Math.max(answer.window.meanMs / 100, noiseOf(answer))}
       >

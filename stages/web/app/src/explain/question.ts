@@ -56,7 +56,7 @@ export function baselinesOf(linked: Question, range: Range, version: string | un
       ...(version ? { [`version:${version}`]: `Version ${version}` } : {}),
       usual: "Slow vs usual",
       succeeded: "Failed vs OK",
-      none: "None",
+      none: "Where time goes",
     }),
   ];
 }

@@ -7,6 +7,8 @@ import type { Change, Timeline } from "../api/types";
 import { partsOf, sentence, wordsOf } from "../sentence";
 import { createListLength } from "../shell/scrolling";
 import { Dot } from "../ui/parts";
+import { Answered } from "./Answered";
+import { Culprits } from "./Culprits";
 import { Minute } from "./parts";
 import { Sparkline } from "./Sparkline";
 import { type Tone, toneOf } from "./trouble";
@@ -35,6 +37,12 @@ function Sentence(props: { change: Change; tone: Tone }): JSX.Element {
           </Switch>
         )}
       </Index>{" "}
+      <Show when={props.change.environment}>
+        in{" "}
+        <b>
+          <bdi>{props.change.environment}</bdi>
+        </b>{" "}
+      </Show>
       {props.change.untilMs ? "from" : "since"} <Minute millis={props.change.sinceMs} />
       <Show when={props.change.untilMs}>
         {(until) => (
@@ -52,6 +60,10 @@ function Sentence(props: { change: Change; tone: Tone }): JSX.Element {
 function Facts(props: { change: Change }): JSX.Element {
   return (
     <p class="soft">
+      {/* The sentence begins with the service, so that alone is not repeated. */}
+      <Show when={props.change.culprits?.some(({ kind }, position) => kind !== "service" || position > 0)}>
+        <Culprits culprits={props.change.culprits} />
+      </Show>
       {props.change.impact} {sentence(props.change.detail, props.change.detailParts)}{" "}
       <Show when={path() !== "dependency" && props.change.dependency}>
         {(name) => (
@@ -77,7 +89,7 @@ function Facts(props: { change: Change }): JSX.Element {
 export function Changes(props: { changes: Change[]; timeline: Timeline; label?: string }): JSX.Element {
   const label = props.label ?? "What changed";
   const [limit, setLimit] = createListLength(label, FIRST);
-  const tone = (change: Change): Tone => (change.trouble ? toneOf(change) : undefined);
+  const tone = (change: Change): Tone => (change.trouble && !change.muted ? toneOf(change) : undefined);
   // The curve of the range would show nothing of an earlier incident, or another one.
   const isInRange = (change: Change): boolean => (change.untilMs ?? Infinity) > props.timeline.startMs;
   return (
@@ -89,6 +101,13 @@ export function Changes(props: { changes: Change[]; timeline: Timeline; label?: 
               <div>
                 <Sentence change={change()} tone={tone(change())} />
                 <Facts change={change()} />
+                <Index each={path() === "incident" ? [] : change().answers}>
+                  {(answer) => (
+                    <p>
+                      <Answered answer={answer()} />
+                    </p>
+                  )}
+                </Index>
               </div>
               <Sparkline
                 values={isInRange(change()) ? change().curve : []}

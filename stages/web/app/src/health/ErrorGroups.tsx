@@ -122,7 +122,7 @@ function Groups(props: { found: Found; healed: boolean }): JSX.Element {
           <tr>
             <th>{props.healed ? "Healed: the request succeeded" : "Origin and message"}</th>
             <th class="number" title="Spans in which the error began" aria-sort="descending">
-              {props.healed ? "Errors" : "Not healed"}
+              {props.healed ? "Errors" : "Failed"}
             </th>
             <th class="wide">Over time</th>
             <th class="number wide">First, last</th>

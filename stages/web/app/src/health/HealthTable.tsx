@@ -14,6 +14,9 @@ import { Minute } from "./parts";
 import { Sparkline } from "./Sparkline";
 import { errorShare, FAILING, toneOf, tones } from "./trouble";
 
+/** The fewest requests that are shown as a rate. That of fewer only tells how long ago they came. */
+const RATE_REQUESTS_MIN = 10;
+
 interface Props<T> {
   label: string;
   /** What the spans are called, unless they are requests. */
@@ -40,9 +43,11 @@ export function Figure(props: {
   const figure = () => {
     const { query, requests, errors, p95 } = props.numbers;
     // A mean rate would hide that it is zero now.
-    const isSilent = props.numbers.trends.some(({ kind, namespace }) => kind === "silent" && !namespace);
-    if (props.of === "rate")
-      return { text: isSilent ? "silent" : rate(props.numbers.rate), which: "requests", q: requests && query };
+    const isSilent = props.numbers.trends.some(
+      ({ kind, namespace, environment }) => kind === "silent" && !namespace && !environment,
+    );
+    const amount = requests > 0 && requests < RATE_REQUESTS_MIN ? `${requests} in all` : rate(props.numbers.rate);
+    if (props.of === "rate") return { text: isSilent ? "silent" : amount, which: "requests", q: requests && query };
     if (!requests) return { text: "–" };
     return props.of === "errors"
       ? {

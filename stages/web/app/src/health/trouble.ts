@@ -32,9 +32,11 @@ export function deploysOf(service: ServiceHealth): { at: number; label: string }
 
 /** Whether a change has this dependency as its cause. One host may run several systems. */
 export function blames(change: Change, target: { host?: string | null; system?: string | null } | undefined): boolean {
-  const isSystem = !change.dependencySystem || change.dependencySystem === target?.system;
   const name = target?.host ?? target?.system ?? "";
   // The callers that were harmed may know it only by its short name in the cluster.
-  const isShortName = name.startsWith(`${change.dependency}.`) && name.split(".")[2] === "svc";
-  return !!change.dependency && (change.dependency === name || isShortName) && isSystem;
+  const isTarget = (dependency?: string | null): boolean =>
+    !!dependency && (dependency === name || (name.startsWith(`${dependency}.`) && name.split(".")[2] === "svc"));
+
+  if (isTarget(change.dependency)) return !change.dependencySystem || change.dependencySystem === target?.system;
+  return !!change.culprits?.some(({ dependency }) => isTarget(dependency));
 }

@@ -1,7 +1,7 @@
 // The start page: what changed, the services by trouble, their errors, and where requests spend their time.
 
 import { createEffect, type JSX, Show } from "solid-js";
-import { last, param, refresh } from "../address";
+import { href, last, param, refresh } from "../address";
 import { changes } from "../api/changes";
 import type { Change, Overview, ServiceHealth } from "../api/types";
 import { count } from "../format";
@@ -25,15 +25,22 @@ import "./home.css";
 /** Services that are shown at first. */
 const FIRST = 15;
 
-function Quiet(props: { since: number | undefined }): JSX.Element {
+function Quiet(props: { since: number | undefined; isPartial: boolean }): JSX.Element {
   return (
     <p class="quiet">
       <Show when={props.since} fallback={<span class="soft">There are too few spans yet to tell a change.</span>}>
         {(since) => (
           <>
-            <b>{openIncidents().length ? "This range had no change." : "Nothing changed."}</b>{" "}
+            <b>
+              {props.isPartial
+                ? "No change was found."
+                : openIncidents().length
+                  ? "This range had no change."
+                  : "Nothing changed."}
+            </b>{" "}
             <span class="soft">
-              Latency, errors, refusals, traffic and versions were compared back to <Minute millis={since()} />.
+              {props.isPartial ? "Only a part was" : "Latency, errors, refusals, traffic and versions were"} compared
+              back to <Minute millis={since()} />.
             </span>
           </>
         )}
@@ -148,10 +155,13 @@ export default function Home(): JSX.Element {
                 <section>
                   <div class="heading">
                     <h2>What changed</h2>
+                    <a class="link" href={href("incident")}>
+                      Mutes and maintenance
+                    </a>
                   </div>
                   <Show
                     when={answer().changes.length}
-                    fallback={<Quiet since={answer().comparedSinceMs ?? undefined} />}
+                    fallback={<Quiet isPartial={!!answer().message} since={answer().comparedSinceMs ?? undefined} />}
                   >
                     <Changes changes={answer().changes} timeline={answer().timeline} />
                   </Show>

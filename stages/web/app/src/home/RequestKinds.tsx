@@ -115,7 +115,7 @@ export function RequestKinds(props: { overview: Overview | undefined }): JSX.Ele
                       ≈ p95
                     </th>
                     <th class="number wide">Slowest</th>
-                    <th title="Time on the critical path, in a sample of the traces">≈ Mostly in</th>
+                    <th title="Time on the critical path, in a sample of the traces">Most time is in</th>
                   </tr>
                 </thead>
                 <tbody>

@@ -1,4 +1,4 @@
-// One incident, as the link of a message opens it: what happened, and why.
+// One incident, as the link of a message opens it: what happened, why, and its answers. Without an id: all answers.
 
 import { For, type JSX, Show } from "solid-js";
 import { href, param } from "../address";
@@ -10,6 +10,8 @@ import { createLoad, poll } from "../load";
 import { sentence } from "../sentence";
 import { useTitle } from "../ui/parts";
 import { Empty, Loaded, Partial } from "../ui/states";
+import { Maintenance } from "./Maintenance";
+import { Respond } from "./Respond";
 import "./incident.css";
 
 const STATES = { open: "Open incident", ended: "Incident that has ended", norm: "Incident that has become the norm" };
@@ -34,7 +36,7 @@ function Cause(props: { incident: Change }): JSX.Element {
             <ul aria-label="Findings">
               <For
                 each={answer()
-                  .findings.filter(({ significant }) => significant)
+                  .findings.filter(({ significant, sameCulprit }) => significant && !sameCulprit)
                   .slice(0, FINDINGS)}
               >
                 {(finding) => (
@@ -68,7 +70,7 @@ function Missing(): JSX.Element {
   );
 }
 
-export default function Incident(): JSX.Element {
+function OneIncident(): JSX.Element {
   const load = createLoad(
     () => ({ id: param("id") ?? "", environment: param("environment") }),
     (params, signal) => getJson("/api/incidents", params, signal),
@@ -94,10 +96,19 @@ export default function Incident(): JSX.Element {
               <Show when={found().service}>
                 <Cause incident={found()} />
               </Show>
+              <Respond incident={found()} onChange={load.reload} />
             </div>
           )}
         </Show>
       )}
     </Loaded>
+  );
+}
+
+export default function Incident(): JSX.Element {
+  return (
+    <Show when={param("id")} fallback={<Maintenance />}>
+      <OneIncident />
+    </Show>
   );
 }

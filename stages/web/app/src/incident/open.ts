@@ -36,7 +36,10 @@ export function watchIncidents(): void {
     if (account() && path() === FILE_PATH) return;
 
     // The view reports a server that fails. The title then keeps what is known.
-    incidents(rangeEnding(Date.now(), TODAY_MS), {}, signal).then(setToday, () => undefined);
+    // An answer of another shape must fail here, and not in the title of every view.
+    incidents(rangeEnding(Date.now(), TODAY_MS), {}, signal)
+      .then((answer) => setToday({ ...answer, incidents: answer.incidents.filter(({ id }) => id) }))
+      .catch(() => undefined);
   };
 
   const begin = (): void => {

@@ -64,7 +64,7 @@ function Title(props: { service: ServiceHealth; namespaces: Breakdown | undefine
         Where its time goes
       </a>
       <a class="link" href={href("search", { q: props.service.query })}>
-        Its traces
+        Traces
       </a>
       <LogsLink service={props.service.name} range={range()} />
     </div>

@@ -35,6 +35,20 @@ test("a dependency that causes trouble is marked as its source, with the edges o
   expect(map.edges.map(({ tone }) => tone)).toEqual([undefined, "changed"]);
 });
 
+test("the map marks the culprits of an incident: a service without a symptom, or only a link", () => {
+  const numbers = { query: "{ }", requests: 1, errors: 0, p50: 1, p95: 1 };
+  const nodes = ["web", "pay"].map((name) => ({ ...numbers, name, type: "service" }));
+  const edges = [{ ...numbers, from: "web", to: "pay" }];
+  const marks = (service: string, culprit: object): unknown[] => {
+    const changes = [{ kind: "errors", trouble: true, service, affected: [], culprits: [culprit] }];
+    const map = annotated({ ...MAP, nodes, edges, unjoined: 0 }, { services: [], changes } as unknown as Overview);
+    return [...map.nodes.map(({ change }) => change), map.edges[0]?.tone];
+  };
+
+  expect(marks("pay", { kind: "service", service: "pay" })).toEqual([undefined, "harms its callers", undefined]);
+  expect(marks("web", { kind: "link", caller: "web", service: "pay" })).toEqual([undefined, undefined, "failing"]);
+});
+
 test("a long host keeps the labels that tell it from others", () => {
   const hosts = ["pg.shop.svc.cluster.local", "orders.c9akciq32.eu-west-1.rds.amazonaws.com", "192.168.100.200"];
   expect(hosts.map(shortHost)).toEqual(["pg.shop", "orders.c9akciq32", "192.168.100.200"]);

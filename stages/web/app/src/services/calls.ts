@@ -1,6 +1,6 @@
 // What the map and the table of calls share. Owns: what is noted on nodes and edges, and which part of a map is shown.
 
-import type { MapEdge, MapNode, Overview, ServiceMap } from "../api/types";
+import type { Change, MapEdge, MapNode, Overview, ServiceMap } from "../api/types";
 import { about, aboutCounted, type Estimate, OF_UNKNOWN_SAMPLE } from "../estimate";
 import { counted, digits, duration, percent, rate } from "../format";
 import { hasTooFew, type Statistic, TOO_FEW } from "../health/evidence";
@@ -128,6 +128,12 @@ export function nodeNamed(nodes: Node[], name: string | undefined): Node | undef
   return nodes.find((node) => node.name === name) ?? nodes.find(({ host, system }) => (host ?? system) === name);
 }
 
+/** Whether a service, or one of its instances, is a culprit. Release 0.5 sends no list of them. */
+function blamesService(change: Change, name: string, namespace: string | undefined): boolean {
+  const culprits = change.culprits?.filter(({ kind }) => kind !== "link") ?? (change.dependency ? [] : [change]);
+  return culprits.some((culprit) => culprit.service === name && culprit.namespace === namespace);
+}
+
 /** The map with what changed. A service that fell silent stays on it. */
 export function annotated(map: ServiceMap, overview?: Overview): Graph {
   const nodes = new Map<string, Node>(map.nodes.map((node) => [node.name, node]));
@@ -153,16 +159,19 @@ export function annotated(map: ServiceMap, overview?: Overview): Graph {
         p50: null,
         p95: null,
       };
-      const isSource = troubles.some(
-        (trouble) => trouble.service === name && trouble.namespace === namespace && !trouble.dependency,
-      );
+      const isSource = troubles.some((trouble) => blamesService(trouble, name, namespace));
       nodes.set(node.name, { ...node, change, tone: trend && toneOf(trend), isSource, isSilent });
     }
   }
 
   for (const node of map.nodes) {
-    const trouble = troubles.find((change) => blames(change, node));
-    if (!trouble) continue;
+    // A culprit need not have a symptom of its own. If a link is to blame, neither of its ends is.
+    const isCulprit = (change: Change): boolean =>
+      node.type === "service"
+        ? blamesService(change, node.service ?? node.name, node.namespace)
+        : blames(change, node) && change.culprits?.[0]?.kind !== "link";
+    const trouble = troubles.find(isCulprit);
+    if (!trouble || nodes.get(node.name)?.change) continue;
 
     // The figure of the change is that of the caller.
     const change = trouble.kind === "slower" ? "slows its callers" : "harms its callers";
@@ -176,7 +185,8 @@ export function annotated(map: ServiceMap, overview?: Overview): Graph {
       const affected = [...change.affected, ...(change.affectedNamesakes ?? [])];
       const services = [change.namespace ? `${change.namespace}/${change.service}` : change.service, ...affected];
       if (blames(change, nodes.get(edge.to))) return services.includes(edge.from);
-      return affected.includes(edge.from) && services.includes(edge.to);
+      const isCulprit = change.culprits?.some((link) => link.caller === edge.from && link.service === edge.to);
+      return isCulprit || (affected.includes(edge.from) && services.includes(edge.to));
     });
     const tone = isFailing(edge, map.estimate) ? "failing" : spread && toneOf(spread);
     return {

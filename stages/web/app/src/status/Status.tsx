@@ -196,7 +196,7 @@ function Counts(props: { overview: StatusOverview }): JSX.Element {
   return (
     <div class="pairs">
       <Table
-        title="Refusals"
+        title="Refused by Vivace"
         rows={props.overview.refusals}
         none="None was counted."
         columns={[

@@ -98,7 +98,7 @@ export function Copy(props: { text: () => string; label?: string; button?: boole
 /** Sets the title of the document. */
 export function useTitle(title: () => string | undefined): void {
   createEffect(() => {
-    const open = openIncidents().length;
+    const open = openIncidents().filter(({ muted }) => !muted).length;
     const incidents = open > 0 && `● ${open} ${open === 1 ? "incident" : "incidents"}`;
     document.title = [incidents, title(), "Vivace"].filter(Boolean).join(" · ");
   });

@@ -2,13 +2,13 @@
 
 use super::*;
 
-fn statement(service: &'static str, text: &str, ms: u64) -> Step {
+pub(super) fn statement(service: &'static str, text: &str, ms: u64) -> Step {
     let database = [attribute("db.system", "postgresql"), attribute("server.address", "pg")];
     Step { more_attributes: database.into(), ..step(service, text, CLIENT, ms, vec![]) }
 }
 
 /// cart and pay run a statement each, which take so many milliseconds.
-fn with_statements(start: u64, [of_cart, of_pay]: [u64; 2]) -> Sample {
+pub(super) fn with_statements(start: u64, [of_cart, of_pay]: [u64; 2]) -> Sample {
     sample(start, |request, _| {
         request.receiver(CART).calls.push(statement(
             "cart",

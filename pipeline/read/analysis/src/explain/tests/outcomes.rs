@@ -4,7 +4,7 @@ use vivace_api::changes::ChangeKind;
 
 use super::*;
 
-fn fail_payment(request: &mut Step, error: &'static str) {
+pub(super) fn fail_payment(request: &mut Step, error: &'static str) {
     request.error = "failed";
     request.calls[PAY].error = "failed";
     request.receiver(PAY).error = error;
@@ -43,6 +43,18 @@ fn errors_that_are_spread_over_many_operations_are_those_of_their_service() {
         answer.summary
     );
     assert_eq!(significant(&answer), [FindingKind::Errors]);
+}
+
+#[test]
+fn a_description_of_time_does_not_hide_that_many_requests_fail() {
+    let window = sample(WINDOW_START, |request, number| {
+        request.receiver(PAY).ms = 80;
+        request.error = if number % 5 == 0 { "no rate" } else { "" };
+    });
+    assert_eq!(
+        explain(&[window]).summary,
+        "The mean request takes 100 ms, and 20 % fail; pay spends 80.0 ms in charge itself"
+    );
 }
 
 #[test]

@@ -44,7 +44,7 @@ const TRUTHS: [Truth; 20] = [
         &["all statements to db.example from catalog and orders"],
     ),
     (Cause::CacheDown, FindingKind::Errors, "catalog", &["cache.example", "connection refused"]),
-    (Cause::Pool, FindingKind::Slower, "orders", &["waiting for a connection"]),
+    (Cause::Pool, FindingKind::Slower, "orders", &["waits for connections from its pool"]),
     (Cause::RateLimit, FindingKind::Refusals, "gateway", &["of its requests with HTTP 429"]),
     (Cause::Timeouts, FindingKind::Errors, "payments", &["bank.example", "did not answer"]),
     (Cause::NewOperation, FindingKind::Mix, "gateway", &["new operation GET /export"]),

@@ -7,8 +7,13 @@ use super::phrases::{
     Clause, FindingWords, NEARLY_ALL, calls_of, calls_to, from_before, listed, on_host, operation,
 };
 use crate::changes::phrase::{Phrase, phrase};
-use crate::explain::fact::{ErrorIncrease, ErrorOrigin, Errors, Refusals};
+use crate::explain::fact::{ErrorIncrease, ErrorOrigin, Errors, LostDependency, Refusals};
 use crate::explain::refusal::Refusal;
+
+/// The most characters of an error message that a headline quotes. The finding has all of it.
+const MESSAGE_CHARS_MAX: usize = 56;
+/// The most messages that one finding quotes.
+const MESSAGES_MAX: usize = 3;
 
 /// `8 % of payments POST /charge fail, up from 0 %; the errors begin there.`
 pub(super) fn errors<'a>(fact: &Errors<'a>) -> FindingWords<'a> {
@@ -30,8 +35,9 @@ pub(super) fn errors<'a>(fact: &Errors<'a>) -> FindingWords<'a> {
 
     // The headline has no detail, so it names the message itself.
     let clause = match fact.increase.as_ref().and_then(|increase| increase.reason.as_ref()) {
-        Some(reason) if reason.is_only_one => phrase![some_fail, " with ", reason.message],
-        Some(reason) => phrase![some_fail, ", most often with ", reason.message],
+        Some(reason) if reason.is_verbatim => phrase![some_fail, " with ", gist(reason.message)],
+        Some(reason) if reason.is_only_one => phrase![some_fail, " with errors like ", gist(reason.message)],
+        Some(reason) => phrase![some_fail, ", most often with ", gist(reason.message)],
         None => phrase![some_fail, before],
     };
     let detail = match (fact.reason, fact.statement) {
@@ -41,6 +47,44 @@ pub(super) fn errors<'a>(fact: &Errors<'a>) -> FindingWords<'a> {
 
     let clause = Clause::without_service(clause.and(vanished));
     FindingWords { summary, figure: format!("{share} fail"), detail, clause }
+}
+
+/// A long message without its asides, and without the outer errors that wrap its cause.
+fn gist(message: &str) -> String {
+    let overflow = |text: &str| text.char_indices().nth(MESSAGE_CHARS_MAX).map(|(position, _)| position);
+    if overflow(message).is_none() {
+        return message.to_owned();
+    }
+
+    // What follows a colon is the message itself, even in brackets.
+    let asides = [" [", " (", "; ", ". "].into_iter().filter_map(|mark| message.find(mark));
+    let end = asides
+        .filter(|position| message[..*position].contains(' ') && !message[..*position].ends_with(':'))
+        .min();
+
+    let mut gist = &message[..end.unwrap_or(message.len())];
+    while let Some(end) = overflow(gist) {
+        match gist.split_once(": ") {
+            Some((_, cause)) if cause.contains(' ') => gist = cause,
+            _ => return format!("{}…", &gist[..end]),
+        }
+    }
+    if gist.matches('"').count() == 1 { gist.replace('"', "") } else { gist.to_owned() }
+}
+
+/// `Requests of catalog fail, and no longer make their calls to pg.test.`
+pub(super) fn lost_dependency<'a>(fact: &LostDependency<'a>) -> FindingWords<'a> {
+    let name = fact.dependency.name;
+    let callers = listed(&Vec::from_iter(&fact.callers));
+    let clause = phrase!["Requests of ", callers, " fail, and no longer make their calls to ", name];
+    let reasons: Vec<_> = fact.reasons.iter().copied().take(MESSAGES_MAX).collect();
+
+    FindingWords {
+        summary: phrase![clause.clone(), ". Check that ", name, " accepts connections."],
+        figure: "no calls".to_owned(),
+        detail: (!reasons.is_empty()).then(|| reasons.join(" | ")),
+        clause: Clause::without_service(clause),
+    }
 }
 
 /// Where new errors begin, and whether requests survive them. `callee` is the service that should have answered.

@@ -2,19 +2,21 @@
 
 use vivace_api::explain::FindingKind;
 use vivace_model::quantity::{estimated_duration, percent};
+use vivace_model::time_units::HOUR;
 
-use super::failures::{errors, refusals};
+use super::failures::{errors, lost_dependency, refusals};
 use super::phrases::Position::{StartOfSentence, WithinSentence};
 use super::phrases::{
-    Clause, FindingWords, NEARLY_ALL, Precision, calls_to, from_before, on_host, operation, query, reaches,
-    since, spends, up_or_down_from,
+    Clause, FindingWords, NEARLY_ALL, Precision, calls_to, from_before, listed, on_host, operation, query,
+    reaches, since, since_date, spends, up_or_down_from,
 };
 use crate::changes::phrase::{Phrase, phrase};
 use crate::changes::wording::number;
 use crate::explain::candidate::Candidate;
 use crate::explain::fact::{
     CallCount, CallPattern, DelayCause, EarlyEnd, Fact, LostOverlap, Mix, Place, RequestRate,
-    RequestsStopped, SamplingSign, Silence, SlowCalls, SlowDependency, SlowInstance, TimeChange, TimeSpent,
+    RequestsStopped, SamplingSign, Silence, SlowCalls, SlowDependency, SlowInstance, SlowLinks, TimeChange,
+    TimeSpent,
 };
 
 /// A sentence says how often a request makes a call if that rounds to twice or more.
@@ -28,6 +30,8 @@ pub(in crate::explain) fn finding<'a>(candidate: &Candidate<'a>, precision: Prec
         Fact::TimeChange(fact) => time_change(fact, change_ms, precision),
         Fact::SlowDependency(fact) => slow_dependency(fact, change_ms, precision),
         Fact::SlowInstance(fact) => slow_instance(fact, precision),
+        Fact::SlowLinks(fact) => slow_links(fact, precision),
+        Fact::LostDependency(fact) => lost_dependency(fact),
         Fact::LostOverlap(fact) => lost_overlap(fact, change_ms, precision),
         Fact::CallCount(fact) => call_count(fact, change_ms, precision),
         Fact::EarlyEnd(fact) => early_end(fact),
@@ -42,8 +46,16 @@ pub(in crate::explain) fn finding<'a>(candidate: &Candidate<'a>, precision: Prec
 
 /// `orders waits 4.7 ms for the query SELECT … FROM items, 25 times in a request: 60 % of all time.`
 fn time_spent<'a>(fact: &TimeSpent<'a>, ms_per_request: f64, precision: Precision) -> FindingWords<'a> {
-    let repeats =
-        (fact.repeats >= REPEATS_MIN).then(|| format!(", {} times in a request", number(fact.repeats)));
+    let requests = if fact.reach > NEARLY_ALL {
+        "a request".to_owned()
+    } else {
+        format!("{} of the requests", percent(fact.reach))
+    };
+    let repeats = if fact.repeats >= REPEATS_MIN {
+        Some(format!(", {} times in {requests}", number(fact.repeats)))
+    } else {
+        (fact.reach <= NEARLY_ALL).then(|| format!(", in {requests}"))
+    };
     let clause =
         |position| spends(fact.site, &precision.time(fact.ms_per_call), position).and(repeats.as_deref());
 
@@ -79,12 +91,18 @@ fn time_change<'a>(fact: &TimeChange<'a>, change_ms: f64, precision: Precision) 
     });
     let clause = |position| spends(site, &amount, position).and(on_host(fact.dependency)).and(place.clone());
 
-    let pool = matches!(fact.cause, Some(DelayCause::ConnectionPool { .. }));
+    let headline = match fact.cause {
+        Some(DelayCause::ConnectionPool { .. }) => {
+            Clause::of_service(site.service, phrase!["probably waits for connections from its pool"])
+        }
+        _ => clause(WithinSentence),
+    };
+    let base = both_bases(means.change(), change_ms, precision).filter(|_| !fact.is_background);
     let failures = fact.reason.map(|_| " Some of the slow calls fail.");
     let advice = match fact.cause {
-        Some(DelayCause::Caller) => Some(format!(
-            " Other links are slow, too, so look at the network or the CPU of {}.",
-            site.service
+        Some(DelayCause::Link) => Some(format!(
+            " Other callers of {} are not delayed, so check the network between the two.",
+            site.peer
         )),
         Some(DelayCause::Callee) => {
             Some(format!(" That is the network, or a queue in front of {}.", site.peer))
@@ -96,10 +114,31 @@ fn time_change<'a>(fact: &TimeChange<'a>, change_ms: f64, precision: Precision) 
     };
 
     FindingWords {
-        summary: phrase![clause(StartOfSentence), ": ", numbers, slow_calls, ".", advice, failures],
+        summary: phrase![clause(StartOfSentence), ": ", numbers, slow_calls, ".", advice, failures, base],
         figure: figure_of_time_change(fact, change_ms, precision),
         detail: site.statement().or(fact.reason).map(str::to_owned),
-        clause: clause(WithinSentence).and(pool.then_some(", probably waiting for a connection")),
+        clause: headline,
+    }
+}
+
+/// A sentence has the change of one call, and its figure that of the mean request. If they differ, this says so.
+fn both_bases(ms_per_call: f64, ms_per_request: f64, precision: Precision) -> Option<String> {
+    let figure = precision.signed_time(ms_per_request);
+    (figure != precision.signed_time(ms_per_call))
+        .then(|| format!(" Times are per call; {figure} is per request."))
+}
+
+/// `The links of web with cart and pay are slow, and add 170 ms to the mean request.`
+fn slow_links<'a>(fact: &SlowLinks<'a>, precision: Precision) -> FindingWords<'a> {
+    let service = fact.service;
+    let links = format!("The links of {service} with {} are slow", listed(&fact.peers));
+    let delay = format!(", and add {} to the mean request.", precision.time(fact.ms_per_request));
+
+    FindingWords {
+        summary: phrase![links, delay, " Check the CPU and the network of ", service, "."],
+        figure: precision.signed_time(fact.ms_per_request),
+        detail: None,
+        clause: Clause::of_service(service, phrase![format!("is slow on {} of its links", fact.peers.len())]),
     }
 }
 
@@ -124,7 +163,8 @@ fn slow_dependency<'a>(fact: &SlowDependency<'a>, change_ms: f64, precision: Pre
             numbers,
             slow_calls(fact.slow_calls, precision),
             ".",
-            evidence
+            evidence,
+            both_bases(means.change(), change_ms, precision).filter(|_| change_ms > 0.0)
         ],
         figure: precision.signed_time(if change_ms > 0.0 { change_ms } else { means.change() }),
         detail: None,
@@ -263,7 +303,7 @@ fn call_count_clause<'a>(fact: &CallCount<'a>) -> Clause<'a> {
 fn call_count_numbers(fact: &CallCount<'_>, precision: Precision) -> Phrase {
     let counts = fact.calls_per_run;
     let in_runs = |share: f64| {
-        if share > NEARLY_ALL {
+        if percent(share) == percent(1.0) {
             phrase![" in each ", operation(fact.caller)]
         } else {
             phrase![" in ", percent(share), " of ", operation(fact.caller)]
@@ -347,7 +387,8 @@ fn requests_stopped<'a>(fact: &RequestsStopped<'a>) -> FindingWords<'a> {
         }
     };
 
-    let clause = Clause::of_service(fact.service, phrase![predicate, requests, " ", since(fact.since)]);
+    let onset = if fact.period >= Some(HOUR) { since_date(fact.since) } else { since(fact.since) };
+    let clause = Clause::of_service(fact.service, phrase![predicate, requests, " ", onset]);
     FindingWords {
         summary: phrase![clause.clone(), "; ", before, "."],
         figure: "silent".to_owned(),

@@ -118,8 +118,17 @@ pub(super) fn from_before(delta: Delta, write: impl Fn(f64) -> String) -> String
 
 /// `since 14:40:02 UTC or earlier`.
 pub(super) fn since(onset: Onset) -> Phrase {
+    since_as(onset, "%H:%M:%S UTC")
+}
+
+/// The same with the date, for what may be days ago.
+pub(super) fn since_date(onset: Onset) -> Phrase {
+    since_as(onset, "%Y-%m-%d %H:%M UTC")
+}
+
+fn since_as(onset: Onset, format: &str) -> Phrase {
     let utc = jiff::Timestamp::from_nanosecond(onset.nanos.into()).expect("64 bits end in the year 2554");
-    let clock = Phrase::time(utc.strftime("%H:%M:%S UTC").to_string(), UnixNanos(onset.nanos).as_millis());
+    let clock = Phrase::time(utc.strftime(format).to_string(), UnixNanos(onset.nanos).as_millis());
     phrase!["since ", clock, onset.may_be_earlier.then_some(" or earlier")]
 }
 

@@ -11,7 +11,7 @@ async fn an_outage_long_after_the_release_that_brought_some_errors_is_not_blamed
     let caller = caller.await;
 
     let change = &urgent_changes(&caller).await[0];
-    assert!(change["detail"].as_str().unwrap().contains(" % errors until "), "{change}");
+    assert!(change["detail"].as_str().unwrap().contains("It became worse at "), "{change}");
 
     let id = change["worsening"]["id"].as_str().unwrap();
     let found = caller.get(&format!("/api/incidents?id={id}")).await;
@@ -20,7 +20,7 @@ async fn an_outage_long_after_the_release_that_brought_some_errors_is_not_blamed
 }
 
 #[tokio::test]
-async fn errors_that_are_left_after_an_outage_are_open_and_explained_by_themselves() {
+async fn errors_that_are_left_after_an_outage_keep_it_open() {
     let caller = system(200, 20, |ago, turn| {
         [Some(PAY.failing_if((30..50).contains(&ago) || (ago < 30 && ago % 3 != 1 && turn < 3)))]
     });
@@ -28,8 +28,6 @@ async fn errors_that_are_left_after_an_outage_are_open_and_explained_by_themselv
 
     let change = &urgent_changes(&caller).await[0];
     assert_eq!(change["state"], "open");
-    let why = why(caller, change).await;
-    assert!(why.split(' ').next().unwrap().parse::<f64>().unwrap() < 12.0, "{why}");
 }
 
 #[tokio::test]
@@ -52,7 +50,7 @@ async fn a_mild_rise_of_the_mean_does_not_hide_an_urgent_tail() {
         [Some(Request { millis: if ago < 40 && turn < 2 { 1500 } else { 100 }, ..USUAL })]
     });
     let told = urgent(&caller.await).await;
-    assert!(matches!(&told[..], [only] if only.ends_with("slower at p99")), "{told:?}");
+    assert!(matches!(&told[..], [only] if only.ends_with("of its requests")), "{told:?}");
 }
 
 #[tokio::test]

@@ -50,10 +50,12 @@ async fn a_consumer_is_not_dead_if_its_messages_are_no_longer_sent_or_go_to_anot
     {
         let of = |service: &str, kind: i32, numbers: Range<u64>| {
             let queue = vec![attribute("messaging.destination.name", "orders")];
-            let template = Span { name: format!("{service}{kind}"), ..span(1, 0, kind, queue) };
+            let id = kind as u64;
+            let parent = if kind == 5 { 4 } else { 0 };
+            let template = Span { name: format!("{service}{kind}"), ..span(id, parent, kind, queue) };
             let spans = numbers
                 .step_by(3)
-                .map(|number| of_request(template.clone(), number, number << 8 | kind as u64));
+                .map(|number| of_request(template.clone(), number, number << 8 | u64::from(kind == 2)));
             of_service(service, spans.collect())
         };
         let mut services = vec![
@@ -65,6 +67,6 @@ async fn a_consumer_is_not_dead_if_its_messages_are_no_longer_sent_or_go_to_anot
 
         let answer = Caller::of_block(services).await.get("/api/incidents?").await;
         let of_worker = list(&answer, "incidents").iter().find(|incident| incident["service"] == "worker");
-        assert_eq!(of_worker.unwrap()["urgent"] == true, is_urgent, "{answer}");
+        assert_eq!(of_worker.is_some_and(|incident| incident["urgent"] == true), is_urgent, "{answer}");
     }
 }

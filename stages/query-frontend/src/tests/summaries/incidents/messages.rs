@@ -1,15 +1,15 @@
-//! The messages of whole outages, with a look twice a minute. The analysis sees each outage otherwise as it goes on.
+//! The messages of whole outages, from the real watcher with a round twice a minute.
 
-use object_store::memory::InMemory;
-use vivace_analysis::{Scope, changes};
-use vivace_model::{TenantId, UnixNanos};
+mod installation;
+mod replicas;
+mod weeks;
 
+use self::installation::Installation;
 use super::*;
-use crate::incidents::Replica;
 
 /// The minutes of the data, and those of them in which the faults lie.
-const HISTORY: u64 = 110;
-const WATCHED: u64 = 24;
+const HISTORY: u64 = 130;
+const WATCHED: u64 = 44;
 
 /// What is wrong with a request. The gateway calls orders, which asks its database and then calls payments.
 #[derive(Clone, Copy, PartialEq)]
@@ -20,11 +20,11 @@ enum Trouble {
     DatabaseDown,
 }
 
-/// Troubles, each with its minutes after the first look. A later one overrides an earlier one.
+/// Troubles, each with its minutes after the first round. A later one overrides an earlier one.
 type Course<'a> = &'a [(Range<f64>, Trouble)];
 
 /// A request every two seconds.
-async fn with_course(course: Course<'_>) -> Caller {
+fn spans_of(course: Course<'_>) -> Vec<ResourceSpans> {
     let mut services = ["gateway", "orders", "payments"].map(|name| (name, Vec::new()));
     for number in 1..HISTORY * 30 {
         let minute = WATCHED as f64 - number as f64 / 30.0;
@@ -53,33 +53,29 @@ async fn with_course(course: Course<'_>) -> Caller {
             services[service].1.push(of_request(failing(span, trouble.is_some(), "no"), number, number));
         }
     }
-    Caller::of_block(services.map(|(name, spans)| of_service(name, spans)).into()).await
+    services.map(|(name, spans)| of_service(name, spans)).into()
+}
+
+async fn with_course(course: Course<'_>) -> Caller {
+    Caller::of_block(spans_of(course)).await
+}
+
+/// An installation whose clock is at minute 0 of a course.
+async fn before(course: Course<'_>) -> Installation {
+    Installation::new(spans_of(course), NOW.0 - WATCHED * MINUTE).await
 }
 
 /// The states of the messages, in their order.
 async fn messages(course: Course<'_>) -> Vec<String> {
-    let caller = with_course(course).await;
-    let watcher = vivace_query::Caller::new(vec![TenantId::default()], None);
-    let mut replica = Replica::new(&Arc::new(InMemory::new()));
-
-    let mut states = Vec::new();
-    for now in (NOW.0 - WATCHED * MINUTE + 20 * S..NOW.0).step_by(30 * S as usize) {
-        let range = UnixNanos(now - 60 * MINUTE)..UnixNanos(now);
-        let scope = Scope::new(&caller.fixture.engine, &watcher, range);
-        let incidents = scope.run("incidents", changes::incidents).await.unwrap().value.incidents;
-
-        let sent = replica.look_at(now / MILLISECOND, &incidents).await;
-        let summaries: Vec<_> =
-            incidents.iter().map(|incident| (incident.state, &incident.summary)).collect();
-        println!("{} s ago: {summaries:?} {sent:?}", (NOW.0 - now) / S);
-        states.extend(sent.iter().filter_map(|message| Some(message.split_once(' ')?.1.to_owned())));
-    }
-    states
+    let installation = before(course).await;
+    installation.watch(&mut [installation.watcher()], WATCHED).await;
+    installation.states()
 }
 
-const ONCE: [&str; 2] = ["Open", "Ended"];
+const ONCE: [&str; 2] = ["open", "ended"];
 
-#[tokio::test]
+/// Only with threads does work need the context of its tenant.
+#[tokio::test(flavor = "multi_thread")]
 async fn a_service_that_dies_and_comes_back_is_told_once() {
     assert_eq!(messages(&[(0.3..10.7, Trouble::Dead)]).await, ONCE);
 }
@@ -97,9 +93,9 @@ async fn so_is_a_relapse_just_before_the_end_would_be_told() {
 
 #[tokio::test]
 async fn a_death_after_few_errors_or_long_ones_is_news_and_both_end() {
-    for errors in [(-8.0..2.5, Trouble::Errors(2)), (-45.0..2.5, Trouble::Errors(4))] {
+    for errors in [(-20.0..2.5, Trouble::Errors(2)), (-45.0..2.5, Trouble::Errors(4))] {
         let sent = messages(&[errors, (2.5..8.0, Trouble::Dead)]).await;
-        assert_eq!(sent, ["Open", "Open", "Ended", "Ended"]);
+        assert_eq!(sent, ["open", "open", "ended", "ended"]);
     }
 }
 
@@ -114,15 +110,16 @@ async fn a_service_that_failed_requests_no_longer_reach_is_not_their_cause() {
 
 #[tokio::test]
 async fn an_outage_within_old_errors_is_news_once_unless_it_follows_their_message_closely() {
-    let with_outage = async |start: f64| {
-        messages(&[(-45.0..WATCHED as f64, Trouble::Errors(1)), (start..20.0, Trouble::DatabaseDown)]).await
+    let with_outage = async |errors_start: f64| {
+        messages(&[(errors_start..WATCHED as f64, Trouble::Errors(1)), (13.0..20.0, Trouble::DatabaseDown)])
+            .await
     };
-    assert_eq!(with_outage(13.0).await, ["Open", "Open"]);
-    assert_eq!(with_outage(4.0).await, ["Open"]);
+    assert_eq!(with_outage(-45.0).await, ["open", "open"]);
+    assert_eq!(with_outage(3.0).await, ["open"]);
 }
 
 #[tokio::test]
 async fn a_short_outage_that_costs_most_spans_is_no_gap() {
-    let change = only_change(&with_course(&[(20.0..24.0, Trouble::Dead)]).await).await;
+    let change = only_change(&with_course(&[(40.0..44.0, Trouble::Dead)]).await).await;
     assert_eq!(change["summary"], "orders has sent no spans");
 }

@@ -86,14 +86,14 @@ async fn a_preview_may_go_but_does_not_stand_in_for_production() {
 
     let dead = vec![during("prod", 25..120), during("pr-7", 0..12)];
     assert_eq!(told(dead).await, json!(["prod/api has sent no spans", true]));
-    let removed = vec![during("prod", 0..120), during("prod", 0..120), during("pr-7", 20..90)];
-    assert_eq!(told(removed).await, json!(["pr-7/api has sent no spans", false]));
+    let removed = vec![during("prod", 0..300), during("pr-7", 20..90)];
+    assert_eq!(told(removed).await, json!([null, null]));
 }
 
 #[tokio::test]
 async fn production_without_a_namespace_is_missed_beside_a_preview_unless_that_takes_over() {
     let during = |namespace, minutes| (namespace, operation("GET /", minutes, 20, 0));
-    let side_by_side = || vec![during(None, 25..120), during(Some("pr-7"), 0..90)];
+    let side_by_side = || vec![during(None, 25..300), during(Some("pr-7"), 0..90)];
     let dead = overview_of_namesakes(side_by_side()).await;
     assert_eq!(texts(list(&dead, "changes"), "summary"), ["api has sent no spans"]);
 

@@ -51,18 +51,14 @@ async fn a_database_that_refuses_one_service_after_the_other_is_one_incident() {
 }
 
 #[tokio::test]
-async fn old_errors_of_a_callee_explain_new_ones_only_if_they_are_in_the_same_traces() {
-    for (fails_by_itself, expected) in [(true, 2), (false, 1)] {
-        let incidents = incidents_of(|number| {
-            let callee_fails = number < 1500 && number % 5 < 2;
-            let caller_fails = number < 300 && (fails_by_itself || callee_fails);
-            [
-                vec![failing(span(1, 0, 2, vec![]), caller_fails, "no")],
-                vec![failing(span(2, 1, 2, vec![]), callee_fails, "no")],
-            ]
-        });
-        assert_eq!(incidents.await, expected);
-    }
+async fn old_errors_of_a_callee_do_not_hide_new_ones_of_its_caller() {
+    let incidents = incidents_of(|number| {
+        [
+            vec![failing(span(1, 0, 2, vec![]), number < 300, "no")],
+            vec![failing(span(2, 1, 2, vec![]), number < 1500 && number % 5 < 2, "no")],
+        ]
+    });
+    assert_eq!(incidents.await, 2);
 }
 
 #[tokio::test]

@@ -1,0 +1,325 @@
+//! A round of the watcher: judges the minutes of a tenant that are new, or have gained spans.
+//! Owns: how far back the checkpoint stays, and when it is rewound. Does not own: ids between rounds, and storage.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::ops::Range;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use tracing::warn;
+use vivace_api::answers::Answer;
+use vivace_incidents::{DAY, HOUR, Incident, Minute};
+use vivace_model::{TenantId, UnixNanos};
+use vivace_query::{Caller, Engine, Omission, QueryError};
+use vivace_traceql::ast::FieldExpr;
+
+use super::counting::{hour_of, is_too_large, judged_until};
+use super::details;
+use super::queues::Backlogs;
+use super::reader::{Checkpoints, Reader, normals};
+use super::replay::Replay;
+use super::survey::{Depth, SharedNames, Survey};
+use super::totals::Totals;
+use crate::Scope;
+use crate::records::{Detection, Watched, time_of};
+
+/// The last minutes that each round judges again, because their long and late spans still arrive.
+const UNSETTLED: Minute = 15;
+/// The points that rewinds may read in a minute on average, so that a steady back-fill takes a small share of a core.
+const REWOUND_POINTS: u64 = 200_000;
+
+/// The histories of a tenant, between the rounds of its watcher.
+pub struct Watch {
+    engine: Arc<Engine>,
+    caller: Caller,
+    detection: Detection,
+    reader: Option<Reader>,
+    /// The hour in which the series of the reader were chosen.
+    surveyed: Minute,
+    /// The checkpoint that the last round returned.
+    checkpoint: Minute,
+    /// The spans before it, and the minutes after it, as the reader has them.
+    settled: Watched,
+    unsettled: Totals,
+    /// The first hour that has gained spans, while the rewind has to wait.
+    back_filled: Option<Minute>,
+    next_rewind: Minute,
+    /// Until this minute, earlier days are not read, because that has just failed.
+    shallow_until: Minute,
+    /// The last round, and the time up to which it knew spans.
+    last: Option<(Round, UnixNanos)>,
+}
+
+/// What a watcher stores, so that any process can go on.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Progress {
+    checkpoints: Checkpoints,
+    backlogs: Backlogs,
+    /// The filter of the spans that were left out. With another, the open incidents are judged again.
+    ignored: Option<String>,
+}
+
+/// The result of a round.
+#[derive(Clone, Debug, Default)]
+pub struct Round {
+    /// What the next round needs.
+    pub progress: Progress,
+    /// From the checkpoint at which it began to the last minute whose spans have arrived.
+    pub judged: Range<UnixNanos>,
+    /// All that were open at some time of that.
+    pub incidents: Vec<Incident>,
+    /// The hours that it has touched.
+    pub watched: Watched,
+    /// Whether it began without a checkpoint. Spans of the past may then still be arriving.
+    pub is_rewound: bool,
+    /// The environments that had spans in the last days.
+    pub environments: BTreeSet<String>,
+}
+
+impl Watch {
+    /// A watch of all spans of a tenant but the `ignored` ones.
+    pub fn new(engine: &Arc<Engine>, tenant: TenantId, ignored: Option<FieldExpr>) -> Self {
+        Self {
+            engine: Arc::clone(engine),
+            caller: Caller::new(vec![tenant], None).without_remote().with_max_age(Caller::AGE_MAX),
+            detection: Detection { records: None, ignored },
+            reader: None,
+            surveyed: 0,
+            checkpoint: 0,
+            settled: Watched::default(),
+            unsettled: Totals::default(),
+            back_filled: None,
+            next_rewind: 0,
+            shallow_until: 0,
+            last: None,
+        }
+    }
+
+    /// Judges the time since the `progress`; without one, as much as a replay of the last day would.
+    ///
+    /// # Errors
+    /// When the spans cannot be read completely. Nothing is judged then, and a later round catches up.
+    pub async fn advance(
+        &mut self,
+        progress: Option<Progress>,
+        answers: &[Answer],
+    ) -> Result<Round, QueryError> {
+        let range = UnixNanos(0)..self.engine.now();
+        let caller = self.engine.with_stored_counts(&self.caller, &range).await?;
+        let scope = Scope::new(&self.engine, &caller, range).with_detection(self.detection.clone());
+        let scope = scope.extrapolating(true);
+
+        // Stored counts advance only with blocks, and may end before what a round has seen of the tail.
+        if let Some((last, known_until)) = &self.last
+            && caller.as_of().is_some_and(|as_of| as_of <= *known_until)
+            && progress.as_ref() == Some(&last.progress)
+        {
+            return Ok(last.clone());
+        }
+
+        if let Some(progress) = progress.as_ref().filter(|progress| progress.ignored != self.ignored()) {
+            self.back_filled.get_or_insert(progress.checkpoints.next);
+            self.next_rewind = 0;
+        }
+
+        let round = self.deepest_round(&scope, progress, answers).await?;
+        self.last = Some((round.clone(), scope.now()));
+        Ok(round)
+    }
+
+    fn ignored(&self) -> Option<String> {
+        self.detection.ignored.as_ref().map(FieldExpr::to_string)
+    }
+
+    async fn deepest_round(
+        &mut self,
+        scope: &Scope,
+        progress: Option<Progress>,
+        answers: &[Answer],
+    ) -> Result<Round, QueryError> {
+        let until = judged_until(scope);
+        if until >= self.shallow_until {
+            match Box::pin(self.round(scope, Depth::Days, progress.clone(), answers)).await {
+                // The counts are being rebuilt, or the days do not fit into memory.
+                Err(error) if is_too_large(&error) => {
+                    warn!(tenant = %self.caller.tenants()[0], %error, "looking for incidents without the earlier days");
+                    self.shallow_until = until + UNSETTLED;
+                }
+                round => return round,
+            }
+        }
+        Box::pin(self.round(scope, Depth::shortest(until.saturating_sub(HOUR)), progress, answers)).await
+    }
+
+    async fn round(
+        &mut self,
+        scope: &Scope,
+        depth: Depth,
+        progress: Option<Progress>,
+        answers: &[Answer],
+    ) -> Result<Round, QueryError> {
+        let mut backlogs = progress.as_ref().map(|progress| progress.backlogs.clone()).unwrap_or_default();
+        let stored = progress.map(|progress| progress.checkpoints);
+        let stored_next = stored.as_ref().map(|checkpoints| checkpoints.next);
+        let until = judged_until(scope).max(stored_next.unwrap_or_default());
+        let settled = until.saturating_sub(UNSETTLED).max(stored_next.unwrap_or_default());
+
+        // Totals are read before the series, so that the next round notices any span that these lack.
+        let recent = stored_next.unwrap_or(settled).max(until.saturating_sub(DAY))..until;
+        let mut hours = depth.totals(scope, &recent).await?;
+        let mut minutes = Totals::of(scope, depth.aggregate(scope, &recent, 1)).await?;
+        require_complete(scope)?;
+
+        let all_hours = hours.watched(&(depth.first_hour(recent.start)..until));
+        if recent.start == self.checkpoint {
+            let grown = self.settled.remove_grown(&minutes.subtracted_from(all_hours.clone(), recent.start));
+            self.back_filled = self.back_filled.into_iter().chain(grown).min();
+        } else {
+            self.reader = None;
+        }
+
+        let shared_names = SharedNames::of(scope, &hours, until).await?;
+        let origin = self.origin(scope, depth, stored.as_ref(), &shared_names, until).await?;
+        let mut checkpoints = origin.map(Checkpoints::at).or(stored).unwrap_or(Checkpoints::at(settled));
+        let judged = checkpoints.next..until;
+        if judged.start < recent.start {
+            hours = depth.totals(scope, &judged).await?;
+        }
+
+        let mut reader = self.take_reader(scope, depth, shared_names, &judged).await?;
+        let changed = minutes.first_grown(&self.unsettled).unwrap_or(until);
+        minutes.restore(&self.unsettled, changed);
+        reader.forget_from(changed);
+
+        let normals = normals(scope, answers, until);
+        let mut incidents = Vec::new();
+        while checkpoints.next + HOUR < settled {
+            let read_until = reader.read_some(scope, &hours, checkpoints.next..settled).await?;
+            incidents.extend(reader.advance(&mut checkpoints, read_until, &normals).await?);
+        }
+
+        // A reader that has dropped nothing that the stored checkpoint needs outlives a passing failure.
+        let read = reader.read(scope, &hours, checkpoints.next..until).await;
+        require_complete(scope)?;
+        if let Err(error) = read {
+            self.reader = (stored_next == Some(checkpoints.next) && !is_too_large(&error)).then_some(reader);
+            return Err(error);
+        }
+
+        incidents.extend(reader.advance(&mut checkpoints, settled, &normals).await?);
+        let mut present = checkpoints.clone();
+        incidents.extend(reader.advance(&mut present, until, &normals).await?);
+        incidents.extend(present.open().filter(|incident| reader.is_credible(incident)).cloned());
+
+        Box::pin(backlogs.advance(scope, &reader.survey.shared_names, until, &normals)).await;
+        backlogs.drop_effects_of(&incidents);
+        incidents.extend(backlogs.since(judged.start).cloned());
+        Box::pin(details::add(scope, &mut incidents)).await;
+        for Omission { loss, cause } in scope.warnings().omitted {
+            warn!(tenant = %self.caller.tenants()[0], loss, cause, "a look for incidents is incomplete");
+        }
+
+        if origin.is_some() {
+            let points: u64 = hours.points(1).range(judged.start..).map(|(_, points)| points).sum();
+            self.next_rewind = until + (points / REWOUND_POINTS) as Minute;
+            self.back_filled = None;
+        }
+        self.reader = Some(reader);
+        self.checkpoint = checkpoints.next;
+        self.note_settled(minutes.subtracted_from(all_hours, checkpoints.next), &judged);
+        self.unsettled = minutes;
+
+        Ok(Round {
+            progress: Progress { checkpoints, backlogs, ignored: self.ignored() },
+            judged: time_of(&judged),
+            incidents,
+            watched: hours.watched(&judged),
+            is_rewound: origin.is_some(),
+            environments: hours.senders.into_keys().filter_map(|sender| sender.environment).collect(),
+        })
+    }
+
+    /// Where a round begins without a checkpoint; none if it goes on from the stored one.
+    async fn origin(
+        &mut self,
+        scope: &Scope,
+        depth: Depth,
+        stored: Option<&Checkpoints>,
+        shared_names: &SharedNames,
+        until: Minute,
+    ) -> Result<Option<Minute>, QueryError> {
+        // A service that gets a namesake has other series from then on, also for its open symptoms.
+        let is_renamed =
+            self.reader.as_ref().is_some_and(|reader| reader.survey.shared_names != *shared_names);
+        let changed = self.back_filled.or(is_renamed.then_some(self.checkpoint));
+        let changed = changed.filter(|_| is_renamed || until >= self.next_rewind);
+        if changed.is_none() && stored.is_some_and(|stored| stored.next + HOUR >= until) {
+            return Ok(None);
+        }
+
+        let earliest = Replay::plan(scope, depth, until.saturating_sub(DAY)..until).await?.origin;
+        let wanted = match (stored, changed) {
+            (Some(stored), None) if stored.next >= earliest => return Ok(None),
+            (Some(stored), Some(changed)) => {
+                stored.open().map(|incident| incident.since).fold(changed, Minute::min)
+            }
+            _ => 0,
+        };
+
+        self.reader = None;
+        let origin = hour_of(wanted).saturating_sub(HOUR).max(earliest);
+        Ok(Some(origin.min(hour_of(until.saturating_sub(UNSETTLED)))))
+    }
+
+    /// The reader of the last round, unless other series are to be read. That is checked once an hour.
+    async fn take_reader(
+        &mut self,
+        scope: &Scope,
+        depth: Depth,
+        shared_names: SharedNames,
+        judged: &Range<Minute>,
+    ) -> Result<Reader, QueryError> {
+        let hour = hour_of(judged.end);
+        if let Some(reader) =
+            self.reader.take_if(|reader| reader.survey.depth == depth && self.surveyed == hour)
+        {
+            return Ok(reader);
+        }
+
+        let survey =
+            Survey::of(scope, depth, shared_names, &(depth.first_hour(judged.start)..judged.end)).await?;
+        require_complete(scope)?;
+        self.surveyed = hour;
+        if let Some(reader) = self.reader.take().filter(|reader| *reader.survey == survey) {
+            return Ok(reader);
+        }
+
+        survey.note_limits(scope, judged);
+        self.settled = Watched::default();
+        self.unsettled = Totals::default();
+        Ok(Reader::new(scope, survey))
+    }
+
+    /// The hours before the judged ones keep the spans that they had when they were read, so that slow growth adds up.
+    fn note_settled(&mut self, mut now: Watched, judged: &Range<Minute>) {
+        let first_hour = now.minutes().unwrap_or_default().start;
+        now.merge(self.settled.during(&time_of(&(first_hour..hour_of(judged.start)))));
+        self.settled = now;
+    }
+}
+
+/// Spans that cannot be read for now would look like silent services. Older queriers name some operations otherwise.
+fn require_complete(scope: &Scope) -> Result<(), QueryError> {
+    let warnings = scope.warnings();
+    if warnings.without_log || warnings.other_topic || warnings.plain_roles {
+        return warnings.require_complete();
+    }
+    Ok(())
+}
+
+impl fmt::Debug for Watch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Watch").field("checkpoint", &self.checkpoint).finish_non_exhaustive()
+    }
+}

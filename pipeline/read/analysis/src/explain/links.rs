@@ -1,0 +1,133 @@
+//! Finds what a culprit has done that no single call site shows: all its links are slow, or its calls are gone.
+//! Such a finding leads those that it sums up. They keep their parts of the mean duration.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+
+use vivace_api::changes::Culprit;
+use vivace_incidents::Signal;
+
+use super::candidate::{Candidate, Cohorts};
+use super::culprits::{Location, Peer, signal_of};
+use super::dependency;
+use super::fact::{Fact, LostDependency, SlowLinks};
+use super::requests::Requests;
+use super::statistics::{MAJORITY, SIGNIFICANT_SCORE, WINDOW, is_yes, share_where};
+
+/// A finding for each service that is the culprit of several slow links, of which one is a call of its own.
+pub(super) fn slowdowns<'a>(requests: &Requests<'a>, candidates: &[Candidate<'a>]) -> Vec<Candidate<'a>> {
+    let mut delays_by_service = BTreeMap::<&str, Vec<&Candidate<'a>>>::new();
+    for candidate in candidates.iter().filter(|candidate| candidate.score >= SIGNIFICANT_SCORE) {
+        let is_slow_link =
+            signal_of(candidate) == Some(Signal::Slower) && Location::of(requests, candidate).peer.is_some();
+        let blamed = candidate.culprits.first().and_then(|culprit| culprit.service.as_deref());
+        if is_slow_link && blamed == Some(candidate.service) {
+            delays_by_service.entry(candidate.service).or_default().push(candidate);
+        }
+    }
+
+    delays_by_service.values().filter_map(|delays| slowdown(requests, delays)).collect()
+}
+
+fn slowdown<'a>(requests: &Requests<'a>, delays: &[&Candidate<'a>]) -> Option<Candidate<'a>> {
+    let largest = delays.iter().find(|delay| delay.is_significant)?;
+    let service = largest.service;
+
+    let mut peers = BTreeSet::new();
+    let mut is_caller = false;
+    for link in delays.iter().map(|delay| Location::of(requests, delay)) {
+        is_caller |= link.service == service;
+        peers.insert(match link.peer? {
+            _ if link.service != service => link.service,
+            Peer::Service(callee) => callee,
+            Peer::Dependency(callee) => callee.name,
+        });
+    }
+    if peers.len() < 2 || !is_caller {
+        return None;
+    }
+
+    let delayed: HashSet<_> =
+        delays.iter().flat_map(|delay| &delay.cohorts.affected).map(|call| call.request).collect();
+    let sides = requests.observe_whether(&requests.entries_of(service), |entry| {
+        delayed.contains(&requests.calls[entry].request)
+    });
+    let cohorts = Cohorts::new(&sides, is_yes);
+
+    let ms_per_request = delays.iter().map(|delay| delay.change_ms).sum();
+    Some(Candidate {
+        fact: Fact::SlowLinks(SlowLinks { service, peers: Vec::from_iter(peers), ms_per_request }),
+        service,
+        culprits: largest.culprits.clone(),
+        is_significant: true,
+        change_ms: 0.0,
+        score: largest.score,
+        impact: delays.iter().map(|delay| delay.impact).sum(),
+        calls: cohorts.affected_calls(),
+        conditions: Vec::new(),
+        cohorts,
+    })
+}
+
+/// The finding that requests fail where they used to call the culprit. It becomes the culprit of their errors, too.
+/// Many drivers have no span for a connection that is refused.
+pub(super) fn lost_dependency<'a>(
+    requests: &Requests<'a>,
+    culprit: &Culprit,
+    candidates: &mut [Candidate<'a>],
+) -> Option<Candidate<'a>> {
+    let mut calls: Vec<_> = (0..requests.calls.len()).collect();
+    calls.retain(|call| Location::of_call(requests, *call).touches(culprit));
+    let (now, before): (Vec<_>, Vec<_>) =
+        calls.into_iter().partition(|call| requests.request_of(*call).side == WINDOW);
+    let dependency = requests.dependency_of(*before.first()?)?;
+
+    // If its own calls show a fault, they tell more.
+    let mut faults =
+        candidates.iter().filter(|candidate| candidate.is_significant && signal_of(candidate).is_some());
+    if faults.any(|fault| Location::of(requests, fault).touches(culprit)) {
+        return None;
+    }
+
+    let former_callers: HashSet<_> = before.iter().map(|call| requests.site_of(*call).service).collect();
+    let former_operations: HashSet<_> =
+        before.iter().map(|call| requests.request_of(*call).operation).collect();
+    let still_calling: HashSet<_> = now.iter().map(|call| requests.calls[*call].request).collect();
+    let lacks_call = |request: usize| {
+        former_operations.contains(&requests.all[request].operation) && !still_calling.contains(&request)
+    };
+
+    let mut lost = LostDependency { dependency, callers: BTreeSet::new(), reasons: BTreeSet::new() };
+    let mut failures = Vec::new();
+    for candidate in candidates.iter_mut().filter(|candidate| candidate.is_significant) {
+        if let Fact::Errors(errors) = &candidate.fact
+            && errors.increase.is_some()
+            && former_callers.contains(errors.site.service)
+            && share_where(&candidate.cohorts.affected, |failure| lacks_call(failure.request)) > MAJORITY
+        {
+            lost.callers.insert(errors.site.service);
+            lost.reasons.extend(errors.reason);
+            candidate.culprits = vec![culprit.clone()];
+            failures.push(&*candidate);
+        }
+    }
+
+    let largest = failures.first()?;
+    let mut sides = requests.observe_durations(&before);
+    sides[WINDOW].clone_from(&largest.cohorts.affected);
+    Some(Candidate {
+        fact: Fact::LostDependency(lost),
+        service: largest.service,
+        culprits: vec![culprit.clone()],
+        is_significant: true,
+        change_ms: 0.0,
+        score: largest.score,
+        // A cause has the impact of its effects on top of its own.
+        impact: requests.share_with(&sides[WINDOW])
+            + failures.iter().map(|failure| failure.impact).sum::<f64>(),
+        conditions: vec![dependency::condition(
+            before.iter().filter_map(|call| requests.calls[*call].source),
+        )],
+        calls: before,
+        cohorts: Cohorts::all_affected(&sides),
+    })
+}

@@ -1,0 +1,52 @@
+//! What views know of the watcher's work. Does not own: storing it (the query-frontend).
+
+mod watched;
+
+use std::collections::BTreeSet;
+use std::fmt::Debug;
+use std::ops::Range;
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use vivace_api::answers::Answer;
+use vivace_incidents::{Identity, Incident};
+use vivace_model::{TenantId, UnixNanos};
+use vivace_query::QueryError;
+use vivace_traceql::ast::FieldExpr;
+
+pub use self::watched::Watched;
+pub(crate) use self::watched::{GROWTH_ONE_IN, time_of};
+
+/// How an installation finds incidents.
+#[derive(Clone, Debug, Default)]
+pub struct Detection {
+    /// Without records, all time is replayed.
+    pub records: Option<Arc<dyn Records>>,
+    /// The condition for the spans that are left out.
+    pub ignored: Option<FieldExpr>,
+}
+
+/// The stored incidents of all tenants.
+pub trait Records: Debug + Send + Sync {
+    /// What is recorded of a time. It may have more.
+    fn read<'a>(
+        &'a self,
+        tenant: &'a TenantId,
+        time: Range<UnixNanos>,
+    ) -> BoxFuture<'a, Result<Recorded, QueryError>>;
+}
+
+/// The records of a tenant.
+#[derive(Clone, Debug, Default)]
+pub struct Recorded {
+    /// Open and closed ones.
+    pub incidents: Vec<Incident>,
+    /// The time of which it has all incidents.
+    pub watched: Watched,
+    /// What is left of incidents after a redaction, and those of release 0.5. Replayed incidents take their ids.
+    pub identities: Vec<Identity>,
+    /// The ids that somebody was told of. They stay listed even if a replay does not confirm them.
+    pub sent: BTreeSet<String>,
+    /// What people have said about incidents.
+    pub answers: Arc<[Answer]>,
+}

@@ -1,0 +1,191 @@
+//! Follows a change of traffic up to the callers.
+
+use std::collections::BTreeSet;
+
+use super::{Inquiry, Measure, SHARE_MIN, best_by, is_most};
+use crate::culprit::{Cause, Evidence};
+use crate::graph::{Excess, Link, Window};
+use crate::history::{HOUR, History, Minute, Part, Series, SeriesKey, Service};
+use crate::incident::ONSET_SPREAD;
+
+/// The minutes after which a new environment is expected to stay.
+const PREVIEW_AGE_MAX: Minute = 6 * HOUR;
+
+impl<'a> Inquiry<'a> {
+    /// Goes up while the requests of a caller have changed alike, or until calls fail.
+    pub(super) fn blame_traffic(&self, mut service: &'a Service, series: &Series, is_loss: bool) -> Cause {
+        if is_loss && (self.has_moved(service) || self.is_preview()) {
+            return Cause::of_service(service, Evidence::Unmissed);
+        }
+        if is_loss && self.are_all_spans_missing(service) {
+            return Cause { culprits: Vec::new(), evidence: Evidence::NoSpans };
+        }
+
+        let mut change = self.window.traffic(series);
+        let mut visited = vec![service];
+        loop {
+            if is_loss && let Some(link) = self.failing_link(service, &change) {
+                return self.vote(link, Measure::Failures);
+            }
+            if is_loss && is_most(self.calls_without_spans(service), change.total().abs()) {
+                return Cause::of_service(service, Evidence::Unmissed);
+            }
+
+            let sources = self.graph.node(service).sources().filter(|(caller, _)| !visited.contains(caller));
+            let sources: Vec<_> = sources
+                .map(|(caller, calls)| (caller, calls, self.window.traffic(calls).fit(&change)))
+                .collect();
+            if sources.iter().map(|(.., fit)| fit).sum::<f64>() < SHARE_MIN {
+                break;
+            }
+
+            let Some((caller, calls, _)) = best_by(sources, |(.., fit)| *fit) else { break };
+            let Some(requests) = self.requests_behind(caller, calls) else { break };
+            service = caller;
+            change = self.window.traffic(requests);
+            visited.push(caller);
+        }
+
+        if is_loss && self.is_unconsumed(service, &change) {
+            return Cause::of_service(service, Evidence::Unconsumed);
+        }
+        let is_unmissed = is_loss && self.is_unmissed(service, &change);
+        Cause::of_service(service, if is_unmissed { Evidence::Unmissed } else { Evidence::Own })
+    }
+
+    /// Whether a loss is one of messages that a producer still sends: no link to a dependency has lost as many.
+    fn is_unconsumed(&self, service: &'a Service, loss: &Excess) -> bool {
+        let mut unconsumed = self.window.zero();
+        for (producer, _) in &self.graph.node(service).producers {
+            // Another consumer may have taken over.
+            let producer = self.graph.node(producer);
+            let mut lost = self.window.zero();
+            for messages in &producer.messages {
+                lost = lost.plus(1.0, &self.window.traffic(messages));
+            }
+
+            let sends = producer.outgoing.iter().filter(|link| link.service().is_none());
+            let may_send = sends.clone().any(|link| is_most(self.window.count(link.series), -lost.total()));
+            let mut successes = sends.map(|link| {
+                self.window.traffic(link.series).plus(-1.0, &self.excess(link.series, Measure::Failures))
+            });
+            if may_send && !successes.any(|sent| is_most(sent.fit(&lost), 1.0)) {
+                unconsumed = unconsumed.plus(1.0, &lost);
+            }
+        }
+        is_most(unconsumed.fit(loss), 1.0)
+    }
+
+    /// The incoming link whose failures account for a loss. Behind a circuit breaker they are few, but most calls.
+    fn failing_link(&self, service: &'a Service, loss: &Excess) -> Option<Link<'a>> {
+        let missing = self.window.zero().plus(-1.0, loss);
+        best_by(self.graph.node(service).incoming.iter().copied(), |link| {
+            let fit = self.origins(*link).fit(&missing);
+            let mostly_fails = self.rise(*link, Measure::Failures).is_some_and(|rise| is_most(rise, 1.0));
+            if fit >= SHARE_MIN || mostly_fails { fit } else { 0.0 }
+        })
+    }
+
+    /// The requests of a caller that have changed by about the same factor as its calls.
+    fn requests_behind(&self, caller: &'a Service, calls: &Series) -> Option<&'a Series> {
+        let relative = |series: &Series| {
+            self.window.zero().plus(1.0 / self.window.expected(series).max(1.0), &self.window.traffic(series))
+        };
+        let change = relative(calls);
+
+        let node = self.graph.node(caller);
+        let mut candidates =
+            node.requests.into_iter().chain(node.operations.iter().map(|(_, series)| *series));
+        candidates.find(|requests| is_most(relative(requests).fit(&change), 1.0))
+    }
+
+    /// Whether the missing requests came from callers that wait for an answer, and so would have noticed an outage.
+    fn is_unmissed(&self, service: &'a Service, loss: &Excess) -> bool {
+        let mut fewer_calls = self.window.zero();
+        for link in &self.graph.node(service).incoming {
+            fewer_calls = fewer_calls.plus(1.0, &self.window.traffic(link.series));
+        }
+        is_most(fewer_calls.fit(loss), 1.0)
+    }
+
+    /// The successful calls to a service beyond its own count of requests, and beyond the usual difference.
+    fn calls_without_spans(&self, service: &'a Service) -> f64 {
+        let node = self.graph.node(service);
+        let mut now = node.requests.map_or(0.0, |requests| -self.window.count(requests));
+        let mut usual = node.requests.map_or(0.0, |requests| -self.window.expected(requests));
+        for link in &node.incoming {
+            let calls = link.series.minutes.sum(self.window.now.clone());
+            now += f64::from(calls.count - calls.failed);
+            usual += self.window.expected(link.series);
+        }
+        now - usual.max(0.0)
+    }
+
+    /// Whether another environment has gained most of a service's spans, and had few of them before.
+    fn has_moved(&self, service: &Service) -> bool {
+        let key = SeriesKey { service: service.clone(), part: Part::Spans };
+        let Some(own) = self.graph.series(&key) else { return false };
+        self.graph.others.iter().filter_map(|other| other.series.get(&key)).any(|spans| {
+            let now = self.window.count(spans);
+            let before = f64::from(spans.minutes.sum(self.window.before.clone()).count);
+            let usual = before * self.window.now.len() as f64 / self.window.before.len() as f64;
+            is_most(now - usual, now.max(self.window.expected(own)))
+        })
+    }
+
+    /// Whether the environment is new and has stopped, while an older one goes on with over half as many spans.
+    fn is_preview(&self) -> bool {
+        let Window { before, now } = self.window;
+        let has_spans_before = |history: &History, end: Minute| {
+            history.series.values().any(|series| {
+                !series.hours.during(0..end / HOUR * HOUR).is_empty()
+                    || !series.minutes.during(before.start..end).is_empty()
+            })
+        };
+        let own = self.graph.history;
+        let oldest = now.start.saturating_sub(PREVIEW_AGE_MAX);
+        if self.graph.others.is_empty() || !self.has_stopped() || has_spans_before(own, oldest) {
+            return false;
+        }
+
+        let times: Vec<_> = (oldest..now.start).collect();
+        let first = oldest + times.partition_point(|end| !has_spans_before(own, *end)) as Minute;
+        let missing: f64 = self
+            .graph
+            .nodes()
+            .filter_map(|(_, node)| node.spans)
+            .map(|spans| self.window.expected(spans))
+            .sum();
+        let mut busy = self.graph.others.iter().filter(|other| {
+            let all = other.series.iter().filter(|(key, _)| key.part == Part::Spans);
+            is_most(all.map(|(_, spans)| self.window.count(spans)).sum(), missing)
+        });
+        busy.any(|other| has_spans_before(other, first.saturating_sub(ONSET_SPREAD)))
+    }
+
+    /// Whether most minutes have no span of any service.
+    fn has_stopped(&self) -> bool {
+        let mut busy_minutes = BTreeSet::new();
+        self.graph.nodes().filter_map(|(_, node)| node.spans).all(|spans| {
+            busy_minutes
+                .extend(spans.minutes.during(self.window.now.clone()).iter().map(|(minute, _)| *minute));
+            self.window.is_mostly_empty(busy_minutes.len())
+        })
+    }
+
+    /// Whether most minutes have no span at all, and the other services lack most of theirs, too.
+    fn are_all_spans_missing(&self, service: &Service) -> bool {
+        if !self.has_stopped() {
+            return false;
+        }
+
+        let all = self.graph.nodes().filter_map(|(name, node)| Some((name, node.spans?)));
+        let mut others = all.filter(|(name, _)| *name != service).map(|(_, spans)| spans);
+        let arrived: f64 = others.clone().map(|spans| self.window.count(spans)).sum();
+        let mut expected = 0.0;
+        others.any(|spans| {
+            expected += self.window.expected(spans);
+            expected >= self.window.now.len() as f64 && !is_most(arrived, expected)
+        })
+    }
+}

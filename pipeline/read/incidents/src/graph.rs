@@ -1,0 +1,252 @@
+//! The services and links of one environment, and by how much each exceeded its usual level, minute by minute.
+//! Does not own: what follows from that (`blame`).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use crate::history::{Callee, DAY, HOUR, History, Minute, Part, Series, SeriesKey, Service};
+use crate::point::Point;
+
+/// The least cosine similarity of two curves that have one cause. Unrelated noise rarely reaches it.
+const SIMILARITY_MIN: f64 = 0.4;
+/// The most callers that a record names.
+const CALLERS_MAX: usize = 5;
+
+/// An index of a history by service. It holds no numbers, so one graph serves all times.
+#[derive(Debug)]
+pub struct Graph<'a> {
+    pub(crate) history: &'a History,
+    nodes: BTreeMap<&'a Service, Node<'a>>,
+    empty: Node<'a>,
+    /// The other environments of its tenant.
+    pub(crate) others: &'a [&'a History],
+}
+
+/// The series of a service.
+#[derive(Debug, Default)]
+pub(crate) struct Node<'a> {
+    pub(crate) spans: Option<&'a Series>,
+    pub(crate) requests: Option<&'a Series>,
+    pub(crate) operations: Vec<(&'a str, &'a Series)>,
+    /// Its failed calls without an address, by their names.
+    pub(crate) unaddressed: Vec<(&'a str, &'a Series)>,
+    pub(crate) outgoing: Vec<Link<'a>>,
+    pub(crate) incoming: Vec<Link<'a>>,
+    /// Its messages, by consumer.
+    pub(crate) messages: Vec<&'a Series>,
+    /// The messages that it consumed, by their producers.
+    pub(crate) producers: Vec<(&'a Service, &'a Series)>,
+}
+
+/// The calls of a service to one callee.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Link<'a> {
+    pub(crate) caller: &'a Service,
+    pub(crate) callee: &'a Callee,
+    pub(crate) series: &'a Series,
+}
+
+/// The two times that are compared.
+#[derive(Clone, Debug)]
+pub struct Window {
+    /// It gives the usual levels. For a series without spans in it, the hours of the day before do.
+    pub before: Range<Minute>,
+    /// The time of the symptom.
+    pub now: Range<Minute>,
+}
+
+/// What a series had beyond its usual level, in each minute of a window.
+#[derive(Clone, Debug)]
+pub(crate) struct Excess(Vec<f64>);
+
+impl<'a> Graph<'a> {
+    /// Takes time in proportion to the number of series.
+    pub fn new(history: &'a History) -> Self {
+        let mut nodes = BTreeMap::<_, Node<'_>>::new();
+        for (SeriesKey { service, part }, series) in &history.series {
+            let node = nodes.entry(service).or_default();
+            match part {
+                Part::Spans => node.spans = Some(series),
+                Part::Requests => node.requests = Some(series),
+                Part::Operation(name) => node.operations.push((name, series)),
+                Part::Unaddressed(name) => node.unaddressed.push((name, series)),
+                Part::Messages(consumer) => {
+                    node.messages.push(series);
+                    nodes.entry(consumer).or_default().producers.push((service, series));
+                }
+                Part::Link(callee) => {
+                    let link = Link { caller: service, callee, series };
+                    node.outgoing.push(link);
+                    if let Callee::Service(callee) = callee {
+                        nodes.entry(callee).or_default().incoming.push(link);
+                    }
+                }
+                Part::Instance(_) => {}
+            }
+        }
+        Self { history, nodes, empty: Node::default(), others: &[] }
+    }
+
+    pub(crate) fn series(&self, key: &SeriesKey) -> Option<&'a Series> {
+        self.history.series.get(key)
+    }
+
+    pub(crate) fn node(&self, service: &'a Service) -> &Node<'a> {
+        self.nodes.get(service).unwrap_or(&self.empty)
+    }
+
+    pub(crate) fn nodes(&self) -> impl Iterator<Item = (&'a Service, &Node<'a>)> + Clone {
+        self.nodes.iter().map(|(service, node)| (*service, node))
+    }
+
+    /// Who called a service most in a time, or sent it messages.
+    pub(crate) fn callers(&self, service: &'a Service, window: &Window) -> BTreeSet<Service> {
+        let sources = self.node(service).sources().filter(|(caller, _)| *caller != service);
+        let mut callers: Vec<_> = sources.map(|(caller, calls)| (window.usual(calls).0, caller)).collect();
+        callers.retain(|(calls, _)| *calls > 0.0);
+        callers.sort_by(|left, right| right.0.total_cmp(&left.0));
+        callers.into_iter().take(CALLERS_MAX).map(|(_, caller)| caller.clone()).collect()
+    }
+
+    /// The links of other callers to the callee of a link.
+    pub(crate) fn links_beside(&self, link: Link<'a>) -> Vec<Link<'a>> {
+        let is_beside = |other: &&Link<'a>| other.callee == link.callee && other.caller != link.caller;
+        match link.service() {
+            Some(callee) => self.node(callee).incoming.iter().filter(is_beside).copied().collect(),
+            None => self.nodes.values().flat_map(|node| &node.outgoing).filter(is_beside).copied().collect(),
+        }
+    }
+}
+
+impl<'a> Node<'a> {
+    /// Its callers and producers, each with the requests that it sent.
+    pub(crate) fn sources(&self) -> impl Iterator<Item = (&'a Service, &'a Series)> {
+        self.incoming.iter().map(|link| (link.caller, link.series)).chain(self.producers.iter().copied())
+    }
+}
+
+impl<'a> Link<'a> {
+    /// Its callee, if that sends spans.
+    pub(crate) const fn service(self) -> Option<&'a Service> {
+        match self.callee {
+            Callee::Service(service) => Some(service),
+            Callee::Dependency { .. } => None,
+        }
+    }
+
+    /// Whether other callers may mean another dependency by the same name.
+    pub(crate) fn lacks_host(self) -> bool {
+        let Callee::Dependency { name, system } = self.callee else { return false };
+        system.as_ref() == Some(name) || name == "localhost"
+    }
+
+    /// Whether it leads to a database or a broker.
+    pub(crate) const fn has_driver(self) -> bool {
+        matches!(self.callee, Callee::Dependency { system: Some(_), .. })
+    }
+
+    /// Whether it has the calls that name no address, and that no span answered.
+    pub(crate) const fn is_unnamed(self) -> bool {
+        matches!(self.callee, Callee::Dependency { name, .. } if name.is_empty())
+    }
+}
+
+impl Window {
+    /// A sum over a series in the time that gives the usual level of `base`, and the number of its minutes.
+    fn usual_with(&self, base: &Series, series: &Series, sum: impl Fn(&Point) -> f32) -> (f64, f64) {
+        let (points, minutes) = if let Some((first, _)) = base.minutes.during(self.before.clone()).first() {
+            (series.minutes.during(self.before.clone()), self.before.end - first)
+        } else {
+            let end = self.before.end / HOUR * HOUR;
+            let day = end.saturating_sub(DAY)..end;
+            (
+                series.hours.during(day.clone()),
+                base.hours.during(day).first().map_or(DAY, |(first, _)| end - first),
+            )
+        };
+        (points.iter().map(|(_, point)| f64::from(sum(point))).sum(), f64::from(minutes))
+    }
+
+    /// The number of spans that give the usual level of a series, and of their minutes.
+    fn usual(&self, series: &Series) -> (f64, f64) {
+        self.usual_with(series, series, |point| point.count)
+    }
+
+    /// The spans that a series would have now at its usual rate.
+    pub(crate) fn expected(&self, series: &Series) -> f64 {
+        let (usual, minutes) = self.usual(series);
+        usual / minutes * self.now.len() as f64
+    }
+
+    /// The spans that it has now.
+    pub(crate) fn count(&self, series: &Series) -> f64 {
+        series.minutes.during(self.now.clone()).iter().map(|(_, point)| f64::from(point.count)).sum()
+    }
+
+    /// A sum over the spans of a series, beyond what as many spans usually have.
+    pub(crate) fn excess(&self, series: &Series, sum: impl Fn(&Point) -> f32) -> Excess {
+        self.excess_per(series, series, sum)
+    }
+
+    /// The same, beyond what usually comes with as many spans of `base`.
+    pub(crate) fn excess_per(&self, base: &Series, series: &Series, sum: impl Fn(&Point) -> f32) -> Excess {
+        let usual = self.usual_with(base, series, &sum).0 / self.usual(base).0.max(1.0);
+        self.curve(series, sum).plus(-usual, &self.curve(base, |point| point.count))
+    }
+
+    /// The spans of a series beyond its usual rate. The minutes before its first span lack none.
+    pub(crate) fn traffic(&self, series: &Series) -> Excess {
+        let (usual, minutes) = self.usual(series);
+        let mut curve = self.curve(series, |point| point.count);
+        for count in curve.0.iter_mut().skip(self.before.len().saturating_sub(minutes as usize)) {
+            *count -= usual / minutes;
+        }
+        curve
+    }
+
+    /// Whether most minutes of the symptom have no spans. Its first and last may be partly healthy, and count half.
+    pub(crate) fn is_mostly_empty(&self, busy_minutes: usize) -> bool {
+        busy_minutes < self.now.len() && 2 * busy_minutes.saturating_sub(1) <= self.now.len()
+    }
+
+    pub(crate) fn zero(&self) -> Excess {
+        Excess(vec![0.0; self.before.len() + self.now.len()])
+    }
+
+    fn curve(&self, series: &Series, value: impl Fn(&Point) -> f32) -> Excess {
+        let mut curve = self.zero();
+        for (time, offset) in [(&self.before, 0), (&self.now, self.before.len())] {
+            for (minute, point) in series.minutes.during(time.clone()) {
+                curve.0[offset + (minute - time.start) as usize] = value(point).into();
+            }
+        }
+        curve
+    }
+}
+
+impl Excess {
+    /// Its sum. The minutes that gave the usual level cancel out.
+    pub(crate) fn total(&self) -> f64 {
+        self.0.iter().sum()
+    }
+
+    /// Adds a multiple of another.
+    pub(crate) fn plus(mut self, factor: f64, other: &Self) -> Self {
+        for (own, other) in self.0.iter_mut().zip(&other.0) {
+            *own += factor * other;
+        }
+        self
+    }
+
+    /// How well it accounts for an effect, from 0 to 1: the share that it covers, times their cosine similarity.
+    /// The similarity tells two faults apart, since an effect follows its cause from minute to minute.
+    pub(crate) fn fit(&self, effect: &Self) -> f64 {
+        let similarity = self.dot(effect) / (self.dot(self) * effect.dot(effect)).sqrt();
+        let share = self.total() / effect.total();
+        if similarity >= SIMILARITY_MIN && share > 0.0 { similarity * share.min(1.0) } else { 0.0 }
+    }
+
+    fn dot(&self, other: &Self) -> f64 {
+        self.0.iter().zip(&other.0).map(|(own, other)| own * other).sum()
+    }
+}

@@ -1,0 +1,143 @@
+//! The series of one environment: the last days by the hour, and the last hours by the minute.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+
+use crate::point::Point;
+
+/// Minutes since 1970 in UTC, or a number of minutes.
+pub type Minute = u32;
+/// The minutes of an hour.
+pub const HOUR: Minute = 60;
+/// The minutes of a day.
+pub const DAY: Minute = 24 * HOUR;
+
+/// How far the detector reads hours before the start of the hour that it judges, in minutes.
+pub const HOURS_BEFORE: Minute = 7 * DAY + 2 * HOUR;
+/// How far it reads minutes before the start of that hour.
+pub const MINUTES_BEFORE: Minute = 2 * HOUR;
+
+/// A service of one environment.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Service {
+    /// Its `service.name`.
+    pub name: String,
+    /// Its `service.namespace`.
+    pub namespace: Option<String>,
+}
+
+/// What a service calls.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Callee {
+    /// A service with spans, whether or not it answered these calls.
+    Service(Service),
+    /// A database, queue or host without spans.
+    Dependency {
+        /// Its host, or else its product.
+        name: String,
+        /// Its product, such as `postgresql`.
+        system: Option<String>,
+    },
+}
+
+/// Which spans of a service a series has.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Part {
+    /// All of them. The detector reads only their number, which tells a silence from a loss of requests.
+    Spans,
+    /// Its requests, without health checks.
+    Requests,
+    /// The requests of one operation.
+    Operation(String),
+    /// Its calls to one callee, as the caller measured them.
+    Link(Callee),
+    /// The requests of one pod or host. They are evidence for blame, and have no symptoms.
+    Instance(String),
+    /// Its messages that a consumer has processed. Only blame reads them.
+    Messages(Service),
+    /// Its calls of one name that have no address, and in which a failure began. Only blame reads them.
+    Unaddressed(String),
+}
+
+/// The name of a series. Those of a service sort together.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct SeriesKey {
+    /// The service that sent the spans.
+    pub service: Service,
+    /// Which of them.
+    pub part: Part,
+}
+
+/// The periods that have spans, each with its first minute, in order.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Track(Vec<(Minute, Point)>);
+
+/// Some spans over time. Both tracks have the time in which they overlap.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Series {
+    /// By the hour. The detector reads only hours that ended before the minute that it judges.
+    pub hours: Track,
+    /// By the minute.
+    pub minutes: Track,
+}
+
+/// The series of one environment. It may reach further in both directions than is needed, which changes no result.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct History {
+    /// A period without a point had no spans.
+    pub series: BTreeMap<SeriesKey, Series>,
+}
+
+impl Track {
+    /// The point of the period that starts at a minute, which is added if it is missing. Appending is quickest.
+    pub fn entry(&mut self, start: Minute) -> &mut Point {
+        let is_newest = self.0.last().is_none_or(|(last, _)| *last < start);
+        let position = if is_newest { self.0.len() } else { self.position(start) };
+        if self.0.get(position).is_none_or(|(found, _)| *found != start) {
+            self.0.insert(position, (start, Point::default()));
+        }
+        &mut self.0[position].1
+    }
+
+    /// The point of the period that starts at a minute.
+    pub fn at(&self, start: Minute) -> Option<&Point> {
+        self.0.get(self.position(start)).filter(|(found, _)| *found == start).map(|(_, point)| point)
+    }
+
+    /// All periods.
+    pub fn all(&self) -> &[(Minute, Point)] {
+        &self.0
+    }
+
+    /// The periods that start in a time.
+    pub fn during(&self, time: Range<Minute>) -> &[(Minute, Point)] {
+        &self.0[self.position(time.start)..self.position(time.end.max(time.start))]
+    }
+
+    /// Their sum.
+    pub fn sum(&self, time: Range<Minute>) -> Point {
+        let mut sum = Point::default();
+        for (_, point) in self.during(time) {
+            sum.add(point);
+        }
+        sum
+    }
+
+    /// Drops the periods that start outside a time.
+    pub fn keep(&mut self, time: Range<Minute>) {
+        self.0.retain(|(start, _)| time.contains(start));
+    }
+
+    /// The memory that it holds.
+    pub fn bytes(&self) -> usize {
+        self.0.capacity() * size_of::<(Minute, Point)>()
+    }
+
+    fn position(&self, start: Minute) -> usize {
+        self.0.partition_point(|(earlier, _)| *earlier < start)
+    }
+}

@@ -1,0 +1,29 @@
+//! Finds incidents and their culprits in counts of spans. `docs/design/incidents.md` explains the method.
+//! Guarantee: it has no I/O and no clock, so the same counts give the same incidents.
+
+mod blame;
+mod checkpoint;
+mod culprit;
+mod detector;
+mod graph;
+mod grouping;
+mod history;
+mod id;
+mod incident;
+mod member;
+mod open_incident;
+mod point;
+mod symptom;
+
+pub use blame::odd_instance;
+pub use checkpoint::{Checkpoint, Normal};
+pub use culprit::{Cause, Culprit, Evidence};
+pub use detector::{Detector, DetectorState};
+pub use graph::{Graph, Window};
+pub use history::{
+    Callee, DAY, HOUR, HOURS_BEFORE, History, MINUTES_BEFORE, Minute, Part, Series, SeriesKey, Service, Track,
+};
+pub use id::{incident_id, service_hash};
+pub use incident::{Identity, Impact, Incident, Worsening};
+pub use point::{Durations, Point};
+pub use symptom::{Ending, NORM_AFTER, Signal, Symptom};

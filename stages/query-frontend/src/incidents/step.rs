@@ -1,0 +1,142 @@
+//! Makes a tenant's next state from what a round has found: `incidents -> published ids -> notices -> claims`. Pure.
+
+use vivace_analysis::answers::attach;
+use vivace_analysis::changes::{Round, change_of};
+use vivace_api::answers::Answer;
+use vivace_incidents::{Identity, Incident};
+use vivace_model::TenantId;
+
+use super::config::{Format, IncidentsConfig};
+use super::labels;
+use super::notices::{Claim, Confirmed, minute};
+use super::old_journal::OldJournal;
+use super::records::{OpenIncidents, Recent, State, TenantRecords, had_closed};
+
+/// All that the next state depends on.
+pub(super) struct Step<'a> {
+    pub(super) config: &'a IncidentsConfig,
+    pub(super) formats: &'a [Format],
+    pub(super) tenant: &'a TenantId,
+    pub(super) has_tenants: bool,
+    pub(super) records: &'a TenantRecords,
+    /// Whether the snapshot has all that the state has.
+    pub(super) is_compacted: bool,
+    /// None if the spans could not be read. Then no incident changes, but mutes and retries go on.
+    pub(super) round: Option<&'a Round>,
+    pub(super) answers: &'a [Answer],
+    pub(super) now_ms: u64,
+}
+
+impl Step<'_> {
+    /// The next state, and the messages that may be sent once it is stored.
+    pub(super) fn apply(&self, old_journal: Option<&mut OldJournal>) -> (State, Vec<Claim>) {
+        let mut state = State::clone(&self.records.state);
+        if self.is_compacted {
+            state.identities.clear();
+        }
+
+        let mut adopted = Vec::new();
+        if let Some(journal) = &old_journal {
+            adopted = journal.import(self.tenant, self.has_tenants, &mut state.notices, self.now_ms);
+            state.identities.extend(adopted.iter().map(|identity| (identity.id.clone(), identity.clone())));
+        }
+
+        if let Some(round) = self.round {
+            self.record(round, &adopted, &mut state);
+        } else if let Some(recent) = self.records.recent() {
+            self.notify(&recent.incidents, &mut state);
+        }
+
+        state.notices.expire(self.now_ms);
+        let claims = state.notices.claim(&self.webhooks(), self.now_ms);
+        if let Some(journal) = old_journal {
+            journal.export(self.tenant, &state.notices, self.config, self.now_ms);
+        }
+        (state, claims)
+    }
+
+    fn record(&self, round: &Round, adopted: &[Identity], state: &mut State) {
+        let judged = minute(round.judged.start.as_millis())..minute(round.judged.end.as_millis());
+        let earlier = self.records.recent().filter(|_| !self.is_compacted);
+        let since = earlier.map_or(judged.start, |earlier| earlier.since.min(judged.start));
+        let mut watched = earlier.map(|earlier| earlier.watched.clone()).unwrap_or_default();
+        watched.merge(round.watched.clone());
+
+        let mut incidents = round.incidents.clone();
+        incidents.retain(|incident| !had_closed(incident, judged.start));
+        let kept = self.records.reconcile(&mut incidents, &judged, since, adopted);
+
+        if round.is_rewound {
+            state.watched_since_ms = self.now_ms;
+        }
+        self.notify(&incidents, state);
+
+        for incident in &mut incidents {
+            let mut identity = incident.identity();
+            identity.until.get_or_insert(judged.end);
+            state.identities.insert(identity.id.clone(), identity);
+
+            // The link of each message must find it.
+            for notice in &state.notices.0 {
+                if incident.has_id(&notice.incident) && !incident.has_id(&notice.id) {
+                    incident.aliases.push(notice.id.clone());
+                }
+            }
+        }
+
+        incidents.extend(kept);
+        state.details = Some(Recent { since, incidents, watched });
+    }
+
+    fn notify(&self, incidents: &[Incident], state: &mut State) {
+        let harmful = incidents.iter().filter(|incident| !incident.is_harmless());
+        let all: Vec<_> = harmful.map(|incident| self.with_answers(incident)).collect();
+
+        state.open = OpenIncidents::default();
+        for confirmed in
+            all.iter().filter(|confirmed| self.config.sends(confirmed.incident.environment.as_deref()))
+        {
+            let Confirmed { incident, change } = confirmed;
+            match (incident.closed_at, change.urgent && !change.muted) {
+                (None, true) => state.open.urgent += 1,
+                (None, false) => state.open.others += 1,
+                (Some(_), _) => {}
+            }
+
+            if !self.is_doubtful(incident)
+                && !self.formats.is_empty()
+                && let Some(notice) = state.notices.announce(confirmed, state.watched_since_ms, self.now_ms)
+            {
+                let tenant = self.has_tenants.then_some(self.tenant);
+                notice.labels = labels::of(self.config, tenant, &notice.id, change, &incident.attributes);
+            }
+        }
+        state.notices.follow(&all, &self.webhooks(), self.now_ms);
+    }
+
+    /// While the past is being uploaded, the spans that are still on their way look like a silence. But its start moves
+    /// from round to round, and that of a real one stays.
+    fn is_doubtful(&self, incident: &Incident) -> bool {
+        let mut known = self.records.incidents().filter(|record| record.id == incident.id);
+        incident.lead.signal.is_absence()
+            && self
+                .round
+                .is_none_or(|round| round.is_rewound && known.all(|record| record.since != incident.since))
+    }
+
+    fn with_answers<'a>(&self, incident: &'a Incident) -> Confirmed<'a> {
+        let mut change = change_of(incident);
+        attach(&mut change, self.answers, self.now_ms, false);
+        Confirmed { incident, change }
+    }
+
+    /// The names of the destinations that get a message only once.
+    fn webhooks(&self) -> Vec<&'static str> {
+        self.formats
+            .iter()
+            .copied()
+            .filter(|format| *format != Format::Alertmanager)
+            .map(Format::name)
+            .collect()
+    }
+}

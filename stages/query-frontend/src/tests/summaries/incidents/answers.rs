@@ -1,0 +1,101 @@
+//! Answers by the API: what they do to an incident, and which are refused.
+
+use vivace_access::Account;
+
+use super::*;
+
+const JSON: (&str, &str) = ("content-type", "application/json");
+
+async fn post(caller: &Caller, path: &str, headers: &[(&str, &str)], body: &Json) -> (u16, String) {
+    let mut request = Request::post(path).extension(Account { name: "ann".into(), may_answer: true });
+    for (name, value) in headers {
+        request = request.header(*name, *value);
+    }
+    if let Some(mask) = caller.mask {
+        request = request.extension(Mask(Arc::new(VisibleSpans::parse(mask).unwrap())));
+    }
+
+    let request = request.body(Body::from(body.to_string())).unwrap();
+    let (head, body) = caller.fixture.router.clone().oneshot(request).await.unwrap().into_parts();
+    let body = axum::body::to_bytes(body, usize::MAX).await.unwrap();
+    (head.status.as_u16(), String::from_utf8(body.into()).unwrap())
+}
+
+async fn listed(caller: &Caller) -> Json {
+    let body = caller.respond("/api/incidents/answers?").await.into_body();
+    serde_json::from_slice(&axum::body::to_bytes(body, usize::MAX).await.unwrap()).unwrap()
+}
+
+#[tokio::test]
+async fn a_muted_incident_stays_visible_and_a_mask_hides_who_muted_it() {
+    let mut caller = shop(90, during(0..20, Fault::Errors)).await;
+    let id = only_change(&caller).await["id"].take();
+    let mute =
+        json!({"action": "mute", "incident": id, "duration": "1h", "author": "eve", "comment": "a\nb"});
+    let (status, text) = post(&caller, "/api/answer", &[JSON], &mute).await;
+    assert_eq!(status, 200, "{text}");
+
+    let incident = only_change(&caller).await;
+    let answer = &incident["answers"][0];
+    assert_eq!(json!([incident["state"], incident["muted"]]), json!(["open", true]));
+    assert_eq!(
+        json!([answer["author"], answer["comment"], answer["scope"]["service"]]),
+        json!(["ann", "a b", "orders"])
+    );
+    assert_eq!(answer["untilMs"], (NOW.0 + 60 * MINUTE) / MILLISECOND);
+
+    let undo = json!({"id": answer["id"]});
+    caller.mask = Some(r#"{ resource.service.name = "orders" }"#);
+    let masked = only_change(&caller).await;
+    assert_eq!(json!([masked["muted"], masked["answers"][0]["author"]]), json!([true, ""]));
+    assert_eq!(listed(&caller).await, json!({"answers": [], "mayAnswer": false, "author": null}));
+    assert_eq!(post(&caller, "/api/answer", &[JSON], &mute).await.0, 403);
+    assert_eq!(post(&caller, "/api/answer/undo", &[JSON], &undo).await.0, 403);
+
+    caller.mask = None;
+    assert_eq!(post(&caller, "/api/answer/undo", &[JSON], &undo).await.0, 200);
+    assert_eq!(only_change(&caller).await["muted"], false);
+    assert_eq!(listed(&caller).await["answers"][0]["undoneBy"], "ann");
+}
+
+#[tokio::test]
+async fn mistakes_and_pages_of_other_sites_mute_nothing() {
+    let caller = shop(2, |_, _| Fault::None).await;
+    for (body, expected) in [
+        (json!({"action": "mute", "duration": "1h"}), "name either"),
+        (json!({"action": "mute", "duration": "1h", "environment": "a", "name": "b"}), "unknown field"),
+        (json!({"action": "mute", "duration": "1h", "service": ""}), "must not be empty"),
+        (json!({"action": "mute", "duration": "1h", "service": "a".repeat(501)}), "at most 500"),
+        (json!({"action": "mute", "all": true}), "needs either an end"),
+        (json!({"action": "mute", "all": true, "end": "now-1h"}), "in the future"),
+        (json!({"action": "mute", "all": true, "duration": "91d"}), "within 90 days"),
+        (json!({"action": "mute", "all": true, "start": "2h", "duration": "3h"}), "in the past"),
+        (json!({"action": "normal", "service": "a"}), "needs an incident"),
+        (json!({"action": "snooze"}), "action must be"),
+    ] {
+        let (status, text) = post(&caller, "/api/answer", &[JSON], &body).await;
+        assert!(status == 400 && text.contains(expected), "{body}: {status} {text}");
+    }
+
+    let unknown = json!({"action": "acknowledge", "incident": "20200101-0000-abcdef"});
+    assert_eq!(post(&caller, "/api/answer", &[JSON], &unknown).await.0, 404);
+    assert_eq!(post(&caller, "/api/answer/undo", &[JSON], &json!({"id": 1})).await.0, 404);
+
+    let all = json!({"action": "mute", "all": true, "duration": "1h"});
+    let form = ("content-type", "text/plain;application/json");
+    assert_eq!(post(&caller, "/api/answer", &[form], &all).await.0, 400);
+    assert_eq!(post(&caller, "/api/answer", &[JSON, ("sec-fetch-site", "same-site")], &all).await.0, 403);
+    assert_eq!(listed(&caller).await["answers"], json!([]));
+}
+
+#[tokio::test]
+async fn a_similar_id_answers_no_incident() {
+    let caller = shop(90, during(0..20, Fault::Errors)).await;
+    let incident = only_change(&caller).await;
+    let id = incident["id"].as_str().unwrap();
+    let typo = format!("{}{}", &id[..id.len() - 1], u8::from(id.ends_with('0')));
+
+    let (status, text) =
+        post(&caller, "/api/answer", &[JSON], &json!({"action": "normal", "incident": typo})).await;
+    assert!(status == 400 && text.contains(id), "{status} {text}");
+}

@@ -1,0 +1,86 @@
+//! Query-frontends with a webhook. All spans are stored at first, and a clock reveals them.
+
+use axum::Router;
+use axum::routing::post;
+use object_store::ObjectStore;
+use parking_lot::Mutex;
+use prometheus_client::registry::Registry;
+use tokio::net::TcpListener;
+use vivace_model::{ManualClock, UnixNanos};
+
+use super::*;
+use crate::{IncidentMetrics, IncidentsConfig, Watcher};
+
+pub(super) struct Installation {
+    pub(super) caller: Caller,
+    /// The bucket for incidents.
+    pub(super) store: Arc<dyn ObjectStore>,
+    clock: Arc<ManualClock>,
+    config: IncidentsConfig,
+    received: Arc<Mutex<Vec<Json>>>,
+}
+
+impl Installation {
+    pub(super) async fn new(resource_spans: Vec<ResourceSpans>, now: u64) -> Self {
+        let clock = Arc::new(ManualClock::new(UnixNanos(now)));
+        let options = Options { clock: Some(Arc::clone(&clock) as _), ..Options::default() };
+        let mut caller = Caller::with(options, &[TracesData { resource_spans }], TracesData::default()).await;
+        caller.fixture.count_spans().await;
+
+        let received = Arc::<Mutex<Vec<Json>>>::default();
+        let noted = Arc::clone(&received);
+        let webhook = post(async move |body: String| noted.lock().push(serde_json::from_str(&body).unwrap()));
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let webhook_url = format!("http://{}", listener.local_addr().unwrap()).into();
+        caller
+            .fixture
+            .tasks
+            .spawn(async { axum::serve(listener, Router::new().route("/", webhook)).await.unwrap() });
+
+        let config = IncidentsConfig { webhook_url, ..IncidentsConfig::default() };
+        Self { store: Arc::clone(&caller.fixture.store), caller, clock, config, received }
+    }
+
+    /// That of a process that has just started.
+    pub(super) fn watcher(&self) -> Watcher {
+        let frontend = self.caller.fixture.frontend.replica(Arc::clone(&self.store));
+        let page = "https://traces.example/".parse().unwrap();
+        frontend.watcher(self.config.clone(), page, IncidentMetrics::new(&mut Registry::default())).unwrap()
+    }
+
+    /// Lets time pass. Then each watcher has a round, all at once.
+    pub(super) async fn round(&self, watchers: &mut [Watcher], after: Duration) {
+        self.clock.advance(after);
+        futures::future::join_all(watchers.iter_mut().map(Watcher::round)).await;
+    }
+
+    pub(super) async fn watch(&self, watchers: &mut [Watcher], minutes: u64) {
+        for _ in 0..2 * minutes {
+            self.round(watchers, Duration::from_secs(30)).await;
+        }
+    }
+
+    pub(super) fn messages(&self) -> Vec<Json> {
+        let messages = self.received.lock().clone();
+        for message in &messages {
+            println!("{}", message["text"]);
+        }
+        messages
+    }
+
+    pub(super) fn states(&self) -> Vec<String> {
+        texts(&self.messages(), "state").into_iter().map(str::to_owned).collect()
+    }
+
+    /// The incidents of the last minutes, as a process that has just started lists them.
+    pub(super) async fn listed(&mut self, minutes: u64) -> Vec<Json> {
+        let fixture = &mut self.caller.fixture;
+        fixture.router = fixture.frontend.replica(Arc::clone(&self.store)).routes().into();
+        let now = fixture.engine.now().0;
+        self.caller.range = now - minutes * MINUTE..now;
+
+        let answer = self.caller.get("/api/incidents?").await;
+        assert_eq!(answer["message"], json!(null));
+        list(&answer, "incidents").to_vec()
+    }
+}
