@@ -82,7 +82,7 @@ impl Point {
         (self.durations.log_squares / self.timed - self.log_mean().powi(2)).max(0.0)
     }
 
-    /// At least so many spans took 2 to this power of nanoseconds, or longer.
+    /// A lower bound for the number of spans that took `2^octave` nanoseconds or longer.
     pub(crate) fn slower_than(&self, octave: u8) -> f32 {
         let octaves = (usize::from(self.durations.top) + 1).saturating_sub(octave.into());
         self.durations.slowest.iter().take(octaves).sum()

@@ -76,7 +76,7 @@ impl Totals {
         points
     }
 
-    /// The earliest hour from which the minutes until `end` have at most so many points.
+    /// The earliest hour from which the minutes until `end` have at most `points_max` points.
     pub(super) fn start_within(&self, points_max: u64, end: Minute) -> Minute {
         let mut sum = 0;
         for (hour, points) in self.points(1).range(..end).rev() {
