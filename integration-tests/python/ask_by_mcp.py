@@ -38,6 +38,7 @@ async def ask(mode: str, url: str) -> dict[str, object]:
         await call("why", service="checkout")
         await call("services", service="checkout")
         trace = first(r"trace (\w{32})", await call("search", query=checkout, order="slowest", limit=3))
+        await call("saved")
         span = first(r"(?:span|in) (\w{16})", await call("critical_path", trace_id=trace))
         await call("span_details", trace_id=trace, span_id=span)
         await call("trace_outline", trace_id=trace, span_id=span)
@@ -47,6 +48,8 @@ async def ask(mode: str, url: str) -> dict[str, object]:
         await call("attribute_names", query=checkout)
         await call("attribute_values", attribute="resource.service.name")
         await call("llm_sessions", text="refund")
+        await call("checkup")
+        await call("table", query="checkout p95 by operation")
         await call("llm_usage", by="service")
         wrong = await client.call_tool("search", {"query": "{ status = }"})
         return {

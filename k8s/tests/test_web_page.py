@@ -7,7 +7,7 @@ import pytest
 from chart import CHART, example, helm, minimal, pods, render, variables
 
 VIEWS = ["/", "/incident", "/service", "/dependency", "/explain", "/search", "/trace/5b8e", "/compare", "/services"]
-VIEWS += ["/status", "/login"]
+VIEWS += ["/checkup", "/saved", "/status", "/login"]
 PAGE = [*VIEWS, "/assets/a.js", "/api/search"]
 OPERATORS = ["/metrics", "/ready", "/status/config", "/status/version", "/usage_metrics"]
 ENABLED = "VIVACE_QUERY_FRONTEND_STATUS_ENABLED"

@@ -16,7 +16,9 @@ from services import eventually
 
 
 def test_each_command_has_a_page_and_is_completed(unpacked: Path) -> None:
-    commands = set(re.findall(r"^  ([a-z][a-z-]*) ", output(unpacked / "bin/vivace", "--help"), re.MULTILINE)) - {"help"}
+    pages = "\n".join(output(unpacked / "bin/vivace", *group, "--help") for group in ([], ["admin"], ["stage"]))
+    others = re.findall(r"^More: (.*)", pages, re.MULTILINE)[0].split(", ")
+    commands = {*re.findall(r"^  ([a-z][a-z-]*) ", pages, re.MULTILINE), *others} - {"help"}
     assert {"trace", "query-frontend"} <= commands
     for command in [*commands, "access-new", "service-backup"]:
         page = gzip.decompress((unpacked / f"share/man/man1/vivace-{command}.1.gz").read_bytes()).decode()

@@ -18,7 +18,7 @@ const LAYERS: &[&[&str]] = &[
     &["vivace-spans"],
     &["vivace-storage", "vivace-log", "vivace-ledger", "vivace-block", "vivace-traceql"],
     &["vivace-block-builder", "vivace-merge", "vivace-disk", "vivace-access", "vivace-input", "vivace-job"],
-    &["vivace-digest"],
+    &["vivace-digest", "vivace-saved"],
     &["vivace-counts"],
     &["vivace-query"],
     &["vivace-analysis"],

@@ -274,6 +274,11 @@ impl Api {
                 "{} does not know this request. Is it {}? Set {}.",
                 self.name, self.endpoint.name, self.endpoint.option
             ))),
+            ApiError::Refused { status: StatusCode::FORBIDDEN, path, .. }
+                if path.contains("/api/status/overview") =>
+            {
+                anyhow!("the status needs a credential with the verb `admin` and all tenants")
+            }
             ApiError::Refused { status, code, text, .. } => {
                 let message = self.refused(status, code.as_deref(), &text);
                 if status == StatusCode::GATEWAY_TIMEOUT {

@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use vivace_api::changes::{Change, ChangeKind, CulpritKind, Overview};
 use vivace_api::explain::{PartKind, SentencePart};
+use vivace_input::ResourceScope;
 use vivace_model::UnixNanos;
 
 use super::api::Parameters;
@@ -16,7 +17,7 @@ pub(super) const PATH: [&str; 2] = ["api", "changes"];
 /// The services and the time that are asked about.
 pub(super) struct Subject<'a> {
     pub(super) service: Option<&'a str>,
-    pub(super) environment: Option<&'a str>,
+    pub(super) scope: ResourceScope,
     pub(super) range: Range<UnixNanos>,
 }
 
@@ -32,16 +33,22 @@ impl Subject<'_> {
     }
 
     fn names(&self, service: &'static str) -> Parameters {
-        let names = [(service, self.service), ("environment", self.environment)];
-        names.into_iter().filter_map(|(key, name)| Some((key, name?.to_owned()))).collect()
+        self.service
+            .map(|name| (service, name.to_owned()))
+            .into_iter()
+            .chain(self.scope.parameters())
+            .collect()
     }
 
     /// Why an overview has no changes.
     pub(super) fn without_changes(&self, overview: &Overview) -> String {
         let service = self.service.map(|name| format!(" in the service {name}")).unwrap_or_default();
-        let environment =
-            self.environment.map(|name| format!(" in the environment {name}")).unwrap_or_default();
-        let place = format!("{service}{environment} {}", during(&self.range));
+        let scope = match self.scope.environment() {
+            _ if self.scope.has_attributes() => format!(" in the scope {}", self.scope),
+            Some(name) => format!(" in the environment {name}"),
+            None => String::new(),
+        };
+        let place = format!("{service}{scope} {}", during(&self.range));
         match overview.compared_since_ms {
             _ if overview.services.is_empty() && self.service.is_some() => {
                 format!("There are no spans{place}. `vivace services` lists the services.")

@@ -26,6 +26,7 @@ use crate::indented::Escaping;
 use crate::period::{Period, parameters};
 use crate::progress::Progress;
 use crate::retry::Retry;
+use crate::scope::ScopeOptions;
 use crate::{CODE_PARTIAL, Options, memory, query, times};
 
 /// Traces that are fetched at the same time.
@@ -45,6 +46,8 @@ pub struct ExportOptions {
     /// The file to write; compressed if it ends in `.gz` or `.zst`. Default: standard output.
     #[arg(short, long, value_name = "FILE")]
     output: Option<PathBuf>,
+    #[command(flatten)]
+    scope: ScopeOptions,
     #[command(flatten)]
     period: Period,
     /// Only this many of the newest traces.
@@ -75,7 +78,7 @@ struct Export<'a> {
 pub(super) async fn run(asked: ExportOptions) -> Result<ExitCode> {
     let api = &Api::new(QUERY_API, &asked.options)?;
     // This is not retried, so that a wrong address, token, query or id fails at once and does not overwrite the file.
-    let selection = select(api, &asked.query, asked.period).await?;
+    let selection = select(api, &asked.query, asked.period, asked.scope).await?;
     let mut out = Destination::create(asked.output.as_deref())?;
 
     let progress = &Progress::of_traces("exporting");
@@ -117,14 +120,14 @@ pub(super) async fn run(asked: ExportOptions) -> Result<ExitCode> {
     Ok(if is_partial { CODE_PARTIAL.into() } else { ExitCode::SUCCESS })
 }
 
-async fn select(api: &Api, words: &[String], period: Period) -> Result<Selection> {
-    let meaning = query::meaning_of(api, words, &period, None).await?;
+async fn select(api: &Api, words: &[String], period: Period, scope: ScopeOptions) -> Result<Selection> {
+    let meaning = query::meaning_of(api, words, &period, &scope.resolve()?).await?;
     if !meaning.traces.is_empty() {
         return Ok(Selection::Ids(meaning.traces));
     }
 
     meaning.ignore_order();
-    let (search, range) = query::search_of(api, &meaning, period).await?;
+    let (search, range) = query::search_of(api, &meaning, period, scope).await?;
     let trial = Page { range: range.clone(), limit: 1 };
     let response = request(api, &search, &trial).send().await.map_err(|error| api.explain(error))?;
 

@@ -1,4 +1,4 @@
-//! The conditions that options make: of a span filter, of an environment, of an operation and of errors.
+//! The conditions that options make: of a span filter, of a scope, of an operation and of errors.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use serde::Deserialize;
 use vivace_api::messages::MetricsResponse;
+use vivace_input::ResourceScope;
 use vivace_model::UnixNanos;
 use vivace_traceql::ast::{Body, Field, FieldExpr, Intrinsic, Pipeline, SpansetExpr, Stage, Status};
 use vivace_traceql::parse;
@@ -25,7 +26,6 @@ struct Environments {
 #[derive(Deserialize)]
 struct Environment {
     name: String,
-    condition: String,
 }
 
 /// The condition of a query that is one span filter.
@@ -38,22 +38,22 @@ pub(super) fn single(query: &str) -> Result<FieldExpr> {
     bail!("{query:?} must be a single span filter, such as {{ status = error }}")
 }
 
-/// The condition for `--environment`. The server knows which attributes name one.
-pub(super) async fn environment(
+/// The conditions of a scope. An environment without spans is probably misspelt, and is refused.
+pub(super) async fn scope(
     api: &Api,
-    name: Option<&str>,
+    scope: &ResourceScope,
     range: &Range<UnixNanos>,
-) -> Result<Option<FieldExpr>> {
-    let Some(name) = name else { return Ok(None) };
+) -> Result<Vec<FieldExpr>> {
+    let Some(name) = scope.environment() else { return Ok(scope.conditions()) };
     let Environments { environments } =
         api.json(&["api", "metrics", "environments"], &parameters(Some(range))).await?;
-    let found = environments.iter().find(|it| it.name == name).with_context(|| {
+    environments.iter().find(|it| it.name == name).with_context(|| {
         let names: Vec<_> = environments.iter().map(|it| format!("{:?}", it.name)).collect();
         let others =
             if names.is_empty() { "none has".into() } else { format!("these have: {}", names.join(", ")) };
         format!("the environment {name:?} has no spans {}; {others}", during(range))
     })?;
-    single(&format!("{{ {} }}", found.condition)).map(Some)
+    Ok(scope.conditions())
 }
 
 /// The condition for `--operation`: the name of spans, or an operation such as `GET /users/*` whose spans have others.

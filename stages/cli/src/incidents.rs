@@ -8,6 +8,7 @@ use anyhow::{Result, bail, ensure};
 use clap::Args;
 use vivace_api::answers::Action;
 use vivace_api::changes::{Change, Incidents, NOTHING_COMPARED};
+use vivace_input::ResourceScope;
 use vivace_model::{Clock, SystemClock, UnixNanos, counted};
 
 use super::api::{Api, QUERY_API, UnknownRoute};
@@ -15,6 +16,7 @@ use super::period::{Period, parameters};
 use super::series::partial;
 use super::terminal::{Line, Style, Terminal};
 use super::{Options, changes, response};
+use crate::scope::ScopeOptions;
 use crate::times::during;
 
 const DAY: Duration = Duration::from_hours(24);
@@ -26,16 +28,15 @@ pub struct IncidentsOptions {
     /// Only those that last and matter enough for a message.
     #[arg(long)]
     urgent: bool,
-    /// Only spans of this deployment environment.
-    #[arg(long, value_name = "NAME")]
-    environment: Option<String>,
+    #[command(flatten)]
+    scope: ScopeOptions,
     #[command(flatten)]
     period: Period,
 }
 
 pub(super) async fn run(api: &Api, options: &IncidentsOptions, terminal: Terminal) -> Result<String> {
     let range = options.period.or_last(Some(DAY)).range_or_hour(SystemClock.now())?;
-    let mut found = find(api, &range, options.environment.as_deref()).await?;
+    let mut found = find(api, &range, &options.scope.resolve_for(api).await?).await?;
     found.incidents.retain(|incident| incident.urgent || !options.urgent);
     if api.json {
         return Ok(response::json(
@@ -93,7 +94,7 @@ async fn show_week_of(options: &Options, environments: &[String]) -> Result<Exit
     let mut week = Incidents::default();
     let names = environments.iter().map(|name| Some(name.trim()));
     for environment in names.chain(environments.is_empty().then_some(None)) {
-        let found = find(&api, &(now.before(WEEK)..now), environment).await?;
+        let found = find(&api, &(now.before(WEEK)..now), &ResourceScope::of_environment(environment)).await?;
         week.incidents.extend(found.incidents.into_iter().filter(would_be_sent));
         week.message = week.message.or(found.message);
     }
@@ -116,9 +117,9 @@ fn would_be_sent(incident: &Change) -> bool {
     incident.urgent && !was_muted
 }
 
-async fn find(api: &Api, range: &Range<UnixNanos>, environment: Option<&str>) -> Result<Incidents> {
+async fn find(api: &Api, range: &Range<UnixNanos>, scope: &ResourceScope) -> Result<Incidents> {
     let mut question = parameters(Some(range));
-    question.extend(environment.map(|name| ("environment", name.to_owned())));
+    question.extend(scope.parameters());
     let all: Incidents = match api.json(&["api", "incidents"], &question).await {
         Err(error) if error.is::<UnknownRoute>() => bail!("{error} Servers before 0.5 have no incidents."),
         answer => answer?,

@@ -7,11 +7,13 @@ mod api;
 mod certificates;
 mod changes;
 mod chart;
+mod checkup;
 mod compare;
 mod export;
 mod file;
 mod filter;
 mod generator_status;
+mod help;
 mod import;
 mod incidents;
 mod indented;
@@ -25,8 +27,11 @@ mod progress;
 mod query;
 mod response;
 mod retry;
+mod saved;
+mod scope;
 mod series;
 mod services;
+mod status;
 mod suggestions;
 mod tags;
 pub mod tempo_comparison;
@@ -43,6 +48,7 @@ use clap::Args;
 use self::api::{ADMIN_PORT, Api};
 pub use self::api::{QUERY_API, parse_address};
 pub use self::certificates::{Certificates, TOKEN_VARIABLE};
+pub use self::help::fitted_help;
 pub use self::incidents::show_urgent_week;
 pub use self::output::{CODE_PARTIAL, PartlyDone, print, print_error};
 use self::period::Period;
@@ -111,6 +117,18 @@ pub enum ClientCommand {
     /// `vivace incidents` prints the ids. With access control, it needs the verb `answer`.
     #[command(subcommand)]
     Answer(answer::AnswerCommand),
+    /// Finds N+1 queries and broken instrumentation, and who sends most spans.
+    ///
+    /// It checks the last hour by default. Each finding has an example trace and a remedy.
+    ///
+    /// Exit code 0: nothing to mend; 3: the answer is partial; 4: there are findings; 5: there are no spans.
+    #[command(alias = "check-up")]
+    Checkup {
+        #[command(flatten)]
+        checkup: checkup::CheckupOptions,
+        #[command(flatten)]
+        options: Options,
+    },
     /// Lists services with their rate, errors and latency, those in trouble first.
     Services {
         #[command(flatten)]
@@ -145,6 +163,13 @@ pub enum ClientCommand {
     /// In a terminal, a large trace is folded to its slow and failed spans, and lines are cut; in pipes and files they
     /// are not. The URL of the trace's web page goes to standard error.
     Trace(trace::TraceOptions),
+    /// Keeps a trace beyond its retention, under the same id and link.
+    ///
+    /// Searches do not find it after its retention; `vivace saved` lists it. Keeping it again adds later spans. With
+    /// access control, it needs the verb `save`.
+    Keep(saved::KeepOptions),
+    /// Lists the saved views of the web page, and the kept traces.
+    Saved(Options),
     /// Stores the spans of files and folders.
     ///
     /// It reads OTLP, the downloads of Tempo, Grafana, Jaeger, Zipkin and Aspire, and the output of the console
@@ -162,6 +187,18 @@ pub enum ClientCommand {
     ///
     /// Exit code 0: it is complete; 3: spans may be missing; 1: the export failed.
     Export(export::ExportOptions),
+    /// Shows or sets the environment, namespace or team that commands are about.
+    ///
+    /// For example: `vivace scope production team=pay`. It is kept in `~/.config/vivace/scope`, and each command that
+    /// uses it says so on standard error.
+    Scope {
+        /// An environment, resource attributes such as `team=pay`, or `all`.
+        items: Vec<String>,
+    },
+    /// Says whether the server is well, and what needs attention.
+    ///
+    /// Exit code 0: no problem is known; 4: something needs attention; 1: the server did not tell.
+    Status(Options),
     /// Lists the names of attributes, or the values of one.
     Tags {
         /// An attribute, such as `resource.service.name` or `status`.
@@ -191,6 +228,9 @@ pub async fn run(command: ClientCommand) -> Result<ExitCode> {
             let text = incidents::run(&api, &incidents, terminal).await?;
             api.output(text, None)
         }
+        ClientCommand::Checkup { checkup, options } => {
+            return checkup::run(&Api::new(QUERY_API, &options)?, &checkup, terminal).await;
+        }
         ClientCommand::Services { services, options } => {
             let api = Api::new(QUERY_API, &options)?;
             let (text, page) = services::run(&api, &services, terminal).await?;
@@ -198,11 +238,20 @@ pub async fn run(command: ClientCommand) -> Result<ExitCode> {
         }
         ClientCommand::Query { query, options } => {
             let api = Api::new(QUERY_API, &options)?;
+            if query.follow {
+                return Box::pin(query::follow::run(&api, query, terminal)).await.map(|()| ExitCode::SUCCESS);
+            }
             let (text, page) = query::run(&api, query, terminal).await?;
             api.output(text, page)
         }
         ClientCommand::Answer(command) => answer::run(command, terminal).await?,
         ClientCommand::Trace(options) => trace::run(options, terminal).await?,
+        ClientCommand::Scope { items } => return print(&scope::run(&items)?).map(|()| ExitCode::SUCCESS),
+        ClientCommand::Status(options) => {
+            return status::run(&Api::new(QUERY_API, &options)?, terminal).await;
+        }
+        ClientCommand::Keep(options) => saved::keep(options, terminal).await?,
+        ClientCommand::Saved(options) => saved::list(&options, terminal).await?,
         ClientCommand::Import(options) => return import::run(options).await,
         ClientCommand::Export(options) => return export::run(options).await,
         ClientCommand::Tags { name, query, period, options } => {

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use vivace_api::messages::TagsResponse;
-use vivace_api::resolve::{Resolution, TypedKind};
-use vivace_input::{KnownNames, NamedTrace, Typed, Words};
+use vivace_api::resolve::{Grouping, Resolution, TypedKind};
+use vivace_input::{KnownNames, NamedTrace, ResourceScope, Typed, Words};
 use vivace_model::{TraceId, UnixNanos};
 use vivace_traceql::ast::{Attribute, FieldExpr, Pipeline};
 
@@ -23,6 +23,8 @@ pub(super) struct Meaning {
     /// The TraceQL that finds its spans.
     pub(super) query: String,
     pub(super) slowest: bool,
+    /// The table that the words ask for.
+    pub(super) groups: Option<Grouping>,
     /// The length of the period, if the words name it.
     pub(super) last: Option<Duration>,
     /// The traces that it names, if at least one of them exists.
@@ -38,7 +40,7 @@ pub(super) struct Search<'a> {
     pub(super) range: Option<Range<UnixNanos>>,
     /// Whether options have set the range, so that words do not.
     pub(super) keeps_range: bool,
-    pub(super) environment: Option<&'a str>,
+    pub(super) scope: &'a ResourceScope,
 }
 
 impl Meaning {
@@ -76,12 +78,20 @@ impl Meaning {
 
     /// Its condition, if it is one span filter.
     pub(super) fn condition(&self) -> Result<FieldExpr> {
+        self.refuse_groups()?;
+
         let condition = filter::single(&self.query);
         ensure!(
             condition.is_ok() || self.kind != TypedKind::Words,
             "these words exclude full traces, but a condition on one span is needed here: leave out the negation"
         );
         condition
+    }
+
+    /// Fails if the words ask for a table, which the command does not have.
+    pub(super) fn refuse_groups(&self) -> Result<()> {
+        ensure!(self.groups.is_none(), "these words ask for groups: give them to `vivace query`");
+        Ok(())
     }
 
     /// Says so if the words ask for an order that the command does not have.
@@ -111,9 +121,9 @@ impl Meaning {
         let mut question = parameters(search.range.as_ref());
         question.push(("keepRange", search.keeps_range.to_string()));
         question.push(("q", text.to_owned()));
-        question.extend(search.environment.map(|name| ("environment", name.to_owned())));
+        question.extend(search.scope.parameters());
 
-        let Resolution { kind, query, slowest, last_seconds, traces, message, note } =
+        let Resolution { kind, query, slowest, last_seconds, groups, traces, message, note } =
             api.json(&["api", "search", "resolve"], &question).await?;
 
         if let Some(note) = note {
@@ -127,8 +137,14 @@ impl Meaning {
         let ids = traces.iter().map(|trace| trace.trace_id.parse());
         let ids: Vec<TraceId> =
             ids.collect::<Result<_, _>>().context("the server has sent an invalid trace id")?;
-        let meaning =
-            Self { kind, query, slowest, last: last_seconds.map(Duration::from_secs), ..Self::default() };
+        let meaning = Self {
+            kind,
+            query,
+            slowest,
+            groups,
+            last: last_seconds.map(Duration::from_secs),
+            ..Self::default()
+        };
 
         Ok(match kind {
             TypedKind::Traces => Self { traces: ids, ..meaning },
@@ -143,7 +159,12 @@ impl Meaning {
 
         let mut known = KnownNames::default();
         known.set_values(Attribute::service(), services.tag_values.into_iter().map(|service| service.value));
-        Ok(Self::of_words(Words::read(text, &known)?, search))
+        let words = Words::read(text, &known)?;
+        ensure!(
+            words.groups.is_none(),
+            "this server has no groups: use TraceQL, such as {{ }} | rate() by (name)"
+        );
+        Ok(Self::of_words(words, search))
     }
 
     fn of_words(mut words: Words, search: &Search<'_>) -> Self {
@@ -188,7 +209,7 @@ mod tests {
         let endpoint = Some(listener.local_addr().unwrap().to_string());
         let api = Api::new(QUERY_API, &Options { endpoint, ..Options::default() }).unwrap();
 
-        let search = Search { range: None, keeps_range: false, environment: None };
+        let search = Search { range: None, keeps_range: false, scope: &ResourceScope::default() };
         let meaning = tokio::select! {
             meaning = Box::pin(Meaning::read(&api, "chekout errors last 2h", search)) => meaning.unwrap(),
             ended = axum::serve(listener, routes) => panic!("{ended:?}"),

@@ -17,7 +17,7 @@ const LENGTH_DEFAULT: Duration = Duration::from_hours(1);
 #[derive(Args, Clone, Debug, Default)]
 pub struct Period {
     /// Length, such as `15m` or `2h`: up to now, from --start on, or up to --end.
-    #[arg(long, value_parser = times::period)]
+    #[arg(long, value_parser = length)]
     since: Option<Duration>,
     /// Start, such as `now-1h`, `14:05`, `yesterday 14:05`, `2026-01-31` or a Unix time. Times are local unless they
     /// have an offset. The end is now by default.
@@ -56,10 +56,24 @@ impl Period {
         Self { since: self.since.or(length), ..*self }
     }
 
+    /// Whether it ends now, whenever that is.
+    pub(super) const fn is_open(&self) -> bool {
+        self.end.is_none() && (self.start.is_none() || self.since.is_none())
+    }
+
     /// The last hour if no option is given.
     pub(super) fn range_or_hour(&self, now: UnixNanos) -> Result<Range<UnixNanos>> {
         Ok(self.range(now)?.unwrap_or_else(|| up_to(after(now), LENGTH_DEFAULT)))
     }
+}
+
+/// A number alone is seconds, as in earlier releases. People often mean minutes, so a note says it.
+fn length(text: &str) -> Result<Duration> {
+    let length = times::period(text)?;
+    if times::duration(text).is_err() {
+        crate::print_error(&format!("note: --since {text} means seconds; {text}m would be minutes"));
+    }
+    Ok(length)
 }
 
 /// Rounds up to the next second, so that the period includes spans sent just now.

@@ -1,8 +1,10 @@
 //! `vivace query`: lists traces. `series.rs` draws what metrics queries return.
 
 mod answer;
+mod columns;
 mod comparison;
 mod failures;
+pub(super) mod follow;
 mod rounds;
 pub(super) mod table;
 
@@ -17,11 +19,12 @@ use reqwest::Url;
 use tokio::signal::ctrl_c;
 use vivace_api::messages::SearchResponse;
 use vivace_api::resolve::TypedKind;
-use vivace_input::{SimpleSearch, narrow};
+use vivace_input::{ResourceScope, SimpleSearch, narrow};
 use vivace_model::{Clock, SystemClock, UnixNanos};
 use vivace_traceql::TraceOrder;
 use vivace_traceql::ast::Body;
 
+use self::columns::{TableOptions, TableQuery};
 use self::rounds::{Found, Question};
 use self::table::Table;
 use super::api::{Api, Parameters};
@@ -31,6 +34,7 @@ use super::suggestions;
 use super::terminal::{Terminal, printable};
 use crate::meaning::{Meaning, Search};
 use crate::output::print_with;
+use crate::scope::ScopeOptions;
 use crate::{filter, indented, plan, times, trace};
 
 /// Spans of each trace that a query in TraceQL shows.
@@ -60,9 +64,8 @@ pub struct QueryOptions {
     /// Only spans that failed.
     #[arg(long)]
     errors: bool,
-    /// Only spans of this deployment environment.
-    #[arg(long, value_name = "NAME")]
-    environment: Option<String>,
+    #[command(flatten)]
+    scope: ScopeOptions,
     /// List what sets some of the spans apart from the others of their operations: `errors`, `slow`, other words, or a
     /// span filter.
     #[arg(long, value_name = "SPANS", conflicts_with = "slowest")]
@@ -71,8 +74,10 @@ pub struct QueryOptions {
     #[arg(long)]
     slowest: bool,
     #[command(flatten)]
+    table: TableOptions,
+    #[command(flatten)]
     period: Period,
-    /// Maximum number of traces, series or differences to show.
+    /// Maximum number of traces, rows, series or differences to show.
     #[arg(long, default_value_t = LIMIT_DEFAULT, value_parser = clap::value_parser!(u32).range(1..))]
     limit: u32,
     /// Maximum number of spans to show per trace. Default: 3 with TraceQL, 1 with words or options.
@@ -81,9 +86,13 @@ pub struct QueryOptions {
     /// Interval of a metrics query, such as `30s`; by default it fits the period.
     #[arg(long, value_parser = times::period)]
     step: Option<Duration>,
-    /// Estimate a metrics query or a comparison from a sample, where exact numbers would be slow.
+    /// Estimate groups, a metrics query or a comparison from a sample, where exact numbers would be slow.
     #[arg(long)]
     estimate: bool,
+    /// Keep running, and list new traces as they arrive; with --json, one on each line. Tables, series and the slowest
+    /// traces are shown again as their period moves.
+    #[arg(long, short, conflicts_with_all = ["plan", "end"])]
+    pub(super) follow: bool,
     /// Do not run the query: show what it would read, and what would make it cheaper.
     // A comparison is several queries, and each is made from the results of those before.
     #[arg(long, conflicts_with = "compare")]
@@ -96,7 +105,10 @@ pub(super) async fn run(
     mut options: QueryOptions,
     terminal: Terminal,
 ) -> Result<(String, Option<Url>)> {
-    let meaning = meaning_of(api, &options.query, &options.period, options.environment.as_deref()).await?;
+    let meaning = meaning_of(api, &options.query, &options.period, &options.scope.resolve()?).await?;
+    if meaning.groups.is_some() || options.table.is_given() {
+        return Box::pin(show_table(api, &meaning, options, terminal)).await;
+    }
 
     // Scripts get the answer of a search, whatever they have asked for.
     if let [id] = meaning.traces[..]
@@ -137,9 +149,7 @@ pub(super) async fn run(
         if options.slowest { Some(options.period.range_or_hour(now)?) } else { options.period.range(now)? };
     let mut parameters = search_parameters(&traceql, options);
 
-    // Words try several attributes and types on purpose, which the server would take for mistakes.
-    let has_words = meaning.kind == TypedKind::Words;
-    if !has_words && !api.json {
+    if !api.json {
         parameters.push(suggestions::parameter());
     }
 
@@ -162,11 +172,12 @@ pub(super) async fn run(
     }
 
     let mut answer = found.answer.decode()?;
-    if is_complete && has_words && answer.traces.is_empty() {
-        answer.hints.push(match meaning.absent_trace {
+    if is_complete && meaning.kind == TypedKind::Words && answer.traces.is_empty() {
+        let advice = match meaning.absent_trace {
             Some(id) => format!("There is no trace {id}, so this was searched as text."),
             None => "One span must match all words. `vivace services` lists the services.".into(),
-        });
+        };
+        answer.suggestions.insert(0, advice.into());
     }
 
     // Once the search has listened for Ctrl-C, that no longer ends the process by itself.
@@ -178,8 +189,8 @@ pub(super) async fn run(
         }
     };
 
-    let spans = options.spans.unwrap_or(if is_written { SPANS_DEFAULT } else { u32::from(traceql != ALL) });
-    let table = Table { terminal, spans: spans as usize, attributes: is_written, now, failures };
+    let spans = shown_spans(options, &traceql, is_written);
+    let table = Table { terminal, spans, attributes: is_written, now, failures };
 
     // After a partial answer, the range is not what was searched.
     let searched = is_complete.then(|| suggestions::searched(api, &traceql, range.as_ref(), terminal));
@@ -188,6 +199,38 @@ pub(super) async fn run(
 
     let range = range.unwrap_or(with_traces(options.period.range_or_hour(now)?, &answer));
     Ok((shown, api.page(&["search"], &page_parameters(&traceql, options, &range))))
+}
+
+async fn show_table(
+    api: &Api,
+    meaning: &Meaning,
+    mut options: QueryOptions,
+    terminal: Terminal,
+) -> Result<(String, Option<Url>)> {
+    ensure!(
+        !options.plan && options.compare.is_none() && options.step.is_none(),
+        "a table has no --plan, --compare or --step"
+    );
+    if let Some(groups) = &meaning.groups {
+        options.table.add_words(groups);
+    }
+
+    // A table asks for an estimate by a parameter, not by a hint in its query.
+    let estimate = std::mem::take(&mut options.estimate);
+    let now = SystemClock.now();
+    let traceql = translate(api, meaning, &mut options, now).await?;
+    let is_search = matches!(vivace_traceql::parse(&traceql)?.body, Body::Spans(_));
+    ensure!(is_search, "a table needs a search: leave out the metrics function, and group with --by");
+
+    let range = options.period.range_or_hour(now)?;
+    let query =
+        TableQuery { traceql: &traceql, range, limit: options.limit, slowest: options.slowest, estimate };
+    columns::run(api, &options.table, &query, terminal).await
+}
+
+/// The number of spans that a list shows of each trace. `is_written` says that the user has typed the TraceQL.
+fn shown_spans(options: &QueryOptions, traceql: &str, is_written: bool) -> usize {
+    options.spans.unwrap_or(if is_written { SPANS_DEFAULT } else { u32::from(traceql != ALL) }) as usize
 }
 
 /// Ends at Ctrl-C. Without a handler, the signal ends the process as usual.
@@ -241,7 +284,7 @@ pub(super) async fn meaning_of(
     api: &Api,
     words: &[String],
     period: &Period,
-    environment: Option<&str>,
+    scope: &ResourceScope,
 ) -> Result<Meaning> {
     if words.is_empty() {
         return Ok(Meaning::of_traceql(ALL));
@@ -249,7 +292,7 @@ pub(super) async fn meaning_of(
 
     let range = period.range(SystemClock.now())?;
     let keeps_range = range.is_some();
-    Meaning::read(api, &words.join(" "), Search { range, keeps_range, environment }).await
+    Meaning::read(api, &words.join(" "), Search { range, keeps_range, scope }).await
 }
 
 /// The TraceQL of all arguments. Words may also set the order and the period.
@@ -263,7 +306,7 @@ async fn translate(
     options.period = options.period.or_last(meaning.last);
 
     let range = options.period.range_or_hour(now)?;
-    let environment = options.environment.as_deref();
+    let scope = &options.scope.resolve()?;
     let mut conditions =
         SimpleSearch { operation: None, errors: false, ..simple_search(options) }.conditions();
     if let Some(name) = &options.operation {
@@ -272,12 +315,25 @@ async fn translate(
     if options.errors {
         conditions.push(filter::errors(api, &range).await);
     }
-    conditions.extend(filter::environment(api, environment, &range).await?);
 
     let mut traceql = narrow(&meaning.query, conditions)?;
+    // An id names its trace in any remembered scope.
+    if !scope.is_everything() && (options.scope.is_given() || meaning.traces.is_empty()) {
+        if let Err(error) = filter::scope(api, scope, &range).await {
+            // A quiet environment is no typo if it is remembered, or if its first request is awaited.
+            if options.scope.is_given() && !options.follow {
+                return Err(error);
+            }
+            crate::print_error(&printable(&error.to_string()));
+        }
+
+        let mut query = vivace_traceql::parse(&traceql)?;
+        scope.narrow_query(&mut query);
+        traceql = query.to_string();
+    }
     if let Some(selection) = &options.compare {
         meaning.ignore_order();
-        traceql = comparison::query(api, &traceql, selection, &range, environment).await?;
+        traceql = comparison::query(api, &traceql, selection, &range, scope).await?;
     }
 
     if options.estimate {
@@ -301,8 +357,11 @@ pub(super) async fn search_of(
     api: &Api,
     meaning: &Meaning,
     period: Period,
+    scope: ScopeOptions,
 ) -> Result<(Parameters, Range<UnixNanos>)> {
-    let mut options = QueryOptions { period, ..QueryOptions::default() };
+    meaning.refuse_groups()?;
+
+    let mut options = QueryOptions { scope, period, ..QueryOptions::default() };
     let now = SystemClock.now();
     let traceql = translate(api, meaning, &mut options, now).await?;
 
@@ -313,7 +372,7 @@ pub(super) async fn search_of(
 
 /// Whether an option asks for more than to see what the words name.
 fn needs_search(options: &QueryOptions) -> bool {
-    let has_conditions = !simple_search(options).is_empty() || options.environment.is_some();
+    let has_conditions = !simple_search(options).is_empty() || options.scope.is_given();
     has_conditions || options.compare.is_some()
 }
 

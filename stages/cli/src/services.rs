@@ -15,6 +15,7 @@ use super::measure::Unit;
 use super::period::Period;
 use super::series::partial;
 use super::terminal::{Line, Style, Terminal, shortened};
+use crate::scope::ScopeOptions;
 use crate::times::{clock, during};
 
 /// The widths of the four numbers, and of the narrowest and the widest curve, each with its gap.
@@ -31,9 +32,8 @@ pub struct ServicesOptions {
     /// List its requests by `version`, `pod`, `caller` or an attribute.
     #[arg(long, requires = "service", value_name = "ATTRIBUTE")]
     by: Vec<String>,
-    /// Only spans of this deployment environment.
-    #[arg(long, value_name = "NAME")]
-    environment: Option<String>,
+    #[command(flatten)]
+    scope: ScopeOptions,
     #[command(flatten)]
     period: Period,
     /// Maximum number of rows.
@@ -62,8 +62,9 @@ pub(super) async fn run(
     options: &ServicesOptions,
     terminal: Terminal,
 ) -> Result<(String, Option<Url>)> {
-    let (service, environment) = (options.service.as_deref(), options.environment.as_deref());
-    let subject = Subject { service, environment, range: options.period.range_or_hour(SystemClock.now())? };
+    let service = options.service.as_deref();
+    let scope = options.scope.resolve_for(api).await?;
+    let subject = Subject { service, scope, range: options.period.range_or_hour(SystemClock.now())? };
     let by = if options.by.is_empty() { vec!["operation".to_owned()] } else { options.by.clone() };
     let (mut path, mut parameters) = (&changes::PATH[..], subject.parameters());
     if service.is_some() {

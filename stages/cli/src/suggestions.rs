@@ -5,12 +5,13 @@ use std::ops::Range;
 use anyhow::{Result, bail};
 use vivace_api::{ApiError, QueryCheck, SEE_DOCS, Suggestion};
 use vivace_model::{ErrorCode, UnixNanos};
-use vivace_traceql::ast::{Attribute, BinaryOp, Body, FieldExpr, Literal, Target};
+use vivace_traceql::ast::{Attribute, BinaryOp, Body, Field, FieldExpr, Literal, Pipeline, Target};
 use vivace_traceql::parse;
 
 use super::api::Api;
 use super::terminal::{Line, Style, Terminal, printable};
 use crate::times::shown;
+use crate::{filter, period};
 
 const CHECK: [&str; 3] = ["api", "search", "check"];
 
@@ -59,6 +60,19 @@ pub(super) async fn attribute_meant(api: &Api, name: &str) -> Option<String> {
     // Without a scope, it is only the name made valid.
     let has_scope = !matches!(meant.target, Target::Unscoped(_));
     has_scope.then(|| printable(&meant.to_string()).into_owned())
+}
+
+/// The service of which a name is a misspelling, if the server knows one.
+pub(super) async fn service_meant(api: &Api, name: &str, range: &Range<UnixNanos>) -> Option<String> {
+    let mut parameters = period::parameters(Some(range));
+    parameters.push(("q", Pipeline::filter([Attribute::service().equals(name)]).to_string()));
+    let corrected = api.optional_json::<QueryCheck>(&CHECK, &parameters).await?.correction?;
+
+    let FieldExpr::Binary { op: BinaryOp::Equal, right, .. } = filter::single(&corrected).ok()? else {
+        return None;
+    };
+    let FieldExpr::Literal(Literal::Text(meant)) = *right else { return None };
+    Some(meant.to_string())
 }
 
 /// The attribute of a query such as `{ span.key != nil }`.

@@ -3,7 +3,9 @@
 
 mod bar;
 mod details;
+mod found;
 mod from_file;
+mod large;
 mod layout;
 mod node;
 mod tree;
@@ -17,6 +19,7 @@ use vivace_input::{PastedTrace, read_span_id};
 use vivace_model::{Clock, SpanId, SystemClock, TraceId};
 use vivace_proto::otlp::trace::ResourceSpans;
 use vivace_proto::tempopb::TraceByIdResponse;
+use vivace_trace::find::Needle;
 
 use self::tree::{Tree, View};
 use super::Options;
@@ -46,32 +49,56 @@ pub struct TraceOptions {
     /// Only this span and those below it.
     #[arg(long, value_name = "ID", value_parser = read_span_id)]
     span: Option<SpanId>,
+    /// Only the spans that have this text in a name, an attribute or an event, with those above them. `key=value`
+    /// finds an exact value.
+    #[arg(long, value_name = "TEXT", conflicts_with = "json")]
+    find: Option<Needle>,
     #[command(flatten)]
     options: Options,
 }
 
 /// Fetches a trace and draws it.
 pub(super) async fn run(asked: TraceOptions, terminal: Terminal) -> Result<Output> {
-    let TraceOptions { input, id, attributes, all, span, options } = asked;
-    let view = View { terminal, attributes, all: all || attributes || terminal.columns.is_none(), span };
+    let TraceOptions { input, id, attributes, all, span, find, options } = asked;
+    let view =
+        View { terminal, attributes, all: all || attributes || terminal.columns.is_none(), span, find };
     if id.is_some() || from_file::is_meant(&input) {
         return from_file::show(input.as_ref(), id.as_ref(), view, options.json);
     }
-    let pasted = PastedTrace::read(&input).with_context(|| format!("{input:?} is not a trace id"))?;
-    let api = Api::new(QUERY_API, &Options { endpoint: server_of(&input).or(options.endpoint), ..options })?;
+    let (api, pasted) = connect(&input, options)?;
     let (id, fetched) = complete_id(&api, &pasted).await?;
     if api.json {
         api.print_trace_json(id).await?;
         return Ok(api.output(String::new(), None));
     }
+    if let Some(needle) = find
+        && span.is_none()
+        && large::is_large(&api, id).await
+    {
+        return large::find(&api, id, needle, view).await;
+    }
+
     let answer = if let Some(answer) = fetched { answer } else { fetch(&api, id).await? };
     let (shown, page) = draw(&api, id, answer, view)?;
     Ok(api.output(shown, page))
 }
 
+/// The server and the full id of a trace that the user has named.
+pub(super) async fn locate(input: &str, options: Options) -> Result<(Api, TraceId)> {
+    let (api, pasted) = connect(input, options)?;
+    let (id, _) = complete_id(&api, &pasted).await?;
+    Ok((api, id))
+}
+
+fn connect(input: &str, options: Options) -> Result<(Api, PastedTrace)> {
+    let pasted = PastedTrace::read(input).with_context(|| format!("{input:?} is not a trace id"))?;
+    let api = Api::new(QUERY_API, &Options { endpoint: server_of(input).or(options.endpoint), ..options })?;
+    Ok((api, pasted))
+}
+
 /// Fetches a trace and draws it as without options; also returns its URL on the web page.
 pub(super) async fn show(api: &Api, id: TraceId, terminal: Terminal) -> Result<(String, Option<Url>)> {
-    let view = View { terminal, attributes: false, all: terminal.columns.is_none(), span: None };
+    let view = View { terminal, attributes: false, all: terminal.columns.is_none(), span: None, find: None };
     draw(api, id, fetch(api, id).await?, view)
 }
 

@@ -6,7 +6,7 @@ mod explanation;
 mod judgement;
 mod question;
 
-use anyhow::Result;
+use anyhow::{Result, bail};
 use reqwest::Url;
 use serde::Deserialize;
 use serde_json::Value;
@@ -23,7 +23,7 @@ use super::changes::{self, Subject};
 use super::period::parameters;
 use super::series::partial;
 use super::terminal::{Line, Style, Terminal};
-use super::{filter, response};
+use super::{filter, response, suggestions};
 
 /// How Vivace 0.4 refuses the name of a later baseline, alone and beside a time. It has no code for that.
 const REFUSALS_OF_0_4: [&str; 2] =
@@ -42,7 +42,7 @@ pub(super) async fn run(api: &Api, options: &WhyOptions, terminal: Terminal) -> 
     let (now, layout) = (SystemClock.now(), Layout { terminal, indent: 0, details: options.details });
     let options = options.disambiguated(api, now).await?;
 
-    if let Some(subject) = options.subject(now)? {
+    if let Some(subject) = options.subject(api, now).await? {
         let (view, parameters) = subject.view();
         let text = what_changed(api, &subject, options.limit, layout).await?;
         return Ok(Answer { text, page: api.page(&[view], &parameters), judgement: None });
@@ -75,6 +75,16 @@ async fn explain(api: &Api, question: &[(&str, String)]) -> Result<Value> {
 async fn what_changed(api: &Api, subject: &Subject<'_>, limit: usize, layout: Layout) -> Result<String> {
     let mut answer: Value = api.json(&changes::PATH, &subject.parameters()).await?;
     let (overview, terminal, mut out) = (Overview::deserialize(&answer)?, layout.terminal, String::new());
+
+    // A name that resembles no other may be that of a silent service.
+    if overview.services.is_empty()
+        && overview.changes.is_empty()
+        && let Some(name) = subject.service
+        && let Some(meant) = suggestions::service_meant(api, name, &subject.range).await
+    {
+        bail!("there is no service {name:?}. Did you mean {meant:?}?");
+    }
+
     for (at, change) in overview.changes.iter().enumerate() {
         changes::headline(change, terminal).wrap(2, terminal, &mut out);
         if !change.detail.is_empty() {
@@ -128,8 +138,8 @@ async fn unchanged(api: &Api, subject: &Subject<'_>, overview: &Overview, layout
         Line::styled(Style::Dim, advice).wrap(0, layout.terminal, &mut out);
         return Ok(out);
     };
-    let environment = filter::environment(api, subject.environment, &subject.range).await?;
-    let requests = Pipeline::filter([Attribute::service().equals(service)].into_iter().chain(environment));
+    let scope = filter::scope(api, &subject.scope, &subject.range).await?;
+    let requests = Pipeline::filter([Attribute::service().equals(service)].into_iter().chain(scope));
     let question = [parameters(Some(&subject.range)), vec![("q", requests.to_string())]].concat();
     Ok(out + "\n" + &layout.draw(&Explanation::deserialize(explain(api, &question).await?)?))
 }

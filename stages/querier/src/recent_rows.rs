@@ -146,9 +146,11 @@ pub(crate) async fn read_all(
 fn needs_spans_again(plan: &ScanPlan) -> bool {
     match plan.kind() {
         PlanKind::Traces { .. } | PlanKind::Summaries { .. } => true,
-        PlanKind::Series { .. } | PlanKind::TagNames { .. } | PlanKind::TagValues { .. } | PlanKind::Draw => {
-            false
-        }
+        PlanKind::Series { .. }
+        | PlanKind::TagNames { .. }
+        | PlanKind::TagValues { .. }
+        | PlanKind::Draw
+        | PlanKind::Rows { .. } => false,
     }
 }
 

@@ -2,28 +2,29 @@
 //! Does not own: what is counted (vivace-analysis).
 
 pub(crate) mod answers;
+mod checkup;
 mod dependencies;
 mod explain;
 mod incidents;
+mod llm;
 mod resolve;
-
-use std::sync::Arc;
+mod tables;
 
 use schemars::JsonSchema;
 use serde::Serialize;
-use vivace_analysis::breakdown::{self, By, Detail};
-use vivace_analysis::llm::{self, SessionsRequest, UsageRequest};
+use vivace_analysis::breakdown::{self, Detail};
 use vivace_analysis::service_map::Unjoined;
 use vivace_analysis::services::{POINTS_MAX, Parts, requests_of};
 use vivace_analysis::suggestions::Outcome;
+use vivace_analysis::tables::View;
 use vivace_analysis::{
-    Scope, differences, environments, errors, facets, heatmap, peers, service_map, services,
+    By, Scope, differences, environments, errors, facets, heatmap, peers, service_map, services,
 };
 use vivace_api::changes::{Breakdown, Heatmap};
 use vivace_api::differences::Comparison;
 use vivace_api::{Estimate, QueryCheck};
-use vivace_query::{Caller, QueryError};
-use vivace_traceql::ast::{Attribute, Body, Kind, MetricsExpr, Pipeline};
+use vivace_query::{Caller, QueryError, Warnings};
+use vivace_traceql::ast::{Attribute, Body, Kind, Pipeline};
 
 use crate::error::ApiError;
 use crate::openapi::{Operation, Parameter};
@@ -51,6 +52,11 @@ const ENVIRONMENT: Parameter = Parameter::text(
     "environment",
     "Only the spans with this `deployment.environment.name` or `deployment.environment`.",
 );
+const SCOPE: Parameter = Parameter::text(
+    "scope",
+    "Only the spans with these resource attributes, such as `team=pay,namespace=shop`. A repeated key allows each of \
+     its values. The item `healthChecks=false` leaves out health checks.",
+);
 const EXTRAPOLATE: Parameter =
     Parameter::flag("extrapolate", "Counts a sampled span for all that it stands for.");
 /// For [`requests`].
@@ -58,13 +64,12 @@ const REQUESTS_OF: Parameter =
     Parameter::text("service", "Only the requests of this service, in place of `q`.");
 const SPANS: Parameter =
     Parameter::text("q", "A search in TraceQL for the spans that count. Default: all spans.");
-/// For [`rows`].
-const ROWS: Parameter = Parameter::count("limit", ROWS_DEFAULT, ROWS_MAX, "The number of rows.");
 
 pub(crate) fn endpoints() -> Vec<Endpoint> {
     vec![
         Endpoint::json(explain::EXPLAIN, explain::explain),
         Endpoint::json(resolve::RESOLVE, resolve::resolve),
+        Endpoint::json(checkup::CHECKUP, checkup::checkup),
         Endpoint::json(FACETS, facets),
         Endpoint::json(CHECK, check),
         Endpoint::json(DIFFERENCES, differences),
@@ -81,8 +86,11 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
         Endpoint::json(HEATMAP, heatmap),
         Endpoint::json(ENVIRONMENTS, environments),
         Endpoint::json(PAGE_SETTINGS, page_settings),
-        Endpoint::json(LLM_SESSIONS, llm_sessions),
-        Endpoint::json(LLM_USAGE, llm_usage),
+        Endpoint::json(llm::SESSIONS, llm::sessions),
+        Endpoint::json(llm::USAGE, llm::usage),
+        tables::endpoint(tables::GROUPS, View::Groups),
+        tables::endpoint(tables::SPANS, View::Spans),
+        tables::endpoint(tables::TRACES, View::Traces),
     ]
 }
 
@@ -109,6 +117,18 @@ pub(crate) struct Envelope<T> {
     extrapolated: bool,
 }
 
+impl<T> Envelope<T> {
+    fn new(summary: T, warnings: &Warnings, scope: &Scope) -> Self {
+        Self {
+            summary,
+            message: warnings.message(),
+            only_sampled: warnings.is_only_sampled(),
+            estimate: warnings.estimate(),
+            extrapolated: scope.is_extrapolated(),
+        }
+    }
+}
+
 const FACETS: Operation = Operation {
     path: "/api/search/facets",
     summary: "The attributes that best divide some spans, with their most frequent values",
@@ -118,6 +138,7 @@ const FACETS: Operation = Operation {
         END,
         SINCE_OR_HOUR,
         ENVIRONMENT,
+        SCOPE,
         Parameter::count("limit", FACETS_DEFAULT, FACETS_MAX, "The number of attributes."),
         Parameter::count("values", VALUES_DEFAULT, VALUES_MAX, "The number of values of each."),
         Parameter::repeated(
@@ -174,6 +195,7 @@ const DIFFERENCES: Operation = Operation {
         END,
         SINCE_OR_HOUR,
         ENVIRONMENT,
+        SCOPE,
         SAMPLE,
         Parameter::flag("alike", "Compares only within the main operations of the selection."),
         Parameter::flag("hints", "Explains an empty or suspicious result."),
@@ -188,11 +210,7 @@ async fn differences(
     let sent = params.flag("hints")?.then(|| api.sent(&caller, text, Some(range.clone())));
     let parsed = api.parse(&caller, text, Some(range.clone())).await?;
     let mut query = with_sample_hint(parsed, &params)?.ast().clone();
-    if let (Body::Metrics(MetricsExpr::Pipeline { spans, .. }), Some(name)) =
-        (&mut query.body, params.get("environment"))
-    {
-        *spans = spans.clone().and(environments::condition(name));
-    }
+    params.scope()?.narrow_query(&mut query);
     let mut answer = if params.flag("alike")? {
         differences::among_alike(&api.engine, &caller, query, range).await?
     } else {
@@ -216,12 +234,15 @@ const PEERS: Operation = Operation {
         Parameter::text("service", "The service of the operation; it may be empty.").required(),
         Parameter::text("name", "The name of its spans; it may be empty.").required(),
         Parameter::choice("kind", KINDS, None, "Their kind. Default: all kinds."),
+        Parameter::text("statement", "Only calls of this SQL statement, with any literals."),
         Parameter::text("duration", "Nanoseconds, or a duration such as `250ms`.").required(),
+        SAMPLE,
         START,
         END,
         SINCE_OR_HOUR,
         MAX_AGE,
         ENVIRONMENT,
+        SCOPE,
     ],
     ..Operation::GET
 };
@@ -238,7 +259,11 @@ async fn peers(request: ApiRequest) -> Summary<peers::Peers> {
         _ => params.duration("duration")?.ok_or_else(|| missing("duration"))?.as_nanos(),
     };
     let nanos = i64::try_from(nanos).unwrap_or(i64::MAX);
-    respond_from_counts(&request, "peers", |scope| peers::peers(scope, service, name, kind, nanos)).await
+    let statement = params.get("statement");
+    let sample = params.flag("sample")?;
+
+    let run = |scope: Scope| peers::peers(scope.estimating(sample), service, name, kind, statement, nanos);
+    respond_from_counts(&request, "peers", run).await
 }
 
 pub(crate) const SERVICES: Operation = Operation {
@@ -250,6 +275,7 @@ pub(crate) const SERVICES: Operation = Operation {
         SINCE_OR_HOUR,
         MAX_AGE,
         ENVIRONMENT,
+        SCOPE,
         EXTRAPOLATE,
         Parameter::count(
             "points",
@@ -286,6 +312,7 @@ pub(crate) const SERVICE_MAP: Operation = Operation {
         SINCE_OR_HOUR,
         MAX_AGE,
         ENVIRONMENT,
+        SCOPE,
         EXTRAPOLATE,
         SAMPLE,
         Parameter::text("service", "Only the calls from and to this service."),
@@ -318,6 +345,7 @@ pub(crate) const ERRORS: Operation = Operation {
         SINCE_OR_HOUR,
         MAX_AGE,
         ENVIRONMENT,
+        SCOPE,
         EXTRAPOLATE,
         SAMPLE,
         Parameter::text("service", "Only the errors that began in this service."),
@@ -348,6 +376,7 @@ const BREAKDOWN: Operation = Operation {
         SINCE_OR_HOUR,
         MAX_AGE,
         ENVIRONMENT,
+        SCOPE,
         EXTRAPOLATE,
         SAMPLE,
         Parameter::repeated(
@@ -389,7 +418,18 @@ async fn breakdown(request: ApiRequest) -> Summary<Breakdown> {
 const HEATMAP: Operation = Operation {
     path: "/api/metrics/heatmap",
     summary: "Spans by their start and duration",
-    parameters: &[SPANS, REQUESTS_OF, START, END, SINCE_OR_HOUR, MAX_AGE, ENVIRONMENT, EXTRAPOLATE, SAMPLE],
+    parameters: &[
+        SPANS,
+        REQUESTS_OF,
+        START,
+        END,
+        SINCE_OR_HOUR,
+        MAX_AGE,
+        ENVIRONMENT,
+        SCOPE,
+        EXTRAPOLATE,
+        SAMPLE,
+    ],
     ..Operation::GET
 };
 
@@ -404,16 +444,13 @@ async fn heatmap(request: ApiRequest) -> Summary<Heatmap> {
 
 const ENVIRONMENTS: Operation = Operation {
     path: "/api/metrics/environments",
-    summary: "The environments that have spans",
-    parameters: &[START, END, SINCE_OR_HOUR, MAX_AGE],
+    summary: "The environments that have spans, and what a scope hides",
+    parameters: &[START, END, SINCE_OR_HOUR, MAX_AGE, ENVIRONMENT, SCOPE],
     ..Operation::GET
 };
 
 async fn environments(request: ApiRequest) -> Summary<environments::Environments> {
-    respond_from_counts(&request, "environments", |scope| {
-        environments::environments(scope.in_environment(None))
-    })
-    .await
+    respond_from_counts(&request, "environments", environments::environments).await
 }
 
 const PAGE_SETTINGS: Operation = Operation {
@@ -429,59 +466,17 @@ const PAGE_SETTINGS: Operation = Operation {
 struct PageSettings {
     /// The template of links from spans to their logs: `VIVACE_QUERY_FRONTEND_LOGS_URL`.
     logs_url: Option<String>,
+    /// The template of links from spans to their code: `VIVACE_QUERY_FRONTEND_CODE_URL`.
+    code_url: Option<String>,
 }
 
 async fn page_settings(ApiRequest { api, .. }: ApiRequest) -> Result<Reply<PageSettings>, ApiError> {
-    let url = &api.engine.config().logs_url;
-    let settings = PageSettings { logs_url: (!url.is_empty()).then(|| url.clone()) };
+    let config = api.engine.config();
+    let settings = PageSettings {
+        logs_url: Some(config.logs_url.clone()).filter(|url| !url.is_empty()),
+        code_url: Some(config.code_url.clone()).filter(|url| !url.is_empty()),
+    };
     Ok(Reply::new(settings, &api).await?)
-}
-
-const LLM_SESSIONS: Operation = Operation {
-    path: "/api/llm/sessions",
-    summary: "The conversations with language models, with their tokens and cost",
-    parameters: &[
-        Parameter::text("q", "A search in TraceQL that finds a trace of each session."),
-        Parameter::text("text", "What a prompt or an answer of each session contains."),
-        START,
-        END,
-        SINCE_OR_HOUR,
-        ENVIRONMENT,
-        ROWS,
-    ],
-    ..Operation::GET
-};
-
-async fn llm_sessions(request: ApiRequest) -> Summary<llm::Sessions> {
-    let (text, mapping) = (request.params.get("text"), Arc::clone(&request.api.llm_mapping));
-    let sessions = SessionsRequest { limit: rows(&request)?, text, query: search(&request).await? };
-    respond(&request, "llm sessions", |scope| llm::sessions(scope, mapping, sessions)).await
-}
-
-const LLM_USAGE: Operation = Operation {
-    path: "/api/llm/usage",
-    summary: "The tokens and cost of the calls of language models",
-    parameters: &[
-        Parameter::choice(
-            "by",
-            &["model", "user", "service", "session"],
-            Some("model"),
-            "What calls are grouped by.",
-        ),
-        Parameter::text("q", "A search in TraceQL. Only calls at or below its spans count."),
-        START,
-        END,
-        SINCE_OR_HOUR,
-        ENVIRONMENT,
-        ROWS,
-    ],
-    ..Operation::GET
-};
-
-async fn llm_usage(request: ApiRequest) -> Summary<llm::Usage> {
-    let (by, mapping) = (request.params.get("by").unwrap_or("model"), Arc::clone(&request.api.llm_mapping));
-    let usage = UsageRequest { by: by.parse()?, limit: rows(&request)?, query: search(&request).await? };
-    respond(&request, "llm usage", |scope| llm::usage(scope, mapping, usage)).await
 }
 
 /// Runs an analysis of the request's time range, and answers in JSON.
@@ -512,17 +507,11 @@ async fn respond_to<T: Serialize + Send + 'static, F: Future<Output = Result<T, 
     analysis: impl FnOnce(Scope) -> F + Send,
 ) -> Summary<T> {
     let scope = api.scope(caller, params.range_or_last_hour(api.now())?);
-    let scope = scope.in_environment(params.get("environment"));
+    let scope = scope.within(params.scope()?);
     let answer = scope.run(name, analysis).await?;
 
     let headers = describe(&answer);
-    let envelope = Envelope {
-        summary: answer.value,
-        message: answer.warnings.message(),
-        only_sampled: answer.warnings.is_only_sampled(),
-        estimate: answer.warnings.estimate(),
-        extrapolated: scope.is_extrapolated(),
-    };
+    let envelope = Envelope::new(answer.value, &answer.warnings, &scope);
     Ok(Reply::new(envelope, api).await?.with_headers(headers))
 }
 
@@ -542,10 +531,6 @@ async fn subject(request: &ApiRequest) -> Result<Pipeline, ApiError> {
         (Some(name), None) => Ok(requests_of(name)),
         (None, spans) => Ok(spans.unwrap_or_else(|| Pipeline::filter([]))),
     }
-}
-
-fn rows(request: &ApiRequest) -> Result<usize, QueryError> {
-    Ok(request.params.count("limit", ROWS_DEFAULT, ROWS_MAX)? as usize)
 }
 
 fn invalid(message: String) -> ApiError {

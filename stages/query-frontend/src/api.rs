@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use axum::http::{Extensions, HeaderMap};
+use reqwest::Url;
 use vivace_access::Mask;
 use vivace_analysis::Scope;
 use vivace_analysis::changes::Detection;
@@ -29,6 +30,8 @@ pub(crate) struct Api {
     pub(crate) build: BuildInfo,
     /// The page of `/api/status/services`.
     pub(crate) services: Arc<dyn Fn() -> String + Send + Sync>,
+    /// Where people open the web page, if that is known.
+    pub(crate) page: Option<Url>,
     pub(crate) metrics: Metrics,
     /// For answers.
     pub(crate) memory: Arc<Governor>,

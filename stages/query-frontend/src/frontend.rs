@@ -70,6 +70,7 @@ impl QueryFrontend {
             tenancy,
             build,
             services,
+            page: incidents.page_url.trim().parse().ok(),
             metrics,
             memory,
             llm_mapping,

@@ -21,6 +21,7 @@ mod metrics;
 pub mod openapi;
 mod request;
 mod response;
+mod saved;
 mod serving;
 mod tempo;
 #[cfg(test)]

@@ -12,6 +12,7 @@ mod answer;
 mod arguments;
 mod call;
 mod data;
+mod link;
 mod measure;
 mod playbooks;
 mod protocol;

@@ -5,6 +5,7 @@ pub(crate) mod max_age;
 pub(crate) mod params;
 pub(crate) mod sample;
 pub(crate) mod tenants;
+pub(crate) mod writing;
 
 use std::sync::Arc;
 

@@ -29,6 +29,7 @@ mod outlines;
 mod rare_values;
 mod requests;
 mod samples;
+mod saved;
 mod scripted;
 mod search_traces;
 mod shuffle_sharding;

@@ -58,7 +58,8 @@ pub(crate) struct Login {
     /// Tenants that the caller may use, or `all`. Default: all.
     #[arg(long, value_delimiter = ',')]
     tenants: Vec<TenantId>,
-    /// What the caller may do: `write` spans, `read` them, `answer` incidents, or `admin` for metrics and limits.
+    /// What the caller may do: `write` spans, `read` them, `answer` incidents, `save` views and traces, or `admin` for
+    /// metrics and limits.
     #[arg(long, value_delimiter = ',', required = true)]
     verbs: Vec<Verb>,
     /// TraceQL filter, such as `{ resource.k8s.namespace.name = "shop" }`: of all other spans, the caller sees only

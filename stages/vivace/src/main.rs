@@ -42,16 +42,19 @@ mod version;
 mod wrong_port;
 
 use std::error::Error;
-use std::io;
+use std::io::{self, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::slice;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Parser, Subcommand};
 use vivace_allocator as _;
-use vivace_cli::{CODE_PARTIAL, ClientCommand, PartlyDone, print, print_error, tempo_comparison};
+use vivace_cli::{
+    CODE_PARTIAL, ClientCommand, PartlyDone, fitted_help, print, print_error, tempo_comparison,
+};
 use vivace_model::causes;
 use vivace_runtime::{Environment, LogWriter, OwnTraces, init_telemetry};
 use vivace_storage::lasting_problem;
@@ -82,6 +85,9 @@ enum Command {
     All,
     /// Runs all stages, and sends the traces of a small shop to them.
     Demo,
+    /// Runs one stage of a cluster. Each of these commands also works without `stage`.
+    #[command(subcommand, name = "stage")]
+    StageGroup(StageCommand),
     #[command(flatten)]
     Stage(StageCommand),
     /// Prints every setting with its value, default, unit and meaning, as an environment file: the main ones first.
@@ -90,12 +96,11 @@ enum Command {
         #[arg(long, value_name = "FILE")]
         check_overrides: Option<PathBuf>,
     },
-    /// Adds, resets, revokes and lists the logins of access control.
-    #[command(subcommand)]
-    Access(AccessCommand),
-    /// Sets up and administers the systemd service of the packages.
-    #[command(subcommand)]
-    Service(service::ServiceCommand),
+    /// Administers an installation. Each of these commands also works without `admin`.
+    #[command(subcommand, name = "admin")]
+    AdminGroup(AdminCommand),
+    #[command(flatten)]
+    Admin(AdminCommand),
     /// Prints the completion script for a shell: `source <(vivace completions bash)`.
     Completions {
         /// The shell.
@@ -106,6 +111,18 @@ enum Command {
         /// The manual page of one command.
         command: Option<String>,
     },
+    #[command(flatten)]
+    Ask(ClientCommand),
+}
+
+#[derive(Clone, Debug, Subcommand)]
+enum AdminCommand {
+    /// Adds, resets, revokes and lists the logins of access control.
+    #[command(subcommand)]
+    Access(AccessCommand),
+    /// Sets up and administers the systemd service of the packages.
+    #[command(subcommand)]
+    Service(service::ServiceCommand),
     /// Writes traces at a low rate, and reads them back by id, by search and by exact counts.
     Probe(probe::Arguments),
     /// Asks Vivace and a Tempo that gets the same spans, and says where their answers differ.
@@ -115,16 +132,27 @@ enum Command {
     CompareWithTempo(tempo_comparison::Arguments),
     #[command(flatten)]
     Operate(OperatorCommand),
-    #[command(flatten)]
-    Ask(ClientCommand),
 }
 
 impl Command {
+    /// `vivace admin backup` is `vivace backup`.
+    fn ungrouped(self) -> Self {
+        match self {
+            Self::StageGroup(command) => Self::Stage(command),
+            Self::AdminGroup(command) => Self::Admin(command),
+            command => command,
+        }
+    }
+
     /// The exit code if a command fails. A failed audit must not look like a violation.
     fn failure(&self) -> ExitCode {
         match self {
-            Self::Operate(OperatorCommand::Audit(_)) => ExitCode::from(operator::CODE_UNKNOWN),
-            Self::CompareWithTempo(_) => ExitCode::from(tempo_comparison::CODE_NOT_COMPARED),
+            Self::Admin(AdminCommand::Operate(OperatorCommand::Audit(_))) => {
+                ExitCode::from(operator::CODE_UNKNOWN)
+            }
+            Self::Admin(AdminCommand::CompareWithTempo(_)) => {
+                ExitCode::from(tempo_comparison::CODE_NOT_COMPARED)
+            }
             _ => ExitCode::FAILURE,
         }
     }
@@ -132,8 +160,8 @@ impl Command {
 
 fn main() -> ExitCode {
     let command = match Arguments::try_parse() {
-        Ok(arguments) => arguments.command.unwrap_or(Command::All),
-        Err(message) => return show_usage(&message),
+        Ok(arguments) => arguments.command.map_or(Command::All, Command::ungrouped),
+        Err(message) => return show_usage(&with_tip(message)),
     };
     let failure = command.failure();
     let log = match LogWriter::stderr() {
@@ -159,9 +187,27 @@ fn main() -> ExitCode {
     }
 }
 
+/// `vivace service checkout` lacks one letter, and has reached the command for systemd.
+fn with_tip(mut message: clap::Error) -> clap::Error {
+    let is_service = std::env::args_os().nth(1).is_some_and(|command| command == "service");
+    if is_service && let Some(name) = message.get(ContextKind::InvalidSubcommand) {
+        let tip =
+            format!("`vivace service` administers systemd. For a traced service: vivace services {name}");
+        message.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
+    }
+    message
+}
+
 /// Prints the help, the version or a mistake in the arguments. Unlike clap's own exit, it notices a failed output.
 fn show_usage(message: &clap::Error) -> ExitCode {
-    match message.print() {
+    let page = || fitted_help(&message.to_string());
+    let printed = match message.kind() {
+        ErrorKind::DisplayHelp => io::stdout().write_all(page().as_bytes()),
+        ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => io::stderr().write_all(page().as_bytes()),
+        _ => message.print(),
+    };
+
+    match printed {
         Err(error) if !message.use_stderr() && error.kind() != io::ErrorKind::BrokenPipe => {
             print_error(&format!("vivace: failed to write the output: {error}"));
             ExitCode::FAILURE
@@ -179,13 +225,15 @@ pub(crate) fn explain(error: &anyhow::Error) -> String {
 fn start(command: Command, log: &LogWriter) -> Result<ExitCode> {
     match command {
         Command::Ask(command) => block_on(vivace_cli::run(command)),
-        Command::CompareWithTempo(arguments) => block_on(tempo_comparison::run(arguments)),
+        Command::Admin(AdminCommand::CompareWithTempo(arguments)) => {
+            block_on(tempo_comparison::run(arguments))
+        }
         Command::Stage(StageCommand { status: Some(options), .. }) => ask(vivace_cli::show_status(options)),
         Command::Config { check_overrides: Some(file) } => {
             print(&overrides::check_file(&file)?).map(|()| ExitCode::SUCCESS)
         }
-        Command::Access(command) => logins::run(command),
-        Command::Service(command) => block_on(Box::pin(service::run(command))),
+        Command::Admin(AdminCommand::Access(command)) => logins::run(command),
+        Command::Admin(AdminCommand::Service(command)) => block_on(Box::pin(service::run(command))),
         Command::Completions { shell } => print(&shell::completions(shell)).map(|()| ExitCode::SUCCESS),
         Command::Man { command } => print(&shell::manual(command.as_deref())?).map(|()| ExitCode::SUCCESS),
         command => start_with_settings(command, log),
@@ -226,12 +274,12 @@ fn start_with_settings(command: Command, log: &LogWriter) -> Result<ExitCode> {
     init_telemetry(&settings.telemetry, log, own_traces.as_ref())?;
     settings::warn_of_retired(&Environment::of_process());
     let runtime = tokio::runtime::Runtime::new().context("failed to start the async runtime")?;
-    if let Command::Operate(task) = command {
+    if let Command::Admin(AdminCommand::Operate(task)) = command {
         let ended = runtime.block_on(operator::run(task, &settings));
         runtime.shutdown_timeout(BLOCKING_WAIT);
         return ended;
     }
-    if let Command::Probe(arguments) = command {
+    if let Command::Admin(AdminCommand::Probe(arguments)) = command {
         let ended = runtime.block_on(probe::run(arguments));
         // A pending DNS request must not delay the exit.
         runtime.shutdown_background();
@@ -270,13 +318,21 @@ mod tests {
     use vivace_cli::ENDPOINT_VARIABLE;
 
     #[test]
-    fn the_help_lists_each_command_once_in_80_columns() {
+    fn the_help_has_a_dozen_commands_in_80_columns_and_leads_to_all_others() {
         let mut command = crate::Arguments::command();
         let help = command.render_long_help().to_string();
         assert!(help.lines().all(|line| line.len() <= 80), "{help}");
         let names = help.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
         let mut listed: Vec<_> = names.filter(|name| name.starts_with(char::is_alphabetic)).collect();
         assert_eq!(listed[..3], ["why", "incidents", "services"]);
+        assert_eq!(listed.len(), 12);
+
+        listed.extend(help.lines().find_map(|line| line.strip_prefix("More: ")).unwrap().split(", "));
+        for group in ["admin", "stage"] {
+            let names = command.find_subcommand(group).unwrap().get_subcommands().map(Command::get_name);
+            listed.extend(names.filter(|name| *name != "help"));
+        }
+
         let mut all: Vec<_> = command.get_subcommands().map(Command::get_name).collect();
         listed.sort_unstable();
         all.sort_unstable();
@@ -295,21 +351,26 @@ mod tests {
         let mut found = Vec::new();
         list(&crate::Arguments::command(), &mut found);
         found.sort();
+        found.dedup();
         assert_eq!(
             found,
             [
                 "acknowledge",
+                "checkup",
                 "compare-with-tempo",
                 "export",
                 "import",
                 "incidents",
+                "keep",
                 "list",
                 "mute",
                 "normal",
                 "notify",
                 "probe",
                 "query",
+                "saved",
                 "services",
+                "status",
                 "tags",
                 "trace",
                 "undo",

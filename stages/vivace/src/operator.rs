@@ -40,25 +40,35 @@ use crate::{kafka_tokens, moved, print};
 /// The operator's commands.
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum OperatorCommand {
-    /// Checks the invariants of ledger and blocks. Exit code 0: clean, 1: a rule is broken, 2: the check failed.
+    /// Checks the invariants of ledger and blocks.
+    ///
+    /// Exit code 0: clean, 1: a rule is broken, 2: the check failed.
     Audit(audit::Arguments),
-    /// Copies every acknowledged span to a folder or bucket, while Vivace runs or not. Each run adds a restore point,
-    /// and copies only what is new. Settings, credentials and certificates are not in it. Exit code 3: some data
-    /// is damaged or missing.
+    /// Copies every acknowledged span to a folder or bucket, while Vivace runs or not.
+    ///
+    /// Each run adds a restore point, and copies only what is new. Settings, credentials and certificates are not in
+    /// it. Exit code 3: some data is damaged or missing.
     Backup(backup::Arguments),
-    /// Restores a backup into the data folder or bucket of the settings, which must have no traces. Stop Vivace first.
-    /// After an interruption, run it again.
+    /// Restores a backup into the data folder or bucket of the settings, which must have no traces.
+    ///
+    /// Stop Vivace first. After an interruption, run it again.
     Restore(restore::Arguments),
     /// Moves blocks from the data folder to VIVACE_STORAGE_URL, and continues the embedded log on VIVACE_KAFKA_BROKERS,
-    /// whichever is set. Stop Vivace first. It may be repeated.
+    /// whichever is set.
+    ///
+    /// Stop Vivace first. It may be repeated.
     Move(moving::Arguments),
-    /// Lists the live blocks, also as files for other readers of Parquet. Spans of the last minutes are not in blocks
-    /// yet.
+    /// Lists the live blocks, also as files for other readers of Parquet.
+    ///
+    /// Spans of the last minutes are not in blocks yet.
     Blocks(blocks::Arguments),
-    /// Shows or switches the layout of new blocks: by time, or by trace id for earlier versions. Merges and redactions
-    /// write new blocks, too.
+    /// Shows or switches the layout of new blocks: by time, or by trace id for earlier versions.
+    ///
+    /// Merges and redactions write new blocks, too.
     Layout(layout::Arguments),
-    /// Rebuilds blocks from the topic and switches readers to them. The old blocks stay until they are discarded.
+    /// Rebuilds blocks from the topic and switches readers to them.
+    ///
+    /// The old blocks stay until they are discarded.
     Replay(replay::Arguments),
     /// Removes traces from blocks, for privacy requests. Without --yes it is a dry run.
     Redact(redact::Arguments),

@@ -13,7 +13,7 @@ use xxhash_rust::xxh3::xxh3_64;
 include!(concat!(env!("OUT_DIR"), "/files.rs"));
 
 /// The addresses of the views.
-const VIEWS: [&str; 11] = [
+const VIEWS: [&str; 13] = [
     "/",
     "/incident",
     "/service",
@@ -21,8 +21,10 @@ const VIEWS: [&str; 11] = [
     "/explain",
     "/search",
     "/trace/{id}",
+    "/checkup",
     "/compare",
     "/services",
+    "/saved",
     "/status",
     "/login",
 ];

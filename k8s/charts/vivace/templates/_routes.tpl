@@ -50,7 +50,7 @@ grpc:
 
 {{- /* The web page. As prefixes, `/` and `/status` would also lead to `/metrics` and other pages for operators. */}}
 {{- define "vivace.pagePaths" -}}
-{{- range list "/" "/incident" "/service" "/dependency" "/explain" "/search" "/compare" "/services" "/status" "/login" }}
+{{- range list "/" "/incident" "/service" "/dependency" "/explain" "/search" "/compare" "/checkup" "/services" "/saved" "/status" "/login" }}
 - {path: {{ . }}, exact: true}
 {{- end }}
 - {path: /trace}

@@ -26,7 +26,8 @@ pub const CONSUMER: u8 = 5;
 
 type Keys = &'static [&'static str];
 
-const STATEMENT: Keys = &["db.query.text", "db.statement"];
+/// The attributes that have the statement of a database call.
+pub const STATEMENT: &[&str] = &["db.query.text", "db.statement"];
 /// The attributes that have the product of a database.
 pub const DATABASE: [&str; 2] = ["db.system.name", "db.system"];
 /// The attributes that have the template of a path.
@@ -96,6 +97,12 @@ pub fn reason_event_keys() -> impl Iterator<Item = &'static str> {
 /// Why a span failed, in one short line; empty if it does not say.
 pub fn reason_of(span: &impl SpanFields) -> String {
     line(&reason(span).unwrap_or_default())
+}
+
+/// The label of the calls of a SQL statement; none for other languages. `?` stands for literals, and `…` for a gap.
+#[must_use]
+pub fn statement_label(text: &str) -> Option<String> {
+    statement::without_literals(text).map(|label| line(&label))
 }
 
 /// The position in [`METHODS`] of a span name that is only a method, such as `GET` or `HTTP GET`.

@@ -133,7 +133,7 @@ pub struct Undo {
 }
 
 impl Answer {
-    /// Such as "Muted by ann from 14:05 to 16:05: the index is rebuilt". `time` writes Unix milliseconds.
+    /// Such as "Muted by on-call from 14:05 to 16:05: the index is rebuilt". `time` writes Unix milliseconds.
     pub fn sentence(&self, time: impl Fn(u64) -> String) -> String {
         let done = match self.action {
             Action::Acknowledge => "Acknowledged",

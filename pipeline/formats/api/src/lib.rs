@@ -9,6 +9,7 @@
 pub mod answers;
 pub mod changes;
 mod check;
+pub mod checkup;
 mod client;
 pub mod differences;
 mod error;
@@ -22,7 +23,9 @@ pub mod otlp_json;
 pub mod plan;
 pub mod resolve;
 mod response;
+pub mod saved;
 mod suggestion;
+pub mod table;
 mod value;
 
 pub use check::{QueryCheck, QueryPosition};

@@ -17,6 +17,9 @@ pub struct Resolution {
     /// The length of the time range that the words name, which ends now.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_seconds: Option<u64>,
+    /// The table of groups that the words ask for, as `p95 by customer.id` does. `query` finds the spans to group.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub groups: Option<Grouping>,
     /// The traces that it names, whether they exist or not. If none does, `kind` is `words`: a search for the text.
     pub traces: Vec<TraceReference>,
     /// Which lookup has failed, so that the words may be misunderstood.
@@ -25,6 +28,19 @@ pub struct Resolution {
     /// Which words were ignored, and how ambiguous ones were read. Clients show it beside the results.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
+}
+
+/// How words divide their spans into groups.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+#[schemars(!default)]
+pub struct Grouping {
+    /// The parameter `by` of `/api/tables/groups`. Without any, all spans are one group.
+    pub by: Vec<String>,
+    /// The column of the table of groups whose highest values come first, such as `count` or `p95`.
+    pub sort: String,
+    /// Its parameter `column`: numeric attributes to add up, `cost` or `tokens`.
+    pub sums: Vec<String>,
 }
 
 /// What a search takes.

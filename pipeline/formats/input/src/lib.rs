@@ -6,6 +6,7 @@
 
 mod duration;
 mod id;
+mod scope;
 mod simple_search;
 mod time;
 mod typed;
@@ -13,10 +14,11 @@ mod words;
 
 pub use self::duration::{read_duration, read_seconds_or_duration};
 pub use self::id::{NamedTrace, PastedError, PastedTrace, PrefixError, read_span_id};
+pub use self::scope::{ENVIRONMENT_KEYS, NAMESPACE_KEYS, ResourceScope, ScopeError};
 pub use self::simple_search::{SimpleSearch, SimpleSearchError, narrow};
 pub use self::time::{TimeError, read_time, time_of_number};
 pub use self::typed::Typed;
-pub use self::words::{KnownNames, Lookup, Words, WordsError};
+pub use self::words::{GroupBy, GroupKey, HeldValue, KnownNames, Lookup, Measure, Words, WordsError};
 
 /// A section of `cases.json`.
 #[cfg(test)]

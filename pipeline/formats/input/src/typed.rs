@@ -29,6 +29,9 @@ static BEYOND_WORDS: LazyLock<Regex> = LazyLock::new(|| {
     regex(&[logic, arithmetic, operands, attributes].join("|"))
 });
 
+/// Without braces, `root.cause` is a key, and words read it so.
+static ROOT_KEY: LazyLock<Regex> = LazyLock::new(|| regex(r"(?:^|[\s(!&|=<>])root\."));
+
 /// What somebody has typed into a search.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Typed {
@@ -78,6 +81,7 @@ fn is_condition(text: &str) -> bool {
     let compares_with_id = || syntax.contains('=') && !syntax.contains("trace:id") && traces(text).is_some();
 
     (BEYOND_WORDS.is_match(&syntax) || compares_with_id())
+        && !ROOT_KEY.is_match(&syntax)
         && vivace_traceql::parse(&format!("{{ {syntax} }}")).is_ok()
 }
 

@@ -3,7 +3,7 @@
 //! ```text
 //! words ─► rules ─► terms ─► clauses: `or`, `not` ─► reading ─► conditions, exclusions, an order, a time range
 //!            │                                          └─ negation
-//!            └─ single_word, comparison ─► matching ─► known names
+//!            └─ single_word, comparison, values, grouping ─► matching ─► known names
 //! ```
 //!
 //! Does not own: looking up names. A reading says which it has missed, and the caller reads again with those.
@@ -13,6 +13,7 @@
 pub(crate) mod clauses;
 mod comparison;
 mod conditions;
+mod grouping;
 mod known;
 mod matching;
 mod negation;
@@ -22,6 +23,7 @@ mod single_word;
 pub(crate) mod syntax;
 #[cfg(test)]
 mod tests;
+mod values;
 
 use std::fmt;
 use std::time::Duration;
@@ -30,7 +32,8 @@ use vivace_model::duration_text::format_duration;
 use vivace_model::time_units::{MILLISECOND, MINUTE};
 use vivace_traceql::ast::{Attribute, BinaryOp, FieldExpr, Literal};
 
-pub use self::known::{KnownNames, Lookup};
+pub use self::grouping::{GroupBy, GroupKey, Measure};
+pub use self::known::{HeldValue, KnownNames, Lookup};
 use self::negation::complement;
 use self::reading::Reading;
 
@@ -51,6 +54,8 @@ pub struct Words {
     pub has_unknown_words: bool,
     /// Whether the slowest come first.
     pub slowest: bool,
+    /// The table that they ask for in place of traces.
+    pub groups: Option<GroupBy>,
     /// The length of the time range, if they name it.
     pub last: Option<Duration>,
     /// The first names that the rules asked for and did not get. With those, the words may mean something else.

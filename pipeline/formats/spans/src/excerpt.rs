@@ -1,10 +1,11 @@
-//! What a lookup returns of a trace: all of it, its outline, one span, or its events.
+//! What a lookup returns of a trace: all of it, its outline, one span, its events, or the matches of a text.
 //! Owns: which columns and rows each excerpt needs, and encoding them as the parts of an answer.
 //! Does not own: reading rows (`reader`, `columns`), putting parts together (the query-frontend).
 //! Guarantee: an excerpt only saves work. Whoever asks for one also accepts full spans, as older stages send them.
 
 mod described_rows;
 mod events;
+mod matches;
 mod outline;
 
 use arrow::array::{BooleanArray, RecordBatch};
@@ -14,6 +15,7 @@ use vivace_model::{SpanId, conventions, schema};
 use vivace_proto::internal::TraceExcerpt;
 use vivace_proto::internal::trace_excerpt::Kind;
 use vivace_proto::parts;
+use vivace_trace::find::Needle;
 
 pub use self::events::EventKey;
 use self::events::FirstEvents;
@@ -55,6 +57,8 @@ pub enum Excerpt {
         /// How many are the first.
         events_max: u32,
     },
+    /// The ids of the spans that have a text.
+    Matches(Needle),
 }
 
 impl Excerpt {
@@ -66,17 +70,19 @@ impl Excerpt {
             Some(Kind::Outline(_)) => Self::Outline,
             Some(Kind::SpanId(id)) => Self::Span(SpanId::from_bytes(id.to_be_bytes())),
             Some(Kind::EventsMax(events_max)) => Self::Events { events_max },
+            Some(Kind::Needle(text)) => text.parse().map_or(Self::Full, Self::Matches),
         }
     }
 
     /// The field of a request.
     #[must_use]
-    pub const fn to_message(self) -> Option<TraceExcerpt> {
+    pub fn to_message(self) -> Option<TraceExcerpt> {
         let kind = match self {
             Self::Full => return None,
             Self::Outline => Kind::Outline(true),
             Self::Span(id) => Kind::SpanId(u64::from_be_bytes(*id.as_bytes())),
             Self::Events { events_max } => Kind::EventsMax(events_max),
+            Self::Matches(needle) => Kind::Needle(needle.as_str().to_owned()),
         };
         Some(TraceExcerpt { kind: Some(kind) })
     }
@@ -87,7 +93,7 @@ impl Excerpt {
             DURATION_NANOS, KIND, NAME, PARENT_SPAN_ID, SPAN_ID, START_TIME, STATUS_CODE, TRACE_ID,
         };
         match (self, column) {
-            (Self::Full | Self::Span(_), _)
+            (Self::Full | Self::Span(_) | Self::Matches(_), _)
             | (_, TRACE_ID | SPAN_ID | START_TIME | KIND)
             | (Self::Events { .. }, schema::EVENTS)
             | (Self::Outline, PARENT_SPAN_ID | DURATION_NANOS | NAME | STATUS_CODE | SERVICE_COLUMN) => true,
@@ -110,7 +116,7 @@ impl Excerpt {
     /// [`ColumnError::Value`] if the columns are not those of a block.
     pub fn slices(self, batch: &RecordBatch) -> Result<Vec<Slice>, ColumnError> {
         let (batch, rows_max) = match self {
-            Self::Full => (batch.clone(), SLICE_ROWS),
+            Self::Full | Self::Matches(_) => (batch.clone(), SLICE_ROWS),
             Self::Outline | Self::Events { .. } => (batch.clone(), NARROW_SLICE_ROWS),
             Self::Span(id) => {
                 let all = ids(batch, schema::SPAN_ID, 8)?.ok_or_else(|| missing(schema::SPAN_ID))?;
@@ -119,7 +125,7 @@ impl Excerpt {
         };
         let row_bytes = match self {
             Self::Outline => vec![OUTLINE_ROW_BYTES; batch.num_rows()],
-            Self::Full | Self::Span(_) => decoded_bytes(&batch)?,
+            Self::Full | Self::Span(_) | Self::Matches(_) => decoded_bytes(&batch)?,
             Self::Events { .. } => decoded_bytes(&self.narrowed(&batch)?)?,
         };
 
@@ -168,13 +174,15 @@ impl ExcerptEncoder {
         self.excerpt
     }
 
-    /// Parts of about `bytes_max` each: `OutlineFragment`s for an outline, else `TracesData`. There may be none.
+    /// Parts of about `bytes_max` each: `OutlineFragment`s for an outline or matches, else `TracesData`. There may
+    /// be none.
     ///
     /// # Errors
     /// [`ColumnError::Type`] or [`ColumnError::Value`] if the columns are not those of a block.
     pub fn encode(&mut self, slice: RecordBatch, bytes_max: usize) -> Result<Vec<Bytes>, ColumnError> {
         let traces = match self.excerpt {
             Excerpt::Outline => return outline::encode(&slice, bytes_max),
+            Excerpt::Matches(needle) => return matches::encode(slice, &needle),
             Excerpt::Full | Excerpt::Span(_) => to_traces_data(&[slice])?,
             Excerpt::Events { events_max } => {
                 let Some(events) = slice.column_by_name(schema::EVENTS) else { return Ok(Vec::new()) };

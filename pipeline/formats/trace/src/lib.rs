@@ -2,6 +2,7 @@
 //! Owns: which span is the parent of which, the critical path, the outline, roles, and which spans are folded.
 //! Does not own: finding the spans, or how they are laid out.
 
+pub mod find;
 pub mod folding;
 pub mod outline;
 mod outline_flags;

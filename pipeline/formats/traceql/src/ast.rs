@@ -247,15 +247,44 @@ named_enum! {
 /// A property of a span, as it was written.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Attribute {
-    /// Whether it is a property of the parent: `parent.span.foo`, `parent.foo`, `parent.duration`.
-    pub parent: bool,
+    /// The span that has it.
+    pub of: Relative,
     /// Which property.
     pub target: Target,
     /// The text in the query, without surrounding blanks. It names labels and returned attributes.
     pub written: Arc<str>,
 }
 
+/// The span from which a property is read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Relative {
+    /// The span itself.
+    Own,
+    /// Its parent: `parent.span.foo`, `parent.foo`, `parent.duration`.
+    Parent,
+    /// The earliest root of its trace, which may be the span itself: `root.span.foo`, `root.foo`, `root.duration`.
+    Root,
+}
+
+impl Relative {
+    /// What comes before the name of a property.
+    #[must_use]
+    pub const fn prefix(self) -> &'static str {
+        match self {
+            Self::Own => "",
+            Self::Parent => "parent.",
+            Self::Root => "root.",
+        }
+    }
+}
+
 impl Attribute {
+    /// Whether it is a property of the span itself.
+    #[must_use]
+    pub const fn is_own(&self) -> bool {
+        matches!(self.of, Relative::Own)
+    }
+
     /// Whether its values are known to be nanoseconds.
     #[must_use]
     pub fn is_duration(&self) -> bool {
@@ -365,7 +394,7 @@ impl MetricsExpr {
             Self::Pipeline { by, .. } => {
                 let mut changed = false;
                 for attribute in by {
-                    if let (Target::Intrinsic(field), false) = (&attribute.target, attribute.parent) {
+                    if let (Target::Intrinsic(field), Relative::Own) = (&attribute.target, attribute.of) {
                         changed |= *attribute.written != *field.name();
                         attribute.written = field.name().into();
                     }

@@ -6,6 +6,7 @@ mod batch;
 mod draw_collector;
 pub(crate) mod labels;
 mod needed_rows;
+mod rows_collector;
 pub(crate) mod series;
 mod span_times;
 mod summaries_collector;
@@ -22,6 +23,7 @@ use vivace_proto::internal::search_job_part::Found;
 pub use self::batch::Batch;
 use self::draw_collector::DrawCollector;
 pub use self::needed_rows::NeededRows;
+use self::rows_collector::RowsCollector;
 use self::series::SeriesCollector;
 pub use self::span_times::SpanTimes;
 use self::summaries_collector::SummariesCollector;
@@ -47,6 +49,7 @@ enum CollectorKind {
     Tags(TagsCollector),
     Summaries(SummariesCollector),
     Draw(DrawCollector),
+    Rows(RowsCollector),
 }
 
 impl Collector {
@@ -92,13 +95,18 @@ impl Collector {
         if let (CollectorKind::Traces(traces), Some(selected)) = (&mut *self.kind, selected.first_mut()) {
             traces.keep_first(selected, filter_batch)?;
         }
-        Ok(match *self.kind {
+        Ok(match &*self.kind {
             // A summary covers all spans of its trace.
             CollectorKind::Traces(_) | CollectorKind::Summaries(_) => {
                 NeededRows::of_traces(selected, filter_batch.runs())
             }
             CollectorKind::Series(_) | CollectorKind::Tags(_) | CollectorKind::Draw(_) => {
                 NeededRows::of_spans(selected)
+            }
+            CollectorKind::Rows(rows) => {
+                let mut needed = NeededRows::of_spans(selected);
+                rows.keep_first(&mut needed, filter_batch)?;
+                needed
             }
         })
     }
@@ -120,6 +128,7 @@ impl Collector {
             CollectorKind::Tags(tags) => tags.add(batch),
             CollectorKind::Summaries(summaries) => summaries.add(batch),
             CollectorKind::Draw(draw) => draw.add(batch),
+            CollectorKind::Rows(rows) => rows.add(batch, self.groups),
         }?;
         self.check_bytes()
     }
@@ -186,6 +195,7 @@ impl Collector {
             CollectorKind::Traces(traces) => traces.bytes(),
             CollectorKind::Summaries(_) => 0,
             CollectorKind::Draw(draw) => draw.bytes(),
+            CollectorKind::Rows(rows) => rows.bytes(),
         }
     }
 
@@ -217,6 +227,7 @@ impl Collector {
             CollectorKind::Tags(tags) => Found::Tags(tags.finish()),
             CollectorKind::Summaries(summaries) => Found::Traces(summaries.finish()),
             CollectorKind::Draw(draw) => Found::Drawn(draw.finish()),
+            CollectorKind::Rows(rows) => Found::Rows(rows.finish()),
         }
     }
 }
@@ -253,6 +264,9 @@ impl CollectorKind {
             }
             PlanKind::Summaries { .. } => Self::Summaries(SummariesCollector::default()),
             PlanKind::Draw => Self::Draw(DrawCollector::default()),
+            PlanKind::Rows { kind, columns } => {
+                Self::Rows(RowsCollector::new(*kind, columns, plan.selectors()))
+            }
         }
     }
 }

@@ -6,7 +6,7 @@ use vivace_model::indexed_keys::has_wildcard;
 use vivace_proto::internal::Search;
 use vivace_proto::internal::search::Kind;
 
-use crate::ast::{Attribute, Intrinsic, Target};
+use crate::ast::{Attribute, Intrinsic, Relative, Target};
 use crate::has_roles;
 use crate::lex::{Token, lex};
 
@@ -21,14 +21,15 @@ pub fn mark_extended(search: &mut Search) {
         Some(Kind::TagValues(kind)) => Attribute::parse(&kind.tag).ok(),
         Some(_) => None,
     };
-    let mark: fn(Box<Search>) -> Kind =
-        if tag.as_ref().is_some_and(|tag| has_roles(&tag.written)) || has_roles(&search.query) {
-            Kind::WithRoles
-        } else if tag.is_some_and(|tag| is_new(&tag.target)) || has_extensions(&search.query) {
-            Kind::Extended
-        } else {
-            return;
-        };
+    let mark: fn(Box<Search>) -> Kind = if tag.as_ref().is_some_and(|tag| has_roles_or_root(&tag.written))
+        || has_roles_or_root(&search.query)
+    {
+        Kind::WithRoles
+    } else if tag.is_some_and(|tag| is_new(&tag.target)) || has_extensions(&search.query) {
+        Kind::Extended
+    } else {
+        return;
+    };
 
     let inner = Search { kind: search.kind.take(), ..Search::default() };
     search.kind = Some(mark(Box::new(inner)));
@@ -49,6 +50,15 @@ pub fn unmark_extended(search: &mut Search) {
     if let Some(Kind::Extended(inner) | Kind::WithRoles(inner)) = &mut search.kind {
         search.kind = inner.kind.take();
     }
+}
+
+/// Release 0.5 knows neither.
+fn has_roles_or_root(query: &str) -> bool {
+    let is_of_root =
+        |token: &Token<'_>| matches!(token, Token::Attribute(Attribute { of: Relative::Root, .. }));
+    has_roles(query)
+        || (query.contains(Relative::Root.prefix())
+            && lex(query).iter().any(|lexed| is_of_root(&lexed.token)))
 }
 
 fn has_extensions(query: &str) -> bool {
@@ -89,14 +99,16 @@ mod tests {
     }
 
     #[test]
-    fn role_fields_have_a_later_mark_than_other_extensions() {
-        let original = search("{ span:request && span:selfTime > 1s }");
-        let mut sent = original.clone();
+    fn role_fields_and_the_root_have_a_later_mark_than_other_extensions() {
+        for query in ["{ span:request && span:selfTime > 1s }", "{ } | select(root.customer.id)"] {
+            let original = search(query);
+            let mut sent = original.clone();
 
-        mark_extended(&mut sent);
-        assert!(matches!(sent.kind, Some(Kind::WithRoles(_))));
-        unmark_extended(&mut sent);
-        assert_eq!(sent, original);
+            mark_extended(&mut sent);
+            assert!(matches!(sent.kind, Some(Kind::WithRoles(_))));
+            unmark_extended(&mut sent);
+            assert_eq!(sent, original);
+        }
     }
 
     #[test]

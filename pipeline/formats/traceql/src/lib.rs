@@ -47,6 +47,7 @@ mod print;
 mod relevant;
 pub mod rollup;
 mod select;
+mod sort_key;
 mod spans;
 #[cfg(test)]
 mod testing;
@@ -54,7 +55,7 @@ mod trace_weights;
 mod validate;
 mod visible_spans;
 
-pub use collect::labels::LabelKey;
+pub use collect::labels::{LabelKey, RETURNED_BYTES_MAX};
 pub use collect::series::compare::FACET_VALUES_MAX;
 pub use collect::series::exemplars::EXEMPLAR_PER_SERIES;
 pub use collect::series::sketch::quantile;
@@ -69,7 +70,7 @@ pub use finish::{
 pub use grid::{check_points, default_step};
 pub use limits::GroupLimit;
 pub use local_days::{LocalDays, Run};
-pub use merge::{TagsMerger, TraceOrder, TracesMerger, merge_summary};
+pub use merge::{SpanRow, TagsMerger, TopRows, TraceOrder, TracesMerger, merge_summary};
 pub use merge_equal::merge_equal;
 pub use packed_sketch::PackedSketch;
 pub use parse::{TEXT_BYTES_MAX, compile_bytes, parse, parse_lenient_filter};
@@ -79,6 +80,7 @@ pub use plain_roles::{has_roles, nearest_attribute, without_roles};
 pub use plan::{CompiledQuery, Grid, Hints, PlanKind, RollupNeeds, ScanPlan, TraceContext};
 pub use relevant::Relevant;
 pub use select::{Selected, Spanset};
+pub use sort_key::SortKey;
 pub use spans::{ColumnVector, Lists, Spans, Value, Values};
 pub use trace_weights::{RareFragment, TraceWeights};
 pub use visible_spans::{LimitError, VisibleSpans};

@@ -40,6 +40,10 @@ impl GroupLimit {
         self.check_all(bytes, "traces", "ask for fewer traces (limit) or fewer spans of each (spss)")
     }
 
+    pub(crate) fn check_rows(&self, bytes: usize) -> Result<(), EvalError> {
+        self.check_all(bytes, "rows", "ask for fewer rows (limit) or fewer columns")
+    }
+
     fn check_all(&self, bytes: usize, what: &str, advice: &str) -> Result<(), EvalError> {
         if bytes <= self.bytes_max {
             return Ok(());

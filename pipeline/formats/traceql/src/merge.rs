@@ -5,11 +5,14 @@
 
 mod summary;
 mod tags;
+mod top_rows;
 mod top_traces;
 
 pub use summary::merge_summary;
 pub use tags::TagsMerger;
 pub(crate) use tags::{TAG_SCOPES, TagSets};
+pub(crate) use top_rows::{Rank, rank_of};
+pub use top_rows::{SpanRow, TopRows};
 pub(crate) use top_traces::TopTraces;
 pub use top_traces::TraceOrder;
 

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use crate::ast::{Attribute, Intrinsic, Kind, Status, Target};
+use crate::ast::{Attribute, Intrinsic, Kind, Relative, Status, Target};
 use crate::lex;
 use crate::parse_error::ParseError;
 
@@ -49,7 +49,18 @@ impl Attribute {
     /// Written as it is printed.
     #[must_use]
     pub fn new(target: Target) -> Self {
-        Self { parent: false, written: Arc::from(target.to_string()), target }
+        Self { of: Relative::Own, written: Arc::from(target.to_string()), target }
+    }
+
+    pub(crate) fn of_relative(self, of: Relative) -> Self {
+        // A key needs no dot after a prefix, unless it could be read as a scope or an intrinsic.
+        let name = self.target.to_string();
+        let short = lex::single_attribute(&format!("{}{}", of.prefix(), name.trim_start_matches('.')));
+
+        match short {
+            Some(short) if short.of == of && short.target == self.target => short,
+            _ => Self { of, target: self.target, written: format!("{}{name}", of.prefix()).into() },
+        }
     }
 
     /// Parses the tag name of a URL: `resource.service.name`, `.foo`, `span:kind`, `name`. Names may be quoted as in
@@ -60,7 +71,11 @@ impl Attribute {
     pub fn parse(tag: &str) -> Result<Self, ParseError> {
         let tag = tag.trim();
         if let Some(intrinsic) = Intrinsic::from_name(tag) {
-            return Ok(Self { parent: false, target: Target::Intrinsic(intrinsic), written: Arc::from(tag) });
+            return Ok(Self {
+                of: Relative::Own,
+                target: Target::Intrinsic(intrinsic),
+                written: Arc::from(tag),
+            });
         }
         if let Some(attribute) = lex::single_attribute(tag) {
             return Ok(attribute);
@@ -68,6 +83,17 @@ impl Attribute {
         match lex::split_scope(tag) {
             Some((scope, key)) if !key.is_empty() => Ok(Self::new(scope(Arc::from(key)))),
             _ => Err(unknown_tag(tag)),
+        }
+    }
+
+    /// Parses a name whose scope is optional. Here `root.` is a part of the key, as in `root.cause`.
+    ///
+    /// # Errors
+    /// The name is empty.
+    pub fn parse_name(name: &str) -> Result<Self, ParseError> {
+        match Self::parse(name) {
+            Ok(attribute) if attribute.of != Relative::Root => Ok(attribute),
+            _ => Self::parse(&format!(".{name}")),
         }
     }
 }

@@ -96,7 +96,7 @@ fn names_role(expr: &FieldExpr, reach: Reach) -> bool {
 /// None unless it compares a field of the span itself with a constant.
 fn nearest_test(test: &FieldExpr) -> Option<FieldExpr> {
     let Node::Leaf(leaf) = filter(test).ok()? else { return None };
-    let field = role_of(&leaf.attribute).filter(|_| !leaf.attribute.parent)?;
+    let field = role_of(&leaf.attribute).filter(|_| leaf.attribute.is_own())?;
 
     let attributes = match field {
         Intrinsic::Operation => vec![Intrinsic::Name.into()],
@@ -170,7 +170,7 @@ fn joined(op: BinaryOp, left: FieldExpr, right: FieldExpr) -> FieldExpr {
 /// None for a field of the role that no attribute is like.
 fn nearest(attribute: &Attribute) -> Option<Attribute> {
     let Some(field) = role_of(attribute) else { return Some(attribute.clone()) };
-    nearest_attribute(field).map(|nearest| if attribute.parent { nearest.of_parent() } else { nearest })
+    nearest_attribute(field).map(|nearest| nearest.of_relative(attribute.of))
 }
 
 fn in_attributes(attributes: &mut Vec<Attribute>) {

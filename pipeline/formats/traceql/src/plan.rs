@@ -23,7 +23,7 @@ use arrow::datatypes::Int64Type;
 use prost::Message;
 use vivace_model::scan::{Condition, Projection};
 use vivace_model::{UnixNanos, WorkBudget, schema};
-use vivace_proto::internal::Search;
+use vivace_proto::internal::{RowsKind, Search};
 
 use crate::ast::{Attribute, MetricsFunction};
 use crate::eval::Mask;
@@ -128,6 +128,13 @@ pub enum PlanKind {
     },
     /// The traces from which a sample is taken.
     Draw,
+    /// The first spans of a table.
+    Rows {
+        /// How many, and in which direction.
+        kind: RowsKind,
+        /// What is returned of each. The first sorts them.
+        columns: Vec<Attribute>,
+    },
 }
 
 /// The intervals of series: number i is `[start + i * step, start + (i + 1) * step)`.
@@ -142,11 +149,11 @@ pub struct Grid {
 }
 
 impl PlanKind {
-    /// Whether a span is in the time range only if it started then. Series and samples count each span once, at its
-    /// start. All other searches find what ran during the range.
+    /// Whether a span is in the time range only if it started then. Series, samples and tables have each span once, at
+    /// its start. All other searches find what ran during the range.
     #[must_use]
     pub const fn goes_by_start(&self) -> bool {
-        matches!(self, Self::Series { .. } | Self::Draw)
+        matches!(self, Self::Series { .. } | Self::Draw | Self::Rows { .. })
     }
 }
 

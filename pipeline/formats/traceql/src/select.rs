@@ -86,6 +86,8 @@ pub(crate) struct Selector {
     stages: Vec<SelectorStage>,
     /// Whether it equals the one before it in a metrics query, as for several measures of the same spans.
     pub(crate) repeats: bool,
+    /// Whether the first pipeline of the query selects all its spans, so that it needs no condition of its own.
+    pub(crate) is_subset: bool,
 }
 
 /// How the time range of the search limits the spansets.

@@ -206,7 +206,7 @@ impl<'a> Spans<'a> {
         self.records
     }
 
-    /// The values of a property. Properties of the parent (`attribute.parent`) need a batch with traces.
+    /// The values of a property. Properties of the parent or the root need a batch with traces.
     ///
     /// # Errors
     /// [`EvalError::Batch`] if a column has another type than the schema says.
@@ -217,10 +217,10 @@ impl<'a> Spans<'a> {
         if let Some(values) = self.given(attribute)? {
             return Ok(values);
         }
-        let mut values = if attribute.parent {
-            self.values_of_parents(attribute)?
-        } else {
+        let mut values = if attribute.is_own() {
             resolve::flat(self.sources(&attribute.target)?, self.rows())
+        } else {
+            self.values_of_relatives(attribute)?
         };
         if let Some(selector) = self.selector {
             selector.keep_matching(attribute, &mut values);

@@ -207,7 +207,7 @@ impl Attribute {
     #[must_use]
     pub fn reveals_other_spans(&self) -> bool {
         match self.target {
-            _ if self.parent => true,
+            _ if !self.is_own() => true,
             // Of the root, only the service is known to all: `rootName` is hidden, and so is any new intrinsic.
             Target::Intrinsic(Intrinsic::RootServiceName) => false,
             Target::Intrinsic(intrinsic) => {
@@ -235,7 +235,7 @@ const fn decides(attribute: &Attribute) -> bool {
         attribute.target,
         Target::Scoped(..) | Target::Intrinsic(Intrinsic::Name | Intrinsic::Kind | Intrinsic::Status)
     );
-    own && !attribute.parent
+    own && attribute.is_own()
 }
 
 fn own(expr: &FieldExpr) -> Result<()> {

@@ -39,8 +39,8 @@ settings! {
         /// JWT claim with the tenants: a list, or `all`. Empty: `tenants`, which people need only with multi-tenancy
         /// if they match an allow rule.
         jwt_tenants_claim: String = String::new(),
-        /// JWT claim with the verbs `write`, `read`, `answer` and `admin`: a list, or words in one string. Other words
-        /// are ignored. Empty: `verbs`, without which people may read if they match an allow rule.
+        /// JWT claim with the verbs `write`, `read`, `answer`, `save` and `admin`: a list, or words in one string.
+        /// Other words are ignored. Empty: `verbs`, without which people may read if they match an allow rule.
         jwt_verbs_claim: String = String::new(),
         /// JWT claim with a mask or `all`, which each reader's token must then have.
         jwt_mask_claim: String = String::new(),

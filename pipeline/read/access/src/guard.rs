@@ -356,8 +356,7 @@ impl PortGuard {
             request.extensions.insert(mask.clone());
         }
         if verb != Verb::Write {
-            let may_answer = permissions.permits(Verb::Answer);
-            request.extensions.insert(Account { name: permissions.account.clone(), may_answer });
+            request.extensions.insert(Account::of(&permissions));
         }
         // No route needs the credential; without it, none can leak it.
         request.headers.remove(AUTHORIZATION);

@@ -24,6 +24,8 @@ named_enum! {
         Read = "read",
         /// Acknowledges and mutes incidents, or marks them as normal.
         Answer = "answer",
+        /// Saves and pins views, and keeps traces beyond their retention.
+        Save = "save",
         /// Changes limits of tenants. For all tenants also: looks at metrics, settings and other pages of the process.
         Admin = "admin",
     }
@@ -34,7 +36,7 @@ impl FromStr for Verb {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let verb = Self::ALL.into_iter().find(|verb| verb.name() == text);
-        verb.ok_or("a verb is write, read, answer or admin")
+        verb.ok_or("a verb is write, read, answer, save or admin")
     }
 }
 
@@ -50,6 +52,18 @@ pub struct Account {
     pub name: String,
     /// Whether its verbs permit answering incidents.
     pub may_answer: bool,
+    /// Whether they permit saving views and keeping traces.
+    pub may_save: bool,
+}
+
+impl Account {
+    pub(crate) fn of(permissions: &Permissions) -> Self {
+        Self {
+            name: permissions.account.clone(),
+            may_answer: permissions.permits(Verb::Answer),
+            may_save: permissions.permits(Verb::Save),
+        }
+    }
 }
 
 /// What a credential permits.
@@ -62,9 +76,10 @@ pub(crate) struct Permissions {
 }
 
 impl Permissions {
-    /// An admin may answer, too: release 0.5 refuses a credential with that verb, and must accept theirs in a rollback.
+    /// An admin may also answer and save: release 0.5 refuses these verbs, and must accept an admin in a rollback.
     pub(crate) fn permits(&self, verb: Verb) -> bool {
-        self.verbs.contains(&verb) || (verb == Verb::Answer && self.verbs.contains(&Verb::Admin))
+        self.verbs.contains(&verb)
+            || (matches!(verb, Verb::Answer | Verb::Save) && self.verbs.contains(&Verb::Admin))
     }
 
     /// Refuses a sign-in after which the web page could show nothing.

@@ -63,7 +63,7 @@ impl Policy {
             TokenUse::SignOn => true,
             // A sender that is mistaken for a person would drop its spans. Only a claim grants `write`.
             TokenUse::Bearer(Verb::Write) => false,
-            TokenUse::Bearer(Verb::Read | Verb::Answer | Verb::Admin) => {
+            TokenUse::Bearer(Verb::Read | Verb::Answer | Verb::Save | Verb::Admin) => {
                 config.has_oidc() && !is_machine(claims)
             }
         };

@@ -215,7 +215,7 @@ mod tests {
     #[test]
     fn a_masked_caller_gets_no_text() {
         let mut change = slow_database();
-        let answer = Answer { author: "ann".into(), comment: "secret".into(), ..mute(scope_of(&change)) };
+        let answer = Answer { author: "on-call".into(), comment: "secret".into(), ..mute(scope_of(&change)) };
         attach(&mut change, &[answer], 15, true);
         assert_eq!(change.answers, [mute(AnswerScope::default())]);
     }

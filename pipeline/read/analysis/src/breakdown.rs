@@ -11,17 +11,17 @@ use vivace_incidents::Symptom;
 use vivace_model::time_units::{HOUR, MINUTE};
 use vivace_model::{IndirectSort, UnixNanos};
 use vivace_query::{Group, Groups, Measures, QueryError, compute};
-use vivace_traceql::ast::{Attribute, Field, Intrinsic, Pipeline, Relation};
-use vivace_traceql::{Accuracy, LabelKey};
+use vivace_traceql::Accuracy;
+use vivace_traceql::ast::{Attribute, Pipeline};
 
 use crate::Scope;
+use crate::by::By;
 use crate::changes::presence::arrival;
 use crate::changes::report::trend_of;
 use crate::changes::series::{self, Frame, NOT_COMPARED, Series};
 use crate::changes::steps::Steps;
 use crate::name::Name;
-use crate::roles::{POD_KEYS, latency_flags};
-use crate::suggestions::SentQuery;
+use crate::roles::latency_flags;
 use crate::timeline::{Axis, millis};
 
 /// Steps become longer while all rows together would have more steps with spans. Each takes about 200 bytes.
@@ -34,14 +34,6 @@ const SCANNED_RANGE_MAX: u64 = STEPS_MIN as u64 * MINUTE;
 const HOURLY_RANGE_MIN: u64 = 12 * HOUR;
 /// A table that turns out too large is counted again, with at most one step in so many.
 const RETRY_STEPS_ONE_IN: usize = 3;
-
-/// A column of the table. Its value is that of the first of these attributes that a span has.
-#[derive(Clone, Debug)]
-pub struct By {
-    attributes: Vec<Attribute>,
-    /// Whether the caller has spelled the attribute, and so may have misspelt it.
-    is_spelled: bool,
-}
 
 /// What a table has of each row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,66 +71,10 @@ struct RankedRow<'a> {
     symptoms: Vec<Symptom>,
 }
 
-impl By {
-    /// Reads `service`, `operation`, `version`, `pod`, `caller`, or an attribute with or without its scope.
-    pub fn parse(text: &str) -> Result<Self, QueryError> {
-        let built_in = |attribute| Self { attributes: vec![attribute], is_spelled: false };
-        Ok(match text {
-            "service" => built_in(Attribute::service()),
-            "operation" => built_in(Intrinsic::Operation.into()),
-            "version" => built_in(Attribute::resource("service.version")),
-            "resource.service.namespace" => built_in(Attribute::resource("service.namespace")),
-            "caller" => built_in(Attribute::parent_service()),
-            "pod" => Self { attributes: POD_KEYS.map(Attribute::resource).into(), is_spelled: false },
-            _ => Self { attributes: vec![parse_attribute(text)?], is_spelled: true },
-        })
+impl Cell {
+    fn of(column: &By, group: Group<'_>) -> Option<Self> {
+        column.value(group).map(|(attribute_index, value)| Self { attribute_index, value: Name::of(value) })
     }
-
-    fn is_caller(&self) -> bool {
-        self.attributes == [Attribute::parent_service()]
-    }
-
-    /// The value of spans that were grouped by this column.
-    fn cell(&self, group: Group<'_>) -> Option<Cell> {
-        for (attribute_index, attribute) in self.attributes.iter().enumerate() {
-            let label = group.label(attribute);
-            if *label != LabelKey::Nil {
-                return Some(Cell { attribute_index, value: Name::of(label) });
-            }
-        }
-        None
-    }
-
-    /// Those of the spans that have this cell.
-    fn select(&self, spans: Pipeline, cell: Option<&Cell>, is_masked: bool) -> Pipeline {
-        let Some(Cell { attribute_index, value }) = cell else {
-            return without_attributes(spans, &self.attributes);
-        };
-
-        // The queries of a caller with a mask may not use `parent.`.
-        if is_masked && self.is_caller() {
-            let callers = Pipeline::filter([value.is_in(&Attribute::service())]);
-            return spans.that_are(Relation::Child, &callers);
-        }
-
-        let preferred = &self.attributes[..*attribute_index];
-        without_attributes(spans, preferred).and(value.is_in(&self.attributes[*attribute_index]))
-    }
-}
-
-/// Reads an attribute. A name without a scope stands for any scope.
-fn parse_attribute(text: &str) -> Result<Attribute, QueryError> {
-    let attribute = Attribute::parse(text).or_else(|_| Attribute::parse(&format!(".{text}")));
-    attribute.map_err(|error| {
-        QueryError::Invalid(format!(
-            "by must be service, operation, version, pod, caller or an attribute: {error}"
-        ))
-    })
-}
-
-/// Those of the spans that have none of the attributes.
-fn without_attributes(spans: Pipeline, attributes: &[Attribute]) -> Pipeline {
-    attributes.iter().map(Field::is_absent).fold(spans, Pipeline::and)
 }
 
 /// Up to `limit` rows of these spans.
@@ -267,7 +203,7 @@ impl Table {
         let read = move |groups: &Groups| {
             let mut rows = Rows::new();
             for group in groups.of(all) {
-                let key = columns.iter().map(|column| column.cell(group)).collect();
+                let key = columns.iter().map(|column| Cell::of(column, group)).collect();
                 rows.entry(key).or_default().add_requests(group);
             }
             rows
@@ -277,17 +213,7 @@ impl Table {
 
     /// Names a similar attribute for the first column that is empty in all rows.
     async fn hint(&self, scope: &Scope, rows: &Rows) -> Option<String> {
-        let column = self.first_empty_column(rows)?;
-        let text = format!("{{ }} | select({})", column.attributes[0]);
-        let query = SentQuery {
-            engine: &scope.engine,
-            caller: &scope.caller,
-            text: &text,
-            range: Some(scope.range.clone()),
-        };
-
-        let check = scope.optional("similar attributes were not looked for", query.check()).await?;
-        check.problem
+        self.first_empty_column(rows)?.hint(scope).await
     }
 
     fn first_empty_column(&self, rows: &Rows) -> Option<&By> {
@@ -335,7 +261,8 @@ impl Table {
     fn spans_of(&self, scope: &Scope, key: &Key) -> Pipeline {
         let mut spans = scope.narrow(self.spans.clone());
         for (column, cell) in self.columns.iter().zip(key) {
-            spans = column.select(spans, cell.as_ref(), scope.caller.is_masked());
+            let value = cell.as_ref().map(|cell| (cell.attribute_index, cell.value.label()));
+            spans = column.select(spans, value, scope.caller.is_masked());
         }
         spans
     }

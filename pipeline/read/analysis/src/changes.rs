@@ -8,11 +8,13 @@
 //! `queues` adds backlogs, which counts do not show, and `details` the version and the pod of an incident.
 //! Does not own: the method (vivace-incidents), why it changed (`explain`), storing and sending (the query-frontend).
 
+mod concern;
 mod counting;
 mod curves;
 mod details;
 pub(crate) mod findings;
 mod incident_id;
+mod lateness;
 mod overview;
 pub(crate) mod phrase;
 mod points;
@@ -53,6 +55,7 @@ pub async fn incidents(scope: Scope) -> Result<Incidents, QueryError> {
     let incidents = Box::pin(findings::incidents_in(&scope, None, 0)).await?;
     if incidents.is_empty() {
         Box::pin(findings::check_environment(&scope)).await;
+        Box::pin(concern::check_attributes(&scope)).await;
     }
     Box::pin(report::listed(&scope, incidents)).await
 }

@@ -97,6 +97,8 @@ type Siblings<'a> = [(&'a Group<'a>, String)];
 
 /// The `limit` most frequent errors that began in a service, or in any.
 pub async fn errors(scope: Scope, service: Option<&str>, limit: usize) -> Result<Errors, QueryError> {
+    // A health check that fails is an error like any other.
+    let scope = scope.with_health_checks();
     let spans = origins(service.map(|name| Attribute::service().equals(name)));
     // Errors are counted by the minute.
     let axis = Axis::new(&scope.range, (scope.nanos() / POINTS).max(MINUTE));

@@ -4,7 +4,9 @@
 mod addresses;
 pub mod answers;
 pub mod breakdown;
+mod by;
 pub mod changes;
+pub mod checkup;
 pub mod dependencies;
 pub mod diff;
 pub mod differences;
@@ -30,7 +32,9 @@ mod scope;
 pub mod service_map;
 pub mod services;
 pub mod suggestions;
+pub mod tables;
 mod timeline;
 
+pub use by::By;
 pub use latency::Latency;
 pub use scope::Scope;

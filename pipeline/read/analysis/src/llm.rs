@@ -19,4 +19,5 @@ pub use self::calls::By;
 pub use self::mapping::{LlmMapping, Meaning};
 pub use self::sessions::{Session, Sessions, SessionsRequest, sessions};
 pub use self::totals::Totals;
+pub(crate) use self::usage::{RankedGroups, ranked_usage};
 pub use self::usage::{Row, Usage, UsageRequest, usage};

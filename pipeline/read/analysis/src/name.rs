@@ -25,6 +25,10 @@ impl Name {
         Self::of(&LabelKey::Text(text.into()))
     }
 
+    pub(crate) const fn label(&self) -> &LabelKey {
+        &self.value
+    }
+
     /// The condition that an attribute has this value.
     pub(crate) fn is_in(&self, attribute: &Attribute) -> FieldExpr {
         attribute.equals(self.value.literal())

@@ -1,12 +1,21 @@
-//! Where a duration lies among the spans of the same service and operation.
+//! Where a duration lies among the spans of the same service, operation and statement.
 
 use schemars::JsonSchema;
 use serde::Serialize;
+use vivace_model::conventions::{STATEMENT, statement_label};
 use vivace_query::{Groups, Measures, QueryError};
 use vivace_trace::roles::without_ids;
-use vivace_traceql::ast::{Attribute, BinaryOp, Field, Intrinsic, Kind, Literal, Pipeline};
+use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Kind, Literal, Pipeline};
 
+use crate::pattern::escaped;
 use crate::{Latency, Scope};
+
+/// The pattern for a literal, a parameter or a list of these: it has letters only within quotes.
+const LITERALS: &str = "('[^']*'|[^a-zA-Z'])+";
+/// The pattern for white space or a comment around a statement, as sqlcommenter adds it.
+const COMMENTS: &str = r"(\s|/\*.*\*/|--[^\n]*)";
+/// The pattern for a space of a label. It may have been a comment, such as a hint for the optimiser.
+const BETWEEN_WORDS: &str = r"\s+(/\*.*\*/\s*)?";
 
 /// The spans of an operation, and how many of them are faster than a duration.
 #[derive(Debug, Serialize, JsonSchema)]
@@ -23,12 +32,14 @@ pub struct Peers {
     query: String,
 }
 
-/// The peers of a span that took `nanos`. Without a kind, spans of all kinds count.
+/// The peers of a span that took `nanos`. Without a kind, spans of all kinds count. A statement counts if it
+/// is SQL.
 pub async fn peers(
     scope: Scope,
     service: &str,
     name: &str,
     kind: Option<Kind>,
+    statement: Option<&str>,
     nanos: i64,
 ) -> Result<Peers, QueryError> {
     // No other span has a name with the same id.
@@ -38,6 +49,9 @@ pub async fn peers(
     let mut conditions = vec![Attribute::service().equals(service), field.equals(&*operation)];
     if let Some(kind) = kind {
         conditions.push(Intrinsic::Kind.equals(kind));
+    }
+    if let Some(label) = statement.and_then(statement_label) {
+        conditions.push(has_statement(&label));
     }
     let peer_spans = Pipeline::filter(conditions.clone());
     let query = scope.narrow(peer_spans.clone()).to_string();
@@ -54,4 +68,12 @@ pub async fn peers(
         Peers { peers: requests, faster: groups.total(faster).count, p50, p95, query }
     };
     scope.read(aggregate, read).await
+}
+
+/// The condition that a span's statement has this label.
+fn has_statement(label: &str) -> FieldExpr {
+    let words = escaped(label).replace(r"\?", LITERALS).replace(' ', BETWEEN_WORDS).replace('…', ".*");
+    let pattern = format!("(?s){COMMENTS}*{words}{COMMENTS}*");
+
+    FieldExpr::any(STATEMENT.iter().map(|key| Attribute::span(key).op(BinaryOp::Matches, pattern.as_str())))
 }

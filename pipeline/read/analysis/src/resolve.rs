@@ -1,15 +1,19 @@
 //! What a string that somebody has typed into a search means: TraceQL, traces, or words.
-//! Owns: looking up the names that words need, whether an id has a trace, and how slow `payment slow` is.
+//! Owns: looking up the names and values that words need, whether an id has a trace, and how slow `payment slow` is.
 //! Does not own: the rules of words and ids (vivace-input).
 //! Guarantee: it knows only what the engine shows the caller. If a lookup fails, the answer says so, and has what the
 //! words mean without it.
+
+mod groups;
+mod newest;
+mod values;
 
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use vivace_api::resolve::{Resolution, TraceReference, TypedKind};
-use vivace_input::{KnownNames, Lookup, NamedTrace, Typed, Words, WordsError};
+use vivace_input::{KnownNames, Lookup, NamedTrace, ResourceScope, Typed, Words, WordsError};
 use vivace_model::UnixNanos;
 use vivace_model::schema::AttributeScope;
 use vivace_proto::internal::label_value::Value;
@@ -24,6 +28,7 @@ use vivace_traceql::ast::{
     Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Literal, Pipeline, Status, Target,
 };
 
+use self::values::ValueSearch;
 use crate::Scope;
 use crate::latency::{rounded_down, tally_of};
 use crate::roles::{latency_flags, requests_of};
@@ -38,6 +43,8 @@ const THRESHOLD_DIGITS: u32 = 2;
 
 const WITHOUT_NAMES: &str = "not all names could be read, so some words may be searched as text";
 const WITHOUT_OUTCOMES: &str = "the outcomes could not be counted, so only a status marks a failure";
+const WITHOUT_ROOTS: &str = "the roots of traces could not be searched, so one span must match all words";
+const WITHOUT_ROLES: &str = "requests could not be told from other spans, so all spans are grouped";
 const WITHOUT_P95: &str = "the p95 of the service could not be read, so its quick spans match, too";
 
 /// A string, and the search that it was typed for.
@@ -49,8 +56,8 @@ pub struct TypedSearch<'a> {
     pub range: Option<Range<UnixNanos>>,
     /// Whether the range holds even if the words name another.
     pub keeps_range: bool,
-    /// The environment to which the client narrows the search.
-    pub environment: Option<&'a str>,
+    /// The scope to which the client narrows the search.
+    pub resources: ResourceScope,
 }
 
 /// Only words and ids cost a query.
@@ -122,6 +129,7 @@ fn resolution(mut words: Words, keeps_range: bool) -> Resolution {
         query: words.to_string(),
         slowest: words.slowest,
         last_seconds: words.last.map(|length| length.as_secs()),
+        groups: words.groups.as_ref().map(groups::grouping),
         note: words.note(),
         ..Resolution::default()
     }
@@ -132,7 +140,7 @@ async fn of_words(
     caller: &Caller,
     search: TypedSearch<'_>,
 ) -> Result<Resolution, QueryError> {
-    let TypedSearch { text, range, keeps_range, environment } = search;
+    let TypedSearch { text, range, keeps_range, resources } = search;
 
     // The words may name the time range, which is needed before any name is looked up.
     let owned_text = text.to_owned();
@@ -143,17 +151,22 @@ async fn of_words(
     let range = last.map(|length| now.before(length)..now).or(range);
 
     let latency_range = range.clone().unwrap_or_else(|| now.before(LATENCY_LOOKBACK)..now);
-    let scope = Scope::new(engine, caller, latency_range).in_environment(environment).extrapolating(true);
+    let scope = Scope::new(engine, caller, latency_range).within(resources).extrapolating(true);
     let understand = |scope: Scope| async move {
-        let refusal = scope.optional(WITHOUT_NAMES, read_with_names(&scope, range, text, &mut words)).await;
+        let mut values = ValueSearch::new(range.clone());
+        let reading = Box::pin(read_with_names(&scope, range, text, &mut values, &mut words));
+        let refusal = scope.optional(WITHOUT_NAMES, reading).await;
         if let Some(Some(error)) = refusal {
             return Err(refused(error));
         }
 
+        words.notes.extend(values.note());
+        scope.optional(WITHOUT_ROOTS, Box::pin(values.try_root(&scope, text, &mut words))).await;
         scope.optional(WITHOUT_P95, narrow_to_slow_spans(&scope, &mut words)).await;
         if !text.contains(Intrinsic::Status.name()) {
             scope.optional(WITHOUT_OUTCOMES, Box::pin(judge_by_outcome(&scope, &mut words))).await;
         }
+        scope.optional(WITHOUT_ROLES, Box::pin(groups::narrow_to_requests(&scope, &mut words))).await;
         Ok(words)
     };
     let Answer { value: words, warnings, .. } = scope.run("resolve", understand).await?;
@@ -173,32 +186,38 @@ async fn read_with_names(
     scope: &Scope,
     range: Option<Range<UnixNanos>>,
     text: &str,
+    values: &mut ValueSearch,
     words: &mut Words,
 ) -> Result<Option<WordsError>, QueryError> {
     let mut known = KnownNames::default();
 
     while let Some(lookup) = words.missing.clone() {
-        let tags = match &lookup {
-            Lookup::Attributes => Tags::Names(None),
-            Lookup::Values(attribute) => Tags::Values(attribute.clone()),
-        };
-        let request = TagsRequest { tags, filter: None, range: range.clone(), limit: NAMES_MAX };
-        let answer = scope.engine.tags(&scope.caller, request, Reports::none()).await?;
+        match lookup {
+            Lookup::Attributes => {
+                let answer = tags(scope, Tags::Names(None), range.clone()).await?;
 
-        // A search without a range also reads data that is older than these names.
-        let is_complete = range.is_some() && answer.warnings.is_empty() && !answer.value.truncated;
-        let FoundTags { scopes, values, .. } = scope.note(answer);
+                // A search without a range also reads data that is older than these names.
+                let is_complete = range.is_some() && answer.warnings.is_empty() && !answer.value.truncated;
+                let scopes = scope.note(answer).scopes;
+                known.set_attributes(compute(move || Ok(attributes(&scopes))).await?, is_complete);
+            }
+            Lookup::Values(attribute) => {
+                let answer = tags(scope, Tags::Values(attribute.clone()), range.clone()).await?;
+                let strings = scope.note(answer).values.into_iter().filter_map(|value| string(value.value?));
+                known = compute(move || {
+                    known.set_values(attribute, strings);
+                    Ok(known)
+                })
+                .await?;
+            }
+            Lookup::Holders(word) => {
+                let holders = values.holders_of(scope, &word, known.attributes()).await?;
+                known.set_holders(word, holders);
+            }
+        }
 
         let text = text.to_owned();
-        let read_again = move || {
-            match lookup {
-                Lookup::Attributes => known.set_attributes(attributes(&scopes), is_complete),
-                Lookup::Values(attribute) => {
-                    known.set_values(attribute, values.into_iter().filter_map(|value| string(value.value?)));
-                }
-            }
-            Ok(Words::read(&text, &known).map(|words| (known, words)))
-        };
+        let read_again = move || Ok(Words::read(&text, &known).map(|words| (known, words)));
         (known, *words) = match compute(read_again).await? {
             Ok(reading) => reading,
             Err(error) => return Ok(Some(error)),
@@ -206,6 +225,15 @@ async fn read_with_names(
     }
 
     Ok(None)
+}
+
+async fn tags(
+    scope: &Scope,
+    tags: Tags,
+    range: Option<Range<UnixNanos>>,
+) -> Result<Answer<FoundTags>, QueryError> {
+    let request = TagsRequest { tags, filter: None, range, limit: NAMES_MAX };
+    scope.engine.tags(&scope.caller, request, Reports::none()).await
 }
 
 /// Those of spans come first, as a word most likely means them.

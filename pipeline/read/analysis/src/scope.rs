@@ -1,4 +1,4 @@
-//! What an analysis is about: a caller, a time range and perhaps an environment.
+//! What an analysis is about: a caller, a time range and perhaps a part of the system.
 //! Guarantee: the answer of an analysis has the warnings and costs of all its aggregates.
 
 use std::ops::Range;
@@ -8,6 +8,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+pub(crate) use vivace_input::ENVIRONMENT_KEYS;
+use vivace_input::ResourceScope;
 use vivace_model::UnixNanos;
 use vivace_query::{
     Aggregate, Answer, Caller, Coverage, Engine, Groups, Omission, QueryError, Sample, SampleRequest,
@@ -20,13 +22,11 @@ use xxhash_rust::xxh3::xxh3_128;
 use crate::records::Detection;
 use crate::timeline::Axis;
 
-/// The attribute of today's semantic conventions, and the older one.
-pub(crate) const ENVIRONMENT_KEYS: [&str; 2] = ["deployment.environment.name", "deployment.environment"];
 /// An optional part of an answer may take the timeout of the query, divided by this.
 const OPTIONAL_TIMEOUT_DIVISOR: u32 = 3;
 
 /// The condition that a span belongs to an environment.
-pub fn is_in_environment(name: &str) -> FieldExpr {
+pub(crate) fn is_in_environment(name: &str) -> FieldExpr {
     FieldExpr::any(ENVIRONMENT_KEYS.map(|key| Attribute::resource(key).equals(name)))
 }
 
@@ -36,8 +36,7 @@ pub struct Scope {
     pub(crate) engine: Arc<Engine>,
     pub(crate) caller: Caller,
     pub(crate) range: Range<UnixNanos>,
-    pub(crate) environment: Option<FieldExpr>,
-    pub(crate) environment_name: Option<String>,
+    pub(crate) resources: Arc<ResourceScope>,
     extrapolate: bool,
     pub(crate) estimate: bool,
     coverage: Coverage,
@@ -53,8 +52,7 @@ impl Scope {
             engine: Arc::clone(engine),
             caller: caller.clone(),
             range,
-            environment: None,
-            environment_name: None,
+            resources: Arc::default(),
             extrapolate: false,
             estimate: false,
             coverage: Coverage::Even,
@@ -75,10 +73,30 @@ impl Scope {
         Self { estimate, ..self }
     }
 
-    /// Leaves out the spans of other environments, if one is given.
+    /// Sets which part of the system it is about.
+    #[must_use]
+    pub fn within(self, resources: ResourceScope) -> Self {
+        Self { resources: Arc::new(resources), ..self }
+    }
+
+    /// The same resources, with their health checks.
+    #[must_use]
+    pub fn with_health_checks(mut self) -> Self {
+        Arc::make_mut(&mut self.resources).hides_health_checks = false;
+        self
+    }
+
+    /// Sets it to all of one environment, or to everything.
     #[must_use]
     pub fn in_environment(self, name: Option<&str>) -> Self {
-        Self { environment: name.map(is_in_environment), environment_name: name.map(str::to_owned), ..self }
+        self.within(ResourceScope::of_environment(name))
+    }
+
+    /// Whether counts have the attributes by which it chooses resources.
+    pub(crate) async fn is_counted(&self) -> Result<bool, QueryError> {
+        let mut aggregate = self.aggregate();
+        aggregate.count(Pipeline::filter([]), &[]);
+        Ok(!self.resources.has_attributes() || self.engine.suits_rollups(&self.caller, aggregate).await?)
     }
 
     /// Gives it the records of incidents, and the settings with which they are found.
@@ -185,12 +203,9 @@ impl Scope {
         Self { caller: self.caller.without_remote(), ..self.clone() }
     }
 
-    /// Those of the spans that belong to its environment. Aggregates do this by themselves.
+    /// Those of the spans that belong to its resources. Aggregates do this by themselves.
     pub(crate) fn narrow(&self, spans: Pipeline) -> Pipeline {
-        match &self.environment {
-            Some(environment) => spans.and(environment.clone()),
-            None => spans,
-        }
+        self.resources.narrow(spans)
     }
 
     /// Runs a part that the answer can do without. If it fails or takes too long, the answer names the `loss`.
@@ -206,7 +221,7 @@ impl Scope {
             Ok(Ok(value)) => return Some(value),
             Ok(Err(QueryError::GivenUp)) => "counts leave too many spans to scan".to_owned(),
             Ok(Err(error)) => error.to_string(),
-            Err(_) => "that took too long".to_owned(),
+            Err(_) => "that took too long, so try again or choose a shorter range".to_owned(),
         };
 
         self.note_omission(loss, cause);
@@ -238,7 +253,7 @@ impl Scope {
         T: Serialize + DeserializeOwned + Send + Sync,
         F: Future<Output = Result<T, QueryError>> + Send,
     {
-        let name = format!("{:x}", xxh3_128(question.as_bytes()));
+        let name = format!("{:x}", xxh3_128(format!("{}{question}", self.resources).as_bytes()));
         if let Some(known) = self.recall(&name).await? {
             return Ok(known);
         }
@@ -271,7 +286,9 @@ impl Scope {
         let mut aggregate = Aggregate::new(self.range.clone());
         aggregate.extrapolate = self.extrapolate;
         aggregate.estimate = self.estimate;
-        aggregate.within.clone_from(&self.environment);
+        if !self.resources.is_everything() {
+            aggregate.within = Some(FieldExpr::all(self.resources.conditions()));
+        }
         aggregate
     }
 

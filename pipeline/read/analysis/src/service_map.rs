@@ -10,9 +10,10 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::Serialize;
 use vivace_model::IndirectSort;
-use vivace_query::{Groups, QueryError};
+use vivace_query::{Group, Groups, QueryError};
 use vivace_trace::roles::Call;
-use vivace_traceql::ast::{Field, FieldExpr, Intrinsic, Pipeline, Relation, SpansetOp};
+use vivace_traceql::LabelKey;
+use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Pipeline, Relation, SpansetOp};
 
 use self::links::{DependencyCalls, LinkGroupings, Links, ServiceCalls, ServicePair};
 use crate::addresses::Address;
@@ -26,6 +27,7 @@ use crate::{Latency, Scope};
 /// A map has at most so many nodes that are no services: a crawler calls countless hosts.
 const DEPENDENCIES_MAX: usize = 1000;
 const SERVICE: &str = "service";
+const KUBERNETES_NAMESPACE: &str = "k8s.namespace.name";
 
 /// The calls of a time range.
 #[derive(Debug, Serialize, JsonSchema)]
@@ -55,6 +57,9 @@ pub struct Node {
     /// The `service.namespace` of such a service.
     #[serde(skip_serializing_if = "Option::is_none")]
     namespace: Option<String>,
+    /// The `service.namespace`, or else the `k8s.namespace.name`, that most requests of a service have.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    group: Option<String>,
     /// The product of a database or queue, such as `postgresql`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub system: Option<String>,
@@ -97,6 +102,13 @@ pub enum Unjoined {
     WarnedOf,
 }
 
+/// The requests of one service.
+#[derive(Default)]
+struct ServiceRequests {
+    tally: Tally,
+    by_namespace: BTreeMap<String, u64>,
+}
+
 /// Adds nodes and edges to a map, and gives each node a name of its own.
 struct MapBuilder<'a> {
     scope: &'a Scope,
@@ -117,8 +129,13 @@ pub async fn service_map(
     unjoined: Unjoined,
 ) -> Result<ServiceMap, QueryError> {
     let mut aggregate = scope.aggregate();
-    let groupings = LinkGroupings::new(&mut aggregate, around, scope.caller.is_masked());
-    let requests = Tally::grouping(&mut aggregate, Pipeline::filter([is_request()]), &Of::Span.attributes());
+    let mut groupings = LinkGroupings::new(&mut aggregate, around, scope.caller.is_masked());
+    if scope.resources.has_attributes() {
+        groupings.add_outgoing(&mut aggregate);
+    }
+    let mut by = Vec::from(Of::Span.attributes());
+    by.push(Attribute::resource(KUBERNETES_NAMESPACE));
+    let requests = Tally::grouping(&mut aggregate, Pipeline::filter([is_request()]), &by);
 
     let is_whole = around.is_none();
     let map_scope = scope.clone();
@@ -131,7 +148,7 @@ pub async fn service_map(
         }
 
         let mut services: BTreeMap<_, _> =
-            links.services.iter().map(|service| (service.clone(), Tally::default())).collect();
+            links.services.iter().map(|service| (service.clone(), ServiceRequests::default())).collect();
         for group in groups.of(requests) {
             services.entry(links.namesakes.service(Of::Span, group)).or_default().add(group);
         }
@@ -178,7 +195,7 @@ impl<'a> MapBuilder<'a> {
         }
     }
 
-    fn add_service(&mut self, service: ServiceKey, requests: &Tally) {
+    fn add_service(&mut self, service: ServiceKey, requests: &ServiceRequests) {
         let name = self.names.give(&service.text, SERVICE);
         let query = self.query(vec![service.condition(), is_request()]);
         let unjoined = self.links.arrivals.get(&service).map(|arrivals| arrivals.unjoined);
@@ -186,8 +203,9 @@ impl<'a> MapBuilder<'a> {
         self.nodes.push(Node {
             service: service.namespace.is_some().then(|| service.name.text.clone()),
             namespace: service.namespace_text(),
+            group: requests.main_namespace(),
             unjoined: unjoined.filter(|unjoined| *unjoined > 0),
-            ..Node::new(name.clone(), SERVICE, requests.latency(), query)
+            ..Node::new(name.clone(), SERVICE, requests.tally.latency(), query)
         });
         self.service_nodes.insert(service, name);
     }
@@ -203,7 +221,7 @@ impl<'a> MapBuilder<'a> {
     /// The name of a service's node. It may have to be added: the spans of a caller may have started before the range.
     fn node_of(&mut self, service: &ServiceKey) -> String {
         if !self.service_nodes.contains_key(service) {
-            self.add_service(service.clone(), &Tally::default());
+            self.add_service(service.clone(), &ServiceRequests::default());
         }
         self.service_nodes[service].clone()
     }
@@ -279,7 +297,7 @@ impl<'a> MapBuilder<'a> {
         });
     }
 
-    /// TraceQL for the spans of the environment that meet these conditions.
+    /// TraceQL for the spans of the scope that meet these conditions.
     fn query(&self, conditions: Vec<FieldExpr>) -> String {
         self.scope.narrow(Pipeline::filter(conditions)).to_string()
     }
@@ -293,6 +311,28 @@ impl<'a> MapBuilder<'a> {
     }
 }
 
+impl ServiceRequests {
+    fn add(&mut self, group: Group<'_>) {
+        self.tally.add(group);
+
+        for attribute in [Of::Span.namespace(), &Attribute::resource(KUBERNETES_NAMESPACE)] {
+            if let LabelKey::Text(namespace) = group.label(attribute)
+                && !namespace.is_empty()
+            {
+                *self.by_namespace.entry(namespace.to_string()).or_default() += group.total().count;
+                return;
+            }
+        }
+    }
+
+    fn main_namespace(&self) -> Option<String> {
+        self.by_namespace
+            .iter()
+            .max_by_key(|(_, requests)| **requests)
+            .map(|(namespace, _)| namespace.clone())
+    }
+}
+
 impl Node {
     const fn new(name: String, kind: &'static str, latency: Latency, query: String) -> Self {
         Self {
@@ -300,6 +340,7 @@ impl Node {
             kind,
             service: None,
             namespace: None,
+            group: None,
             system: None,
             host: None,
             latency,
@@ -323,7 +364,11 @@ impl Edge {
         });
 
         // The queries of a caller with a mask may not use `parent.`.
-        let spans = if scope.caller.is_masked() {
+        let spans = if edge.leaves_scope {
+            let answered =
+                FieldExpr::all([caller.conditions(Of::Span), callee.conditions(Of::Callee)].concat());
+            Pipeline::filter([FieldExpr::any([answered].into_iter().chain(unanswered))])
+        } else if scope.caller.is_masked() {
             let callers = Pipeline::filter([caller.condition()]);
             let answers = Pipeline::filter([callee.condition()]).that_are(Relation::Child, &callers);
             match unanswered {

@@ -3,6 +3,7 @@
 //! ```text
 //! invalid   ─► syntax_errors ─► repair: the same query in valid syntax
 //! an answer ─► lints: valid but suspicious ─► empty: which part matches nothing ─► misspellings: what exists
+//!                                          └► omissions: values of another type, later events
 //! ```
 //!
 //! Owns: the sentences, and the queries that they suggest. The checks collect `findings` as data, and `reasons` words
@@ -18,6 +19,7 @@ mod lints;
 mod lookups;
 mod misspellings;
 pub(crate) mod names;
+mod omissions;
 mod reasons;
 mod repair;
 mod syntax_errors;
@@ -31,6 +33,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use tokio::time::timeout;
 use tracing::error;
+use vivace_api::table::Table;
 use vivace_api::{QueryCheck, QueryPosition, Suggestion};
 use vivace_query::{QueryError, compute};
 use vivace_runtime::caught;
@@ -56,6 +59,8 @@ pub enum Outcome<'a> {
     Count(usize),
     /// The series of a metrics query.
     Series(&'a [Series]),
+    /// A table of its spans.
+    Table(&'a Table),
 }
 
 impl Outcome<'_> {
@@ -63,6 +68,7 @@ impl Outcome<'_> {
     pub fn is_empty(self) -> bool {
         match self {
             Self::Count(count) => count == 0,
+            Self::Table(table) => table.rows.is_empty(),
             Self::Series(series) => {
                 let mut samples = series.iter().flat_map(|series| &series.samples);
                 samples.all(|sample| *sample == 0.0 || sample.is_nan())
@@ -72,8 +78,8 @@ impl Outcome<'_> {
 }
 
 impl<'a> SentQuery<'a> {
-    /// Suggestions on an answer that is empty, or whose query is suspicious; the likeliest reason first. Other answers
-    /// have none, and cost no lookup.
+    /// Suggestions on an answer that is empty, has left out values, or whose query is suspicious; the likeliest reason
+    /// first.
     pub fn suggestions(self, outcome: Outcome<'a>) -> BoxFuture<'a, Vec<Suggestion>> {
         let suggestions = best_effort(async move {
             let text = examinable(self.text)?;
@@ -84,8 +90,15 @@ impl<'a> SentQuery<'a> {
             lints::check(&mut lookups, &mut findings).await;
             if outcome.is_empty() {
                 empty::explain(&mut lookups, &mut findings).await;
-            } else if let Outcome::Series(series) = outcome {
-                lints::check_groups(&mut lookups, &mut findings, series).await;
+            } else {
+                if let Outcome::Series(series) = outcome {
+                    lints::check_groups(&mut lookups, &mut findings, series).await;
+                }
+                lookups.sample_whole_range();
+                omissions::check(&mut lookups, &mut findings).await;
+                if let Outcome::Table(table) = outcome {
+                    omissions::check_columns(&mut lookups, &mut findings, table).await;
+                }
             }
 
             computed(move || Some(findings.suggestions())).await

@@ -3,6 +3,7 @@
 //! Does not own: which symptoms belong together, and who is to blame.
 
 mod baseline;
+mod coverage;
 mod cusum;
 mod expectation;
 mod harm;
@@ -22,8 +23,8 @@ use std::sync::LazyLock;
 
 use serde::{Deserialize, Serialize};
 
-use self::monitor::{Context, Memory, Monitor, measures};
-use crate::history::{History, Minute, Part, Series, SeriesKey};
+use self::monitor::{Context, Coverage, Memory, Monitor, measures};
+use crate::history::{History, Minute, Part, Series, SeriesKey, Service};
 use crate::symptom::Symptom;
 
 /// Log-likelihood ratio at which a symptom opens if there is one series. A CUSUM with the limit `h` errs at most once
@@ -38,6 +39,7 @@ static NO_SPANS: LazyLock<Series> = LazyLock::new(Series::default);
 pub struct Detector<'a> {
     /// The series of each service.
     services: Vec<Vec<Monitor<'a>>>,
+    watermarks: &'a BTreeMap<Service, Minute>,
 }
 
 /// What a detector needs besides the history to go on where another stopped.
@@ -60,7 +62,7 @@ impl<'a> Detector<'a> {
         for (key, monitor) in monitors {
             services.entry(&key.service).or_default().push(monitor);
         }
-        Self { services: services.into_values().collect() }
+        Self { services: services.into_values().collect(), watermarks: &history.watermarks }
     }
 
     /// Judges a minute, and returns the symptoms that have ended. A minute that is left out changes nothing.
@@ -76,12 +78,14 @@ impl<'a> Detector<'a> {
 
         let mut ended = Vec::new();
         for monitors in &mut self.services {
+            let watermark = monitors.first().and_then(|monitor| self.watermarks.get(&monitor.key.service));
             let context = Context {
                 minute,
                 limit,
                 first,
                 is_silent: monitors.iter().all(|monitor| monitor.point.is_none()),
-                has_operations: has_operations(monitors),
+                is_late: watermark.is_some_and(|watermark| minute >= *watermark),
+                coverage: Coverage::of(monitors, minute),
                 has_requests: monitors
                     .iter()
                     .any(|monitor| monitor.key.part == Part::Requests && monitor.was_known()),
@@ -118,21 +122,4 @@ impl<'a> Detector<'a> {
             monitors.map(|monitor| (monitor.key.as_ref().clone(), monitor.memory.clone())).collect(),
         )
     }
-}
-
-/// Whether most of a service's requests in this minute are of operations that can be judged by themselves.
-fn has_operations(monitors: &[Monitor<'_>]) -> bool {
-    let mut all = 0.0;
-    let mut judged = 0.0;
-    for monitor in monitors {
-        let Some(point) = monitor.point else { continue };
-        match monitor.key.part {
-            Part::Requests => all += point.timed,
-            Part::Operation(_) if monitor.is_frequent || (monitor.is_known && point.stored > 2.0) => {
-                judged += point.timed
-            }
-            _ => {}
-        }
-    }
-    2.0 * judged > all
 }

@@ -1,6 +1,7 @@
 //! The services and links of one environment, and by how much each exceeded its usual level, minute by minute.
 //! Does not own: what follows from that (`blame`).
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
@@ -20,6 +21,8 @@ pub struct Graph<'a> {
     empty: Node<'a>,
     /// The other environments of its tenant.
     pub(crate) others: &'a [&'a History],
+    /// Whether it is a preview, by the bounds of a window. When all services stop, thousands of symptoms ask that.
+    pub(crate) previews: RefCell<BTreeMap<[Minute; 4], bool>>,
 }
 
 /// The series of a service.
@@ -84,7 +87,7 @@ impl<'a> Graph<'a> {
                 Part::Instance(_) => {}
             }
         }
-        Self { history, nodes, empty: Node::default(), others: &[] }
+        Self { history, nodes, empty: Node::default(), others: &[], previews: RefCell::default() }
     }
 
     pub(crate) fn series(&self, key: &SeriesKey) -> Option<&'a Series> {

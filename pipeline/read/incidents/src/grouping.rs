@@ -114,11 +114,10 @@ impl Pair<'_> {
         causes.any(|cause| {
             let is_caller = node.incoming.iter().any(|link| link.caller == cause.service());
             let is_producer = node.producers.iter().any(|(producer, _)| *producer == cause.service());
-            let is_related = match cause.symptom.signal {
-                Signal::Silent if is_silent && cause.cause.evidence != Evidence::FailedCalls => true,
-                Signal::Slower | Signal::Tail => is_caller,
-                _ => is_caller || is_producer,
-            };
+            let fell_silent_too = is_silent
+                && cause.symptom.signal == Signal::Silent
+                && cause.cause.evidence != Evidence::FailedCalls;
+            let is_related = is_caller || is_producer || fell_silent_too;
 
             let is_later = !is_urgent && self.began_during(cause);
             (is_related || cause.service() == service) && (self.began_with(cause) || is_later)
@@ -140,7 +139,6 @@ impl Pair<'_> {
 
     /// A surge slows down all services on its way, and any outage disturbs its neighbours a little.
     fn explains_slowdown(&self, graph: &Graph<'_>) -> bool {
-        let is_mild = !self.effects.iter().any(Member::is_urgent);
         let is_tail =
             self.effects.iter().all(|effect| !effect.is_urgent() || effect.symptom.signal == Signal::Tail);
         let mut slow = self.effects.iter().filter(|effect| !effect.is_traffic());
@@ -148,10 +146,10 @@ impl Pair<'_> {
             && slow.any(|effect| {
                 let callers = &graph.node(effect.service()).incoming;
                 self.causes.iter().filter(|cause| !cause.is_traffic()).any(|cause| {
-                    let is_disturbed = cause.is_urgent()
-                        && ((is_tail && self.began_with(cause)) || (is_mild && self.began_during(cause)));
-                    let is_surge = effect.is_loaded && cause.is_loaded && self.began_with(cause);
+                    let is_disturbed = is_tail && cause.is_urgent();
+                    let is_surge = effect.is_loaded && cause.is_loaded;
                     (is_disturbed || is_surge)
+                        && self.began_with(cause)
                         && (cause.service() == effect.service()
                             || callers.iter().any(|link| link.caller == cause.service()))
                 })

@@ -90,6 +90,8 @@ pub struct Series {
 pub struct History {
     /// A period without a point had no spans.
     pub series: BTreeMap<SeriesKey, Series>,
+    /// For the services whose spans arrive late: the first minute in which missing ones mean nothing yet.
+    pub watermarks: BTreeMap<Service, Minute>,
 }
 
 impl Track {
@@ -98,6 +100,10 @@ impl Track {
         let is_newest = self.0.last().is_none_or(|(last, _)| *last < start);
         let position = if is_newest { self.0.len() } else { self.position(start) };
         if self.0.get(position).is_none_or(|(found, _)| *found != start) {
+            // Doubling would leave a third of the histories' memory unused.
+            if self.0.len() == self.0.capacity() {
+                self.0.reserve_exact(self.0.len() / 8 + 1);
+            }
             self.0.insert(position, (start, Point::default()));
         }
         &mut self.0[position].1

@@ -1,11 +1,15 @@
 //! What the detector finds: a signal of one series that is worse than expected.
 
+use std::ops::Range;
+
 use serde::{Deserialize, Serialize};
 
-use crate::history::{DAY, Minute, SeriesKey};
+use crate::history::{DAY, HOUR, Minute, SeriesKey};
 
 /// Minutes after which the level of an open symptom counts as the usual one. A change of traffic needs only a day.
 pub const NORM_AFTER: Minute = 3 * DAY;
+/// Minutes after which a new series or environment is expected to stay. Before, it may be a batch or a preview.
+pub(crate) const STEADY_MINUTES: Minute = 6 * HOUR;
 
 /// What has changed, the worst first. Each says in which unit its levels are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -61,9 +65,12 @@ pub struct Symptom {
     pub ending: Option<Ending>,
     /// The level that was expected, in the unit of the signal.
     pub expected: f64,
-    /// The level of the last minutes before `until`. After a recovery, the mean since it last became twice as bad.
+    /// The present level. After a recovery, the gravest that it had.
     pub observed: f64,
-    /// The requests of that time that failed, were refused, were slow or are missing, beyond the expected ones.
+    /// The minutes of that level. If there are none, it stands for all.
+    #[serde(default)]
+    pub observed_during: Range<Minute>,
+    /// All requests that failed, were refused, were slow or are missing, beyond the expected ones.
     pub harmed: f64,
     /// The accumulated harm, in minutes of a total outage of the series. It is comparable between signals.
     pub harm: f64,

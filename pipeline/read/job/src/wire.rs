@@ -249,6 +249,7 @@ impl Outcome {
             Found::Traces(_)
             | Found::Series(_)
             | Found::Tags(_)
+            | Found::Rows(_)
             | Found::Drawn(_)
             | Found::Spans(_)
             | Found::Counts(_) => {

@@ -24,6 +24,7 @@ pub use self::request::{Aggregate, GroupingId, Measures};
 pub use self::stats::Stats;
 use crate::answer::Reply;
 use crate::request::check_metrics_range;
+use crate::search::series::is_too_large;
 use crate::{Answer, Caller, Engine, MemoryPermit, QueryError, Reports, compute};
 
 /// The warning of an answer that lacks some groups.
@@ -92,9 +93,24 @@ impl Engine {
     /// Runs an aggregate whose time range is checked, for a caller whose query is admitted.
     fn groups_of<'a>(&'a self, caller: &'a Caller, aggregate: Aggregate) -> Reply<'a, Groups> {
         Box::pin(async move {
+            match self.run_passes(caller, aggregate.clone(), PassPlanner::passes).await {
+                Err(error) if aggregate.ranks_groups && is_too_large(&error) => {}
+                groups => return groups,
+            }
+            self.run_passes(caller, aggregate, PassPlanner::separate_passes).await
+        })
+    }
+
+    fn run_passes<'a>(
+        &'a self,
+        caller: &'a Caller,
+        aggregate: Aggregate,
+        plan: fn(&PassPlanner) -> Result<Vec<Pass>, QueryError>,
+    ) -> Reply<'a, Groups> {
+        Box::pin(async move {
             let mut groups = Groups::new(&aggregate, &self.memory);
             let planner = self.pass_planner(caller, aggregate);
-            let passes = compute(move || planner.passes()).await?;
+            let passes = compute(move || plan(&planner)).await?;
 
             let mut answer = Answer::new(());
             for pass in passes {

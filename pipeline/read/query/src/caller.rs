@@ -27,8 +27,8 @@ pub struct Caller {
     pub(crate) deadline: Option<Deadline>,
     /// Set while a query is only planned.
     pub(crate) dry_run: Option<Arc<DryRun>>,
-    /// Whether each query may take the tenant's current snapshot.
-    pub(crate) accepts_snapshot: bool,
+    /// How old the snapshot may be that each query takes.
+    pub(crate) max_age: Duration,
     /// The snapshot that all its queries use.
     pub(crate) snapshot: Option<Arc<Snapshot>>,
 }
@@ -58,7 +58,7 @@ impl Caller {
             remote: true,
             deadline: None,
             dry_run: None,
-            accepts_snapshot: false,
+            max_age: Duration::ZERO,
             snapshot: None,
         }
     }
@@ -68,7 +68,11 @@ impl Caller {
     pub fn with_max_age(&self, max_age: Duration) -> Self {
         // The plan that a caller with a mask sees must follow from its request alone.
         let hides_data = self.is_dry_run() && self.is_masked();
-        Self { accepts_snapshot: max_age >= Self::AGE_MAX && !hides_data, ..self.clone() }
+        Self { max_age: if hides_data { Duration::ZERO } else { max_age }, ..self.clone() }
+    }
+
+    pub(crate) fn accepts_snapshot(&self) -> bool {
+        self.max_age >= Self::AGE_MAX
     }
 
     /// The time of the snapshot that [`Engine::with_snapshot`](crate::Engine::with_snapshot) has given it.

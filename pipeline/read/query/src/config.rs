@@ -30,6 +30,9 @@ settings! {
         /// URL template for the web page's links to logs, such as `https://logs.example/?q={traceId}&from={startMs}`.
         /// Everyone who may query can read it. Empty: no links.
         logs_url: String = String::new(),
+        /// URL template for the web page's links to code, such as `https://git.example/{service}/{file}#L{line}`.
+        /// Everyone who may query can read it. Empty: each user may set one in the browser.
+        code_url: String = String::new(),
         /// Allow queries across tenants: `X-Scope-OrgID: a|b`.
         multi_tenant_queries_enabled: bool = false,
         /// Serve read-only tools for agents at `/api/mcp` (Model Context Protocol).
@@ -191,11 +194,13 @@ impl Config {
             "CORS_ORIGINS",
             "must be a list of origins, such as https://grafana.example, or *",
         )?;
-        require(
-            self.logs_url.is_empty() || is_link_template(&self.logs_url),
-            "LOGS_URL",
-            "must be an http or https URL without credentials, and without placeholders in its host",
-        )?;
+        for (template, setting) in [(&self.logs_url, "LOGS_URL"), (&self.code_url, "CODE_URL")] {
+            require(
+                template.is_empty() || is_link_template(template),
+                setting,
+                "must be an http or https URL without credentials, and without placeholders in its host",
+            )?;
+        }
         require(is_version(&self.tempo_version), "TEMPO_VERSION", "must be three numbers, such as 2.9.0")
     }
 
@@ -388,6 +393,10 @@ mod tests {
         assert_eq!(with_logs_url("https://logs/?q={traceId}&sort=@timestamp").validate(), Ok(()));
         for url in ["logs/{traceId}", "javascript:{traceId}", "https://{service}/", "https://a:b@logs"] {
             assert!(error_of(with_logs_url(url)).contains("LOGS_URL"), "{url}");
+            assert!(
+                error_of(Config { code_url: url.into(), ..Config::default() }).contains("CODE_URL"),
+                "{url}"
+            );
         }
 
         let message = error_of(Config { cors_origins: vec!["a/b".into()], ..Config::default() });

@@ -15,6 +15,7 @@ use vivace_memory::{CountedCache, Governor};
 use vivace_model::{Clock, Limits, UnixNanos};
 use vivace_proto::internal::QuerierService;
 use vivace_runtime::{GrpcClient, ReadinessCheck, Watched};
+use vivace_saved::SavedStore;
 
 use crate::cache::ResultCache;
 use crate::memory_budget::MemoryBudget;
@@ -37,6 +38,7 @@ pub struct Engine {
     pub(crate) views: Arc<Views>,
     pub(crate) catalogs: Catalogs,
     pub(crate) counts: CountCatalogs,
+    pub(crate) saved: SavedStore,
     pub(crate) snapshots: Snapshots,
     pub(crate) dispatcher: Dispatcher,
     pub(crate) damage: Damage,
@@ -92,6 +94,7 @@ impl Engine {
 
         let catalogs = Catalogs::new(&config, views.store(), &memory, &metrics);
         let counts = CountCatalogs::new(views.store(), &memory, &metrics);
+        let saved = SavedStore::new(Arc::clone(views.store()), &memory);
         let views = Arc::new(Views::new(views, partitions, limits.clone(), metrics.clone()));
 
         let running_max = config.queries_running_max.min(config.queries_max);
@@ -115,6 +118,7 @@ impl Engine {
             views,
             catalogs,
             counts,
+            saved,
             memory,
         }
     }

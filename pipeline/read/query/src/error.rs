@@ -84,7 +84,7 @@ pub enum QueryError {
     /// A block is damaged, and an answer without it is useless or not allowed.
     #[error("{0}")]
     Damaged(String),
-    /// The answer would come from the remote source alone, and that has failed.
+    /// The answer would come from the remote source or from saved files alone, and reading them has failed.
     #[error("{0}")]
     Remote(String),
     /// A job failed on all queriers that were tried.

@@ -84,6 +84,12 @@ impl Engine {
         Ok(Some(warning))
     }
 
+    /// The warning of a search for rows whose time is partly Tempo's.
+    pub(crate) fn remote_rows_warning(&self, query: &SearchQuery) -> Option<String> {
+        let (remote, _) = self.remote_part(query)?;
+        Some(remote.warning(&RemoteError::new(Cause::Unsupported, "Tempo cannot sort spans")))
+    }
+
     /// Tempo's names or values.
     pub(crate) async fn remote_tags(&self, query: &SearchQuery, tags_max: usize) -> Answer<Vec<FoundTags>> {
         let Some((remote, time)) = self.remote_part(query) else { return Answer::default() };

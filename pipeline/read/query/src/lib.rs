@@ -67,6 +67,7 @@ pub use reports::Reports;
 pub use request::tags::{Tags, TagsRequest};
 pub use request::{SearchRequest, SeriesRequest};
 pub use sample::{Coverage, Sample, SampleRequest, SampledTrace};
+pub use search::rows::RowsRequest;
 pub use search::series::TimeSeries;
 pub use trace::events::TraceEvents;
 pub use trace::filter::Hierarchy;

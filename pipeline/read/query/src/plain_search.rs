@@ -43,10 +43,12 @@ enum LabelSource {
 }
 
 impl PlainSearch {
-    /// None if the search has no role fields, or lists the values of one.
+    /// None if the search has no role fields, lists the values of one, or is of a kind that they do not know.
     pub(crate) fn of(search: &Search) -> Option<Self> {
-        if matches!(&search.kind, Some(Kind::TagValues(kind)) if has_roles(&kind.tag)) {
-            return None;
+        match &search.kind {
+            Some(Kind::TagValues(kind)) if has_roles(&kind.tag) => return None,
+            Some(Kind::Rows(_)) => return None,
+            _ => {}
         }
         let mut query = parse(&without_roles(&search.query)?).ok()?;
         let mut original = parse(&search.query).ok()?;
@@ -147,8 +149,7 @@ fn source_of(attribute: &Attribute, plain_by: &[Attribute]) -> LabelSource {
         _ => None,
     };
     let target = &nearest.as_ref().unwrap_or(attribute).target;
-    let position =
-        plain_by.iter().position(|plain| plain.target == *target && plain.parent == attribute.parent);
+    let position = plain_by.iter().position(|plain| plain.target == *target && plain.of == attribute.of);
 
     match (&attribute.target, position) {
         (Target::Intrinsic(Intrinsic::Outcome), Some(position)) => LabelSource::Status(position),

@@ -248,7 +248,10 @@ fn check_search(query: &SearchQuery) -> Result<(), RemoteError> {
     let mut marked = query.search.clone();
     vivace_traceql::mark_extended(&mut marked);
     if matches!(marked.kind, Some(Kind::WithRoles(_))) {
-        return Err(RemoteError::new(Cause::Unsupported, "Tempo does not know the roles of spans"));
+        return Err(RemoteError::new(
+            Cause::Unsupported,
+            "Tempo does not know the roles of spans, nor root. before an attribute",
+        ));
     }
     if matches!(marked.kind, Some(Kind::Extended(_))) {
         let reason = "Tempo knows neither * in keys nor span:startTime and span:endTime";

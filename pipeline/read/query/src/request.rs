@@ -119,6 +119,8 @@ pub(crate) struct SeriesQuery {
     pub(crate) series_max: usize,
     /// See [`Aggregate::needs_rollups`](crate::Aggregate::needs_rollups).
     pub(crate) needs_rollups: bool,
+    /// Whether it fails if its sketches are too large, instead of counting by powers of two.
+    pub(crate) needs_sketches: bool,
 }
 
 impl SeriesRequest {
@@ -153,7 +155,7 @@ impl SeriesRequest {
             requested => requested.min(config.series_max),
         };
 
-        let caller = &self.max_age().map_or_else(|| caller.clone(), |age| caller.with_max_age(age));
+        let caller = &caller.with_max_age(self.accepted_age(caller));
         let mut restricted = caller.restrict(self.query)?;
         let Body::Metrics(body) = &mut restricted.query.body else {
             return Err(invalid(
@@ -192,6 +194,7 @@ impl SeriesRequest {
             exemplars_max,
             series_max,
             needs_rollups: false,
+            needs_sketches: false,
         })
     }
 
@@ -209,6 +212,12 @@ impl SeriesRequest {
             _ => requested,
         };
         exemplars.min(EXEMPLARS_MAX)
+    }
+
+    /// One value for the whole range cannot show that its last minutes are missing: a rate would just be too low.
+    fn accepted_age(&self, caller: &Caller) -> Duration {
+        let age = self.max_age().unwrap_or(caller.max_age);
+        if self.instant { age.min(Caller::AGE_MAX) } else { age }
     }
 
     /// The hint `max_age=30s`, for clients such as Grafana that cannot send a further parameter.

@@ -1,8 +1,9 @@
-//! Merges the results of search jobs: traces, series, or names and values of attributes.
+//! Merges the results of search jobs: traces, rows, series, or names and values of attributes.
 
 mod candidate;
 mod limit_share;
 mod locations;
+pub(crate) mod rows;
 pub(crate) mod sampling;
 mod searched_since;
 pub(crate) mod series;

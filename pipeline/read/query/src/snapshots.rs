@@ -12,12 +12,14 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tracing::warn;
 use vivace_compute::TenantContext;
 use vivace_counts::Coverage;
+use vivace_ledger::View;
 use vivace_memory::Part;
 use vivace_model::scan::TimeRange;
-use vivace_model::time_units::SECOND;
+use vivace_model::time_units::{MINUTE, SECOND};
 use vivace_model::{UnixNanos, causes};
 
 use self::counted_tail::TailError;
+use crate::view::TenantCounts;
 use crate::view::snapshot::{Slot, Snapshot};
 use crate::{Caller, Engine, QueryError};
 
@@ -42,13 +44,13 @@ impl Engine {
     /// The same caller, all of whose queries use one snapshot, or none. So the parts of an analysis fit together, and
     /// it can tell the seconds after [`Caller::as_of`] from a silence.
     pub async fn with_snapshot(&self, caller: &Caller, range: &TimeRange) -> Result<Caller, QueryError> {
-        if !caller.accepts_snapshot {
+        if !caller.accepts_snapshot() {
             return Ok(caller.clone());
         }
 
         let find = |admitted: Caller| async move { self.snapshot(&admitted, range).await };
         let snapshot = self.as_one_query(caller, "snapshot", find).await?;
-        Ok(Caller { snapshot, accepts_snapshot: false, ..caller.clone() })
+        Ok(Caller { snapshot, max_age: Duration::ZERO, ..caller.clone() })
     }
 
     /// The same for a caller who asks all day, and can wait some minutes. If the tail is large, it gets only the stored
@@ -57,18 +59,18 @@ impl Engine {
         let (view, mut counts) = self.counts.read(&self.views, caller.tenants()).await?;
         if self.config.digests_enabled
             && caller.tenants().len() == 1
-            && let Some(mut counts) = counts.pop()
+            && let Some(counts) = counts.pop()
             && let Some(as_of) = self.start_of_costly_tail(&counts.coverage)
         {
-            counts.tail = Some(Arc::default());
-            let snapshot = Snapshot::new(counts, as_of, &view, self.memory.empty(Part::Groups));
-            return Ok(Caller {
-                snapshot: Some(Arc::new(snapshot)),
-                accepts_snapshot: false,
-                ..caller.clone()
-            });
+            let snapshot = Some(self.without_tail(counts, as_of, &view));
+            return Ok(Caller { snapshot, max_age: Duration::ZERO, ..caller.clone() });
         }
         self.with_snapshot(caller, range).await
+    }
+
+    fn without_tail(&self, mut counts: TenantCounts, as_of: UnixNanos, view: &View) -> Arc<Snapshot> {
+        counts.tail = Some(Arc::default());
+        Arc::new(Snapshot::new(counts, as_of, view, self.memory.empty(Part::Groups)))
     }
 
     /// The earliest watermark of the partitions that get spans; none if their tails are small, or it has stalled.
@@ -89,14 +91,26 @@ impl Engine {
         caller: &Caller,
         range: &TimeRange,
     ) -> Result<Option<Arc<Snapshot>>, QueryError> {
-        if caller.snapshot.is_some() || !caller.accepts_snapshot || !self.config.digests_enabled {
+        if caller.snapshot.is_some() || !caller.accepts_snapshot() || !self.config.digests_enabled {
             return Ok(caller.snapshot.clone());
         }
         let [tenant] = caller.tenants() else { return Ok(None) };
 
-        let (_, counts) = self.counts.read(&self.views, caller.tenants()).await?;
-        if !counts.first().is_some_and(|counts| self.is_worth_counting(&counts.coverage, range)) {
+        let (view, mut counts) = self.counts.read(&self.views, caller.tenants()).await?;
+        let Some(counts) = counts.pop().filter(|counts| self.is_worth_counting(&counts.coverage, range))
+        else {
             return Ok(None);
+        };
+
+        // Whoever accepts the age of the stored counts neither starts a count of the tail nor waits for one.
+        if caller.max_age >= STORED_LAG_MAX
+            && !self.snapshots.is_ready(tenant)
+            && let Some(watermark) = self.start_of_costly_tail(&counts.coverage)
+        {
+            let as_of = UnixNanos(watermark.0 / MINUTE * MINUTE);
+            if range.start < as_of && self.now().since(as_of) <= caller.max_age {
+                return Ok(Some(self.without_tail(counts, as_of, &view)));
+            }
         }
 
         let Some(slot) = self.snapshots.slot(tenant) else { return Ok(None) };

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! gather: encoded fragments ─┬─► by_id: all spans at once ─► mask, filter
-//!                            └─► excerpts: one fragment at a time ─► outline, events
+//!                            └─► excerpts: one fragment at a time ─► outline, events, matches
 //! ```
 
 mod by_id;
@@ -10,8 +10,10 @@ pub(crate) mod events;
 mod excerpts;
 pub(crate) mod filter;
 mod gather;
+mod kept;
 mod map_values;
 pub(crate) mod mask;
+mod matches;
 mod outline;
 
 use std::collections::BTreeMap;

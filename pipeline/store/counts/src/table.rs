@@ -220,8 +220,7 @@ fn resource_keys(attributes: &[String]) -> Vec<&str> {
 
 /// The name of a dimension in files. All spellings of an attribute have the same.
 pub(crate) fn name_of(attribute: &Attribute) -> String {
-    let prefix = if attribute.parent { "parent." } else { "" };
-    format!("{prefix}{}", attribute.target)
+    format!("{}{}", attribute.of.prefix(), attribute.target)
 }
 
 /// Each key with its scope, and without. The second differs only where another scope has the key, too. Otherwise it

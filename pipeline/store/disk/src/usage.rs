@@ -8,8 +8,16 @@ use std::path::Path;
 use vivace_model::BlockId;
 
 /// Folders of the store with few and small files.
-const SMALL_FOLDERS: [&str; 7] =
-    ["compactor", "incidents", "metrics-generator", "overrides", "redactions", "store-check", "watch"];
+const SMALL_FOLDERS: [&str; 8] = [
+    "compactor",
+    "incidents",
+    "metrics-generator",
+    "overrides",
+    "redactions",
+    "saved",
+    "store-check",
+    "watch",
+];
 
 /// The file system of a folder, without the space that only root may use.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

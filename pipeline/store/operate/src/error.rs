@@ -4,6 +4,7 @@ use vivace_block::BlockError;
 use vivace_digest::DigestError;
 use vivace_ledger::LedgerError;
 use vivace_model::ErrorKind;
+use vivace_saved::SavedError;
 use vivace_traceql::EvalError;
 
 /// Errors of the operator's commands.
@@ -28,6 +29,9 @@ pub enum OperateError {
         "the traces are removed from blocks, but their indexes under digests/ are not deleted; run the command again"
     )]
     Digests(#[from] DigestError),
+    /// Saved views or kept traces could not be read or deleted.
+    #[error(transparent)]
+    Saved(#[from] SavedError),
     /// Files with removed spans remain.
     #[error("failed to delete {0} files that have the traces; run the command again")]
     Undeleted(usize),
@@ -56,6 +60,7 @@ impl OperateError {
             Self::Journal { .. } => ErrorKind::Corrupt,
             Self::Ledger(source) => source.kind(),
             Self::Block(source) => source.kind(),
+            Self::Saved(source) => source.kind(),
             Self::Query(source) => source.kind(),
             Self::Refused(_) => ErrorKind::Invalid,
         }

@@ -1,5 +1,5 @@
 //! Removes whole traces from blocks, for privacy requests:
-//! `search -> journal -> locate -> rewrite -> list -> delete the old files -> journal`.
+//! `search -> journal -> delete kept copies -> locate -> rewrite -> list -> delete the old files -> journal`.
 //! Owns: the order of these steps, and repeating them while compactors replace blocks.
 //! Does not own: getting acknowledged spans into blocks first, telling readers about the entries, other copies.
 //! Guarantee: when [`Redactor::remove`] returns, no live block has a span of the redacted traces, and no other trace
@@ -8,6 +8,7 @@
 
 mod full_traces;
 pub(crate) mod journal;
+mod kept;
 mod locate;
 mod rewrite;
 mod search;
@@ -21,6 +22,7 @@ use vivace_block::{BlockError, BlockReader, Metrics, ReaderConfig};
 use vivace_ledger::{BlockMeta, EntryBody, LayoutKeeper, PartitionState, delete_files};
 use vivace_merge::MergeLimits;
 use vivace_model::{Partition, TenantId, TraceId};
+use vivace_saved::SavedFile;
 use vivace_spans::BlockConfig;
 
 use self::journal::{Journal, RedactedTraces, RedactionName};
@@ -97,6 +99,8 @@ pub struct Redaction {
     pub interrupted: usize,
     /// The blocks.
     pub affected: Vec<Affected>,
+    /// The copies of those traces that were kept beyond retention.
+    pub kept: Vec<SavedFile>,
     /// After a redaction: the blocks that are no longer live and whose files may have the traces.
     pub replaced: Vec<Arc<BlockMeta>>,
     /// The newest entry of each partition, changed or not: an earlier run may have ended before it notified readers.
@@ -106,7 +110,7 @@ pub struct Redaction {
 }
 
 impl Redaction {
-    /// The number of traces that blocks have.
+    /// The number of traces that are in blocks, or kept.
     #[must_use]
     pub fn traces(&self) -> u64 {
         self.trace_ids().len() as u64
@@ -119,6 +123,7 @@ impl Redaction {
         for Affected { block, traces: ids, .. } in &self.affected {
             traces.extend(ids.iter().map(|id| (&block.tenant, TraceId::from_bytes(*id))));
         }
+        traces.extend(self.kept.iter().filter_map(|copy| Some((&copy.tenant, copy.trace_id()?))));
         traces
     }
 
@@ -167,6 +172,7 @@ impl Redactor {
                 Target::Journal => traces.extend(journal::read(&self.bucket, &journal.all()).await?),
             }
 
+            let kept = self.kept_copies(&traces).await?;
             let mut locator = Locator::new(traces);
             for _ in 0..ROUNDS_MAX {
                 let states = self.bucket.states(None).await?;
@@ -177,6 +183,7 @@ impl Redactor {
                         interrupted: unfinished.len(),
                         unfinished,
                         affected,
+                        kept,
                         replaced: Vec::new(),
                         entries: newest_entries(&states),
                         refusal: refusal(&states),
@@ -203,6 +210,12 @@ impl Redactor {
             let mut states = self.states_to_redact().await?;
             if !done.locator.traces().is_empty() {
                 done.unfinished.push(journal::start(&self.bucket, done.locator.traces()).await?);
+            }
+
+            // From now on, the journal stops anybody who keeps one of the traces.
+            done.kept = self.kept_copies(done.locator.traces()).await?;
+            for copy in &done.kept {
+                copy.delete(&*self.bucket.store).await?;
             }
 
             for _ in 0..ROUNDS_MAX {
@@ -307,8 +320,11 @@ impl Redactor {
         }
     }
 
-    /// `None` if the work failed only because a compactor has replaced and deleted a block meanwhile.
+    /// `None` if the work failed only because a block or a kept copy was replaced and deleted meanwhile.
     async fn unless_replaced<T>(&self, result: Result<T, OperateError>) -> Result<Option<T>, OperateError> {
+        if matches!(&result, Err(OperateError::Saved(error)) if error.is_gone()) {
+            return Ok(None);
+        }
         if let Err(OperateError::Block(BlockError::Missing { path })) = &result {
             let states = self.bucket.states(None).await?;
             if states.iter().all(|state| state.live().get_by_path(path.as_ref()).is_none()) {

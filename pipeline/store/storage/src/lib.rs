@@ -5,7 +5,7 @@
 //! `StoreRequests`, which counts what providers bill; `TaggedStore`, which gives files a storage class and tags;
 //! `ExplainedStore`, whose errors are short, and `lasting_problem`, which says what to change if one can never work;
 //! [`NumberedFiles`], a document that several processes change, and [`watch`], the layout of those about incidents;
-//! and [`FaultyStore`], which fails for tests.
+//! [`redactions`], the files of their journal; and [`FaultyStore`], which fails for tests.
 //! Does not own: what is stored, and caches in memory (`vivace_block`).
 
 mod address;
@@ -21,6 +21,7 @@ mod listing;
 mod monitored;
 mod numbered_files;
 mod open;
+pub mod redactions;
 mod remote;
 mod requests;
 mod tagged;

@@ -33,7 +33,7 @@ pub(super) struct JsonTrace {
     pub(super) id: String,
     pub(super) start: UnixNanos,
     duration_nanos: u64,
-    json: Box<RawValue>,
+    pub(super) json: Box<RawValue>,
 }
 
 /// What `--json` prints: the API's answer, without the fields that only a stream needs.

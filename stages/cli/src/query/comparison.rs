@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use anyhow::{Result, bail};
 use vivace_api::messages::MetricsResponse;
+use vivace_input::ResourceScope;
 use vivace_model::UnixNanos;
 use vivace_traceql::ast::{BinaryOp, Body, Field, FieldExpr, Intrinsic, Literal, Pipeline, Query};
 
@@ -17,13 +18,13 @@ pub(super) async fn query(
     search: &str,
     selection: &str,
     range: &Range<UnixNanos>,
-    environment: Option<&str>,
+    scope: &ResourceScope,
 ) -> Result<String> {
     let Query { body: Body::Spans(spans), hints } = vivace_traceql::parse(search)? else {
         bail!("--compare needs a search, but this query returns series: leave it out")
     };
 
-    let within = Search { range: Some(range.clone()), keeps_range: true, environment };
+    let within = Search { range: Some(range.clone()), keeps_range: true, scope };
     let meaning = Meaning::read(api, selection, within).await?;
     let mut selection = Pipeline::filter([meaning.condition()?]);
     if meaning.slowest {

@@ -8,6 +8,7 @@ use vivace_model::quantity::{duration, exact_duration};
 use vivace_otlp::value::{AnyValue, ValueError};
 use vivace_proto::otlp::common::KeyValue;
 use vivace_proto::otlp::trace::Span;
+use vivace_trace::find::Matcher;
 use vivace_traceql::ast::Kind;
 
 use super::super::terminal::{Line, Style};
@@ -94,6 +95,19 @@ pub(super) fn exception(span: &Span) -> Option<String> {
     let event = span.events.iter().rfind(|event| event.name == "exception")?;
     let parts = ["exception.type", "exception.message"].map(|key| text_of(&event.attributes, key));
     Some(parts.into_iter().flatten().collect::<Vec<_>>().join(": "))
+}
+
+/// The attributes and events of a span that match. Of a value with several lines, it has the first that matches.
+pub(super) fn matches(node: &Node<'_>, matcher: &Matcher) -> Vec<String> {
+    let of_resource = node.resource.iter().filter(|attribute| matcher.matches_value(attribute));
+    let attributes = matcher.attributes(node.span).chain(of_resource).map(|attribute| {
+        let value = text(attribute);
+        let line = value.lines().find(|line| matcher.is_in(line)).or_else(|| value.lines().next());
+        format!("{}={}", attribute.key, line.unwrap_or_default().trim())
+    });
+
+    let events = node.span.events.iter().filter(|event| matcher.is_in(&event.name));
+    attributes.chain(events.map(|event| format!("event {}", event.name))).collect()
 }
 
 /// All that a span has, uncut. `start` is that of the trace.

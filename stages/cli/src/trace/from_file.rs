@@ -65,6 +65,7 @@ fn render(mut contents: Contents, name: &str, view: View, json: bool) -> Result<
         None if contents.traces().is_empty() => {
             bail!("{name} has no such trace: leave out --id to list its traces")
         }
+        None if view.find.is_some() => bail!("{name} has several traces: choose one with --id to use --find"),
         None if json => {
             Ok(response::json(&json!({"traces": contents.traces(), "hasMore": contents.has_more})))
         }

@@ -15,6 +15,7 @@ use vivace_model::{SpanId, TraceId, UnixNanos, counted};
 use vivace_proto::otlp::common::KeyValue;
 use vivace_proto::otlp::trace::ResourceSpans;
 use vivace_trace::OutlineFlags;
+use vivace_trace::find::Needle;
 use vivace_trace::folding::{self, Fold, Folding, Sums, shares};
 use vivace_trace::outline::{Outline, OutlineBuilder, WaitRows};
 use vivace_trace::span_tree::TreeSpan;
@@ -22,6 +23,7 @@ use vivace_trace::span_tree::TreeSpan;
 use super::super::terminal::{Line, Style, Terminal, shortened, without_package};
 use super::bar::{Axis, CRITICAL};
 use super::details;
+use super::found::Found;
 use super::layout::{Layout, Rows, TIME_COLUMNS, guides};
 use super::node::{Node, nodes_of};
 use crate::times::shown;
@@ -58,10 +60,13 @@ pub(super) struct View {
     pub(super) all: bool,
     /// Only this span and those below it.
     pub(super) span: Option<SpanId>,
+    /// Only the spans with this text, and those above them.
+    pub(super) find: Option<Needle>,
 }
 
 pub(super) struct Tree<'a> {
     outline: Outline,
+    resources: &'a [ResourceSpans],
     nodes: Vec<Node<'a>>,
     /// For each row: its parts of the critical path.
     critical: Vec<Vec<Range<u64>>>,
@@ -89,7 +94,7 @@ impl<'a> Tree<'a> {
             let next = Style::Color(colors.len());
             colors.entry(span.data.service).or_insert(next);
         }
-        Self { outline, nodes: nodes_of(resources), critical, colors }
+        Self { outline, resources, nodes: nodes_of(resources), critical, colors }
     }
 
     pub(super) fn draw(&self, id: TraceId, view: View) -> Result<String> {
@@ -98,7 +103,16 @@ impl<'a> Tree<'a> {
             row.with_context(|| format!("there is no span {span} in trace {id}"))
         };
         let folding = Folding::new(&self.outline, view.span.map(row_of).transpose()?);
-        let rows = self.rows(&folding, view.all);
+        let limit = if view.all { usize::MAX } else { SPANS_MAX };
+        let found =
+            view.find.map(|needle| Found::new(&needle, self.resources, &self.outline, &folding, limit));
+
+        let mut rows = self.rows(&folding, view.all || found.is_some());
+        if let Some(found) = &found {
+            let shown = found.with_ancestors(&self.outline);
+            rows.retain(|(_, line)| matches!(line, folding::Line::Span { row, .. } if shown.contains(row)));
+        }
+
         let layout = self.layout(&folding, &rows, view);
         let mut out = String::new();
         self.head(id, &layout, &mut out);
@@ -120,13 +134,24 @@ impl<'a> Tree<'a> {
                     let needed =
                         2 * depth + self.title(row, *depth == 0, usize::MAX, layout.is_wide).columns();
                     let is_cut = view.terminal.columns.is_some() && needed > layout.names;
-                    for line in self.details(row, SpanLine { closed, is_minor, is_cut }, view, &mut resources)
-                    {
+                    let lines = match &found {
+                        Some(found) if found.rows.binary_search(&row).is_err() => Vec::new(),
+                        Some(found) if !view.attributes => self.matches(row, found),
+                        _ => self.details(row, SpanLine { closed, is_minor, is_cut }, view, &mut resources),
+                    };
+                    for line in lines {
                         Line::styled(Style::Dim, &below).append(line).end(terminal, &mut out);
                     }
                 }
             }
         }
+
+        if let Some(found) = &found {
+            out.push('\n');
+            Line::styled(Style::Dim, &found.summary()).end(view.terminal, &mut out);
+            return Ok(out);
+        }
+
         let drawn = rows.iter().filter_map(|(_, line)| match line {
             folding::Line::Span { row, .. } => Some(*row),
             folding::Line::Fold(_) => None,
@@ -316,6 +341,13 @@ impl<'a> Tree<'a> {
     fn is_notable(&self, row: usize) -> bool {
         let waited: u64 = self.critical[row].iter().map(|part| part.end - part.start).sum();
         waited > (self.outline.time.end - self.outline.time.start) / NOTABLE_ONE_IN
+    }
+
+    /// The lines below a span that was found: what matches, and why it failed.
+    fn matches(&self, row: usize, found: &Found) -> Vec<Line> {
+        let matches = self.nodes(row).flat_map(|node| details::matches(node, &found.matcher));
+        let failures = self.failures(row).into_iter().map(|text| Line::styled(Style::Red, &text));
+        matches.map(|text| Line::styled(Style::Bold, &text)).chain(failures).collect()
     }
 
     /// The lines below a span. `resources` are those that were shown.

@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use clap::Args;
 use vivace_api::changes::Overview;
 use vivace_api::explain::{Baseline, Explanation};
-use vivace_input::{KnownNames, SimpleSearch, Words};
+use vivace_input::{KnownNames, ResourceScope, SimpleSearch, Words};
 use vivace_model::{UnixNanos, go_duration};
 use vivace_traceql::ast::{Body, FieldExpr, MetricsExpr, Pipeline, Query};
 
@@ -14,6 +14,7 @@ use crate::api::{Api, Parameters};
 use crate::changes::{self, Subject};
 use crate::meaning::{Meaning, Search};
 use crate::period::{Period, page_range, parameters};
+use crate::scope::ScopeOptions;
 use crate::{filter, times};
 
 /// The default window of a comparison. A longer one would dilute what has just begun.
@@ -34,9 +35,8 @@ pub struct WhyOptions {
     /// Only requests of this name, such as `POST /checkout`.
     #[arg(long, value_name = "NAME")]
     operation: Option<String>,
-    /// Only requests of this deployment environment.
-    #[arg(long, value_name = "NAME")]
-    environment: Option<String>,
+    #[command(flatten)]
+    scope: ScopeOptions,
     #[command(flatten)]
     period: Period,
     /// Compare with `before`, `yesterday`, `last-week` or `version:NAME`, slow requests with the `usual` ones, or
@@ -85,8 +85,11 @@ impl WhyOptions {
 
     /// Unlike the names of the period, its changes include a service that has fallen silent.
     async fn has_service(&self, api: &Api, name: &str, now: UnixNanos) -> Result<bool> {
-        let subject =
-            Subject { service: Some(name), environment: None, range: self.period.range_or_hour(now)? };
+        let subject = Subject {
+            service: Some(name),
+            scope: ResourceScope::default(),
+            range: self.period.range_or_hour(now)?,
+        };
         let overview: Overview = api.json(&changes::PATH, &subject.parameters()).await?;
         Ok(!overview.services.is_empty() || !overview.changes.is_empty())
     }
@@ -109,27 +112,30 @@ impl WhyOptions {
     }
 
     /// Where to look for changes; none if the arguments ask for one comparison.
-    pub(super) fn subject(&self, now: UnixNanos) -> Result<Option<Subject<'_>>> {
+    pub(super) async fn subject(&self, api: &Api, now: UnixNanos) -> Result<Option<Subject<'_>>> {
         let ((service, filter), range) = (self.requests()?, self.period.range_or_hour(now)?);
         let compares =
             filter.is_some() || self.operation.is_some() || self.has_baseline() || self.fail_if_worse;
-        Ok((!compares).then_some(Subject { service, environment: self.environment.as_deref(), range }))
+        if compares {
+            return Ok(None);
+        }
+        Ok(Some(Subject { service, scope: self.scope.resolve_for(api).await?, range }))
     }
 
     /// The parameters of `/api/explain`.
     pub(super) async fn comparison(&self, api: &Api, now: UnixNanos) -> Result<Parameters> {
         let (service, written) = self.requests()?;
-        let environment = self.environment.as_deref();
+        let scope = &self.scope.resolve()?;
         let window = |last: Option<Duration>| self.period.or_last(last.or(Some(WINDOW))).range_or_hour(now);
 
         let keeps_range = self.period.range(now)?.is_some();
         let meaning = match written {
             Some(text) => {
-                Meaning::read(api, &text, Search { range: Some(window(None)?), keeps_range, environment })
-                    .await?
+                Meaning::read(api, &text, Search { range: Some(window(None)?), keeps_range, scope }).await?
             }
             None => Meaning::of_traceql("{ }"),
         };
+        meaning.refuse_groups()?;
         let range = window(meaning.last)?;
         if self.has_baseline() {
             meaning.ignore_order();
@@ -140,7 +146,7 @@ impl WhyOptions {
         if let Some(name) = &self.operation {
             common.push(filter::operation(api, name, &range).await);
         }
-        common.extend(filter::environment(api, environment, &range).await?);
+        common.extend(filter::scope(api, scope, &range).await?);
         let query = |meaning: &Meaning| narrowed(&meaning.query, &common);
 
         ensure!(
@@ -151,8 +157,9 @@ impl WhyOptions {
         let mut question = parameters(Some(&range));
         question.push(("q", query(&meaning)?));
         if let Some(text) = &self.baseline_query {
-            let search = Search { range: Some(range.clone()), keeps_range: true, environment };
+            let search = Search { range: Some(range.clone()), keeps_range: true, scope };
             let baseline = Meaning::read(api, text, search).await?;
+            baseline.refuse_groups()?;
             baseline.ignore_order();
             question.push(("baselineQuery", query(&baseline)?));
         }

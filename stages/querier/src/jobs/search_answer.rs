@@ -9,7 +9,7 @@ use vivace_job::Outcome;
 use vivace_model::Offset;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{
-    DrawnTraces, FoundSeries, FoundSpans, FoundTagScope, FoundTags, FoundTraces, PartStream,
+    DrawnTraces, FoundRows, FoundSeries, FoundSpans, FoundTagScope, FoundTags, FoundTraces, PartStream,
     SearchJobMetrics, SearchJobPart, Subjobs,
 };
 use vivace_proto::parts;
@@ -79,6 +79,9 @@ fn split(found: Found, bytes_max: usize) -> Vec<Found> {
         }
         Found::Drawn(DrawnTraces { traces }) => {
             split_list(traces, bytes_max, |traces| Found::Drawn(DrawnTraces { traces }))
+        }
+        Found::Rows(FoundRows { rows }) => {
+            split_list(rows, bytes_max, |rows| Found::Rows(FoundRows { rows }))
         }
         Found::Spans(FoundSpans { streams }) => {
             split_list(streams, bytes_max, |streams| Found::Spans(FoundSpans { streams }))

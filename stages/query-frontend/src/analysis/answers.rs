@@ -3,15 +3,13 @@
 
 use std::time::Duration;
 
-use axum::body::{Body, to_bytes};
+use axum::body::Body;
 use axum::http::StatusCode;
-use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Extension, Json};
-use serde::de::DeserializeOwned;
 use tracing::info;
-use vivace_access::{Account, Need, Verb};
+use vivace_access::{Need, Verb};
 use vivace_analysis::answers::scope_of;
 use vivace_analysis::changes;
 use vivace_api::answers::{Action, Answer, AnswerScope, Answers, NewAnswer, Undo};
@@ -24,16 +22,13 @@ use super::{incidents, invalid};
 use crate::error::{ApiError, not_found};
 use crate::incidents::answer_store::AnswerError;
 use crate::openapi::{Content, Operation};
+use crate::request::writing::{Sender, line, read_body};
 use crate::request::{ApiRequest, params};
 use crate::serving::endpoint::Endpoint;
 
 /// What the routes of [`writing_endpoints`] need.
 pub(crate) const NEED: Need = Need::Caller(Verb::Answer);
 
-/// Maximum size of a request.
-const BODY_BYTES_MAX: usize = 16 << 10;
-/// Maximum number of characters of a name or a comment.
-const TEXT_CHARS_MAX: usize = 500;
 /// Maximum number of days until a mute expires, so that a forgotten one does.
 const MUTE_DAYS_MAX: u64 = 90;
 
@@ -79,9 +74,6 @@ pub(super) fn list_endpoint() -> Endpoint {
 pub(crate) fn writing_endpoints() -> [Endpoint; 2] {
     [Endpoint::new(GIVE, post(give)), Endpoint::new(UNDO, post(undo))]
 }
-
-/// None without access control.
-type Sender = Option<Extension<Account>>;
 
 #[derive(Debug, thiserror::Error)]
 enum AnswerRefusal {
@@ -186,23 +178,6 @@ fn answering_tenant(request: &ApiRequest) -> Result<&TenantId, ApiError> {
     }
 }
 
-async fn read_body<T: DeserializeOwned>(request: &ApiRequest, body: Body) -> Result<T, ApiError> {
-    if request.headers.get("sec-fetch-site").is_some_and(|site| site != "same-origin") {
-        return Err(QueryError::Forbidden("no page but Vivace's own may answer incidents".into()).into());
-    }
-    // Browsers name the site only over TLS and on loopback. But they send this type across sites only if CORS allows.
-    let media_type =
-        request.headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()?.split(';').next());
-    if !media_type.is_some_and(|name| name.trim().eq_ignore_ascii_case("application/json")) {
-        return Err(invalid("the header Content-Type must be application/json".into()));
-    }
-
-    let json = to_bytes(body, BODY_BYTES_MAX)
-        .await
-        .map_err(|error| invalid(format!("the body cannot be read: {error}")))?;
-    serde_json::from_slice(&json).map_err(|error| invalid(format!("the body is not valid: {error}")))
-}
-
 fn author(sender: Sender, claimed: Option<&str>) -> Result<String, ApiError> {
     let name = sender.as_ref().map(|account| account.name.as_str()).or(claimed);
     line("author", name)
@@ -275,13 +250,4 @@ fn names(scope: &AnswerScope) -> impl Iterator<Item = &String> {
 
 fn check_lengths(scope: &AnswerScope) -> Result<(), ApiError> {
     names(scope).try_for_each(|name| line("a name", Some(name)).map(drop))
-}
-
-/// A user's text as one line.
-fn line(field: &str, text: Option<&str>) -> Result<String, ApiError> {
-    let text = text.unwrap_or_default();
-    if text.chars().count() > TEXT_CHARS_MAX {
-        return Err(invalid(format!("{field} may have at most {TEXT_CHARS_MAX} characters")));
-    }
-    Ok(text.trim().replace(char::is_control, " "))
 }

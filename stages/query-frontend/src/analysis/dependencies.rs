@@ -6,7 +6,8 @@ use vivace_analysis::dependencies::{self, Dependencies};
 use vivace_traceql::ast::Pipeline;
 
 use super::{
-    ENVIRONMENT, EXTRAPOLATE, ROWS_DEFAULT, SPANS, Summary, invalid, respond, respond_from_counts, search,
+    ENVIRONMENT, EXTRAPOLATE, ROWS_DEFAULT, SCOPE, SPANS, Summary, invalid, respond, respond_from_counts,
+    search,
 };
 use crate::openapi::{Operation, Parameter};
 use crate::request::ApiRequest;
@@ -26,6 +27,7 @@ pub(super) const DEPENDENCIES: Operation = Operation {
         SINCE_OR_HOUR,
         MAX_AGE,
         ENVIRONMENT,
+        SCOPE,
         EXTRAPOLATE,
         SAMPLE,
     ],
@@ -50,6 +52,7 @@ pub(super) const STATEMENTS: Operation = Operation {
         END,
         SINCE_OR_HOUR,
         ENVIRONMENT,
+        SCOPE,
         EXTRAPOLATE,
         SAMPLE,
         Parameter::count("limit", ROWS_DEFAULT, STATEMENTS_MAX, "The number of statements."),

@@ -2,14 +2,13 @@
 
 use std::ops::Range;
 
-use vivace_analysis::environments;
 use vivace_analysis::explain::{self, Question, RequestQuery, with_any_outcome};
 use vivace_api::changes::ChangeKind;
 use vivace_api::explain::{Baseline, Explanation};
 use vivace_model::nanos;
 use vivace_query::QueryError;
 
-use super::ENVIRONMENT;
+use super::{ENVIRONMENT, SCOPE};
 use crate::error::ApiError;
 use crate::openapi::{Operation, Parameter};
 use crate::request::ApiRequest;
@@ -48,6 +47,7 @@ pub(super) const EXPLAIN: Operation = Operation {
         SINCE_OR_HOUR,
         MAX_AGE,
         ENVIRONMENT,
+        SCOPE,
         Parameter::text(
             "baseline",
             "A time: `before`, `yesterday`, `lastWeek` or `none` (the default). A group: `succeeded`, `usual` or \
@@ -121,8 +121,13 @@ pub(super) async fn explain(request: ApiRequest) -> Result<Reply<Explanation>, A
     if let Some(durations) = durations(&request, "minTraceDuration", "maxTraceDuration")? {
         question.divide_by_trace_duration(&durations)?;
     }
-    if let Some(name) = params.get("environment") {
-        let within = |query: RequestQuery| query.or_roots().and(environments::condition(name));
+    let scope = params.scope()?;
+    if !scope.is_everything() {
+        let within = |query: RequestQuery| {
+            // The traces of a team mostly begin outside it.
+            let query = if scope.has_attributes() { query } else { query.or_roots() };
+            scope.conditions().into_iter().fold(query, RequestQuery::and)
+        };
         question.baseline_requests = question.baseline_requests.map(within);
         question.requests = within(question.requests);
     }

@@ -6,7 +6,7 @@ use vivace_analysis::Scope;
 use vivace_analysis::changes::{self, IncidentId};
 use vivace_api::changes::{Change, Incidents, Overview};
 
-use super::{ENVIRONMENT, EXTRAPOLATE, Summary, invalid, respond_from_counts};
+use super::{ENVIRONMENT, EXTRAPOLATE, SCOPE, Summary, invalid, respond_from_counts};
 use crate::error::ApiError;
 use crate::openapi::{Operation, Parameter};
 use crate::request::ApiRequest;
@@ -26,6 +26,7 @@ pub(super) const CHANGES: Operation = Operation {
         SINCE_OR_HOUR,
         MAX_AGE,
         ENVIRONMENT,
+        SCOPE,
         EXTRAPOLATE,
         Parameter::text("service", "Only this service and its changes."),
     ],
@@ -50,6 +51,7 @@ pub(super) const INCIDENTS: Operation = Operation {
         SINCE,
         MAX_AGE,
         ENVIRONMENT,
+        SCOPE,
         Parameter::text(
             "id",
             "Only the incident with this id, at any time. The list is empty if it is not found.",

@@ -26,6 +26,7 @@ pub(super) const RESOLVE: Operation = Operation {
             "environment",
             "The environment whose p95 `slow` stands for. It is not added to `query`.",
         ),
+        Parameter::text("scope", "The same for resource attributes, such as `team=pay`."),
         Parameter::flag(
             "onlyId",
             "`q` must name one trace, so short ids and ids without a label count, too.",
@@ -49,7 +50,7 @@ pub(super) async fn resolve(
             text,
             range: params.range_or_since(api.now())?,
             keeps_range: params.flag("keepRange")?,
-            environment: params.get("environment"),
+            resources: params.scope()?,
         };
         resolve::resolve(&api.engine, &caller, search).await?
     };

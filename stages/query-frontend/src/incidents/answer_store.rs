@@ -277,12 +277,12 @@ mod tests {
     async fn simultaneous_mutes_all_hold_and_one_acknowledgement_wins() {
         let tenant = TenantId::default();
         let replicas = replicas::<4>();
-        let [ann, bob] = ["ann", "bob"].map(|name| Answer {
+        let [on_call, operator] = ["on-call", "operator"].map(|name| Answer {
             action: Action::Acknowledge,
             author: name.into(),
             ..Answer::default()
         });
-        let answers = [mute(10), mute(20), ann, bob];
+        let answers = [mute(10), mute(20), on_call, operator];
 
         let adding = replicas.iter().zip(&answers).map(|(replica, answer)| replica.add(&tenant, answer, 0));
         let mut added = try_join_all(adding).await.unwrap();
@@ -300,10 +300,10 @@ mod tests {
         let id = one.add(&tenant, &mute(10), 0).await.unwrap().id;
         assert!(other.list(&tenant).await.unwrap()[0].is_active(5));
 
-        one.undo(&tenant, id, "ann", 5).await.unwrap();
-        one.undo(&tenant, id, "bob", 4).await.unwrap();
+        one.undo(&tenant, id, "on-call", 5).await.unwrap();
+        one.undo(&tenant, id, "operator", 4).await.unwrap();
         tokio::time::advance(LIST_AGE_MAX).await;
-        let undone = Answer { id, undone_ms: Some(5), undone_by: Some("ann".into()), ..mute(10) };
+        let undone = Answer { id, undone_ms: Some(5), undone_by: Some("on-call".into()), ..mute(10) };
         assert_eq!(*other.list(&tenant).await.unwrap(), [undone]);
     }
 

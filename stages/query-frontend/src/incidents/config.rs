@@ -63,7 +63,7 @@ settings! {
         webhook_headers: Vec<Secret> = Vec::new(),
         /// Incoming webhook of Slack, or of a chat that takes its format.
         slack_url: Secret = Secret::default(),
-        /// URL at which people open the web page, for links in messages. Empty: this host and its HTTP port.
+        /// URL at which people open the web page, for messages and agents. Empty: this host and its HTTP port.
         page_url: String = String::new(),
         /// Send only the incidents of these deployment environments. Empty: all.
         environments: Vec<String> = Vec::new(),

@@ -37,6 +37,7 @@ fn open(service: &str, signal: Signal, since: Minute) -> Incident {
         observed: 0.5,
         harmed: 100.0,
         harm: 1.0,
+        observed_during: 0..0,
         slow_nanos: 0,
     };
     Incident { id: format!("{since}-{service}"), ..Incident::of_symptom(Some("production".into()), symptom) }

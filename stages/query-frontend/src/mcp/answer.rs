@@ -3,6 +3,7 @@
 //! Its end says what was left out, and through when it is complete.
 
 use axum::http::StatusCode;
+use reqwest::Url;
 use vivace_api::{Freshness, PLAIN_HISTORY, ROLES_MAY_LAG, Suggestion};
 use vivace_model::UnixNanos;
 use vivace_query::QueryError;
@@ -14,7 +15,7 @@ use crate::error::ErrorStatus;
 /// Size of an answer's text: some thousand tokens.
 pub(crate) const ANSWER_BYTES_MAX: usize = 16 << 10;
 /// The part of it that is kept for the notes at its end.
-const NOTES_BYTES: usize = 2 << 10;
+const NOTES_BYTES: usize = 2560;
 /// An error, or why spans are missing. A caller's query may be in it.
 const MESSAGE_BYTES_MAX: usize = 700;
 
@@ -29,6 +30,8 @@ pub(super) struct ToolOutput {
     /// Why the query did not see all spans.
     partial: Option<String>,
     freshness: Freshness,
+    /// The same on the web page.
+    pub(super) link: Option<Url>,
     /// It is no result of a query, and has no notes.
     fixed: bool,
 }
@@ -41,6 +44,7 @@ impl ToolOutput {
             left_out: Vec::new(),
             partial,
             freshness: Freshness::default(),
+            link: None,
             fixed: false,
         };
         answer.add(title);
@@ -101,12 +105,13 @@ impl ToolOutput {
 
     /// The whole text. Unless a query has accepted older counts, it has all that was acknowledged when it `began`.
     pub(super) fn finish(self, began: UnixNanos, masked: bool) -> String {
-        let Self { mut lines, left_out, partial, freshness, fixed } = self;
+        let Self { mut lines, left_out, partial, freshness, link, fixed } = self;
         if fixed {
             return lines;
         }
         lines.push_str("--\n");
         lines.extend(left_out.iter().map(|note| format!("Left out: {note}.\n")));
+        lines.extend(link.map(|url| format!("For a person: {url}\n")));
         if masked {
             lines.push_str(
                 "This credential sees some spans only; of the others, it gets ids, times and services.\n",

@@ -115,6 +115,7 @@ impl Parameter {
 }
 
 /// Arguments that fit their parameters, with the defaults.
+#[derive(Clone)]
 pub(super) struct Arguments(BTreeMap<&'static str, String>);
 
 impl Arguments {
@@ -147,7 +148,11 @@ impl Arguments {
     }
 
     pub(super) fn text(&self, parameter: Parameter) -> Option<&str> {
-        self.0.get(parameter.name).map(String::as_str)
+        self.named(parameter.name)
+    }
+
+    pub(super) fn named(&self, name: &str) -> Option<&str> {
+        self.0.get(name).map(String::as_str)
     }
 
     pub(super) fn set(&mut self, parameter: Parameter, text: String) {

@@ -2,15 +2,16 @@
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use vivace_analysis::Scope;
 use vivace_analysis::suggestions::Outcome;
 use vivace_api::Suggestion;
 use vivace_api::resolve::{Resolution, TypedKind};
-use vivace_input::PastedTrace;
+use vivace_input::{PastedTrace, ResourceScope};
 use vivace_model::{SpanId, TraceId, UnixNanos};
 use vivace_query::{
-    Answer, Caller, InvalidQuery, QueryError, Reports, SearchRequest, Trace, TraceRequest, compute_over,
+    Answer, Caller, InvalidQuery, QueryError, Reports, SearchRequest, Tags, Trace, TraceRequest, compute_over,
 };
 use vivace_trace::outline::{Outline, WaitRows};
 use vivace_traceql::ast::{Body, FieldExpr, Pipeline, Query, SpansetExpr, Stage};
@@ -28,8 +29,11 @@ pub(super) const START: Parameter =
     Parameter::text("start", "now-15m, 2d or 2026-01-31T12:00:00Z. Default: an hour before end");
 pub(super) const END: Parameter = Parameter::text("end", "As start. Default: now");
 pub(super) const ENVIRONMENT: Parameter = Parameter::text("environment", "Only this deployment environment");
+pub(super) const SCOPE: Parameter = Parameter::text("scope", "Such as production,team=pay");
 pub(super) const TRACE_ID: Parameter = Parameter::text("trace_id", "The trace's id, or its start").required();
 
+/// The default window of a comparison. A longer one would dilute what has just begun.
+pub(super) const WINDOW: Duration = Duration::from_mins(15);
 /// Smaller numbers are not taken for times.
 const UNIX_TIME_MIN: u32 = 100_000_000;
 
@@ -89,7 +93,21 @@ impl Call {
     }
 
     pub(super) fn scope(&self) -> Result<Scope, QueryError> {
-        Ok(self.api.scope(&self.caller, self.range()?).in_environment(self.arguments.text(ENVIRONMENT)))
+        Ok(self.api.scope(&self.caller, self.range()?).within(self.resources()?))
+    }
+
+    /// [`ENVIRONMENT`] and [`SCOPE`].
+    pub(super) fn resources(&self) -> Result<ResourceScope, QueryError> {
+        // The tool for the names of attributes has a parameter of this name for OpenTelemetry's scopes.
+        let list = self.arguments.text(SCOPE).filter(|list| !Tags::SCOPES.contains(list));
+        ResourceScope::parse(self.arguments.text(ENVIRONMENT), list)
+            .map_err(|error| QueryError::Invalid(error.to_string()))
+    }
+
+    /// The query for the spans of these resources.
+    pub(super) fn narrow(&self, mut query: Query) -> Result<Query, QueryError> {
+        self.resources()?.narrow_query(&mut query);
+        Ok(query)
     }
 
     /// As [`Self::query`], but the error has no advice.
@@ -121,11 +139,6 @@ impl Call {
         query: &str,
         outcome: Outcome<'_>,
     ) -> Result<Vec<Suggestion>, QueryError> {
-        // Words try several attributes and types on purpose, which would be taken for mistakes.
-        if !self.resolutions.is_empty() {
-            return Ok(Vec::new());
-        }
-
         Ok(self.api.sent(&self.caller, query, Some(self.range()?)).suggestions(outcome).await)
     }
 

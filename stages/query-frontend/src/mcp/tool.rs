@@ -10,6 +10,7 @@ use vivace_query::QueryError;
 use super::answer::ToolOutput;
 use super::arguments::{Arguments, Parameter};
 use super::call::Call;
+use super::link::link;
 use super::words;
 use crate::api::Api;
 
@@ -43,10 +44,13 @@ impl Tool {
         let now = api.now();
         let masked = caller.is_masked();
 
+        let typed = arguments.clone();
         let mut call = Call { api: Arc::clone(api), caller, arguments, now, resolutions: Vec::new() };
-        Box::pin(words::translate(&mut call, self.parameters)).await?;
+        Box::pin(words::translate(&mut call, self.name, self.parameters)).await?;
 
-        let answer = (self.run)(call).await?;
+        let link = link(self.name, &typed, &call);
+        let mut answer = (self.run)(call).await?;
+        answer.link = link;
         Ok(answer.finish(now, masked))
     }
 }

@@ -6,14 +6,20 @@ use vivace_api::resolve::TypedKind;
 use vivace_query::QueryError;
 
 use super::arguments::Parameter;
-use super::call::{Call, END, ENVIRONMENT, START};
+use super::call::{Call, END, START};
 
 /// The parameters whose default `slow` changes.
 const SET_BY_SLOW: [&str; 2] = ["order", "baseline"];
+/// The tools that answer words such as `p95 by customer.id`.
+const WITH_GROUPS: [&str; 3] = ["search", "metrics", "table"];
 const SLOW_NOTE: &str = "\"slow\" sorts nothing here: give a duration, such as \"> 1s\"";
 
 /// Replaces words and ids in the arguments, and notes in the call what they meant.
-pub(super) async fn translate(call: &mut Call, parameters: &[Parameter]) -> Result<(), QueryError> {
+pub(super) async fn translate(
+    call: &mut Call,
+    tool: &str,
+    parameters: &[Parameter],
+) -> Result<(), QueryError> {
     let has_order = parameters.iter().any(|&parameter| {
         SET_BY_SLOW.contains(&parameter.name)
             && matches!(call.arguments.text(parameter), None | Some("slowest" | "usual"))
@@ -26,13 +32,18 @@ pub(super) async fn translate(call: &mut Call, parameters: &[Parameter]) -> Resu
             text,
             range: Some(call.range()?),
             keeps_range: call.arguments.text(START).or(call.arguments.text(END)).is_some(),
-            environment: call.arguments.text(ENVIRONMENT),
+            resources: call.resources()?,
         };
         let mut resolution = resolve(&call.api.engine, &call.caller, search).await?;
         if resolution.kind == TypedKind::Traceql {
             continue;
         }
 
+        if resolution.groups.is_some() && !WITH_GROUPS.contains(&tool) {
+            return Err(QueryError::Invalid(
+                "these words ask for groups: give them to the tool table".into(),
+            ));
+        }
         if resolution.slowest && !has_order {
             let others = resolution.note.map(|note| note + "; ").unwrap_or_default();
             resolution.note = Some(others + SLOW_NOTE);

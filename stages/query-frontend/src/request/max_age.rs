@@ -7,7 +7,8 @@ use crate::openapi::Parameter;
 
 pub(crate) const MAX_AGE: Parameter = Parameter::text(
     "maxAge",
-    "`30s` or more accepts an answer that is up to 30 seconds old, which is far cheaper with much traffic. \
+    "Accepts an older answer, which is far cheaper with much traffic. From `30s`, callers share one count of the \
+     newest spans. From `5m`, the answer does not wait for that count. \
      `X-Vivace-As-Of` then has its time. Otherwise the answer has all acknowledged spans.",
 );
 

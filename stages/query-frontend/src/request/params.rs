@@ -9,7 +9,9 @@ use jiff::tz::TimeZone;
 use vivace_analysis::explain::{Question, RequestQuery};
 use vivace_api::changes::{Culprit, ExplainParameters};
 use vivace_api::explain::Baseline;
-use vivace_input::{SimpleSearch, SimpleSearchError, read_duration, read_seconds_or_duration, read_time};
+use vivace_input::{
+    ResourceScope, SimpleSearch, SimpleSearchError, read_duration, read_seconds_or_duration, read_time,
+};
 use vivace_model::UnixNanos;
 use vivace_query::{QueryError, compute_over};
 use vivace_traceql::{TraceOrder, compile_bytes, parse};
@@ -165,6 +167,13 @@ impl Params {
                 "timeZone must be a name such as Europe/Berlin, not {name:?}"
             ))),
         }
+    }
+
+    /// `environment` and `scope`.
+    pub(crate) fn scope(&self) -> Result<ResourceScope, QueryError> {
+        let list = self.all("scope").collect::<Vec<_>>().join(",");
+        ResourceScope::parse(self.get("environment"), Some(&list))
+            .map_err(|error| QueryError::Invalid(error.to_string()))
     }
 
     /// The conditions of `service`, `operation`, `slowerThan` and `errors`.

@@ -16,6 +16,7 @@ use vivace_access::Routes;
 use crate::analysis::answers;
 use crate::api::Api;
 use crate::openapi::{Content, Operation};
+use crate::saved;
 use crate::serving::endpoint::Endpoint;
 use crate::serving::{serve, serve_with};
 
@@ -78,6 +79,7 @@ fn table() -> Vec<Endpoint> {
     table.extend(outline_handlers::endpoints());
     table.extend(search_handlers::endpoints());
     table.extend(crate::analysis::endpoints());
+    table.extend(saved::list_endpoints());
     table
 }
 
@@ -89,18 +91,26 @@ pub(crate) fn paths() -> Vec<&'static str> {
 /// The routes of Tempo's API and of the analyses, for the OpenAPI document.
 #[must_use]
 pub fn operations() -> Vec<Operation> {
-    table().into_iter().chain(answers::writing_endpoints()).flat_map(|endpoint| endpoint.operations).collect()
+    table()
+        .into_iter()
+        .chain(answers::writing_endpoints())
+        .chain(saved::writing_endpoints())
+        .flat_map(|endpoint| endpoint.operations)
+        .collect()
 }
 
-/// All routes, below the configured prefix. All but answers, the diff and the trace file accept GET only (405).
+/// All routes, below the configured prefix. All but writes, the diff and the trace file accept GET only (405).
 pub(crate) fn routes(api: &Arc<Api>) -> Routes {
     let routes = table().into_iter().map(|endpoint| (endpoint.path, endpoint.handler)).collect();
     let writing = answers::writing_endpoints().map(|endpoint| (endpoint.path, endpoint.handler));
+    let saving = saved::writing_endpoints().map(|endpoint| (endpoint.path, endpoint.handler));
 
     // The configured URL of a data source may end with a slash.
     let prefix = &api.config.http_api_prefix;
     let prefixes = [prefix.clone(), format!("{prefix}/")];
-    serve(api, &prefixes, routes).merge(serve_with(answers::NEED, api, &prefixes, writing.into()))
+    serve(api, &prefixes, routes)
+        .merge(serve_with(answers::NEED, api, &prefixes, writing.into()))
+        .merge(serve_with(saved::NEED, api, &prefixes, saving.into()))
 }
 
 async fn build_info(State(api): State<Arc<Api>>) -> Json<BuildInfo> {

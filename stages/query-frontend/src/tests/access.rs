@@ -178,6 +178,8 @@ fn examples(path: &str) -> (bool, Vec<String>) {
         "/api/echo" | "/api/status/buildinfo" | "/api/status/services" | "/status/services" => {
             (false, vec![path.to_owned()])
         }
+        // They have tests of their own, in which something is saved.
+        "/api/saved/views" | "/api/saved/traces" => (false, vec![path.to_owned()]),
         "/api/trace-file" => (false, Vec::new()),
         // It takes POST, and has a test of its own.
         "/api/v2/traces/diff" => (true, Vec::new()),

@@ -52,6 +52,9 @@ fn web_pages_may_use_the_queries_alone() {
         "/tempo/api/overrides",
         "/tempo/api/answer",
         "/tempo/api/answer/undo",
+        "/tempo/api/save",
+        "/tempo/api/save/undo",
+        "/tempo/api/keep",
         "/metrics",
         "/tempopb.StreamingQuerier/Search",
     ] {

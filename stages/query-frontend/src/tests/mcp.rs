@@ -1,6 +1,7 @@
 //! Tests of the endpoint for agents. Each answer of a tool is checked for its size and its marking.
 
 mod bounds;
+mod links;
 mod protocol;
 mod queries;
 mod traces;
@@ -44,7 +45,11 @@ struct Agent(Fixture);
 
 impl Agent {
     async fn of(resource_spans: Vec<ResourceSpans>) -> Self {
-        let fixture = Fixture::new(enabled()).await;
+        Self::with(enabled(), resource_spans).await
+    }
+
+    async fn with(options: Options, resource_spans: Vec<ResourceSpans>) -> Self {
+        let fixture = Fixture::new(options).await;
         fixture.append(home(), &[TracesData::default()]).await;
         fixture.ingest(home(), 1, &TracesData { resource_spans }).await;
         fixture.refresh().await;

@@ -27,10 +27,10 @@ const UNDOCUMENTED: [(&str, &str); 7] = [
     ("/metrics/query", "query"),
     // They have no effect.
     ("/metrics/query", "exemplars"),
-    ("/metrics/environments", "environment"),
     // They are refused.
     ("/outline", "crop"),
     ("/events", "crop"),
+    ("/matches", "crop"),
     ("/spans/{spanId}", "crop"),
 ];
 

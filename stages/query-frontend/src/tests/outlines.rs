@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use axum::Extension;
 use object_store::ObjectStoreExt;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use prost::Message;
 use serde_json::{Value as Json, json};
 use vivace_access::Mask;
@@ -12,7 +13,7 @@ use vivace_model::ByteSize;
 use vivace_proto::otlp::trace::span::{Event, Link, SpanKind};
 use vivace_proto::otlp::trace::{Span, Status, TracesData};
 use vivace_proto::tempopb::TraceByIdResponse;
-use vivace_testkit::{attribute, numbered_span};
+use vivace_testkit::{attribute, map_value, numbered_span};
 use vivace_traceql::VisibleSpans;
 
 use super::fixture::{Answer, Fixture, NOW, Options, TRACE, TRACE_HEX, home, names, part, traces};
@@ -23,6 +24,9 @@ pub(super) fn examples(path: &str) -> Option<(bool, Vec<String>)> {
     let rests: &[&str] = match path.strip_prefix("/api/traces/{id}/")? {
         "outline" => &["outline"],
         "events" => &["events", "events?limit=10000"],
+        "matches" => {
+            return Some((false, vec![path_of("matches?text=name"), path_of("matches?text=hidden")]));
+        }
         // One in a block, one in recent data.
         "spans/{spanId}" => &["spans/0808080808080808", "spans/1212121212121212"],
         _ => return None,
@@ -227,6 +231,8 @@ async fn hidden_spans_keep_their_place_and_times_and_nothing_else() {
         assert_eq!(decoded(&fixture.get(&path_of("outline"), &[]).await), expected);
         assert_eq!(span_names(&fixture, "3").await, [""]);
         assert_eq!(fixture.get(&path_of("events"), &[]).await.json()["total"], 2);
+        assert_eq!(matching_ids(&fixture, "of").await, [1, 5, 4]);
+        assert!(matching_ids(&fixture, "failed").await.is_empty());
     }
 }
 
@@ -237,6 +243,8 @@ async fn what_is_absent_or_wrong_is_told_in_a_sentence() {
     for (rest, status, sentence) in [
         ("outline", 404, no_trace.as_str()),
         ("events", 404, &no_trace),
+        ("matches?text=a", 404, &no_trace),
+        ("matches?text=+", 400, "the text to find must have 1 to 128 bytes"),
         ("outline?format=xml", 400, "format must be json or binary, not \"xml\""),
         ("outline?start=1&end=2&crop=true", 400, "crop is not available for this route"),
         ("events?limit=10001", 400, "limit must be at most 10000, not 10001"),
@@ -254,11 +262,11 @@ async fn a_damaged_block_makes_answers_partial_and_nothing_absent() {
     let fixture = fixture(Config::default()).await;
     let block = store(&fixture, &traces(shop())).await;
     fixture.store.put(&block.path(), vec![0; block.bytes as usize].into()).await.unwrap();
-    for rest in ["outline", "events", "spans/1"] {
+    for rest in ["outline", "events", "spans/1", "matches?text=a"] {
         assert_eq!(fixture.get(&path_of(rest), &[]).await.status, 500, "{rest}");
     }
     fixture.append(home(), &[traces(shop()[..1].to_vec())]).await;
-    for rest in ["outline?format=json", "events", "spans/1"] {
+    for rest in ["outline?format=json", "events", "spans/1", "matches?text=a"] {
         let answer = fixture.get(&path_of(rest), &[]).await.json();
         assert!(answer["message"].as_str().unwrap().contains("damaged"), "{answer}");
     }
@@ -286,4 +294,60 @@ async fn a_trace_beyond_the_limits_of_full_traces_has_all_its_parts() {
     assert_eq!((&events["total"], &events["message"]), (&json!(SPANS), &Json::Null));
     assert_eq!(events["events"][4]["spanId"], format!("{:016x}", SPANS - 4));
     assert_eq!(events["events"][4]["attributes"][0]["key"], "filler");
+
+    let matches = fixture.get(&path_of("matches?text=xxx"), &[]).await.json();
+    assert_eq!((&matches["total"], &matches["message"]), (&json!(SPANS), &Json::Null));
+}
+
+async fn matching_ids(fixture: &Fixture, text: &str) -> Vec<u64> {
+    let path = path_of(&format!("matches?text={}", utf8_percent_encode(text, NON_ALPHANUMERIC)));
+    let answer = fixture.get(&path, &[]).await.json();
+    let spans = answer["spans"].as_array().unwrap();
+    spans.iter().map(|span| u64::from_str_radix(span["id"].as_str().unwrap(), 16).unwrap()).collect()
+}
+
+#[tokio::test]
+async fn a_text_is_found_wherever_the_spans_are() {
+    let cases: [(&str, &[u64]); 11] = [
+        ("error", &[3]),
+        ("status = error", &[3]),
+        ("name=orphan", &[5]),
+        ("service=shop", &[1, 2, 5, 2, 3, 4]),
+        ("GRÖß", &[3]),
+        ("Last", &[1]),
+        ("\"no\"", &[3]),
+        ("0000000000000005", &[5]),
+        ("shop", &[1, 2, 5, 2, 3, 4]),
+        ("service.name", &[]),
+        (".*", &[]),
+    ];
+    for fixture in everywhere().await {
+        for (text, expected) in cases {
+            assert_eq!(matching_ids(&fixture, text).await, expected, "{text}");
+        }
+
+        let server = fixture.get(&path_of("matches?text=serve"), &[]).await.json();
+        assert_eq!(server, json!({"spans": [{"id": "0000000000000002", "kind": 2}], "total": 1}));
+    }
+}
+
+#[tokio::test]
+async fn a_key_with_a_value_finds_only_that_value() {
+    let attributes = [
+        attribute("order.id", 7),
+        attribute("order.id", 70),
+        attribute("url.full", "/?order.id=7"),
+        attribute("cart", map_value(vec![attribute("owner", "Acme")])),
+    ];
+    let spans = attributes
+        .into_iter()
+        .zip(1..)
+        .map(|(attribute, id)| Span { attributes: vec![attribute], ..span("s", id, 0, (id, 9)) });
+    let fixture = fixture(Config::default()).await;
+    store(&fixture, &traces(spans.collect())).await;
+
+    assert_eq!(matching_ids(&fixture, "7").await, [1, 2, 3]);
+    assert_eq!(matching_ids(&fixture, "order.id=7").await, [1, 3]);
+    assert_eq!(matching_ids(&fixture, "span.order.id = \"70\"").await, [2]);
+    assert_eq!(matching_ids(&fixture, "acme").await, [4]);
 }

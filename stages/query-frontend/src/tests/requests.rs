@@ -154,7 +154,8 @@ async fn gets(stored: &Stored, path: &str, reader: ReaderConfig) -> [u64; 2] {
 }
 
 /// To update the table: `VIVACE_TEST_WRITE_PAGES=1 cargo test -p vivace-query-frontend requests`.
-#[tokio::test]
+/// Time is paused, because a slow search completes its traces early, which takes more requests.
+#[tokio::test(start_paused = true)]
 async fn a_repeated_query_sends_no_requests_to_the_store() {
     let stored = stored().await;
     let larger = ReaderConfig { small_file_bytes_max: ByteSize(0), ..ReaderConfig::default() };
@@ -173,24 +174,8 @@ async fn a_repeated_query_sends_no_requests_to_the_store() {
     if std::env::var_os("VIVACE_TEST_WRITE_PAGES").is_some() {
         std::fs::write(PAGE, format!("{head}{MARK}{table}")).unwrap();
     } else {
-        assert_eq!(known.lines().count(), table.lines().count());
-        for (known, counted) in known.lines().zip(table.lines()).skip(2) {
-            let (known_head, known_requests) = split_off_larger_blocks(known);
-            let (head, requests) = split_off_larger_blocks(counted);
-            assert_eq!(known_head, head, "bench/reports/store-requests.md says otherwise");
-
-            // On a busy machine, some searches have taken 30 % more requests.
-            let is_metrics_query = head.contains("`{ }") || head.contains("compare(");
-            let slack = if is_metrics_query { 0 } else { known_requests / 2 };
-            assert!(requests.abs_diff(known_requests) <= slack, "{counted}, but the report has {known}");
-        }
+        assert_eq!(known, table, "bench/reports/store-requests.md says otherwise");
     }
-}
-
-/// A row of the table up to its cells of larger blocks, and the first of these.
-fn split_off_larger_blocks(row: &str) -> (&str, u64) {
-    let (head, requests) = row.strip_suffix(" | 0 |").unwrap().rsplit_once(" | ").unwrap();
-    (head, requests.parse().unwrap())
 }
 
 /// Without counts, a view is one pass over the blocks. Each further pass would read other columns of all of them.

@@ -136,6 +136,29 @@ async fn all_questions_share_one_count_and_get_the_answers_of_a_scan() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn who_accepts_five_minutes_gets_the_stored_counts_unless_the_tail_is_counted_already() {
+    let fixture = busy(100).await;
+
+    let stored = ask(&fixture, "/api/metrics/services?step=60s", "5m").await;
+
+    assert_eq!(stored.header("x-vivace-as-of"), rfc_3339(NOW.before(Duration::from_secs(160))));
+    assert_eq!(stored.json()["services"][0]["requests"], 439);
+    assert_eq!(fixture.metrics.spans_inspected.get(), 0);
+    assert_eq!(fixture.metrics.tail_counts.get(), 0);
+
+    assert_eq!(count(&fixture, "30s").await, REQUESTS);
+    let counted = ask(&fixture, "/api/metrics/services?step=60s", "5m").await;
+    assert_eq!(counted.json()["services"][0]["requests"], REQUESTS);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_instant_query_never_lacks_minutes_of_its_range() {
+    let fixture = busy(100).await;
+
+    assert_eq!(count(&fixture, "5m").await, REQUESTS);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_further_question_scans_no_span_also_with_the_hint() {
     let fixture = busy(100).await;
     count(&fixture, "30s").await;

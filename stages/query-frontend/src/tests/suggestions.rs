@@ -3,6 +3,7 @@
 mod checks;
 mod mistakes;
 mod nothing_found;
+mod omissions;
 
 use std::time::Duration;
 

@@ -2,6 +2,7 @@
 
 mod calls;
 mod changes;
+mod checkup;
 mod counts;
 mod dependencies;
 mod errors;
@@ -20,6 +21,7 @@ mod sampled;
 mod services;
 mod shard_changes;
 mod stored_samples;
+mod tables;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -68,12 +70,16 @@ pub(super) fn examples(path: &str) -> Option<(bool, Vec<String>)> {
         "/api/metrics/peers" => (false, &["service=shop&name=&duration=1s", "service=&name=&duration=1s"]),
         "/api/metrics/services" | "/api/metrics/service-map" | "/api/incidents/answers" => (false, &[""]),
         "/api/metrics/errors" | "/api/metrics/statements" => (true, &[""]),
+        "/api/checkup" => (false, &[""]),
         "/api/metrics/dependencies" => (false, &["name=postgresql"]),
         "/api/incidents" => (false, &["", "id=20260528-2016-1f3a9c"]),
         "/api/changes" | "/api/metrics/heatmap" | "/api/metrics/environments" | "/api/status/page" => {
             (false, &[""])
         }
         "/api/metrics/breakdown" => (true, &["", "by=note"]),
+        "/api/tables/groups" => (true, &["by=note", "by=name&by=event.note&format=csv", "by=model"]),
+        "/api/tables/spans" => (true, &["", "column=note&sort=note&format=csv"]),
+        "/api/tables/traces" => (true, &["column=note&q=%7Bspan.note%3D~%22(shown%7Cforeign).*%22%7D"]),
         "/api/llm/sessions" => (true, &["", "text=llm", "q=%7B%7D"]),
         "/api/llm/usage" => (true, &["", "by=user", "by=session&q=%7B%7D"]),
         _ => return None,

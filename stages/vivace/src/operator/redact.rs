@@ -91,7 +91,7 @@ pub(crate) async fn run(arguments: &Arguments, settings: &Settings) -> Result<()
         Box::pin(request.run(&host, &arguments.reason, wait)).await?;
     conclude(&done, waited, settings)?;
     print(&copies::describe(settings))?;
-    if done.affected.is_empty() {
+    if done.traces() == 0 {
         explain_no_match(arguments, request.tenant.as_ref(), &site.bucket).await?;
     }
 
@@ -146,7 +146,7 @@ fn show_preview(RedactPreview { found, unstored_records }: RedactPreview, settin
         ))?,
     }
     match &found.refusal {
-        _ if found.affected.is_empty() => {}
+        _ if found.traces() == 0 => {}
         Some(refusal) => print(&format!("nothing was changed; --yes would be refused: {refusal}\n"))?,
         None => print("nothing was changed; --yes removes them\n")?,
     }
@@ -289,6 +289,10 @@ fn describe(redaction: &Redaction, what: &str) -> String {
             affected.rows,
             block.rows
         );
+    }
+    let kept: BTreeSet<_> = redaction.kept.iter().map(|copy| (&copy.tenant, copy.kind)).collect();
+    if !kept.is_empty() {
+        out += &format!("{} {what}\n", counted(kept.len(), "kept trace"));
     }
     let (blocks, rows) = (redaction.affected.len(), redaction.rows());
     let _written = writeln!(out, "{rows} spans in {blocks} blocks {what}");

@@ -102,9 +102,16 @@ fn start(wiring: &mut Wiring) -> anyhow::Result<()> {
         memory: Arc::clone(&wiring.memory),
         metrics: vivace_query::Metrics::new(&mut wiring.registry.lock()),
     };
+
+    // The answers for agents link to the page, as the messages of incidents do.
+    let mut incidents = wiring.settings.incidents.clone();
+    if query_frontend.mcp_enabled {
+        incidents.page_url = wiring.settings.page_url()?.into();
+    }
+
     let frontend = QueryFrontend::new(Dependencies {
         store: Arc::clone(&wiring.queries_store),
-        incidents: wiring.settings.incidents.clone(),
+        incidents,
         build: BUILD,
         llm_mapping: vivace_query_frontend::LlmMapping::load(&query_frontend.llm_file)
             .map_err(anyhow::Error::msg)?,

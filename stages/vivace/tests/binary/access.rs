@@ -22,15 +22,17 @@ const LIMIT: Duration = Duration::from_secs(120);
 /// What anybody may ask: it tells no more than that the process is there.
 const OPEN: [&str; 4] = ["/live", "/ready", "/api/login", "/grpc.health.v1.Health/Check"];
 /// Nor do the views and files of the web page.
-const PAGE: [&str; 12] = [
+const PAGE: [&str; 14] = [
     "/",
     "/incident",
     "/service",
     "/dependency",
     "/explain",
     "/search",
+    "/checkup",
     "/compare",
     "/services",
+    "/saved",
     "/status",
     "/login",
     "/trace/7",

@@ -119,6 +119,24 @@ async fn a_move_goes_on_after_an_interruption_and_ends_the_old_settings() {
 }
 
 #[tokio::test]
+async fn a_kept_trace_moves_along_and_a_redaction_removes_it() {
+    let root = tempfile::tempdir().unwrap();
+    let data = root.path().join("data");
+    let moved = || on_bucket(&data, &root.path().join("bucket"));
+
+    let mut process = with_a_span(&data).await;
+    ends(vivace(&data).args(["keep", TRACE, "--endpoint", &process.ports()["http"].address]), 0, "1 span");
+    process.stop().await;
+    ends(moved().args(["move", "--delete"]), 0, "The folder is deleted");
+
+    let process = Running::start(&mut moved()).await;
+    ends(vivace(&data).args(["saved", "--endpoint", &process.ports()["http"].address]), 0, TRACE);
+    let redaction = ["redact", "--query", "{ name = `work` }", "--yes", "--grace", "0s"];
+    ends(moved().args(redaction), 0, "1 kept trace removed");
+    assert_eq!(process.get(&format!("/api/traces/{TRACE}")).await.unwrap().status(), 404);
+}
+
+#[tokio::test]
 async fn after_a_loss_the_operator_chooses_the_restore_point() {
     let root = tempfile::tempdir().unwrap();
     let [old, new, backup] = ["old", "new", "backup"].map(|name| root.path().join(name));

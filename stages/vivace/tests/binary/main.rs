@@ -5,6 +5,7 @@
 mod access;
 mod advice;
 mod backup;
+mod commands;
 mod disk;
 mod exit_codes;
 mod exports;

@@ -22,11 +22,13 @@ const LEFT_OUT: [(&str, &[&str]); 7] = [
         &[
             "/",
             "/assets/*",
+            "/checkup",
             "/compare",
             "/dependency",
             "/explain",
             "/incident",
             "/login",
+            "/saved",
             "/search",
             "/service",
             "/services",

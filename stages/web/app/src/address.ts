@@ -1,10 +1,13 @@
 // The page's one state: its URL.
-// Owns: reading and changing it, and the time range. A URL has absolute times, so that others see the same. That
-// the range is "the last 15 minutes" is known only to the tab in which it was chosen.
+// Owns: reading and changing it, the time range, and the remembered scope. A range that ends now stays relative in the
+// URL, as `last=1h`. A URL without a range has the last 15 minutes.
 
 import { createMemo, createRoot, createSignal } from "solid-js";
+import { isPaused, setPaused } from "./live";
 import { rangeEnding } from "./periods";
-import { readTime } from "./time";
+import { widened } from "./query/scope";
+import { readStorage, writeStorage } from "./storage";
+import { beforeNow, readTime } from "./time";
 
 /** Unix milliseconds, `[from, to)`. */
 export interface Range {
@@ -17,9 +20,10 @@ export type Changes = Record<string, string | number | undefined>;
 
 export const MINUTE = 60_000;
 const LAST_DEFAULT = 15 * MINUTE;
-const UNITS: Record<string, number> = { m: MINUTE, h: 60 * MINUTE, d: 1440 * MINUTE };
-/** Views whose URLs always have their times. */
-const TIMED = ["search", "explain", "compare", "service", "dependency", "services"];
+const UNITS: Record<string, number> = { s: 1000, m: MINUTE, h: 60 * MINUTE, d: 1440 * MINUTE };
+export const SCOPE_PARAMETERS = ["environment", "scope", "healthChecks"];
+/** A link with any other parameter shows what its sender saw, whatever scope its reader has chosen. */
+const ENTRY_PARAMETERS = ["tenant", "last"];
 /** The latest time that the API takes. */
 export const TIME_MAX = 2 ** 32 * 1000;
 
@@ -32,7 +36,12 @@ interface Place {
   range: Range;
   /** The chosen length of the range, if it ends now. It may begin a little earlier. */
   last: number | undefined;
+  /** When relative ranges end. */
+  now: number;
 }
+
+/** The length to which "Back to now" returns. */
+let lastChosen = LAST_DEFAULT;
 
 function absolute(params: URLSearchParams): Range | undefined {
   const now = Date.now();
@@ -42,10 +51,11 @@ function absolute(params: URLSearchParams): Range | undefined {
   return from > 0 && to > from && to < TIME_MAX ? { from, to } : undefined;
 }
 
-/** `last=1h`, for bookmarks. */
+/** The length of `last=1h`, or of `from=now-1h`. */
 function relative(params: URLSearchParams): number | undefined {
-  const [, count, unit = ""] = /^([1-9]\d{0,3})([mhd])$/.exec(params.get("last") ?? "") ?? [];
-  return Number(count) * (UNITS[unit] ?? 0) || undefined;
+  const from = (params.get("to") ?? "now") === "now" ? params.get("from") : undefined;
+  const length = Math.round((beforeNow(params.get("last") ?? from ?? "") ?? 0) / 1000) * 1000;
+  return length > 0 && length < Date.now() ? length : undefined;
 }
 
 /** A length in milliseconds, as the parameter `last` has it. */
@@ -58,17 +68,34 @@ function pathOf(url: URL): string {
   return url.pathname.slice(BASE.pathname.length).replace(/\/$/, "");
 }
 
-/** The place of a URL. With `last`, its range is moved to end now. */
-function placeOf(url: URL, last: number | undefined): Place {
-  const [path, params] = [pathOf(url), new URLSearchParams(url.search)];
-  const given = absolute(params);
-  const length = relative(params) ?? last ?? (given ? undefined : LAST_DEFAULT);
-  const range = length ? rangeEnding(Date.now(), length) : (given as Range);
-  // The start page always ends now, also in a shared link.
-  const follows = length !== undefined && !TIMED.includes(path);
-  const bookmark = follows && path === "" && length !== LAST_DEFAULT ? spelled(length) : undefined;
-  apply(params, { last: bookmark, ...(follows ? { from: undefined, to: undefined } : range) });
-  return { path, params, range, last: length };
+function timeOf(params: URLSearchParams, now: number): Pick<Place, "range" | "last"> {
+  const fixed = relative(params) ? undefined : absolute(params);
+  const last = relative(params) ?? LAST_DEFAULT;
+  return fixed ? { range: fixed, last: undefined } : { range: rangeEnding(now, last), last };
+}
+
+/** A range, or the length of one that ends now, as parameters. */
+function timeParams(time: Range | number): Changes {
+  if (typeof time !== "number") return { last: undefined, ...time };
+  return { last: time === LAST_DEFAULT ? undefined : spelled(time), from: undefined, to: undefined };
+}
+
+function placeOf(url: URL, now = Date.now()): Place {
+  const params = new URLSearchParams(url.search);
+  const { range, last } = timeOf(params, now);
+  return { path: pathOf(url), params: apply(params, timeParams(last ?? range)), range, last, now };
+}
+
+const scopeStorageKey = (params: URLSearchParams): string => `scope.${params.get("tenant") ?? ""}`;
+
+function rememberedScope(params: URLSearchParams): Changes {
+  return Object.fromEntries(new URLSearchParams(readStorage(scopeStorageKey(params))));
+}
+
+function withRememberedScope(url: URL): URL {
+  if ([...url.searchParams.keys()].every((name) => ENTRY_PARAMETERS.includes(name)))
+    apply(url.searchParams, rememberedScope(url.searchParams));
+  return url;
 }
 
 function apply(params: URLSearchParams, changes: Changes): URLSearchParams {
@@ -83,23 +110,23 @@ function urlOf(path: string, params: URLSearchParams): string {
   return `${BASE.pathname}${path}${params.size ? `?${params}` : ""}`;
 }
 
-const [place, setPlace] = createSignal(placeOf(new URL(location.href), history.state?.last));
+const [place, setPlace] = createSignal(placeOf(withRememberedScope(new URL(location.href))));
 
 function enter(next: Place, how: "pushState" | "replaceState"): void {
   const isFirst = how === "replaceState" && history.state?.isFirst !== false;
-  history[how]({ last: next.last, range: next.range, isFirst }, "", urlOf(next.path, next.params));
+  history[how]({ now: next.now, isFirst }, "", urlOf(next.path, next.params));
+  lastChosen = next.last ?? lastChosen;
   setPlace(next);
 }
 
 document.querySelector("base")?.setAttribute("href", BASE.pathname);
 enter(place(), "replaceState");
 // Going back shows what was shown, not a newer range.
-addEventListener("popstate", ({ state }) =>
-  setPlace({ ...placeOf(new URL(location.href), undefined), ...state, params: new URLSearchParams(location.search) }),
-);
+addEventListener("popstate", ({ state }) => setPlace(placeOf(new URL(location.href), state?.now)));
 
 /** The path below the base: `search`, `trace/4bf9…`, or empty. */
 export const path = (): string => place().path;
+export const params = (): URLSearchParams => place().params;
 export const param = (name: string): string | undefined => place().params.get(name) ?? undefined;
 /** The chosen length of the range, if it ends now. It may begin a little earlier. */
 export const last = (): number | undefined => place().last;
@@ -108,36 +135,66 @@ export const range = createRoot(() =>
 );
 /** What the user has chosen as the range. It stays the same while the range only moves on. */
 export const chosenRange = createRoot(() => createMemo(() => JSON.stringify(last() ?? range())));
+/** The range of another URL, such as that of a pinned view. It moves with the page. */
+export const rangeOf = (view: URLSearchParams): Range => timeOf(view, place().now).range;
 
-/** The URL of a view, with the tenant, the environment and the time range of this one. */
+const scope = (): Changes => Object.fromEntries(SCOPE_PARAMETERS.map((name) => [name, param(name)]));
+
+/** Fixed times replace a relative range. A query loses the conditions of the scope, which the URL has by itself. */
+function changed(kept: URLSearchParams, changes: Changes): URLSearchParams {
+  if (changes.from) kept.delete("last");
+  const q = typeof changes.q === "string" && changes.scope !== "all" ? { q: widened(changes.q, params()) } : {};
+  return apply(kept, { ...changes, ...q });
+}
+
+/** The URL of a view, with the tenant, the scope and the time range of this one. */
 export function href(to: string, changes: Changes = {}): string {
-  const kept = {
-    tenant: param("tenant"),
-    environment: param("environment"),
-    ...(last() && !TIMED.includes(to) ? {} : range()),
-  };
-  return urlOf(to, apply(new URLSearchParams(), { ...kept, ...changes }));
+  // The start page ends a look beyond the scope.
+  const restored = to === "" && param("scope") === "all" ? { scope: undefined, ...rememberedScope(params()) } : {};
+  const kept = { tenant: param("tenant"), ...scope(), ...restored, ...timeParams(last() ?? range()) };
+  return urlOf(to, changed(apply(new URLSearchParams(), kept), changes));
 }
 
 /** The URL of this view with other parameters. */
 export function hrefWith(changes: Changes): string {
-  const replaced = "from" in changes ? { last: undefined } : {};
-  return urlOf(path(), apply(new URLSearchParams(place().params), { ...replaced, ...changes }));
+  return urlOf(path(), changed(new URLSearchParams(params()), changes));
 }
 
-/** Goes to a URL. A range that ends now goes on doing so, unless the URL has another. */
+/** The parameters that lead from a fixed range back to the present. */
+export const untilNow = (): Changes => timeParams(last() ?? lastChosen);
+
+/** The start page of the present. It names no scope, so it gets the remembered one. */
+export const homeHref = (): string =>
+  urlOf("", apply(new URLSearchParams(), { tenant: param("tenant"), ...untilNow() }));
+
+/** Goes to a URL. A link to exactly the shown times keeps a relative range. */
 export function go(address: string): void {
   const url = new URL(address, BASE);
-  const given = absolute(url.searchParams);
-  const same = !given || (given.from === range().from && given.to === range().to);
-  enter(placeOf(url, same ? last() : undefined), url.href === location.href ? "replaceState" : "pushState");
+  const given = relative(url.searchParams) ? undefined : absolute(url.searchParams);
+  if (last() && given?.from === range().from && given.to === range().to) apply(url.searchParams, untilNow());
+
+  const next = placeOf(pathOf(url) === "" ? withRememberedScope(url) : url, isPaused() ? place().now : Date.now());
+  enter(next, url.href === location.href ? "replaceState" : "pushState");
+}
+
+/** Goes to a URL in place of this one, to which the back button must not lead again. */
+export function redirect(address: string): void {
+  enter(placeOf(new URL(address, BASE)), "replaceState");
+}
+
+/** Shows another scope, and remembers it for the next visit. */
+export function setScope(changes: Changes): void {
+  // The switch of health checks does not make the scope of a link the user's own.
+  const kept = "healthChecks" in changes ? rememberedScope(params()) : scope();
+  const chosen = apply(new URLSearchParams(), { ...kept, ...changes });
+  writeStorage(scopeStorageKey(params()), String(chosen) || undefined);
+  go(hrefWith({ ...changes, q: param("q") }));
 }
 
 /** Goes back in the history, but never leaves the page. */
 export function back(): void {
   if (!history.state?.isFirst) history.back();
-  else if (path() !== "")
-    enter(placeOf(new URL(href(path().startsWith("trace/") ? "search" : ""), BASE), last()), "replaceState");
+  else if (path() !== "") redirect(href(path().startsWith("trace/") ? "search" : ""));
 }
 
 /** Changes parameters that are not worth a history entry, such as the selected span. The range stays. */
@@ -147,14 +204,13 @@ export function amend(changes: Changes): void {
 
 /** Shows a range, or the time of this length that ends now. */
 export function setRange(to: Range | number): void {
-  const relative = typeof to === "number";
-  const url = new URL(hrefWith(relative ? { last: undefined } : { ...to }), BASE);
-  enter(placeOf(url, relative ? to : undefined), "pushState");
+  setPaused(false);
+  enter(placeOf(new URL(hrefWith(timeParams(to)), BASE)), "pushState");
 }
 
 /** Moves a range that ends now to the present. */
 export function refresh(): void {
-  enter(placeOf(new URL(location.href), last()), "replaceState");
+  redirect(location.href);
 }
 
 /** Lets links to views of the page change the URL without loading it again. */

@@ -1,11 +1,22 @@
 // Data that a view waits for. Owns: asking again when the question changes, ending the old request, progress,
-// and replacing an estimate by the exact answer.
+// the pace of refreshes, and replacing an estimate by the exact answer.
 
 import { batch, createEffect, createMemo, createSignal, on, onCleanup } from "solid-js";
+import { ApiError } from "./api/errors";
+import { previews } from "./api/freshness";
 import type { Estimated } from "./estimate";
+import { asRefresh, isPaused, isReading, isRefreshing, ticks } from "./live";
+
+/** A refresh waits this many times as long as the last answer took: for counts, and for what reads full traces. */
+const PAUSES = { counts: 10, traces: 100 };
+/** The part of that time which does not count, since the network and the browser may have taken it. */
+const FREE_MS = 500;
+const PAUSE_MAX_MS = 300_000;
+
+export type Reads = keyof typeof PAUSES;
 
 export interface Load<T> {
-  /** The newest answer. While another is on its way, the one before stays, and `loading` is true. */
+  /** The newest answer. While another is on its way, the one before stays. A refresh is not `loading`. */
   value: () => T | undefined;
   error: () => Error | undefined;
   loading: () => boolean;
@@ -17,6 +28,15 @@ export type Report<T> = (value: T, done: number) => void;
 
 const [running, setRunning] = createSignal<{ done: number }[]>([]);
 const [counts, setCounts] = createSignal(0);
+const [lags, setLags] = createSignal<Lag[]>([]);
+
+/** Why an answer on the page is older than it should be: it is a preview up to `asOf`, or its refresh has failed. */
+interface Lag {
+  asOf?: number;
+  error?: Error;
+}
+
+export const lag = (): Lag | undefined => lags().find(({ error }) => error) ?? lags()[0];
 
 /** How much of all that is being loaded is there, from 0 to 1; nothing if nothing is being loaded. */
 export function progress(): number | undefined {
@@ -24,46 +44,132 @@ export function progress(): number | undefined {
   return 1 - running().reduce((left, load) => left + 1 - load.done, 0) / counts();
 }
 
-/** Loads whenever the question, compared as JSON, changes. Without a question there is no answer. */
+/** A refresh tries again only after a server that was away. A timeout would cost as much again. */
+function isLasting(error: Error | undefined): boolean {
+  return error !== undefined && !(error instanceof ApiError && [0, 500, 502, 503].includes(error.status));
+}
+
+/** Lists a lag until the calling effect runs again. */
+function noteLag(lag: Lag | undefined): void {
+  if (!lag) return;
+  setLags((all) => [...all, lag]);
+  onCleanup(() => setLags((all) => all.filter((other) => other !== lag)));
+}
+
+/** Adds a load to the progress of the page. */
+function trackProgress(): { advance: (done: number) => void; leave: () => void } {
+  const mine = { done: 0 };
+  setCounts((count) => (running().length ? count + 1 : 1));
+  setRunning((all) => [...all, mine]);
+  return {
+    advance: (done) => {
+      mine.done = done;
+      setRunning((all) => [...all]);
+    },
+    leave: () => setRunning((all) => all.filter((load) => load !== mine)),
+  };
+}
+
+/**
+ * Loads whenever the question, compared as JSON, changes. Without a question there is no answer.
+ * If a refresh has changed it, the load keeps its pace, and shows nothing but the final answer.
+ */
 export function createLoad<Q, T>(
   question: () => Q | undefined,
   fetch: (question: Q, signal: AbortSignal, report: Report<T>) => Promise<T>,
+  reads: Reads = "counts",
 ): Load<T> {
   const [value, setValue] = createSignal<T>();
   const [error, setError] = createSignal<Error>();
   const [loading, setLoading] = createSignal(true);
   const [round, setRound] = createSignal(0);
+  const [ownLag, setLag] = createSignal<Lag>();
   const request = createMemo(question, undefined, { equals: (a, b) => JSON.stringify(a) === JSON.stringify(b) });
   const finish = (value: T | undefined, error: Error | undefined): void =>
     batch(() => {
       setValue(() => value);
       setError(error);
       setLoading(false);
+      setLag(undefined);
     });
 
+  let control = new AbortController();
+  let asked: Q | undefined;
+  let due = 0;
+  /** The answer of a refresh that came while the user was reading. */
+  let held: T | undefined;
+
+  const send = (question: Q, signal: AbortSignal, report: Report<T>): Promise<T> => {
+    const began = Date.now();
+    asked = question;
+    due = Infinity;
+    return fetch(question, signal, report).finally(() => {
+      if (!signal.aborted) due = Date.now() + Math.min(PAUSES[reads] * (Date.now() - began - FREE_MS), PAUSE_MAX_MS);
+    });
+  };
+
+  const ask = (question: Q | undefined): void => {
+    control.abort();
+    control = new AbortController();
+    asked = question;
+    held = undefined;
+    if (question === undefined) {
+      finish(undefined, undefined);
+      return;
+    }
+
+    const { signal } = control;
+    const { advance, leave } = trackProgress();
+    const report: Report<T> = (value, done) => {
+      if (signal.aborted) return;
+      advance(done);
+      setValue(() => value);
+      setError(undefined);
+    };
+    setLoading(true);
+
+    const preview: Lag = {};
+    const complete = async (first: T): Promise<void> => {
+      previews.delete(signal);
+      if (signal.aborted) return;
+      finish(first, undefined);
+      if (!preview.asOf) return;
+
+      setLag(preview);
+      await send(question, signal, report).then(
+        (value) => signal.aborted || finish(value, undefined),
+        (error: Error) => signal.aborted || setLag({ ...preview, error }),
+      );
+    };
+    previews.set(signal, preview);
+    send(question, signal, report)
+      .then(complete, (error: Error) => signal.aborted || finish(undefined, error))
+      .finally(leave);
+  };
+
+  const follow = (question: Q): void => {
+    if (held !== undefined) finish(held, undefined);
+    held = undefined;
+    if (question === asked || Date.now() < due || isLasting(error())) return;
+
+    const { signal } = control;
+    const show = (value: T): void => {
+      if (isPaused() || isReading()) held = value;
+      else asRefresh(() => finish(value, undefined));
+    };
+    send(question, signal, () => undefined).then(
+      (value) => signal.aborted || show(value),
+      (error: Error) => signal.aborted || setLag({ ...ownLag(), error }),
+    );
+  };
+
   createEffect(
-    on([request, round], ([question]) => {
-      if (question === undefined) return finish(undefined, undefined);
-      const [control, mine] = [new AbortController(), { done: 0 }];
-      const leave = (): unknown => setRunning((all) => all.filter((load) => load !== mine));
-      const report: Report<T> = (value, done) => {
-        mine.done = done;
-        setRunning((all) => [...all]);
-        setValue(() => value);
-        setError(undefined);
-      };
-      setCounts((count) => (running().length ? count + 1 : 1));
-      setRunning((all) => [...all, mine]);
-      setLoading(true);
-      onCleanup(() => control.abort());
-      fetch(question, control.signal, (value, done) => control.signal.aborted || report(value, done))
-        .then(
-          (value) => control.signal.aborted || finish(value, undefined),
-          (error: Error) => control.signal.aborted || finish(undefined, error),
-        )
-        .finally(leave);
-    }),
+    on([request, round, ticks], ([question]) =>
+      isRefreshing() && question !== undefined && asked !== undefined ? follow(question) : ask(question),
+    ),
   );
+  createEffect(() => noteLag(ownLag()));
+  onCleanup(() => control.abort());
   return { value, error, loading, reload: () => setRound((count) => count + 1) };
 }
 
@@ -88,22 +194,33 @@ export function createRefinedLoad<Q, T extends Estimated>(
   question: () => Q | undefined,
   fetch: (question: Q, sample: boolean, signal: AbortSignal) => Promise<T>,
   refining: (question: Q, estimate: T) => Refining = () => "atOnce",
+  reads: Reads = "counts",
 ): RefinedLoad<T> {
   const [refinement, setRefinement] = createSignal<Refinement>();
   let isRequested = false;
 
-  const load = createLoad<Q, T>(question, async (asked, signal, report) => {
+  const answer = async (asked: Q, signal: AbortSignal, report: Report<T>): Promise<T> => {
+    const isRefresh = isRefreshing();
     const wasRequested = isRequested;
     isRequested = false;
-    setRefinement(undefined);
+    if (!isRefresh) setRefinement(undefined);
 
     const first = await fetch(asked, true, signal);
     signal.throwIfAborted();
+    setRefinement(undefined);
     if (!first.estimate) return first;
+    if (previews.get(signal)?.asOf) {
+      // The load asks again at once, and that answer is refined.
+      isRequested = wasRequested;
+      return first;
+    }
 
     const when = wasRequested ? "atOnce" : refining(asked, first);
     if (when === "onRequest") setRefinement({ state: "offered" });
     if (when !== "atOnce") return first;
+
+    // An exact answer on the page does not turn into an estimate meanwhile.
+    if (isRefresh) return fetch(asked, false, signal);
 
     setRefinement({ state: "running" });
     report(first, 0.5);
@@ -117,7 +234,8 @@ export function createRefinedLoad<Q, T extends Estimated>(
       setRefinement({ state: "failed", error: error as Error });
       return first;
     }
-  });
+  };
+  const load = createLoad(question, answer, reads);
 
   const refine = (): void => {
     isRequested = true;

@@ -1,10 +1,21 @@
 // Starts the page, and chooses the view for the URL.
 
-import { type Component, createEffect, createMemo, ErrorBoundary, type JSX, lazy, on, Show, Suspense } from "solid-js";
+import {
+  type Component,
+  createEffect,
+  createMemo,
+  ErrorBoundary,
+  type JSX,
+  lazy,
+  on,
+  onMount,
+  Show,
+  Suspense,
+} from "solid-js";
 import { Dynamic, render } from "solid-js/web";
 import "./style.css";
 import "./shell/shell.css";
-import { back, followLinks, href, hrefWith, param, path } from "./address";
+import { back, followLinks, href, hrefWith, param, params, path, redirect } from "./address";
 import { challenge } from "./api/http";
 import { followLogin } from "./api/login";
 import { QUERY_VIEWS } from "./box/check";
@@ -12,7 +23,9 @@ import { RefusedWords, Understood } from "./box/SearchBox";
 import { Drop, FILE_PATH } from "./file/Drop";
 import Home from "./home/Home";
 import { moveAmongRows, onKeys } from "./keys";
+import { scopeKey } from "./scope";
 import { Footer } from "./shell/Footer";
+import { followOpenedRows } from "./shell/focus";
 import { Header } from "./shell/Header";
 import { Login } from "./shell/Login";
 import { followScrolling } from "./shell/scrolling";
@@ -31,10 +44,19 @@ const VIEWS: Record<string, Component> = {
     return import("./trace/Trace");
   }),
   [FILE_PATH]: lazy(() => import("./file/TraceFile")),
-  compare: lazy(() => import("./compare/Compare")),
+  compare: Compare,
+  checkup: lazy(() => import("./checkup/Checkup")),
   services: lazy(() => import("./services/Services")),
+  saved: lazy(() => import("./saved/Saved")),
   status: lazy(() => import("./status/Status")),
 };
+
+/** The address that the attributes of an explanation had up to release 0.5. */
+function Compare(): JSX.Element {
+  const choices = { by: "auto", ...Object.fromEntries(params()), view: "attributes" };
+  onMount(() => redirect(href("explain", choices)));
+  return null;
+}
 
 function Unknown(): JSX.Element {
   return (
@@ -59,11 +81,10 @@ function Broken(props: { error: Error; reset: () => void }): JSX.Element {
 function Page(): JSX.Element {
   let main: HTMLElement | undefined;
   const name = createMemo(() => path().split("/")[0] ?? "");
-  // A view begins again for another trace, service, dependency, environment or tenant.
-  const place = createMemo(() =>
-    JSON.stringify([path(), ...["name", "system", "type", "environment", "tenant"].map(param)]),
-  );
+  // A view begins again for another trace, service, dependency, scope or tenant.
+  const place = createMemo(() => JSON.stringify([path(), ...["name", "system", "type"].map(param), scopeKey()]));
   followScrolling(() => main, place);
+  followOpenedRows();
   onKeys({ j: () => moveAmongRows(1), k: () => moveAmongRows(-1), Escape: () => path() !== "" && back() });
   return (
     <>

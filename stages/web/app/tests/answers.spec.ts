@@ -1,20 +1,19 @@
-// People answer incidents on the page and in the terminal, and see the answers of each other.
+// Maintenance, and who may answer incidents. `jobs/incident.spec.ts` answers one.
 
 import { spawnSync } from "node:child_process";
 import type { Locator, Page } from "@playwright/test";
 import type { IncidentAnswers } from "../src/api/types";
-import { answerOnce, credential, expect, expectAccessible, test } from "./fixtures";
-import { MARKUP, Shop } from "./incidents";
+import { credential, expect, expectAccessible, test } from "./fixtures";
 import { BINARY, type Server } from "./server";
 
 const items = (page: Page, name: string): Locator =>
   page.getByRole("list", { name, exact: true }).getByRole("listitem");
 const press = (page: Page, name: string): Promise<void> => page.getByRole("button", { name, exact: true }).click();
 
-/** What a command of the user `bob` prints. */
+/** What a command of the user `operator` prints. */
 function terminal(server: Server, command: string, token = ""): string {
   const options = ["--endpoint", server.url, ...(token ? [`--token=${token}`] : [])];
-  const { stdout, stderr } = spawnSync(BINARY, [...command.split(" "), ...options], { env: { USER: "bob" } });
+  const { stdout, stderr } = spawnSync(BINARY, [...command.split(" "), ...options], { env: { USER: "operator" } });
   return `${stdout}${stderr}`;
 }
 
@@ -29,41 +28,6 @@ async function expectLooks(page: Page): Promise<void> {
     await page.screenshot({ path: test.info().outputPath(`${colorScheme}.png`) });
   }
 }
-
-test("an incident is acknowledged, muted and marked as normal", async ({ page, start }) => {
-  const server = await start([], {});
-  const end = Date.now();
-  const shop = new Shop({ fault: "deploy", seed: 1, start: end - 25 * 60_000, onset: end - 6 * 60_000, end });
-  for (const request of shop.exports()) await server.send(request);
-
-  await page.goto(server.url);
-  await page.getByRole("link", { name: "Incident page" }).click();
-  await page.getByLabel("Your name").fill("ann");
-  await page.getByLabel("Comment").fill(MARKUP);
-  await answerOnce(page, "answer", 503, "the bucket is unavailable");
-  await press(page, "Acknowledge");
-  await expect(page.getByRole("alert")).toContainText("The bucket is unavailable");
-
-  await press(page, "Acknowledge");
-  await expect(items(page, "Answers")).toContainText([MARKUP]);
-  await expect(page.locator("main img")).toHaveCount(0);
-  const id = new URL(page.url()).searchParams.get("id");
-  expect(terminal(server, `answer ack ${id}`)).toContain("Acknowledged by ann");
-
-  await press(page, "Mute for");
-  await expect(items(page, "Answers")).toContainText(["Acknowledged by ann", "Muted by ann"]);
-  expect(terminal(server, "incidents")).toContain("Muted by ann");
-  await expectLooks(page);
-
-  await page.goto(server.url);
-  await expect(items(page, "What changed").first()).toContainText("Muted by ann");
-  await expect(page).toHaveTitle("Vivace");
-
-  expect(terminal(server, "answer undo 2")).toContain("Answer 2 (undone by bob): warnings of orders");
-  await page.getByRole("link", { name: "Incident page" }).first().click();
-  await press(page, "This is normal now");
-  await expect(items(page, "Answers")).toContainText(["Acknowledged", "Undone by bob", "Marked as normal by ann"]);
-});
 
 test("maintenance is planned in the user's zone, and called off", async ({ page, start }) => {
   const server = await start([], {});
@@ -94,7 +58,7 @@ test("answers need their verb, bear the name of the credential, and stay in thei
   start,
 }, info) => {
   const file = info.outputPath("credentials.yaml");
-  const ann = credential(file, "ann", "--tenants", "shop", "--verbs", "read,answer");
+  const onCall = credential(file, "on-call", "--tenants", "shop", "--verbs", "read,answer");
   const reader = credential(file, "reader", "--tenants", "shop", "--verbs", "read,write");
   const admin = credential(file, "root", "--tenants", "bank,mail", "--verbs", "read,admin");
   const server = await start([], {
@@ -105,7 +69,7 @@ test("answers need their verb, bear the name of the credential, and stay in thei
   });
 
   const mute = "answer mute --all --for 1h";
-  expect(terminal(server, mute, ann)).toContain("Muted by ann");
+  expect(terminal(server, mute, onCall)).toContain("Muted by on-call");
   expect(terminal(server, mute, reader)).toContain("lack the verb answer");
   expect(terminal(server, "answer undo 1", reader)).toContain("lack the verb answer");
   expect(terminal(server, `${mute} --tenant shop`, admin)).toContain("not for this tenant");
@@ -115,7 +79,7 @@ test("answers need their verb, bear the name of the credential, and stay in thei
 
   await page.setExtraHTTPHeaders({ Authorization: `Bearer ${reader}` });
   await page.goto(`${server.url}/incident`);
-  await expect(items(page, "Muted now or later")).toHaveText([/Muted by ann/]);
+  await expect(items(page, "Muted now or later")).toHaveText([/Muted by on-call/]);
   await expect(page.locator("main button")).toHaveCount(0);
 });
 

@@ -107,8 +107,7 @@ test("the box waits for the meaning of words, and drops it if the user has gone 
   release();
 
   await expect.poll(() => asked(page).q).toBe(CHECKOUT);
-  const twoHoursBefore = Number(asked(page).to) - 2 * 3_600_000;
-  expect(Number(asked(page).from)).toBe(twoHoursBefore - (twoHoursBefore % 60_000));
+  expect(asked(page)).toEqual(expect.objectContaining({ last: "2h" }));
   await expect(page.getByRole("search")).not.toContainText("Reading names…");
   await page.goBack();
   expect(asked(page).q).toBeUndefined();

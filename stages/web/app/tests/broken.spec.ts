@@ -25,7 +25,7 @@ for (const view of VIEWS) {
     await settled(page);
 
     await page.unrouteAll();
-    await page.getByRole("navigation", { name: "Views" }).getByRole("link", { name: "Search" }).click();
+    await page.getByRole("navigation", { name: "Views" }).getByRole("link", { name: "Explore" }).click();
     await expect(page.locator("main [data-row]").first()).toBeVisible();
   });
 }

@@ -1,4 +1,4 @@
-// The comparison, with spans in which one version of a service fails and one region is slow.
+// Explain's attributes, by their older address. One version of a service fails and one region is slow.
 
 import { execFileSync } from "node:child_process";
 import { answerOnce, expect, expectAccessible, holdBack, reloadWithAnswer, test } from "./fixtures";
@@ -54,13 +54,15 @@ test("the selection can be the slowest spans or a condition, and a value can be 
   await expect(summary).toHaveText(`8 spans with duration > 500ms against 192 others, all within { ${SERVICE} }`);
   await page.goto(address());
   // The spans without a version stay.
-  await page.getByRole("link", { name: 'Exclude span.version = "1"' }).click();
+  await page.getByRole("button", { name: 'version = "1"' }).click();
+  await page.getByRole("link", { name: "Exclude" }).click();
   await expect(summary).toContainText("20 failed spans against 36 others");
   await page.goBack();
   await page.getByRole("link", { name: "Slowest 5 %" }).click();
   await expect(summary).toContainText(/^8 spans with duration > [\d.]+ms against 192 others/);
   await expect(page.locator("[data-row]").first()).toHaveText("span.region far");
-  await page.getByRole("link", { name: 'Only span.region = "near"' }).click();
+  await page.getByRole("button", { name: 'region = "near"' }).click();
+  await page.getByRole("link", { name: "Filter" }).click();
   await expect(page.getByRole("navigation", { name: "Selection" })).toContainText('span.region = "near"');
 });
 

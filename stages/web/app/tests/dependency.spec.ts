@@ -28,7 +28,7 @@ test("the map and a service lead to a database, which has the numbers of the API
   await page.getByRole("table", { name: "Callers" }).getByRole("link", { name: "checkout" }).click();
   await page.getByRole("table", { name: "Callees" }).getByRole("link", { name: "postgresql" }).click();
   await page.getByRole("link", { name: "On the map" }).click();
-  await expect(page.getByLabel("Part of the map")).toHaveValue("postgresql");
+  await expect(page.getByLabel("Part of the map").locator(":checked")).toHaveText("postgresql");
 
   await page.goBack();
   await table.locator("[data-row]").first().click();

@@ -82,6 +82,18 @@ test("an estimate is marked, and the exact answer takes its place", async ({ pag
   expect(mock.samples).toEqual(["true", "false"]);
 });
 
+test("estimated groups are marked, and say that they are those of a sample", async ({ page, demo }) => {
+  const mock = await estimating(page, "tables/groups");
+  await page.goto(`${demo.server.url}/search?${demo.times}&view=groups&by=service`);
+  const rows = page.getByRole("table", { name: "Groups" }).locator("tbody");
+  await expect(page.getByRole("heading", { name: "groups of a sample" })).toBeVisible();
+  await expect(rows).toContainText(/≈.*too few/);
+
+  mock.release();
+  await expect(notes(page)).toHaveCount(0);
+  await expect(rows).not.toContainText(/≈|too few/);
+});
+
 test("an exact first answer, or a sample that the user has asked for, is the only request", async ({ page, demo }) => {
   const exactRequests: string[] = [];
   page.on("request", (request) => request.url().includes("sample=false") && exactRequests.push(request.url()));

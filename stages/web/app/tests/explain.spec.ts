@@ -59,12 +59,11 @@ test("a finding has its statement, who, its rows in the mean request, and two tr
   await expectAccessible(page);
   await page.getByRole("button", { name: "Calls of GET /orders" }).click();
   await expect(page.locator(".mean tbody .number")).toHaveText(["1", "20.0 ms", "120 ms", "+100 ms"]);
-  await page.keyboard.press("f");
-  await expect(page.locator(".flames .worse")).toHaveText(`10 × ${STATEMENT} · 100 ms`);
   await follow(page, "Attributes");
   await page.getByRole("link", { name: "resource.service.version 2" }).click();
   await expect(page.locator(".results [data-row]")).toHaveCount(50);
   await page.goBack();
+  await follow(page, "Findings");
   await follow(page, "Two traces side by side");
   await expect(page.getByRole("treegrid")).toContainText(["10 times", "GET /orders"]);
   await follow(page, "Change");
@@ -88,6 +87,15 @@ test("the mean request shows no difference that may be chance", async ({ page })
 test("the word slow makes the server compare slow requests with the usual ones", async ({ page }) => {
   await page.goto(`${server.url}/explain?${WHOLE}&q=slow`);
   await expect(page.getByRole("link", { name: "Slow vs usual" })).toHaveAttribute("aria-current", "true");
+});
+
+test("the copied text links to fixed times, also from a range that moves", async ({ page, context }) => {
+  await context.grantPermissions(["clipboard-read", "clipboard-write"]);
+  await page.goto(`${server.url}/explain?last=1h&baseline=none`);
+  await page.getByRole("button", { name: "Copy as text" }).click();
+  await expect
+    .poll(() => page.evaluate(() => navigator.clipboard.readText()))
+    .toMatch(/explain\?baseline=none&from=\d+&to=\d+$/);
 });
 
 test("each baseline gives its own answer", async ({ page }) => {
@@ -161,12 +169,14 @@ test("the environment holds in all views, and can be changed after any link", as
   await page.goto(`${server.url}/explain?${AFTER}&environment=production`);
   await page.locator(".sides a").last().click();
   await expect(page.locator(".histogram h2")).toHaveText("1,100 matching spans");
+  await page.getByRole("button", { name: "Scope:" }).click();
   await page.getByLabel("Environment", { exact: true }).selectOption("staging");
+  await page.keyboard.press("Escape");
   await expect(page.locator(".histogram h2")).toHaveText("100 matching spans");
   await expect(page.locator(".results")).not.toContainText("120 ms");
-  await follow(page, "Compare");
+  await follow(page, "Compare attributes");
   await expect(page.locator("main")).toContainText("No failure in 100 spans");
-  await follow(page, "Explain");
+  await follow(page, "Findings");
   await expect(page.locator("[data-state=empty]")).toContainText("Choose another baseline");
   await expect(firstFinding(page)).toBeHidden();
 });

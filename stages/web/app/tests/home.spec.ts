@@ -14,8 +14,7 @@ test("without spans it tells how to send one, and comes alive when that is done"
   execFileSync("sh", ["-ec", String(await page.locator("pre").last().textContent())], { stdio: "pipe" });
   await expect(page.getByRole("table", { name: "Services" })).toContainText("terminal");
   await expect(page.getByText("too few spans yet")).toBeVisible();
-  await page.getByRole("link", { name: "hello" }).click();
-  await page.locator(".results [data-row]").click();
+  await page.getByRole("table", { name: "Newest requests" }).getByRole("link", { name: "hello" }).click();
   await expect(page.locator(".facts")).toContainText("1.00 s · 1 span");
 });
 
@@ -74,12 +73,13 @@ test("each number of a service leads to the requests that it is made of", async 
     await server.send(otlp(traceId(number + 1), [span]));
   }
 
-  for (const [title, traces] of [
-    ["Show the requests", [/GET/, /GET/, /GET/]],
-    ["Show the failed ones", [/pay/]],
-    ["Show the slowest", [/cart/]],
+  for (const [title, healthChecks, traces] of [
+    ["Show the requests", false, [/GET/, /GET/]],
+    ["Show the requests", true, [/GET/, /GET/, /GET/]],
+    ["Show the failed ones", false, [/pay/]],
+    ["Show the slowest", true, [/cart/]],
   ] as const) {
-    await page.goto(server.url);
+    await page.goto(`${server.url}/?healthChecks=${healthChecks}`);
     await page.getByRole("table", { name: "Services" }).getByTitle(title).click();
     await expect(page.locator(".results [data-row]")).toHaveText(traces);
   }
@@ -88,7 +88,10 @@ test("each number of a service leads to the requests that it is made of", async 
 test("the longest list of requests still says that it is cut", async ({ page, demo }) => {
   await page.route(
     (url) => url.pathname.endsWith("/api/metrics/breakdown"),
-    async (route) => route.fulfill({ json: { ...(await (await route.fetch()).json()), more: true } }),
+    async (route) => {
+      const json = await (await route.fetch()).json();
+      await route.fulfill({ json: { ...json, rows: Array(20).fill(json.rows[0]), more: true } });
+    },
   );
 
   await page.goto(`${demo.server.url}/?${demo.times}`);
@@ -121,7 +124,11 @@ test("it asks for whole minutes, accepts older counts, and says quietly how old 
     (url) => url.pathname.endsWith("/api/changes"),
     async (route) => {
       asked = new URL(route.request().url()).searchParams;
-      const headers = { "X-Vivace-As-Of": "2026-01-02T10:00:07Z", "X-Vivace-Roles-May-Lag": "true" };
+      const headers = {
+        "X-Vivace-As-Of": "2026-01-02T10:00:07Z",
+        Date: "Fri, 02 Jan 2026 10:03:00 GMT",
+        "X-Vivace-Roles-May-Lag": "true",
+      };
       await route.fulfill({ headers, json: await (await route.fetch()).json() });
     },
   );
@@ -135,6 +142,27 @@ test("it asks for whole minutes, accepts older counts, and says quietly how old 
 
   await page.getByRole("link", { name: "Status", exact: true }).click();
   await expect(page.getByRole("contentinfo")).toBeHidden();
+});
+
+test("older counts are shown and marked until the newest minutes are there", async ({ page, demo }) => {
+  const release = await holdBack(page, "changes");
+  await page.route(
+    (url) => url.pathname.endsWith("/api/changes") && url.searchParams.get("maxAge") === "5m",
+    async (route) => {
+      const headers = { "X-Vivace-As-Of": "2026-01-02T10:00:07Z", Date: "Fri, 02 Jan 2026 10:03:00 GMT" };
+      const json = await (await route.fetch()).json();
+      await route.fulfill({ headers, json: { ...json, services: json.services.slice(0, 1) } });
+    },
+  );
+
+  await page.goto(`${demo.server.url}/?${demo.times}`);
+  const services = page.getByRole("table", { name: "Services" }).locator("[data-row]");
+  await expect(services).toHaveCount(1);
+  await expect(page.getByRole("contentinfo")).toContainText("up to Jan 2, 15:30:07; the newest minutes follow");
+
+  release();
+  await expect(services.nth(1)).toBeVisible();
+  await expect(page.getByText("Jan 2, 15:30:07")).toBeHidden();
 });
 
 test("a refresh does not repeat what was slow to answer", async ({ page, demo }) => {
@@ -154,8 +182,10 @@ test("a refresh does not repeat what was slow to answer", async ({ page, demo })
     [100_000, [3, 2]],
   ] as const) {
     await settled(page);
+    const answer = page.waitForResponse("**/api/changes?*");
     await page.clock.fastForward(millis);
     await expect.poll(times).toEqual(expected);
+    await (await answer).finished();
   }
 });
 
@@ -209,6 +239,7 @@ test("the page returns to where the user was when the slow answer for another ra
   await page.setViewportSize({ width: 1280, height: 400 });
   await page.goto(`${demo.server.url}/?${demo.times}`);
   await expect(page.getByRole("table", { name: "Errors by origin" })).toBeVisible();
+  await settled(page);
   const main = page.getByRole("main");
   const position = (): Promise<number> => main.evaluate((element) => element.scrollTop);
   await main.evaluate((element) => element.scrollTo(0, 300));

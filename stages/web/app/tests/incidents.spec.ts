@@ -181,13 +181,13 @@ test("an old incident is open in a short range, and has a page and a place in th
   await expect(incident).toContainText(/About [\d,]+ requests were affected/);
   await expect(page).toHaveTitle("● 1 incident · Vivace");
 
-  await incident.getByRole("link", { name: "Incident page" }).click();
-  await expect(page.locator("h1")).toHaveText("Open incident");
+  await incident.getByRole("link", { name: "Why?" }).click();
+  await expect(page.getByRole("region", { name: "Incident" })).toContainText("Open incident");
   await expect(items(page, "Findings").first()).toContainText("25 times");
   await expectAccessible(page);
 
   const listed = execFileSync(BINARY, ["incidents", "--endpoint", server.url], { encoding: "utf8" });
-  expect(listed).toContain(String(new URL(page.url()).searchParams.get("id")));
+  expect(listed).toContain(String(new URL(page.url()).searchParams.get("incident")));
 
   await page.goto(`${server.url}/incident?id=20200101-0000-abcdef`);
   await expect(page.getByText("This incident is not found")).toBeVisible();

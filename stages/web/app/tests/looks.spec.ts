@@ -32,9 +32,12 @@ async function views(page: Page, demo: Demo): Promise<Record<string, string>> {
     service: `service?name=checkout&${times}`,
     explain: String(await why.getAttribute("href")).slice(1),
     search: `search?${demo.times}&order=slowest&q={ resource.service.name = "checkout" }`,
+    spans: `search?${demo.times}&view=spans&columns=span.http.route&q={ kind = server }`,
+    groups: `search?${demo.times}&view=groups&by=service&sort=p95`,
     trace: `trace/${trace?.traceID}`,
     compare: `compare?${demo.times}&by=slowest`,
     services: `services?${demo.times}`,
+    checkup: `checkup?${demo.times}`,
     status: "status",
   };
 }

@@ -43,34 +43,38 @@ test("traces and counts are those of the API, in both orders", async ({ page, de
   await expect(page).toHaveURL(new RegExp(`/trace/${second}`));
   await expect(page.getByRole("treegrid")).toBeVisible();
   await page.keyboard.press("Escape");
+  await expect(page.locator("[data-row]").nth(1)).toBeFocused();
   await page.locator(".facets .on a").first().click();
   expect(asked(page, "q")).toBe("{ }");
 });
 
-test("a drag offers to zoom into the time, and over the scatter into the durations, too", async ({ page, demo }) => {
+test("the first result is one Tab away, after loading and after a search", async ({ page, demo }) => {
+  await page.goto(`${demo.server.url}/search?${demo.times}`);
+  await expect(page.locator(".cm-content")).toBeVisible();
+  for (const keys of [[], ["/", "Enter"]]) {
+    for (const key of keys) await page.keyboard.press(key);
+    await settled(page);
+    await page.keyboard.press("Tab");
+    await page.keyboard.press("Enter");
+    await expect(page.locator("[data-row]").first()).toBeFocused();
+  }
+});
+
+test("a drag offers to zoom into the time, also at the earlier URL of the scatter plot", async ({ page, demo }) => {
   await page.goto(`${demo.server.url}/search?${demo.times}&q=${CHECKOUT}&view=scatter`);
   await expectAccessible(page);
   await drag(page, page.locator(".histogram .u-over"), [0.25, 0.5], [0.75, 0.5]);
   await page.getByRole("link", { name: "Zoom" }).click();
   expect(Number(asked(page, "from")) / 1000 - demo.range.start).toBeCloseTo(125, -1);
   expect(Number(asked(page, "to")) / 1000 - demo.range.start).toBeCloseTo(375, -1);
-  await settled(page);
-  await drag(page, page.locator(".scatter .u-over"), [0.1, 0.01], [0.9, 0.9]);
-  await page.getByRole("link", { name: "Zoom" }).click();
-  expect(asked(page, "q")).toMatch(
-    /^\{ resource.service.name = "checkout" && trace:duration >= \S+ && trace:duration <= \S+ \}$/,
-  );
-  await settled(page);
-  await expect(page.locator(".scatter canvas")).toBeVisible();
 });
 
-test("an address has absolute times, which are shown in the person's zone or in UTC", async ({ page, demo }) => {
+test("a relative range stays relative, and times are shown in the person's zone or in UTC", async ({ page, demo }) => {
   await page.goto(`${demo.server.url}/search?last=1h`);
   await expect(page.locator(".range")).toHaveText("Last hour UTC+5:30");
-  const hourBefore = Number(asked(page, "to")) - 3_600_000;
-  expect(Number(asked(page, "from"))).toBe(hourBefore - (hourBefore % 60_000));
+  expect([asked(page, "last"), asked(page, "from")]).toEqual(["1h", null]);
   await page.goto(`${demo.server.url}/search?from=now-2h`);
-  expect(Number(asked(page, "to")) - Number(asked(page, "from"))).toBe(7_200_000);
+  expect(asked(page, "last")).toBe("2h");
   await page.goto(`${demo.server.url}/search?from=${Date.UTC(2026, 0, 2, 10)}&to=${Date.UTC(2026, 0, 2, 11)}`);
   await expect(page.locator(".range")).toHaveText("Jan 2, 15:30:00 to 16:30:00 UTC+5:30");
   await expect(page.locator(".range")).toHaveAttribute("title", /10:00:00.000 UTC/);
@@ -92,13 +96,13 @@ test("an address has absolute times, which are shown in the person's zone or in 
   await expect(page.locator("[data-row]")).toHaveCount(50);
 });
 
-test("the slowest traces lead to those in which the match was slow, and errors have their messages", async ({
+test("the slowest traces lead to the slowest matching spans, and errors have their messages", async ({
   page,
   demo,
 }) => {
   await page.goto(`${demo.server.url}/search?${demo.times}&q=${CHECKOUT}&order=slowest`);
-  await page.getByRole("link", { name: "matching span was slow" }).click();
-  expect(asked(page, "q")).toMatch(/"checkout" && duration >= /);
+  await page.getByRole("link", { name: "slowest matching spans" }).click();
+  await expect(page.getByRole("table", { name: "Spans" }).locator("[aria-sort=descending]")).toHaveText("Duration");
   await page.goto(`${demo.server.url}/search?${demo.times}&q={ status = error }`);
   await expect(page.locator(".results")).toContainText(/(Error|Exception): \w+/);
 });
@@ -119,7 +123,7 @@ test("a metrics query is drawn with its unit, and a histogram of durations as a 
   await expect(page.locator(".series tbody")).toContainText("checkout");
   await expect(page.locator(".series canvas")).toBeVisible();
   await page.goto(`${demo.server.url}/search?${demo.times}&q={ } | quantile_over_time(duration, 0.95)`);
-  await expect(page.locator(".series td")).toHaveText(["p95", /\d ms$/, /\d m?s$/]);
+  await expect(page.locator(".series td")).toHaveText(["p95", /^[\d,]+$/, /\d ms$/, /\d m?s$/]);
   await page.goto(`${demo.server.url}/search?${demo.times}&q={ } | histogram_over_time(duration)`);
   await page.getByRole("img", { name: /^Heatmap/ }).hover();
   await expect(page.locator(".reading")).toHaveText(/s to [\d.]+ .s: \d+ span/);
@@ -142,6 +146,25 @@ test("a search that waits, is partial or fails says so", async ({ page, demo }) 
   await page.goto(`${demo.server.url}/search?last=30d`);
   await expect(page.getByRole("alert")).toContainText("Ask for less");
   await expectAccessible(page);
+});
+
+test("a slow table shows the end of its range first, and says so", async ({ page, demo }) => {
+  let release = (): void => undefined;
+  const released = new Promise<void>((resolve) => {
+    release = resolve;
+  });
+  await page.route(
+    ({ pathname, searchParams }) =>
+      pathname.endsWith("/tables/spans") && searchParams.get("start") === `${demo.range.start}000000000`,
+    (route) => released.then(() => route.continue()),
+  );
+  await page.goto(`${demo.server.url}/search?${demo.times}&view=spans&order=slowest`);
+  await expect(page.getByText("Only the last 30 seconds so far.")).toBeVisible();
+  await expect(page.locator("[data-row]")).toHaveCount(50);
+
+  release();
+  await expect(page.getByRole("heading", { name: "The 50 slowest spans" })).toBeVisible();
+  await expect(page.getByText("so far")).toHaveCount(0);
 });
 
 /** Answers each search that has this start and end in the server's place, whenever it comes, and no other. */

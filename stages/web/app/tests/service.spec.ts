@@ -34,7 +34,12 @@ test("it has the numbers of the API, and leads to its neighbours and to version 
   await page.getByRole("link", { name: "Version", exact: true }).click();
   const { rows } = await demo.server.api<Breakdown>("metrics/breakdown", { ...params, by: "version" });
   const table = page.getByRole("table", { name: "Requests by version" });
-  await expect(table.getByTitle("Show the slowest")).toHaveText(rows.map(({ p95 }) => duration(p95)));
+  await expect(table.locator("[data-row]")).toHaveCount(rows.length);
+  for (const { values, p95 } of rows) {
+    await expect(table.getByRole("row", { name: String(values[0]) }).getByTitle("Show the slowest")).toHaveText(
+      duration(p95),
+    );
+  }
   await table.getByRole("row", { name: "2.32.0" }).getByRole("link", { name: "Against the others" }).click();
   await expect(page.getByRole("main")).toContainText("FROM discounts");
 });
@@ -55,8 +60,7 @@ test("any attribute groups its requests, names stay text, and each part fails al
   }
   await page.goto(`${plain.url}/service?name=${encodeURIComponent(service)}`);
   await expect(page.getByRole("heading", { level: 1 })).toHaveText(service);
-  await page.getByLabel("Any attribute").fill("plan");
-  await page.keyboard.press("Enter");
+  await page.goto(`${page.url()}&by=plan`);
   const values = page.getByRole("table", { name: "Requests by plan" }).locator("[data-row]");
   await expect(values).toHaveText(["<i>free", "paid"]);
   await reloadWithAnswer(page, "metrics/heatmap", 503, "no querier answers");

@@ -35,7 +35,7 @@ test("map and table have the numbers of the API, and lead to the traces", async 
   await expect(node).toContainText(`${rate(Number(cart?.requests) / map.seconds)} · ${duration(Number(cart?.p95))}`);
   await node.focus();
   await expect(page.locator(".edge.near")).toHaveCount(own.length);
-  await page.getByLabel("Part of the map").selectOption("cart");
+  await page.getByLabel("Part of the map").selectOption({ label: "cart" });
   await expect(page.locator(".edge")).toHaveCount(own.length);
   await page.locator(".edge", { hasText: "cart calls redis" }).locator("text.on-hover").click();
   expect(query()).toBe(own.find(({ to }) => to === "redis")?.query);
@@ -109,4 +109,40 @@ test("loading, empty, error, and a map that is partial and too large", async ({ 
   await expect(page.locator('[data-state="partial"]')).toContainText(["A block is damaged.", "200 of 220 nodes"]);
   await expect(page.locator(".node")).toHaveCount(200);
   await expect(page.locator("[data-row]")).toHaveCount(220);
+});
+
+test("300 services open on the incident, fold into namespaces, and zoom", async ({ page, demo }) => {
+  const map = await demo.server.api<ServiceMap>(ROUTE, demo.range);
+  const aroundCulprit = map.edges.filter(({ from, to }) => from === "checkout" || to === "checkout");
+  const numbers = { requests: 60, errors: 0, p50: 1e6, p95: 2e6, query: "{ }" };
+  for (let at = 0; at < 300; at++) {
+    map.nodes.push({ ...numbers, name: `s${at}`, type: "service", group: `team ${Math.floor(at / 20)}` });
+    if (at > 0) map.edges.push({ ...numbers, from: `s${at >> 2}`, to: `s${at}` });
+  }
+  await page.route(`**/api/${ROUTE}?*`, (route) => route.fulfill({ json: map }));
+
+  await page.goto(`${demo.server.url}/services?${demo.times}`);
+  await expect(page.locator(".caption")).toContainText("checkout, where the incident began");
+  await expect(page.locator(".edge")).toHaveCount(aroundCulprit.length);
+  await expect(page.locator(".node:has(.source)")).toBeInViewport({ ratio: 1 });
+
+  await page.getByRole("link", { name: "All namespaces" }).click();
+  await expect(page.locator(".node")).toHaveCount(16);
+  await expect(page.locator(".node:has(.source)")).toHaveText(/^shop.*8 services.*cause: checkout/);
+
+  await page.getByRole("link", { name: /^team 14, namespace/ }).click();
+  await expect(page.locator(".node")).toHaveCount(21);
+  await expect(page.locator("[data-row]")).toHaveCount(20);
+  await expectAccessible(page);
+
+  const frame = page.locator(".frame");
+  const hiddenPixels = () =>
+    frame.evaluate((frame) => Math.max(frame.scrollHeight - frame.clientHeight, frame.scrollWidth - frame.clientWidth));
+  const width = () => frame.locator("svg").evaluate((svg) => svg.clientWidth);
+  const before = await width();
+  await page.getByRole("button", { name: "Zoom in" }).click();
+  expect((await width()) / before).toBeCloseTo(1.4, 1);
+  expect(await hiddenPixels()).toBeGreaterThan(0);
+  await page.getByRole("button", { name: "Fit" }).click();
+  expect(await hiddenPixels()).toBe(0);
 });

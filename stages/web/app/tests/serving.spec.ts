@@ -64,7 +64,7 @@ test("people sign in with a token or a password, and a mask shows what it hides 
   await expect(page.getByRole("button", { name: "Sign out" })).toBeHidden();
   await page.goto(`${server.url}/`);
   await submit({ name: "masked", password: masked });
-  await page.getByRole("link", { name: "GET /pay" }).click();
+  await page.getByRole("table", { name: "Kinds of requests" }).getByRole("link", { name: "GET /pay" }).click();
   await page.locator(".results [data-row]").click();
   await expect(page.getByRole("treegrid")).toContainText("hidden bank");
   await expect(page.getByRole("complementary")).toContainText("hidden from you");
@@ -80,7 +80,7 @@ test("it works below a prefix of its own, behind a proxy that takes another away
   await proxy.start();
   try {
     await page.goto(`${proxy.url}/tools/traces/`);
-    await page.getByRole("link", { name: "GET /pay" }).click();
+    await page.getByRole("table", { name: "Kinds of requests" }).getByRole("link", { name: "GET /pay" }).click();
     await page.locator(".results [data-row]").click();
     await expect(page).toHaveURL(new RegExp(`/tools/traces/tempo/trace/${traceId(1)}`));
     await page.reload();

@@ -13,8 +13,11 @@ test("lists and traces name a loop, an exception, retries and a queue", async ({
   await page.goto(`${server.url}/?from=${from}&to=${from + 600_000}`);
   const list = (name: string) => page.getByRole("table", { name }).locator("[data-row]");
   await expect(list("Errors by origin")).toHaveText([/payments.*KeyError: 'no exchange rate for XPF'/]);
+  await page.getByRole("button", { name: "after which the request succeeded" }).click();
   await expect(list("Healed errors")).toHaveText([/payments.*HTTP 503/]);
-  await expect(page.getByRole("row", { name: "GET /orders" })).toContainText("orders SELECT product FROM items");
+  await expect(
+    page.getByRole("table", { name: "Kinds of requests" }).getByRole("row", { name: "GET /orders" }),
+  ).toContainText("orders SELECT product FROM items");
   await page.getByRole("link", { name: "Slowest traces" }).click();
   await expect(page.locator(".results [data-row]").first()).toHaveText(/took [\d.]+ ms/);
   await page.goto(`${server.url}/services?from=${from}&to=${from + 600_000}`);

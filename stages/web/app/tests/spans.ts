@@ -27,7 +27,7 @@ export function keyValues(attributes: Attributes = {}): object[] {
 }
 
 /** `start` is in Unix milliseconds. */
-export function otlp(trace: string, spans: Span[], start = Date.now() - 60_000): object {
+export function otlp(trace: string, spans: Span[], start = Date.now() - 60_000, resource: Attributes = {}): object {
   const nanos = (millis: number): string =>
     String(BigInt(start + Math.trunc(millis)) * 1_000_000n + BigInt(Math.round((millis % 1) * 1e6)));
   const message = (span: Span): object => ({
@@ -48,7 +48,7 @@ export function otlp(trace: string, spans: Span[], start = Date.now() - 60_000):
     links: span.links?.map((link) => ({ traceId: link.trace, spanId: spanId(link.span) })),
   });
   const resourceSpans = [...new Set(spans.map((span) => span.service))].map((service) => ({
-    resource: { attributes: keyValues({ "service.name": service }) },
+    resource: { attributes: keyValues({ "service.name": service, ...resource }) },
     scopeSpans: [{ spans: spans.filter((span) => span.service === service).map(message) }],
   }));
   return { resourceSpans };

@@ -13,6 +13,7 @@ test("it says that all is well, and follows the counts of the server", async ({ 
   await expect(page.getByRole("definition").first()).toContainText(/without a limit\. The volume has .* free/);
   await expect(page.getByRole("definition").nth(1)).toContainText("run vivace probe");
   await expect(page.getByRole("definition").last()).not.toContainText("metrics-generator");
+  await page.getByText("Blocks, caches and partitions").click();
   const { partitions } = await server.api<StatusOverview>(ROUTE);
   await expect(page.getByRole("table", { name: "Partitions" }).locator("td:nth-child(-n + 2)")).toHaveText(
     partitions.flatMap(({ partition, owner }) => [`${partition}`, `${owner}`]),
@@ -36,7 +37,7 @@ test("loading, error, and problems with what is not known", async ({ page, plain
   await page.goto(`${plain.url}/status`);
   await expect(page.locator('[data-state="loading"]')).toBeVisible();
   release();
-  await expect(page.getByRole("table", { name: "Partitions" })).toBeVisible();
+  await expect(page.getByRole("heading", { name: "Tenants" })).toBeVisible();
 
   let answer: object = { status: 502, body: "the proxy finds no server" };
   await page.route(`**/api/${ROUTE}`, (route) => route.fulfill(answer));

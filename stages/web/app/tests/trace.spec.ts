@@ -82,7 +82,7 @@ test("a trace opens on the origin of its error, with the whole story in view", a
 test("values are laid out, never cut, and always text", async ({ page, plain, context }) => {
   await context.grantPermissions(["clipboard-read", "clipboard-write"]);
   await page.goto(`${plain.url}/trace/${traceId(1)}`);
-  const texts = panel(page).locator("pre");
+  const texts = panel(page).locator(".attributes pre");
   await expect(panel(page).locator("h3")).toContainText([
     "Database",
     "LLM",
@@ -94,18 +94,20 @@ test("values are laid out, never cut, and always text", async ({ page, plain, co
   ]);
   // Until its reader has loaded, Markdown is one of the plain texts.
   await expect(panel(page).locator(".markdown b")).toHaveText(["Order", "now"]);
-  expect(await texts.nth(1).textContent()).toBe("SELECT total\nFROM orders\nWHERE id = $1\n  AND state = 'from here'");
-  expect(await texts.nth(2).textContent()).toContain('{\n  "id": 12345678901234567890,\n');
+  expect(await texts.nth(0).textContent()).toBe("SELECT total\nFROM orders\nWHERE id = $1\n  AND state = 'from here'");
+  expect(await texts.nth(1).textContent()).toContain('{\n  "id": 12345678901234567890,\n');
   await expect(panel(page).locator(".markdown")).toContainText(MARKUP);
   await expect(page.locator("main img")).toHaveCount(0);
   await panel(page).getByRole("button", { name: "Show all" }).click();
-  expect(await texts.nth(3).textContent()).toBe(STACK);
+  expect(await texts.nth(2).textContent()).toBe(STACK);
 
   const note = panel(page).locator(".attributes > div", { has: page.getByText("note", { exact: true }) });
-  await note.hover();
-  await note.getByRole("button", { name: "Copy" }).click();
+  await note.getByRole("button").click();
+  await page.locator(":popover-open").getByText("Copy").click();
   expect(await page.evaluate(() => navigator.clipboard.readText())).toBe(MARKUP);
-  await note.getByRole("link", { name: "Search" }).click();
+  await page.keyboard.press("Escape");
+  await note.getByRole("button").click();
+  await page.locator(":popover-open").getByText("Filter").click();
   await expect(page.getByRole("heading", { name: "2 traces" })).toBeVisible();
   await page.goBack();
   await panel(page)
@@ -241,9 +243,12 @@ test("spans without a start, a name or a key break no view, and Esc does not lea
   await page.goto(`${server.url}/trace/${traceId(6)}?span=${spanId(1)}`);
   await expect(page.locator("[data-state=adjusted]")).toContainText("no plausible start");
   await expect(panel(page)).toContainText("keyless");
-  const exclude = await panel(page).getByRole("link", { name: "Exclude" }).first().getAttribute("href");
-  expect(new URL(String(exclude), server.url).searchParams.get("q")).toBe('{ span.k != "v" || span.k = nil }');
+  await panel(page).getByRole("button", { name: "Actions for k" }).click();
+  const exclude = await page.locator(":popover-open").getByText("Exclude").getAttribute("href");
+  await page.keyboard.press("Escape");
+  expect(new URL(String(exclude), server.url).searchParams.get("q")).toBe('{ (span.k != "v" || span.k = nil) }');
   await expectAccessible(page, ["scrollable-region-focusable"]);
+  await page.getByRole("treegrid").focus();
   await page.keyboard.press("Escape");
   await expect(page.locator(".results tbody tr")).toContainText(/without a name.*10.0 ms/);
 });

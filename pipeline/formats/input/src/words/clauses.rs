@@ -156,12 +156,12 @@ fn negated_clause(terms: &mut Terms<'_>, reading: &mut Reading<'_>) -> Result<bo
     }
 
     // `no answer` and `non-empty` are plain text.
-    let is_unknown = first.is_text();
-    if is_unknown && matches!(word.as_str(), "no" | "non-") {
+    if first.is_text() && matches!(word.as_str(), "no" | "non-") {
         return Ok(false);
     }
 
     let written = after.taken_since(start);
+    let is_unknown = first.is_only_text(&reading.names);
     let continues_message = is_unknown && reading.follows_text && MESSAGE_WORDS.contains(&word.as_str());
     let may_be_quoted = reading.follows_text || !first.is_usually_negated(&reading.names);
     if continues_message || (may_be_quoted && is_in_known_text(written, &reading.names)) {
@@ -171,6 +171,7 @@ fn negated_clause(terms: &mut Terms<'_>, reading: &mut Reading<'_>) -> Result<bo
     }
 
     if let Term::Unknown(text) = &first
+        && is_unknown
         && MESSAGE_WORDS.contains(&word.as_str())
     {
         reading
@@ -197,13 +198,15 @@ fn negated_clause(terms: &mut Terms<'_>, reading: &mut Reading<'_>) -> Result<bo
     Ok(true)
 }
 
-/// In `customer.id=acme or globex`, the last word is no customer.
+/// In `customer.id=acme or globex`, the last word may be no value of any span.
 fn note_text_among_alternatives(alternatives: &[Term], reading: &mut Reading<'_>) {
     if alternatives.iter().all(Term::is_text) {
         return;
     }
     for term in alternatives {
-        if let Term::Unknown(word) = term {
+        if let Term::Unknown(word) = term
+            && term.is_only_text(&reading.names)
+        {
             reading.notes.push(format!("\"{word}\" was searched as text, not as a service or a value"));
         }
     }

@@ -1,12 +1,12 @@
 //! Comparisons among words, such as `user_id=17`, `kind:SERVER` and `route=/cart*`.
 
 use vivace_traceql::ast::{
-    Attribute, BinaryOp, Field, FieldExpr, Intrinsic, IntrinsicType, Kind, Literal, Status, Target,
+    Attribute, BinaryOp, Field, FieldExpr, Intrinsic, IntrinsicType, Kind, Literal, Relative, Status, Target,
 };
 
 use super::conditions::{has_failed, in_order};
 use super::known::Names;
-use super::matching::{attribute_like, closest, key, services_for};
+use super::matching::{abbreviated, attribute_like, closest, key, services_for};
 use super::syntax::{duration, literals, unquoted};
 
 /// The operator with this symbol; `==` is `=`.
@@ -36,11 +36,24 @@ pub(super) fn comparison(name: &str, op: BinaryOp, value: &str, names: &Names<'_
     FieldExpr::any(attributes.iter().map(|attribute| compare(attribute, op, value, names)))
 }
 
+/// `root.cause` is a key of its own, unless spans have only the key `cause`.
+fn means_root(attribute: &Attribute, names: &Names<'_>) -> bool {
+    let is_known = |sought: &str| names.attributes().iter().any(|known| key(known) == sought);
+    is_known(key(&attribute.own())) && !is_known(&attribute.written) && !names.may_lack_attributes()
+}
+
 /// The attribute that was probably meant. If spans may also have the one that was written, that counts, too.
 fn attributes_for(name: &str, names: &Names<'_>) -> Vec<Attribute> {
     let parsed = Attribute::parse(name).ok().filter(|parsed| !matches!(parsed.target, Target::Intrinsic(_)));
+    let parsed = parsed.filter(|parsed| parsed.of != Relative::Root || means_root(parsed, names));
     let written = parsed.unwrap_or_else(|| Attribute::new(Target::Unscoped(name.into())));
     let Some(meant) = attribute_like(name, names) else { return vec![written] };
+
+    // Services of one system may follow different versions of the conventions.
+    let abbreviated = abbreviated(name, names);
+    if abbreviated.contains(&meant) {
+        return abbreviated;
+    }
 
     // A plain word, such as `kind` or `service`, means what all spans have.
     if meant == written || !name.contains(['.', '_']) {

@@ -4,18 +4,31 @@
 use std::cell::OnceCell;
 use std::collections::HashMap;
 
-use vivace_traceql::ast::{Attribute, Target};
+use vivace_traceql::ast::{Attribute, Literal, Target};
 
 /// Longer values are left out, which bounds the work of comparing words with them.
 const VALUE_BYTES_MAX: usize = 1 << 10;
+/// Maximum length of a word that is sought among values. Its lookup repeats it for each attribute.
+const SOUGHT_BYTES_MAX: usize = 100;
 
-/// Names that words may need. All words together ask for at most ten of these.
+/// Names that words may need.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Lookup {
     /// The names of attributes.
     Attributes,
     /// The strings among the values of an attribute.
     Values(Attribute),
+    /// The attributes that have this word as their value.
+    Holders(String),
+}
+
+/// A value that a word spells, and an attribute that has it.
+#[derive(Clone, Debug, PartialEq)]
+pub struct HeldValue {
+    /// The attribute.
+    pub attribute: Attribute,
+    /// The value, in the case and the type of the spans.
+    pub value: Literal,
 }
 
 /// The answers to lookups.
@@ -25,6 +38,7 @@ pub struct KnownNames {
     /// Whether no span of the search has another attribute.
     has_all_attributes: bool,
     values: HashMap<Attribute, Vec<Value>>,
+    holders: HashMap<String, Vec<HeldValue>>,
 }
 
 /// A string that some span has.
@@ -53,6 +67,17 @@ impl KnownNames {
         let usable = values.into_iter().filter(|text| (1..=VALUE_BYTES_MAX).contains(&text.len()));
         let values = usable.map(|text| Value { lower_case: text.to_lowercase(), text });
         self.values.insert(attribute, values.collect());
+    }
+
+    /// Answers [`Lookup::Holders`].
+    pub fn set_holders(&mut self, word: String, holders: Vec<HeldValue>) {
+        self.holders.insert(word, holders);
+    }
+
+    /// The answer to [`Lookup::Attributes`], which words ask for before any holders.
+    #[must_use]
+    pub fn attributes(&self) -> &[Attribute] {
+        self.attributes.as_deref().unwrap_or_default()
     }
 }
 
@@ -87,6 +112,15 @@ impl<'a> Names<'a> {
 
         let values = self.known.values.get(attribute).map(Vec::as_slice);
         self.or_missing(values, || Lookup::Values(attribute.clone()))
+    }
+
+    pub(super) fn holders(&self, word: &str) -> &'a [HeldValue] {
+        if word.len() > SOUGHT_BYTES_MAX || self.attributes().is_empty() {
+            return &[];
+        }
+
+        let holders = self.known.holders.get(word).map(Vec::as_slice);
+        self.or_missing(holders, || Lookup::Holders(word.to_owned()))
     }
 
     fn has(&self, attribute: &Attribute) -> bool {

@@ -27,6 +27,13 @@ const ALIASES: [(&str, &str); 11] = [
     ("spanid", "span:id"),
 ];
 
+/// Short names, and the resource attributes that they stand for.
+const ABBREVIATIONS: [(&[&str], &[&str]); 3] = [
+    (&["env", "environment"], &["deployment.environment.name", "deployment.environment"]),
+    (&["version", "release"], &["service.version"]),
+    (&["namespace"], &["service.namespace", "k8s.namespace.name"]),
+];
+
 /// What all spans have, in each spelling.
 static BUILT_IN: LazyLock<Vec<Attribute>> = LazyLock::new(|| {
     let intrinsics = Intrinsic::spellings().filter_map(|name| Attribute::parse(name).ok());
@@ -77,15 +84,38 @@ pub(super) fn attribute_named(typed: &str, names: &Names<'_>) -> Option<Attribut
     Attribute::parse(name).ok()
 }
 
+/// The known attributes that a short name such as `env` stands for.
+pub(super) fn abbreviated(typed: &str, names: &Names<'_>) -> Vec<Attribute> {
+    let typed = typed.to_lowercase();
+    let rows = ABBREVIATIONS.iter().filter(|(short_names, _)| short_names.contains(&typed.as_str()));
+    let attributes = rows.flat_map(|(_, keys)| *keys).map(|key| Attribute::resource(key));
+    attributes.filter(|attribute| names.attributes().contains(attribute)).collect()
+}
+
+/// `customer.id` or `app.customer_id` for `customer`.
+pub(super) fn id_of<'a>(owner: &str, names: &Names<'a>) -> Option<&'a Attribute> {
+    let owner = owner.to_lowercase();
+    let endings = ["id", ".id", "_id"].map(|suffix| format!(".{owner}{suffix}"));
+
+    names.attributes().iter().find(|attribute| {
+        let name = attribute.written.to_lowercase();
+        endings.iter().any(|ending| name.ends_with(ending))
+    })
+}
+
 /// The attribute that somebody may have meant: the same, one with more parts, or one with a typo.
 pub(super) fn attribute_like(typed: &str, names: &Names<'_>) -> Option<Attribute> {
-    if let Some(named) = attribute_named(typed, names) {
+    if let Some(named) =
+        attribute_named(typed, names).or_else(|| abbreviated(typed, names).into_iter().next())
+    {
         return Some(named);
     }
 
     let sought = without_scope(typed);
     let longer = names.attributes().iter().filter(|attribute| has_parts(key(attribute), sought));
-    if let Some(shortest) = longer.min_by_key(|attribute| attribute.written.len()) {
+    if let Some(shortest) =
+        longer.min_by_key(|attribute| attribute.written.len()).or_else(|| id_of(sought, names))
+    {
         return Some(shortest.clone());
     }
 

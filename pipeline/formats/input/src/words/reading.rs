@@ -6,12 +6,16 @@ use std::time::Duration;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic};
 
 use super::conditions::mentions;
+use super::grouping::{GroupBy, GroupTerm, Measure};
 use super::known::{KnownNames, Names};
 use super::negation::{complement, is_about_each_span, not};
+use super::values::{is_value, joined_value, value_or_text};
 use super::{Words, WordsError};
 
 /// So many unknown words are searched in any order. More are a pasted message, and share one pattern.
 const UNORDERED_WORDS_MAX: usize = 6;
+/// Maximum number of unknown words that are sought among values. Each costs a search, and more are likely a message.
+const VALUE_WORDS_MAX: usize = 3;
 
 /// What a rule has read.
 #[derive(Clone)]
@@ -23,8 +27,9 @@ pub(super) enum Term {
     Services(Vec<String>),
     /// An HTTP status code below 400: a condition for each attribute that may have it.
     Success(Vec<FieldExpr>),
-    /// A word that names nothing, and is searched as text.
+    /// A word that names nothing, and is searched as a value or as text.
     Unknown(String),
+    Groups(GroupTerm),
     Slowest,
     Last(Duration),
     /// It says what holds anyway.
@@ -35,11 +40,16 @@ pub(super) enum Term {
 
 impl Term {
     pub(super) const fn is_condition(&self) -> bool {
-        !matches!(self, Self::Slowest | Self::Last(_) | Self::And | Self::Filler)
+        !matches!(self, Self::Groups(_) | Self::Slowest | Self::Last(_) | Self::And | Self::Filler)
     }
 
     pub(super) const fn is_text(&self) -> bool {
         matches!(self, Self::Unknown(_))
+    }
+
+    /// Whether it is text that no attribute has as its value.
+    pub(super) fn is_only_text(&self, names: &Names<'_>) -> bool {
+        matches!(self, Self::Unknown(word) if !is_value(word, names))
     }
 
     /// Whether both could stand in one list, as two paths or two services can.
@@ -55,6 +65,10 @@ impl Term {
 
     /// The first attribute that it compares.
     fn subject(&self, names: &Names<'_>) -> Option<Attribute> {
+        if self.is_text() {
+            return Some(Intrinsic::Name.into());
+        }
+
         let mut expr = self.condition(names)?;
         loop {
             expr = match expr {
@@ -74,8 +88,8 @@ impl Term {
             Self::Conditions(all) => FieldExpr::all(all.iter().cloned()),
             Self::Services(services) => in_services(services),
             Self::Success(alternatives) => FieldExpr::any(alternatives.iter().cloned()),
-            Self::Unknown(word) => mentions(&[word.as_str()], names),
-            Self::Slowest | Self::Last(_) | Self::And | Self::Filler => return None,
+            Self::Unknown(word) => value_or_text(word, names),
+            Self::Groups(_) | Self::Slowest | Self::Last(_) | Self::And | Self::Filler => return None,
         })
     }
 }
@@ -100,6 +114,7 @@ pub(super) struct Reading<'a> {
     conditions: Vec<FieldExpr>,
     exclusions: Vec<FieldExpr>,
     pub(super) slowest: bool,
+    groups: Option<GroupBy>,
     last: Option<Duration>,
 }
 
@@ -118,6 +133,7 @@ impl<'a> Reading<'a> {
             conditions: Vec::new(),
             exclusions: Vec::new(),
             slowest: false,
+            groups: None,
             last: None,
         }
     }
@@ -142,6 +158,10 @@ impl<'a> Reading<'a> {
             Term::Services(services) => self.services.extend(services),
             Term::Success(alternatives) => self.conditions.push(FieldExpr::any(alternatives)),
             Term::Unknown(word) => self.unknown_words.push(word),
+            Term::Groups(GroupTerm { groups, notes }) => {
+                self.groups.get_or_insert_default().merge(groups);
+                self.notes.extend(notes);
+            }
             Term::Slowest => self.slowest = true,
             Term::Last(length) if self.last.is_some_and(|other| other != length) => {
                 return Err(WordsError::TwoRanges);
@@ -199,12 +219,20 @@ impl<'a> Reading<'a> {
             conditions = vec![FieldExpr::any(self.alternatives)];
         }
 
+        // `slow` then orders the groups.
+        if let Some(groups) = &mut self.groups
+            && take(&mut self.slowest)
+        {
+            groups.measure.get_or_insert(Measure::P95);
+        }
+
         Words {
             conditions,
             exclusions: self.exclusions,
             notes: self.notes,
             has_unknown_words: self.has_unknown_words,
             slowest: self.slowest,
+            groups: self.groups,
             last: self.last,
             missing: self.names.into_missing(),
         }
@@ -227,8 +255,12 @@ impl<'a> Reading<'a> {
         self.has_unknown_words |= !unknown_words.is_empty();
         if unknown_words.len() > UNORDERED_WORDS_MAX {
             self.conditions.push(mentions(&unknown_words, &self.names));
-        } else {
+        } else if unknown_words.len() > VALUE_WORDS_MAX {
             self.conditions.extend(unknown_words.iter().map(|word| mentions(&[word], &self.names)));
+        } else if let Some(value) = joined_value(&unknown_words, &self.names) {
+            self.conditions.push(value_or_text(&value, &self.names));
+        } else {
+            self.conditions.extend(unknown_words.iter().map(|word| value_or_text(word, &self.names)));
         }
 
         for condition in take(&mut self.conditions) {

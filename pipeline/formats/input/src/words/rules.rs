@@ -3,23 +3,23 @@
 use std::sync::LazyLock;
 
 use regex::{Captures, Regex};
-use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Literal, Status};
+use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Literal, Relative, Status};
 
 use super::comparison::{comparison, operator};
-use super::conditions::{contains, equals_or_mentions, has_failed, mentions, status_code};
+use super::conditions::{contains, equals_or_mentions, has_failed, is_mentioned, mentions, status_code};
+use super::grouping;
 use super::known::{Names, Value};
-use super::matching::{attribute_named, key};
+use super::matching::{abbreviated, attribute_named, id_of, key};
 use super::reading::{Reading, Term};
 use super::single_word::single_word;
-use super::syntax::{DURATION, PHRASE, duration, literals, regex, unquoted};
+use super::syntax::{DURATION, KEY, PHRASE, duration, literals, regex, unquoted};
+use super::values::{is_value, labelled_value, value_or_text};
 use crate::read_duration;
 
 const FAILED: &str = "(?:errors?|errored|err|fail(?:s|ed|ing|ures?)?|broken|exceptions?)";
 pub(super) const STATUS_CODE: &str = "[1-5](?:[0-9]{2}|xx)";
 const FILLERS: &str = "a|all|an|any|anything|are|at|by|calls?|everything|find|for|from|in|is|me|of|on|\
                        requests?|services?|show|spans?|that|the|to|took|traces?|was|what|where|which|why|with";
-/// The name of an attribute. It begins with a digit only if it has several parts, so that it is no number.
-const KEY: &str = r"(?:[\p{L}_.]|[0-9][a-z0-9]*[._][a-z])[\p{L}0-9_.:-]*";
 /// What follows the words of a rule. `errors>1s` needs no blank; the group `next` belongs to the next rule.
 const END: &str = r"[,;:?!.]*(?:\s+|$|(?<next>[<>]=?\s*[0-9]))";
 /// After so many unknown words, a duration may be a part of a message.
@@ -32,8 +32,12 @@ type Rule = fn(&Captures<'_>, &Reading<'_>) -> Option<Term>;
 
 static RULES: LazyLock<Vec<(Regex, Rule)>> = LazyLock::new(|| {
     let rule = |pattern: &str, rule: Rule| (regex(&format!("(?i)^(?:{pattern}){END}")), rule);
+    let [by_several_keys, by_one_key, percentile] = grouping::patterns();
     vec![
         rule(&format!("({PHRASE})"), phrase),
+        rule(&by_several_keys, table),
+        rule(&by_one_key, table),
+        rule(&percentile, table),
         rule(r"(?:last|past)\s+([1-9][0-9]{0,3})?\s*(m|h|d)(?:ins?|inutes?|ours?|ays?)?", time_range),
         rule(&format!(r"between\s+({DURATION})\s+and\s+({DURATION})"), |groups, _| {
             let from = takes(BinaryOp::GreaterOrEqual, &groups[1])?;
@@ -55,7 +59,9 @@ static RULES: LazyLock<Vec<(Regex, Rule)>> = LazyLock::new(|| {
         rule(&format!(r"({KEY})\s*(=~|!~|[!<>=]=|[=<>])\s*({PHRASE}|{DURATION}|[^\s,]+)"), with_operator),
         rule(&format!(r"([a-z0-9_.]+):({PHRASE}|[^\s,]+)"), with_colon),
         rule(
-            &format!(r"([a-z0-9_]+)\s+(?:id\s+)?(?:{STATUS_CODE}|{DURATION}|#?([a-z_-]*[0-9][a-z0-9_-]*))"),
+            &format!(
+                r"([a-z0-9_]+)\s+(?:id\s+)?(?:{STATUS_CODE}|{DURATION}|p[0-9]{{2}}|#?([a-z_-]*[0-9][a-z0-9_-]*))"
+            ),
             id_of_owner,
         ),
         rule("slow(?:est|er|ly|ness)?|longest|latency", |_, _| Some(Term::Slowest)),
@@ -72,6 +78,7 @@ static RULES: LazyLock<Vec<(Regex, Rule)>> = LazyLock::new(|| {
             request,
         ),
         rule(r"((?:span|resource)?\.[a-z][a-z0-9_.]*?)", flag),
+        rule(&format!(r"({KEY})\s+({PHRASE}|\S+?)"), with_label),
         rule(r"(\S+?)", |groups, reading| Some(single_word(&groups[1], reading))),
     ]
 });
@@ -172,7 +179,7 @@ fn phrase(groups: &Captures<'_>, reading: &Reading<'_>) -> Option<Term> {
     let attribute = Attribute::from(Intrinsic::Name);
     let condition = match names.values(&attribute).iter().find(|name| name.lower_case == lower_case) {
         Some(name) => equals_or_mentions(&attribute, &name.text, &text, names),
-        None => mentions(&[&text], names),
+        None => value_or_text(&text, names),
     };
     Some(Term::Condition(condition))
 }
@@ -210,7 +217,7 @@ fn with_operator(groups: &Captures<'_>, reading: &Reading<'_>) -> Option<Term> {
 /// In TraceQL, an attribute alone asks whether it is true. A message may name it, too.
 fn flag(groups: &Captures<'_>, reading: &Reading<'_>) -> Option<Term> {
     let word = &groups[1];
-    let attribute = Attribute::parse(word).ok()?;
+    let attribute = Attribute::parse(word).ok().filter(|attribute| attribute.of != Relative::Root)?;
     let exists = reading.names.attributes().iter().any(|known| key(known) == key(&attribute));
 
     let is_true = attribute.equals(Literal::Bool(true));
@@ -219,20 +226,36 @@ fn flag(groups: &Captures<'_>, reading: &Reading<'_>) -> Option<Term> {
 
 /// Messages and URLs have colons, too, so this takes only attributes that exist.
 fn with_colon(groups: &Captures<'_>, reading: &Reading<'_>) -> Option<Term> {
-    attribute_named(&groups[1], &reading.names)?;
-    Some(Term::Condition(comparison(&groups[1], BinaryOp::Equal, &groups[2], &reading.names)))
+    let names = &reading.names;
+    let name = &groups[1];
+    let exists = attribute_named(name, names).is_some()
+        || !abbreviated(name, names).is_empty()
+        || (id_of(name, names).is_some() && !is_service(name, names));
+    exists.then(|| Term::Condition(comparison(name, BinaryOp::Equal, &groups[2], names)))
 }
 
-/// `user u-17` or `order id 4711`. A status code or a duration is no id, and leaves the group empty.
+/// `customer acme`. `payment failed` keeps its meaning, even if `payment.state` has that value.
+fn with_label(groups: &Captures<'_>, reading: &Reading<'_>) -> Option<Term> {
+    let label = &groups[1];
+    let value = &groups[2];
+    if SLOW_OR_FAILED.is_match(value) || FILLER.is_match(value) || is_service(label, &reading.names) {
+        return None;
+    }
+    labelled_value(label, &unquoted(value), &reading.names).map(Term::Condition)
+}
+
+fn table(groups: &Captures<'_>, reading: &Reading<'_>) -> Option<Term> {
+    let names = &reading.names;
+    let text_before = reading.unknown_words.last().filter(|_| reading.follows_text);
+    let continues_message =
+        || text_before.is_some_and(|word| is_mentioned(word, None, names) || !is_value(word, names));
+    grouping::read(groups, names, continues_message).map(Term::Groups)
+}
+
+/// `user u-17` or `order id 4711`. A status code, a duration or a percentile is no id, and leaves the group empty.
 fn id_of_owner(groups: &Captures<'_>, reading: &Reading<'_>) -> Option<Term> {
     let id = groups.get(2)?.as_str();
-    let owner = groups[1].to_lowercase();
-    let endings = ["id", ".id", "_id"].map(|suffix| format!(".{owner}{suffix}"));
-
-    let attribute = reading.names.attributes().iter().find(|attribute| {
-        let name = attribute.written.to_lowercase();
-        endings.iter().any(|ending| name.ends_with(ending))
-    })?;
+    let attribute = id_of(&groups[1], &reading.names)?;
     Some(Term::Condition(FieldExpr::any(literals(id).into_iter().map(|value| attribute.equals(value)))))
 }
 

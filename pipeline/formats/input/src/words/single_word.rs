@@ -11,6 +11,7 @@ use super::known::{Names, Value};
 use super::matching::{closest, services_for};
 use super::reading::{Reading, Term};
 use super::syntax::{literals, regex};
+use super::values::{equalities, is_value};
 
 /// Shorter words are too much alike to be typos or abbreviations: `card` is not `cart`.
 const INEXACT_LETTERS_MIN: usize = 5;
@@ -107,8 +108,17 @@ fn host(word: &str, names: &Names<'_>) -> Option<FieldExpr> {
     }
 
     let peers = names.possible(PEERS.map(Attribute::span));
-    let is_peer = peers.iter().map(|peer| peer.equals(word));
-    (!peers.is_empty()).then(|| FieldExpr::any(is_peer.chain([mentions(&[word], names)])))
+    let is_peer = peers.iter().map(|peer| peer.equals(word)).collect();
+    (!peers.is_empty()).then(|| or_elsewhere(is_peer, word, names))
+}
+
+/// One of the guesses holds, or the word is in another attribute or in a message.
+fn or_elsewhere(mut guesses: Vec<FieldExpr>, word: &str, names: &Names<'_>) -> FieldExpr {
+    let mut alternatives = equalities(word, names);
+    guesses.retain(|guess| !alternatives.contains(guess));
+    alternatives.extend(guesses);
+    alternatives.push(mentions(&[word], names));
+    FieldExpr::any(alternatives)
 }
 
 fn misspelt_service(word: &str, names: &Names<'_>) -> Option<Term> {
@@ -116,6 +126,9 @@ fn misspelt_service(word: &str, names: &Names<'_>) -> Option<Term> {
         return None;
     }
     let service = closest(word, names.values(&Attribute::service()), |service| &service.text)?;
+    if is_value(word, names) {
+        return None;
+    }
 
     // A word that some message has may be no typo.
     if is_mentioned(word, None, names) {
@@ -144,8 +157,7 @@ fn id(word: &str, reading: &Reading<'_>) -> Option<FieldExpr> {
     for attribute in attributes {
         alternatives.extend(literals(word).into_iter().map(|value| attribute.equals(value)));
     }
-    alternatives.push(mentions(&[word], names));
-    Some(FieldExpr::any(alternatives))
+    Some(or_elsewhere(alternatives, word, names))
 }
 
 fn is_id(attribute: &Attribute) -> bool {

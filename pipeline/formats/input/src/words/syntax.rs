@@ -9,6 +9,8 @@ use crate::read_duration;
 
 /// A string in any kind of quotes.
 pub(crate) const PHRASE: &str = r#"(?:"(?:[^"\\]|\\.)*"|'[^']*'|“[^”]*”|`[^`]*`)"#;
+/// The name of an attribute. It begins with a digit only if it has several parts, so that it is no number.
+pub(super) const KEY: &str = r"(?:[\p{L}_.]|[0-9][a-z0-9]*[._][a-z])[\p{L}0-9_.:-]*";
 /// A number and its unit.
 pub(super) const DURATION: &str =
     r"(?:[0-9]*\.?[0-9]+\s*(?:ns|[uµμ]s|ms|millis(?:econds?)?|s|secs?|seconds?|m|mins?|minutes?|h|hours?))";

@@ -1,10 +1,13 @@
 //! Words, and the TraceQL that they mean.
 
+mod groups;
+mod values;
+
 use std::time::Duration;
 
-use vivace_traceql::ast::{Attribute, FieldExpr, Pipeline, Query};
+use vivace_traceql::ast::{Attribute, FieldExpr, Literal, Pipeline, Query};
 
-use super::{KnownNames, Lookup, Words, WordsError};
+use super::{HeldValue, KnownNames, Lookup, Words, WordsError};
 use crate::Typed;
 
 const ATTRIBUTES: [&str; 8] = [
@@ -23,12 +26,39 @@ struct Shop {
     attributes: Vec<&'static str>,
     services: Vec<&'static str>,
     messages: Vec<&'static str>,
+    /// Attributes, each with one of its values.
+    held: Vec<(&'static str, &'static str)>,
 }
 
 impl Shop {
     fn new() -> Self {
         let services = vec!["cart", "checkout", "payment-service", "recommendation"];
-        Self { attributes: ATTRIBUTES.to_vec(), services, messages: Vec::new() }
+        Self { attributes: ATTRIBUTES.to_vec(), services, messages: Vec::new(), held: Vec::new() }
+    }
+
+    fn with_customers() -> Self {
+        let held = vec![
+            ("span.customer.id", "acme"),
+            ("span.customer.id", "globex"),
+            ("span.vendor", "globex"),
+            ("span.vendor", "Initech Inc"),
+            ("span.user.email", "ops@acme.example"),
+            ("span.payment.state", "failed"),
+            ("resource.deployment.environment.name", "production"),
+            ("resource.deployment.environment", "staging"),
+        ];
+        let attributes = ATTRIBUTES.into_iter().chain(held.iter().map(|(attribute, _)| *attribute)).collect();
+        Self { attributes, held, ..Self::new() }
+    }
+
+    fn holders(&self, word: &str) -> Vec<HeldValue> {
+        let equal = self.held.iter().filter(|(_, value)| value.eq_ignore_ascii_case(word));
+        equal
+            .map(|&(name, value)| HeldValue {
+                attribute: Attribute::parse(name).unwrap(),
+                value: Literal::Text(value.into()),
+            })
+            .collect()
     }
 
     fn values(&self, attribute: &Attribute) -> Vec<&'static str> {
@@ -57,6 +87,10 @@ impl Shop {
                     lookups.push("attributes".to_owned());
                     let attributes = self.attributes.iter().map(|name| Attribute::parse(name).unwrap());
                     known.set_attributes(attributes.collect(), true);
+                }
+                Some(Lookup::Holders(word)) => {
+                    lookups.push(format!("holders of {word}"));
+                    known.set_holders(word.clone(), self.holders(&word));
                 }
                 Some(Lookup::Values(attribute)) => {
                     lookups.push(attribute.to_string());

@@ -84,7 +84,7 @@ impl OpenBlock {
             rows.retain(|row| self.spans.span_id[*row as usize] == *id.as_bytes());
         }
         (!rows.is_empty()).then(|| match excerpt {
-            Excerpt::Full | Excerpt::Span(_) => self.all_columns(rows),
+            Excerpt::Full | Excerpt::Span(_) | Excerpt::Matches(_) => self.all_columns(rows),
             Excerpt::Outline | Excerpt::Events { .. } => self.few_columns(&rows, excerpt),
         })
     }

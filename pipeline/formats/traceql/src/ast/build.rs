@@ -4,8 +4,8 @@
 use vivace_model::schema::AttributeScope;
 
 use super::{
-    Attribute, BinaryOp, Body, FieldExpr, Intrinsic, Kind, Literal, Pipeline, Query, Relation, SpansetExpr,
-    SpansetOp, Stage, Status, Target,
+    Attribute, BinaryOp, Body, FieldExpr, Intrinsic, Kind, Literal, Pipeline, Query, Relation, Relative,
+    SpansetExpr, SpansetOp, Stage, Status, Target,
 };
 
 /// A longer chain of operands is halved, which keeps the tree shallow.
@@ -39,8 +39,19 @@ impl Attribute {
     /// The same attribute of a span's parent.
     #[must_use]
     pub fn of_parent(self) -> Self {
-        let Self { target, written, .. } = self;
-        Self { parent: true, target, written: format!("parent.{written}").into() }
+        self.of_relative(Relative::Parent)
+    }
+
+    /// The same attribute of the root of a span's trace.
+    #[must_use]
+    pub fn of_root(self) -> Self {
+        self.of_relative(Relative::Root)
+    }
+
+    /// The same attribute of the span itself.
+    #[must_use]
+    pub fn own(&self) -> Self {
+        Self::new(self.target.clone())
     }
 }
 
@@ -216,6 +227,19 @@ mod tests {
         let nested = odd.then(&long).that_are_not(Relation::Ancestor, &odd.join(SpansetOp::Or, &odd));
         for query in [Pipeline::filter([]), odd, long, nested].map(Query::from) {
             assert_eq!(crate::parse(&query.to_string()).unwrap(), query);
+        }
+    }
+
+    #[test]
+    fn an_attribute_of_the_root_is_read_back_as_the_same() {
+        for (own, written) in [
+            (".customer.id", "root.customer.id"),
+            ("span.a", "root.span.a"),
+            ("name", "root.name"),
+            (".name", "root..name"),
+            (".span.a", "root..span.a"),
+        ] {
+            assert_eq!(Attribute::parse(own).unwrap().of_root(), Attribute::parse(written).unwrap());
         }
     }
 }

@@ -26,7 +26,7 @@ impl FieldExpr {
         let Self::Binary { op, left, right } = self else { return None };
 
         match (&**left, &**right) {
-            (Self::Attribute(attribute), Self::Literal(literal)) if !attribute.parent => {
+            (Self::Attribute(attribute), Self::Literal(literal)) if attribute.is_own() => {
                 Some((attribute, *op, literal))
             }
             _ => None,
@@ -37,7 +37,7 @@ impl FieldExpr {
     pub fn is_only_about(&self, is_such: &dyn Fn(&Attribute) -> bool) -> bool {
         match self {
             Self::Literal(_) => true,
-            Self::Attribute(attribute) => !attribute.parent && is_such(attribute),
+            Self::Attribute(attribute) => attribute.is_own() && is_such(attribute),
             Self::Not(operand) | Self::Negate(operand) => operand.is_only_about(is_such),
             Self::Binary { left, right, .. } => left.is_only_about(is_such) && right.is_only_about(is_such),
         }

@@ -16,7 +16,7 @@ use vivace_model::schema::{AttributeScope, SPAN_ID, START_TIME};
 use vivace_model::{UnixNanos, WorkMeter};
 
 use super::needed_rows::{NeededRows, SelectedTrace};
-use crate::ast::{Attribute, FieldExpr, Intrinsic, Target};
+use crate::ast::{Attribute, FieldExpr, Intrinsic, Relative, Target};
 use crate::eval::Filter;
 use crate::select::Selector;
 use crate::spans::RecordKind;
@@ -34,18 +34,18 @@ pub struct Batch<'a> {
     selector: Option<&'a Selector>,
     /// See [`Self::with_approximate_start`].
     approximate_start: Option<UnixNanos>,
-    /// All labels of parents share it.
-    parent_rows: Arc<OnceLock<ParentRows>>,
+    /// For each kind of [`Relative`]. All its labels share them.
+    relative_rows: Arc<[OnceLock<RelativeRows>; 3]>,
 }
 
-/// For each row of a batch, the row of its parent in the filter batch.
-pub(super) type ParentRows = Arc<[Option<u32>]>;
+/// For each row of a batch, the row of its parent or root in the filter batch.
+pub(super) type RelativeRows = Arc<[Option<u32>]>;
 
-/// A property of the parents of a batch's spans.
-pub(super) struct Parents<'a> {
+/// A property of the parents or roots of a batch's spans.
+pub(super) struct Relatives<'a> {
     pub(super) values: Values<'a>,
     /// They are rows of `values`.
-    pub(super) rows: ParentRows,
+    pub(super) rows: RelativeRows,
 }
 
 impl<'a> Batch<'a> {
@@ -99,7 +99,7 @@ impl<'a> Batch<'a> {
             meter: None,
             selector: None,
             approximate_start: None,
-            parent_rows: Arc::default(),
+            relative_rows: Arc::default(),
         })
     }
 
@@ -123,7 +123,7 @@ impl<'a> Batch<'a> {
     /// See [`Spans::with_limited_joins`].
     pub(super) fn with_limited_joins(self, limits_joins: bool) -> Self {
         let filter_batch = self.filter_batch.with_limited_joins(limits_joins);
-        Self { filter_batch, parent_rows: Arc::default(), ..self }
+        Self { filter_batch, relative_rows: Arc::default(), ..self }
     }
 
     /// The same batch for reading these attributes. Where a span has several events, links or values, it keeps one that
@@ -140,7 +140,7 @@ impl<'a> Batch<'a> {
             columns: matching.unwrap_or_else(|| self.columns.clone()),
             filter_batch: self.filter_batch.matching(selector),
             selector: Some(selector),
-            parent_rows: Arc::clone(&self.parent_rows),
+            relative_rows: Arc::clone(&self.relative_rows),
             ..*self
         })
     }
@@ -190,28 +190,29 @@ impl<'a> Batch<'a> {
         Ok(values)
     }
 
-    /// A property of the parent as columns, which keep their dictionaries. None for a property of the span itself, and
+    /// A property of a relative as columns, which keep their dictionaries. None for a property of the span itself, and
     /// if some values are in no column.
-    pub(super) fn parents(&self, attribute: &Attribute) -> Result<Option<Parents<'a>>, EvalError> {
-        if !attribute.parent {
+    pub(super) fn relatives(&self, attribute: &Attribute) -> Result<Option<Relatives<'a>>, EvalError> {
+        if attribute.is_own() {
             return Ok(None);
         }
-        let own = Attribute { parent: false, ..attribute.clone() };
+        let own = attribute.own();
         let values = self.filter_batch.with_lists(Lists::Whole).values(&own)?;
         if values.vectors.iter().any(ColumnVector::is_sparse) {
             return Ok(None);
         }
-        Ok(Some(Parents { values, rows: self.parent_rows()? }))
+        Ok(Some(Relatives { values, rows: self.relative_rows(attribute.of)? }))
     }
 
-    fn parent_rows(&self) -> Result<ParentRows, EvalError> {
-        if let Some(known) = self.parent_rows.get() {
+    fn relative_rows(&self, relative: Relative) -> Result<RelativeRows, EvalError> {
+        let cached = &self.relative_rows[relative as usize];
+        if let Some(known) = cached.get() {
             return Ok(Arc::clone(known));
         }
 
-        let of_all_rows = self.filter_batch.parent_rows()?;
+        let of_all_rows = self.filter_batch.relative_rows(relative)?;
         let of_needed_rows = || self.rows.numbers().iter().map(|row| of_all_rows[*row as usize]).collect();
-        Ok(Arc::clone(self.parent_rows.get_or_init(of_needed_rows)))
+        Ok(Arc::clone(cached.get_or_init(of_needed_rows)))
     }
 
     /// The rows for which an expression is true; `filter` is its compiled form.
@@ -256,7 +257,7 @@ impl<'a> Batch<'a> {
 
 /// Whether no column has the property. The names of the root and the nested set need the trace, too, but are stored.
 const fn is_computed_from_trace(attribute: &Attribute) -> bool {
-    attribute.parent
+    !attribute.is_own()
         || matches!(attribute.target, Target::Intrinsic(Intrinsic::ChildCount | Intrinsic::TraceDuration))
 }
 
@@ -354,7 +355,7 @@ mod tests {
         let batch = Batch::new(&Spans::new(&stored, &runs), &second, &Projection::default(), None).unwrap();
         let children = Attribute::new(Target::Intrinsic(Intrinsic::ChildCount));
         assert_eq!(batch.values(&children, Lists::Whole).unwrap().first(0), Some(Value::Int(2)));
-        let of_parent = Attribute { parent: true, ..children };
+        let of_parent = children.of_parent();
         assert_eq!(batch.values(&of_parent, Lists::Whole).unwrap().first(0), Some(Value::Int(1)));
     }
 }

@@ -30,7 +30,7 @@ pub enum LabelKey {
 }
 
 /// Longest text of an attribute that searches return. A prompt may have megabytes, and an answer hundreds of spans.
-pub(crate) const RETURNED_BYTES_MAX: usize = 64 << 10;
+pub const RETURNED_BYTES_MAX: usize = 64 << 10;
 
 const SIGN: u64 = 1 << 63;
 
@@ -62,7 +62,7 @@ impl LabelKey {
     }
 
     /// The inverse of [`Self::of`]; ids and lists stay strings.
-    pub(crate) fn value(&self) -> Option<Value<'_>> {
+    pub fn value(&self) -> Option<Value<'_>> {
         Some(match self {
             Self::Nil => return None,
             Self::Bool(value) => Value::Bool(*value),

@@ -13,7 +13,7 @@ use vivace_model::span_time::{is_timed, timed_range};
 use vivace_proto::internal::{FoundRoot, FoundTrace, FoundTraces, ServiceStats, TraceSummary};
 
 use super::batch::{Batch, column, numbers};
-use crate::ast::{Attribute, Status, Target};
+use crate::ast::{Attribute, Relative, Status, Target};
 use crate::merge::merge_summary;
 use crate::{EvalError, Lists, Value, Values};
 
@@ -32,7 +32,8 @@ pub(super) struct SummaryColumns<'a> {
 impl<'a> SummaryColumns<'a> {
     pub(super) fn new(batch: &'a Batch<'_>) -> Result<Self, EvalError> {
         let service = Target::Scoped(AttributeScope::Resource, "service.name".into());
-        let service = Attribute { parent: false, target: service, written: "resource.service.name".into() };
+        let service =
+            Attribute { of: Relative::Own, target: service, written: "resource.service.name".into() };
         let columns = batch.columns();
         let ids = |name| column(columns, name, |ids| ids.as_fixed_size_binary_opt());
         Ok(Self {

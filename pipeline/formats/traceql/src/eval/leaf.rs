@@ -70,8 +70,8 @@ impl Leaf {
         if let Some(values) = spans.with_lists(self.test.lists()).given(&self.attribute)? {
             return self.one(&values, within, spans);
         }
-        if self.attribute.parent {
-            return self.of_parents(spans);
+        if !self.attribute.is_own() {
+            return self.of_relatives(spans);
         }
         if let Some(mask) = self.of_traces(spans)? {
             return Ok(mask);
@@ -149,16 +149,16 @@ impl Leaf {
         Ok(Some(mask))
     }
 
-    /// Rows whose parent passes. A row without a parent has no value.
-    fn of_parents(&self, spans: &Spans<'_>) -> Result<Mask, EvalError> {
+    /// Rows whose parent or root passes. A row without one has no value.
+    fn of_relatives(&self, spans: &Spans<'_>) -> Result<Mask, EvalError> {
         let missing = matches!(self.test, LeafTest::Missing);
         let test = if missing { LeafTest::Exists } else { self.test.clone() };
-        let attribute = Attribute { parent: false, ..self.attribute.clone() };
+        let attribute = self.attribute.own();
         let passing = Self { attribute, test }.matches(spans, None)?;
         let mut mask = Mask::none(spans.rows());
         if passing.any() {
-            for (row, parent) in spans.parent_rows()?.into_iter().enumerate() {
-                if parent.is_some_and(|parent| passing.get(parent as usize)) {
+            for (row, relative) in spans.relative_rows(self.attribute.of)?.into_iter().enumerate() {
+                if relative.is_some_and(|relative| passing.get(relative as usize)) {
                     mask.set(row);
                 }
             }

@@ -124,7 +124,7 @@ impl Node {
                     Target::Event(_) | Target::Link(_) => 8,
                     Target::Unscoped(_) => 12,
                 };
-                let parent = if leaf.attribute.parent { 10 } else { 0 };
+                let parent = if leaf.attribute.is_own() { 0 } else { 10 };
                 place + parent + leaf.test.cost()
             }
             Self::Computed(..) | Self::Pair { .. } => COST_COMPUTED,

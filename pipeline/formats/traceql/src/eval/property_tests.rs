@@ -37,8 +37,10 @@ fn targets() -> Vec<Target> {
 }
 
 fn attributes() -> impl Strategy<Value = FieldExpr> {
-    (prop::sample::select(targets()), prop::bool::weighted(0.2))
-        .prop_map(|(target, parent)| FieldExpr::Attribute(Attribute { parent, ..Attribute::new(target) }))
+    (prop::sample::select(targets()), prop::bool::weighted(0.2)).prop_map(|(target, parent)| {
+        let own = Attribute::new(target);
+        FieldExpr::Attribute(if parent { own.of_parent() } else { own })
+    })
 }
 
 fn literal() -> impl Strategy<Value = FieldExpr> {

@@ -302,7 +302,7 @@ const fn is_within_duration(attribute: &Attribute) -> bool {
         attribute.target,
         Target::Intrinsic(Intrinsic::Duration | Intrinsic::SelfTime | Intrinsic::CriticalTime)
     );
-    is_own_time && !attribute.parent
+    is_own_time && attribute.is_own()
 }
 
 impl Partial {

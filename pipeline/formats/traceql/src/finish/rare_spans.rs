@@ -27,7 +27,7 @@ pub(super) enum Clue<'a> {
 impl<'a> Clue<'a> {
     pub(super) fn of(condition: &'a FieldExpr) -> Option<Self> {
         let (attribute, op, literal) = match condition {
-            FieldExpr::Attribute(flag) if !flag.parent => (flag, BinaryOp::Equal, &Literal::Bool(true)),
+            FieldExpr::Attribute(flag) if flag.is_own() => (flag, BinaryOp::Equal, &Literal::Bool(true)),
             _ => condition.as_comparison()?,
         };
         let Target::Intrinsic(intrinsic) = attribute.target else {

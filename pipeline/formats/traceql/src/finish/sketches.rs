@@ -51,6 +51,11 @@ impl Sketches {
         match self {
             Self::Packed { intervals, bytes } if series.moments.is_empty() => {
                 pack(series);
+                if intervals.is_empty() {
+                    // Each of very many groups may have a single interval.
+                    intervals.reserve_exact(series.intervals.len());
+                }
+
                 for (interval, added) in series.intervals.iter().zip(std::mem::take(&mut series.sketches)) {
                     let position = intervals.binary_search_by_key(interval, |(known, _)| *known);
                     let position = position.unwrap_or_else(|position| {

@@ -12,8 +12,8 @@ use vivace_model::ErrorKind;
 
 use super::{FinishOptions, Finished, SeriesMerger, finish, instant};
 use crate::ast::{
-    Attribute, BinaryOp, FieldExpr, Intrinsic, Literal, MetricsExpr, MetricsFunction, Pipeline, SecondStage,
-    SpansetExpr, Stage, Target,
+    Attribute, BinaryOp, FieldExpr, Intrinsic, Literal, MetricsExpr, MetricsFunction, Pipeline, Relative,
+    SecondStage, SpansetExpr, Stage, Target,
 };
 use crate::{EvalError, Grid, GroupLimit};
 
@@ -23,7 +23,7 @@ const SECOND: u64 = 1_000_000_000;
 const GRID: Grid = Grid { start: 0, step: 10 * SECOND, intervals: 4 };
 
 fn attribute(target: Target, written: &str) -> Attribute {
-    Attribute { parent: false, target, written: written.into() }
+    Attribute { of: Relative::Own, target, written: written.into() }
 }
 
 fn duration() -> Attribute {

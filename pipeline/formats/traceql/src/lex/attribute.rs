@@ -1,10 +1,10 @@
-//! Attributes: `.foo`, `span.foo-bar`, `resource."a b".c`, `parent.duration`.
+//! Attributes: `.foo`, `span.foo-bar`, `resource."a b".c`, `parent.duration`, `root.foo`.
 
 use std::sync::Arc;
 
 use vivace_model::schema::AttributeScope;
 
-use crate::ast::{Attribute, Intrinsic, Target};
+use crate::ast::{Attribute, Intrinsic, Relative, Target};
 
 /// Makes an attribute of a key in a scope.
 pub(crate) type Scope = fn(Arc<str>) -> Target;
@@ -32,10 +32,12 @@ pub(crate) fn is_key_char(c: char) -> bool {
 
 /// The attribute at the start of the text and its length, if there is one.
 pub(super) fn attribute(rest: &str) -> Result<Option<(Attribute, usize)>, String> {
-    let after_parent = rest.strip_prefix("parent.");
-    let parent = after_parent.is_some();
-    let scope = split_scope(after_parent.unwrap_or(rest));
-    let (scope_of_key, keyed): (Scope, _) = match (scope, after_parent) {
+    let relative = [Relative::Parent, Relative::Root].into_iter().find(|of| rest.starts_with(of.prefix()));
+    let after_relative = relative.map(|of| &rest[of.prefix().len()..]);
+    let of = relative.unwrap_or(Relative::Own);
+
+    let scope = split_scope(after_relative.unwrap_or(rest));
+    let (scope_of_key, keyed): (Scope, _) = match (scope, after_relative) {
         (Some(scope), _) => scope,
         (None, Some(keyed)) => (Target::Unscoped, keyed),
         (None, None) => return Ok(None),
@@ -46,11 +48,11 @@ pub(super) fn attribute(rest: &str) -> Result<Option<(Attribute, usize)>, String
         return Err(format!("expected the name of an attribute after {:?}", &rest[..prefix]));
     }
     let written = &rest[..prefix + length];
-    // Only `parent.` has no scope. After it, `parent` is a normal key.
+    // Only `parent.` and `root.` need no scope. After them, `parent` is a normal key.
     let intrinsic = if scope.is_none() { Intrinsic::from_name(&keyed[..length]) } else { None };
     let intrinsic = intrinsic.filter(|intrinsic| *intrinsic != Intrinsic::Parent);
     let target = intrinsic.map_or_else(|| scope_of_key(Arc::from(key)), Target::Intrinsic);
-    Ok(Some((Attribute { parent, target, written: Arc::from(written) }, written.len())))
+    Ok(Some((Attribute { of, target, written: Arc::from(written) }, written.len())))
 }
 
 /// Reads the bare and quoted parts of a key, and their length in the text.
@@ -137,8 +139,9 @@ mod tests {
         let key = |key: &str| Arc::<str>::from(key);
         assert_eq!(read("span.a"), Some(Target::Scoped(AttributeScope::Span, key("a"))));
         assert_eq!(read("event.a"), Some(Target::Event(key("a"))));
-        let parent =
-            |source: &str| super::super::single_attribute(source).filter(|a| a.parent).map(|a| a.target);
+        let parent = |source: &str| {
+            super::super::single_attribute(source).filter(|a| a.of == Relative::Parent).map(|a| a.target)
+        };
         assert_eq!(parent("parent.resource.a"), Some(Target::Scoped(AttributeScope::Resource, key("a"))));
         assert_eq!(parent("parent.a"), Some(Target::Unscoped(key("a"))));
         assert_eq!(parent("parent.duration"), Some(Target::Intrinsic(Intrinsic::Duration)));

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::climb::{Node, Operands, Operator, climb};
 use super::{Parser, Result};
-use crate::ast::{Attribute, BinaryOp, FieldExpr, Intrinsic, Kind, Literal, Status, Target};
+use crate::ast::{Attribute, BinaryOp, FieldExpr, Intrinsic, Kind, Literal, Relative, Status, Target};
 use crate::lex::{Symbol, Token};
 use crate::operator::{Level, binary_op};
 use crate::parse_error::ParseError;
@@ -92,7 +92,7 @@ impl Parser<'_> {
             Token::Attribute(attribute) => attribute.clone(),
             Token::Word(word) => match Intrinsic::from_name(word) {
                 Some(intrinsic) => Attribute {
-                    parent: false,
+                    of: Relative::Own,
                     target: Target::Intrinsic(intrinsic),
                     written: Arc::from(*word),
                 },

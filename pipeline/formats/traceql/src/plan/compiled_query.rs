@@ -8,7 +8,7 @@ use vivace_model::scan::Projection;
 use vivace_model::schema::{self, AttributeScope};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{
-    Extrapolation, Search, SeriesKind, SummariesKind, TagNamesKind, TagValuesKind, TracesKind,
+    Extrapolation, RowsKind, Search, SeriesKind, SummariesKind, TagNamesKind, TagValuesKind, TracesKind,
 };
 
 use super::references::{Metrics, References, metrics};
@@ -16,7 +16,9 @@ use super::trace_context::TraceContext;
 use super::{
     Grid, Hints, PlanKind, RollupNeeds, SamplingUnit, derived_fields, full_trace, output, projection,
 };
-use crate::ast::{Attribute, Body, Intrinsic, Literal, MetricsFunction, Pipeline, Query, Reach, Target};
+use crate::ast::{
+    Attribute, Body, Intrinsic, Literal, MetricsFunction, Pipeline, Query, Reach, Stage, Target,
+};
 use crate::derived::DerivedFields;
 use crate::eval;
 use crate::select::Selector;
@@ -54,6 +56,7 @@ impl CompiledQuery {
             Kind::TagValues(kind) => Self::tag_values(kind, query),
             Kind::Summaries(kind) => Self::summaries(kind),
             Kind::Draw(_) => Self::draw(query),
+            Kind::Rows(kind) => Self::rows(*kind, query),
             Kind::Spans(kind) => Self::spans(kind, query),
             Kind::Extended(_) | Kind::WithRoles(_) => Err(no_kind()),
         }?;
@@ -87,6 +90,7 @@ impl CompiledQuery {
                 | Kind::Series(_)
                 | Kind::ExtrapolatedSeries(_)
                 | Kind::Draw(_)
+                | Kind::Rows(_)
                 | Kind::Spans(_)),
             ) => Self::compile(&parse(text)?, output),
             Some(output @ (Kind::TagNames(_) | Kind::TagValues(_))) => {
@@ -169,6 +173,7 @@ impl CompiledQuery {
         for (at, pipeline) in found.iter().enumerate() {
             let mut selector = Selector::new(pipeline.0)?;
             selector.repeats = at > 0 && found[at - 1].0 == pipeline.0;
+            selector.is_subset = at > 0 && is_subset(pipeline.0, found[0].0);
             needs_full_trace |= full_trace::selector_needs(&selector)
                 | columns_of(*pipeline, &mut filter_columns, &mut output_columns)?;
             // A comparison returns the root name of each span, which a fragment may lack.
@@ -272,6 +277,32 @@ impl CompiledQuery {
         Self::of_matches(PlanKind::Draw, query, Projection { fixed: fixed.into(), ..Projection::default() })
     }
 
+    fn rows(kind: RowsKind, query: &Query) -> Result<Self, EvalError> {
+        let columns = match spans_of(query)?.stages.last() {
+            Some(Stage::Select(columns)) if !columns.is_empty() => columns,
+            _ => return Err(EvalError::Query("a search for rows must end with select()".into())),
+        };
+
+        let fixed = [schema::TRACE_ID, schema::SPAN_ID, schema::START_TIME].into();
+        let kind = PlanKind::Rows { kind, columns: columns.clone() };
+        let mut compiled = Self::of_matches(kind, query, Projection { fixed, ..Projection::default() })?;
+
+        // Spans are ranked before their other columns are read.
+        compiled.filter_columns.fixed.insert(schema::START_TIME);
+        if matches!(columns[0].target, Target::Intrinsic(_)) {
+            projection::add(&columns[0], &mut compiled.filter_columns);
+        }
+
+        for column in columns {
+            projection::add(column, &mut compiled.output_columns);
+            if column.needs_trace() {
+                projection::add(column, &mut compiled.filter_columns);
+                compiled.needs_full_trace = true;
+            }
+        }
+        Ok(compiled)
+    }
+
     fn spans(kind: &SummariesKind, query: &Query) -> Result<Self, EvalError> {
         let mut output_columns = projection::everything();
         // Of very many attributes, only those that are named are certain to be read.
@@ -328,6 +359,13 @@ impl CompiledQuery {
             derived: DerivedFields::default(),
         }
     }
+}
+
+/// Whether a filter has all conditions of another, in their order.
+fn is_subset(spans: &Pipeline, others: &Pipeline) -> bool {
+    let Some((own, others)) = spans.as_filter().zip(others.as_filter()) else { return false };
+    let mut own = own.conjuncts();
+    others.conjuncts().all(|required| own.any(|condition| condition == required))
 }
 
 fn no_kind() -> EvalError {

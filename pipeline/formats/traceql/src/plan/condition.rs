@@ -32,7 +32,8 @@ pub(super) fn of_selectors(selectors: &[Selector], needs_full_trace: bool) -> Co
     if selectors.is_empty() {
         return Condition::Always;
     }
-    any(selectors.iter().map(|found| selector(found, needs_full_trace)).collect())
+    let widest = selectors.iter().filter(|found| !found.is_subset);
+    any(widest.map(|found| selector(found, needs_full_trace)).collect())
 }
 
 /// Charges patterns in the condition to the budget. Once that is used up, every row passes, and the next step reports
@@ -148,8 +149,8 @@ fn exist(operands: &[&Operand]) -> (Condition, Row) {
 }
 
 fn leaf(found: &Leaf) -> (Condition, Row) {
-    let row = match (&found.attribute.target, found.attribute.parent) {
-        (_, true) => Row::Some,
+    let row = match (&found.attribute.target, found.attribute.is_own()) {
+        (_, false) => Row::Some,
         (Target::Intrinsic(intrinsic), _) if intrinsic.scope() == IntrinsicScope::Root => Row::Root,
         _ => Row::Own,
     };

@@ -39,7 +39,7 @@ fn attributes_of(query: &Query, output: &Kind) -> Vec<Attribute> {
     let series = match &query.body {
         Body::Spans(pipeline) => {
             let references = References::of(pipeline);
-            let returns_spans = matches!(output, Kind::Traces(_) | Kind::SlowestTraces(_));
+            let returns_spans = matches!(output, Kind::Traces(_) | Kind::SlowestTraces(_) | Kind::Rows(_));
             let selected = if returns_spans { references.selected } else { Vec::new() };
             return [references.in_conditions, selected].concat();
         }

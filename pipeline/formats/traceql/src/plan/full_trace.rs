@@ -1,7 +1,7 @@
 //! Decides whether a search needs full traces, or can evaluate spans one by one.
 
 use crate::Value;
-use crate::ast::{Attribute, Intrinsic, Target};
+use crate::ast::{Attribute, Intrinsic, Relative, Target};
 use crate::eval::{Leaf, LeafTest, Node, Operand};
 use crate::select::{Selector, SelectorStage, Spansets};
 
@@ -60,14 +60,14 @@ fn leaf(found: &Leaf) -> bool {
 /// roots from other spans.
 pub(super) fn output_needs(attribute: &Attribute) -> bool {
     let parents_left = Target::Intrinsic(Intrinsic::NestedSetParent);
-    attribute.needs_trace() && (attribute.parent || attribute.target != parents_left)
+    attribute.needs_trace() && (!attribute.is_own() || attribute.target != parents_left)
 }
 
 /// Whether the test only distinguishes roots from other spans. That works on a fragment: a root is a root in every
 /// fragment of its trace.
 pub(super) fn only_distinguishes_roots(leaf: &Leaf) -> bool {
     const PARENT: Target = Target::Intrinsic(Intrinsic::NestedSetParent);
-    if !matches!(&leaf.attribute, Attribute { parent: false, target, .. } if *target == PARENT) {
+    if !matches!(&leaf.attribute, Attribute { of: Relative::Own, target, .. } if *target == PARENT) {
         return false;
     }
     match &leaf.test {

@@ -53,7 +53,7 @@ impl Attribute {
     pub fn answer_key(&self) -> &str {
         match &self.target {
             Target::Intrinsic(_) => &self.written,
-            _ if self.parent => &self.written,
+            _ if !self.is_own() => &self.written,
             Target::Scoped(_, key) | Target::Event(key) | Target::Link(key) | Target::Unscoped(key) => key,
         }
     }
@@ -61,12 +61,12 @@ impl Attribute {
     /// Whether the value depends on other spans of the trace. All others are properties of the span alone.
     #[must_use]
     pub const fn needs_trace(&self) -> bool {
-        self.parent || matches!(self.target, Target::Intrinsic(intrinsic) if intrinsic.needs_trace())
+        !self.is_own() || matches!(self.target, Target::Intrinsic(intrinsic) if intrinsic.needs_trace())
     }
 
     /// Whether results always contain it, for the span or its trace, so that a filter on it does not add it.
     const fn is_always_returned(&self) -> bool {
-        !self.parent
+        self.is_own()
             && matches!(
                 self.target,
                 Target::Intrinsic(
@@ -85,7 +85,7 @@ impl Attribute {
     /// Whether it is a separate field of each returned span. Clients show fields and attributes alike as columns, so
     /// returning it as an attribute too would show it twice.
     const fn is_field(&self) -> bool {
-        !self.parent
+        self.is_own()
             && matches!(
                 self.target,
                 Target::Intrinsic(
@@ -104,7 +104,7 @@ pub(super) fn attributes(references: &References) -> Vec<Attribute> {
     let mut attributes: Vec<Attribute> = Vec::new();
     let selected = references.selected.iter().filter(|attribute| !attribute.is_field());
     for attribute in filtered.chain(selected) {
-        let same = |other: &Attribute| other.parent == attribute.parent && other.target == attribute.target;
+        let same = |other: &Attribute| other.of == attribute.of && other.target == attribute.target;
         if !attributes.iter().any(same) {
             attributes.push(attribute.clone());
         }

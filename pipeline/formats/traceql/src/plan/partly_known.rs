@@ -82,5 +82,5 @@ impl Logic<'_> {
 
 fn depends_on_parent(leaf: &Leaf) -> bool {
     let is_of_parent_number = leaf.attribute.target == Target::Intrinsic(Intrinsic::NestedSetParent);
-    leaf.attribute.parent || (is_of_parent_number && !only_distinguishes_roots(leaf))
+    !leaf.attribute.is_own() || (is_of_parent_number && !only_distinguishes_roots(leaf))
 }

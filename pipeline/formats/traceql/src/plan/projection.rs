@@ -44,7 +44,7 @@ pub(super) fn everything() -> Projection {
 
 /// Adds the columns of an attribute.
 pub(super) fn add(attribute: &Attribute, columns: &mut Projection) {
-    if attribute.parent {
+    if !attribute.is_own() {
         columns.fixed.extend([schema::NESTED_SET_LEFT, schema::NESTED_SET_PARENT]);
     }
     let only = |key: &str| Some([key.to_owned()].into());

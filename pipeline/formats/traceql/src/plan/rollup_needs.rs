@@ -125,7 +125,7 @@ impl RollupNeeds {
 
 fn reach_of(attribute: &Attribute) -> Reach {
     match attribute.target {
-        _ if attribute.parent => Reach::Trace,
+        _ if !attribute.is_own() => Reach::Trace,
         Target::Intrinsic(intrinsic) => intrinsic.role_reach().unwrap_or(Reach::Span),
         _ => Reach::Span,
     }
@@ -183,6 +183,6 @@ impl Attribute {
 
     /// Whether they differ at most in their spelling.
     pub(crate) fn is_same_as(&self, other: &Self) -> bool {
-        self.parent == other.parent && self.target == other.target
+        self.of == other.of && self.target == other.target
     }
 }

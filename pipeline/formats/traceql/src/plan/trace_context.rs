@@ -44,7 +44,7 @@ fn needs_later_spans(&(spans, function, by): &Metrics<'_>) -> bool {
 fn needs_only_roles(&(spans, function, by): &Metrics<'_>) -> bool {
     let references = References::of(spans);
     let is_near = |attribute: &Attribute| match attribute.target {
-        Target::Intrinsic(field) if field.role_reach().is_some() => !attribute.parent,
+        Target::Intrinsic(field) if field.role_reach().is_some() => attribute.is_own(),
         _ => !attribute.needs_trace(),
     };
     let mut attributes = references.in_conditions.iter().chain(by).chain(function.attribute());

@@ -37,7 +37,7 @@ pub(super) fn encode_all(
             Some(last) if is_only_in_scope(spans, attribute, &dimensions[position - 1], last)? => {
                 Arc::clone(last)
             }
-            _ if attribute.parent => Arc::new(encode_parents(spans, rows, parents, attribute)?),
+            _ if !attribute.is_own() => Arc::new(encode_parents(spans, rows, parents, attribute)?),
             _ => Arc::new(encode(spans, rows, attribute)?),
         };
         columns.push(column);
@@ -58,7 +58,7 @@ fn encode_parents(
     parent_rows.sort_unstable();
     parent_rows.dedup();
 
-    let of_parents = encode(spans, &parent_rows, &Attribute { parent: false, ..attribute.clone() })?;
+    let of_parents = encode(spans, &parent_rows, &attribute.own())?;
     if of_parents.values() == [Some(TupleValue::NIL)] {
         return Ok(of_parents);
     }
@@ -86,7 +86,7 @@ fn is_only_in_scope(
     );
 
     // Only the scoped spelling of the service is an empty string where it is missing.
-    let is_plain = !attribute.parent && !scoped.parent && !scoped.target.always_text();
+    let is_plain = attribute.is_own() && scoped.is_own() && !scoped.target.always_text();
     let is_in_that_scope = column.values() != [Some(TupleValue::NIL)];
     Ok(has_same_key && is_plain && is_in_that_scope && spans.sources(&attribute.target)?.len() == 1)
 }

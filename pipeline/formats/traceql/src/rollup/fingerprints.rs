@@ -25,7 +25,7 @@ pub fn fingerprints(
     let spans = spans.with_lists(Lists::Whole);
     let mut sums = own_fingerprints(&spans, dimensions, false)?;
 
-    if dimensions.iter().any(|dimension| dimension.parent) {
+    if dimensions.iter().any(|dimension| !dimension.is_own()) {
         let as_parents = own_fingerprints(&spans, dimensions, true)?;
         for (row, sum) in sums.iter_mut().enumerate() {
             // A parent without a service has an empty one, unlike a missing parent.
@@ -44,8 +44,8 @@ fn own_fingerprints(
     let mut sums = vec![0; spans.rows()];
     let mut last_column: Option<&DictionaryArray<Int32Type>> = None;
 
-    for dimension in dimensions.iter().filter(|dimension| dimension.parent == of_parent) {
-        let vectors = spans.values(&Attribute { parent: false, ..dimension.clone() })?.vectors;
+    for dimension in dimensions.iter().filter(|dimension| dimension.is_own() != of_parent) {
+        let vectors = spans.values(&dimension.own())?.vectors;
         if let [ColumnVector::Text(column)] = vectors.as_slice() {
             // An unscoped attribute nearly always has only the column of its scoped spelling.
             let repeats = last_column.replace(*column).is_some_and(|last| std::ptr::eq(last, *column));

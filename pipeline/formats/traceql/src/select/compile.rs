@@ -23,7 +23,7 @@ pub(super) fn selector(pipeline: &Pipeline) -> Result<Selector, EvalError> {
             Stage::Select(_) => continue,
         });
     }
-    Ok(Selector { stages, repeats: false })
+    Ok(Selector { stages, repeats: false, is_subset: false })
 }
 
 fn spansets(expr: &SpansetExpr) -> Result<Spansets, EvalError> {

@@ -200,7 +200,7 @@ fn of_record(leaf: &Leaf, kind: RecordKind) -> Option<Node> {
         RecordKind::Link => Target::Link(Arc::clone(key)),
     };
     let own = Leaf { attribute: Attribute::new(target), test: leaf.test.clone() };
-    (!leaf.attribute.parent).then_some(Node::Leaf(own))
+    leaf.attribute.is_own().then_some(Node::Leaf(own))
 }
 
 /// The first element of each row that met a condition, or all elements of a row if none did. `known` has the same lists

@@ -52,7 +52,7 @@ impl ValueSelector for Selector {
 fn tests(node: &Node, attribute: &Attribute) -> bool {
     match node {
         Node::Leaf(leaf) => {
-            let same = leaf.attribute.parent == attribute.parent && leaf.attribute.target == attribute.target;
+            let same = leaf.attribute.of == attribute.of && leaf.attribute.target == attribute.target;
             same && matches!(leaf.test, LeafTest::Values { all: false, .. })
         }
         Node::All(nodes) | Node::Any(nodes) => nodes.iter().any(|node| tests(node, attribute)),

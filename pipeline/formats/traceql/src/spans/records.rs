@@ -57,7 +57,7 @@ impl RecordKind {
             Target::Link(_) => IntrinsicScope::Link,
             Target::Scoped(..) | Target::Unscoped(_) => return false,
         };
-        !attribute.parent
+        attribute.is_own()
             && matches!(
                 (self, scope),
                 (Self::Event, IntrinsicScope::Event) | (Self::Link, IntrinsicScope::Link)

@@ -120,13 +120,13 @@ impl<'a> Spans<'a> {
         Ok(vector.map_or_else(Values::none, Values::one))
     }
 
-    /// The property of each span's parent, if the parent is in the batch.
-    pub(super) fn values_of_parents(&self, attribute: &Attribute) -> Result<Values<'a>, EvalError> {
+    /// The property of each span's parent or root, if that is in the batch.
+    pub(super) fn values_of_relatives(&self, attribute: &Attribute) -> Result<Values<'a>, EvalError> {
         let of_all = flat(self.sources(&attribute.target)?, self.rows());
         let mut values = Vec::new();
-        for (row, parent) in self.parent_rows()?.into_iter().enumerate() {
-            if let Some(parent) = parent {
-                of_all.each(parent as usize, |value| values.push((row as u32, value)));
+        for (row, relative) in self.relative_rows(attribute.of)?.into_iter().enumerate() {
+            if let Some(relative) = relative {
+                of_all.each(relative as usize, |value| values.push((row as u32, value)));
                 reserve_values(values.len())?;
             }
         }

@@ -1,10 +1,11 @@
-//! Properties of a span that need its trace: parent, children, trace id, trace duration.
+//! Properties of a span that need its trace: parent, root, children, trace id, trace duration.
 
 use vivace_model::schema;
 use vivace_model::span_time::timed_range;
 
 use super::{ColumnVector, Spans, Value, Values};
 use crate::EvalError;
+use crate::ast::Relative;
 
 /// Finds the rows of a trace by nested set left. Reuses its memory between traces.
 #[derive(Debug, Default)]
@@ -75,6 +76,29 @@ impl<'a> Spans<'a> {
         }
 
         self.forget_distant(&mut found)?;
+        Ok(found)
+    }
+
+    /// The row of each span's relative, if it is in the batch.
+    pub(crate) fn relative_rows(&self, relative: Relative) -> Result<Vec<Option<u32>>, EvalError> {
+        match relative {
+            Relative::Own => Ok((0..self.rows() as u32).map(Some).collect()),
+            Relative::Parent => self.parent_rows(),
+            Relative::Root => self.root_rows(),
+        }
+    }
+
+    fn root_rows(&self) -> Result<Vec<Option<u32>>, EvalError> {
+        let mut found = vec![None; self.rows()];
+        let Some((runs, parents)) = self.runs.zip(self.smalls(schema::NESTED_SET_PARENT)?) else {
+            return Ok(found);
+        };
+
+        for trace in 0..runs.len() {
+            // The rows of a trace are sorted by their starts.
+            let root = runs.rows_of(trace).find(|row| parents.value(*row) < 0);
+            found[runs.rows_of(trace)].fill(root.map(|row| row as u32));
+        }
         Ok(found)
     }
 

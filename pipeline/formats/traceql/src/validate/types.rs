@@ -232,7 +232,7 @@ fn nil(op: BinaryOp, left: &FieldExpr, right: &FieldExpr) -> Result<Type> {
         Target::Intrinsic(intrinsic) => intrinsic.is_optional() && intrinsic.role_reach().is_some(),
         target => !target.always_text(),
     };
-    if op == BinaryOp::NotEqual || attribute.parent || may_be_absent {
+    if op == BinaryOp::NotEqual || !attribute.is_own() || may_be_absent {
         return Ok(Type::Bool);
     }
     Err(ParseError::invalid(match &attribute.target {

@@ -81,7 +81,7 @@ fn labels(trace: &Trace, span: usize, attributes: &[Attribute], filters: &Filter
     for attribute in attributes {
         let name = match &attribute.target {
             Target::Scoped(_, key) | Target::Event(key) | Target::Link(key) | Target::Unscoped(key)
-                if !attribute.parent =>
+                if attribute.is_own() =>
             {
                 key
             }

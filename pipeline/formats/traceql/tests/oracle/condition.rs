@@ -3,11 +3,10 @@
 use vivace_model::scan::{Condition, ScanColumn, Test};
 use vivace_model::schema::{self, AttributeScope};
 use vivace_traceql::ScanPlan;
-use vivace_traceql::ast::{BinaryOp, Intrinsic, Target};
+use vivace_traceql::ast::{Attribute, BinaryOp, Intrinsic, Target};
 
 use crate::engine::SearchedBatch;
 use crate::lookup::{values, whole_values};
-use crate::queries::attribute;
 use crate::trace::{QueryValue, Trace};
 
 /// Checks the selected rows of a batch of full traces.
@@ -71,11 +70,11 @@ fn column_values(column: &ScanColumn, trace: &Trace, span: usize) -> Vec<QueryVa
     let intrinsic = match column {
         ScanColumn::Attribute(scope, key) => {
             let target = Target::Scoped(*scope, key.as_str().into());
-            return whole_values(trace, span, &attribute(false, target));
+            return whole_values(trace, span, &Attribute::new(target));
         }
         ScanColumn::ElementAttribute(list, key) => {
             let target = if *list == schema::EVENTS { Target::Event } else { Target::Link };
-            return whole_values(trace, span, &attribute(false, target(key.as_str().into())));
+            return whole_values(trace, span, &Attribute::new(target(key.as_str().into())));
         }
         ScanColumn::EventName => Intrinsic::EventName,
         ScanColumn::Fixed(name) => match *name {
@@ -105,7 +104,7 @@ fn column_values(column: &ScanColumn, trace: &Trace, span: usize) -> Vec<QueryVa
             other => panic!("a test of column {other}"),
         },
     };
-    values(trace, span, &attribute(false, Target::Intrinsic(intrinsic)))
+    values(trace, span, &Attribute::new(Target::Intrinsic(intrinsic)))
 }
 
 /// A value if the span has any attribute of the scope.

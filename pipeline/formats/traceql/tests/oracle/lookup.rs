@@ -1,7 +1,7 @@
 //! Looks up properties of spans.
 
 use vivace_model::schema::AttributeScope;
-use vivace_traceql::ast::{Attribute, Intrinsic, Target};
+use vivace_traceql::ast::{Attribute, Intrinsic, Relative, Target};
 
 use crate::trace::{Attributes, QueryValue, SentValue, Span, Trace};
 use crate::traces::{INDEXED_KEYS, INDEXED_NAME};
@@ -13,10 +13,12 @@ pub(crate) fn values(trace: &Trace, span: usize, attribute: &Attribute) -> Vec<Q
 
 /// All values of a property, with each list as one.
 pub(crate) fn whole_values(trace: &Trace, span: usize, attribute: &Attribute) -> Vec<QueryValue> {
-    if !attribute.parent {
-        return target(trace, span, &attribute.target);
-    }
-    trace.parent(span).map_or_else(Vec::new, |parent| target(trace, parent, &attribute.target))
+    let relative = match attribute.of {
+        Relative::Own => Some(span),
+        Relative::Parent => trace.parent(span),
+        Relative::Root => trace.spans.iter().position(|span| span.parent_id.is_none()),
+    };
+    relative.map_or_else(Vec::new, |relative| target(trace, relative, &attribute.target))
 }
 
 fn target(trace: &Trace, number: usize, target: &Target) -> Vec<QueryValue> {

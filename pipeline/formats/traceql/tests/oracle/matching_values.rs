@@ -76,7 +76,7 @@ fn fit((expr, negated): Condition<'_>, attribute: &Attribute, value: &QueryValue
     if constant((expr, negated)).is_some() {
         return None;
     }
-    let same = |other: &Attribute| other.parent == attribute.parent && other.target == attribute.target;
+    let same = |other: &Attribute| other.of == attribute.of && other.target == attribute.target;
     let test = |op: BinaryOp, constant: &QueryValue| {
         // `!=` must hold for all values, so no single value meets it.
         let single = matches!(op, BinaryOp::NotEqual | BinaryOp::NotMatches) == negated;

@@ -16,7 +16,7 @@ use crate::answer::label;
 use crate::engine::collect;
 use crate::lookup::{name_of, whole_values};
 use crate::matching_values::{Filters, filters, matching, shown};
-use crate::queries::{attribute, filter, keyed, numbers, of_spans, pipeline, texts};
+use crate::queries::{filter, keyed, numbers, of_spans, pipeline, texts};
 use crate::records::finds;
 use crate::search_traces::{plan, range, text};
 use crate::spansets;
@@ -148,7 +148,7 @@ fn compared(trace: &Trace, number: usize, selection: &FieldExpr) -> Vec<Point> {
         .chain(scoped(AttributeScope::Instrumentation, &span.scope));
     let mut points = Vec::new();
     for target in targets {
-        let attribute = attribute(false, target);
+        let attribute = Attribute::new(target);
         let Some(value) = whole_values(trace, number, &attribute).into_iter().next() else { continue };
         for (kind, value) in [(kind.to_owned(), Some(&value)), (format!("{kind}_total"), None)] {
             let kind = label("__meta_type", Some(&QueryValue::Text(kind)));

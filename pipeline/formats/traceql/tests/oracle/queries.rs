@@ -28,15 +28,13 @@ const ORDERED: [BinaryOp; 6] = [
 const EQUAL: [BinaryOp; 2] = [BinaryOp::Equal, BinaryOp::NotEqual];
 const PATTERNS: [&str; 7] = [".*k.*", "x", "x|y", "x.*", ".*", ".+", "[a-z]+"];
 
-pub(crate) fn attribute(parent: bool, target: Target) -> Attribute {
-    let written = if !parent {
-        target.to_string()
-    } else if let Target::Unscoped(key) = &target {
-        format!("parent.{key}")
-    } else {
-        format!("parent.{target}")
-    };
-    Attribute { parent, target, written: Arc::from(written) }
+/// Most numbers give the attribute of the span itself.
+fn attribute(relative: Option<u8>, target: Target) -> Attribute {
+    match relative {
+        Some(0) => Attribute::new(target).of_parent(),
+        Some(1) => Attribute::new(target).of_root(),
+        _ => Attribute::new(target),
+    }
 }
 
 pub(crate) fn keyed() -> impl Strategy<Value = Attribute> {
@@ -53,17 +51,17 @@ pub(crate) fn keyed() -> impl Strategy<Value = Attribute> {
     let service = Target::Scoped(AttributeScope::Resource, "service.name".into());
     let target = prop_oneof![9 => target, 1 => Just(service)];
     // Events and links have no parents.
-    (target, 0..10_u8).prop_map(|(target, of_parent)| {
+    (target, 0..10_u8).prop_map(|(target, relative)| {
         let scoped = matches!(target, Target::Scoped(..) | Target::Unscoped(_));
-        attribute(scoped && of_parent == 0, target)
+        attribute(scoped.then_some(relative), target)
     })
 }
 
 fn intrinsic(of: &'static [Intrinsic]) -> impl Strategy<Value = Attribute> {
-    (select(of), 0..12_u8).prop_map(|(intrinsic, of_parent)| {
+    (select(of), 0..12_u8).prop_map(|(intrinsic, relative)| {
         use Intrinsic::{Duration, Kind, Name, Status, StatusMessage};
-        let parent = of_parent == 0 && matches!(intrinsic, Duration | Kind | Name | Status | StatusMessage);
-        attribute(parent, Target::Intrinsic(intrinsic))
+        let is_plain = matches!(intrinsic, Duration | Kind | Name | Status | StatusMessage);
+        attribute(is_plain.then_some(relative), Target::Intrinsic(intrinsic))
     })
 }
 

@@ -101,8 +101,11 @@ fn without_places(traces: &[FoundTrace]) -> Vec<FoundTrace> {
         trace.summary = None;
         for span in trace.spansets.iter_mut().flat_map(|spanset| &mut spanset.spans) {
             span.nested_set_left = 0;
-            span.attributes
-                .retain(|label| label.name != "nestedSetParent" && !label.name.starts_with("parent."));
+            span.attributes.retain(|label| {
+                label.name != "nestedSetParent"
+                    && !label.name.starts_with("parent.")
+                    && !label.name.starts_with("root.")
+            });
         }
         for spanset in &mut trace.spansets {
             spanset.spans.sort_by(|a, b| (a.start, &a.span_id).cmp(&(b.start, &b.span_id)));

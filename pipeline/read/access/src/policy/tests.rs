@@ -99,7 +99,7 @@ fn a_person_outside_the_allow_rules_can_only_send() {
         json!({"sub": "1", "oid": "1", "auth_time": 1}),
         json!({"azp": "terminal", "sid": "1"}),
     ] {
-        for verb in [Verb::Read, Verb::Answer, Verb::Admin] {
+        for verb in [Verb::Read, Verb::Answer, Verb::Save, Verb::Admin] {
             let claims = granting(verb, person.clone());
             for token_use in [TokenUse::SignOn, TokenUse::Bearer(verb)] {
                 assert_eq!(verbs(&sign_on(), &claims, token_use), Err(Reason::NotAllowed), "{claims}");

@@ -72,6 +72,7 @@ fn in_real_time(mut symptom: Symptom, frame: &Frame) -> Symptom {
     symptom.since = (time(symptom.since) / MINUTE) as Minute;
     symptom.until = time(symptom.until).div_ceil(MINUTE) as Minute;
     symptom.opened_at = symptom.until;
+    symptom.observed_during = (time(symptom.observed_during.start) / MINUTE) as Minute..symptom.until;
 
     if is_traffic(symptom.signal) {
         let steps_per_minute = MINUTE as f64 / frame.steps.length(0) as f64;

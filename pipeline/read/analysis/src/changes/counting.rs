@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::sync::LazyLock;
 
+use serde::{Deserialize, Serialize};
 use vivace_incidents::{HOUR, Minute, Service};
 use vivace_model::time_units::MINUTE;
 use vivace_query::{Aggregate, Group, Groups, MemoryPermit, QueryError};
@@ -26,7 +27,7 @@ static ENVIRONMENT: LazyLock<[Attribute; 2]> = LazyLock::new(|| ENVIRONMENT_KEYS
 pub(super) type Environment = Option<String>;
 
 /// A service in an environment.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(super) struct Sender {
     pub(super) environment: Environment,
     pub(super) service: Service,

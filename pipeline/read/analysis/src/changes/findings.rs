@@ -11,13 +11,13 @@ use vivace_model::UnixNanos;
 use vivace_query::{QueryError, rfc_3339};
 
 use super::counting::{aggregate, hour_of, judged_until, minute_of, nanos_of};
-use super::details;
 use super::incident_id::IncidentId;
 use super::queues::{Backlogs, accept_normals, close};
 use super::reader::{Normals, normals};
 use super::replay::Replay;
 use super::survey::{Depth, SharedNames};
 use super::totals::Totals;
+use super::{concern, details};
 use crate::Scope;
 use crate::records::{Recorded, time_of};
 
@@ -48,7 +48,10 @@ pub(crate) async fn incidents_in(
     service: Option<&str>,
     lookback: u64,
 ) -> Result<Vec<Incident>, QueryError> {
-    Box::pin(search(scope, lookback, &|incident| service.is_none_or(|name| involves(incident, name)))).await
+    let is_wanted = |incident: &Incident| service.is_none_or(|name| involves(incident, name));
+    let mut incidents = Box::pin(search(scope, lookback, &is_wanted)).await?;
+    Box::pin(concern::retain(scope, &mut incidents)).await;
+    Ok(incidents)
 }
 
 async fn search(
@@ -78,7 +81,7 @@ async fn search(
             incident.closed_at
         };
         last.is_none_or(|last| last > shown_since)
-            && (scope.environment_name.is_none() || scope.environment_name == incident.environment)
+            && scope.resources.environment().is_none_or(|name| incident.environment.as_deref() == Some(name))
             && is_wanted(incident)
     };
     records.retain(is_shown);
@@ -93,11 +96,11 @@ async fn search(
 
 /// Makes the answer say if no span of the last days has its environment, which is then probably misspelt.
 pub(super) async fn check_environment(scope: &Scope) {
-    let Some(name) = &scope.environment_name else { return };
+    let Some(name) = scope.resources.environment() else { return };
     let time = minute_of(scope.range.start.0.min(scope.range.end.0))..minute_of(scope.range.end.0) + 1;
     let time = time.start.max(time.end.saturating_sub(TIME_MAX))..time.end;
 
-    let local = scope.without_remote();
+    let local = scope.without_remote().in_environment(Some(name));
     let totals = scope.optional("the environment is not checked", Depth::Days.totals(&local, &time)).await;
     if totals.is_some_and(|totals| totals.senders.is_empty()) {
         scope.note_unsent(format!("{NOTHING_COMPARED}: no span has the environment {name:?}"));

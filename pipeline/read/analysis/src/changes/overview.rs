@@ -47,11 +47,23 @@ struct Row {
 
 /// The changes and the rows of all services, or of one.
 pub(super) async fn overview(scope: Scope, service: Option<&str>) -> Result<Overview, QueryError> {
-    let (shown, versions, mut incidents) = tokio::try_join!(
+    // Versions take a week, which is too long to scan for an attribute that counts lack.
+    let is_counted = Box::pin(scope.is_counted()).await?;
+    let of_versions = if is_counted {
+        scope.clone().with_health_checks()
+    } else {
+        scope.clone().in_environment(scope.resources.environment())
+    };
+
+    let (shown, mut versions, mut incidents) = tokio::try_join!(
         Box::pin(Shown::of(&scope, service)),
-        Box::pin(Versions::of(&scope, service)),
+        Box::pin(Versions::of(&of_versions, service)),
         Box::pin(incidents_in(&scope, service, DAY))
     )?;
+
+    if !is_counted {
+        versions.services.retain(|service, _| shown.requests.contains_key(&service.name));
+    }
 
     // More traffic is news only in the range in which it began.
     incidents
@@ -63,7 +75,11 @@ pub(super) async fn overview(scope: Scope, service: Option<&str>) -> Result<Over
     let only = service.map(str::to_owned);
     compute(move || {
         let mut rows = shown.rows(&scope, &versions);
+        let in_scope: BTreeSet<_> = rows.keys().cloned().collect();
         shown.add_trends(&incidents, &mut rows);
+        if scope.resources.has_attributes() && only.is_none() {
+            rows.retain(|name, _| in_scope.contains(name));
+        }
         rows.retain(|name, _| only.as_ref().is_none_or(|only| *only == name.text));
 
         Ok(Overview {

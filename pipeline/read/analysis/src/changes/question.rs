@@ -96,11 +96,15 @@ pub(super) fn about_symptom(symptom: &Symptom, onset: Minute, requests: &Pipelin
         _ if since + 2 < until => since + 1,
         _ => since,
     };
-    // Missing requests are explained by their first minutes, and all else by its last.
+    // Missing requests are explained by their first minutes, and all else by the last ones of the reported level.
     let window = if signal.is_absence() {
         start..until.min(since.saturating_add(BASELINE_MIN.max(needed_minutes)))
     } else {
-        start.max(until.saturating_sub(WINDOW_MAX.max(needed_minutes)))..until
+        let level = start.max(symptom.observed_during.start)..until.min(symptom.observed_during.end);
+        // A short fault has too few minutes to leave one out, and a small slowdown too few durations.
+        let is_small = kind_of(signal) == ChangeKind::Slower && harmed < AMPLE_REQUESTS;
+        let level = if level.len() > 1 && !is_small { level } else { start..until };
+        level.start.max(level.end.saturating_sub(WINDOW_MAX.max(needed_minutes)))..level.end
     };
 
     let baseline_end = onset.saturating_sub(1).min(window.start);
@@ -120,9 +124,12 @@ pub(super) fn about_incident(
 
     let mut explained = symptom.clone();
     let mut onset = incident.since;
-    if let Some(worsening) = incident.worsening.as_ref().filter(|worsening| worsening.since <= symptom.until)
-    {
-        explained.since = symptom.since.max(worsening.since.saturating_sub(1));
+    let has_level = !symptom.signal.is_absence() && !symptom.observed_during.is_empty();
+    let end = if has_level { symptom.observed_during.end } else { symptom.until };
+    if let Some(worsening) = incident.worsening.as_ref().filter(|worsening| worsening.since <= end) {
+        if !has_level {
+            explained.since = symptom.since.max(worsening.since.saturating_sub(1));
+        }
 
         // A late worsening has a cause of its own. It was found some minutes after it began.
         if worsening.since > incident.since + WINDOW_MAX {

@@ -320,6 +320,7 @@ fn growth(consumer: &Consumer, earlier: &[Wait], recent: &[Wait], end: Minute) -
         ending: None,
         expected: percentile(usual, 50) as f64,
         observed: median as f64,
+        observed_during: 0..0,
         harmed: 0.0,
         harm: 0.0,
         slow_nanos: long_wait.max(SECOND),

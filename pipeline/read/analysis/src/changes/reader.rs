@@ -16,6 +16,7 @@ use vivace_model::time_units::MILLISECOND;
 use vivace_query::{QueryError, compute};
 
 use super::counting::{Environment, exact_groups, hour_of, is_too_large, minute_of};
+use super::lateness::Watermarks;
 use super::points::{Counted, Pass, Source};
 use super::survey::{Survey, kept_spans};
 use super::totals::Totals;
@@ -37,6 +38,8 @@ pub(super) struct Checkpoints {
 /// The histories of a caller. It stays usable if a query fails.
 pub(super) struct Reader {
     pub(super) survey: Arc<Survey>,
+    /// Only the watcher sees spans arrive, so a replay has none.
+    pub(super) watermarks: Watermarks,
     counted: Arc<Mutex<BTreeMap<Environment, Counted>>>,
     /// The end of the time that it has read.
     until: Minute,
@@ -116,6 +119,7 @@ impl Reader {
     pub(super) fn new(scope: &Scope, survey: Survey) -> Self {
         Self {
             survey: Arc::new(survey),
+            watermarks: Watermarks::new(),
             counted: Arc::default(),
             until: 0,
             query_points: QUERY_POINTS,
@@ -191,8 +195,15 @@ impl Reader {
         let counted = Arc::clone(&self.counted);
         let normals = normals.clone();
         let mut advanced = checkpoints.clone();
-        let (mut closed, advanced) =
-            compute(move || Ok((advanced.advance(&counted.lock(), until, &normals), advanced))).await?;
+        let mut watermarks = self.watermarks.clone();
+        let (mut closed, advanced) = compute(move || {
+            let mut all = counted.lock();
+            for (environment, Counted { history, .. }) in &mut *all {
+                history.watermarks = watermarks.remove(environment).unwrap_or_default();
+            }
+            Ok((advanced.advance(&all, until, &normals), advanced))
+        })
+        .await?;
 
         *checkpoints = advanced;
         closed.retain(|incident| self.is_credible(incident));

@@ -195,7 +195,9 @@ pub(super) async fn changes(
     }
 
     drawn.truncate(CURVES_MAX);
-    let curves = Box::pin(curves(scope, axis, &drawn)).await;
+    // The culprit may be outside the scope.
+    let whole = scope.clone().in_environment(scope.resources.environment());
+    let curves = Box::pin(curves(&whole, axis, &drawn)).await;
     for (change, curve) in changes.iter_mut().zip(curves) {
         change.curve = curve;
     }
@@ -255,11 +257,11 @@ fn deploy(scope: &Scope, service: &ServiceKey, release: &Release, incidents: &[I
     let baseline = start.saturating_sub((window.end - start).max(nanos_of(BASELINE_MIN)))..start;
 
     let spans = FieldExpr::all([service.condition(), is_request()]);
-    let of_service = scope.narrow(Pipeline::filter([service.condition()]));
+    let of_service = scope.clone().with_health_checks().narrow(Pipeline::filter([service.condition()]));
     let summary = wording::summary_of_deploy(&service.text, version, release.is_rollback);
     let change = Change {
         kind: ChangeKind::Version,
-        environment: scope.environment_name.clone(),
+        environment: scope.resources.environment().map(str::to_owned),
         service: service.name.text.clone(),
         namespace: service.namespace_text(),
         summary: summary.text(),

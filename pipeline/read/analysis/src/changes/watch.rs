@@ -14,8 +14,9 @@ use vivace_model::{TenantId, UnixNanos};
 use vivace_query::{Caller, Engine, Omission, QueryError};
 use vivace_traceql::ast::FieldExpr;
 
-use super::counting::{hour_of, is_too_large, judged_until};
+use super::counting::{hour_of, is_too_large, judged_until, minute_of};
 use super::details;
+use super::lateness::Lateness;
 use super::queues::Backlogs;
 use super::reader::{Checkpoints, Reader, normals};
 use super::replay::Replay;
@@ -56,6 +57,8 @@ pub struct Watch {
 pub struct Progress {
     checkpoints: Checkpoints,
     backlogs: Backlogs,
+    #[serde(default)]
+    lateness: Lateness,
     /// The filter of the spans that were left out. With another, the open incidents are judged again.
     ignored: Option<String>,
 }
@@ -75,6 +78,13 @@ pub struct Round {
     pub is_rewound: bool,
     /// The environments that had spans in the last days.
     pub environments: BTreeSet<String>,
+}
+
+impl Round {
+    /// Whether it has judged all minutes before an end, and no back-fill was under way.
+    const fn has_judged(&self, end: Minute) -> bool {
+        !self.is_rewound && end <= minute_of(self.judged.end.0)
+    }
 }
 
 impl Watch {
@@ -111,8 +121,10 @@ impl Watch {
         let scope = scope.extrapolating(true);
 
         // Stored counts advance only with blocks, and may end before what a round has seen of the tail.
+        // A read costs by its series, so the late spans of a busy tenant wait for its next minute.
         if let Some((last, known_until)) = &self.last
-            && caller.as_of().is_some_and(|as_of| as_of <= *known_until)
+            && let Some(as_of) = caller.as_of()
+            && (as_of <= *known_until || last.has_judged(judged_until(&scope)))
             && progress.as_ref() == Some(&last.progress)
         {
             return Ok(last.clone());
@@ -160,6 +172,7 @@ impl Watch {
         answers: &[Answer],
     ) -> Result<Round, QueryError> {
         let mut backlogs = progress.as_ref().map(|progress| progress.backlogs.clone()).unwrap_or_default();
+        let mut lateness = progress.as_ref().map(|progress| progress.lateness.clone()).unwrap_or_default();
         let stored = progress.map(|progress| progress.checkpoints);
         let stored_next = stored.as_ref().map(|checkpoints| checkpoints.next);
         let until = judged_until(scope).max(stored_next.unwrap_or_default());
@@ -187,7 +200,13 @@ impl Watch {
             hours = depth.totals(scope, &judged).await?;
         }
 
+        // A back-fill says nothing about the delay of live spans.
+        if let Some((last, _)) = self.last.as_ref().filter(|_| origin.is_none()) {
+            lateness.learn(&self.unsettled, &minutes, &(self.checkpoint..minute_of(last.judged.end.0)));
+        }
+
         let mut reader = self.take_reader(scope, depth, shared_names, &judged).await?;
+        reader.watermarks = lateness.watermarks(&reader.survey.shared_names, &(settled..until));
         let changed = minutes.first_grown(&self.unsettled).unwrap_or(until);
         minutes.restore(&self.unsettled, changed);
         reader.forget_from(changed);
@@ -231,7 +250,7 @@ impl Watch {
         self.unsettled = minutes;
 
         Ok(Round {
-            progress: Progress { checkpoints, backlogs, ignored: self.ignored() },
+            progress: Progress { checkpoints, backlogs, lateness, ignored: self.ignored() },
             judged: time_of(&judged),
             incidents,
             watched: hours.watched(&judged),

@@ -285,9 +285,18 @@ fn verb(incident: &Incident, symptom: &Symptom) -> &'static str {
 /// The figure of an incident's summary.
 pub(super) fn leading_figure(incident: &Incident) -> String {
     let lead = &incident.lead;
-    match (lead.signal, &incident.refusal_code) {
+    let figure = match (lead.signal, &incident.refusal_code) {
         (Signal::Refusals, Some(code)) => format!("{} with {code}", percent(lead.observed)),
         _ => figure(lead),
+    };
+
+    // The gravest level may have had only a part of the time. It lacks the mixed minutes at its ends.
+    let is_peak = lead.ending == Some(Ending::Recovered)
+        && !lead.observed_during.is_empty()
+        && 2 * (lead.observed_during.len() + 2) < (lead.since..lead.until).len();
+    match figure.find(|letter: char| letter.is_ascii_digit()).filter(|_| is_peak) {
+        Some(number) => format!("{}up to {}", &figure[..number], &figure[number..]),
+        None => figure,
     }
 }
 

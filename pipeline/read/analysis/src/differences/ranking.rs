@@ -33,7 +33,7 @@ const INCIDENTAL: [&str; 8] = [
     ".offset",
 ];
 /// The endings of attributes that say whether a span has failed.
-const OUTCOMES: [&str; 3] = [".status.code", ".status.text", ".http.status"];
+const OUTCOMES: [&str; 4] = [".status.code", ".status.text", ".http.status", ".error.type"];
 /// These describe a span's place in its trace. Parents fail and wait with their children, so they count half.
 const STRUCTURAL: [&str; 4] = ["kind", "span:childCount", "instrumentation:name", "instrumentation:version"];
 /// The endings of attributes that mostly follow from the operation or from its outcome. They count half, too.
@@ -214,7 +214,7 @@ fn fold_alike(ranked: Vec<Difference>) -> Vec<Difference> {
 
 /// Whether the attribute `name` only repeats that spans were selected by `by`.
 fn restates(name: &str, by: &Attribute) -> bool {
-    if by.parent {
+    if !by.is_own() {
         return false;
     }
 

@@ -28,10 +28,16 @@ pub(super) fn summary(
 /// `80 % of the selected spans have zone = a, and 5 % of the others`
 fn shares(difference: &Difference, all_spans: Sides) -> String {
     let value = &difference.values[0];
-    let selected = percent(value.spans.selected as f64 / all_spans.selected as f64);
-    let others = percent(value.spans.others as f64 / all_spans.others as f64);
+    let selected_share = value.spans.selected as f64 / all_spans.selected as f64;
+    let others_share = value.spans.others as f64 / all_spans.others as f64;
+    let [selected, others] = [selected_share, others_share].map(percent);
 
     let property = property(&difference.attribute, value);
+    if selected_share < others_share {
+        return format!(
+            "The selected spans have {property} less often than the others: {selected} against {others}"
+        );
+    }
     format!("{selected} of the selected spans have {property}, and {others} of the others")
 }
 

@@ -113,6 +113,16 @@ fn the_service_comes_before_the_name_of_the_span_and_other_names_before_the_rest
 }
 
 #[test]
+fn failures_are_not_explained_by_their_error_type_and_a_rarer_value_is_called_so() {
+    let attributes = [attribute("span.error.type", 100, 0, 0), attribute("span.zone", 24, 540, 0)];
+    let found = ranked(100, "{ status = error }", attributes);
+    assert_eq!(
+        summary(found.first(), Sides { selected: 100, others: 1000 }, None),
+        "The selected spans have zone = 1 less often than the others: 24 % against 54 %."
+    );
+}
+
+#[test]
 fn weights_lessen_the_evidence_and_leave_the_counts() {
     let all = Sides { selected: 100, others: 1000 };
     let weighted = |selected: f64| {

@@ -20,13 +20,15 @@ use crate::Scope;
 const LOOKBACK: Duration = Duration::from_hours(1);
 
 /// What calls are grouped by.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(missing_docs, reason = "their names say it")]
 pub enum By {
     Model,
     Service,
     User,
     Session,
+    /// The first of these that a call has.
+    Attributes(Vec<Attribute>),
 }
 
 /// Which calls are counted, and how.
@@ -62,11 +64,22 @@ struct AmountSpans {
 
 impl By {
     /// What another span than the call may say.
-    const fn owner(self) -> Option<Meaning> {
+    const fn owner(&self) -> Option<Meaning> {
         match self {
-            Self::Model | Self::Service => None,
+            Self::Model | Self::Service | Self::Attributes(_) => None,
             Self::User => Some(Meaning::User),
             Self::Session => Some(Meaning::Session),
+        }
+    }
+
+    /// The attributes in use that name a group.
+    pub(super) fn names(&self, dialect: &Dialect) -> Vec<Attribute> {
+        match self {
+            Self::Model => dialect.attributes(Meaning::Model).to_vec(),
+            Self::Service => vec![Attribute::service()],
+            Self::User => dialect.attributes(Meaning::User).to_vec(),
+            Self::Session => dialect.attributes(Meaning::Session).to_vec(),
+            Self::Attributes(attributes) => attributes.clone(),
         }
     }
 }
@@ -128,12 +141,7 @@ async fn run(scope: &Scope, pass: Pass, mut collected: Collected) -> Result<Coll
 
 impl Planner {
     fn new(scope: &Scope, mapping: Arc<LlmMapping>, dialect: Arc<Dialect>, counting: Counting) -> Self {
-        let names = match counting.by {
-            By::Model => dialect.attributes(Meaning::Model).to_vec(),
-            By::Service => vec![Attribute::service()],
-            By::User => dialect.attributes(Meaning::User).to_vec(),
-            By::Session => dialect.attributes(Meaning::Session).to_vec(),
-        };
+        let names = counting.by.names(&dialect);
 
         // The outcome would need the events of each call, which may have its prompt.
         let mut aggregate = scope.aggregate();

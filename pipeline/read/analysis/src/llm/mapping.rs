@@ -7,7 +7,7 @@ use std::path::Path;
 use serde::Deserialize;
 use vivace_model::causes;
 use vivace_runtime::{from_yaml, read_file};
-use vivace_traceql::ast::{Attribute, Target};
+use vivace_traceql::ast::{Attribute, Relative, Target};
 
 /// A file may add so many names to one list. Each becomes a part of queries, which have limits.
 const ADDED_MAX: usize = 16;
@@ -154,7 +154,7 @@ impl Price {
 /// A name without a scope is a key of spans.
 fn attribute(name: &str) -> Attribute {
     match Attribute::parse(name) {
-        Ok(Attribute { parent: false, target, .. }) if !matches!(target, Target::Intrinsic(_)) => {
+        Ok(Attribute { of: Relative::Own, target, .. }) if !matches!(target, Target::Intrinsic(_)) => {
             Attribute::new(target)
         }
         _ => Attribute::span(name.trim()),

@@ -80,7 +80,7 @@ impl Totals {
     }
 
     /// The tokens of prompts and answers.
-    pub(super) const fn tokens(&self) -> u64 {
+    pub(crate) const fn tokens(&self) -> u64 {
         self.input_tokens.saturating_add(self.output_tokens)
     }
 

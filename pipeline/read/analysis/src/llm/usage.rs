@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use vivace_model::IndirectSort;
 use vivace_query::QueryError;
-use vivace_traceql::ast::Pipeline;
+use vivace_traceql::ast::{Attribute, Pipeline};
 
 use super::calls::{By, Counting, count};
 use super::dialect::Dialect;
@@ -16,6 +16,10 @@ use super::groups::CallGroups;
 use super::mapping::LlmMapping;
 use super::totals::Totals;
 use crate::Scope;
+use crate::name::Name;
+
+/// The groups of calls, those that have used most first.
+pub(crate) type RankedGroups = Vec<(Option<Arc<Name>>, Totals)>;
 
 /// Which calls are added up, and by what.
 #[derive(Debug)]
@@ -75,13 +79,7 @@ pub async fn usage(
 ) -> Result<Usage, QueryError> {
     let UsageRequest { by, query, limit } = request;
 
-    let finish = move |groups: CallGroups, _: &Dialect| {
-        let mut ranked: Vec<_> =
-            groups.finish().into_iter().map(|(name, group)| (name, group.totals)).collect();
-        ranked.indirect_sort_by(|(left_name, left), (right_name, right)| {
-            most_used_first(left, right).then_with(|| left_name.cmp(right_name))
-        });
-
+    let finish = move |ranked: RankedGroups, _| {
         let mut total = Totals::default();
         for (_, totals) in &ranked {
             total.add(totals);
@@ -95,8 +93,28 @@ pub async fn usage(
         Usage { groups: rows.collect(), more, total }
     };
 
-    let counting = Counting { by, within: query, search: None, text_filter: None };
-    count(&scope, mapping, counting, finish).await
+    ranked_usage(&scope, mapping, by, query, finish).await
+}
+
+/// `finish` gets all groups and the attributes that name them, off the async threads.
+pub(crate) async fn ranked_usage<T: Send + 'static>(
+    scope: &Scope,
+    mapping: Arc<LlmMapping>,
+    by: By,
+    within: Option<Pipeline>,
+    finish: impl FnOnce(RankedGroups, Vec<Attribute>) -> T + Send + 'static,
+) -> Result<T, QueryError> {
+    let counting = Counting { by: by.clone(), within, search: None, text_filter: None };
+
+    let rank = move |groups: CallGroups, dialect: &Dialect| {
+        let mut ranked: Vec<_> =
+            groups.finish().into_iter().map(|(name, group)| (name, group.totals)).collect();
+        ranked.indirect_sort_by(|(left_name, left), (right_name, right)| {
+            most_used_first(left, right).then_with(|| left_name.cmp(right_name))
+        });
+        finish(ranked, by.names(dialect))
+    };
+    count(scope, mapping, counting, rank).await
 }
 
 /// Orders by cost, and then by tokens.

@@ -51,6 +51,8 @@ pub(super) struct ServiceCalls {
     pub(super) calls: Calls,
     /// The number of calls that consumer spans have answered.
     pub(super) queued: u64,
+    /// Whether the callee is outside the scope. All calls then count as the spans of their caller.
+    pub(super) leaves_scope: bool,
     /// The number of remote calls that name the callee.
     answered: u64,
     /// The others, until they are [settled](Self::settle_unanswered).
@@ -94,6 +96,8 @@ pub(super) struct LinkGroupings {
     calls: GroupingId,
     /// The calls that no child stands for, by caller and address.
     unanswered: GroupingId,
+    /// The answered calls, by caller and callee, if some callees may be outside the scope.
+    outgoing: Option<GroupingId>,
 }
 
 impl LinkGroupings {
@@ -134,7 +138,15 @@ impl LinkGroupings {
             arrivals,
             calls,
             unanswered: Tally::grouping(aggregate, unanswered, &by_address),
+            outgoing: None,
         }
+    }
+
+    /// Also finds the calls to services whose own spans the aggregate leaves out.
+    pub(super) fn add_outgoing(&mut self, aggregate: &mut Aggregate) {
+        let answered = Pipeline::filter([Intrinsic::Callee.is_present()]);
+        let by = [&Of::Span.attributes()[..], &Of::Callee.attributes(), &[Intrinsic::Kind.into()]].concat();
+        self.outgoing = Some(Tally::grouping(aggregate, answered, &by));
     }
 
     pub(super) fn namesakes(&self, groups: &Groups) -> Namesakes {
@@ -147,6 +159,9 @@ impl LinkGroupings {
         groups.of(self.services).for_each(|group| links.add_service(group));
         groups.of(self.children).for_each(|group| links.add_children(group));
         groups.of(self.arrivals).for_each(|group| links.add_arrivals(group));
+        if let Some(outgoing) = self.outgoing {
+            groups.of(outgoing).for_each(|group| links.add_outgoing(group));
+        }
 
         // No address can be resolved before all are known.
         groups.of(self.calls).for_each(|group| links.add_address(group));
@@ -225,6 +240,21 @@ impl Links {
         let edge = self.between_services.entry(ServicePair { caller, callee }).or_default();
         edge.calls.tally.add(group);
         if *group.label(&Intrinsic::Kind.into()) == LabelKey::Kind(Kind::Consumer) {
+            edge.queued += count_of(group);
+        }
+    }
+
+    fn add_outgoing(&mut self, group: Group<'_>) {
+        let caller = self.namesakes.service(Of::Span, group);
+        let Some(callee) = self.neighbour(Of::Callee, group).filter(|callee| !self.services.contains(callee))
+        else {
+            return;
+        };
+
+        let edge = self.between_services.entry(ServicePair { caller, callee }).or_default();
+        edge.leaves_scope = true;
+        edge.calls.tally.add(group);
+        if *group.label(&Intrinsic::Kind.into()) == LabelKey::Kind(Kind::Producer) {
             edge.queued += count_of(group);
         }
     }

@@ -24,7 +24,7 @@ impl Condition {
         let FieldExpr::Binary { op, left, right } = expr else { return None };
         let FieldExpr::Attribute(attribute) = &**left else { return None };
         let FieldExpr::Literal(value) = &**right else { return None };
-        if !op.is_comparison() || attribute.parent {
+        if !op.is_comparison() || !attribute.is_own() {
             return None;
         }
         Some(Self { attribute: attribute.clone(), op: *op, value: value.clone() })

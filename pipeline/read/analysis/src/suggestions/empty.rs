@@ -13,6 +13,7 @@ use super::conditions::{ALWAYS, Condition, filters, functions, measured, pipelin
 use super::findings::{Finding, Findings};
 use super::lookups::Lookups;
 use super::misspellings::{check_name, check_value, correct_names, names_if_unknown};
+use super::omissions::compares_both_types;
 use super::reasons::{Age, Reason};
 use super::values::PART_BYTES_MIN;
 use super::written::matching;
@@ -100,6 +101,11 @@ async fn check_conditions(lookups: &mut Lookups<'_>, findings: &mut Findings) ->
                 continue;
             }
 
+            if let Some(reason) = of_alternatives(required) {
+                findings.report(reason);
+                continue;
+            }
+
             for condition in required.operands(BinaryOp::Or) {
                 let finding = match why_unmatched(lookups, condition).await {
                     Some(finding) => finding,
@@ -110,6 +116,18 @@ async fn check_conditions(lookups: &mut Lookups<'_>, findings: &mut Findings) ->
         }
     }
     Some(())
+}
+
+/// One reason for all alternatives that a word has become. They try several attributes and types on purpose.
+fn of_alternatives(required: &FieldExpr) -> Option<Reason> {
+    let conditions: Vec<_> = required.operands(BinaryOp::Or).into_iter().filter_map(Condition::of).collect();
+    let [first, .., last] = &conditions[..] else { return None };
+
+    let pattern = last.value.plain();
+    if let Some(text) = pattern.strip_prefix("(?is).*").and_then(|rest| rest.strip_suffix(".*")) {
+        return Some(Reason::Unmentioned(text.replace(".*", " ").replace('\\', "")));
+    }
+    compares_both_types(&conditions, &first.attribute).then(|| Reason::Unmatched(required.clone()))
 }
 
 /// Why no span meets a condition, if more can be said than that.

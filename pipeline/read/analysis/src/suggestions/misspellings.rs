@@ -71,7 +71,7 @@ fn is_spelled_both_ways(attribute: &Attribute, findings: &Findings) -> bool {
 
 /// The names that exist, if no span of the caller's range has this one. The sample alone does not show that.
 pub(super) async fn names_if_unknown(lookups: &mut Lookups<'_>, attribute: &Attribute) -> Option<Arc<Names>> {
-    if attribute.parent || matches!(attribute.target, Target::Intrinsic(_)) {
+    if !attribute.is_own() || matches!(attribute.target, Target::Intrinsic(_)) {
         return None;
     }
 

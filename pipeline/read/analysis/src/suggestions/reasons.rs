@@ -34,6 +34,15 @@ pub(super) enum Reason {
     /// `duration > 500`
     DurationWithoutUnit(Literal),
 
+    /// A comparison misses the spans that have its attribute in another type.
+    OtherType { attribute: Attribute, lacks_strings: bool },
+    /// A metrics function skips the spans that have its attribute as a string.
+    SkipsStrings { attribute: Attribute, function: &'static str },
+    /// `by (event.key)`, where spans have several values.
+    GroupsByFirst(Attribute),
+
+    /// No span has a word that was searched as text.
+    Unmentioned(String),
     /// No span has the attribute.
     UnknownAttribute { attribute: Attribute, meant: Option<Attribute> },
     /// `{ span.key }`
@@ -125,6 +134,16 @@ impl Display for Reason {
                 write!(f, "A duration without a unit is in nanoseconds: {value} means {value}ns.")
             }
 
+            Self::OtherType { attribute, lacks_strings } => write_other_type(f, attribute, *lacks_strings),
+            Self::SkipsStrings { attribute, function } => {
+                write!(f, "`{attribute}` is a string in some spans, which {function}() leaves out.")
+            }
+            Self::GroupsByFirst(attribute) => write_groups_by_first(f, attribute),
+
+            Self::Unmentioned(text) => write!(
+                f,
+                "No span mentions \"{text}\" in its name or a message. A value must be whole, and in its own case."
+            ),
             Self::UnknownAttribute { attribute, meant } => {
                 write_unknown_attribute(f, attribute, meant.as_ref())
             }
@@ -190,6 +209,16 @@ fn write_empty_range(f: &mut Formatter<'_>, is_masked: bool, newest_trace: Optio
         Some(age) => write!(f, " The newest trace began {age}."),
         None => Ok(()),
     }
+}
+
+fn write_other_type(f: &mut Formatter<'_>, attribute: &Attribute, lacks_strings: bool) -> fmt::Result {
+    let negation = if lacks_strings { "" } else { "not " };
+    write!(f, "`{attribute}` is {negation}a string in some spans, which this query leaves out.")
+}
+
+fn write_groups_by_first(f: &mut Formatter<'_>, attribute: &Attribute) -> fmt::Result {
+    write!(f, "Some spans have several values of `{attribute}`, and count only for the first. ")?;
+    f.write_str("Filter by a value to count all its spans.")
 }
 
 fn write_unknown_attribute(

@@ -7,9 +7,7 @@ use crate::culprit::{Cause, Evidence};
 use crate::graph::{Excess, Link, Window};
 use crate::history::{HOUR, History, Minute, Part, Series, SeriesKey, Service};
 use crate::incident::ONSET_SPREAD;
-
-/// The minutes after which a new environment is expected to stay.
-const PREVIEW_AGE_MAX: Minute = 6 * HOUR;
+use crate::symptom::STEADY_MINUTES;
 
 impl<'a> Inquiry<'a> {
     /// Goes up while the requests of a caller have changed alike, or until calls fail.
@@ -133,23 +131,27 @@ impl<'a> Inquiry<'a> {
         })
     }
 
-    /// Whether the environment is new and has stopped, while an older one goes on with over half as many spans.
     fn is_preview(&self) -> bool {
         let Window { before, now } = self.window;
+        let bounds = [before.start, before.end, now.start, now.end];
+        *self.graph.previews.borrow_mut().entry(bounds).or_insert_with(|| self.is_new_and_has_stopped())
+    }
+
+    /// Whether the environment is new and has stopped, while an older one goes on with over half as many spans.
+    fn is_new_and_has_stopped(&self) -> bool {
+        let Window { before, now } = self.window;
         let has_spans_before = |history: &History, end: Minute| {
-            history.series.values().any(|series| {
+            history.series.iter().filter(|(key, _)| key.part == Part::Spans).any(|(_, series)| {
                 !series.hours.during(0..end / HOUR * HOUR).is_empty()
                     || !series.minutes.during(before.start..end).is_empty()
             })
         };
         let own = self.graph.history;
-        let oldest = now.start.saturating_sub(PREVIEW_AGE_MAX);
+        let oldest = now.start.saturating_sub(STEADY_MINUTES);
         if self.graph.others.is_empty() || !self.has_stopped() || has_spans_before(own, oldest) {
             return false;
         }
 
-        let times: Vec<_> = (oldest..now.start).collect();
-        let first = oldest + times.partition_point(|end| !has_spans_before(own, *end)) as Minute;
         let missing: f64 = self
             .graph
             .nodes()
@@ -160,7 +162,11 @@ impl<'a> Inquiry<'a> {
             let all = other.series.iter().filter(|(key, _)| key.part == Part::Spans);
             is_most(all.map(|(_, spans)| self.window.count(spans)).sum(), missing)
         });
-        busy.any(|other| has_spans_before(other, first.saturating_sub(ONSET_SPREAD)))
+        busy.any(|other| {
+            let times: Vec<_> = (oldest..now.start).collect();
+            let first = oldest + times.partition_point(|end| !has_spans_before(own, *end)) as Minute;
+            has_spans_before(other, first.saturating_sub(ONSET_SPREAD))
+        })
     }
 
     /// Whether most minutes have no span of any service.

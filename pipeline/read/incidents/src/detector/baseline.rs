@@ -16,7 +16,7 @@ pub(super) const BLOCKS: usize = 5;
 /// Share of the usual requests that may count as slow.
 const SLOW_SHARE: f32 = 0.01;
 /// Doublings of the typical latency below which no request counts as slow.
-const SLOW_DOUBLINGS: f32 = 2.0;
+pub(super) const SLOW_DOUBLINGS: f32 = 2.0;
 /// Number of latest runs that show whether an operation has a schedule, and of hours that stand in for missing minutes.
 const RUNS: usize = 24;
 

@@ -7,8 +7,8 @@ use super::baseline::{Baseline, Habits};
 use super::expectation::Expectation;
 use super::harm::{HARM_LIMIT, harm, harm_limit, urgency};
 use super::measure::{Measure, Sample};
-use super::tally::Tally;
-use crate::history::{DAY, HOUR, MINUTES_BEFORE, Minute, Part, SeriesKey};
+use super::tally::{Level, Tally};
+use crate::history::{DAY, HOUR, MINUTES_BEFORE, Minute, Part, SeriesKey, Track};
 use crate::point::Point;
 use crate::symptom::{Ending, NORM_AFTER, Signal, Symptom};
 
@@ -34,6 +34,8 @@ pub(super) struct Observation<'a> {
     /// The minute of the point. Missing spans are judged later if they take long.
     pub(super) minute: Minute,
     pub(super) point: &'a Point,
+    /// All minutes of the series.
+    pub(super) minutes: &'a Track,
     /// Whether the service has no span of any kind in it.
     pub(super) is_silent: bool,
     /// Whether the series began after its environment did.
@@ -57,6 +59,9 @@ pub(super) struct Cusum {
     tally: Tally,
     /// The CUSUM of the harm.
     harm: f32,
+    /// The same, clipped so that two minutes cannot reach the limit.
+    #[serde(default)]
+    lasting_harm: f32,
     /// The minutes since the last bad one.
     calm: Minute,
     /// The longest calm time after which it came back.
@@ -68,7 +73,8 @@ pub(super) struct Cusum {
     /// The last hour in which it seemed over. So a mild or short symptom of most hours is learned as a habit.
     healthy_hour: Minute,
     /// The level that the symptom reports once it has ended.
-    worst_level: f32,
+    #[serde(default)]
+    gravest: Level,
     /// The baseline from before the trouble. Otherwise a fault would become usual.
     baseline: Option<Baseline>,
     symptom: Option<Symptom>,
@@ -163,8 +169,9 @@ impl Cusum {
         if self.calm > RELAPSE_MINUTES {
             self.pause = 0;
         }
-        // Outcomes keep their baseline until a new one is free of the symptom. Other levels move too much for that.
-        if self.calm > RELAPSE_MINUTES + if measure.is_outcome() { MINUTES_BEFORE } else { 0 } {
+        // After a grave symptom, the baseline stays until a new one is free of it. Traffic moves too much for that.
+        let was_grave = self.symptom.as_ref().is_some_and(|symptom| symptom.urgent_at.is_some());
+        if self.calm > RELAPSE_MINUTES + if was_grave && !measure.is_traffic() { MINUTES_BEFORE } else { 0 } {
             self.symptom = None;
         }
         if now > self.since + DAY + BAD_MINUTES_MIN as Minute * gap {
@@ -177,7 +184,8 @@ impl Cusum {
         let symptom = self.symptom.as_mut().filter(|symptom| symptom.ending.is_none())?;
         symptom.ending = Some(ending);
         if ending == Ending::Recovered {
-            symptom.observed = self.worst_level.into();
+            symptom.observed = self.gravest.value().into();
+            symptom.observed_during = self.gravest.time.clone();
         }
         self.sum = 0.0;
         // A series that had no past has one now.
@@ -199,12 +207,15 @@ impl Cusum {
             self.since = seen.minute;
             self.tally = Tally::default();
             self.harm = 0.0;
+            self.lasting_harm = 0.0;
             self.silent = 0;
         }
         self.silent += Minute::from(seen.is_silent);
         let harm = harm(expectation, seen.point, sample.value);
-        self.tally.add(expectation, seen.point, sample.value, harm);
+        self.tally.add(expectation, seen.minute, seen.point, sample);
+        self.tally.harm += harm.max(0.0);
         self.harm = (self.harm + urgency(measure, harm)).max(0.0);
+        self.lasting_harm = (self.lasting_harm + harm.min(HARM_LIMIT / (BAD_MINUTES_MIN - 0.5))).max(0.0);
 
         let is_grave = measure == Measure::Errors || seen.is_silent || harm >= HARM_LIMIT;
         let bad_minutes = if is_grave { BAD_MINUTES_MIN - 1.0 } else { BAD_MINUTES_MIN };
@@ -230,13 +241,16 @@ impl Cusum {
     fn note_bad_minute(&mut self, expectation: &Expectation, seen: &Observation<'_>) {
         let pause = match &self.symptom {
             Some(former) if former.ending.is_some() => self.since.saturating_sub(former.until),
-            Some(_) if self.relief >= 1.0 => self.calm - 1,
             _ => 0,
         };
         if pause <= RELAPSE_MINUTES {
             self.pause = self.pause.max(pause);
         }
-        self.worst_level = self.tally.worst();
+        // Traffic is compared with a moving expectation, so only its whole time gives a ratio.
+        if !expectation.measure.is_traffic() {
+            self.tally.split(expectation, seen.minutes, seen.limit);
+        }
+        self.gravest = self.tally.gravest().clone();
         self.calm = 0;
         self.relief = 0.0;
 
@@ -251,9 +265,7 @@ impl Cusum {
         let is_news = habits.rate > 0.0 || seen.is_new;
         let is_quiet_route = signal == Signal::LessTraffic && seen.key.part != Part::Requests;
         // Two minutes may share one short restart, so less than a minute's outage must go on.
-        let goes_on =
-            seen.minute > self.since + 1 && 2.0 * seen.point.failed >= self.worst_level * seen.point.count;
-        let is_blip = signal == Signal::Errors && self.harm < 1.0 && !goes_on;
+        let is_blip = self.harm < 1.0 && self.lasting_harm < HARM_LIMIT;
         let has_harmed = (self.harm >= harm_limit(expectation) && !is_blip)
             || (signal == Signal::Stopped && habits.gap > 1);
         let is_urgent = has_harmed && is_news && !is_quiet_route;
@@ -267,7 +279,8 @@ impl Cusum {
             urgent_at: former.and_then(|former| former.urgent_at).or(is_urgent.then_some(seen.now)),
             ending: None,
             expected: self.tally.expected().into(),
-            observed: self.tally.observed().into(),
+            observed: self.tally.level.value().into(),
+            observed_during: self.tally.level.time.clone(),
             harmed: self.tally.harmed.abs().into(),
             harm: self.tally.harm.into(),
             slow_nanos: 2_u64.saturating_pow(habits.slow_octave.into()),

@@ -48,10 +48,12 @@ impl Expectation {
         let habits = &baseline.habits;
         let level = measure.score(baseline.usual);
         let seasonal = season.expect(measure, habits);
+        let scores = hours.iter().filter_map(|(_, hour)| score(measure, hour, habits));
         let (earlier_level, earlier_bound) = match &seasonal {
             Some(seasonal) => (seasonal.usual, seasonal.bound),
-            None => Band::of(hours.iter().filter_map(|(_, hour)| score(measure, hour, habits)))
-                .map_or((level, baseline.bound), |band| (band.level, band.bound())),
+            None => {
+                Band::of(scores.clone()).map_or((level, baseline.bound), |band| (band.level, band.bound()))
+            }
         };
 
         // Until a week has passed, any gradual change of traffic may be a night or a weekend.
@@ -61,9 +63,11 @@ impl Expectation {
             _ => DRIFT_MAX,
         };
         let mut bound = baseline.bound.min(earlier_bound + drift_max);
-        // An outage may fill most of the first hours.
-        if seasonal.is_some() || !measure.is_outcome() {
+        if seasonal.is_some() || measure.is_traffic() {
             bound = bound.max(earlier_bound);
+        } else if let Some(calm) = Band::of_better_half(scores).filter(|_| !measure.is_outcome()) {
+            // A fault may fill most of the first hours, but a habit shows in all.
+            bound = bound.max(calm.bound());
         }
 
         // People compare with the last hours, unless those were far from usual themselves.

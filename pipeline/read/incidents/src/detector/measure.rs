@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::point::Point;
 
 /// Share that is added to each expected share. Without it, the first failure of a flawless series would be proof.
-const SHARE_FLOOR: f32 = 0.003;
+const SHARE_FLOOR: f32 = 0.001;
 /// The same for refusals, some of which any client may cause.
 const REFUSALS_FLOOR: f32 = 0.015;
 /// Nanoseconds that are added to each latency, so that a change of a few milliseconds is none.
@@ -68,7 +68,8 @@ impl Measure {
             Self::Errors | Self::Tail | Self::Surge => (value + SHARE_FLOOR).log2(),
             Self::Refusals => (value + REFUSALS_FLOOR).log2(),
             Self::Latency => (value.exp2() + NANOS_FLOOR).log2(),
-            Self::Loss => -(value + SHARE_FLOOR).log2(),
+            // No rounding may turn an idle night into a small rate.
+            Self::Loss => -(1.0 + value / SHARE_FLOOR).log2(),
         }
     }
 
@@ -78,7 +79,7 @@ impl Measure {
             Self::Refusals => (score.exp2() - REFUSALS_FLOOR).clamp(0.0, 1.0),
             Self::Errors | Self::Tail => (score.exp2() - SHARE_FLOOR).clamp(0.0, 1.0),
             Self::Latency => (score.exp2() - NANOS_FLOOR).max(1.0).log2(),
-            Self::Loss => ((-score).exp2() - SHARE_FLOOR).max(0.0),
+            Self::Loss => SHARE_FLOOR * ((-score).exp2() - 1.0).max(0.0),
             Self::Surge => (score.exp2() - SHARE_FLOOR).max(0.0),
         }
     }

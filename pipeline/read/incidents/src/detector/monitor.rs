@@ -13,13 +13,10 @@ use super::measure::Measure;
 use super::season::Season;
 use crate::history::{DAY, HOUR, HOURS_BEFORE, MINUTES_BEFORE, Minute, Part, Series, SeriesKey};
 use crate::point::Point;
-use crate::symptom::{Ending, Symptom};
+use crate::symptom::{Ending, STEADY_MINUTES, Symptom};
 
 /// Minutes for which the expectations of a whole service hold. Those of its many operations and links hold for an hour.
 const RENEWAL_MINUTES: Minute = 10;
-
-/// Minutes after which a new series is expected to stay. Before, it may be a batch or a preview.
-const STEADY_MINUTES: Minute = 6 * HOUR;
 
 /// What the detector remembers about a series.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -63,10 +60,22 @@ pub(super) struct Context {
     pub(super) first: Minute,
     /// Whether the service has no span.
     pub(super) is_silent: bool,
-    /// Whether its operations show a slowdown by themselves.
-    pub(super) has_operations: bool,
+    /// Whether its spans of this minute may still be on their way.
+    pub(super) is_late: bool,
+    /// Which of its slowdowns its operations show by themselves.
+    pub(super) coverage: Coverage,
     /// Whether its requests are watched. Otherwise its other spans show a silence.
     pub(super) has_requests: bool,
+}
+
+/// How much of a service's slowdown in one minute the tests of its operations would find.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Coverage {
+    All,
+    /// A minority of its requests may be slow unnoticed, so its tail is tested.
+    Most,
+    /// Most of its requests have no test, so its typical latency is tested, too.
+    Little,
 }
 
 impl<'a> Monitor<'a> {
@@ -92,6 +101,11 @@ impl<'a> Monitor<'a> {
     /// Whether it has a past, or had one before its spans stopped.
     pub(super) fn was_known(&self) -> bool {
         self.is_known || self.memory.traffic_norm_since.is_some() || self.open().next().is_some()
+    }
+
+    /// When another level of its traffic became the norm, as after a rename.
+    pub(super) const fn traffic_norm_since(&self) -> Option<Minute> {
+        self.memory.traffic_norm_since
     }
 
     /// Goes on to a minute.
@@ -123,17 +137,19 @@ impl<'a> Monitor<'a> {
 
     /// Ends its symptoms, and makes its level at a minute the norm.
     pub(super) fn accept(&mut self, minute: Minute) -> Vec<Symptom> {
-        // The last minutes have the level that is meant. An outage in the next ones must not become it.
-        let since = self
-            .open()
-            .map(|symptom| symptom.since + 1)
-            .fold(minute.saturating_sub(RENEWAL_MINUTES), Minute::max);
+        // The baseline begins with the level that is meant. An outage in the next minutes must not become it.
+        let recently = minute.saturating_sub(RENEWAL_MINUTES);
+        let since = self.open().map(|symptom| symptom.observed_during.start).max().unwrap_or(recently);
+        let traffic_since = if self.point.is_some() { since.max(recently) } else { minute };
+
         let mut accepted = Vec::new();
         for measure in Measure::ALL {
             let symptom =
                 self.memory.cusums[measure as usize].as_mut().and_then(|cusum| cusum.end(Ending::Norm));
-            if symptom.is_some() || !measure.is_traffic() {
+            if !measure.is_traffic() {
                 self.set_norm(measure, since);
+            } else if symptom.is_some() {
+                self.set_norm(measure, traffic_since);
             }
             accepted.extend(symptom);
         }
@@ -155,7 +171,8 @@ impl<'a> Monitor<'a> {
         // A span arrives when it has ended, so the last minutes still lack the long ones.
         let delay = if measure == Measure::Loss { (2.0 * habits.mean_nanos / 60e9) as Minute } else { 0 };
         let minute = context.minute.saturating_sub(delay.min(MINUTES_BEFORE));
-        if delay > 0 && minute < self.first && self.is_known {
+        let is_awaited = measure == Measure::Loss && context.is_late;
+        if is_awaited || (delay > 0 && minute < self.first && self.is_known) {
             return None;
         }
         let point = if delay == 0 { self.point } else { self.series.minutes.at(minute) };
@@ -175,6 +192,7 @@ impl<'a> Monitor<'a> {
             now: context.minute + 1,
             minute,
             point,
+            minutes: &self.series.minutes,
             is_silent: context.is_silent,
             is_new: self.is_new(context),
             requests_min: self.expectations[Measure::Loss as usize]
@@ -199,8 +217,8 @@ impl<'a> Monitor<'a> {
     fn is_exempt(&self, expectation: &Expectation, context: Context) -> bool {
         let habits = &expectation.baseline.habits;
         match (&self.key.part, expectation.measure) {
-            // Another mix of operations changes the latency of a service, though nothing is slower.
-            (Part::Requests, Measure::Latency | Measure::Tail) => context.has_operations,
+            (Part::Requests, Measure::Latency) => context.coverage != Coverage::Little,
+            (Part::Requests, Measure::Tail) => context.coverage == Coverage::All,
             // A rare route comes and goes.
             (Part::Operation(_), Measure::Loss) if !habits.is_job && !self.is_frequent => true,
             (_, Measure::Loss) if !habits.is_job && self.is_passing(context.first, context.minute) => true,
@@ -232,12 +250,16 @@ impl<'a> Monitor<'a> {
         self.first = self.first_minute(reach, hour);
         self.renew_at = hour + HOUR;
 
-        let norm_since = self.memory.norm_since;
+        let Memory { norm_since, traffic_norm_since, .. } = self.memory;
         let habits = self.expect(minute, self.first, |measure| measure.is_traffic() || norm_since.is_none());
         self.is_known = habits.is_some();
         self.is_frequent = habits.is_some_and(|habits| habits.rate >= 1.0);
         if let Some(since) = norm_since {
             self.expect(minute, self.first_minute(since, hour), |measure| !measure.is_traffic());
+        }
+        // Traffic forgets its past only while the former level is in the baseline.
+        if let Some(since) = traffic_norm_since.filter(|since| hour < since + MINUTES_BEFORE) {
+            self.expect(minute, self.first_minute(since, hour), Measure::is_traffic);
         }
     }
 
@@ -260,7 +282,6 @@ impl<'a> Monitor<'a> {
         let lag = BLOCKS as Minute;
         let end = if step == 1 { end.saturating_sub(lag).max(first + lag).min(end) } else { end };
         let past = Past::of(self.series, first..end);
-        let traffic_norm_since = self.memory.traffic_norm_since;
         let season = self.season(first..hour, minute);
         let last_day =
             |end: Minute| self.series.hours.during(first.max(end.saturating_sub(DAY))..end / HOUR * HOUR);
@@ -283,8 +304,7 @@ impl<'a> Monitor<'a> {
             } else if let Some((past, habits)) = past.as_ref().zip(habits) {
                 // Nobody misses health checks, and connections arrive at any time after their start.
                 let is_untimed = !past.is_timed() && self.key.part != Part::Spans;
-                let has_old_level = traffic_norm_since.is_some_and(|since| end < since + MINUTES_BEFORE);
-                let is_blind = measure.is_traffic() && (is_untimed || has_old_level);
+                let is_blind = measure.is_traffic() && is_untimed;
                 let baseline = past.baseline(measure, habits).filter(|_| !is_blind);
                 baseline.map(|baseline| Expectation::new(measure, baseline, &season, last_day(hour)))
             } else {

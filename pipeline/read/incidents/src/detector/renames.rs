@@ -10,7 +10,7 @@ use crate::history::{MINUTES_BEFORE, Minute, Part, SeriesKey};
 /// job has stopped.
 const SHARE_TAKEN: Range<f64> = 0.33..4.0;
 /// Minutes before a loss that show what a successor had by itself.
-const HANDOVER_MINUTES: Minute = 15;
+pub(super) const HANDOVER_MINUTES: Minute = 15;
 
 /// The series whose loss has opened in this minute, but only because they were renamed. `first` is the start of the
 /// environment's spans.

@@ -1,7 +1,7 @@
 //! Statistics that an earlier incident among their values does not move.
 
-/// Median absolute deviations beyond a level that are still usual. They are about two standard deviations.
-const SPREADS: f32 = 3.0;
+/// Median absolute deviations beyond a level that are still usual. They are about 2.4 standard deviations.
+const SPREADS: f32 = 3.5;
 
 /// The lower median; none without values. It reorders them.
 fn median(values: &mut [f32]) -> Option<f32> {
@@ -25,6 +25,12 @@ impl Band {
     /// The worst score that is still usual.
     pub(super) fn bound(self) -> f32 {
         self.level + SPREADS * self.spread
+    }
+
+    /// That of the scores up to their median.
+    pub(super) fn of_better_half(scores: impl Iterator<Item = f32> + Clone) -> Option<Self> {
+        let median = median_of(scores.clone())?;
+        Self::of(scores.filter(|score| *score <= median))
     }
 
     pub(super) fn of(scores: impl Iterator<Item = f32>) -> Option<Self> {

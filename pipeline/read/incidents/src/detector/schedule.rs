@@ -2,12 +2,11 @@
 
 use std::f32::consts::{E, TAU};
 
+use super::EVIDENCE_LIMIT;
 use super::robust::median_of;
 use crate::history::Minute;
 use crate::point::Point;
 
-/// Log-likelihood ratio from which runs are too regular for chance.
-const REGULARITY_MIN: f32 = 9.0;
 /// Share of the runs of a job that may be missed, or started by hand.
 const ODD_SHARE: f32 = 0.1;
 
@@ -29,7 +28,7 @@ pub(super) fn interval(runs: &[(Minute, Point)], step: Minute) -> Option<Minute>
         let are_usual = inner.map(|(gap, (_, point))| gap == usual && point.stored == count);
         are_usual.map(|is_usual| if is_usual { (1.0 - ODD_SHARE) / chance } else { ODD_SHARE }.ln()).sum()
     };
-    (regularity >= REGULARITY_MIN).then_some(interval)
+    (regularity >= EVIDENCE_LIMIT).then_some(interval)
 }
 
 /// Jitter has a two-sided geometric distribution. Random arrivals have the rate that makes the usual gap most likely.

@@ -2,6 +2,8 @@
 
 mod courses;
 mod habits;
+mod levels;
+mod routes;
 
 use super::*;
 use crate::history::{DAY, HOUR, HOURS_BEFORE, MINUTES_BEFORE, Service};

@@ -8,7 +8,7 @@ use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{Extrapolation, SeriesKind};
 use vivace_traceql::ast::{
     Attribute, BinaryOp, Body, FieldExpr, Intrinsic, Literal, MetricsExpr, MetricsFunction, Pipeline, Query,
-    Relation,
+    Relation, Relative,
 };
 use vivace_traceql::{EXEMPLAR_PER_SERIES, Grid, parse};
 
@@ -82,6 +82,12 @@ impl PassPlanner {
         }
     }
 
+    /// A pass for each grouping. Only the series of one pass are in memory at a time.
+    pub(super) fn separate_passes(&self) -> Result<Vec<Pass>, QueryError> {
+        let groupings = self.aggregate.groupings.iter().enumerate();
+        groupings.map(|(index, grouping)| self.pass(self.operands(index, grouping)?)).collect()
+    }
+
     /// `compare()` counts all values, and the hint `facets` makes it leave out those of the trace.
     pub(super) fn value_counts(&self, spans: &Pipeline) -> Result<SeriesQuery, QueryError> {
         let function =
@@ -121,8 +127,9 @@ impl PassPlanner {
     ) -> Result<Pipeline, QueryError> {
         // The map may name a parent and what it calls, if the mask applies to the parent, too.
         let is_allowed_of_parent = |attribute: &Attribute| {
-            let own = Attribute { parent: false, ..attribute.clone() };
-            let is_of_map = self.aggregate.accepts_calls && attribute.parent && !own.reveals_other_spans();
+            let is_of_map = self.aggregate.accepts_calls
+                && attribute.of == Relative::Parent
+                && !attribute.own().reveals_other_spans();
             is_of_map || *attribute == Attribute::parent_service()
         };
 
@@ -197,6 +204,7 @@ impl PassPlanner {
             exemplars_max,
             series_max: self.series_max,
             needs_rollups: self.aggregate.needs_rollups,
+            needs_sketches: self.aggregate.ranks_groups,
         })
     }
 

@@ -30,6 +30,9 @@ pub struct Aggregate {
     pub needs_rollups: bool,
     /// Groups of each grouping that a job returns; none: as many as series of a metrics query.
     pub job_groups_max: Option<usize>,
+    /// Whether each grouping gets a pass of its own if they are too large together. Otherwise its quantiles then
+    /// become approximate, which is too coarse to rank groups by.
+    pub ranks_groups: bool,
     /// Whether an aggregate in parts first tries a single pass. The borders between passes move with the range, and the
     /// results of the row groups that they cut are never used again.
     pub expects_few_groups: bool,
@@ -86,6 +89,7 @@ impl Aggregate {
             estimate: false,
             needs_rollups: false,
             job_groups_max: None,
+            ranks_groups: false,
             expects_few_groups: false,
             accepts_calls: false,
             origins: false,

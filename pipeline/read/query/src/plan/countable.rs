@@ -31,7 +31,7 @@ impl SearchQuery {
 
         let needs = needs_of(compiled, query, &self.search);
         if let Ok(needs) = &needs
-            && needs.attributes.iter().any(|attribute| attribute.parent)
+            && needs.attributes.iter().any(|attribute| !attribute.is_own())
         {
             // The answer must not depend on whether the step, the mask and the compactor let counts be used.
             self.accept_calls();

@@ -207,6 +207,7 @@ fn histogram_query(population: Population, spans_max: f64) -> Result<SeriesQuery
         exemplars_max: 0,
         series_max: 0,
         needs_rollups: false,
+        needs_sketches: false,
     })
 }
 

@@ -218,7 +218,10 @@ impl<'a> SeriesSearch<'a> {
         search: &SearchQuery,
     ) -> Result<Answer<MergedSeries>, QueryError> {
         match self.count_sample(search).await {
-            Err(error) if is_too_large(&error) && self.empty_merger().has_sketches() => {}
+            Err(error)
+                if is_too_large(&error)
+                    && !self.query.needs_sketches
+                    && self.empty_merger().has_sketches() => {}
             counted => return counted,
         }
 

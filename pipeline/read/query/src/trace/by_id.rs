@@ -96,7 +96,7 @@ impl Engine {
     }
 
     /// Turns the fragments into the trace that the caller may see.
-    async fn decode(
+    pub(super) async fn decode(
         &self,
         caller: &Caller,
         request: &TraceRequest,

@@ -1,5 +1,5 @@
 //! Goes through the fragments of a trace one by one, for answers that keep little of each span.
-//! Owns: what masks and older queriers mean for these. Does not own: the answers (`outline`, `events`).
+//! Owns: what masks and older queriers mean for these. Does not own: the answers (`outline`, `events`, `matches`).
 
 use std::sync::Arc;
 
@@ -126,7 +126,7 @@ impl Fragments {
             work_budget.meter().check().map_err(|end| QueryError::of_evaluation(EvalError::Ended(end)))?;
 
             // An older querier sends spans instead of the columns of an outline.
-            if excerpt == Excerpt::Outline
+            if matches!(excerpt, Excerpt::Outline | Excerpt::Matches(_))
                 && let Some(columns) = decode_part::<OutlineFragment>(part.clone())?.columns
             {
                 add(Fragment::Outline(Box::new(columns)))?;

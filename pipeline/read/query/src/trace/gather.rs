@@ -1,4 +1,4 @@
-//! Gathers the encoded fragments of one trace: from each partition that may have it, and from the remote source.
+//! Gathers the fragments of one trace: from the partitions that may have it, its kept copy, and the remote source.
 //! Owns: which partitions are queried, and the limit of a trace's bytes.
 //! Does not own: their jobs (`plan::trace_lookup`), planning a partition again when its View was too old (`replan`).
 
@@ -85,6 +85,7 @@ impl Engine {
 
             let mut found = self.merge_within_limit(answers);
             if found.warnings.truncated.is_none() {
+                self.add_kept_fragments(caller, request.trace_id, &mut found).await?;
                 self.add_remote_fragment(caller, request, excerpt, &mut found).await?;
             }
 

@@ -117,6 +117,12 @@ impl Snapshots {
         slot.discard();
     }
 
+    /// Whether a caller would get a snapshot without waiting.
+    pub(crate) fn is_ready(&self, tenant: &TenantId) -> bool {
+        let slot = self.slots.lock().get(tenant).cloned();
+        slot.is_some_and(|slot| slot.state.borrow().valid_at(Instant::now()).is_some())
+    }
+
     /// The slot of a tenant. Its first caller starts the counting.
     pub(crate) fn slot(&self, tenant: &TenantId) -> Option<Arc<Slot>> {
         let mut slots = self.slots.lock();

@@ -113,7 +113,7 @@ proptest! {
                 match excerpt {
                     Excerpt::Outline => prop_assert_eq!(rows_of_parts(&parts), rows_of_spans(&trace)),
                     Excerpt::Events { .. } => prop_assert_eq!(events(&joined(&parts)), events(&trace)),
-                    Excerpt::Span(_) | Excerpt::Full => prop_assert_eq!(normal(&joined(&parts)), normal(&one)),
+                    _ => prop_assert_eq!(normal(&joined(&parts)), normal(&one)),
                 }
             }
         }

@@ -10,14 +10,23 @@ use serde::Serialize;
 use serde::de::IgnoredAny;
 use vivace_log::local::find_damage;
 use vivace_model::{causes, checked_json};
+use vivace_saved::{SavedError, SavedFile};
 use vivace_storage::watch;
 
 use super::report::{Findings, Verdict};
 use crate::redact::journal::{self, RedactedTraces};
 
 /// The folders that are read. Others may belong to whoever shares the bucket.
-const FOLDERS: [&str; 7] =
-    ["compactor", "incidents", "ledger", "metrics-generator", "overrides", journal::FOLDER, watch::FOLDER];
+const FOLDERS: [&str; 8] = [
+    "compactor",
+    "incidents",
+    "ledger",
+    "metrics-generator",
+    "overrides",
+    journal::FOLDER,
+    vivace_saved::FOLDER,
+    watch::FOLDER,
+];
 /// Files read concurrently.
 const FILES_AT_ONCE: usize = 8;
 
@@ -35,7 +44,7 @@ impl FilesReport {
     pub async fn of_bucket(store: &dyn ObjectStore) -> Self {
         let mut checks = stream::iter(FOLDERS)
             .flat_map(|folder| store.list(Some(&Path::from(folder))))
-            .map_ok(|file| damage_of(store, file.location))
+            .map_ok(|file| damage_of(store, file.location, file.size))
             .try_buffered(FILES_AT_ONCE);
 
         let mut report = Self::default();
@@ -87,7 +96,14 @@ impl FilesReport {
     }
 }
 
-async fn damage_of(store: &dyn ObjectStore, path: Path) -> Result<Option<String>, Error> {
+async fn damage_of(store: &dyn ObjectStore, path: Path, bytes: u64) -> Result<Option<String>, Error> {
+    if let Some(file) = SavedFile::parse(&path, bytes) {
+        return match file.read(store).await {
+            Err(SavedError::Store(error)) => Err(error),
+            read => Ok(read.err().map(|damage| damage.to_string())),
+        };
+    }
+
     let verify = match path.extension() {
         Some("json") => verify_json,
         Some("zst") => verify_zstd,
@@ -108,5 +124,5 @@ fn verify_zstd(file: &[u8]) -> Result<(), String> {
 }
 
 fn verify_redaction(file: &[u8]) -> Result<(), String> {
-    RedactedTraces::decode(file).map(drop).map_err(|error| error.to_string())
+    RedactedTraces::decode(file).map(drop)
 }

@@ -23,7 +23,7 @@ const LABEL: &str = "vivace-backup.txt";
 const LABEL_TEXT: &str = "This is a backup of Vivace. `vivace restore` restores it, and `vivace restore --check` verifies it.\n\
                           Keep nothing else here: `vivace backup` deletes the files that it no longer needs.\n";
 /// The top-level folders of a backup.
-pub const BACKUP_FOLDERS: [&str; 4] = [MANIFESTS, RUNS, BLOCKS, journal::FOLDER];
+pub const BACKUP_FOLDERS: [&str; 5] = [MANIFESTS, RUNS, BLOCKS, journal::FOLDER, vivace_saved::FOLDER];
 
 /// Where a backup is written.
 #[derive(Clone, Debug)]

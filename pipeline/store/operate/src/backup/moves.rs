@@ -86,6 +86,7 @@ pub async fn move_store(
             let lacking = site.blocks_left_behind().await?;
             let files = lacking.iter().map(|block| SourceFile::of_block(block)).collect();
             copier.copy_all(files, &from.store, Some(to)).await?.pop().map_or(Ok(()), Err)?;
+            copy_saved(&from, to, copier).await?;
         }
 
         // A restored copy continues the ledger, too. Only a start can tell whether it has all later spans.
@@ -125,6 +126,7 @@ pub async fn move_store(
     };
 
     site.folder.mark(Moved::Store, &site.store_url).await?;
+    copy_saved(&from, to, copier).await?;
     let spans = copy_ledger(site, &from, &states, &skipped, settings).await?;
     unfinished.finish(to).await?;
     finish(site, record).await?;
@@ -143,6 +145,13 @@ fn refuse_damaged_settings(site: &Site, settings: &[(Path, Bytes)]) -> Result<()
         }
     }
     Ok(())
+}
+
+/// Copies saved views and kept traces. A damaged file moves as it is, and its readers report it.
+async fn copy_saved(from: &Bucket, to: &dyn ObjectStore, copier: &Copier) -> Result<()> {
+    let files = sizes(&*from.store, vivace_saved::FOLDER).await?;
+    let files = files.into_iter().map(|(path, bytes)| SourceFile::unlisted(path, bytes)).collect();
+    copier.copy_all(files, &from.store, Some(to)).await?.pop().map_or(Ok(()), Err)
 }
 
 /// Copies the files of blocks that no ledger names, and returns their number.

@@ -11,6 +11,7 @@ use tracing::warn;
 use vivace_block::BlockError;
 use vivace_ledger::{BlockMeta, EntryBody};
 use vivace_model::{BlockId, ErrorKind, Partition, causes, counted};
+use vivace_saved::SavedFile;
 use vivace_spans::BlockConfig;
 use vivace_storage::watch;
 
@@ -67,7 +68,7 @@ impl<'a> Purge<'a> {
 
         let mut traces = RedactedTraces::default();
         for file in new_files {
-            traces.extend(RedactedTraces::decode(&file.read(&*to.store).await?)?);
+            traces.extend(journal::decode(&file.path, &file.read(&*to.store).await?)?);
         }
         let bucket = Bucket { store: Arc::clone(&to.store), ..from.clone() };
         let redactor = Redactor::new(bucket.clone(), BlockConfig::default(), RedactLimits::default());
@@ -105,6 +106,13 @@ impl<'a> Purge<'a> {
                     }
                     writer.put_bucket_files(vec![(path, content)], &mut settings).await?;
                 }
+            }
+        }
+
+        for file in old.files_in(&Path::from(vivace_saved::FOLDER)) {
+            if !SavedFile::parse(&file.path, file.bytes).is_some_and(|file| file.is_among(&self.traces)) {
+                let name: &str = file.path.as_ref();
+                settings.files.insert(name.to_owned(), old.files[name]);
             }
         }
 
@@ -247,7 +255,9 @@ impl<'a> Purge<'a> {
                 }
                 content => records::decode(&file.path, &content?)?,
             };
-            let purged = batch.into_iter().map(|record| self.traces.remove_from(&record).unwrap_or(record));
+            let purged = batch
+                .into_iter()
+                .map(|record| journal::records::without(&record, &self.traces).unwrap_or(record));
             writer.put_records(partition, purged.collect(), saved).await?;
         }
         Ok(())

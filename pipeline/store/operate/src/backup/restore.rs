@@ -173,8 +173,9 @@ impl Restore<'_> {
             damage.retain(|error| error.unusable_file().is_some_and(|path| is_among(&lacking, path)));
         }
 
-        damage
-            .extend(copier.copy_all(manifest.files_in(&Path::from(journal::FOLDER)), from, Some(to)).await?);
+        for folder in [journal::FOLDER, vivace_saved::FOLDER] {
+            damage.extend(copier.copy_all(manifest.files_in(&Path::from(folder)), from, Some(to)).await?);
+        }
         damage.into_iter().try_for_each(|error| self.unless_skipped::<()>(Err(error)).map(drop))
     }
 

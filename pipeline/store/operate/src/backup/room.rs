@@ -12,6 +12,7 @@ use super::archive::Backup;
 use super::damaged;
 use super::destination::{Destination, Needed, delete};
 use super::error::{BackupError, Result};
+use super::files::sizes;
 use super::manifest::Manifest;
 use super::points::{self, Keep};
 use crate::Bucket;
@@ -26,7 +27,8 @@ pub(super) async fn make_room(
     warnings: &mut Vec<String>,
 ) -> Result<u64> {
     let Some(free_bytes) = to.free_bytes else { return Ok(0) };
-    let live = live_blocks(from).await?;
+    let mut live = live_blocks(from).await?;
+    live.extend(sizes(&*from.store, vivace_saved::FOLDER).await?);
     let copied: HashSet<Path> = present.keys().map(damaged::original).collect();
     let new_bytes: u64 = live.iter().filter(|(path, _)| !copied.contains(path)).map(|(_, bytes)| bytes).sum();
     if new_bytes <= free_bytes {

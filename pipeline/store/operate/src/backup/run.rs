@@ -1,7 +1,7 @@
 //! Copies the present state of an installation into a backup.
 //! Guarantee: the point has each sound span that was acknowledged before it began, and names what is damaged.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use futures::{StreamExt, TryStreamExt, stream};
@@ -10,6 +10,7 @@ use object_store::{ObjectStore, ObjectStoreExt};
 use vivace_ledger::{BlockMeta, Chain, LedgerError, PartitionState};
 use vivace_log::LogError;
 use vivace_model::{Offset, Partition, UnixNanos, causes, counted};
+use vivace_saved::{SavedError, SavedFile};
 
 use super::error::{BackupError, Result, unread};
 use super::files::{Checksum, FILES_AT_ONCE, SourceFile, read, sizes};
@@ -19,8 +20,8 @@ use super::records::LogSource;
 use super::saved_ledger::SavedLedger;
 use super::scrub::Scrubbed;
 use super::target::{check_setting, settings_files};
-use crate::Bucket;
 use crate::redact::journal::{self, RedactedTraces};
+use crate::{Bucket, OperateError};
 
 /// Partitions that are copied concurrently. Each holds a batch of records.
 const PARTITIONS_AT_ONCE: usize = 4;
@@ -69,6 +70,7 @@ impl Run<'_> {
             }
         }
         self.writer.put_bucket_files(sound_files, &mut settings).await?;
+        Box::pin(self.views_and_kept_traces(&mut settings)).await?;
 
         let copies = stream::iter(0..partitions).map(|number| Box::pin(self.partition(Partition(number))));
         let copies: Vec<_> = copies.buffered(PARTITIONS_AT_ONCE).try_collect().await?;
@@ -99,13 +101,74 @@ impl Run<'_> {
                     saved.files.insert(path.to_string(), checksum);
                 }
                 Err(error) => saved.omissions.push(format!(
-                    "{path} cannot be read ({}), so earlier restore points may still have its redacted traces. Delete \
-                     it, and repeat that redaction with --trace-id",
-                    causes(&error)
+                    "{path} cannot be read ({error}), so earlier restore points may still have its redacted traces. \
+                     Delete it, and repeat that redaction with --trace-id"
                 )),
             }
         }
         Ok(saved)
+    }
+
+    /// Their files never change, so points share them. `saved` must have the journal.
+    async fn views_and_kept_traces(&self, saved: &mut Saved) -> Result<()> {
+        let mut tried = HashSet::new();
+        for _ in 0..ROUNDS_MAX {
+            // A file that is gone may have been replaced by one that the listing lacks.
+            let mut has_all = true;
+            for file in self.unredacted_files(saved).await? {
+                if tried.insert(file.clone()) {
+                    has_all &= self.saved_file(&file, saved).await?;
+                }
+            }
+            if has_all {
+                return Ok(());
+            }
+        }
+        Err(BackupError::Refused(
+            "saved views or kept traces are replaced faster than they are copied".into(),
+        ))
+    }
+
+    async fn unredacted_files(&self, saved: &Saved) -> Result<Vec<SavedFile>> {
+        let store = &*self.from.store;
+        let mut files = SavedFile::list(store, None).await.map_err(OperateError::from)?;
+
+        // A redaction by release 0.5 leaves kept traces in the bucket.
+        if files.iter().any(|file| file.trace_id().is_some()) {
+            for name in saved.files.keys().filter(|name| name.starts_with(journal::FOLDER)) {
+                let path = Path::from(name.as_str());
+                // A damaged original must not stop all backups, and the backup has a sound copy.
+                let traces = match RedactedTraces::decode(&read(store, &path).await?) {
+                    Ok(traces) => traces,
+                    Err(_) => journal::decode(&path, &read(self.writer.to, &path).await?)?,
+                };
+                files.retain(|file| !file.is_among(&traces));
+            }
+        }
+
+        Ok(files)
+    }
+
+    /// False if the file is gone.
+    async fn saved_file(&self, file: &SavedFile, saved: &mut Saved) -> Result<bool> {
+        let path = file.path();
+        if let Some(checksum) = self.already_saved(&path) {
+            saved.files.insert(path.to_string(), checksum);
+            return Ok(true);
+        }
+
+        match file.read(&*self.from.store).await {
+            Ok(content) => {
+                let checksum = self.writer.copier.put(self.writer.to, &path, content).await?;
+                saved.files.insert(path.to_string(), checksum);
+            }
+            Err(damage @ SavedError::Damaged { .. }) => {
+                saved.omissions.push(format!("a saved view or kept trace: {damage}"));
+            }
+            Err(error) if error.is_gone() => return Ok(false),
+            Err(error) => return Err(OperateError::from(error).into()),
+        }
+        Ok(true)
     }
 
     async fn partition(&self, partition: Partition) -> Result<(Saved, Copies)> {

@@ -104,6 +104,7 @@ pub async fn has_data(store: &dyn ObjectStore) -> Result<bool> {
     Ok(has_ledger(store).await?
         || has_folders(store, &Path::from("blocks")).await?
         || !sizes(store, OVERRIDES).await?.is_empty()
+        || !sizes(store, vivace_saved::FOLDER).await?.is_empty()
         || !sizes(store, watch::FOLDER).await?.is_empty())
 }
 
@@ -115,11 +116,12 @@ pub async fn has_ledger(store: &dyn ObjectStore) -> Result<bool> {
     has_folders(store, &ledger_folder()).await
 }
 
-/// Deletes the chains, overrides and incidents that unfinished work has written. No process has run on them.
+/// Deletes the chains, overrides, incidents and saved files of unfinished work. No process has run on them.
 pub(super) async fn clear_ledger(store: &dyn ObjectStore) -> Result<()> {
     let mut files = sizes(store, ledger_folder().as_ref()).await?;
     files.retain(|path, _| path.parts().count() > 2);
     files.extend(sizes(store, OVERRIDES).await?);
+    files.extend(sizes(store, vivace_saved::FOLDER).await?);
     files.extend(sizes(store, watch::FOLDER).await?);
     delete(store, files.keys()).await
 }

@@ -43,7 +43,7 @@ impl Matches {
 }
 
 impl Redactor {
-    /// The traces of live blocks that the query selects, of all tenants unless one is given.
+    /// The stored and kept traces that the query selects, of all tenants unless one is given.
     pub(super) async fn search(
         &self,
         query: &str,
@@ -82,6 +82,10 @@ impl Redactor {
             } else {
                 self.search_fragments(plan, tenant, blocks, matches).await?;
             }
+        }
+
+        for (tenant, id) in Box::pin(self.search_kept(plan, only)).await? {
+            matches.add(&tenant, vec![*id.as_bytes()])?;
         }
         Ok(())
     }

@@ -2,6 +2,7 @@
 
 mod damage;
 mod incidents;
+mod kept;
 mod points;
 mod repairs;
 mod share;

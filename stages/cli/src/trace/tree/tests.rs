@@ -151,3 +151,21 @@ fn cycles_depth_and_any_width_end() {
     let drawn = draw(&deep, View { all: true, ..at(80) });
     assert!(drawn.contains("┊99999 s") && drawn.lines().all(|line| line.chars().count() <= 80));
 }
+
+#[test]
+fn matches_are_drawn_with_the_spans_above_them() {
+    let finding = |text: &str| View { find: Some(text.parse().unwrap()), ..at(80) };
+
+    let drawn = draw(&order(), finding("from STOCK"));
+    assert!(
+        drawn.contains("POST /order") && drawn.contains("└ SELECT") && !drawn.contains("Reserve"),
+        "{drawn}"
+    );
+    assert!(drawn.ends_with("db.query.text=FROM stock\n\nfound 1 span\n"), "{drawn}");
+    assert!(draw(&order(), finding("order.id=1")).ends_with("found 0 spans\n"));
+
+    let steps = [of_service("shop", (1..=50).map(|id| span(id, 0, "step", id, id + 1)).collect())];
+    let drawn = draw(&steps, finding("step"));
+    assert_eq!(drawn.matches("shop step").count(), 40);
+    assert!(drawn.contains("found 50 spans, of which these are the first 40"), "{drawn}");
+}

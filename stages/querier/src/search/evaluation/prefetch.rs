@@ -57,7 +57,7 @@ impl Evaluation {
         pinned.prefetch(&columns, false, rows).await
     }
 
-    /// After the filter: the output columns. A list reads them later, for the few traces that it keeps.
+    /// After the filter: the output columns. A list reads them later, for the few traces or spans that it keeps.
     pub(super) async fn prefetch_output(
         &self,
         filter: &FilterBatch,
@@ -69,7 +69,7 @@ impl Evaluation {
 
         let all_rows_match = selected.iter().any(|selected| selected.rows.len() == filter.unit.rows());
         let is_needed = match self.plan.kind() {
-            PlanKind::Traces { .. } => false,
+            PlanKind::Traces { .. } | PlanKind::Rows { .. } => false,
             // The metadata of the unit may have the names of all its attributes.
             PlanKind::TagNames { .. } if all_rows_match => {
                 filter.unit.attribute_names(output).await?.is_none()

@@ -10,14 +10,14 @@ use vivace_traceql::ast::{Attribute, Field, Pipeline};
 
 use crate::mcp::answer::ToolOutput;
 use crate::mcp::arguments::Parameter;
-use crate::mcp::call::{Call, END, START};
+use crate::mcp::call::{Call, END, SCOPE, START};
 use crate::mcp::data::data;
 use crate::mcp::measure::during;
 use crate::mcp::tool::Tool;
 
 const FILTER: Parameter =
     Parameter::query("query", "Only of spans that match these words or this TraceQL filter");
-const SCOPE: Parameter = Parameter::one_of("scope", &Tags::SCOPES, "Default: all");
+const ATTRIBUTE_SCOPE: Parameter = Parameter::one_of("scope", &Tags::SCOPES, "Default: all");
 const CONTAINS: Parameter = Parameter::text("contains", "Only names that contain this text");
 const QUERY: Parameter =
     Parameter::query("query", "Only of the spans that these words or this TraceQL query find");
@@ -32,20 +32,22 @@ const FACETS: usize = 12;
 pub(super) const NAMES: Tool = Tool {
     name: "attribute_names",
     description: "The names of attributes that spans have, as queries write them.",
-    parameters: &[FILTER, SCOPE, CONTAINS, START, END],
+    parameters: &[FILTER, ATTRIBUTE_SCOPE, CONTAINS, START, END],
     run: |call| Box::pin(names(call)),
 };
 
 pub(super) const VALUES: Tool = Tool {
     name: "attribute_values",
     description: "The most frequent values of an attribute, with the number of spans of each.",
-    parameters: &[ATTRIBUTE, QUERY, LIMIT, START, END],
+    parameters: &[ATTRIBUTE, QUERY, LIMIT, SCOPE, START, END],
     run: |call| Box::pin(values(call)),
 };
 
 async fn names(call: Call) -> Result<ToolOutput, QueryError> {
     let range = call.range()?;
-    let tags = Tags::Names(Tags::SCOPES.into_iter().find(|scope| call.arguments.text(SCOPE) == Some(scope)));
+    let tags = Tags::Names(
+        Tags::SCOPES.into_iter().find(|scope| call.arguments.text(ATTRIBUTE_SCOPE) == Some(scope)),
+    );
     let request =
         TagsRequest { tags, filter: Some(call.filter(FILTER).await?), range: Some(range.clone()), limit: 0 };
     let found = call.api.engine.tags(&call.caller, request, Reports::none()).await?;
@@ -77,8 +79,7 @@ pub(super) fn written(scope: &str, key: &str) -> Arc<str> {
 async fn values(call: Call) -> Result<ToolOutput, QueryError> {
     let selection = call.spans(QUERY).await?.unwrap_or_else(|| Pipeline::filter([]));
     // A name without a scope is looked for in all.
-    let attribute = |name| Attribute::parse(name).or_else(|_| Attribute::parse(&format!(".{name}")));
-    let attribute = call.arguments.text(ATTRIBUTE).map(attribute).transpose();
+    let attribute = call.arguments.text(ATTRIBUTE).map(Attribute::parse_name).transpose();
     let attribute = attribute.map_err(|error| QueryError::Invalid(format!("attribute: {error}")))?;
     let (query, attributes) = (selection.to_string(), Vec::from_iter(attribute.clone()));
     let count = |scope| facets(scope, selection, attributes, FACETS, call.arguments.number(LIMIT));

@@ -13,7 +13,7 @@ use vivace_traceql::ast::{Attribute, Body, MetricsExpr, MetricsFunction, Pipelin
 
 use crate::mcp::answer::ToolOutput;
 use crate::mcp::arguments::Parameter;
-use crate::mcp::call::{Call, END, START};
+use crate::mcp::call::{Call, END, ENVIRONMENT, SCOPE, START};
 use crate::mcp::data::data;
 use crate::mcp::measure::{during, percent};
 use crate::mcp::tool::Tool;
@@ -41,7 +41,7 @@ pub(super) const COMPARE: Tool = Tool {
     name: "compare",
     description: "What slow, failed or recent spans have in common: the values of all attributes whose share differs \
                   most between a selection and the other spans.",
-    parameters: &[QUERY, SELECTION, SELECTION_START, SELECTION_END, LIMIT, START, END],
+    parameters: &[QUERY, SELECTION, SELECTION_START, SELECTION_END, LIMIT, ENVIRONMENT, SCOPE, START, END],
     run: |call| Box::pin(compare(call)),
 };
 
@@ -66,6 +66,7 @@ async fn compare(call: Call) -> Result<ToolOutput, QueryError> {
         }
     };
     let spans = call.spans(QUERY).await?.unwrap_or_else(|| Pipeline::filter([]));
+    let spans = call.resources()?.narrow(spans);
     let selection = call.filter(SELECTION).await?;
     let window = selected_time.as_ref().map(|it| (it.start.0.cast_signed(), it.end.0.cast_signed()));
     let function = MetricsFunction::Compare { selection: selection.clone(), top_n: 0, window };

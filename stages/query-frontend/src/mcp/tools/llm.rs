@@ -9,7 +9,7 @@ use vivace_query::QueryError;
 
 use crate::mcp::answer::ToolOutput;
 use crate::mcp::arguments::Parameter;
-use crate::mcp::call::{Call, END, START};
+use crate::mcp::call::{Call, END, SCOPE, START};
 use crate::mcp::data::{data, piece};
 use crate::mcp::measure::{during, number};
 use crate::mcp::tool::Tool;
@@ -30,14 +30,14 @@ pub(super) const SESSIONS: Tool = Tool {
     name: "llm_sessions",
     description: "Conversations with language models over several traces, the latest first, with tokens and cost. \
                   Finds them by a word; search and span_details then read their prompts.",
-    parameters: &[TEXT, WITH_TRACE, LIMIT, START, END],
+    parameters: &[TEXT, WITH_TRACE, LIMIT, SCOPE, START, END],
     run: |call| Box::pin(list_sessions(call)),
 };
 
 pub(super) const USAGE: Tool = Tool {
     name: "llm_usage",
     description: "Calls, tokens and cost of language models by group, the most expensive first.",
-    parameters: &[BY, WITHIN, LIMIT, START, END],
+    parameters: &[BY, WITHIN, LIMIT, SCOPE, START, END],
     run: |call| Box::pin(list_usage(call)),
 };
 

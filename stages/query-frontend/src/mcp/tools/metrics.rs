@@ -10,15 +10,16 @@ use vivace_query::{ESTIMATED, QueryError, Reports, SeriesRequest, compute};
 use vivace_traceql::ast::Body;
 use vivace_traceql::{Grid, Series, Support};
 
+use super::table::{TABLE, grouping};
 use crate::mcp::answer::ToolOutput;
 use crate::mcp::arguments::Parameter;
-use crate::mcp::call::{Call, END, START};
+use crate::mcp::call::{Call, END, ENVIRONMENT, SCOPE, START};
 use crate::mcp::data::{data, value};
 use crate::mcp::measure::{duration, during, number, percent, time};
 use crate::mcp::tool::Tool;
 
 const QUERY: Parameter =
-    Parameter::text("query", "TraceQL with a function, such as { kind = server } | rate() by (name)")
+    Parameter::query("query", "TraceQL with a function, such as { kind = server } | rate() by (name)")
         .required();
 const STEP: Parameter = Parameter::text(
     "step",
@@ -34,12 +35,17 @@ pub(super) const METRICS: Tool = Tool {
     description: "Numbers over all spans that match: rate(), count_over_time(), quantile_over_time(duration, .95), \
                   and avg_, min_, max_, sum_ or histogram_over_time(x), each with by (…) if you like. \
                   For a long range, with(sample=true) at the end allows a quick estimate.",
-    parameters: &[QUERY, STEP, LIMIT, START, END],
+    parameters: &[QUERY, STEP, LIMIT, ENVIRONMENT, SCOPE, START, END],
     run: |call| Box::pin(metrics(call)),
 };
 
 async fn metrics(call: Call) -> Result<ToolOutput, QueryError> {
-    let (query, range) = (call.query(QUERY).await?, call.range()?);
+    if grouping(&call).is_some() {
+        return (TABLE.run)(call).await;
+    }
+
+    let query = call.narrow(call.query(QUERY).await?)?;
+    let range = call.range()?;
     if !matches!(query.body, Body::Metrics(_)) {
         let advice =
             "query needs a function, such as | rate() or | count_over_time(); the tool search lists traces";

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, HashSet};
 use vivace_model::{SpanId, TraceId, UnixNanos, counted};
 use vivace_query::{QueryError, compute};
 use vivace_trace::OutlineFlags;
+use vivace_trace::find::{Matcher, Needle};
 use vivace_trace::folding::{Folding, Line};
 use vivace_trace::outline::Outline;
 use vivace_traceql::ast::Kind;
@@ -24,6 +25,7 @@ const OFFSET: Parameter = Parameter::position(
     "offset",
     "List all children of span_id, or all roots, by start, from this one on; 0 is the first",
 );
+const FIND: Parameter = Parameter::text("find", "List the spans with this text, or key=value");
 const LIMIT: Parameter = Parameter::count("limit", 40, 200, "Spans");
 /// Memory for each span: its sums, and its place among its siblings.
 const ROW_BYTES: usize = 64;
@@ -36,14 +38,24 @@ pub(super) const OUTLINE: Tool = Tool {
     name: "trace_outline",
     description: "A trace as a tree without attributes, and where its errors began. A large one is folded to the slow \
                   and failed spans; span_id opens a part.",
-    parameters: &[TRACE_ID, SPAN_ID, OFFSET, LIMIT],
+    parameters: &[TRACE_ID, SPAN_ID, FIND, OFFSET, LIMIT],
     run: |call| Box::pin(outline(call)),
 };
 
 async fn outline(call: Call) -> Result<ToolOutput, QueryError> {
     let lookup = call.lookup().await?;
     let span_id = call.arguments.text(SPAN_ID).map(|_| call.span_id(SPAN_ID)).transpose()?;
+    let needle = call.arguments.text(FIND).map(str::parse::<Needle>).transpose();
+    let needle = needle.map_err(|error| QueryError::Invalid(error.to_string()))?;
+
     let found = call.outline(&lookup, ROW_BYTES).await?;
+    let search = match needle {
+        Some(needle) => {
+            Some((Matcher::new(&needle), call.api.engine.matches(&call.caller, &lookup, needle).await?))
+        }
+        None => None,
+    };
+
     let write = move || {
         let found = &found;
         let outline = &found.value.data;
@@ -57,7 +69,14 @@ async fn outline(call: Call) -> Result<ToolOutput, QueryError> {
         let offset = call.arguments.number(OFFSET);
         // Proxies fill in offset=0, which asks for a list only where the tree cannot show all.
         let needs_list = offset > 0 || span_id.is_some() || outline.tree.roots().count() > 1;
-        if call.arguments.text(OFFSET).is_some() && needs_list {
+        if let Some((matcher, matches)) = &search {
+            if let Some(reason) = matches.warnings.message() {
+                answer.note_partial(reason);
+            }
+            let mut rows = matcher.rows(outline, matches.value.data.iter().copied());
+            rows.retain(|row| folding.rows().contains(row));
+            list(&mut answer, outline, &folding, "Matches", &rows, offset, limit);
+        } else if call.arguments.text(OFFSET).is_some() && needs_list {
             children(&mut answer, outline, &folding, offset, limit);
         } else {
             remarks(&mut answer, outline);
@@ -162,7 +181,20 @@ fn children(answer: &mut ToolOutput, outline: &Outline, folding: &Folding<'_>, o
     let rows = folding.children(folding.top);
     let whose =
         folding.top.map_or("Roots".to_owned(), |row| format!("Children of {}", operation(outline, row)));
-    answer.add(&format!("{whose}: {}, here from offset {offset}.\n{LEGEND}", rows.len()));
+    list(answer, outline, folding, &whose, &rows, offset, limit);
+}
+
+/// Adds one page of these rows.
+fn list(
+    answer: &mut ToolOutput,
+    outline: &Outline,
+    folding: &Folding<'_>,
+    heading: &str,
+    rows: &[usize],
+    offset: usize,
+    limit: usize,
+) {
+    answer.add(&format!("{heading}: {}, here from offset {offset}.\n{LEGEND}", rows.len()));
     let lines = rows
         .iter()
         .skip(offset)

@@ -9,10 +9,11 @@ use vivace_query::{QueryError, Reports, SearchRequest, TraceRequest};
 use vivace_trace::outline::outlasts_root;
 use vivace_traceql::ast::{Kind, Literal, Status};
 
+use super::table::{TABLE, grouping};
 use crate::error::ErrorStatus;
 use crate::mcp::answer::ToolOutput;
 use crate::mcp::arguments::Parameter;
-use crate::mcp::call::{Call, END, START};
+use crate::mcp::call::{Call, END, ENVIRONMENT, SCOPE, START};
 use crate::mcp::data::{data, value};
 use crate::mcp::measure::{duration, during, time};
 use crate::mcp::tool::Tool;
@@ -37,11 +38,15 @@ const LOOKUP_SPANS_MAX: u64 = 10_000;
 pub(super) const SEARCH: Tool = Tool {
     name: "search",
     description: "The newest or slowest traces that have matching spans, with their ids. To count, use metrics.",
-    parameters: &[QUERY, ORDER, LIMIT, SPANS, START, END],
+    parameters: &[QUERY, ORDER, LIMIT, SPANS, ENVIRONMENT, SCOPE, START, END],
     run: |call| Box::pin(search(call)),
 };
 
 async fn search(call: Call) -> Result<ToolOutput, QueryError> {
+    if grouping(&call).is_some() {
+        return (TABLE.run)(call).await;
+    }
+
     let limit = call.arguments.number(LIMIT);
     let resolution = call.resolutions.first().map(|(_, resolution)| resolution);
     let asks_for_slowest = resolution.is_some_and(|resolution| resolution.slowest);
@@ -53,7 +58,7 @@ async fn search(call: Call) -> Result<ToolOutput, QueryError> {
     let range = if names_traces && !has_range { None } else { Some(call.range()?) };
 
     let request = SearchRequest {
-        query: call.search(QUERY).await?.into(),
+        query: call.narrow(call.search(QUERY).await?)?.into(),
         order: trace_order(order)?,
         // One more tells whether there are more.
         limit: limit as u32 + 1,
@@ -66,6 +71,9 @@ async fn search(call: Call) -> Result<ToolOutput, QueryError> {
     let period = range.as_ref().map_or_else(|| "at any time".to_owned(), during);
     let title = format!("{} {period}, the {order} first.", counted(traces.len(), "trace"));
     let mut answer = call.output(&title, found.warnings.message());
+    if names_traces && traces.is_empty() {
+        answer.add("A search does not find a trace that is only kept beyond retention; trace_outline does.");
+    }
     // Suggestions would explain a result that is not known yet.
     if found.warnings.searched_since.is_none() {
         answer.suggestions(&call.suggestions(request.query.text(), Outcome::Count(traces.len())).await?);

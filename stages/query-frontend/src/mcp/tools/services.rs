@@ -10,7 +10,7 @@ use vivace_traceql::ast::{Attribute, Field, Pipeline};
 
 use crate::mcp::answer::{ToolOutput, refusal};
 use crate::mcp::arguments::Parameter;
-use crate::mcp::call::{Call, END, ENVIRONMENT, START};
+use crate::mcp::call::{Call, END, ENVIRONMENT, SCOPE, START};
 use crate::mcp::data::data;
 use crate::mcp::measure::{duration, during, percent, time};
 use crate::mcp::tool::Tool;
@@ -25,7 +25,7 @@ const SILENT_MAX: usize = 20;
 pub(super) const SERVICES: Tool = Tool {
     name: "services",
     description: "The services with their requests, errors and latency, or the operations of one.",
-    parameters: &[SERVICE, ENVIRONMENT, START, END, OFFSET],
+    parameters: &[SERVICE, ENVIRONMENT, SCOPE, START, END, OFFSET],
     run: |call| match call.arguments.text(SERVICE).map(str::to_owned) {
         Some(service) => Box::pin(operations(call, service)),
         None => Box::pin(all_services(call)),
@@ -35,7 +35,7 @@ pub(super) const SERVICES: Tool = Tool {
 pub(super) const SERVICE_MAP: Tool = Tool {
     name: "service_map",
     description: "Who calls whom: services, databases, queues and hosts, with calls, errors and latency.",
-    parameters: &[AROUND, ENVIRONMENT, START, END, OFFSET],
+    parameters: &[AROUND, ENVIRONMENT, SCOPE, START, END, OFFSET],
     run: |call| Box::pin(service_map(call)),
 };
 

@@ -191,6 +191,11 @@ fn add_span<'a>(
         entries.push(Entry::Heading(format!("link to span {span_id} of trace {trace_id}")));
         entries.extend(all("link", &link.attributes));
     }
+    if Kind::from_number(span.kind) == Kind::Producer {
+        let id = hex::encode(&span.span_id);
+        entries
+            .push(Entry::Heading(format!("consumers in other traces: search {{ link:spanID = \"{id}\" }}")));
+    }
     let dropped = [span.dropped_attributes_count, span.dropped_events_count, span.dropped_links_count];
     if let [attributes, events, links] = dropped
         && dropped != [0; 3]

@@ -2,10 +2,7 @@
 //! Does not own: changes, findings and their order (vivace-analysis). Their sentences have names of spans, so each is
 //! marked as data.
 
-use std::time::Duration;
-
 use vivace_analysis::changes::changes;
-use vivace_analysis::environments;
 use vivace_analysis::explain::{Question, RequestQuery, explain, explain_about};
 use vivace_analysis::suggestions::Outcome;
 use vivace_api::changes::{Change, Culprit};
@@ -17,7 +14,7 @@ use vivace_traceql::ast::{Attribute, Field};
 
 use crate::mcp::answer::{ToolOutput, refusal};
 use crate::mcp::arguments::Parameter;
-use crate::mcp::call::{Call, END, ENVIRONMENT};
+use crate::mcp::call::{Call, END, ENVIRONMENT, SCOPE, WINDOW};
 use crate::mcp::data::{data, sentence};
 use crate::mcp::measure::{during, time};
 use crate::mcp::tool::Tool;
@@ -37,8 +34,6 @@ const START: Parameter = Parameter::text(
     "now-15m, 2d or 2026-01-31T12:00:00Z. Default: an hour before end, or 15m to compare",
 );
 
-/// The default window of a comparison. A longer one would dilute what has just begun.
-const WINDOW: Duration = Duration::from_mins(15);
 /// The most changes that are explained.
 const EXPLAINED_MAX: usize = 3;
 
@@ -46,7 +41,7 @@ pub(super) const WHY: Tool = Tool {
     name: "why",
     description: "Start here, without arguments: finds open incidents and what changed (latency, errors, traffic, \
                   versions, silent services) and since when, with the cause, the version, pod or customer, and example traces.",
-    parameters: &[SERVICE, QUERY, BASELINE, BASELINE_QUERY, ENVIRONMENT, START, END],
+    parameters: &[SERVICE, QUERY, BASELINE, BASELINE_QUERY, ENVIRONMENT, SCOPE, START, END],
     run: |call| {
         if [QUERY, BASELINE, BASELINE_QUERY].into_iter().any(|it| call.arguments.text(it).is_some()) {
             Box::pin(comparison(call))
@@ -141,15 +136,12 @@ async fn comparison(call: Call) -> Result<ToolOutput, QueryError> {
     Ok(answer)
 }
 
-/// The query of a parameter, within the service and the environment.
+/// The query of a parameter, within the service and the scope.
 async fn requests(call: &Call, parameter: Parameter) -> Result<RequestQuery, QueryError> {
-    let conditions = [
-        call.arguments.text(SERVICE).map(|name| Attribute::service().equals(name)),
-        call.arguments.text(ENVIRONMENT).map(environments::condition),
-    ];
+    let service = call.arguments.text(SERVICE).map(|name| Attribute::service().equals(name));
 
     let query = RequestQuery::of(&call.query(parameter).await?);
-    Ok(conditions.into_iter().flatten().fold(query, RequestQuery::and))
+    Ok(service.into_iter().chain(call.resources()?.conditions()).fold(query, RequestQuery::and))
 }
 
 /// ` Look at «orders» or «pg».` It is empty without culprits.

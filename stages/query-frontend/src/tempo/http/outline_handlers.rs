@@ -1,4 +1,4 @@
-//! Parts of a trace: its outline, single spans, its events.
+//! Parts of a trace: its outline, single spans, its events, the matches of a text.
 
 pub(super) mod outline_format;
 mod schemas;
@@ -7,9 +7,12 @@ use std::io::{self, Write};
 
 use axum::extract::Path;
 use axum::http::{HeaderValue, header};
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use schemars::JsonSchema;
+use serde::Serialize;
 use vivace_query::{Answer, QueryError, Trace, TraceEvents, TraceRequest};
+use vivace_trace::find::Needle;
 use vivace_trace::outline::WaitRows;
 
 use self::outline_format::{Format, OutlineAnswer};
@@ -26,6 +29,7 @@ use crate::request::params::Params;
 use crate::response::headers::describe_trace;
 use crate::response::json::{self, Object};
 use crate::response::otlp_json::key_value;
+use crate::response::reply::Reply;
 use crate::response::streamed_body::written;
 use crate::serving;
 use crate::serving::endpoint::Endpoint;
@@ -34,9 +38,16 @@ use crate::tempo::json::trace_schemas::TraceV2;
 /// Events in an answer, without a `limit` and at most.
 const EVENTS_DEFAULT: u32 = 1000;
 const EVENTS_MAX: u32 = 10_000;
+/// Matches that an answer lists. Nobody steps through more.
+const MATCHES_MAX: usize = 10_000;
 
-pub(super) fn endpoints() -> [Endpoint; 3] {
-    [Endpoint::new(OUTLINE, get(outline)), Endpoint::new(SPAN, get(span)), Endpoint::new(EVENTS, get(events))]
+pub(super) fn endpoints() -> [Endpoint; 4] {
+    [
+        Endpoint::new(OUTLINE, get(outline)),
+        Endpoint::new(SPAN, get(span)),
+        Endpoint::new(EVENTS, get(events)),
+        Endpoint::new(MATCHES, get(matches)),
+    ]
 }
 
 const OUTLINE: Operation = Operation {
@@ -169,6 +180,64 @@ fn write_events(out: &mut impl Write, events: &TraceEvents, message: Option<&str
         write!(object.field("total")?, "{}", events.total)?;
         object.string("message", message.unwrap_or_default())
     })
+}
+
+const MATCHES: Operation = Operation {
+    path: "/api/traces/{id}/matches",
+    summary: "The spans of a trace that have a text",
+    parameters: &[
+        TRACE_ID,
+        Parameter::text("text", "A part of a name, attribute or event, or `key=value`. At most 128 bytes.")
+            .required(),
+        LOOKUP_START,
+        LOOKUP_END,
+    ],
+    response: Some(Content::json::<TraceMatches>()),
+    errors: &[(404, "There is no such trace.")],
+    headers: Header::OF_LOOKUP,
+    ..Operation::GET
+};
+
+/// The spans of a trace that have a text.
+#[derive(Serialize, JsonSchema)]
+struct TraceMatches {
+    /// The 10,000 that started first.
+    spans: Vec<MatchingSpan>,
+    /// The number of all matches.
+    total: usize,
+    /// Why the answer is partial.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    message: Option<String>,
+}
+
+/// A span that has the text.
+#[derive(Serialize, JsonSchema)]
+struct MatchingSpan {
+    /// Its id, in hex.
+    id: String,
+    /// OTLP's number of its kind. A client and its server may have the same id.
+    kind: u8,
+}
+
+async fn matches(Path(id): Path<String>, request: ApiRequest) -> Result<Response, ApiError> {
+    let ApiRequest { api, caller, params, .. } = request;
+    let lookup = uncropped(&api, &id, &params)?;
+    let text = params.get("text").unwrap_or_default();
+    let needle = text.parse::<Needle>().map_err(|error| QueryError::Invalid(error.to_string()))?;
+
+    let found = api.engine.matches(&caller, &lookup, needle).await?;
+    if !found.value.exists {
+        return absent(&api, &found, format!("there is no trace {}", lookup.trace_id));
+    }
+
+    let listed = found.value.data.iter().take(MATCHES_MAX);
+    let spans =
+        listed.map(|span| MatchingSpan { id: format!("{:016x}", span.id), kind: span.kind }).collect();
+    let answer = TraceMatches { spans, total: found.value.data.len(), message: found.warnings.message() };
+
+    let mut response = Reply::new(answer, &api).await?.into_response();
+    response.headers_mut().extend(describe_trace(&api.engine, &found));
+    Ok(response)
 }
 
 fn uncropped(api: &Api, id: &str, params: &Params) -> Result<TraceRequest, QueryError> {

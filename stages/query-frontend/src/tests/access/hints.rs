@@ -66,15 +66,15 @@ async fn words_are_read_with_the_names_that_the_caller_sees() {
         answer
     };
 
-    // A misspelt attribute, and the name of a span in another case.
-    for text in ["hiden-key=x", "HIDDEN-NAME", "name=HIDDEN-NAME"] {
+    // A misspelt attribute, and the name of a span and a value in another case.
+    for text in ["hiden-key=x", "HIDDEN-NAME", "name=HIDDEN-NAME", "HIDDEN-BLOCK"] {
         for (caller, sees) in [("all-of-one", true), ("some-of-one", false), ("other", false)] {
             let answer = resolved(text, caller).await;
             assert_eq!(answer.contains(HIDDEN), sees, "{text} for {caller}: {answer}");
         }
     }
 
-    for template in ["MARK-name", "MARK-key:x", "\"MARK-name\""] {
+    for template in ["MARK-name", "MARK-block", "MARK-key:x", "\"MARK-name\""] {
         let answer =
             async |mark| resolved(&template.replace("MARK", mark), "some-of-one").await.replace(mark, "MARK");
         assert_eq!(answer("hidden").await, answer("absent").await);

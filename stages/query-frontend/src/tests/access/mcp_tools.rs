@@ -18,6 +18,7 @@ fn examples() -> Vec<(&'static str, bool, Json)> {
         ("playbook", false, json!({"name": "slow"})),
         ("services", false, json!({})),
         ("services", true, json!({"service": "shop"})),
+        ("saved", false, json!({})),
         ("service_map", false, json!({})),
         ("attribute_names", true, json!({})),
         ("attribute_names", true, json!({"query": "{ status = error }"})),
@@ -30,9 +31,12 @@ fn examples() -> Vec<(&'static str, bool, Json)> {
         ("search", true, json!({"query": "shop errors", "spans": 20})),
         ("trace_outline", true, json!({"trace_id": TRACE_HEX})),
         ("trace_outline", true, json!({"trace_id": TRACE_HEX, "span_id": "0101010101010101", "offset": 0})),
+        ("trace_outline", true, json!({"trace_id": TRACE_HEX, "find": "note"})),
         ("span_details", true, span),
         ("llm_sessions", true, json!({})),
         ("llm_sessions", true, json!({"text": "llm", "query": "{ status = error }"})),
+        ("table", true, json!({"by": "note"})),
+        ("table", true, json!({"rows": "spans", "columns": "note", "limit": 200})),
         ("llm_usage", true, json!({})),
         ("llm_usage", true, json!({"by": "user"})),
     ]
@@ -43,6 +47,7 @@ fn selective() -> Vec<(&'static str, bool, Json)> {
     vec![
         ("compare", false, json!({"selection": "{ status = error }"})),
         ("compare", false, json!({"selection": "{ span.note =~ `.*block` }"})),
+        ("checkup", false, json!({})),
         ("why", false, json!({})),
         ("why", false, json!({"service": "shop"})),
         (
@@ -97,6 +102,7 @@ async fn tools_do_not_read_other_spans_for_a_masked_caller() {
         ("metrics", json!({"query": "{} | rate() by (rootName)"})),
         ("compare", json!({"selection": "{ parent.note = `hidden-block` }"})),
         ("attribute_names", json!({"query": "{ parent.note = `hidden-block` }"})),
+        ("table", json!({"by": "root.note"})),
         ("attribute_values", json!({"attribute": "rootName"})),
         ("span_details", json!({"trace_id": TRACE_HEX, "span_id": "0101010101010101", "attribute": "note"})),
     ] {

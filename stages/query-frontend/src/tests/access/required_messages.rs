@@ -53,8 +53,10 @@ fn checked(path: &str, body: &[u8]) -> bool {
             true
         }
         // They have no protobuf.
+        "/api/traces/{id}/matches" => true,
         "/api/traces/{id}/outline" | "/api/traces/{id}/events" | "/api/search/facets" => true,
         "/api/explain" | "/api/metrics/breakdown" | "/api/metrics/statements" => true,
+        "/api/tables/groups" | "/api/tables/spans" | "/api/tables/traces" => true,
         "/api/llm/sessions" | "/api/llm/usage" | "/api/metrics/errors" => true,
         "/api/v2/traces/{id}" | "/api/traces/{id}/spans/{spanId}" => {
             let answer = TraceByIdResponse::decode(body).unwrap();

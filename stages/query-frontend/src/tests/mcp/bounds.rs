@@ -12,6 +12,7 @@ pub(super) fn calls() -> Vec<(&'static str, Json)> {
     vec![
         ("services", json!({})),
         ("services", json!({"service": "shop"})),
+        ("checkup", json!({})),
         ("service_map", json!({})),
         ("attribute_names", json!({})),
         ("attribute_values", json!({"limit": 500})),
@@ -21,6 +22,8 @@ pub(super) fn calls() -> Vec<(&'static str, Json)> {
         ("search", json!({"query": "{} | select(name, .note, statusMessage)", "limit": 100, "spans": 20})),
         ("search", json!({"query": "{} | by(name)", "order": "slowest", "limit": 100})),
         ("llm_sessions", json!({"limit": 200})),
+        ("table", json!({"by": "note,name", "limit": 200})),
+        ("table", json!({"rows": "spans", "columns": "note", "limit": 200})),
         ("llm_usage", json!({"limit": 200})),
         ("trace_outline", json!({"trace_id": TRACE_HEX, "limit": 200})),
         ("trace_outline", json!({"trace_id": TRACE_HEX, "span_id": "1", "offset": 0, "limit": 200})),

@@ -56,7 +56,7 @@ async fn all_tools_only_read_and_their_list_is_short() {
         assert_eq!(tool["annotations"]["readOnlyHint"], true, "{tool}");
         assert_eq!(tool["inputSchema"]["type"], "object", "{tool}");
     }
-    assert!(listed.to_string().len() < 12 << 10, "models read it in each conversation");
+    assert!(listed.to_string().len() < 15 << 10, "models read it in each conversation");
 }
 
 #[tokio::test]
@@ -133,7 +133,7 @@ async fn errors_of_tools_say_what_to_do_and_are_counted_with_their_status() {
         (
             "search",
             json!({"q": "{}"}),
-            "this tool takes query, order, limit, spans, start, end, but not \"q\"",
+            "this tool takes query, order, limit, spans, environment, scope, start, end, but not \"q\"",
         ),
         ("search", json!({"query": "{ status = }"}), "playbook with name=traceql"),
         ("search", json!({"query": "{} | rate()"}), "the tool metrics"),

@@ -235,3 +235,22 @@ async fn tools_take_words_and_say_what_they_have_searched() {
     let failed = agent.call("why", json!({"query": "payment errors"})).await;
     assert!(failed.lines().next().unwrap().ends_with("with the baseline «succeeded»."), "{failed}");
 }
+
+#[tokio::test]
+async fn words_and_arguments_ask_for_tables() {
+    let agent = Agent::of(order()).await;
+
+    for tool in ["table", "search", "metrics"] {
+        let answer = agent.call(tool, json!({"query": "payment p95 by service"})).await;
+        assert!(
+            answer.contains("\n«payment» | 1 | 1 | 100 % | 700 ms | 700 ms | 700 ms | 700 ms\n"),
+            "{answer}"
+        );
+    }
+
+    let fastest = agent.call("table", json!({"rows": "spans", "sort": "duration asc", "limit": 1})).await;
+    assert!(
+        fastest.contains(&format!("«shop» | «SELECT» | 50.0 ms | «unset» | trace {TRACE_HEX}")),
+        "{fastest}"
+    );
+}

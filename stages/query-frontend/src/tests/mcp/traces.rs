@@ -182,3 +182,13 @@ async fn a_long_prompt_is_read_whole_in_pieces() {
     }
     assert!(read == prompt);
 }
+
+#[tokio::test]
+async fn the_spans_with_a_text_are_listed_page_by_page() {
+    let arguments = json!({"trace_id": TRACE_HEX, "find": "select", "offset": 1, "limit": 1});
+    let found = Agent::of(order()).await.call("trace_outline", arguments).await;
+
+    assert_eq!(lines(&found)[0], "Matches: 3, here from offset 1.");
+    assert_eq!(lines(&found)[2..], ["0000000000000003 +60ms 50ms «shop» «SELECT» client *"]);
+    assert!(found.contains("go on with offset=2"), "{found}");
+}

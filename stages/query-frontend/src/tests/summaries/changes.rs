@@ -1,6 +1,7 @@
 //! Changes, tables, heatmaps and environments, of a gateway that calls a service with a bad deploy.
 
 mod records;
+mod scopes;
 
 use serde_json::json;
 use vivace_digest::testing::digest_blocks;
@@ -46,7 +47,12 @@ async fn deployed_beside(arrival: u64, mut all: Vec<ResourceSpans>) -> Caller {
             };
             let version = attribute("service.version", if is_new && id > 1 { "2" } else { "1" });
             all.push(of_resource(
-                vec![attribute("service.name", service), version, attribute(key, environment)],
+                vec![
+                    attribute("service.name", service),
+                    version,
+                    attribute(key, environment),
+                    attribute("team", service),
+                ],
                 vec![span],
             ));
         }

@@ -358,3 +358,18 @@ async fn queriers_that_would_misread_a_wildcard_give_no_answer() {
         assert_eq!(fixture.get(&format!("/api/search?q={}", encoded(query)), &[]).await.status, status);
     }
 }
+
+#[tokio::test]
+async fn groups_have_tokens_and_cost_by_model_user_or_any_attribute() {
+    let caller = caller(Config::default(), conversations()).await;
+
+    for (choices, first_row) in [
+        ("by=model", "unknown,2,0,14,6,20,0.5,10"),
+        ("column=tokens&sort=tokens", "small-2,1,0,4000,0,4000,0.004,0"),
+        ("by=user&column=cost&sort=count", "ann,3,1,3000,300,3300,0.0555,0"),
+        ("by=thread&column=cost", "b,2,0,14,6,20,0.5,10"),
+    ] {
+        let (_, csv) = caller.send(&format!("/api/tables/groups?format=csv&{choices}")).await;
+        assert_eq!(csv.lines().nth(1), Some(first_row), "{choices}: {csv}");
+    }
+}

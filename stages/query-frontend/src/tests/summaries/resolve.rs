@@ -32,7 +32,7 @@ async fn send(caller: &Caller, text: &str, more: &str) -> Answer {
     caller.fixture.get(&path, &[]).await
 }
 
-async fn resolve(caller: &Caller, text: &str, more: &str) -> Json {
+pub(super) async fn resolve(caller: &Caller, text: &str, more: &str) -> Json {
     let answer = send(caller, text, more).await;
     assert_eq!(answer.status, 200, "{text}: {}", answer.text());
     answer.json()
@@ -132,4 +132,81 @@ async fn too_many_words_are_refused() {
 
     assert_eq!(answer.status, 400);
     assert!(answer.text().contains("at most 128 words"), "{}", answer.text());
+}
+
+/// Each customer has one request. Only the gateway knows the customer, and `billing` calls a database.
+async fn customers(count: u64) -> Caller {
+    let mut gateway = Vec::new();
+    let mut billing = Vec::new();
+    for number in 1..=count {
+        let in_trace = |span: Span| Span { trace_id: u128::from(number).to_be_bytes().to_vec(), ..span };
+        let email = attribute("user.email", format!("ops@c{number}.example").as_str());
+        let customer = attribute("customer.id", if number == 1 { "Acme" } else { "globex" });
+
+        gateway.push(in_trace(span(1, 0, 2, vec![email, customer])));
+        billing.push(in_trace(span(2, 1, 2, vec![])));
+        billing.push(in_trace(span(3, 2, 3, vec![attribute("db.name", "invoices")])));
+    }
+    Caller::of_block(vec![of_service("gateway", gateway), of_service("billing", billing)]).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn words_find_values_in_any_usual_case_and_on_the_root() {
+    let caller = customers(50).await;
+
+    for (words, query) in [
+        ("acme", r#"{ span.customer.id = "Acme" }"#),
+        ("customer ACME", r#"{ span.customer.id = "Acme" }"#),
+        ("ops@c37.example", r#"{ span.user.email = "ops@c37.example" }"#),
+        ("gateway acme", r#"{ resource.service.name = "gateway" && span.customer.id = "Acme" }"#),
+        ("billing acme", r#"{ resource.service.name = "billing" && root.span.customer.id = "Acme" }"#),
+    ] {
+        assert_eq!(resolve(&caller, words, "").await["query"], query, "{words}");
+    }
+}
+
+#[tokio::test]
+async fn groups_are_of_requests_unless_only_other_spans_have_their_key() {
+    let caller = customers(2).await;
+    let requests = r#"{ resource.service.name = "billing" && span:request }"#;
+
+    for (words, query, by, sort) in [
+        ("count by service", "{ span:request }", "resource.service.name", "count"),
+        ("spans by service", "{ }", "resource.service.name", "count"),
+        ("total time by db.name", "{ }", "span.db.name", "total"),
+        ("billing p95 by customer", requests, "span.customer.id", "p95"),
+    ] {
+        let answer = resolve(&caller, words, "").await;
+        assert_eq!(answer["query"], query, "{answer}");
+        assert_eq!(answer["groups"], json!({"by": [by], "sort": sort, "sums": []}), "{words}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_root_also_has_typed_keys_and_the_values_of_a_scope() {
+    let caller = customers(2).await;
+
+    for (words, scope) in [
+        ("billing customer.id=Acme", ""),
+        ("billing user.email=ops@c1.example", ""),
+        ("acme", "service.name%3Dbilling"),
+    ] {
+        let answer = resolve(&caller, words, &format!("&scope={scope}")).await;
+        let query = answer["query"].as_str().unwrap();
+        assert_eq!(
+            caller.count(&format!("{query} | {{ resource.service.name = `billing` }}")).await,
+            2,
+            "{query}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_note_names_further_matches_below_the_root_that_has_the_value() {
+    let caller = customers(2).await;
+
+    let answer = resolve(&caller, "kind=server acme", "").await;
+    let note = answer["note"].as_str().unwrap_or_default();
+    assert!(note.ends_with(r#"{ kind = server && root.span.customer.id = "Acme" }"#), "{answer}");
+    assert!(resolve(&caller, "gateway acme", "").await["note"].is_null());
 }

@@ -305,3 +305,55 @@ async fn peers_that_are_faster_are_counted_exactly() {
     let alone = caller.get("/api/metrics/peers?service=&name=work&duration=20ms").await;
     assert_eq!(columns(&[alone], &["peers", "p50", "p95"]), json!([[1, 20_000_000, 20_000_000]]));
 }
+
+#[tokio::test]
+async fn a_statement_is_compared_with_its_own_kind() {
+    let statements = [
+        ("db.statement", "SELECT id FROM promotions WHERE code IN (7)"),
+        (
+            "db.query.text",
+            "/* a */ SELECT /*+ hint */ id\n  FROM promotions WHERE code IN ('it''s', $2) -- b",
+        ),
+        ("db.statement", "SELECT id FROM promotions WHERE code IN (7) AND shop IN (8)"),
+        ("db.statement", "SELECT id, code, amount, valid_until FROM discounts"),
+    ];
+    let spans =
+        statements.iter().zip(1..).map(|((key, text), id)| span(id, 0, CLIENT, vec![attribute(key, text)]));
+    let caller = Caller::of_block(vec![of_service("shop", spans.collect())]).await;
+
+    for (statement, peers, faster) in [
+        ("SELECT id FROM promotions WHERE code IN (?)", 2, 1),
+        ("SELECT id FROM promotions WHERE code IN (1, 2)", 2, 1),
+        ("SELECT … FROM discounts", 1, 0),
+        ("redis GET cart:*", 4, 1),
+    ] {
+        let path = format!(
+            "/api/metrics/peers?service=shop&name=work&duration=2ms&statement={}",
+            encoded(statement)
+        );
+        let answer = caller.get(&path).await;
+        assert_eq!(json!([answer["peers"], answer["faster"]]), json!([peers, faster]), "{statement}");
+        assert_eq!(caller.count(answer["query"].as_str().unwrap()).await, peers);
+    }
+}
+
+#[tokio::test]
+async fn a_service_is_grouped_with_the_namespace_of_most_of_its_requests() {
+    let resources = [
+        vec![("service.name", "cart"), ("k8s.namespace.name", "shop")],
+        vec![("service.name", "cart"), ("k8s.namespace.name", "shop")],
+        vec![("service.name", "cart"), ("k8s.namespace.name", "test")],
+        vec![("service.name", "pay"), ("k8s.namespace.name", "shop"), ("service.namespace", "bank")],
+        vec![("service.name", "web")],
+    ];
+    let requests = resources.iter().zip(1..).map(|(resource, id)| {
+        let attributes: Vec<_> = resource.iter().map(|(key, value)| attribute(key, value)).collect();
+        of_resource(attributes, vec![span(id, 0, SERVER, vec![])])
+    });
+
+    let map = checked_map(&Caller::of_block(requests.collect()).await).await;
+    assert_eq!(
+        columns(list(&map, "nodes"), &["name", "group"]),
+        json!([["cart", "shop"], ["pay", "bank"], ["web", null]])
+    );
+}

@@ -28,6 +28,10 @@ pub(super) fn describe(settings: &Settings) -> String {
         format_duration(UNUSED_CACHED_MAX)
     ));
     copies.push(orphans(settings));
+    copies.push(
+        "values in the names and queries of saved views, which `vivace saved` lists: until they are deleted"
+            .into(),
+    );
     copies
         .push("labels and exemplars of span metrics: while their series is active, and in Prometheus".into());
 

@@ -52,6 +52,12 @@ fn examples(route: &str, tenants: [&Words; 2], now: u64) -> Vec<Request> {
             vec![Request { path: path.replace("{tenant}", tenants[1].tenant.as_str()), ..Request::default() }]
         }
         "/api/v2/traces/diff" => tenants.map(|words| diff(route, words)).into(),
+        "/api/traces/{id}/matches" => {
+            let path = route.replace("{id}", &format!("{SHARED_TRACE:032x}"));
+            tenants
+                .map(|words| Request { path: path.clone(), ..with(vec![("text", words.word.clone())]) })
+                .into()
+        }
         by_id if by_id.contains("/traces/{id}") => {
             let route = route.replace("{spanId}", &format!("{:016x}", now % 1000 + 1));
             let traces = tenants.map(|words| words.trace).into_iter().chain([SHARED_TRACE]);
@@ -85,6 +91,8 @@ fn examples(route: &str, tenants: [&Words; 2], now: u64) -> Vec<Request> {
             vec![with(vec![range[0].clone(), ("end", (end - 20).to_string())])]
         }
         "/api/metrics/heatmap" | "/api/metrics/environments" => vec![with(range.to_vec())],
+        "/api/tables/groups" => vec![with([&range[..], &[("by", "name".into())]].concat())],
+        "/api/tables/spans" | "/api/tables/traces" => vec![with(range.to_vec())],
         "/api/llm/sessions" | "/api/llm/usage" => {
             let more = filters.map(|filter| ("q", filter)).into_iter().chain([("by", "service".into())]);
             more.map(|more| with([&range[..], &[more]].concat())).collect()
@@ -93,7 +101,7 @@ fn examples(route: &str, tenants: [&Words; 2], now: u64) -> Vec<Request> {
             let queries = filters.map(|filter| ("q", format!("{{ }} | compare({filter})")));
             queries.map(|query| with([&range[..], &[query]].concat())).into()
         }
-        "/api/metrics/statements" => vec![with(range.to_vec())],
+        "/api/metrics/statements" | "/api/checkup" => vec![with(range.to_vec())],
         "/api/metrics/dependencies" => {
             tenants.map(|words| with([&range[..], &[("name", words.word.clone())]].concat())).into()
         }
@@ -156,11 +164,13 @@ fn tools(path: &str, now: u64) -> Vec<Request> {
     for tool in [
         "services",
         "service_map",
+        "checkup",
         "attribute_names",
         "attribute_values",
         "search",
         "llm_sessions",
         "llm_usage",
+        "table",
     ] {
         calls.push((tool, json!({"start": start, "end": end})));
     }

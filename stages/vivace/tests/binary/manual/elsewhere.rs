@@ -18,6 +18,8 @@ pub(super) const ELSEWHERE: &[(&str, &str)] = &[
     // Minutes
     ("vivace probe", "integration-tests/src/prober.rs"),
     ("vivace-bench", "bench/tests/commands.rs"),
+    // Until Ctrl-C
+    ("--follow", "stages/vivace/tests/binary/commands.rs"),
     // Root, and packages
     ("sudo", "packaging/tests/test_installed.py"),
     ("tar", "packaging/tests/test_installed.py"),

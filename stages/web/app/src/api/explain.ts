@@ -1,19 +1,23 @@
 // How requests differ from a baseline, and why.
 
 import { href, type Range } from "../address";
-import { inEnvironment, withoutEnvironment } from "../environment";
 import { BASELINE_PARAMETERS, type Question } from "../explain/question";
+import { beyondScope, inResources, withoutScope } from "../scope";
 import { readTime } from "../time";
+import { MAX_AGE } from "./freshness";
 import { during } from "./http";
 import { getCounted } from "./summaries";
-import type { Explanation } from "./types";
+import type { Change, Explanation } from "./types";
 
 export function explain(range: Range, question: Question, signal?: AbortSignal): Promise<Explanation> {
-  const [q, baselineQuery] = [
-    inEnvironment(question.q),
-    question.baselineQuery && inEnvironment(question.baselineQuery),
-  ];
-  return getCounted("/api/explain", { ...during(range), ...question, q, baselineQuery }, signal);
+  const [q, baselineQuery] = [inResources(question.q), question.baselineQuery && inResources(question.baselineQuery)];
+  // A preview might lack the very minutes that are to be explained.
+  return getCounted("/api/explain", { maxAge: MAX_AGE, ...during(range), ...question, q, baselineQuery }, signal);
+}
+
+/** The URL of the explanation of a change. An incident is its header. */
+export function whyHref(change: Change): string {
+  return explainHref({ ...change.explain, incident: change.id ?? undefined, ...beyondScope() });
 }
 
 /** The URL of the view that answers a question. Without times, it has the range of the page. */
@@ -22,7 +26,6 @@ export function explainHref({ start, end, ...question }: Question): string {
     ...question,
     ...(start && end ? { from: readTime(start, Date.now()), to: readTime(end, Date.now()) } : {}),
     ...(BASELINE_PARAMETERS.some((name) => question[name]) ? {} : { baseline: "none" }),
-    q: withoutEnvironment(question.q),
-    baselineQuery: withoutEnvironment(question.baselineQuery),
+    baselineQuery: question.scope ? question.baselineQuery : withoutScope(question.baselineQuery),
   });
 }

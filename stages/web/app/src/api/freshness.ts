@@ -2,9 +2,23 @@
 
 import { createSignal } from "solid-js";
 import { chosenRange, param, path, range } from "../address";
+import { scopeKey } from "../scope";
 
 /** With much traffic, the server then counts the newest spans once for all viewers. */
 export const MAX_AGE = "30s";
+
+/** With this age, the server does not wait for that count. */
+export const PREVIEW_AGE = "5m";
+/** An older answer is only a preview. */
+const CURRENT_MS = 60_000;
+
+/** The loads that accept a preview, by their signal, with its time once they have got one. */
+export const previews = new WeakMap<AbortSignal, { asOf?: number }>();
+
+/** By the server's clock, because that of the browser may be wrong. */
+export function isPreview(headers: Headers): boolean {
+  return Date.parse(headers.get("Date") ?? "") - (freshnessOf(headers).asOf ?? Infinity) > CURRENT_MS;
+}
 
 export interface Freshness {
   /** Spans from this time on may be missing. Unix milliseconds. */
@@ -18,7 +32,7 @@ export interface Freshness {
 const [noted, setNoted] = createSignal<Freshness & { view: string; end: number }>();
 
 const currentView = (): string =>
-  JSON.stringify([path(), chosenRange(), ...["name", "q", "order", "environment", "tenant"].map(param)]);
+  JSON.stringify([path(), chosenRange(), ...["name", "q", "order"].map(param), scopeKey()]);
 
 /** That of all answers for this view since its last refresh. Reactive. */
 export const freshness = (): Freshness => (noted()?.view === currentView() ? (noted() ?? {}) : {});

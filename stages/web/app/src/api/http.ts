@@ -95,6 +95,11 @@ export async function request<R extends Route>(
   throw error;
 }
 
+export async function postJson<T>(route: Route, body: object): Promise<T> {
+  const json = new Blob([JSON.stringify(body)], { type: "application/json" });
+  return (await request(route, {}, undefined, undefined, json)).json();
+}
+
 export async function getJson<R extends Route>(route: R, params: Params<R>, signal?: AbortSignal): Promise<Json<R>> {
   return (await request(route, params, signal)).json();
 }

@@ -1,8 +1,8 @@
 // Searches for traces, whose results stream in: docs/reference/api/search.md.
 
 import type { Range } from "../address";
-import { inEnvironment } from "../environment";
 import type { Report } from "../load";
+import { inScope } from "../scope";
 import { MAX_AGE, noteFreshness } from "./freshness";
 import { ApiError, during, getJson, hasCode, type Params, request } from "./http";
 import type { FoundTrace, Plan, SearchLine, SearchProgress } from "./types";
@@ -13,6 +13,10 @@ export interface Search {
   order: "newest" | "slowest";
   limit: number;
   hints?: true;
+  /** The spans of each trace; by default, one. */
+  spss?: number;
+  /** The URL whose scope applies, if it is not that of the page. */
+  view?: URLSearchParams;
 }
 
 /** The error in the last line of a search. */
@@ -32,8 +36,8 @@ async function* lines(response: Response): AsyncGenerator<string> {
   }
 }
 
-function paramsOf({ range, ...params }: Search): Params<"/api/search"> {
-  return { ...params, q: inEnvironment(params.q), ...during(range), spss: 1, maxAge: MAX_AGE };
+function paramsOf({ range, view, ...params }: Search): Params<"/api/search"> {
+  return { spss: 1, ...params, q: inScope(params.q, view), ...during(range), maxAge: MAX_AGE };
 }
 
 export function searchPlan(question: Search, signal: AbortSignal): Promise<Plan> {

@@ -1,9 +1,9 @@
 // Summaries of many spans: docs/reference/api/summaries.md. Durations are nanoseconds.
 
-import { param, type Range } from "../address";
+import type { Range } from "../address";
 import { arrivedPart, findFirstWholeStep, type Steps } from "../charts/steps";
-import { inEnvironment } from "../environment";
-import { type Freshness, freshnessOf, MAX_AGE, noteFreshness } from "./freshness";
+import { inScope, scopeParams } from "../scope";
+import { type Freshness, freshnessOf, isPreview, MAX_AGE, noteFreshness, PREVIEW_AGE, previews } from "./freshness";
 import { during, getJson, type Json, type Params, type Route, request } from "./http";
 import type { Services } from "./types";
 
@@ -24,18 +24,22 @@ export async function getCounted<R extends RouteWith<"maxAge">>(
   params: Params<R>,
   signal?: AbortSignal,
 ): Promise<Json<R> & Freshness> {
-  const response = await request(route, { ...params, maxAge: MAX_AGE }, signal);
+  const preview = signal && previews.get(signal);
+  const response = await request(route, { maxAge: preview ? PREVIEW_AGE : MAX_AGE, ...params }, signal);
   const freshness = freshnessOf(response.headers);
   const answer = await response.json();
 
-  noteFreshness(freshness);
+  if (preview && isPreview(response.headers)) preview.asOf = freshness.asOf;
+  else noteFreshness(freshness);
   return { ...answer, ...freshness };
 }
 
-/** A route that answers for the chosen environment. */
+const scopeFor = (params: object) => scopeParams("q" in params ? String(params.q) : undefined);
+
+/** A route that answers for the chosen scope. */
 export function ask<R extends RouteWith<"environment">>(route: R, always?: Partial<Params<R>>): Ask<R> {
   return (range, params, signal) =>
-    getJson(route, { ...during(range), environment: param("environment"), ...always, ...params }, signal);
+    getJson(route, { ...during(range), ...scopeFor(params), ...always, ...params }, signal);
 }
 
 type CountedRoute = RouteWith<"environment"> & RouteWith<"maxAge">;
@@ -43,7 +47,7 @@ type CountedRoute = RouteWith<"environment"> & RouteWith<"maxAge">;
 /** The same for a route that counts can answer. */
 export function askCounted<R extends CountedRoute>(route: R, always?: Partial<Params<R>>): Ask<R, Freshness> {
   return (range, params, signal) =>
-    getCounted(route, { ...during(range), environment: param("environment"), ...always, ...params }, signal);
+    getCounted(route, { ...during(range), ...scopeFor(params), ...always, ...params }, signal);
 }
 
 /** An answer with counts by step, and the time of which it has all spans. */
@@ -58,16 +62,15 @@ export function askForSteps<R extends CountedRoute>(route: R) {
   };
 }
 
-/** The routes of TraceQL take the environment as a part of the query. */
+/** The routes of TraceQL take the scope as a part of the query. */
 function evaluate<R extends RouteWith<"maxSeries">>(route: R): Ask<R, Freshness> {
-  return (range, params, signal) =>
-    getCounted(route, { ...during(range), ...params, q: inEnvironment(params.q) }, signal);
+  return (range, params, signal) => getCounted(route, { ...during(range), ...params, q: inScope(params.q) }, signal);
 }
 
 export const facets = ask("/api/search/facets");
 export const serviceMap = askCounted("/api/metrics/service-map", { extrapolate: true, quiet: true });
 export const differences = ask("/api/metrics/differences");
-export const peers = ask("/api/metrics/peers", { maxAge: MAX_AGE });
+export const peers = ask("/api/metrics/peers", { maxAge: MAX_AGE, scope: undefined });
 export const overTime = evaluate("/api/metrics/query_range");
 export const overTimePlan = evaluate("/api/plan/metrics/query_range");
 export const instant = evaluate("/api/metrics/query");

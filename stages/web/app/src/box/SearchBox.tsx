@@ -18,7 +18,7 @@ import { doubt, draft, followAddress, refusal, search, setDraft, waiting } from 
 /** Milliseconds. */
 const EDITOR_DELAY = 700;
 const LABEL = "Search";
-const PLACEHOLDER = "checkout slow, an error, a trace id or TraceQL";
+const PLACEHOLDER = "checkout slow, a customer, a trace id or TraceQL";
 
 const [editor, setEditor] = createSignal<Editor>();
 let input: HTMLInputElement | undefined;

@@ -8,7 +8,7 @@ import { type Finding, findingOf } from "../query/finding";
 import { isWords } from "../query/words";
 
 /** The views of the query in the search box. */
-export const QUERY_VIEWS = ["search", "explain", "compare"];
+export const QUERY_VIEWS = ["search", "explain"];
 export const hasQuery = (): boolean => QUERY_VIEWS.includes(path());
 export const query = (): string => (hasQuery() && param("q")?.trim()) || "";
 export const words = (): string => (hasQuery() && param("words")) || "";

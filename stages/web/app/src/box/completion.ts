@@ -1,4 +1,4 @@
-// What the editor offers at the cursor: names, values by frequency, functions, and for words the services.
+// What the editor offers at the cursor: names, values by frequency, functions, and for words the services and keys.
 
 import {
   type Completion,
@@ -14,11 +14,15 @@ import { escaped, quote, withCondition } from "../query/conditions";
 import { type Gap, gapAt } from "../query/cursor";
 import { constantsOf, FUNCTIONS, INTRINSICS, isDuration, keyOf, nameFor, SERVICE } from "../query/known";
 import { isWords } from "../query/words";
-import { attributes, frequent, valuesOf } from "./names";
+import { attributes, frequent, type List, valuesOf } from "./names";
 
 /** The number of completions that fit without scrolling. */
 const OPTIONS_MAX = 10;
 const WORDS = { slow: "slowest first", error: "failed spans" };
+const TABLES = { "p95 by": "the slowest groups", "count by": "the largest groups" };
+const GROUP_KEYS = ["service", "operation", "version", "pod"];
+/** With fewer letters, a word is completed only from its start, and not to a key: too much would fit. */
+const PART_LETTERS_MIN = 3;
 const COMPARISONS = {
   "=": "is",
   "!=": "is not",
@@ -128,6 +132,18 @@ async function optionsFor(gap: Gap, isLast: boolean): Promise<Options> {
   }
 }
 
+/** The keys of all attributes, the shortest first. */
+async function keys(): Promise<List> {
+  const { items, isCut } = await attributes();
+  return { items: [...new Set(items.map(keyOf))].sort((a, b) => a.length - b.length), isCut };
+}
+
+async function afterBy(typed: string, end: number): Promise<CompletionResult> {
+  const { items, isCut } = await keys();
+  const options = [...new Set([...GROUP_KEYS, ...items])].map((label) => ({ label }));
+  return noting(isCut, result(options, typed, end - typed.length, end));
+}
+
 async function forWords(before: string, explicit: boolean): Promise<CompletionResult | null> {
   const [, key, value = ""] = /([\w.:]+)\s*!?=\s*"?([^\s"]*)$/.exec(before) ?? [];
   const attribute = key && nameFor(key, (await attributes()).items);
@@ -136,6 +152,10 @@ async function forWords(before: string, explicit: boolean): Promise<CompletionRe
     const { options, isCut } = await values(attribute, "{ }", value);
     return noting(isCut, result(options, value, from - Number(before[from - 1] === '"'), before.length));
   }
+
+  const groupKey = /(?:^|\s)(?:by|per)\s+(?:[^\s,]+,\s*)*([^\s,]*)$/i.exec(before)?.[1];
+  if (groupKey !== undefined) return afterBy(groupKey, before.length);
+
   const typed = /\S*$/.exec(before)?.[0] ?? "";
   if (!typed && !explicit) return null;
   const serviceNames = await valuesOf(SERVICE);
@@ -144,13 +164,12 @@ async function forWords(before: string, explicit: boolean): Promise<CompletionRe
     detail: "service",
     apply: `${/\s/.test(label) ? quote(label) : label} `,
   }));
-  const keys = !/^\w{2,}\./.test(typed)
-    ? []
-    : (await attributes()).items.map(keyOf).filter((key) => key.startsWith(typed));
-  const names = keys.map((label) => ({ label, detail: "attribute", apply: leading(`${label}=`) }));
+  const isPart = typed.length >= PART_LETTERS_MIN;
+  const known = isPart ? (await keys()).items : [];
+  const names = known.map((label) => ({ label, detail: "attribute", apply: leading(`${label}=`) }));
   const words = Object.entries(WORDS).map(([label, detail]) => ({ label, detail, apply: `${label} ` }));
-  const options = [...services, ...words].filter(
-    ({ label }) => typed.length > 2 || label.startsWith(typed.toLowerCase()),
+  const options = [...services, ...words, ...described(TABLES)].filter(
+    ({ label }) => isPart || label.startsWith(typed.toLowerCase()),
   );
   const isDone = options.some(({ label }) => label === typed);
   const offered = isDone ? options : [...options, ...names];

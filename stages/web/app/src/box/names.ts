@@ -1,12 +1,13 @@
 // Asks the API for the names and values in the time range, and caches them for a short time.
 
-import { last, param, type Range, range } from "../address";
+import { last, type Range, range } from "../address";
 import { during, type Json, type Params, type Route, request } from "../api/http";
 import { isSignedIn } from "../api/login";
 import { facets } from "../api/summaries";
 import type { Facets } from "../api/types";
 import { rangeEnding } from "../periods";
 import { attributeName, type Scope } from "../query/conditions";
+import { scopeKey } from "../scope";
 
 const KEPT_MILLIS = 20_000;
 const NAMES_MAX = 5000;
@@ -17,7 +18,7 @@ const SCOPES: Scope[] = ["span", "resource", "event", "link", "instrumentation"]
 const kept = new Map<string, Promise<unknown>>();
 
 function keep<T>(question: unknown[], ask: () => Promise<T>): Promise<T> {
-  const key = JSON.stringify([param("tenant"), param("environment"), isSignedIn(), last() ?? range(), question]);
+  const key = JSON.stringify([scopeKey(), isSignedIn(), last() ?? range(), question]);
   if (!kept.has(key)) {
     const answer = ask();
     const forget = (): boolean => kept.delete(key);

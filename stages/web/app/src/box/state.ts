@@ -1,14 +1,16 @@
 // What the box and the line below it share: the text that is being typed, and searching for it.
 
 import { createEffect, createMemo, createSignal, on } from "solid-js";
-import { amend, type Changes, go, href, hrefWith, param, path, refresh, spelled } from "../address";
+import { amend, type Changes, go, href, hrefWith, param, params, path, range, redirect, spelled } from "../address";
 import { ApiError } from "../api/errors";
 import { challenge } from "../api/http";
-import { resolve } from "../api/resolve";
+import { newMeaning, resolve } from "../api/resolve";
 import type { Resolution } from "../api/types";
+import { createLoad } from "../load";
 import { isMetrics } from "../query/conditions";
-import { isWords } from "../query/words";
-import { hasQuery, query, setVerbatim, unresolved, words } from "./check";
+import { asksForGroups, isWords } from "../query/words";
+import { CHOICES } from "../search/choices";
+import { query, setVerbatim, unresolved, words } from "./check";
 import { present } from "./names";
 
 export const [draft, setDraft] = createSignal("");
@@ -60,7 +62,11 @@ async function meaningOf(text: string, keepRange: boolean): Promise<Resolution |
 
 function changesOf(text: string, meaning: Resolution): Changes {
   if (meaning.kind === "traceql") return { q: meaning.query, words: undefined };
-  return { q: meaning.query, words: text, order: meaning.slowest ? "slowest" : undefined };
+
+  const { query, slowest, groups } = meaning;
+  const table = groups && { view: "groups", by: groups.by.join(), columns: groups.sums.join() };
+  const sorting = groups || slowest ? { sort: groups?.sort, asc: undefined } : {};
+  return { q: query, words: text, order: slowest ? "slowest" : undefined, ...table, ...sorting };
 }
 
 /** One trace opens. Several are listed by their query. */
@@ -68,11 +74,17 @@ function traceHref({ kind, traces: [trace, other] }: Resolution): string | undef
   return kind === "traces" && trace && !other ? href(`trace/${trace.traceId}`, { span: trace.spanId }) : undefined;
 }
 
+/** A new query keeps the table that the user has chosen. A table that words asked for ends with these words. */
+function keptChoices(changes: Changes): Changes {
+  const replacesTable = changes.words && param("view") === "groups" && asksForGroups(words());
+  if (path() !== "search" || replacesTable) return {};
+  return Object.fromEntries([...CHOICES, "order"].map((name) => [name, param(name)]));
+}
+
 function searchHref(changes: Changes): string {
-  if (path() === "compare") return hrefWith(changes);
-  if (path() === "explain" && !isMetrics(String(changes.q)))
-    return hrefWith({ ...changes, anyOutcome: undefined, baselineQuery: undefined });
-  return href("search", { ...(hasQuery() ? { view: param("view"), order: param("order") } : {}), ...changes });
+  if (path() === "explain" && changes.view !== "groups" && !isMetrics(String(changes.q)))
+    return hrefWith({ ...changes, anyOutcome: undefined, baselineQuery: undefined, incident: undefined });
+  return href("search", { ...keptChoices(changes), ...changes });
 }
 
 /** Goes to what a string names: a trace, or the spans of words or of TraceQL. */
@@ -93,9 +105,26 @@ async function resolveAddress(text: string): Promise<void> {
   const trace = traceHref(meaning);
   if (!trace) return amend({ ...changesOf(text, meaning), order: meaning.slowest ? "slowest" : param("order") });
 
-  // The back button must not lead to this URL again.
-  history.replaceState(history.state, "", trace);
-  refresh();
+  redirect(trace);
+}
+
+/** For a view that has found nothing: its words may name a value that only later spans, or another range, have. */
+export function rereadWords(): void {
+  // If this fails, the words keep the meaning that they had.
+  const reading = createLoad(
+    () => (words() ? { text: words(), range: range() } : undefined),
+    async ({ text, range }, signal) => ({ text, meaning: await newMeaning(params(), range, signal) }),
+  );
+
+  createEffect(
+    on(reading.value, (read) => {
+      if (read?.text !== words() || !read.meaning) return;
+
+      const message = doubtOf(read.meaning);
+      setDoubt(message ? { text: read.text, message } : undefined);
+      amend({ q: read.meaning.query });
+    }),
+  );
 }
 
 /** Keeps the box in step with the URL, and resolves a URL that has words or an id in place of a query. */

@@ -6,12 +6,12 @@ import { href, hrefWith, path, type Range } from "../address";
 import { explainHref } from "../api/explain";
 import { heatmap } from "../api/heatmap";
 import type { Heatmap as Answer } from "../api/types";
-import { withoutEnvironment } from "../environment";
 import { about, aboutCounted, gapsOf } from "../estimate";
 import { brief, duration, period } from "../format";
 import { createRefinedLoad } from "../load";
 import { conditionsOf, withCondition } from "../query/conditions";
 import { durationLiteral } from "../query/slow";
+import { hasScopeAttributes, withoutScope } from "../scope";
 import { paint } from "../theme";
 import { EstimateNote } from "../ui/EstimateNote";
 import { Loaded, Partial } from "../ui/states";
@@ -78,7 +78,7 @@ function offersOf(cells: Cells, area: Area): Offers {
       minDuration,
       maxDuration,
     }),
-    Traces: href("search", { q: withoutEnvironment(bounds.reduce(withCondition, cells.query)), from, to }),
+    Traces: href("search", { q: withoutScope(bounds.reduce(withCondition, cells.query)), from, to }),
     ...(path() === "explain" ? {} : { Zoom: hrefWith({ from, to }) }),
   };
 }
@@ -150,12 +150,14 @@ export function Heatmap(props: Look & { heatmap: Cells }): JSX.Element {
 }
 
 const ROOTS = "{ nestedSetParent < 0 }";
-/** Spans whose parent is missing, too. Rollups do not count them. */
-const TOP_SPANS = "{ nestedSetParent <= 0 }";
+/** Spans whose parent is missing or hidden, too. Rollups do not count them. */
+const TOP_SPANS = "{ nestedSetParent <= 0 || span:request }";
 
 /** The query, or that of all roots if it has no condition. */
 function requestsOf(query: string | undefined): string {
-  return !query || conditionsOf(query)?.length === 0 ? ROOTS : query;
+  if (query && conditionsOf(query)?.length !== 0) return query;
+  // The roots of a team's traces are mostly outside its scope.
+  return hasScopeAttributes() ? "{ span:request }" : ROOTS;
 }
 
 /** The heatmap of a query with its caption; without a condition, that of all requests. */

@@ -27,7 +27,6 @@ export interface Interaction {
   /** Rounds a part to what the chart can tell apart. */
   snap?: (area: Area) => Area;
   offers: (area: Area) => Offers;
-  onClick?: (plot: uPlot) => void;
 }
 
 /** A shorter drag, in pixels, is a click; a flatter box is a part of the time. */
@@ -94,10 +93,6 @@ export function Overlay(props: Interaction & { plot: uPlot | undefined; children
     if (part) event.currentTarget.setPointerCapture(event.pointerId);
     setArea(part && (props.snap?.(part) ?? part));
   };
-  const release = (): void => {
-    if (pressed() && !area() && props.plot) props.onClick?.(props.plot);
-    setPressed(undefined);
-  };
   const cancel = (): void => {
     setArea(undefined);
     setPressed(undefined);
@@ -107,7 +102,7 @@ export function Overlay(props: Interaction & { plot: uPlot | undefined; children
       <div
         onPointerDown={(event) => event.button === 0 && setPressed(event)}
         onPointerMove={move}
-        onPointerUp={release}
+        onPointerUp={() => setPressed(undefined)}
         onPointerLeave={() => pressed() && cancel()}
       >
         {props.children}

@@ -53,7 +53,8 @@ export function Callers(props: { query: string }): JSX.Element {
               headings={["Service", "Change", "Traces"]}
               rows={answer().rows}
               timeline={answer().timeline}
-              estimate={answer().estimate}
+              answer={answer()}
+              rest={answer().more ? { q: props.query, by: ["service"] } : undefined}
               marks={() => []}
               Name={Caller}
               Note={() => undefined}

@@ -11,12 +11,16 @@ import { createPacedRefinedLoad } from "../health/paced";
 import { errorShare, isFailing } from "../health/trouble";
 import { HAS_FAILED, withCondition } from "../query/conditions";
 import { createListLength } from "../shell/scrolling";
+import { GroupName } from "../ui/AttributeMenu";
 import { EstimateNote } from "../ui/EstimateNote";
 import { Loaded, Partial } from "../ui/states";
+import { type Column, createTable, Export, Headings } from "../ui/table";
 
 const FIRST = 8;
-const ROWS_MAX = 100;
+const ROWS_MAX = 500;
 const NOUNS: Record<DependencyType, string> = { database: "Statement", queue: "Operation", external: "Route" };
+
+const groupOf = (type: DependencyType): string => (type === "database" ? "statement" : "operation");
 
 function Row(props: { statement: Statement; found: Found; type: DependencyType }): JSX.Element {
   const written = (text: string): string => about(text, props.found.estimate, props.statement.requests);
@@ -32,12 +36,18 @@ function Row(props: { statement: Statement; found: Found; type: DependencyType }
   return (
     <tr>
       <td class="cut">
-        <a data-row href={href("search", { q: props.statement.query, order: "slowest" })} title={props.statement.text}>
-          <bdi class="mono">{props.statement.text || "without a name"}</bdi>
-          <Show when={props.statement.byName && standsAmongStatements()}>
-            <span class="soft"> name of the span, no statement</span>
-          </Show>
-        </a>
+        <GroupName query={props.statement.query}>
+          <a
+            data-row
+            href={href("search", { q: props.statement.query, order: "slowest" })}
+            title={props.statement.text}
+          >
+            <bdi class="mono">{props.statement.text || "without a name"}</bdi>
+            <Show when={props.statement.byName && standsAmongStatements()}>
+              <span class="soft"> name of the span, no statement</span>
+            </Show>
+          </a>
+        </GroupName>
       </td>
       <td class="number wide">{aboutCount(props.statement.requests, estimateOfCount())}</td>
       <td class="number">
@@ -66,10 +76,36 @@ function Row(props: { statement: Statement; found: Found; type: DependencyType }
   );
 }
 
+/** Groups, which sort a list that is too long for the page, have no mean and no share. */
+function columnsOf(type: DependencyType, found: Found | undefined): Column<Statement>[] {
+  const sortable = !found?.more;
+  return [
+    { key: groupOf(type), label: NOUNS[type], value: (row) => row.text },
+    { key: "count", label: "Calls", class: "number wide", value: (row) => row.requests },
+    { key: "errorRate", label: "Errors", class: "number", value: errorShare },
+    {
+      key: "mean",
+      label: "Mean",
+      class: "number",
+      unit: "ms",
+      sortable,
+      value: (row) => row.nanos / 1e6 / row.requests,
+    },
+    { key: "total", label: "Total", class: "number wide", unit: "ms", value: (row) => row.nanos / 1e6 },
+    { key: "share", label: "Share", class: "share", sortable, value: (row) => row.nanos / (found?.nanos || 1) },
+  ];
+}
+
 export function Statements(props: { query: string; type: DependencyType }): JSX.Element {
   const [limit, setLimit] = createListLength("statements", FIRST);
   const load = createPacedRefinedLoad("traces", () => ({ q: props.query, limit: ROWS_MAX }), statements);
-  const title = (): string => `${NOUNS[props.type]}s by total time`;
+  const columns = (): Column<Statement>[] => columnsOf(props.type, load.value());
+  const table = createTable(columns, () => load.value()?.statements ?? [], {
+    sort: { key: "total", ascending: false },
+    rest: () => (load.value()?.more ? { q: props.query, by: [groupOf(props.type)] } : undefined),
+    answer: load.value,
+  });
+  const title = (): string => `${NOUNS[props.type]}s${table.sort()?.key === "total" ? " by total time" : ""}`;
   return (
     <section>
       <div class="heading">
@@ -81,28 +117,14 @@ export function Statements(props: { query: string; type: DependencyType }): JSX.
           <>
             <Partial message={gapsOf(found())} />
             <table class="statements" aria-label={title()}>
-              <thead>
-                <tr>
-                  <th>{NOUNS[props.type]}</th>
-                  <th class="number wide">Calls</th>
-                  <th class="number">Errors</th>
-                  <th class="number">Mean</th>
-                  <th class="number wide" aria-sort="descending">
-                    Total
-                  </th>
-                  <th class="share">
-                    <div>
-                      <span>Share</span>
-                    </div>
-                  </th>
-                </tr>
-              </thead>
+              <Headings columns={columns()} sorting={table} />
               <tbody>
-                <Index each={found().statements.slice(0, limit())}>
+                <Index each={table.rows().slice(0, limit())}>
                   {(statement) => <Row statement={statement()} found={found()} type={props.type} />}
                 </Index>
               </tbody>
             </table>
+            <Export name={`${NOUNS[props.type]}s`} table={table} />
             <Show
               when={found().statements.length > limit()}
               fallback={found().more && <p class="soft show-all">Those that take less time are not listed.</p>}

@@ -1,21 +1,25 @@
 // The view "why?": the answer in a sentence, its findings, and their evidence. Owns: its requests and its states.
 
-import { createEffect, For, type JSX, on, Show } from "solid-js";
+import { createEffect, For, type JSX, Match, on, Show, Switch } from "solid-js";
 import { amend, href, hrefWith, param, type Range, range } from "../address";
 import { changes } from "../api/changes";
 import { explain } from "../api/explain";
 import type { Explanation, Side } from "../api/types";
 import { isExplained, unresolved } from "../box/check";
 import { Durations } from "../charts/Heatmap";
-import { withoutEnvironment } from "../environment";
 import { about, aboutCount, describeSample } from "../estimate";
 import { millis, percent, period } from "../format";
 import { Culprits } from "../health/Culprits";
+import { IncidentHeader } from "../incident/Incident";
 import { createLoad, type Load } from "../load";
 import { nanosOf } from "../query/slow";
+import { SaveView } from "../saved/SaveView";
+import { withoutScope } from "../scope";
 import { sentence } from "../sentence";
 import { Choices, Copy, useTitle } from "../ui/parts";
 import { Loaded, Partial } from "../ui/states";
+import { FindingAttributes, Selections } from "./Attributes";
+import { Comparison } from "./Comparison";
 import { contextOf, Findings, searchHref } from "./Findings";
 import { MeanRequest } from "./MeanRequest";
 import { estimateOf, type Sides } from "./operations";
@@ -63,6 +67,9 @@ const linked = (): Question => ({
   // `slow` among words is in the URL as an order.
   slowest: param("words") && param("order") === "slowest" ? "true" : undefined,
 });
+const showsAttributes = (): boolean => param("view") === "attributes";
+/** Whether the attributes are those of a selection, which needs no explanation. */
+const hasSelection = (): boolean => showsAttributes() && !!param("by");
 const against = (): string | undefined => param("against") ?? linkedBaseline(linked(), range());
 const labelsOf = ({ against, baselineName }: Answered): Sides<string> =>
   LABELS[against ?? baselineName] ?? { baseline: "Baseline", window: "These" };
@@ -85,7 +92,7 @@ function createAnswer(): Load<Answered> {
 
   const load = createLoad(
     (): Asked | undefined =>
-      unresolved()
+      unresolved() || hasSelection()
         ? undefined
         : { question: questionOf(linked(), range(), against()), range: range(), against: against() },
     async (asked, signal) => {
@@ -101,7 +108,7 @@ function createAnswer(): Load<Answered> {
       if (!param("anyOutcome") || !answered?.baselineName) return;
 
       restated = answered;
-      amend({ q: withoutEnvironment(answered.query), anyOutcome: undefined });
+      amend({ q: withoutScope(answered.query), anyOutcome: undefined });
     }),
   );
   return load;
@@ -180,7 +187,7 @@ function Compared(props: { answer: Answered }): JSX.Element {
 }
 
 /** For a chat or a ticket: the answer, when and how many requests, and the findings. The link has the limits. */
-function asText({ summary, window, findings, message }: Explanation): string {
+function asText({ summary, window, findings, message, range }: Answered): string {
   const requests = `${aboutCount(window.requests, estimateOf(window))} requests`;
   const failed = window.errorShare > 0 ? `, of which ${percent(window.errorShare)} failed` : "";
   const extent = `${period({ from: window.startMs, to: window.endMs })}: ${requests}${failed}`;
@@ -188,7 +195,9 @@ function asText({ summary, window, findings, message }: Explanation): string {
   const lines = findings
     .filter((it) => it.significant && !it.sameCulprit)
     .map((it) => ["-", it.summary, it.detail, it.who?.summary].filter(Boolean).join(" "));
-  return [summary, extent, ...lines, message, location.href].filter(Boolean).join("\n");
+  // A relative range would show the reader other requests.
+  const link = new URL(hrefWith({ ...range }), location.href);
+  return [summary, extent, ...lines, message, link].filter(Boolean).join("\n");
 }
 
 function Answer(props: { answer: Answered }): JSX.Element {
@@ -203,6 +212,12 @@ function Answer(props: { answer: Answered }): JSX.Element {
           <Show when={ADVICE[answer.verdict]}>
             <p class="state" data-state="empty">
               {ADVICE[answer.verdict]}{" "}
+              <Show when={answer.baseline && answer.window.requests > 0}>
+                <a class="link" href={hrefWith({ against: "none" })}>
+                  See where these requests spend their time
+                </a>
+                {" · "}
+              </Show>
               <a class="link" href={href("")}>
                 See what changed in all services
               </a>
@@ -217,7 +232,7 @@ function Answer(props: { answer: Answered }): JSX.Element {
         </div>
         <div>
           <Durations
-            query={withoutEnvironment(answer.query)}
+            query={withoutScope(answer.query)}
             range={contextOf(answer)}
             height={124}
             shaded={answer.baseline && { ...answer.range, low, high }}
@@ -236,39 +251,68 @@ function Answer(props: { answer: Answered }): JSX.Element {
   );
 }
 
+function Tabs(props: { answer: Explanation | undefined }): JSX.Element {
+  const by = (): string | undefined =>
+    param("by") ?? (props.answer?.attributes.differences.length ? undefined : "auto");
+  return (
+    <Choices
+      label="Form"
+      choices={[
+        { label: "Findings", href: hrefWith({ view: undefined, by: undefined }), on: !showsAttributes() },
+        { label: "Attributes", href: hrefWith({ view: "attributes", by: by() }), on: showsAttributes() },
+      ]}
+    />
+  );
+}
+
 export default function Explain(): JSX.Element {
   const load = createAnswer();
   const headline = (): string => sentence(load.value()?.summary ?? "", load.value()?.summaryParts);
   useTitle(() => headline() || "Explain");
   return (
     <section class="explain">
+      <Show when={param("incident")}>{(id) => <IncidentHeader id={id()} />}</Show>
       <h1 aria-busy={load.loading()} aria-live="polite">
-        {headline() || "What changed, and why?"}
+        {hasSelection() ? "What is different about these spans?" : headline() || "What changed, and why?"}
       </h1>
       <div class="heading">
-        <Baselines used={load.value()?.baselineName} service={load.value()?.service} />
+        <div class="baselines">
+          <Tabs answer={load.value()} />
+          <Show when={!showsAttributes()}>
+            <Baselines used={load.value()?.baselineName} service={load.value()?.service} />
+          </Show>
+        </div>
         <Show when={load.value()}>
           {(answer) => <Copy label="Copy as text" text={() => asText(answer())} button />}
         </Show>
+        <SaveView />
       </div>
-      <Show
-        when={!isExplained(load.error())}
-        fallback={
+      {showsAttributes() && <Selections />}
+      <Switch>
+        <Match when={hasSelection()}>
+          <Comparison />
+        </Match>
+        <Match when={isExplained(load.error())}>
           <p class="state soft" data-state="error">
             Correct the query above.
           </p>
-        }
-      >
-        <Loaded load={load} doing="Comparing traces">
-          {(answer) => (
-            <div classList={{ stale: load.loading() }}>
-              <Show when={answer()} keyed>
-                {(answer) => <Answer answer={answer} />}
-              </Show>
-            </div>
-          )}
-        </Loaded>
-      </Show>
+        </Match>
+        <Match when={true}>
+          <Loaded load={load} doing="Comparing traces">
+            {(answer) => (
+              <div classList={{ stale: load.loading() }}>
+                <Show when={answer()} keyed>
+                  {(answer) => (
+                    <Show when={showsAttributes()} fallback={<Answer answer={answer} />}>
+                      <FindingAttributes answer={answer} />
+                    </Show>
+                  )}
+                </Show>
+              </div>
+            )}
+          </Loaded>
+        </Match>
+      </Switch>
     </section>
   );
 }

@@ -3,15 +3,15 @@
 import { For, type JSX, Show } from "solid-js";
 import { href } from "../address";
 import type { Explanation, Finding, Side } from "../api/types";
-import { withoutEnvironment } from "../environment";
 import { about } from "../estimate";
 import { change, counted } from "../format";
+import { withoutScope } from "../scope";
 import { sentence } from "../sentence";
 import { Dot } from "../ui/parts";
 import { estimateOf, noiseOf, toneOf } from "./operations";
 
 export function searchHref(query: string, side: Side): string {
-  return href("search", { q: withoutEnvironment(query), from: side.startMs, to: side.endMs });
+  return href("search", { q: withoutScope(query), from: side.startMs, to: side.endMs });
 }
 
 /** A value may be that of another span of the trace, such as the customer of its root. */
@@ -52,7 +52,7 @@ function Item(props: { finding: Finding; answer: Explanation }): JSX.Element {
             </a>
           </Show>
           <a class="button small" href={searchHref(finding.query, side)} title={finding.query}>
-            All its traces
+            All traces
           </a>
           <Show when={finding.service}>
             <a class="button small cut" href={href("service", { name: finding.service, ...contextOf(answer) })}>

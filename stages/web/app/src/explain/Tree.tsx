@@ -2,7 +2,7 @@
 
 import { createMemo, createSignal, For, type JSX, Show } from "solid-js";
 import { about, type Estimate } from "../estimate";
-import { change, millis, percent, shortName } from "../format";
+import { change, counted, millis, percent, shortName } from "../format";
 import { Dot } from "../ui/parts";
 import { type Call, isWait, rowsOf, type SideName, type Sides, toneOf } from "./operations";
 
@@ -113,11 +113,40 @@ function Row(props: {
   );
 }
 
+const hasChange = ({ rank, node, children }: Call): boolean =>
+  rank < Infinity || Object.values(node.changed ?? {}).includes(true) || children.some(hasChange);
+
+/** One row for the calls that are left out, so that the table still adds up. */
+function Unchanged(props: { calls: Call[]; estimate: Estimate | undefined; show: () => void }): JSX.Element {
+  const time = (side: SideName): string => {
+    const awaited = props.calls.filter(({ node }) => !node.background);
+    const sum = awaited.reduce((sum, { total }) => sum + total[side].ms, 0);
+    return about(millis(sum), props.estimate);
+  };
+  return (
+    <tr class="plain">
+      <td colspan="2">
+        <button type="button" class="link" onClick={() => props.show()}>
+          Show {counted(props.calls.length, "unchanged call")}
+        </button>
+      </td>
+      <td class="number soft wide">{time("baseline")}</td>
+      <td class="number">{time("window")}</td>
+      <td class="number soft">–</td>
+      <td class="wide" />
+    </tr>
+  );
+}
+
 export function Tree(props: Props): JSX.Element {
   const isLarge = rowsOf(props.root).length > UNFOLDED_MAX && props.root.rank < Infinity;
   const [chosen, setChosen] = createSignal(new Map<Call, boolean>());
   const isFolded = (call: Call): boolean => chosen().get(call) ?? (isLarge && call.rank === Infinity && !isWait(call));
-  const rows = createMemo(() => rowsOf(props.root, isFolded));
+  const [showsAll, setShowsAll] = createSignal(props.sides.length < 2 || props.root.rank === Infinity);
+  const isHidden = (call: Call): boolean => !showsAll() && !hasChange(call);
+  const branches = createMemo(() => rowsOf(props.root, (call) => isFolded(call) || isHidden(call)));
+  const rows = createMemo(() => branches().filter((call) => !isHidden(call)));
+  const hidden = (): Call[] => branches().filter(isHidden);
   const longest = createMemo(() =>
     Math.max(
       1e-6,
@@ -154,6 +183,9 @@ export function Tree(props: Props): JSX.Element {
             />
           )}
         </For>
+        <Show when={hidden().length}>
+          <Unchanged calls={hidden()} estimate={props.estimate} show={() => setShowsAll(true)} />
+        </Show>
       </tbody>
       <tfoot>
         <tr>

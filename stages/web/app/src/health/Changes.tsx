@@ -2,8 +2,9 @@
 
 import { Index, type JSX, Match, Show, Switch } from "solid-js";
 import { href, path } from "../address";
-import { explainHref } from "../api/explain";
+import { whyHref } from "../api/explain";
 import type { Change, Timeline } from "../api/types";
+import { beyondScope } from "../scope";
 import { partsOf, sentence, wordsOf } from "../sentence";
 import { createListLength } from "../shell/scrolling";
 import { Dot } from "../ui/parts";
@@ -27,7 +28,13 @@ function Sentence(props: { change: Change; tone: Tone }): JSX.Element {
         {(part) => (
           <Switch fallback={wordsOf(part())}>
             <Match when={part().kind === "subject" && part().text}>
-              <a href={href("service", { name: props.change.service, namespace: props.change.namespace })}>
+              <a
+                href={href("service", {
+                  ...beyondScope(),
+                  name: props.change.service,
+                  namespace: props.change.namespace,
+                })}
+              >
                 <bdi>{wordsOf(part())}</bdi>
               </a>
             </Match>
@@ -56,7 +63,7 @@ function Sentence(props: { change: Change; tone: Tone }): JSX.Element {
   );
 }
 
-/** Its impact and details, and the ways to its dependency and to its own page. */
+/** Its impact and details, and the link to its dependency. */
 function Facts(props: { change: Change }): JSX.Element {
   return (
     <p class="soft">
@@ -69,16 +76,13 @@ function Facts(props: { change: Change }): JSX.Element {
         {(name) => (
           <a
             class="link onward"
-            href={href("dependency", { name: name(), system: props.change.dependencySystem ?? undefined })}
+            href={href("dependency", {
+              ...beyondScope(),
+              name: name(),
+              system: props.change.dependencySystem ?? undefined,
+            })}
           >
             Calls to <bdi>{name()}</bdi>
-          </a>
-        )}
-      </Show>{" "}
-      <Show when={path() !== "incident" && props.change.id}>
-        {(id) => (
-          <a class="link onward" href={href("incident", { id: id(), from: undefined, to: undefined })}>
-            Incident page
           </a>
         )}
       </Show>
@@ -86,7 +90,13 @@ function Facts(props: { change: Change }): JSX.Element {
   );
 }
 
-export function Changes(props: { changes: Change[]; timeline: Timeline; label?: string }): JSX.Element {
+export function Changes(props: {
+  changes: Change[];
+  timeline: Timeline;
+  label?: string;
+  /** Whether it heads its own explanation, which has its answers. */
+  isHeader?: boolean;
+}): JSX.Element {
   const label = props.label ?? "What changed";
   const [limit, setLimit] = createListLength(label, FIRST);
   const tone = (change: Change): Tone => (change.trouble && !change.muted ? toneOf(change) : undefined);
@@ -101,7 +111,7 @@ export function Changes(props: { changes: Change[]; timeline: Timeline; label?: 
               <div>
                 <Sentence change={change()} tone={tone(change())} />
                 <Facts change={change()} />
-                <Index each={path() === "incident" ? [] : change().answers}>
+                <Index each={props.isHeader ? [] : change().answers}>
                   {(answer) => (
                     <p>
                       <Answered answer={answer()} />
@@ -115,14 +125,11 @@ export function Changes(props: { changes: Change[]; timeline: Timeline; label?: 
                 tone={tone(change())}
                 marks={[{ at: change().sinceMs }]}
               />
-              <a
-                data-row
-                class="button"
-                classList={{ main: at === 0 && change().trouble }}
-                href={explainHref(change().explain)}
-              >
-                {change().kind === "version" ? "Compare" : "Why?"}
-              </a>
+              <Show when={!props.isHeader}>
+                <a data-row class="button" classList={{ main: at === 0 && change().trouble }} href={whyHref(change())}>
+                  {change().kind === "version" ? "Compare" : "Why?"}
+                </a>
+              </Show>
             </li>
           )}
         </Index>

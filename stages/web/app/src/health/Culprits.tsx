@@ -3,11 +3,12 @@
 import { Index, type JSX } from "solid-js";
 import { href } from "../address";
 import type { Change } from "../api/types";
+import { beyondScope } from "../scope";
 
 function pageOf({ dependency, service, namespace, caller }: Change["culprits"][number]): string | undefined {
-  if (dependency) return href("dependency", { name: dependency });
-  if (caller) return href("service", { name: caller });
-  return service && href("service", { name: service, namespace });
+  if (dependency) return href("dependency", { ...beyondScope(), name: dependency });
+  if (caller) return href("service", { ...beyondScope(), name: caller });
+  return service && href("service", { ...beyondScope(), name: service, namespace });
 }
 
 export function Culprits(props: Pick<Change, "culprits">): JSX.Element {

@@ -7,18 +7,19 @@ import type { WithComplete } from "../api/summaries";
 import type { ErrorGroup, Errors, Overview } from "../api/types";
 import { withoutPartialCounts } from "../charts/steps";
 import { about, gapsOf, OF_UNKNOWN_SAMPLE } from "../estimate";
-import { brief, shortName } from "../format";
+import { brief, counted, shortName } from "../format";
 import { createListLength } from "../shell/scrolling";
 import { EstimateNote } from "../ui/EstimateNote";
 import { Service } from "../ui/parts";
 import { Loaded, Partial } from "../ui/states";
+import { type Column, createTable, Export, Headings } from "../ui/table";
 import { reachesEdge } from "./onset";
 import { createPacedRefinedLoad } from "./paced";
 import { Minute } from "./parts";
 import { Sparkline } from "./Sparkline";
 
 const GROUPS_MAX = 100;
-/** Rows of each table that are shown at first. */
+/** Rows that are shown at first. Healed errors are folded away. */
 const FIRST = 5;
 
 /** `beginsWith` tells what the complete time begins with, unless that is the range. */
@@ -109,33 +110,64 @@ function Group(props: { group: ErrorGroup; found: Found }): JSX.Element {
   );
 }
 
-function Groups(props: { found: Found; healed: boolean }): JSX.Element {
-  const [limit, setLimit] = createListLength(props.healed ? "healed" : "errors", FIRST);
+function columnsOf(healed: boolean): Column<ErrorGroup>[] {
+  return [
+    {
+      key: "origin",
+      label: healed ? "Healed: the request succeeded" : "Origin and message",
+      value: (group) => `${group.service} ${group.operation}: ${group.message}`,
+    },
+    {
+      key: "errors",
+      label: healed ? "Errors" : "Failed",
+      class: "number",
+      title: "Spans in which the error began",
+      value: shownCount,
+    },
+    { key: "series", label: "Over time", class: "wide" },
+    { key: "first", label: "First, last", class: "number wide", value: (group) => group.first },
+    {
+      key: "trace_id",
+      label: "Example",
+      class: "number",
+      value: (group) => group.traceID ?? undefined,
+      sortable: false,
+    },
+  ];
+}
+
+function Groups(props: { found: Found; healed: boolean; isFolded?: boolean }): JSX.Element {
+  const [limit, setLimit] = createListLength(props.healed ? "healed" : "errors", props.isFolded ? 0 : FIRST);
   const groups = (): ErrorGroup[] =>
     props.found.groups
       .filter((group) => isHealed(group) === props.healed)
       .sort((a, b) => Number(a.cancelled ?? false) - Number(b.cancelled ?? false) || shownCount(b) - shownCount(a));
+  const columns = columnsOf(props.healed);
+  const table = createTable(() => columns, groups, { answer: () => props.found });
   return (
     <Show when={groups().length}>
-      <table class="origins" aria-label={props.healed ? "Healed errors" : "Errors by origin"}>
-        <thead>
-          <tr>
-            <th>{props.healed ? "Healed: the request succeeded" : "Origin and message"}</th>
-            <th class="number" title="Spans in which the error began" aria-sort="descending">
-              {props.healed ? "Errors" : "Failed"}
-            </th>
-            <th class="wide">Over time</th>
-            <th class="number wide">First, last</th>
-            <th class="number">Example</th>
-          </tr>
-        </thead>
-        <tbody>
-          <Index each={groups().slice(0, limit())}>{(group) => <Group group={group()} found={props.found} />}</Index>
-        </tbody>
-      </table>
+      <Show when={limit() > 0}>
+        <table class="origins" aria-label={props.healed ? "Healed errors" : "Errors by origin"}>
+          <Headings columns={columns} sorting={props.found.more ? undefined : table} />
+          <tbody>
+            <Index each={table.rows().slice(0, limit())}>
+              {(group) => <Group group={group()} found={props.found} />}
+            </Index>
+          </tbody>
+        </table>
+        <Show when={!props.found.more}>
+          <Export
+            name={props.healed ? "healed errors" : "errors"}
+            label={props.healed ? "CSV of healed" : undefined}
+            table={table}
+          />
+        </Show>
+      </Show>
       <Show when={groups().length > limit()}>
         <button type="button" class="link show-all" onClick={() => setLimit(Infinity)}>
-          Show {groups().length - FIRST} more
+          {props.isFolded
+            ? `Show ${counted(groups().length, "kind")} of error after which the request succeeded`
+            : `Show ${groups().length - FIRST} more`}
         </button>
       </Show>
     </Show>
@@ -183,7 +215,7 @@ export function ErrorGroups(props: {
               fallback={<p class="soft">No errors in {answer().estimate ? "the sample" : "this time"}.</p>}
             >
               <Groups found={shown(answer())} healed={false} />
-              <Groups found={shown(answer())} healed={true} />
+              <Groups found={shown(answer())} healed={true} isFolded={!props.service} />
             </Show>
             <Show when={answer().more}>
               <p class="soft show-all">Only the {GROUPS_MAX} most frequent errors are listed.</p>

@@ -5,16 +5,18 @@ import { href } from "../address";
 import type { Numbers } from "../api/changes";
 import { explainHref } from "../api/explain";
 import type { Timeline } from "../api/types";
-import { about, type Estimate } from "../estimate";
+import { about, type Estimate, type Estimated } from "../estimate";
 import { duration, ESTIMATED, percent, rate } from "../format";
 import { HAS_FAILED, withCondition } from "../query/conditions";
 import { QUANTILE_ERROR, slowerThan, timedSpans } from "../query/slow";
+import { GroupName } from "../ui/AttributeMenu";
+import { type Column, createTable, Export, type Grouping, Headings } from "../ui/table";
 import { hasTooFew, supportedCurve, TOO_FEW, TOO_FEW_TITLE } from "./evidence";
 import { Minute } from "./parts";
 import { Sparkline } from "./Sparkline";
 import { errorShare, FAILING, toneOf, tones } from "./trouble";
 
-/** The fewest requests that are shown as a rate. That of fewer only tells how long ago they came. */
+/** The fewest requests that are shown as a rate and as curves. Those of fewer only tell how long ago they came. */
 const RATE_REQUESTS_MIN = 10;
 
 interface Props<T> {
@@ -24,8 +26,12 @@ interface Props<T> {
   /** Of the names, the trends and the last column. */
   headings: [string, string, string];
   rows: T[];
+  /** How many of them are shown. */
+  limit?: number;
+  /** Set if the server has left rows out. */
+  rest?: Grouping;
   timeline: Timeline;
-  estimate?: Estimate;
+  answer?: Estimated;
   marks: (row: T) => { at: number }[];
   /** The link of the row. */
   Name: (props: { row: T }) => JSX.Element;
@@ -95,77 +101,95 @@ function medianOf(numbers: Numbers, estimate: Estimate | undefined): string {
 }
 
 const MEASURES = [
-  { of: "rate", heading: "Requests", curve: "rate", floor: 0 },
-  { of: "errors", heading: "Errors", curve: "errorShare", floor: FAILING },
-  { of: "latency", heading: "≈ p95", curve: "p95", floor: 0 },
+  { of: "rate", curve: "rate", floor: 0 },
+  { of: "errors", curve: "errorShare", floor: FAILING },
+  { of: "latency", curve: "p95", floor: 0 },
 ] as const;
 
-export function HealthTable<T extends Numbers>(props: Props<T>): JSX.Element {
+/** A service, or a row of a breakdown. */
+type Named = Numbers & ({ name: string } | { values: (string | null)[] });
+
+function columnsOf<T extends Named>({ headings, counted, rest }: Props<T>): Column<T>[] {
+  const [subject, trends, last] = headings;
+  const nameOf = (row: Named): string | undefined => ("name" in row ? row.name : (row.values[0] ?? undefined));
+  const percentile = (key: "p50" | "p95"): Column<T> => ({
+    key,
+    label: `≈ ${key}`,
+    title: ESTIMATED,
+    unit: "ms",
+    value: (row) => (row.requests ? row[key] / 1e6 : undefined),
+  });
+  return [
+    { key: rest?.by[0] ?? subject.toLowerCase(), label: subject, class: "subject cut", value: nameOf },
+    { key: "count", label: counted ?? "Requests", class: "measure", value: (row) => row.requests },
+    { key: "errorRate", label: "Errors", class: "measure", value: errorShare },
+    { ...percentile("p95"), class: "measure" },
+    { ...percentile("p50"), class: "median number" },
+    { key: "trends", label: trends, class: "trends" },
+    { key: "last", label: last, class: "last" },
+  ];
+}
+
+export function HealthTable<T extends Named>(props: Props<T>): JSX.Element {
+  const columns = (): Column<T>[] => columnsOf(props);
+  const table = createTable(columns, () => props.rows, { rest: () => props.rest, answer: () => props.answer });
+  const estimate = (): Estimate | undefined => props.answer?.estimate;
   return (
-    <table class="health" aria-label={props.label}>
-      <thead>
-        <tr>
-          <th class="subject cut">{props.headings[0]}</th>
-          <Index each={MEASURES}>
-            {(measure) => (
-              <th class="measure" title={measure().of === "latency" ? ESTIMATED : undefined}>
-                <span class="amount">{(measure().of === "rate" && props.counted) || measure().heading}</span>
-              </th>
-            )}
-          </Index>
-          <th class="median number" title={ESTIMATED}>
-            ≈ p50
-          </th>
-          <th class="trends">{props.headings[1]}</th>
-          <th class="last">{props.headings[2]}</th>
-        </tr>
-      </thead>
-      <tbody>
-        <Index each={props.rows}>
-          {(row) => (
-            <tr>
-              <td class="subject cut">
-                <props.Name row={row()} />
-              </td>
-              <Index each={MEASURES}>
-                {(measure) => (
-                  <td class="measure">
-                    <div>
-                      <Figure numbers={row()} of={measure().of} estimate={props.estimate} />
-                      <Sparkline
-                        values={supportedCurve(row().curves[measure().curve], measure().curve, row(), props.estimate)}
-                        floor={measure().floor}
-                        tone={tones(row(), props.estimate)[measure().of]}
-                        timeline={props.timeline}
-                        marks={props.marks(row())}
-                      />
-                    </div>
-                  </td>
-                )}
-              </Index>
-              <td class="median number soft">{medianOf(row(), props.estimate)}</td>
-              <td class="trends">
-                <Index each={row().trends}>
-                  {(trend) => (
-                    <span>
-                      <a class={toneOf(trend())} href={explainHref(trend().explain)} title="Explain this change">
-                        {trend().figure}
-                      </a>{" "}
-                      <span class="soft wide">
-                        since <Minute millis={trend().sinceMs} />
-                      </span>
-                    </span>
+    <>
+      <table class="health" aria-label={props.label}>
+        <Headings columns={columns()} sorting={table} />
+        <tbody>
+          <Index each={table.rows().slice(0, props.limit)}>
+            {(row) => (
+              <tr>
+                <td class="subject cut">
+                  <GroupName query={row().query}>
+                    <props.Name row={row()} />
+                  </GroupName>
+                </td>
+                <Index each={MEASURES}>
+                  {(measure) => (
+                    <td class="measure">
+                      <div>
+                        <Figure numbers={row()} of={measure().of} estimate={estimate()} />
+                        <Show when={row().requests >= RATE_REQUESTS_MIN}>
+                          <Sparkline
+                            values={supportedCurve(row().curves[measure().curve], measure().curve, row(), estimate())}
+                            floor={measure().floor}
+                            tone={tones(row(), estimate())[measure().of]}
+                            timeline={props.timeline}
+                            marks={props.marks(row())}
+                          />
+                        </Show>
+                      </div>
+                    </td>
                   )}
                 </Index>
-                <props.Note row={row()} />
-              </td>
-              <td class="last cut">
-                <props.Last row={row()} />
-              </td>
-            </tr>
-          )}
-        </Index>
-      </tbody>
-    </table>
+                <td class="median number soft">{medianOf(row(), estimate())}</td>
+                <td class="trends">
+                  <Index each={row().trends}>
+                    {(trend) => (
+                      <span>
+                        <a class={toneOf(trend())} href={explainHref(trend().explain)} title="Explain this change">
+                          {trend().figure}
+                        </a>{" "}
+                        <span class="soft wide">
+                          since <Minute millis={trend().sinceMs} />
+                        </span>
+                      </span>
+                    )}
+                  </Index>
+                  <props.Note row={row()} />
+                </td>
+                <td class="last cut">
+                  <props.Last row={row()} />
+                </td>
+              </tr>
+            )}
+          </Index>
+        </tbody>
+      </table>
+      <Export name={props.label} table={table} />
+    </>
   );
 }

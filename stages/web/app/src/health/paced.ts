@@ -1,14 +1,11 @@
-// Loads that follow a moving time range. Owns: how often they ask, so that an open tab costs the server little, and
-// that no answer stays on the page for another range.
+// Loads for the range of the page. Owns: that no answer stays on the page for another range, and that an open tab
+// repeats no scan.
 
-import { createEffect, createMemo, createSignal, on, onCleanup } from "solid-js";
-import { chosenRange, MINUTE, type Range, range } from "../address";
+import { createEffect, createSignal, on, onCleanup } from "solid-js";
+import { chosenRange, type Range, range } from "../address";
 import type { Estimated } from "../estimate";
-import { createLoad, createRefinedLoad, type Load, type RefinedLoad } from "../load";
+import { createLoad, createRefinedLoad, type Load, type Reads, type RefinedLoad } from "../load";
 
-/** A refresh waits this many times as long as the last answer took: for counts, and for what reads full traces. */
-const PAUSES = { counts: 10, traces: 100 };
-const PAUSE_MAX = 5 * MINUTE;
 /** The answer for the previous range stays this long, so that the page does not flicker if the next one is quick. */
 const OUTDATED_MS = 1000;
 
@@ -26,29 +23,8 @@ export interface OfRange {
   isStale: () => boolean;
 }
 
-interface Pace<P> {
-  question: () => Question<P>;
-  /** Passes an answer on, and sets the pause by how long it took. */
-  timed: <T>(answer: Promise<T>, signal: AbortSignal) => Promise<T>;
-}
-
-function createPace<P>(reads: keyof typeof PAUSES, params: () => P): Pace<P> {
-  let due = 0;
-  const question = createMemo(
-    () => ({ range: range(), params: params(), choice: JSON.stringify([chosenRange(), params()]) }),
-    undefined,
-    { equals: (a, b) => a.choice === b.choice && Date.now() < due },
-  );
-
-  const timed = <T>(answer: Promise<T>, signal: AbortSignal): Promise<T> => {
-    const began = Date.now();
-    // A range that moves on must not end a running request.
-    due = Infinity;
-    return answer.finally(() => {
-      if (!signal.aborted) due = Date.now() + Math.min(PAUSES[reads] * (Date.now() - began), PAUSE_MAX);
-    });
-  };
-  return { question, timed };
+function questionOf<P>(params: P): Question<P> {
+  return { range: range(), params, choice: JSON.stringify([chosenRange(), params]) };
 }
 
 /** The same load, without its answer for a range that the user has left. */
@@ -80,32 +56,31 @@ function ofChosenRange<T, L extends Load<T>>(load: L): L & OfRange {
 }
 
 /** Loads at once for other parameters or another choice of range, and after a pause if the range has only moved on. */
-export function createPacedLoad<P, T>(
-  reads: keyof typeof PAUSES,
-  params: () => P,
-  fetch: Fetch<P, T>,
-): Load<T> & OfRange {
-  const { question, timed } = createPace(reads, params);
-  const load = createLoad(question, ({ range, params }, signal) => timed(fetch(range, params, signal), signal));
+export function createPacedLoad<P, T>(reads: Reads, params: () => P, fetch: Fetch<P, T>): Load<T> & OfRange {
+  const load = createLoad(
+    () => questionOf(params()),
+    ({ range, params }, signal) => fetch(range, params, signal),
+    reads,
+  );
   return ofChosenRange(load);
 }
 
 /** The same for a route that can estimate. Each choice gets one exact scan, and further ones only on request. */
 export function createPacedRefinedLoad<P, T extends Estimated>(
-  reads: keyof typeof PAUSES,
+  reads: Reads,
   params: () => P,
   fetch: Fetch<NoInfer<P> & { sample: boolean }, T>,
 ): RefinedLoad<T> {
-  const { question, timed } = createPace(reads, params);
   let scannedChoice: string | undefined;
 
   const load = createRefinedLoad<Question<P>, T>(
-    question,
+    () => questionOf(params()),
     ({ range, params, choice }, sample, signal) => {
       if (!sample) scannedChoice = choice;
-      return timed(fetch(range, { ...params, sample }, signal), signal);
+      return fetch(range, { ...params, sample }, signal);
     },
     ({ choice }) => (choice === scannedChoice ? "onRequest" : "atOnce"),
+    reads,
   );
   return ofChosenRange(load);
 }

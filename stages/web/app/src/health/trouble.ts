@@ -16,12 +16,25 @@ export const isFailing = (counts: Counts, estimate: Estimate | undefined): boole
   errorShare(counts) >= FAILING && !hasTooFew("errorShare", counts, estimate);
 export const toneOf = ({ kind }: Pick<Trend, "kind">): Tone => (kind === "errors" ? "failing" : "changed");
 
-export function tones(numbers: Numbers, estimate: Estimate | undefined): Record<"rate" | "errors" | "latency", Tone> {
+/** How a row differs from the others of its table. */
+export interface Outlier {
+  /** How many times the typical p95 of the others its own is, if that stands out. */
+  slowdown?: number;
+  failsMore?: boolean;
+}
+
+export const isOfTraffic = ({ kind }: Trend): boolean =>
+  ["silent", "stopped", "lessTraffic", "moreTraffic"].includes(kind);
+
+export function tones(
+  numbers: Numbers & Outlier,
+  estimate: Estimate | undefined,
+): Record<"rate" | "errors" | "latency", Tone> {
   const has = (...kinds: Trend["kind"][]): boolean => numbers.trends.some(({ kind }) => kinds.includes(kind));
   return {
-    rate: has("silent", "stopped", "lessTraffic", "moreTraffic") ? "changed" : undefined,
-    errors: has("errors") || isFailing(numbers, estimate) ? "failing" : undefined,
-    latency: has("slower") ? "changed" : undefined,
+    rate: numbers.trends.some(isOfTraffic) ? "changed" : undefined,
+    errors: has("errors") || numbers.failsMore || isFailing(numbers, estimate) ? "failing" : undefined,
+    latency: has("slower") || numbers.slowdown ? "changed" : undefined,
   };
 }
 

@@ -1,9 +1,10 @@
 // The start page: what changed, the services by trouble, their errors, and where requests spend their time.
 
 import { createEffect, type JSX, Show } from "solid-js";
-import { href, last, param, refresh } from "../address";
+import { href, last, setScope } from "../address";
 import { changes } from "../api/changes";
 import type { Change, Overview, ServiceHealth } from "../api/types";
+import { CheckupHint } from "../checkup/Hint";
 import { count } from "../format";
 import { Changes } from "../health/Changes";
 import { ErrorGroups } from "../health/ErrorGroups";
@@ -14,16 +15,24 @@ import { Minute, serviceHref, Version } from "../health/parts";
 import { deploysOf } from "../health/trouble";
 import { noteChanges, openIncidents, today } from "../incident/open";
 import { poll } from "../load";
+import { Pinned } from "../saved/Pinned";
+import { scopeName } from "../scope";
+import { surroundings } from "../shell/hidden";
+import { moveOn } from "../shell/Live";
+import { showEverything } from "../shell/ScopePicker";
 import { createListLength } from "../shell/scrolling";
 import { createNewest, Earlier } from "../ui/Earlier";
 import { Service, useTitle } from "../ui/parts";
 import { Empty, Extrapolated, Loaded, Partial } from "../ui/states";
+import { Newest } from "./Newest";
 import { RequestKinds } from "./RequestKinds";
 import { Welcome } from "./Welcome";
 import "./home.css";
 
 /** Services that are shown at first. */
 const FIRST = 15;
+/** With fewer requests than this, the newest are listed. */
+const FEW_REQUESTS = 200;
 
 function Quiet(props: { since: number | undefined; isPartial: boolean }): JSX.Element {
   return (
@@ -90,7 +99,9 @@ function Services(props: { overview: Overview }): JSX.Element {
       <HealthTable
         label="Services"
         headings={["Service", "Change in its worst operation", "Version"]}
-        rows={props.overview.services.slice(0, limit())}
+        rows={props.overview.services}
+        limit={limit()}
+        answer={props.overview}
         timeline={props.overview.timeline}
         marks={deploysOf}
         Name={(it) => (
@@ -115,18 +126,21 @@ export default function Home(): JSX.Element {
   const overview = createPacedLoad("counts", () => ({}), changes);
   const isEmpty = (): boolean => overview.value()?.services.length === 0;
   const newest = createNewest(() => (isEmpty() ? "{ }" : undefined));
-  // Rows do not move under the pointer or the focus.
-  const isRead = (): boolean => document.querySelector("main :is(tbody, .changes):is(:hover, :focus-within)") !== null;
+  const requests = (): number => overview.value()?.services.reduce((sum, row) => sum + row.requests, 0) ?? 0;
   createEffect(() => {
     const answer = overview.value();
     if (answer && last() && !overview.isStale()) noteChanges(answer.changes, answer.timeline);
   });
-  poll(1000, () => last() && isEmpty() && refresh());
-  poll(10_000, () => last() && !isRead() && refresh());
+  poll(1000, () => last() && isEmpty() && moveOn());
   const nothing = (): JSX.Element => (
-    <Show when={newest.value()?.start || !last() || param("environment")} fallback={<Welcome />}>
-      <Empty title={`No spans in this time${param("environment") ? " and environment" : ""}`}>
+    <Show when={newest.value()?.start || !last() || scopeName()} fallback={<Welcome />}>
+      <Empty title={`No spans in this time${scopeName() ? " and scope" : ""}`}>
         <Earlier start={newest.value()?.start} />
+        <Show when={scopeName()}>
+          <button type="button" class="link" onClick={showEverything}>
+            Show everything
+          </button>
+        </Show>
       </Empty>
     </Show>
   );
@@ -150,11 +164,22 @@ export default function Home(): JSX.Element {
             <div class="overview today">
               <Today shown={answer().changes} />
             </div>
-            <Show when={!isEmpty()} fallback={nothing()}>
+            <Show
+              when={!isEmpty()}
+              fallback={
+                <>
+                  <div class="overview today">
+                    <Pinned />
+                  </div>
+                  {nothing()}
+                </>
+              }
+            >
               <div class="overview" classList={{ stale: overview.isStale() }}>
                 <section>
                   <div class="heading">
                     <h2>What changed</h2>
+                    <CheckupHint />
                     <a class="link" href={href("incident")}>
                       Mutes and maintenance
                     </a>
@@ -166,6 +191,18 @@ export default function Home(): JSX.Element {
                     <Changes changes={answer().changes} timeline={answer().timeline} />
                   </Show>
                 </section>
+                <Pinned />
+                <Show when={requests() === 0 && surroundings()?.healthChecks}>
+                  <p class="quiet">
+                    All requests of this time are health checks, which are hidden.{" "}
+                    <button type="button" class="link" onClick={() => setScope({ healthChecks: "true" })}>
+                      Show health checks
+                    </button>
+                  </p>
+                </Show>
+                <Show when={requests() > 0 && requests() < FEW_REQUESTS}>
+                  <Newest />
+                </Show>
                 <Services overview={answer()} />
                 {halves}
               </div>

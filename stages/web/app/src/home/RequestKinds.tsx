@@ -11,16 +11,41 @@ import { duration, ESTIMATED, percent, shortName } from "../format";
 import { Figure } from "../health/HealthTable";
 import { createPacedLoad, createPacedRefinedLoad } from "../health/paced";
 import { quote, rootsOf } from "../query/conditions";
+import { hasScopeAttributes } from "../scope";
 import { createListLength } from "../shell/scrolling";
+import { GroupName } from "../ui/AttributeMenu";
 import { EstimateNote } from "../ui/EstimateNote";
 import { Dot } from "../ui/parts";
 import { Loaded, Partial } from "../ui/states";
+import { type Column, createTable, Export, Headings } from "../ui/table";
 import { type Spent, spentBy } from "./spent";
 
 const ROOTS = "{ nestedSetParent < 0 }";
 /** Pools ping their databases and consumers poll their queues, each in a trace of its own. Those are no requests. */
 const FIRST_REQUESTS = '{ nestedSetParent < 0 && (span:request || span:call = "remote") && !span:connection }';
-const [FIRST, ROWS_MAX] = [8, 50];
+const BY = ["service", "operation"];
+const FIRST = 8;
+const ROWS_MAX = 200;
+
+/** The traces of a team or a namespace mostly begin outside it, so all its requests count. */
+const requests = (): string => (hasScopeAttributes() ? "{ span:request && !span:connection }" : FIRST_REQUESTS);
+
+/** Groups, which sort a list that is too long for the page, have no maximum. */
+function columnsOf(isWhole: boolean): Column<BreakdownRow>[] {
+  return [
+    { key: "operation", label: "Request", value: ({ values }) => values.join(" ") },
+    { key: "p95", label: "≈ p95", class: "number", title: ESTIMATED, unit: "ms", value: (row) => row.p95 / 1e6 },
+    {
+      key: "max",
+      label: "Slowest",
+      class: "number wide",
+      unit: "ms",
+      sortable: isWhole,
+      value: (row) => row.max / 1e6,
+    },
+    { key: "where", label: "Most time is in", title: "Time on the critical path, in a sample of the traces" },
+  ];
+}
 
 /** A table of totals has no trends, so a row gets those of its service that name its operation. */
 function withTrends(row: BreakdownRow, overview: Overview | undefined): BreakdownRow {
@@ -53,17 +78,20 @@ function Shares(props: { spent: Spent }): JSX.Element {
 
 function Kind(props: { row: BreakdownRow; tree: Explanation["tree"]; estimate: Estimate | undefined }): JSX.Element {
   const [service, operation] = [(): string => props.row.values[0] ?? "", (): string => props.row.values[1] ?? ""];
-  const query = (): string => (service() && operation() ? rootsOf(service(), operation()) : props.row.query);
+  const query = (): string =>
+    service() && operation() && !hasScopeAttributes() ? rootsOf(service(), operation()) : props.row.query;
   // A sample may lack the slowest request.
   const slowest = (): string => `${props.estimate ? "≥ " : ""}${duration(props.row.max)}`;
   return (
     <tr>
       <td class="cut">
-        <a data-row href={href("search", { q: query(), order: "slowest" })} title={`${service()} ${operation()}`}>
-          <Dot service={service()} />
-          <bdi>{shortName(operation()) || "without a name"}</bdi>
-          <bdi class="owner soft cut">{service()}</bdi>
-        </a>
+        <GroupName query={query()}>
+          <a data-row href={href("search", { q: query(), order: "slowest" })} title={`${service()} ${operation()}`}>
+            <Dot service={service()} />
+            <bdi>{shortName(operation()) || "without a name"}</bdi>
+            <bdi class="owner soft cut">{service()}</bdi>
+          </a>
+        </GroupName>
       </td>
       <td class="number">
         <Figure numbers={props.row} of="latency" estimate={props.estimate} />
@@ -84,10 +112,15 @@ export function RequestKinds(props: { overview: Overview | undefined }): JSX.Ele
   const [limit, setLimit] = createListLength("requests", FIRST);
   const kinds = createPacedRefinedLoad(
     "counts",
-    () => ({ q: FIRST_REQUESTS, by: ["service", "operation"], limit: limit(), totals: true }),
+    () => ({ q: requests(), by: BY, limit: ROWS_MAX, totals: true }),
     breakdown,
   );
-  const mean = createPacedLoad("traces", () => ({ q: ROOTS }), explain);
+  const mean = createPacedLoad("traces", () => ({ q: hasScopeAttributes() ? "{ span:request }" : ROOTS }), explain);
+  const columns = (): Column<BreakdownRow>[] => columnsOf(!kinds.value()?.more);
+  const table = createTable(columns, () => kinds.value()?.rows ?? [], {
+    rest: () => (kinds.value()?.more ? { q: requests(), by: BY } : undefined),
+    answer: kinds.value,
+  });
   return (
     <section>
       <div class="heading">
@@ -108,18 +141,9 @@ export function RequestKinds(props: { overview: Overview | undefined }): JSX.Ele
               }
             >
               <table class="spent" aria-label="Kinds of requests">
-                <thead>
-                  <tr>
-                    <th>Request</th>
-                    <th class="number" title={ESTIMATED}>
-                      ≈ p95
-                    </th>
-                    <th class="number wide">Slowest</th>
-                    <th title="Time on the critical path, in a sample of the traces">Most time is in</th>
-                  </tr>
-                </thead>
+                <Headings columns={columns()} sorting={table} />
                 <tbody>
-                  <Index each={kinds().rows}>
+                  <Index each={table.rows().slice(0, limit())}>
                     {(row) => (
                       <Kind
                         row={withTrends(row(), props.overview)}
@@ -130,13 +154,15 @@ export function RequestKinds(props: { overview: Overview | undefined }): JSX.Ele
                   </Index>
                 </tbody>
               </table>
+              <Export name="requests" table={table} />
             </Show>
-            <Show when={kinds().more}>
-              <Show when={limit() === FIRST} fallback={<p class="soft show-all">Rarer requests are not listed.</p>}>
-                <button type="button" class="link show-all" onClick={() => setLimit(ROWS_MAX)}>
-                  Show more requests
-                </button>
-              </Show>
+            <Show
+              when={kinds().rows.length > limit()}
+              fallback={kinds().more && <p class="soft show-all">Rarer requests are not listed.</p>}
+            >
+              <button type="button" class="link show-all" onClick={() => setLimit(ROWS_MAX)}>
+                Show more requests
+              </button>
             </Show>
           </>
         )}

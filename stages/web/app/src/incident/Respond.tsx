@@ -50,31 +50,33 @@ export function Respond(props: { incident: Change; onChange: () => void }): JSX.
 
   return (
     <section class="answering">
-      <div class="heading">
-        <h2>Answer</h2>
-      </div>
       <AnswerList label="Answers" answers={given()} answering={answering} />
       <Show when={answering.mayAnswer()}>
-        <form onSubmit={(event) => event.preventDefault()}>
-          <Signature answering={answering} />
-          <div class="actions">
-            <Show when={isOffered("acknowledge")}>
-              {button("acknowledge", "Acknowledge")}
-              <span class="soft">Shows others that you are on it.</span>
-            </Show>
-            <div class="buttons">
-              {button("mute", "Mute for")}
-              <select name="duration" class="field" aria-label="How long to mute">
-                <For each={Object.entries(DURATIONS)}>{([value, label]) => <option value={value}>{label}</option>}</For>
-              </select>
+        <details>
+          <summary class="link">{isOffered("acknowledge") ? "Acknowledge or mute" : "Mute"}</summary>
+          <form onSubmit={(event) => event.preventDefault()}>
+            <Signature answering={answering} />
+            <div class="actions">
+              <Show when={isOffered("acknowledge")}>
+                {button("acknowledge", "Acknowledge")}
+                <span class="soft">Shows others that you are on it.</span>
+              </Show>
+              <div class="buttons">
+                {button("mute", "Mute for")}
+                <select name="duration" class="field" aria-label="How long to mute">
+                  <For each={Object.entries(DURATIONS)}>
+                    {([value, label]) => <option value={value}>{label}</option>}
+                  </For>
+                </select>
+              </div>
+              <span class="soft">Sends nothing about this culprit, unless a warning turns critical.</span>
+              <Show when={isOffered("normal")}>
+                {button("normal", "This is normal now")}
+                <span class="soft">Ends the incident within minutes. Its level becomes the usual one.</span>
+              </Show>
             </div>
-            <span class="soft">Sends nothing about this culprit, unless a warning turns critical.</span>
-            <Show when={isOffered("normal")}>
-              {button("normal", "This is normal now")}
-              <span class="soft">Ends the incident within minutes. Its level becomes the usual one.</span>
-            </Show>
-          </div>
-        </form>
+          </form>
+        </details>
       </Show>
       <Obstacle answering={answering} />
     </section>

@@ -1,13 +1,14 @@
 // The incidents that are open now, for the tab's title on every view. Owns: how often they are asked for.
 
 import { createEffect, createMemo, createSignal, on, onCleanup } from "solid-js";
-import { MINUTE, param, path } from "../address";
+import { MINUTE, path } from "../address";
 import { incidents } from "../api/changes";
 import { challenge } from "../api/http";
 import { account } from "../api/login";
 import type { Change, Incidents } from "../api/types";
 import { FILE_PATH } from "../file/Drop";
 import { rangeEnding } from "../periods";
+import { scopeKey } from "../scope";
 
 /** The view has its own questions first. A hidden tab goes on asking, since its title is all that shows. */
 const FIRST_AFTER_MS = 3000;
@@ -54,6 +55,6 @@ export function watchIncidents(): void {
       setToday(undefined);
     });
   };
-  const audience = createMemo(() => JSON.stringify([param("tenant"), param("environment"), !challenge()]));
+  const audience = createMemo(() => JSON.stringify([scopeKey(), !challenge()]));
   createEffect(on(audience, begin));
 }

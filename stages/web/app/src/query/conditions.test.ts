@@ -11,7 +11,6 @@ import {
   literalOf,
   quote,
   withCondition,
-  withEachFilter,
   withoutCondition,
   withStage,
 } from "./conditions";
@@ -31,6 +30,7 @@ test.each([
   ["{}", []],
   ['{ .a = "x && }" && (.b || .c) } // d', ['.a = "x && }"', "(.b || .c)"]],
   ['{ span."a && b" = 1 }', ['span."a && b" = 1']],
+  ["{ .a || .b && .c }", ["(.a || .b)", ".c"]],
   ["{ .a && .b || .c }", ["(.a && .b || .c)"]],
   ["{ .a } && { .b }", undefined],
   ["{ .a } | count() > 1", undefined],
@@ -74,12 +74,6 @@ test.each([
   ["{ .a } || { .b } | histogram_over_time(duration) with(a=1)", "{ .a } || { .b }"],
   ["2 * (({ .a }) >> { .b } | count() > 1 | rate())", "({ .a }) >> { .b } | count() > 1"],
 ])("%s counts the spans of its whole search", (query, search) => expect(countedBy(query)).toBe(search));
-
-test("each filter can be changed, and braces in strings are none", () => {
-  expect(withEachFilter('{ name = "{}" } >> {} | rate()', (filter) => withCondition(filter, ".a = 1"))).toBe(
-    '{ name = "{}" && .a = 1 } >> { .a = 1 } | rate()',
-  );
-});
 
 test("only a hint says how a query is sampled", () => {
   const queries = ["{ } with(a=1, sample=false)", "{ } with(trace_sample=0.1)", "{ } with(a=1)", '{ name = "sample" }'];

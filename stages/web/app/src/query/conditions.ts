@@ -70,20 +70,16 @@ function filterOf(query: string): string[] {
   return conjuncts(query, returning(query).filter.slice(1, -1));
 }
 
-/** The query with each of its filters changed. */
-export function withEachFilter(query: string, change: (filter: string) => string): string {
-  const braces = tokensOf(query).filter(({ text }) => text === "{" || text === "}");
-  return braces.reduceRight((changed, open, at) => {
-    const close = braces[at + 1];
-    if (open.text !== "{" || close?.text !== "}") return changed;
-    return changed.slice(0, open.from) + change(query.slice(open.from, close.to)) + changed.slice(close.to);
-  }, query);
-}
-
 /** Whether a query says itself how it is sampled, by one of the names of that hint. */
 export function hasSamplingHint(query: string): boolean {
   const hints = tokensOf(query).slice(bodyOf(query).length);
   return hints.some(({ text }) => /^(trace_|span_)?sample$/.test(text));
+}
+
+/** The last condition of a query, if it is an equality. In the query of a group, that is its value. */
+export function lastEquality(query: string): { attribute: string; literal: string } | undefined {
+  const [name, operator, value, ...more] = tokensOf(filterOf(query).at(-1) ?? "").map(({ text }) => text);
+  return name && operator === "=" && value && !more.length ? { attribute: name, literal: value } : undefined;
 }
 
 export function queryOf(conditions: string[]): string {
@@ -146,12 +142,15 @@ function isFilter(tokens: Token[]): boolean {
   return outer.length === 2 && tokens[0]?.text === "{" && tokens.at(-1)?.text === "}";
 }
 
-/** `&&` and `||` bind alike in TraceQL, so an expression with `||` stays whole. */
+/** `&&` and `||` bind alike in TraceQL, so `a || b && c` has the parts `(a || b)` and `c`. */
 function conjuncts(query: string, tokens: Token[]): string[] {
-  if (split(tokens, "||").length > 1) return [`(${spanned(query, tokens)})`];
-  return split(tokens, "&&")
-    .map((part) => spanned(query, part))
-    .filter((part) => part !== "" && part !== "true");
+  const parts = split(tokens, "&&");
+  const lastWithOr = parts.findLastIndex((part) => split(part, "||").length > 1);
+  const end = parts[lastWithOr]?.at(-1);
+  const alternatives = end ? [`(${spanned(query, tokens.slice(0, tokens.indexOf(end) + 1))})`] : [];
+
+  const others = parts.slice(lastWithOr + 1).map((part) => spanned(query, part));
+  return [...alternatives, ...others.filter((part) => part !== "" && part !== "true")];
 }
 
 function partsOf(condition: string): string[] {

@@ -15,7 +15,7 @@ const PATTERNS: [Token["kind"] | "comment", string][] = [
   ["comment", String.raw`\/\/.*|\/\*[^]*?\*\/`],
   ["text", `${QUOTED}|\`[^\`]*\`?`],
   ["number", String.raw`[\d.]*\d[eE][+-]\d+|\d[\p{L}\d.]*|\.\d+(?:[nuµμm]?s|[mhdwy])?(?![\p{L}\d._-])`],
-  ["attribute", String.raw`(?:span|resource|event|link|instrumentation|parent)?\.${KEY}`],
+  ["attribute", String.raw`(?:span|resource|event|link|instrumentation|parent|root)?\.${KEY}`],
   ["word", String.raw`[\p{L}\p{N}_:]+`],
   ["symbol", String.raw`[&!]?(?:>>|<<)|&&|\|\||[&!][<>~]|[!<>]=|=~|\S`],
 ];

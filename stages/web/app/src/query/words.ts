@@ -12,3 +12,6 @@ export function isWords(text: string): boolean {
     return false;
   return !/^[\d.]+\w*\s*[-+*/<>=!]+\s*(\(|\w+\()/.test(bare) && !(bare.endsWith("}") && !/\{[\w:.*-]+\}$/.test(bare));
 }
+
+/** Whether words look like `p95 by customer.id`. */
+export const asksForGroups = (text: string): boolean => /\b(by|per|p\d\d|median)\b/i.test(text);

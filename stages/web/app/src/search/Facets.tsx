@@ -7,20 +7,16 @@ import type { Facets as Answer, Facet } from "../api/types";
 import { about, aboutCounted, type Estimate, gapsOf } from "../estimate";
 import { brief, shortName } from "../format";
 import { createRefinedLoad, type RefinedLoad } from "../load";
-import { excluding, hasCondition, withCondition, withoutCondition } from "../query/conditions";
+import { hasCondition, withCondition, withoutCondition } from "../query/conditions";
 import { SERVICE } from "../query/known";
+import { labelOf } from "../query/table";
+import { AttributeMenu } from "../ui/AttributeMenu";
 import { EstimateNote } from "../ui/EstimateNote";
 import { Dot } from "../ui/parts";
 import { Loaded, Partial } from "../ui/states";
 
-const TITLES: Record<string, string> = {
-  [SERVICE]: "Service",
-  "resource.service.version": "Version",
-  name: "Name",
-  status: "Status",
-  kind: "Kind",
-  statusMessage: "Message",
-};
+/** These come before the other attributes. */
+const FIRST = [SERVICE, "resource.service.version", "name", "status", "kind", "statusMessage"];
 
 /** Facets read all attributes of their spans. For more, a search would keep the server busy until the timeout. */
 const EXACT_SPANS_MAX = 20_000_000;
@@ -30,6 +26,7 @@ export function createFacets(query: () => string): RefinedLoad<Answer> {
     () => ({ q: query(), range: range() }),
     ({ q, range }, sample, signal) => facets(range, { q, sample }, signal),
     (_, estimate) => (estimate.spans > EXACT_SPANS_MAX ? "onRequest" : "atOnce"),
+    "traces",
   );
 }
 
@@ -38,7 +35,6 @@ function Value(props: {
   value: Facet["values"][number];
   spans: number;
   estimate: Estimate | undefined;
-  isEverywhere: boolean;
   query: string;
 }): JSX.Element {
   const condition = (): string => `${props.attribute} = ${props.value.literal}`;
@@ -60,17 +56,7 @@ function Value(props: {
         </span>
         <span class="soft">{about(brief(props.value.count), props.estimate, props.value.count)}</span>
       </a>
-      <a
-        class="link other"
-        href={to(
-          isOn()
-            ? withoutCondition(props.query, condition())
-            : withCondition(props.query, excluding(props.attribute, props.value.literal, props.isEverywhere)),
-        )}
-        aria-label={`${isOn() ? "Remove" : "Exclude"} ${props.value.value}`}
-      >
-        {isOn() ? "Remove" : "Exclude"}
-      </a>
+      <AttributeMenu attribute={props.attribute} literal={props.value.literal} copy={props.value.value} />
     </li>
   );
 }
@@ -82,13 +68,18 @@ export function Facets(props: { load: RefinedLoad<Answer>; query: string }): JSX
       <Loaded load={props.load} doing="Counting values">
         {(answer) => (
           <Index
-            each={answer().facets.toSorted((a, b) => Number(b.attribute in TITLES) - Number(a.attribute in TITLES))}
+            each={answer().facets.toSorted(
+              (a, b) => Number(FIRST.includes(b.attribute)) - Number(FIRST.includes(a.attribute)),
+            )}
           >
             {(facet) => (
               <section>
-                <h2 class="cut" title={facet().attribute}>
-                  {TITLES[facet().attribute] ?? facet().attribute.replace(/^(span|resource)\./, "")}
-                </h2>
+                <div class="with-menu">
+                  <h2 class="cut" title={facet().attribute}>
+                    {labelOf(facet().attribute)}
+                  </h2>
+                  <AttributeMenu attribute={facet().attribute} />
+                </div>
                 <ul>
                   <Index each={facet().values}>
                     {(value) => (
@@ -97,7 +88,6 @@ export function Facets(props: { load: RefinedLoad<Answer>; query: string }): JSX
                         value={value()}
                         spans={answer().spans}
                         estimate={answer().estimate}
-                        isEverywhere={facet().spans === answer().spans}
                         query={props.query}
                       />
                     )}

@@ -1,8 +1,8 @@
 // The matching spans over time, the failed ones in red. Bars that may be too low, or are uncertain, are pale.
 
-import { type JSX, Show } from "solid-js";
+import type { JSX } from "solid-js";
 import uPlot from "uplot";
-import { href, param, type Range, range } from "../address";
+import { type Range, range } from "../address";
 import { firstWholeStepOf, overTime } from "../api/summaries";
 import type { Facets } from "../api/types";
 import { attribute } from "../api/values";
@@ -170,11 +170,6 @@ export function Histogram(props: { query: string; facets: Facets | undefined }):
       <figcaption>
         <h2>{titleOf(props.facets)}</h2>
         <span class="soft cut wide">Drag to zoom or explain</span>
-        <Show when={param("q")}>
-          <a class="link" href={href("compare", { q: param("q"), words: param("words"), order: param("order") })}>
-            What is different?
-          </a>
-        </Show>
       </figcaption>
       <Partial message={gapsOf(load.value())} />
       <Loaded load={load} doing="Counting spans">

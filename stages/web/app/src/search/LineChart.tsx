@@ -3,14 +3,28 @@
 import { createMemo, Index, type JSX, Show } from "solid-js";
 import type uPlot from "uplot";
 import type { Range } from "../address";
+import type { KeyValue } from "../api/types";
 import { offersOfPart } from "../charts/Offer";
 import { lineSeries, Plot } from "../charts/Plot";
 import { remarkOnPartial, timeOfStep } from "../charts/steps";
 import { colorIndex } from "../colors";
+import { aboutCount } from "../estimate";
 import { period } from "../format";
+import { literalOf } from "../query/conditions";
+import { constantsOf } from "../query/known";
 import { paint } from "../theme";
-import { type Answered, type Line, linesOf, type Sample, writtenSample, writtenValue } from "./lines";
-import { formatOf } from "./units";
+import { AttributeMenu } from "../ui/AttributeMenu";
+import { type Column, createTable, Export, Headings } from "../ui/table";
+import {
+  type Answered,
+  formatIn,
+  groupLabels,
+  type Line,
+  linesOf,
+  type Sample,
+  writtenSample,
+  writtenValue,
+} from "./lines";
 
 /** More lines cannot be told apart. */
 export const LINES_MAX = 10;
@@ -18,7 +32,7 @@ export const ROWS_MAX = 200;
 /** Of the dot of a point that has too few traces for a line, in pixels. */
 const DOT_RADIUS = 2;
 
-type ColoredLine = Line & { color: string };
+export type ColoredLine = Line & { color?: string };
 
 /** A minimum or a maximum has only one bound, and so no band. */
 const hasInterval = (sample: Sample | undefined): boolean => sample?.low !== undefined && sample.high !== undefined;
@@ -34,7 +48,7 @@ function drawMargins(plot: uPlot, lines: ColoredLine[]): void {
   ctx.rect(bbox.left, bbox.top, bbox.width, bbox.height);
   ctx.clip();
 
-  for (const { samples, values, color } of lines) {
+  for (const { samples, values, color = "bar" } of lines) {
     const band = new Path2D();
     const dots = new Path2D();
     for (const [step, sample] of samples.entries()) {
@@ -78,14 +92,20 @@ function describe(plot: uPlot, lines: Line[], answer: Answered): string | undefi
   return `${time}: ${line.name} ${writtenSample(sample, answer)}`;
 }
 
-export function LineChart(props: { answer: Answered; range: Range }): JSX.Element {
-  const format = createMemo(() => formatOf(props.answer.q));
-  const lines = createMemo(() =>
-    linesOf(props.answer)
-      .slice(0, ROWS_MAX)
-      .map((line, at) => ({ ...line, color: `service-${line.isService ? colorIndex(line.name) : at % LINES_MAX}` })),
-  );
-  const drawn = createMemo(() => lines().slice(0, LINES_MAX));
+/** Only those that are drawn get a colour. */
+export function colored(lines: Line[]): ColoredLine[] {
+  const colorOf = (line: Line, index: number): string => `service-${line.isService ? colorIndex(line.name) : index}`;
+  return lines.map((line, index) => (index < LINES_MAX ? { ...line, color: colorOf(line, index) } : line));
+}
+
+export function Lines(props: {
+  label: string;
+  height: number;
+  answer: Answered;
+  range: Range;
+  lines: ColoredLine[];
+}): JSX.Element {
+  const drawn = createMemo(() => props.lines.slice(0, LINES_MAX));
 
   const middles = (): number[] => {
     const { startMs, stepMs, points } = props.answer.timeline;
@@ -100,52 +120,82 @@ export function LineChart(props: { answer: Answered; range: Range }): JSX.Elemen
   };
 
   return (
-    <>
-      <Plot
-        label="The series over time. The table below has their means and maxima."
-        height={320}
-        range={props.range}
-        data={[middles(), ...drawn().map(({ values }) => values)]}
-        series={drawn().map(({ values, color }) => lineSeries(values, color))}
-        y={{ range: extent() }}
-        format={format()}
-        draw={(plot) => props.answer.estimate && drawMargins(plot, drawn())}
-        describe={(plot) => describe(plot, drawn(), props.answer)}
-        offers={(part) => offersOfPart(props.answer.q, part, props.range)}
-      />
-      <table>
-        <thead>
-          <tr>
-            <th class="name">{props.answer.series[0]?.labels.map(({ key }) => key).join(", ") || "Series"}</th>
-            <th class="number">Mean</th>
-            <th class="number">Highest</th>
-          </tr>
-        </thead>
-        <tbody>
-          <Index each={lines()}>
-            {(line, at) => (
-              <tr>
-                <td class="cut">
-                  <i class="dot" style={{ background: at < LINES_MAX ? `var(--${line().color})` : "none" }} />
-                  {line().name}
-                </td>
-                <Show when={line().highest !== undefined} fallback={<NoValue isEstimate={!!props.answer.estimate} />}>
-                  <td class="number">{writtenValue(line().mean, line().bound, props.answer)}</td>
-                  <td class="number">{writtenValue(line().highest ?? 0, line().bound, props.answer)}</td>
-                </Show>
-              </tr>
-            )}
-          </Index>
-        </tbody>
-      </table>
-    </>
+    <Plot
+      label={props.label}
+      height={props.height}
+      range={props.range}
+      data={[middles(), ...drawn().map(({ values }) => values)]}
+      series={drawn().map(({ values, color = "bar" }) => lineSeries(values, color))}
+      y={{ range: extent() }}
+      format={formatIn(props.answer)}
+      draw={(plot) => props.answer.estimate && drawMargins(plot, drawn())}
+      describe={(plot) => describe(plot, drawn(), props.answer)}
+      offers={(part) => offersOfPart(props.answer.q, part, props.range)}
+    />
   );
 }
 
-function NoValue(props: { isEstimate: boolean }): JSX.Element {
+function columnsOf({ series, counts }: Answered): Column<ColoredLine>[] {
+  const label = series[0]?.labels.map(({ key }) => key).join(", ") || "Series";
+  const spans: Column<ColoredLine> = { key: "spans", label: "Spans", class: "number", value: (line) => line.spans };
+  return [
+    { key: "series", label, class: "name cut", value: (line) => line.name },
+    ...(counts ? [spans] : []),
+    { key: "value", label: "Whole range", class: "number", value: (line) => line.total },
+    { key: "highest", label: "Highest step", class: "number wide", value: (line) => line.highest },
+  ];
+}
+
+function Row(props: { line: ColoredLine; answer: Answered }): JSX.Element {
+  const written = (value: number | undefined): string => {
+    if (value !== undefined) return writtenValue(value, props.line.bound, props.answer);
+    return props.answer.estimate ? "too few in the sample" : "–";
+  };
   return (
-    <td class="number soft" colspan="2">
-      {props.isEstimate ? "too few in the sample" : "no value"}
-    </td>
+    <tr>
+      <td class="cut">
+        <div class="with-menu">
+          <i class="dot" style={{ background: props.line.color && `var(--${props.line.color})` }} />
+          <bdi class="cut">{props.line.name}</bdi>
+          <Index each={groupLabels(props.line.labels)}>
+            {(label) => <AttributeMenu attribute={label().key ?? ""} literal={literalOfLabel(label())} />}
+          </Index>
+        </div>
+      </td>
+      <Show when={props.answer.counts}>
+        <td class="number">
+          {props.line.spans === undefined ? "–" : aboutCount(props.line.spans, props.answer.estimate)}
+        </td>
+      </Show>
+      <td class="number">{written(props.line.total)}</td>
+      <td class="number wide">{written(props.line.highest)}</td>
+    </tr>
+  );
+}
+
+/** A label has `nil`, a status and a kind as strings. */
+function literalOfLabel({ key = "", value = {} }: KeyValue): string | undefined {
+  return constantsOf(key) || value.stringValue === "nil" ? value.stringValue : literalOf(value);
+}
+
+export function LineChart(props: { answer: Answered; range: Range }): JSX.Element {
+  const lines = createMemo(() => colored(linesOf(props.answer)));
+  const columns = createMemo(() => columnsOf(props.answer));
+  const table = createTable(columns, lines, { sort: { key: "value", ascending: false }, answer: () => props.answer });
+  return (
+    <>
+      <Lines {...props} label="The series over time. The table below has their figures." height={320} lines={lines()} />
+      <div class="figures">
+        <table aria-label="Series">
+          <Headings columns={columns()} sorting={table} />
+          <tbody>
+            <Index each={table.rows().slice(0, ROWS_MAX)}>
+              {(line) => <Row line={line()} answer={props.answer} />}
+            </Index>
+          </tbody>
+        </table>
+        <Export name="series" table={table} />
+      </div>
+    </>
   );
 }

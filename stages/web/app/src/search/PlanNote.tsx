@@ -3,6 +3,7 @@
 import { createSignal, For, type JSX, Show } from "solid-js";
 import type { PathRead, Plan } from "../api/types";
 import { brief, bytes, count } from "../format";
+import { isRefreshing } from "../live";
 import { createLoad, type Load, type Report } from "../load";
 import { withCode } from "../ui/Suggestions";
 import { adviceOf, explainsCost, watchCost } from "./cost";
@@ -23,6 +24,9 @@ export function createPlanner<Q>(fetchPlan: (question: Q, signal: AbortSignal) =
   const [costlyQuestion, setCostlyQuestion] = createSignal<Q>();
 
   const watch: Planner<Q>["watch"] = (question, answer, signal) => {
+    // A note that comes or goes would move the results.
+    if (isRefreshing()) return answer;
+
     setCostlyQuestion(undefined);
     return watchCost(answer, signal, () => setCostlyQuestion(() => question));
   };
@@ -38,7 +42,7 @@ export function createPlanner<Q>(fetchPlan: (question: Q, signal: AbortSignal) =
 
 /** As `createLoad`, but with the plan of a costly question. */
 export function createPlannedLoad<Q, T>(
-  question: () => Q,
+  question: () => Q | undefined,
   fetch: (question: Q, signal: AbortSignal, report: Report<T>) => Promise<T>,
   fetchPlan: (question: Q, signal: AbortSignal) => Promise<Plan>,
 ): PlannedLoad<T> {

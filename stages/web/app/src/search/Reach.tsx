@@ -1,10 +1,12 @@
 // A search that takes long: how far back it has looked, stopping it, and going on from there.
 
 import { createSignal, type JSX, Show } from "solid-js";
+import { last } from "../address";
 import { isTimeout } from "../api/http";
 import { hasTooManySpans, type Search, searchPlan, searchSoFar } from "../api/search";
 import type { SearchProgress } from "../api/types";
 import { capitalized } from "../format";
+import { setPaused } from "../live";
 import type { Report } from "../load";
 import { Time } from "../ui/parts";
 import { createPlannedLoad, type PlannedLoad } from "./PlanNote";
@@ -52,7 +54,7 @@ async function searchOn(
   }
 }
 
-export function createSearch(question: () => Search): SearchLoad {
+export function createSearch(question: () => Search | undefined): SearchLoad {
   const [isReporting, setReporting] = createSignal(false);
   let toContinue: Found | undefined;
   let stopping = new AbortController();
@@ -76,13 +78,19 @@ export function createSearch(question: () => Search): SearchLoad {
     searchPlan,
   );
 
+  // A refresh would begin the search again, and drop what it has found.
+  const stop = (): void => {
+    setPaused(last() !== undefined);
+    stopping.abort();
+  };
   const goOn = (): void => {
+    setPaused(last() !== undefined);
     toContinue = load.value();
     load.reload();
   };
   const unfinished = (): Found | undefined =>
     (isReporting() || !load.loading()) && isUnfinished(load.value()) ? load.value() : undefined;
-  return { ...load, unfinished, stop: () => stopping.abort(), goOn };
+  return { ...load, unfinished, stop, goOn };
 }
 
 /** Nothing once the whole range is searched. */

@@ -1,44 +1,29 @@
-// Which requests: their number and durations over time, facets, and the traces as a table or as points.
+// Explore: the matches of a query as traces, spans or groups, with their charts and facets.
 
-import { createEffect, createMemo, createSignal, type JSX, Match, on, Show, Switch } from "solid-js";
-import { href, hrefWith, param, range } from "../address";
+import { createMemo, type JSX, Match, Show, Switch } from "solid-js";
+import { href, param, params, range } from "../address";
 import { hasCode } from "../api/http";
-import type { Search as SearchRequest } from "../api/search";
-import type { Suggestion } from "../api/types";
+import { fetchTable, questionOf } from "../api/tables";
+import type { Facets as Summary } from "../api/types";
 import { isExplained, unresolved } from "../box/check";
 import { Durations } from "../charts/Heatmap";
-import { count, counted } from "../format";
-import { conditionsOf, isFailure, isMetrics, withStage } from "../query/conditions";
-import { SERVICE } from "../query/known";
-import { suggestionsOf } from "../sentence";
-import { createNewest, Earlier } from "../ui/Earlier";
-import { Choices, useTitle } from "../ui/parts";
-import { Suggestions } from "../ui/Suggestions";
-import { Empty, Loaded, Partial, Waiting } from "../ui/states";
+import { createRefinedLoad } from "../load";
+import { isMetrics } from "../query/conditions";
+import { inScope } from "../scope";
+import { Copy, useTitle } from "../ui/parts";
+import { Waiting } from "../ui/states";
+import { chosen } from "./choices";
 import { createFacets, Facets } from "./Facets";
 import { Histogram } from "./Histogram";
-import { PlanBelow, WithPlan } from "./PlanNote";
-import { createSearch, Reach } from "./Reach";
-import { Results } from "./Results";
-import { isUnfinished } from "./rounds";
-import { Scatter } from "./Scatter";
+import { PlanBelow } from "./PlanNote";
+import { createSearch } from "./Reach";
 import { createSeries, Series } from "./Series";
+import { Sorted } from "./Sorted";
+import { Streamed, streamedSearch } from "./Streamed";
+import { Toolbar } from "./Toolbar";
 import "./search.css";
 
-/** Traces of the table at first, and after each "more". */
-const LIMITS = [50, 250, 1000];
-const POINTS = 500;
-
-const query = (): string => param("q")?.trim() || "{ }";
-const order = (): SearchRequest["order"] => (param("order") === "slowest" ? "slowest" : "newest");
-const isScatter = (): boolean => param("view") === "scatter";
-
-/** The table shows the service of a matching span, and for errors its message. */
-function withColumns(query: string): string {
-  const conditions = conditionsOf(query);
-  if (!conditions?.length) return query;
-  return withStage(query, `select(${SERVICE}${conditions.some(isFailure) ? ", statusMessage" : ""})`);
-}
+const query = (): string => chosen().q;
 
 function Invalid(): JSX.Element {
   return (
@@ -64,120 +49,71 @@ function Invalid(): JSX.Element {
   );
 }
 
-function Nothing(props: { suggestions: Suggestion[] }): JSX.Element {
-  const newest = createNewest(query);
+/** The query behind the table, with the conditions of the scope. */
+function TraceQl(props: { query: string }): JSX.Element {
   return (
-    <Empty title="No trace matches in this time">
-      <Suggestions suggestions={props.suggestions} />
-      <Earlier start={newest.value()?.start} />
-      <Show when={!props.suggestions.length && newest.value() && !newest.value()?.start}>
-        <p>
-          None does in the last 7 days. Leave out a condition, or{" "}
-          <a class="link" href={href("search")}>
-            begin with all traces
-          </a>
-          .
-        </p>
-      </Show>
-    </Empty>
+    <p class="traceql soft">
+      <code title={props.query}>{props.query}</code>
+      <Copy label="Copy TraceQL" text={() => props.query} />
+    </p>
   );
 }
 
-function Traces(): JSX.Element {
-  const [step, setStep] = createSignal(0);
-  createEffect(on(createMemo(query), () => setStep(0)));
-  const limit = (): number => (isScatter() ? POINTS : (LIMITS[step()] ?? POINTS));
-  const found = createSearch(() => ({
-    q: withColumns(query()),
-    order: order(),
-    range: range(),
-    limit: limit(),
-    hints: true,
-  }));
+function Overview(props: { isCounted: boolean; summary: Summary | undefined }): JSX.Element {
+  return (
+    <Show
+      when={props.isCounted}
+      fallback={
+        <p class="notice" data-state="partial">
+          This time is too long for counts and facets. The table is exact.
+        </p>
+      }
+    >
+      <div class="overview">
+        <Histogram query={query()} facets={props.summary} />
+        <Durations query={query()} range={range()} height={124} />
+      </div>
+    </Show>
+  );
+}
+
+function Matches(): JSX.Element {
+  const found = createSearch(streamedSearch);
+  const table = createRefinedLoad(() => (streamedSearch() ? undefined : questionOf(params(), range())), fetchTable);
   const summary = createFacets(query);
+
   // Counts are limited to a shorter time range than searches.
   const isCounted = (): boolean => !hasCode(summary.error(), "range_too_long");
-  const title = (traces: number): string => {
-    if (!found.value()?.done || isUnfinished(found.value())) return `${counted(traces, "trace")} so far`;
-    return traces < limit() ? counted(traces, "trace") : `The ${count(traces)} ${order()} traces`;
-  };
+  const error = (): Error | undefined => (streamedSearch() ? found : table).error();
+  // Charts and facets stay while another table of the same matches is on its way.
+  const hasMatches = createMemo<boolean>((hadMatches) => {
+    const rows = streamedSearch() ? found.value()?.traces : table.value()?.rows;
+    return rows ? rows.length > 0 : hadMatches && !error();
+  }, false);
+
   return (
-    <Show when={!isExplained(found.error())} fallback={<Invalid />}>
-      <WithPlan load={found}>
-        <Loaded load={found} doing="Searching">
-          {(answer) => (
-            <Show
-              when={answer().traces.length}
-              fallback={
-                <>
-                  <Partial message={answer().message} />
-                  <Reach load={found} />
-                  <Show when={!isUnfinished(answer())} fallback={<Empty title="No trace matches so far" />}>
-                    <Nothing suggestions={suggestionsOf(answer())} />
-                  </Show>
-                </>
-              }
-            >
-              <div class="search">
-                <section>
-                  <Partial message={answer().message} />
-                  <Suggestions suggestions={suggestionsOf(answer())} notice />
-                  <Show
-                    when={isCounted()}
-                    fallback={
-                      <p class="notice" data-state="partial">
-                        This time is too long for counts and facets. The traces are exact.
-                      </p>
-                    }
-                  >
-                    <div class="overview">
-                      <Histogram query={query()} facets={summary.value()} />
-                      <Durations query={query()} range={range()} height={124} />
-                    </div>
-                  </Show>
-                  <div class="heading">
-                    <h2 aria-live="polite">{title(answer().traces.length)}</h2>
-                    <Choices
-                      label="Order"
-                      choices={[
-                        { label: "Newest", href: hrefWith({ order: undefined }), on: order() === "newest" },
-                        { label: "Slowest", href: hrefWith({ order: "slowest" }), on: order() === "slowest" },
-                      ]}
-                    />
-                    <Choices
-                      label="Form"
-                      choices={[
-                        { label: "Table", href: hrefWith({ view: undefined }), on: !isScatter() },
-                        { label: "Scatter", href: hrefWith({ view: "scatter" }), on: isScatter() },
-                      ]}
-                    />
-                  </div>
-                  <Reach load={found} />
-                  <div classList={{ stale: found.loading() && !found.unfinished() }}>
-                    <Show when={!isScatter()} fallback={<Scatter traces={answer().traces} query={query()} />}>
-                      <Results traces={answer().traces} query={query()} isSlowest={order() === "slowest"} />
-                      <Show when={answer().traces.length >= limit() && step() < LIMITS.length - 1}>
-                        <button type="button" class="link next" onClick={() => setStep(step() + 1)}>
-                          Show more
-                        </button>
-                      </Show>
-                    </Show>
-                  </div>
-                </section>
-                <Show when={isCounted()}>
-                  <Facets load={summary} query={query()} />
-                </Show>
-              </div>
-            </Show>
-          )}
-        </Loaded>
-      </WithPlan>
+    <Show when={!isExplained(error())} fallback={<Invalid />}>
+      <div class="search">
+        <section>
+          <Toolbar />
+          <TraceQl query={table.value()?.query ?? inScope(query())} />
+          <Show when={hasMatches() && chosen().view !== "groups"}>
+            <Overview isCounted={isCounted()} summary={summary.value()} />
+          </Show>
+          <Show when={streamedSearch()} fallback={<Sorted load={table} />}>
+            <Streamed load={found} />
+          </Show>
+        </section>
+        <Show when={hasMatches() && isCounted()}>
+          <Facets load={summary} query={query()} />
+        </Show>
+      </div>
     </Show>
   );
 }
 
 function Metrics(): JSX.Element {
-  const series = createSeries(query);
+  const series = createSeries(query, { withTotals: true });
   return (
     <Show when={!isExplained(series.error())} fallback={<Invalid />}>
       <Series load={series} />
@@ -187,11 +123,11 @@ function Metrics(): JSX.Element {
 }
 
 export default function Search(): JSX.Element {
-  useTitle(() => param("words") ?? param("q") ?? "Search");
+  useTitle(() => param("words") ?? param("q") ?? "Explore");
   return (
     <>
-      <h1 class="unseen">Search</h1>
-      <Switch fallback={<Traces />}>
+      <h1 class="unseen">Explore</h1>
+      <Switch fallback={<Matches />}>
         <Match when={unresolved()}>
           <Waiting doing="Reading the words" />
         </Match>

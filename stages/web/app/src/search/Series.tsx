@@ -3,7 +3,7 @@
 import { type JSX, Show } from "solid-js";
 import { type Range, range } from "../address";
 import type { Params } from "../api/http";
-import { firstWholeStepOf, overTime, overTimePlan } from "../api/summaries";
+import { firstWholeStepOf, instant, overTime, overTimePlan } from "../api/summaries";
 import { attribute } from "../api/values";
 import { type Cells, Heatmap } from "../charts/Heatmap";
 import { stepFor } from "../charts/Plot";
@@ -12,6 +12,7 @@ import { gapsOf } from "../estimate";
 import { counted } from "../format";
 import { createRefinedLoad, type RefinedLoad } from "../load";
 import { countedBy, hasSamplingHint } from "../query/conditions";
+import { SaveView } from "../saved/SaveView";
 import { suggestionsOf } from "../sentence";
 import { EstimateNote } from "../ui/EstimateNote";
 import { Suggestions } from "../ui/Suggestions";
@@ -19,7 +20,7 @@ import { Empty, Loaded, Partial } from "../ui/states";
 import { LINES_MAX, LineChart, ROWS_MAX } from "./LineChart";
 import { type Answered, samplesByStep, totalsByStep } from "./lines";
 import { createPlanner, type PlannedLoad } from "./PlanNote";
-import { functionOf } from "./units";
+import { countsOf, functionOf } from "./units";
 
 interface Question {
   q: string;
@@ -31,25 +32,45 @@ interface Question {
 
 /** One of the two requests for a question. */
 type Pass = Question & { sample: boolean };
-type SeriesLoad = RefinedLoad<Answered & Question> & PlannedLoad<Answered & Question>;
+export type SeriesLoad = RefinedLoad<Answered & Question> & PlannedLoad<Answered & Question>;
 
 function paramsOf({ q, stepping, sample }: Pass): Params<"/api/metrics/query_range"> {
   // A suggestion says so if spans were sampled.
   return { q, ...stepping, exemplars: 1, hints: true, extrapolate: true, sample };
 }
 
-export function createSeries(query: () => string): SeriesLoad {
+/** The series, and their values and counts for the whole range. It is as uncertain as the worst of these. */
+async function fetchWithTotals(pass: Pass, signal: AbortSignal) {
+  const overRange = (q: string) =>
+    instant(pass.range, { q, hints: true, extrapolate: true, sample: pass.sample }, signal);
+  // Who asks for a sample wants no scan for the counts.
+  const counting = hasSamplingHint(pass.q) ? undefined : countsOf(pass.q);
+  const parts = await Promise.all([
+    overTime(pass.range, paramsOf(pass), signal),
+    overRange(pass.q),
+    counting ? overRange(counting) : undefined,
+  ]);
+
+  const [answer, totals, counts] = parts;
+  const message = parts.map(gapsOf).find(Boolean);
+  const estimate = parts.find((part) => part?.estimate)?.estimate;
+  return { ...answer, totals: totals.series, counts: counts?.series, estimate, message, onlySampled: false };
+}
+
+export function createSeries(query: () => string | undefined, { withTotals = false } = {}): SeriesLoad {
   const { watch, plan } = createPlanner((pass: Pass, signal) => overTimePlan(pass.range, paramsOf(pass), signal));
 
   const load = createRefinedLoad(
-    (): Question => {
+    (): Question | undefined => {
+      const q = query();
       const stepMs = stepFor(range(), 120);
-      return { q: query(), range: range(), stepMs, stepping: stepParams(stepMs) };
+      return q ? { q, range: range(), stepMs, stepping: stepParams(stepMs) } : undefined;
     },
     async (question, sample, signal) => {
       const pass = { ...question, sample };
       const askedAt = Date.now();
-      const answer = await watch(pass, overTime(question.range, paramsOf(pass), signal), signal);
+      const request = withTotals ? fetchWithTotals(pass, signal) : overTime(question.range, paramsOf(pass), signal);
+      const answer = await watch(pass, request, signal);
 
       const steps = stepsOfQuery(question.range, question.stepMs, answer.asOf ?? askedAt);
       const answered = { ...question, ...steps, ...answer };
@@ -84,12 +105,13 @@ function cellsOf(answer: Answered): Cells | undefined {
   return { timeline, complete, firstWholeStep, estimate, bounds, counts, query: countedBy(q) };
 }
 
+export function NotInSample(): JSX.Element {
+  return <Empty title="No span of the sample matches">Rare spans may be missing from it.</Empty>;
+}
+
 function Nothing(props: { answer: Answered }): JSX.Element {
   return (
-    <Show
-      when={!props.answer.estimate}
-      fallback={<Empty title="No span of the sample matches">Rare spans may be missing from it.</Empty>}
-    >
+    <Show when={!props.answer.estimate} fallback={<NotInSample />}>
       <Empty title="No span matches in this time">
         <Show when={suggestionsOf(props.answer).length} fallback="Choose a longer time, or leave out a condition.">
           <Suggestions suggestions={suggestionsOf(props.answer)} />
@@ -103,7 +125,7 @@ export function Series(props: { load: SeriesLoad }): JSX.Element {
   return (
     <Loaded load={props.load} doing="Counting">
       {(answer) => (
-        <div class="series">
+        <section class="series">
           <Partial message={gapsOf(answer())} />
           <div class="heading">
             <h2>{cellsOf(answer()) ? "Durations" : counted(answer().series.length, "series", "series")}</h2>
@@ -113,6 +135,7 @@ export function Series(props: { load: SeriesLoad }): JSX.Element {
                 The {LINES_MAX} highest are drawn, {Math.min(answer().series.length, ROWS_MAX)} listed
               </span>
             </Show>
+            <SaveView />
           </div>
           <Show when={answer().series.length} fallback={<Nothing answer={answer()} />}>
             <Suggestions suggestions={suggestionsOf(answer())} notice />
@@ -120,7 +143,7 @@ export function Series(props: { load: SeriesLoad }): JSX.Element {
               {(cells) => <Heatmap heatmap={cells()} height={320} />}
             </Show>
           </Show>
-        </div>
+        </section>
       )}
     </Loaded>
   );

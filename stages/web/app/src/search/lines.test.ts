@@ -13,19 +13,17 @@ function line(q: string, samples: (Partial<Sample> | undefined)[], more: Partial
 
 test("neither the step before the range nor the newest one counts", () => {
   const samples = [900, 10, 10, 10, 2].map((value) => ({ value }));
-  expect(line("{ } | rate()", samples)).toMatchObject({ values: [10, 10, 10, null], mean: 10, highest: 10 });
+  expect(line("{ } | rate()", samples)).toMatchObject({ values: [10, 10, 10, null], highest: 10 });
 });
 
-test("a step with too few sampled traces is a gap, but counts for the mean", () => {
+test("a step with too few sampled traces is a gap", () => {
   const samples = [undefined, { value: 10 }, { value: 50, tooFew: true }, undefined];
   const estimate = { oneIn: 50, margin: 0.5 };
 
   expect(line("{ } | rate()", samples, { estimate })).toMatchObject({
     values: [10, null, null, null],
-    mean: 20,
     highest: 10,
   });
-  expect(line("{ } | avg_over_time(duration)", samples, { estimate })?.mean).toBe(30);
 });
 
 test("a line of too few sampled traces does not come first, however high it is", () => {
@@ -34,7 +32,24 @@ test("a line of too few sampled traces does not come first, however high it is",
     samples: [{ ...sample, timestampMs: "1000" }],
   }));
   const more = { series, estimate: { oneIn: 50, margin: 0.5 } } as Partial<Answered>;
-  expect(line("{ } | avg_over_time(duration)", [], more)?.mean).toBe(10);
+  expect(line("{ } | avg_over_time(duration)", [], more)?.highest).toBe(10);
+});
+
+test("lines are ranked by their value for the whole range, not by their steps", () => {
+  const group = (name: string) => [{ key: "span.customer", value: { stringValue: name } }];
+  const labels = (name: string) => [...group(name), { key: "p", value: { doubleValue: 0.95 } }];
+  const series = Object.entries({ acme: 0.216, initech: 0.188 }).map(([name, value]) => ({
+    labels: labels(name),
+    samples: [{ value, timestampMs: "1000" }],
+  }));
+  const totals = Object.entries({ acme: 0.134, initech: 0.721 }).map(([name, value]) => ({
+    labels: labels(name),
+    value,
+  }));
+  const counts = [{ labels: group("initech"), value: 412 }];
+
+  const first = line("{ } | quantile_over_time(duration, 0.95)", [], { series, totals, counts } as Partial<Answered>);
+  expect(first).toMatchObject({ name: "initech, p95", total: 0.721, spans: 412 });
 });
 
 const ESTIMATED = { q: "{ } | max_over_time(duration)", estimate: { oneIn: 100, margin: 0.1 } } as Answered;
@@ -50,7 +65,7 @@ test.each([
   expect(writtenSample({ timestampMs: "0", value: 2.96, ...bounds }, ESTIMATED)).toBe(expected);
 });
 
-test("the mean of estimated maxima is only a bound, too", () => {
+test("the highest of estimated maxima is only a bound, too", () => {
   const maxima = line(ESTIMATED.q, [undefined, { value: 1, low: 1 }, { value: 2, low: 2 }], ESTIMATED);
-  expect(writtenValue(Number(maxima?.mean), maxima?.bound, ESTIMATED)).toBe("at least 1.50 s");
+  expect(writtenValue(Number(maxima?.highest), maxima?.bound, ESTIMATED)).toBe("at least 2.00 s");
 });

@@ -1,8 +1,8 @@
-// The series of a metrics query as lines. Owns: which points are drawn, the mean and the highest of each line,
+// The series of a metrics query as lines. Owns: which points are drawn, the figures of each line,
 // and how their values read.
 
-import type { RangeResponse } from "../api/types";
-import { type Counted, isWhole, stepOfSample, withoutPartialCounts, withoutPartialValues } from "../charts/steps";
+import type { InstantSeries, KeyValue, RangeResponse } from "../api/types";
+import { type Counted, stepOfSample, withoutPartialCounts, withoutPartialValues } from "../charts/steps";
 import { about } from "../estimate";
 import { formatOf, functionOf, nameOf } from "./units";
 
@@ -11,6 +11,12 @@ export type Sample = Series["samples"][number];
 
 export interface Answered extends RangeResponse, Counted {
   q: string;
+  /** The same series for the whole range. The mean of the steps is no percentile, and no mean of the spans. */
+  totals?: InstantSeries[];
+  /** The number of spans in each group. */
+  counts?: InstantSeries[];
+  /** Writes its values, if the query does not tell their unit. */
+  format?: (value: number) => string;
 }
 
 /** A sample may lack the smallest or the largest span, so its minimum or maximum only limits the exact one. */
@@ -18,21 +24,22 @@ type Bound = "at most" | "at least";
 
 export interface Line {
   name: string;
+  labels: KeyValue[];
   isService: boolean;
   /** For each step, what the server has sent. */
   samples: (Sample | undefined)[];
   /** For each step, what is drawn: no partial step, and no estimate from too few traces. */
   values: (number | null)[];
-  mean: number;
+  /** Its value for the whole range, unless too few traces support it. */
+  total: number | undefined;
+  spans: number | undefined;
   highest: number | undefined;
-  /** Set if its values are only bounds. Then its mean and its highest are, too. */
+  /** Set if its values are only bounds. Then its total and its highest are, too. */
   bound: Bound | undefined;
 }
 
 /** Functions whose values grow with the number of spans in a step. */
 const ADDITIVE = /^(rate|(count|sum|histogram)_over_time)$/;
-/** Exact answers of sums, rankings and thresholds have gaps, too. */
-const WITH_GAPS = /\|\s*(sum_over_time|topk|bottomk)\b|\)\s*[<>]=?[^|{}]*$/;
 
 const isAdditiveQuery = (query: string): boolean => ADDITIVE.test(functionOf(query).name ?? "");
 
@@ -60,7 +67,18 @@ function boundOf({ value, low, high }: Sample): Bound | undefined {
   return high === undefined && low === value ? "at least" : undefined;
 }
 
-function lineOf(series: Series, answer: Answered): Line {
+/** Finds the value of a series by its labels. */
+function lookupIn(series: InstantSeries[] = []): (labels: KeyValue[]) => number | undefined {
+  const known = series.filter(({ value, tooFew }) => !tooFew && Number.isFinite(Number(value)));
+  const values = new Map(known.map(({ labels, value }) => [JSON.stringify(labels), Number(value)]));
+  return (labels) => values.get(JSON.stringify(labels));
+}
+
+/** Without those that a function adds. */
+export const groupLabels = (labels: KeyValue[]): KeyValue[] =>
+  labels.filter(({ key }) => key !== "p" && !key?.startsWith("__"));
+
+function lineOf(series: Series, answer: Answered): Omit<Line, "total" | "spans"> {
   const isAdditive = isAdditiveQuery(answer.q);
   const samples = samplesByStep(series, answer);
   const sent = samples.map((sample) => (sample ? Number(sample.value) : null));
@@ -68,42 +86,43 @@ function lineOf(series: Series, answer: Answered): Line {
   const values = shown.map((value, step) => (samples[step]?.tooFew ? null : value));
   const drawn = values.filter((value) => value !== null);
 
-  // A sample misses the spans of some steps, and overestimates the others. Only together do they give the mean.
-  const missedSteps =
-    answer.estimate && isAdditive && !WITH_GAPS.test(answer.q)
-      ? sent.filter((value, step) => value === null && isWhole(answer, step))
-      : [];
-  const known = shown.filter((value) => value !== null);
-  const sum = known.reduce((sum, value) => sum + value, 0);
-
   return {
     name: nameOf(answer.q, series.labels),
+    labels: series.labels,
     isService: series.labels.length === 1 && series.labels[0]?.key === "resource.service.name",
     samples,
     values,
-    mean: sum / (known.length + missedSteps.length || 1),
     highest: drawn.length ? Math.max(...drawn) : undefined,
     bound: samples.map((sample) => sample && boundOf(sample)).find(Boolean),
   };
 }
 
-/** The highest mean first. Lines of an estimate that have only points of too few traces come last. */
+/** The highest over the whole range first. Lines without such a value come last. */
 export function linesOf(answer: Answered): Line[] {
-  const doubt = (line: Line): number => Number(!!answer.estimate && line.highest === undefined);
-  const lines = answer.series.map((series) => lineOf(series, answer));
-  return lines.sort((a, b) => doubt(a) - doubt(b) || b.mean - a.mean);
+  const totalOf = lookupIn(answer.totals);
+  const spansOf = lookupIn(answer.counts?.map((series) => ({ ...series, labels: groupLabels(series.labels) })));
+  const lines = answer.series.map((series) => ({
+    ...lineOf(series, answer),
+    total: totalOf(series.labels),
+    spans: spansOf(groupLabels(series.labels)),
+  }));
+
+  const rank = (value: number | undefined): number => value ?? -Number.MAX_VALUE;
+  return lines.sort((a, b) => rank(b.total) - rank(a.total) || rank(b.highest) - rank(a.highest));
 }
+
+export const formatIn = (answer: Answered): ((value: number) => string) => answer.format ?? formatOf(answer.q);
 
 /** `≈ 3 s`, or `at least 2.96 s`. A bound keeps its digits: rounding could move it past the exact value. */
 export function writtenValue(value: number, bound: Bound | undefined, answer: Answered): string {
-  const text = formatOf(answer.q)(value);
+  const text = formatIn(answer)(value);
   return bound ? `${bound} ${text}` : about(text, answer.estimate);
 }
 
 /** The value of a point, with the ends of its interval that are known. */
 export function writtenSample(sample: Sample, answer: Answered): string {
   const { low, high } = sample;
-  const format = formatOf(answer.q);
+  const format = formatIn(answer);
   const bound = boundOf(sample);
   const value = writtenValue(Number(sample.value), bound, answer);
 

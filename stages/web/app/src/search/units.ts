@@ -3,8 +3,9 @@
 import type { KeyValue } from "../api/types";
 import { textOf } from "../api/values";
 import { digits, duration, rate } from "../format";
+import { countedBy } from "../query/conditions";
 import { isDuration } from "../query/known";
-import { tokensOf } from "../query/tokens";
+import { spanned, split, tokensOf } from "../query/tokens";
 
 /** The metrics function and its first argument; neither if the query calculates with series. */
 export function functionOf(query: string): { name?: string; argument?: string } {
@@ -20,6 +21,17 @@ export function formatOf(query: string): (value: number) => string {
   const { name, argument = "" } = functionOf(query);
   if (name === "rate") return rate;
   return isDuration(argument) && name !== "histogram_over_time" ? seconds : digits;
+}
+
+/** The query for the number of spans behind each series; none if its values are counts, or are calculated. */
+export function countsOf(query: string): string | undefined {
+  const { name = "" } = functionOf(query);
+  if (!/^(quantile|avg|min|max|sum)_over_time$/.test(name)) return undefined;
+
+  const stage = split(tokensOf(query), "|").find(([first]) => first?.text === name) ?? [];
+  const by = stage.findIndex(({ text }) => text === "by");
+  const end = stage.findIndex(({ text }, index) => index > by && text === ")");
+  return `${countedBy(query)} | count_over_time() ${by < 0 ? "" : spanned(query, stage.slice(by, end + 1))}`.trim();
 }
 
 export function nameOf(query: string, labels: KeyValue[]): string {

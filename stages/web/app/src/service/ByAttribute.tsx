@@ -1,64 +1,70 @@
 // The requests of a service by operation, version, pod, caller or any attribute.
 
-import { createSignal, For, type JSX, Show } from "solid-js";
-import { go, href, hrefWith, param } from "../address";
+import { createMemo, type JSX, Show } from "solid-js";
+import { href, hrefWith, param } from "../address";
 import { breakdown } from "../api/changes";
 import { explainHref } from "../api/explain";
-import type { BreakdownRow, ServiceHealth } from "../api/types";
-import { attributes } from "../box/names";
+import type { Breakdown, BreakdownRow, ServiceHealth, Trend } from "../api/types";
 import { gapsOf } from "../estimate";
 import { shortName } from "../format";
 import { HealthTable } from "../health/HealthTable";
+import { outlierOf } from "../health/outliers";
 import { createPacedRefinedLoad } from "../health/paced";
 import { Minute } from "../health/parts";
-import { deploysOf } from "../health/trouble";
-import { createLoad } from "../load";
+import { deploysOf, isOfTraffic, type Outlier } from "../health/trouble";
 import { conditionsOf, withCondition } from "../query/conditions";
+import { groupsHref } from "../search/choices";
 import { createListLength } from "../shell/scrolling";
+import { AttributePicker } from "../ui/AttributePicker";
 import { EstimateNote } from "../ui/EstimateNote";
 import { Choices } from "../ui/parts";
 import { withCode } from "../ui/Suggestions";
 import { Loaded, Partial } from "../ui/states";
 
 const NAMED = new Map(["Operation", "Version", "Pod", "Caller"].map((label) => [label.toLowerCase(), label]));
-const [FIRST, ROWS_MAX] = [15, 200];
+const FIRST = 15;
+const ROWS_MAX = 100;
 
 const by = (): string => param("by") ?? "operation";
 
-function AnyAttribute(): JSX.Element {
-  const [focused, setFocused] = createSignal<true>();
-  const names = createLoad(focused, attributes);
-  return (
-    <>
-      <input
-        class="field"
-        list="attribute-names"
-        aria-label="Any attribute"
-        placeholder="Any attribute"
-        spellcheck={false}
-        value={NAMED.has(by()) ? "" : by()}
-        onFocus={() => setFocused(true)}
-        onChange={({ target }) => go(hrefWith({ by: target.value.trim() }))}
-      />
-      <datalist id="attribute-names">
-        <For each={names.value()?.items}>{(name) => <option value={name} />}</For>
-      </datalist>
-      <Show when={names.value()?.isCut}>
-        <span class="soft">Not all attributes are listed.</span>
-      </Show>
-    </>
-  );
+interface Row extends BreakdownRow, Outlier {
+  /** A change of its traffic that other rows have made up for. */
+  shift?: Trend;
 }
 
-function Since(props: { row: BreakdownRow }): JSX.Element {
+/** Operations and callers ask for different work. Other rows are alike, and take over each other's requests. */
+function judged({ rows, estimate }: Breakdown, service: ServiceHealth): Row[] {
+  if (by() === "operation" || by() === "caller") return rows;
+
+  const isShift = (trend: Trend): boolean => isOfTraffic(trend) && !service.trends.some(isOfTraffic);
+  const all = rows.map((row) => ({
+    ...row,
+    ...outlierOf(row, rows, estimate),
+    trends: row.trends.filter((trend) => !isShift(trend)),
+    shift: row.trends.find(isShift),
+  }));
+
+  const standsOut = (row: Row): number => Number(!!(row.slowdown || row.failsMore || row.trends.length));
+  return all.sort((a, b) => standsOut(b) - standsOut(a));
+}
+
+function Remarks(props: { row: Row }): JSX.Element {
   return (
-    <Show when={props.row.sinceMs}>
-      {(since) => (
-        <span class="soft">
-          new since <Minute millis={since()} />
-        </span>
-      )}
-    </Show>
+    <>
+      <Show when={props.row.failsMore}>
+        <span class="failing">fails more than the others</span>
+      </Show>
+      <Show when={props.row.slowdown}>
+        {(factor) => <span class="changed">{Number(factor().toPrecision(2))} times the others’ p95</span>}
+      </Show>
+      <Show when={props.row.sinceMs ?? props.row.shift?.sinceMs}>
+        {(since) => (
+          <span class="soft">
+            {props.row.sinceMs ? "new" : props.row.shift?.figure} since <Minute millis={since()} />
+          </span>
+        )}
+      </Show>
+    </>
   );
 }
 
@@ -75,10 +81,14 @@ export function ByAttribute(props: { service: ServiceHealth }): JSX.Element {
     () => ({
       ...(param("namespace") ? { q: props.service.query } : { service: props.service.name }),
       by: [by()],
-      limit: limit(),
+      limit: ROWS_MAX,
     }),
     breakdown,
   );
+  const rows = createMemo(() => {
+    const answer = load.value();
+    return answer ? judged(answer, props.service) : [];
+  });
   const Explain = (it: { row: BreakdownRow }): JSX.Element => {
     // Operations do different work, so one is no baseline for another.
     const others = (): string | undefined =>
@@ -99,7 +109,10 @@ export function ByAttribute(props: { service: ServiceHealth }): JSX.Element {
           label="Requests by"
           choices={[...NAMED].map(([key, label]) => ({ label, href: hrefWith({ by: key }), on: by() === key }))}
         />
-        <AnyAttribute />
+        <AttributePicker label="Any attribute" builtIn={[]} to={(name) => groupsHref(props.service.query, [name])} />
+        <a class="link" href={groupsHref(props.service.query, [by()])}>
+          Open in Explore
+        </a>
         <EstimateNote load={load} />
       </div>
       <Loaded load={load} doing="Grouping requests">
@@ -110,24 +123,27 @@ export function ByAttribute(props: { service: ServiceHealth }): JSX.Element {
             <HealthTable
               label={`Requests by ${by()}`}
               headings={[NAMED.get(by()) ?? by(), "Change", "Explain"]}
-              rows={answer().rows}
+              rows={rows()}
+              limit={limit()}
+              rest={answer().more ? { q: props.service.query, by: [by()] } : undefined}
               timeline={answer().timeline}
-              estimate={answer().estimate}
+              answer={answer()}
               marks={() => deploysOf(props.service)}
               Name={(it) => (
                 <a data-row href={href("search", { q: it.row.query })} title={it.row.values[0] ?? undefined}>
                   <bdi classList={{ soft: !it.row.values[0] }}>{shortName(it.row.values[0] ?? "none") || "empty"}</bdi>
                 </a>
               )}
-              Note={Since}
+              Note={Remarks}
               Last={Explain}
             />
-            <Show when={answer().more}>
-              <Show when={limit() === FIRST} fallback={<p class="soft show-all">Rarer values are not listed.</p>}>
-                <button type="button" class="link show-all" onClick={() => setLimit(ROWS_MAX)}>
-                  Show more values
-                </button>
-              </Show>
+            <Show
+              when={rows().length > limit()}
+              fallback={answer().more && <p class="soft show-all">Rarer values are not listed.</p>}
+            >
+              <button type="button" class="link show-all" onClick={() => setLimit(ROWS_MAX)}>
+                Show more values
+              </button>
             </Show>
           </div>
         )}

@@ -8,7 +8,7 @@ import { about } from "../estimate";
 import { brief, ESTIMATED } from "../format";
 import { hasTooFew, type Statistic } from "../health/evidence";
 import { createPacedRefinedLoad } from "../health/paced";
-import { isFailing } from "../health/trouble";
+import { errorShare, isFailing } from "../health/trouble";
 import {
   callsPerRequest,
   type Edge,
@@ -23,6 +23,7 @@ import { withDetails } from "../services/details";
 import { NodeName, nodeHref } from "../services/NodeName";
 import { EstimateNote } from "../ui/EstimateNote";
 import { Loaded, Partial } from "../ui/states";
+import { type Column, createTable, Export, Headings } from "../ui/table";
 
 function Neighbour(props: { name: string; node: Node | undefined; edge: Edge; map: Graph }): JSX.Element {
   const calls = (): string => href("search", { q: props.edge.query });
@@ -61,6 +62,27 @@ function Neighbour(props: { name: string; node: Node | undefined; edge: Edge; ma
 function Side(props: { map: Graph; service: string; end: "from" | "to"; title: string; none: string }): JSX.Element {
   const edges = (): Edge[] => props.map.edges.filter((it) => it[props.end === "to" ? "from" : "to"] === props.service);
   const nodeOf = (name: string): Node | undefined => props.map.nodes.find((node) => node.name === name);
+  const columns = (): Column<Edge>[] => [
+    { key: props.title.toLowerCase(), label: props.title, value: (edge) => edge[props.end] },
+    { key: "count", label: "Calls", class: "number", value: (edge) => edge.requests },
+    {
+      key: "perRequest",
+      label: "Per request",
+      class: "number wide",
+      title: "Calls for each request that the caller served",
+      value: (edge) => edge.perRequest,
+    },
+    { key: "errorRate", label: "Errors", class: "number", value: errorShare },
+    {
+      key: "p95",
+      label: "≈ p95",
+      class: "number",
+      title: ESTIMATED,
+      unit: "ms",
+      value: (edge) => (edge.p95 ? edge.p95 / 1e6 : undefined),
+    },
+  ];
+  const table = createTable(columns, edges, { answer: () => props.map });
   return (
     <Show
       when={edges().length}
@@ -69,25 +91,14 @@ function Side(props: { map: Graph; service: string; end: "from" | "to"; title: s
       }
     >
       <table aria-label={`${props.title}s`}>
-        <thead>
-          <tr>
-            <th>{props.title}</th>
-            <th class="number">Calls</th>
-            <th class="number wide" title="Calls for each request that the caller served">
-              Per request
-            </th>
-            <th class="number">Errors</th>
-            <th class="number" title={ESTIMATED}>
-              ≈ p95
-            </th>
-          </tr>
-        </thead>
+        <Headings columns={columns()} sorting={table} />
         <tbody>
-          <For each={edges()}>
+          <For each={table.rows()}>
             {(it) => <Neighbour name={it[props.end]} node={nodeOf(it[props.end])} edge={it} map={props.map} />}
           </For>
         </tbody>
       </table>
+      <Export name={`${props.title}s`} label={`CSV of ${props.title.toLowerCase()}s`} table={table} />
     </Show>
   );
 }

@@ -14,6 +14,8 @@ import { deploysOf } from "../health/trouble";
 import type { Load } from "../load";
 import { quote } from "../query/conditions";
 import { SERVICE } from "../query/known";
+import { SaveView } from "../saved/SaveView";
+import { scopeName } from "../scope";
 import { createNewest, Earlier } from "../ui/Earlier";
 import { LogsLink } from "../ui/LogsLink";
 import { Choices, Service, useTitle } from "../ui/parts";
@@ -67,6 +69,7 @@ function Title(props: { service: ServiceHealth; namespaces: Breakdown | undefine
         Traces
       </a>
       <LogsLink service={props.service.name} range={range()} />
+      <SaveView />
     </div>
   );
 }
@@ -142,7 +145,13 @@ function Report(props: {
 function Absent(props: { name: string }): JSX.Element {
   const newest = createNewest(() => `{ ${SERVICE} = ${quote(props.name)} }`);
   return (
-    <Empty title={props.name ? `${props.name} has no spans in this time` : "The URL names no service"}>
+    <Empty
+      title={
+        props.name
+          ? `${props.name} has no spans in this time${scopeName() && " and scope"}`
+          : "The URL names no service"
+      }
+    >
       <Earlier start={newest.value()?.start} />
       <a class="link" href={href("")}>
         Show all services

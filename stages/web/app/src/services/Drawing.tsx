@@ -1,6 +1,6 @@
 // The map as SVG. Owns: the look of nodes and edges, and which of them stand out. Does not own: their places.
 
-import { createEffect, createMemo, createSignal, For, type JSX, Show } from "solid-js";
+import { createMemo, createSignal, For, type JSX, Show } from "solid-js";
 import { href } from "../address";
 import { serviceColor } from "../colors";
 import { about } from "../estimate";
@@ -18,6 +18,7 @@ import {
   failures,
   figuresOf,
   type Graph,
+  hasTellingHost,
   type Node,
   REPEATED,
   type Requests,
@@ -25,11 +26,20 @@ import {
   shortHost,
 } from "./calls";
 import type { Layout, Point, Shape } from "./layout";
-import { nodeHref } from "./NodeName";
-import { NODE_HEIGHT, SCALE_MIN } from "./sizes";
+import { isOutsideScope, nodeHref } from "./NodeName";
+import { type Choice, partHref } from "./part";
+import { NODE_HEIGHT, type Size } from "./sizes";
+import { Viewport } from "./Viewport";
 
-interface Drawn {
+interface Sketch {
   map: Graph;
+  choice: Choice;
+  room: Size;
+  /** Whether nodes or edges were left out. */
+  isPart: boolean;
+}
+
+interface Drawn extends Sketch {
   nodeWidth: number;
   layout: Layout;
 }
@@ -39,6 +49,11 @@ const PADDING = 8;
 const LABEL_WIDTH = 128;
 /** The layout follows the width of the window in these steps. */
 const ROOM_STEP = 64;
+/** The height of the window that headings and the footer take. */
+const HEADINGS_HEIGHT = 176;
+const ROOM_HEIGHT_MIN = 400;
+/** Of an overview one reads the names, and around one node also the numbers. */
+const OPENING_SCALE_MIN = { overview: 0.6, around: 0.9 };
 /** A service's dot and the space after it. */
 const DOT = 16;
 
@@ -49,8 +64,11 @@ const indentOf = (node: Node): number => PADDING + (node.type === "service" ? DO
 const nameOf = (name: string): string => name || "no service";
 
 /** What its box says in the first line. */
-function titleOf({ name, system, host }: Node): string {
-  return system && host && host !== system ? `${system} at ${shortHost(host)}` : nameOf(system ?? host ?? name);
+function titleOf({ name, system, host, opens }: Node): string {
+  if (opens) return opens;
+  return host && hasTellingHost({ name, system, host })
+    ? `${system} at ${shortHost(host)}`
+    : nameOf(system ?? host ?? name);
 }
 
 /** Cuts out the middle, as names often differ only at one end. */
@@ -63,7 +81,8 @@ function fitted(name: string, width: number): string {
   return text;
 }
 
-async function draw({ map, room }: { map: Graph; room: number }, signal: AbortSignal): Promise<Drawn> {
+async function draw(sketch: Sketch, signal: AbortSignal): Promise<Drawn> {
+  const { map, room } = sketch;
   const widths = map.nodes.map((node) => indentOf(node) + ruler.measureText(titleOf(node)).width + PADDING);
   const nodeWidth = Math.ceil(Math.min(Math.max(WIDTH_MIN, ...widths), WIDTH_MAX) / 4) * 4;
   const number = (name: string): number => map.nodes.findIndex((node) => node.name === name);
@@ -78,22 +97,28 @@ async function draw({ map, room }: { map: Graph; room: number }, signal: AbortSi
     signal.addEventListener("abort", () => reject(signal.reason));
     worker.postMessage({ nodes: map.nodes.length, nodeWidth, room, edges } satisfies Shape);
   }).finally(() => worker.terminate());
-  return { map, nodeWidth, layout };
+  return { ...sketch, nodeWidth, layout };
 }
 
-export function Drawing(props: { map: Graph }): JSX.Element {
+/** Children are its caption. */
+export function Drawing(props: { map: Graph; choice: Choice; children: JSX.Element }): JSX.Element {
   const [size, measure] = createSize();
   measure(document.body);
-  const room = (): number => (Math.floor((size().width || innerWidth) / ROOM_STEP) - 0.5) * ROOM_STEP;
-  const load = createLoad(() => ({ map: drawnPart(props.map), room: room() }), draw);
-  const isPart = ({ map }: Drawn): boolean =>
-    map.nodes.length < props.map.nodes.length || map.edges.length < props.map.edges.length;
+  const room = (): Size => ({
+    width: (Math.floor((size().width || innerWidth) / ROOM_STEP) - 0.5) * ROOM_STEP,
+    height: Math.max((size().height || innerHeight) - HEADINGS_HEIGHT, ROOM_HEIGHT_MIN),
+  });
+  const load = createLoad((): Sketch => {
+    const map = drawnPart(props.map);
+    const isPart = map.nodes.length < props.map.nodes.length || map.edges.length < props.map.edges.length;
+    return { map, choice: props.choice, room: room(), isPart };
+  }, draw);
   return (
     <figure class="drawing">
       <Loaded load={load} doing="Drawing the map">
         {(drawn) => (
           <>
-            <Show when={!load.loading() && isPart(drawn())}>
+            <Show when={drawn().isPart}>
               <p class="notice" data-state="partial" role="status">
                 <b>Too large to draw in full.</b> The map has {count(drawn().map.nodes.length)} of{" "}
                 {count(props.map.nodes.length)} nodes and {count(drawn().map.edges.length)} of{" "}
@@ -101,7 +126,16 @@ export function Drawing(props: { map: Graph }): JSX.Element {
                 Choose a service above to see all of its own.
               </p>
             </Show>
-            <Picture drawn={drawn()} />
+            <Viewport
+              subject={JSON.stringify(drawn().choice)}
+              size={drawn().layout}
+              room={drawn().room}
+              start={startOf(drawn())}
+              openingScaleMin={drawn().choice.around ? OPENING_SCALE_MIN.around : OPENING_SCALE_MIN.overview}
+              caption={props.children}
+            >
+              <Picture drawn={drawn()} />
+            </Viewport>
           </>
         )}
       </Loaded>
@@ -109,14 +143,17 @@ export function Drawing(props: { map: Graph }): JSX.Element {
   );
 }
 
-/** The upper left corner of a large map may be blank, so it opens on the source of trouble, or else on a node. */
-function scrollToStart(frame: HTMLElement, { map, layout, nodeWidth }: Drawn): void {
+/** A corner of a large map may be blank, so it opens on a node: the chosen one, the source of trouble, or the first. */
+function startOf({ map, choice, layout, nodeWidth }: Drawn): Point {
+  const node = map.nodes.find(({ name }) => name === choice.around) ?? map.nodes.find(({ isSource }) => isSource);
   const corner = layout.nodes.reduce((a, b) => (b.x + b.y < a.x + a.y ? b : a));
-  const { x, y } = layout.nodes[map.nodes.findIndex((node) => node.isSource)] ?? corner;
-  const scale = (frame.firstElementChild?.clientWidth ?? 0) / layout.width;
-  const bottom = (y + NODE_HEIGHT) * scale;
-  frame.scrollLeft = (x + nodeWidth / 2) * scale - frame.clientWidth / 2;
-  if (bottom > frame.clientHeight) frame.scrollTop = bottom - frame.clientHeight / 2;
+  const { x, y } = (node && layout.nodes[map.nodes.indexOf(node)]) ?? corner;
+  return { x: x + nodeWidth / 2, y: y + NODE_HEIGHT / 2 };
+}
+
+function hrefOf(item: Node | Edge): string {
+  if (item.opens) return partHref({ namespace: item.opens });
+  return "name" in item ? nodeHref(item) : href("search", { q: item.query });
 }
 
 function Picture(props: { drawn: Drawn }): JSX.Element {
@@ -131,9 +168,9 @@ function Picture(props: { drawn: Drawn }): JSX.Element {
     return new Set([it, ...own, ...nodes.filter((node) => ends.has(node.name))]);
   });
   const Link = (link: { to: Node | Edge; class: string; name: string; children: JSX.Element }): JSX.Element => (
-    <g class={link.class} classList={{ near: near()?.has(link.to) }} data-tone={link.to.tone}>
+    <g class={link.class} classList={{ near: near()?.has(link.to) }} data-tone={link.to.tone} data-list>
       <a
-        href={"name" in link.to ? nodeHref(link.to) : href("search", { q: link.to.query })}
+        href={hrefOf(link.to)}
         // The table leads the keyboard to the edges.
         tabindex={"name" in link.to ? 0 : -1}
         onPointerEnter={() => setHovered(link.to)}
@@ -146,37 +183,31 @@ function Picture(props: { drawn: Drawn }): JSX.Element {
       </a>
     </g>
   );
-  let frame!: HTMLDivElement;
-  createEffect(() => scrollToStart(frame, props.drawn));
   return (
-    <div class="frame" ref={frame}>
-      <svg
-        viewBox={`0 0 ${props.drawn.layout.width} ${props.drawn.layout.height}`}
-        width={props.drawn.layout.width}
-        style={{ "min-width": `${props.drawn.layout.width * SCALE_MIN}px` }}
-        classList={{ pointed: !!near() }}
-        aria-label="Map of services"
-      >
-        <For each={props.drawn.map.edges}>
-          {(edge, at) => (
-            <Link to={edge} class="edge" name={`${nameOf(edge.from)} calls ${nameOf(edge.to)}`}>
-              <Show when={props.drawn.layout.edges[at()]}>
-                {(place) => <Arrow edge={edge} place={place()} map={props.drawn.map} />}
-              </Show>
-            </Link>
-          )}
-        </For>
-        <For each={props.drawn.map.nodes}>
-          {(node, at) => (
-            <Link to={node} class="node" name={`${nameOf(node.name)}, ${node.type}`}>
-              <Show when={props.drawn.layout.nodes[at()]}>
-                {(place) => <Box node={node} place={place()} drawn={props.drawn} />}
-              </Show>
-            </Link>
-          )}
-        </For>
-      </svg>
-    </div>
+    <svg
+      viewBox={`0 0 ${props.drawn.layout.width} ${props.drawn.layout.height}`}
+      classList={{ pointed: !!near() }}
+      aria-label="Map of services"
+    >
+      <For each={props.drawn.map.edges}>
+        {(edge, at) => (
+          <Link to={edge} class="edge" name={`${nameOf(edge.from)} calls ${nameOf(edge.to)}`}>
+            <Show when={props.drawn.layout.edges[at()]}>
+              {(place) => <Arrow edge={edge} place={place()} map={props.drawn.map} />}
+            </Show>
+          </Link>
+        )}
+      </For>
+      <For each={props.drawn.map.nodes}>
+        {(node, at) => (
+          <Link to={node} class="node" name={`${node.opens ?? nameOf(node.name)}, ${node.type}`}>
+            <Show when={props.drawn.layout.nodes[at()]}>
+              {(place) => <Box node={node} place={place()} drawn={props.drawn} />}
+            </Show>
+          </Link>
+        )}
+      </For>
+    </svg>
   );
 }
 
@@ -222,7 +253,10 @@ function Arrow(props: { edge: Edge; place: Layout["edges"][number]; map: Graph }
 function Box(props: { node: Node; place: Point; drawn: Drawn }): JSX.Element {
   const right = (): number => props.drawn.nodeWidth - PADDING;
   return (
-    <g transform={`translate(${props.place.x} ${props.place.y})`} data-type={props.node.type}>
+    <g
+      transform={`translate(${props.place.x} ${props.place.y})`}
+      data-type={isOutsideScope(props.node) ? "external" : props.node.type}
+    >
       <rect
         class="outline"
         classList={{ source: props.node.isSource }}
@@ -236,7 +270,7 @@ function Box(props: { node: Node; place: Point; drawn: Drawn }): JSX.Element {
         when={props.node.type === "service"}
         fallback={
           <text x={right()} y="58" text-anchor="end">
-            {props.node.change ? "" : props.node.type}
+            {props.node.change || props.node.opens ? "" : props.node.type}
           </text>
         }
       >
@@ -253,9 +287,13 @@ function Box(props: { node: Node; place: Point; drawn: Drawn }): JSX.Element {
         {fitted(titleOf(props.node), right() - indentOf(props.node))}
       </text>
       <text x={PADDING} y="38">
-        {rateAndLatency(props.node, props.drawn.map)}
+        {isOutsideScope(props.node) ? "outside the scope" : rateAndLatency(props.node, props.drawn.map)}
+        {props.node.contents && ` · ${props.node.contents}`}
       </text>
-      <Show when={props.node.change} fallback={<Errors calls={props.node} map={props.drawn.map} x={PADDING} y={58} />}>
+      <Show
+        when={props.node.change}
+        fallback={!isOutsideScope(props.node) && <Errors calls={props.node} map={props.drawn.map} x={PADDING} y={58} />}
+      >
         {(change) => (
           <text class="change" x={PADDING} y="58">
             {fitted(change(), right() - PADDING)}

@@ -3,9 +3,18 @@
 import { type JSX, Show } from "solid-js";
 import { href } from "../address";
 import type { MapNode } from "../api/types";
+import { hasScopeAttributes } from "../scope";
 import { Dot, Service } from "../ui/parts";
+import { hasTellingHost } from "./calls";
 
-type Named = Pick<MapNode, "name" | "type" | "query" | "service" | "namespace" | "system" | "host">;
+type Named = Pick<MapNode, "name" | "type" | "query" | "service" | "namespace" | "system" | "host"> & {
+  requests?: number;
+};
+
+/** A service that is on the map only as a neighbour of those in the scope. */
+export function isOutsideScope(node: Named & { isSilent?: boolean }): boolean {
+  return node.type === "service" && node.requests === 0 && !node.isSilent && hasScopeAttributes();
+}
 
 /** The name is the same in any range. The other parameters choose among all that runs on one host. */
 export function dependencyHref({ type, system, host }: Pick<MapNode, "type" | "system" | "host">): string {
@@ -18,7 +27,8 @@ export function nodeHref(node: Named): string {
   if (node.type !== "service") return dependencyHref(node);
 
   const name = node.service ?? node.name;
-  return name ? href("service", { name, namespace: node.namespace }) : href("search", { q: node.query });
+  const widened = isOutsideScope(node) ? { scope: "all" } : {};
+  return name ? href("service", { name, namespace: node.namespace, ...widened }) : href("search", { q: node.query });
 }
 
 /** Namesakes share the colour that their spans have in traces. */
@@ -44,7 +54,7 @@ export function NodeName(props: { name: string; node: Named | undefined }): JSX.
           <i class="dot hollow" />
           <bdi>{node().system ?? node().host}</bdi>{" "}
           <bdi class="soft" title={node().host}>
-            {node().system && node().host && node().host !== node().system ? `at ${node().host}` : node().type}
+            {hasTellingHost(node()) ? `at ${node().host}` : node().type}
           </bdi>
         </>
       )}

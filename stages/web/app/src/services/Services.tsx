@@ -1,32 +1,25 @@
 // The view "who calls whom?". Owns: its request, its states, and the table of calls, which says in text what is drawn.
 
 import { createMemo, For, type JSX, Show } from "solid-js";
-import { go, href, hrefWith, param, range } from "../address";
+import { go, href, range } from "../address";
 import { changes } from "../api/changes";
 import { serviceMap } from "../api/summaries";
 import { aboutCount } from "../estimate";
 import { count, ESTIMATED } from "../format";
 import { hasTooFew } from "../health/evidence";
-import { isFailing } from "../health/trouble";
+import { errorShare, isFailing } from "../health/trouble";
 import { createLoad, createRefinedLoad } from "../load";
+import { SaveView } from "../saved/SaveView";
 import { createListLength } from "../shell/scrolling";
 import { EstimateNote } from "../ui/EstimateNote";
 import { Failed, useTitle } from "../ui/parts";
 import { Empty, Extrapolated, Loaded, Partial } from "../ui/states";
-import {
-  around,
-  callsPerRequest,
-  type Edge,
-  estimateOfCounts,
-  figuresOf,
-  type Graph,
-  nodeNamed,
-  remark,
-  unknownCallers,
-} from "./calls";
+import { type Column, Csv, createTable, Headings } from "../ui/table";
+import { callsPerRequest, type Edge, estimateOfCounts, figuresOf, type Graph, remark, unknownCallers } from "./calls";
 import { Drawing } from "./Drawing";
 import { withDetails } from "./details";
 import { NodeName } from "./NodeName";
+import { type Choice, createPart, type Part, partHref } from "./part";
 import "./services.css";
 
 /** Rows that are shown at first. */
@@ -37,10 +30,7 @@ export default function Services(): JSX.Element {
   const calls = createRefinedLoad(range, (range, sample, signal) => serviceMap(range, { sample }, signal));
   const overview = createLoad(range, (range, signal) => changes(range, {}, signal));
   const load = withDetails(calls, overview.value);
-  const names = createMemo(() =>
-    (load.value()?.nodes ?? []).map(({ name }) => name).sort((a, b) => a.localeCompare(b)),
-  );
-  const chosen = createMemo(() => nodeNamed(load.value()?.nodes ?? [], param("around"))?.name);
+  const part = createPart(load, overview);
   return (
     <section class="who-calls">
       <div class="heading">
@@ -52,23 +42,13 @@ export default function Services(): JSX.Element {
             </p>
           </Show>
         </EstimateNote>
-        <Show when={load.value()?.nodes.length}>
-          <select
-            class="field"
-            aria-label="Part of the map"
-            onChange={({ target }) => go(hrefWith({ around: target.value }))}
-          >
-            <option value="" selected={chosen() === undefined}>
-              All services
-            </option>
-            <For each={names().filter(Boolean)}>
-              {(name) => (
-                <option value={name} selected={name === chosen()}>
-                  {name}
-                </option>
-              )}
-            </For>
-          </select>
+        <Show when={load.value()?.nodes.length ? part() : undefined}>
+          {(part) => (
+            <span class="buttons">
+              <PartPicker part={part()} names={load.value()?.nodes.map(({ name }) => name) ?? []} />
+              <SaveView name="Map" />
+            </span>
+          )}
         </Show>
       </div>
       <Loaded load={load} doing="Following the calls between services">
@@ -79,22 +59,80 @@ export default function Services(): JSX.Element {
               {(error) => <Partial message={`Changes are not marked: ${error().message}`} />}
             </Show>
             <Extrapolated when={map().extrapolated} />
-            <Show when={map().nodes.length > 0} fallback={<NoServices />}>
-              <Drawing map={around(map(), chosen())} />
-              <Show
-                when={around(map(), chosen()).edges.length > 0}
-                fallback={map().estimate ? <Empty title="The sample has no such calls" /> : <NoCalls />}
-              >
-                <Calls map={around(map(), chosen())} />
-              </Show>
-              <Show when={unknownCallers(around(map(), chosen()).nodes, map())}>
-                {(sentence) => <p class="soft unjoined">{sentence()}</p>}
-              </Show>
+            <Show when={map().nodes.length > 0 && part()} fallback={<NoServices />}>
+              {(part) => (
+                <>
+                  <Drawing map={part().drawn} choice={part().choice}>
+                    <Caption part={part()} />
+                  </Drawing>
+                  <Show
+                    when={part().listed.edges.length > 0}
+                    fallback={map().estimate ? <Empty title="The sample has no such calls" /> : <NoCalls />}
+                  >
+                    <Calls map={part().listed} />
+                  </Show>
+                  <Show when={unknownCallers(part().listed.nodes, map())}>
+                    {(sentence) => <p class="soft unjoined">{sentence()}</p>}
+                  </Show>
+                </>
+              )}
             </Show>
           </div>
         )}
       </Loaded>
     </section>
+  );
+}
+
+function PartPicker(props: { part: Part; names: string[] }): JSX.Element {
+  const Option = (option: { choice: Choice; label: string }): JSX.Element => (
+    <option
+      value={JSON.stringify(option.choice)}
+      selected={JSON.stringify(option.choice) === JSON.stringify(props.part.choice)}
+    >
+      {option.label}
+    </option>
+  );
+  return (
+    <select
+      class="field"
+      aria-label="Part of the map"
+      onChange={({ target }) => go(partHref(JSON.parse(target.value)))}
+    >
+      <Option choice={{ show: "services" }} label="All services" />
+      <Show when={props.part.namespaces.length > 1}>
+        <Option choice={{ show: "namespaces" }} label="All namespaces" />
+        <optgroup label="Namespace">
+          <For each={props.part.namespaces}>{(namespace) => <Option choice={{ namespace }} label={namespace} />}</For>
+        </optgroup>
+      </Show>
+      <optgroup label="Around">
+        <For each={props.names.filter(Boolean).sort((a, b) => a.localeCompare(b))}>
+          {(name) => <Option choice={{ around: name }} label={name} />}
+        </For>
+      </optgroup>
+    </select>
+  );
+}
+
+/** What is drawn, and the way back to everything. */
+function Caption(props: { part: Part }): JSX.Element {
+  return (
+    <p class="soft caption">
+      <Show when={props.part.choice.around ?? props.part.choice.namespace}>
+        {(name) => (
+          <>
+            <a class="link" href={partHref(props.part.whole)}>
+              All {props.part.whole.show}
+            </a>{" "}
+            / <b>{name()}</b>
+            {props.part.isIncident ? ", where the incident began. " : props.part.isThinned && ". "}
+          </>
+        )}
+      </Show>
+      {props.part.choice.show === "namespaces" && "Click a namespace for its services. "}
+      {props.part.isThinned && "Only the main caller of each node is drawn. The table has all calls."}
+    </p>
   );
 }
 
@@ -119,34 +157,54 @@ function NoCalls(): JSX.Element {
   );
 }
 
+const millisOf = (nanos: number | null): number | undefined => (nanos === null ? undefined : nanos / 1e6);
+
+function columnsOf(map: Graph): Column<Edge>[] {
+  return [
+    { key: "caller", label: "Caller", value: (edge) => edge.from },
+    { key: "called", label: "Called", value: (edge) => edge.to },
+    { key: "calls", label: "Calls", class: "number wide", value: (edge) => edge.requests },
+    { key: "rate", label: "Rate", class: "number wide", value: (edge) => edge.requests / map.seconds },
+    {
+      key: "per_request",
+      label: "Per request",
+      class: "number wide",
+      title: "Calls for each request that the caller served",
+      value: (edge) => edge.perRequest,
+    },
+    { key: "error_share", label: "Errors", class: "number", value: errorShare },
+    {
+      key: "p50",
+      label: "≈ p50",
+      class: "number wide",
+      title: ESTIMATED,
+      unit: "ms",
+      value: (edge) => millisOf(edge.p50),
+    },
+    { key: "p95", label: "≈ p95", class: "number", title: ESTIMATED, unit: "ms", value: (edge) => millisOf(edge.p95) },
+  ];
+}
+
 function Calls(props: { map: Graph }): JSX.Element {
   const [length, setLength] = createListLength("calls", FIRST);
   const nodes = createMemo(() => new Map(props.map.nodes.map((node) => [node.name, node])));
   const calls = (requests: number): string => aboutCount(requests, estimateOfCounts(props.map));
+  const columns = createMemo(() => columnsOf(props.map));
+  const table = createTable(columns, () => props.map.edges, {
+    sort: { key: "calls", ascending: false },
+    answer: () => props.map,
+  });
   const fails = (edge: Edge): boolean => isFailing(edge, props.map.estimate);
   return (
     <div class="calls">
-      <table aria-label="Calls, the most frequent first">
-        <thead>
-          <tr>
-            <th>Caller</th>
-            <th>Called</th>
-            <th class="number wide">Calls</th>
-            <th class="number wide">Rate</th>
-            <th class="number wide" title="Calls for each request that the caller served">
-              Per request
-            </th>
-            <th class="number">Errors</th>
-            <th class="number wide" title={ESTIMATED}>
-              ≈ p50
-            </th>
-            <th class="number" title={ESTIMATED}>
-              ≈ p95
-            </th>
-          </tr>
-        </thead>
+      <div class="heading">
+        <h2>Calls</h2>
+        <Csv name="calls" content={table.csv} />
+      </div>
+      <table aria-label="Calls">
+        <Headings columns={columns()} sorting={table} />
         <tbody>
-          <For each={props.map.edges.slice(0, length())}>
+          <For each={table.rows().slice(0, length())}>
             {(edge) => (
               <tr>
                 <td class="cut">

@@ -17,6 +17,10 @@ export type Node = MaybeSilent<MapNode> & {
   tone?: Tone;
   isSource?: boolean;
   isSilent?: boolean;
+  /** The namespace that it stands for. */
+  opens?: string;
+  /** What that has, such as `12 services`. */
+  contents?: string;
 };
 export type Edge = MaybeSilent<MapEdge> & {
   /** The number of calls for each request that the caller served. */
@@ -28,6 +32,8 @@ export type Edge = MaybeSilent<MapEdge> & {
   isFetch?: boolean;
   /** Whether it is known only from before a service fell silent. */
   isFormer?: boolean;
+  /** The namespace at one of its ends, if it is a sum of edges. */
+  opens?: string;
   tone?: Tone;
 };
 
@@ -45,6 +51,8 @@ export const REPEATED = 1.5;
 const HOST_LETTERS_MAX = 18;
 /** A sentence names this many services. */
 const NAMED_MAX = 3;
+
+export const edgeKey = ({ from, to }: Edge): string => JSON.stringify([from, to]);
 
 export function callsPerRequest({ rise, perRequest, requests }: Edge, estimate?: Estimate): string {
   if (rise) return `${rise.before.toFixed(1)} → ${rise.now.toFixed(1)}`;
@@ -65,6 +73,12 @@ export function shortHost(host: string): string {
   return labels.join(".");
 }
 
+/** Whether a host says more than its system: `postgres` does not, unless there are several `postgresql`. */
+export function hasTellingHost({ name, system, host }: Pick<MapNode, "name" | "system" | "host">): boolean {
+  if (!system || !host || host === system) return false;
+  return !system.startsWith(host) || name !== system;
+}
+
 /** The numbers of a node or an edge, as they are shown. */
 export function figuresOf(calls: Requests, map: Graph): Record<"rate" | "errors" | "p50" | "p95", string> {
   const written = (text: string): string => about(text, map.estimate, calls.requests);
@@ -83,7 +97,7 @@ export function figuresOf(calls: Requests, map: Graph): Record<"rate" | "errors"
 /** The label of a node or an edge. It has no heading that would explain "too few", so such a p95 is left out. */
 export function rateAndLatency(calls: Requests, map: Graph): string {
   const { rate, p95 } = figuresOf(calls, map);
-  return p95 === TOO_FEW ? rate : `${rate} · ${p95}`;
+  return p95 === TOO_FEW || calls.p95 === null ? rate : `${rate} · ${p95}`;
 }
 
 /** The label for the errors of a node or an edge. One sampled failure shows that there are some, but not how many. */
@@ -98,7 +112,7 @@ export function described(calls: Requests, map: Graph): string {
   const { rate, errors, p95 } = figuresOf(calls, map);
   const ofErrors = errors === TOO_FEW ? "too few sampled for an error share" : `${errors} errors`;
   const ofLatency = p95 === TOO_FEW ? "too few sampled for a p95" : `p95 ${p95}`;
-  return `${rate}, ${ofErrors}, ${ofLatency}`;
+  return calls.p95 === null ? `${rate}, ${ofErrors}` : `${rate}, ${ofErrors}, ${ofLatency}`;
 }
 
 /** What the counts of a map are estimated from, if anything: spans may have been sampled before they were stored. */
@@ -197,6 +211,18 @@ export function annotated(map: ServiceMap, overview?: Overview): Graph {
     };
   });
   return { ...map, seconds: secondsWithData(map, overview), nodes: [...nodes.values()], edges };
+}
+
+/** The node that has caused the worst incident. */
+export function sourceOfIncident(map: Graph, overview: Overview | undefined): Node | undefined {
+  const sources = map.nodes.filter(({ isSource }) => isSource);
+  const worst = overview?.changes.find(({ trouble }) => trouble);
+  if (!worst) return undefined;
+
+  return (
+    sources.find((node) => blamesService(worst, node.service ?? node.name, node.namespace) || blames(worst, node)) ??
+    nodeNamed(map.nodes, worst.service)
+  );
 }
 
 /** Rates count from the first data, as on the start page. */

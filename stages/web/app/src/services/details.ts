@@ -9,7 +9,7 @@ import { gapsOf } from "../estimate";
 import { createLoad, type RefinedLoad } from "../load";
 import { lastMinutesOf, rangeEnding } from "../periods";
 import { SERVICE } from "../query/known";
-import { annotated, type Edge, type Graph, REPEATED } from "./calls";
+import { annotated, type Edge, edgeKey, type Graph, REPEATED } from "./calls";
 
 /** The length of each time that is read, so that the cost does not grow with the range. */
 const SLICE = 5 * MINUTE;
@@ -21,10 +21,8 @@ const SILENCES_MAX = 3;
 const DESTINATIONS = ["span.messaging.destination.name", "span.messaging.destination"];
 const MESSAGES = `{ kind = producer || kind = consumer } | count_over_time() by (${SERVICE}, kind, ${DESTINATIONS})`;
 
-const keyOf = ({ from, to }: Edge): string => JSON.stringify([from, to]);
-
 async function edgesOf(time: Range, service: string | undefined, signal: AbortSignal): Promise<Map<string, Edge>> {
-  return new Map(annotated(await serviceMap(time, { service }, signal)).edges.map((edge) => [keyOf(edge), edge]));
+  return new Map(annotated(await serviceMap(time, { service }, signal)).edges.map((edge) => [edgeKey(edge), edge]));
 }
 
 /** The end of the baseline of the worst change, and the end of the change. */
@@ -78,8 +76,8 @@ export function withDetails(
   const isShownQueue = ({ from, to, queued }: Edge): boolean => !!queued && [undefined, from, to].includes(service);
   const queues = createLoad(() => (calls.value()?.edges.some(isShownQueue) ? endOf(range()) : undefined), queuesOf);
   const detailed = (edge: Edge): Edge => {
-    const [before, now] = (sides.value() ?? []).map((edges) => edges.get(keyOf(edge))?.perRequest);
-    const isBusy = Number(sides.value()?.[1]?.get(keyOf(edge))?.requests) >= CALLS_MIN;
+    const [before, now] = (sides.value() ?? []).map((edges) => edges.get(edgeKey(edge))?.perRequest);
+    const isBusy = Number(sides.value()?.[1]?.get(edgeKey(edge))?.requests) >= CALLS_MIN;
     const rise = isBusy && before && now && now >= Math.max(1, REPEATED * before) ? { before, now } : undefined;
     return { ...edge, rise, tone: edge.tone ?? (rise && "changed"), queue: edge.queued ? queues.value()?.(edge) : "" };
   };
@@ -87,7 +85,7 @@ export function withDetails(
     const totals = calls.value();
     if (!totals) return undefined;
     const map = annotated(totals, overview());
-    const edges = new Map(map.edges.map((edge) => [keyOf(edge), detailed(edge)]));
+    const edges = new Map(map.edges.map((edge) => [edgeKey(edge), detailed(edge)]));
     for (const [key, { from, to, query, queued }] of former.value()?.flatMap((edges) => [...edges]) ?? []) {
       const ends = [from, to].map((end) => map.nodes.find(({ name }) => name === end));
       if (!edges.has(key) && ends.every(Boolean) && ends.some((node) => node?.isSilent))

@@ -13,9 +13,11 @@ test.each([2000, 300])("in cycles and loops, arrows end at the callee and nodes 
     [2, 0],
     [2, 2],
     [0, 3],
+    [5, 6],
+    [6, 6],
   ] as const;
   const edges = pairs.map(([from, to]) => ({ from, to }));
-  const laid = layout({ nodes: 5, nodeWidth: 160, room, edges });
+  const laid = layout({ nodes: 7, nodeWidth: 160, room: { width: room, height: 2000 }, edges });
   const touched = ({ x, y }: Point): number[] =>
     laid.nodes.flatMap((node, at) =>
       x >= node.x && x <= node.x + 160 && y >= node.y && y <= node.y + NODE_HEIGHT ? at : [],
@@ -26,13 +28,15 @@ test.each([2000, 300])("in cycles and loops, arrows end at the callee and nodes 
   };
   expect(laid.edges.map(({ line, head }) => [...touched(start(line)), ...touched(start(head))])).toEqual(pairs);
   expect(laid.edges.flatMap(({ label }) => touched(label))).toEqual([]);
-  expect(laid.nodes.flatMap(touched)).toEqual([0, 1, 2, 3, 4]);
+  expect(laid.nodes.flatMap(touched)).toEqual([0, 1, 2, 3, 4, 5, 6]);
 });
 
 test("a long chain runs downwards if it does not fit", () => {
   const edges = Array.from({ length: 8 }, (_, from) => ({ from, to: from + 1 }));
-  expect(layout({ nodes: 9, nodeWidth: 160, room: 1400, edges }).width).toBeLessThan(360);
-  expect(layout({ nodes: 9, nodeWidth: 160, room: 3000, edges }).height).toBeLessThan(2 * NODE_HEIGHT);
+  expect(layout({ nodes: 9, nodeWidth: 160, room: { width: 1400, height: 2000 }, edges }).width).toBeLessThan(360);
+  expect(layout({ nodes: 9, nodeWidth: 160, room: { width: 3000, height: 2000 }, edges }).height).toBeLessThan(
+    2 * NODE_HEIGHT,
+  );
 });
 
 test("a large map keeps its failing calls, then the busiest", () => {
@@ -48,4 +52,9 @@ test("a large map keeps its failing calls, then the busiest", () => {
     .slice(0, 30)
     .flatMap((a, _, all) => all.map((b) => ({ ...numbers, from: a.name, to: b.name, requests: 1 })));
   expect(drawnPart({ seconds: 60, nodes, edges: dense }).edges).toHaveLength(EDGES_MAX);
+});
+
+test("nodes without calls fill the width", () => {
+  const { width, height } = layout({ nodes: 25, nodeWidth: 160, room: { width: 1400, height: 700 }, edges: [] });
+  expect([width, height]).toEqual([9 * 164 + 8 * 28, 3 * 84]);
 });

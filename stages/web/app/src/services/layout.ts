@@ -1,16 +1,16 @@
 // Where the nodes and edges of a map are. Callers stand at the left, in columns; between two columns of nodes is one
 // of labels. An edge runs level through columns and bends only between them, so it crosses no node and no label.
-// A map that would be too wide runs downwards: it is laid out in the same way, with x and y exchanged.
+// A map runs downwards if it fits better so: it is laid out in the same way, with x and y exchanged.
 
 import { layout as arrange, Graph } from "@dagrejs/dagre";
-import { NODE_HEIGHT, SCALE_MIN } from "./sizes";
+import { fittingScale, NODE_HEIGHT, SCALE_MIN, type Size } from "./sizes";
 
 /** Nodes are numbered from 0. */
 export interface Shape {
   nodes: number;
   nodeWidth: number;
-  /** The width that is available. */
-  room: number;
+  /** The size that is available. */
+  room: Size;
   edges: { from: number; to: number }[];
 }
 
@@ -28,28 +28,75 @@ export interface Layout {
   edges: { line: string; head: string; label: Point }[];
 }
 
-interface Size {
-  width: number;
-  height: number;
-}
-
 /** A line of text above the edge, and one below. */
 const LABEL: Size = { width: 96, height: 32 };
 /** Between a column of nodes and one of labels. */
 const GAP = 28;
 const HEAD = 6;
+/** A point in a path. */
+const PAIR = /([-\d.]+) ([-\d.]+)/g;
 
 /** A level stretch of an edge. */
 interface Run extends Point {
   width: number;
 }
 
+/** Parts without an edge between them fill rows, the tallest first. In one graph they would share a narrow column. */
 export function layout(shape: Shape): Layout {
+  const parts = connectedComponents(shape).map((members) => {
+    const edges = shape.edges.filter(({ from }) => members.includes(from));
+    const renumbered = edges.map(({ from, to }) => ({ from: members.indexOf(from), to: members.indexOf(to) }));
+    return { members, edges, laid: oriented({ ...shape, nodes: members.length, edges: renumbered }) };
+  });
+  parts.sort((a, b) => b.laid.height - a.laid.height);
+  const rowWidth = Math.max(shape.room.width / SCALE_MIN, ...parts.map(({ laid }) => laid.width));
+
+  const whole: Layout = { width: 0, height: 0, nodes: [], edges: [] };
+  let corner = { x: 0, y: 0 };
+  for (const { members, edges, laid } of parts) {
+    if (corner.x + laid.width > rowWidth) corner = { x: 0, y: whole.height };
+
+    const placed = moved(laid, corner);
+    for (const [at, node] of members.entries()) whole.nodes[node] = placed.nodes[at] as Point;
+    for (const [at, edge] of edges.entries())
+      whole.edges[shape.edges.indexOf(edge)] = placed.edges[at] as Layout["edges"][number];
+
+    whole.width = Math.max(whole.width, corner.x + laid.width);
+    whole.height = Math.max(whole.height, corner.y + laid.height);
+    corner.x += laid.width + GAP;
+  }
+  return whole;
+}
+
+function connectedComponents({ nodes, edges }: Shape): number[][] {
+  const all = Array.from({ length: nodes }, (_, node) => node);
+  let labels = all;
+  for (const { from, to } of edges)
+    labels = labels.map((label, _, before) => (label === before[to] ? Number(before[from]) : label));
+  return [...new Set(labels)].map((label) => all.filter((node) => labels[node] === label));
+}
+
+/** Only the capital commands of a path have absolute points. */
+function moved(laid: Layout, by: Point): Layout {
+  const point = ({ x, y }: Point): Point => ({ x: x + by.x, y: y + by.y });
+  const path = (commands: string): string =>
+    commands.replace(/[MCL][-\d. ]+/g, (command) =>
+      command.replace(PAIR, (_, x, y) => `${Number(x) + by.x} ${Number(y) + by.y}`),
+    );
+  const edges = laid.edges.map(({ line, head, label }) => ({
+    line: path(line),
+    head: path(head),
+    label: point(label),
+  }));
+  return { ...laid, nodes: laid.nodes.map(point), edges };
+}
+
+function oriented(shape: Shape): Layout {
   const node = { width: shape.nodeWidth, height: NODE_HEIGHT };
   const across = inColumns(shape, node, LABEL);
-  if (across.width * SCALE_MIN <= shape.room) return across;
+  if (fittingScale(across, shape.room) >= SCALE_MIN) return across;
   const down = transposed(inColumns(shape, turned(node), turned(LABEL)));
-  return down.width < across.width ? down : across;
+  return fittingScale(down, shape.room) > fittingScale(across, shape.room) ? down : across;
 }
 
 const turned = ({ width, height }: Size): Size => ({ width: height, height: width });
@@ -57,7 +104,7 @@ const turned = ({ width, height }: Size): Size => ({ width: height, height: widt
 /** All commands of the paths take pairs of x and y. */
 function transposed(laid: Layout): Layout {
   const point = ({ x, y }: Point): Point => ({ x: y, y: x });
-  const path = (commands: string): string => commands.replace(/([-\d.]+) ([-\d.]+)/g, "$2 $1");
+  const path = (commands: string): string => commands.replace(PAIR, "$2 $1");
   const edges = laid.edges.map((it) => ({ line: path(it.line), head: path(it.head), label: point(it.label) }));
   return { ...turned(laid), nodes: laid.nodes.map(point), edges };
 }

@@ -1,13 +1,66 @@
-// Says how current the numbers of the view are. It lies below the view, so nothing moves when it appears.
+// Says what the scope hides, and how current the numbers of the view are. It lies below the view, so nothing moves
+// when it appears.
 
 import { type JSX, Show } from "solid-js";
+import { hrefWith, param, params, path, setScope } from "../address";
 import { freshness } from "../api/freshness";
-import { time, utc } from "../format";
+import { counted, time, utc } from "../format";
+import { lag } from "../load";
+import { hidesHealthChecks, valuesByKey } from "../query/scope";
+import { surroundings } from "./hidden";
+
+/** The views that leave out health checks. */
+const COUNTING_VIEWS = ["", "search", "service", "dependency", "services"];
+const NAMES_SHOWN = 3;
+
+/** Such as `The scope hides 9 services. cron has no team.` */
+function hiddenServices(): string | undefined {
+  const hidden = surroundings();
+  // A trace is always whole.
+  if (!hidden?.services || path().startsWith("trace/")) return undefined;
+
+  const { services, unlabelled, isEstimate } = hidden;
+  const sentence = `The scope hides ${isEstimate ? "about " : ""}${counted(services, "service")}. `;
+  if (unlabelled.length === 0) return sentence;
+
+  const keys = [...valuesByKey(params()).keys()].join(" or no ");
+  const names = unlabelled.slice(0, NAMES_SHOWN).join(", ") + (unlabelled.length > NAMES_SHOWN ? " and others" : "");
+  return `${sentence}${names} ${unlabelled.length === 1 ? "has" : "have"} no ${keys}. `;
+}
+
+const hasHiddenHealthChecks = (): boolean =>
+  Boolean(surroundings()?.healthChecks) && COUNTING_VIEWS.includes(path()) && hidesHealthChecks(params(), param("q"));
 
 export function Footer(): JSX.Element {
+  const isDated = () => freshness().asOf || freshness().rolesMayLag || freshness().plainHistory || lag();
   return (
-    <Show when={freshness().asOf || freshness().rolesMayLag || freshness().plainHistory}>
+    <Show when={isDated() || hiddenServices() || hasHiddenHealthChecks()}>
       <footer class="freshness soft">
+        <span class="hides">
+          <Show when={hiddenServices()}>
+            {hiddenServices()}
+            <a class="link" href={hrefWith({ environment: undefined, scope: "all" })}>
+              Include them here
+            </a>
+            {". "}
+          </Show>
+          <Show when={hasHiddenHealthChecks()}>
+            Health checks are hidden.{" "}
+            <button type="button" class="link" onClick={() => setScope({ healthChecks: "true" })}>
+              Show them
+            </button>
+          </Show>
+        </span>
+        <Show when={lag()?.asOf}>
+          {(asOf) => <b role="status">Counted up to {time(asOf())}; the newest minutes follow. </b>}
+        </Show>
+        <Show when={lag()?.error}>
+          {(error) => (
+            <span class="error" role="status">
+              The last refresh failed: {error().message}.{" "}
+            </span>
+          )}
+        </Show>
         <Show when={freshness().asOf}>{(asOf) => <span title={utc(asOf())}>Counted as of {time(asOf())}. </span>}</Show>
         <Show when={freshness().rolesMayLag}>Late spans may still change some requests, calls and error origins. </Show>
         <Show when={freshness().plainHistory}>

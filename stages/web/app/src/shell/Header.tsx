@@ -1,7 +1,7 @@
-// The header of every view: navigation, search box, environment, time range and progress bar.
+// The header of every view: navigation, search box, scope, time range and progress bar.
 
 import { For, type JSX, Show } from "solid-js";
-import { href, param } from "../address";
+import { homeHref, href, param, untilNow } from "../address";
 import { challenge } from "../api/http";
 import { isSignedIn } from "../api/login";
 import { QUERY_VIEWS } from "../box/check";
@@ -10,32 +10,39 @@ import { FileChooser } from "../file/Drop";
 import { watchIncidents } from "../incident/open";
 import { progress } from "../load";
 import { dark, switchTheme } from "../theme";
-import { EnvironmentPicker } from "./EnvironmentPicker";
+import { SkipToResults } from "./focus";
 import { Help } from "./Help";
+import { Live } from "./Live";
 import { RangePicker } from "./RangePicker";
+import { ScopePicker } from "./ScopePicker";
 
 const VIEWS = [
   ["", "Services"],
-  ["search", "Search"],
-  ["explain", "Explain"],
-  ["compare", "Compare"],
+  ["search", "Explore"],
   ["services", "Map"],
   ["status", "Status"],
 ] as const;
 
 /** The entries under which views without one of their own are shown. */
-const PARENTS: Record<string, string> = { service: "", dependency: "services" };
+const PARENTS: Record<string, string> = { service: "", explain: "search", dependency: "services" };
+
+/** The views that look the same for any range. */
+const TIMELESS = ["trace", "login", "saved", "incident"];
 
 export function Header(props: { view: string; children: JSX.Element }): JSX.Element {
   const current = (): string => PARENTS[props.view] ?? props.view;
-  const kept = (view: string) =>
-    QUERY_VIEWS.includes(view) ? { q: param("q"), words: param("words"), order: param("order") } : {};
+  const kept = (view: string) => {
+    // Its times are those of the change, and not the user's choice.
+    if (view === "" && param("incident")) return untilNow();
+    return QUERY_VIEWS.includes(view) ? { q: param("q"), words: param("words"), order: param("order") } : {};
+  };
   watchIncidents();
   return (
     <header>
+      <SkipToResults />
       <div class="top">
         <nav aria-label="Views">
-          <a class="wide" href={href("")}>
+          <a class="wide" href={homeHref()}>
             Vivace
           </a>
           <For each={VIEWS}>
@@ -48,13 +55,17 @@ export function Header(props: { view: string; children: JSX.Element }): JSX.Elem
         </nav>
         <div class="query">
           <SearchBox />
+          <SkipToResults />
         </div>
         <Show when={props.view !== "status"}>
           <div class="scope">
             <Show when={props.view !== "login" && !challenge()}>
-              <EnvironmentPicker />
+              <ScopePicker />
             </Show>
             <RangePicker />
+            <Show when={!TIMELESS.includes(props.view)}>
+              <Live />
+            </Show>
           </div>
         </Show>
         <div class="more">

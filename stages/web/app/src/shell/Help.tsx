@@ -6,10 +6,11 @@ import { onKeys } from "../keys";
 
 const VIEWS = [
   ["", "Services", "What changed, and since when?"],
+  ["search", "Explore", "Which requests, customers or versions?"],
   ["explain", "Explain", "Why? A drag over any chart leads here."],
-  ["search", "Search", "Which requests?"],
-  ["compare", "Compare", "Which customer, pod or version?"],
   ["services", "Map", "Who calls whom?"],
+  ["checkup", "Check-up", "What is worth mending on a quiet day?"],
+  ["saved", "Saved", "What has the team kept?"],
 ] as const;
 
 const SEARCHES = [
@@ -17,6 +18,8 @@ const SEARCHES = [
   "5xx",
   "> 500ms",
   "not /healthz",
+  "p95 by operation",
+  "errors by service, version",
   "{ kind = server && duration > 1s }",
   "{ } | rate() by (name)",
 ];
@@ -26,9 +29,11 @@ const KEYS = [
   ["j k", "Next and previous row"],
   ["Enter", "Open"],
   ["← →", "Fold and unfold a span"],
+  ["Ctrl+F", "Find in a trace"],
+  ["n N", "Next and previous match"],
   ["e", "Next error of a trace"],
   ["c", "Only the critical path"],
-  ["f", "Flame graph"],
+  ["f", "Flame graph of a trace"],
   ["+ -", "Zoom in and out"],
   ["?", "This help"],
   ["Esc", "Back"],
@@ -63,7 +68,9 @@ export function Help(): JSX.Element {
               </For>
             </dl>
             <h3>What to type</h3>
-            <p>A service, a part of a message, a trace id, or:</p>
+            <p>
+              A service, a value such as a customer, <code>key=value</code>, a part of a message, a trace id, or:
+            </p>
             <For each={SEARCHES}>{(q) => <div class="mono">{link(q, href("search", { q }))}</div>}</For>
           </section>
           <section class="wide">

@@ -75,7 +75,8 @@ export function Login(): JSX.Element {
 
   const leave = (tenant: string): void =>
     batch(() => {
-      if (path() === "login") go(href("", { tenant, environment: undefined }));
+      if (path() === "login")
+        go(href("", { tenant, environment: undefined, scope: undefined, healthChecks: undefined }));
       else amend({ tenant });
       setChallenge(undefined);
     });

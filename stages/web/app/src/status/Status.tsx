@@ -128,8 +128,14 @@ function Report(props: { overview: StatusOverview }): JSX.Element {
       </Show>
       <Refused senders={props.overview.refusedSenders?.filter(({ harmless }) => harmless)} />
       <Counts overview={props.overview} />
-      <Table title="Partitions" rows={props.overview.partitions} columns={PARTITIONS} none="None is known yet." />
-      <p class="soft">Refusals, repairs, hits, deletions and what was received count from the start of each process.</p>
+      <details open={props.overview.partitions.some(({ owner }) => !owner)}>
+        <summary>Blocks, caches and partitions</summary>
+        <Storage overview={props.overview} />
+        <Table title="Partitions" rows={props.overview.partitions} columns={PARTITIONS} none="None is known yet." />
+      </details>
+      <p class="soft">
+        What was received, refused, repaired, looked up and deleted counts from the start of each process.
+      </p>
     </>
   );
 }
@@ -191,8 +197,6 @@ function DiskFacts(props: { disk: DiskReport }): JSX.Element {
 }
 
 function Counts(props: { overview: StatusOverview }): JSX.Element {
-  const size = (most: number): string => bytes(most, 0);
-  const largest = (): number => props.overview.blocks?.at(-2)?.bytesMax ?? 0;
   return (
     <div class="pairs">
       <Table
@@ -214,6 +218,15 @@ function Counts(props: { overview: StatusOverview }): JSX.Element {
           { name: "Count", cell: (row) => count(row.count) },
         ]}
       />
+    </div>
+  );
+}
+
+function Storage(props: { overview: StatusOverview }): JSX.Element {
+  const size = (most: number): string => bytes(most, 0);
+  const largest = (): number => props.overview.blocks?.at(-2)?.bytesMax ?? 0;
+  return (
+    <div class="pairs">
       <Table
         title="Blocks by size"
         rows={props.overview.blocks}

@@ -1,12 +1,14 @@
-// Attributes with their values. Long ones unfold; each can be copied, searched for and excluded.
+// Attributes with their values. Long ones unfold; each has the menu of attributes.
 
 import { createMemo, createSignal, For, type JSX, lazy, Show, Suspense } from "solid-js";
-import { href, MINUTE, type Range, range } from "../address";
+import { MINUTE, type Range, range } from "../address";
 import type { KeyValue } from "../api/types";
 import { type Keyed, textOf, withKeys } from "../api/values";
 import { bytes } from "../format";
-import { attributeName, excluding, literalOf } from "../query/conditions";
-import { Copy } from "../ui/parts";
+import { attributeName, literalOf } from "../query/conditions";
+import { AttributeMenu } from "../ui/AttributeMenu";
+import { textToFind } from "./Find";
+import { matcherOf } from "./matches";
 import { languageOf, prettyJson, prettySql } from "./pretty";
 
 const Markdown = lazy(() => import("./Markdown"));
@@ -22,14 +24,10 @@ const SEARCHED_MAX = 2000;
 
 export type Scope = Parameters<typeof attributeName>[0];
 
-/** A search in the range of the page, or around `millis` if that lies outside of it. */
-export function searchHref(q: string, millis: number, order?: string): string {
-  const around: Range = { from: Math.max(Math.floor(millis) - 15 * MINUTE, 1), to: Math.floor(millis) + 15 * MINUTE };
-  return href("search", {
-    q,
-    order,
-    ...(millis >= range().from ? (millis < range().to + MINUTE ? {} : around) : around),
-  });
+/** The time around `millis`, if that lies outside the range of the page. */
+export function rangeAround(millis: number): Range | undefined {
+  if (millis >= range().from && millis < range().to + MINUTE) return undefined;
+  return { from: Math.max(Math.floor(millis) - 15 * MINUTE, 1), to: Math.floor(millis) + 15 * MINUTE };
 }
 
 export function LongText(props: { name: string; text: string }): JSX.Element {
@@ -61,22 +59,28 @@ function Attribute(props: { attribute: Keyed; scope: Scope; millis: number }): J
   const isLong = text.length > BESIDE_MAX || text.includes("\n") || languageOf(props.attribute.key, text) === "sql";
   const literal = props.attribute.value && text.length <= SEARCHED_MAX ? literalOf(props.attribute.value) : undefined;
   const name = attributeName(props.scope, props.attribute.key);
-  const search = (condition: string): string => searchHref(`{ ${condition} }`, props.millis);
+  const isFound = (): boolean => {
+    const typed = textToFind();
+    if (!typed || props.scope === "instrumentation") return false;
+
+    const { matchesValue, matchesAttribute } = matcherOf(typed);
+    return (props.scope === "resource" ? matchesValue : matchesAttribute)(props.attribute);
+  };
   return (
-    <div classList={{ long: isLong }}>
+    <div classList={{ long: isLong, found: isFound() }}>
       <dt>{props.attribute.key.split(/(?<=[._])/).map((part) => [part, <wbr />])}</dt>
       <dd class="value">
         {isLong ? <LongText name={props.attribute.key} text={text} /> : <span class="mono">{text}</span>}
       </dd>
       <dd class="actions">
-        <Copy text={() => text} />
-        <Show when={literal && props.attribute.key}>
-          <a class="link" href={search(`${name} = ${literal}`)}>
-            Search
-          </a>
-          <a class="link" href={search(excluding(name, literal ?? "", name === "resource.service.name"))}>
-            Exclude
-          </a>
+        <Show when={props.attribute.key}>
+          <AttributeMenu
+            attribute={name}
+            literal={literal}
+            within={rangeAround(props.millis)}
+            copy={text}
+            label={`Actions for ${props.attribute.key}`}
+          />
         </Show>
       </dd>
     </div>

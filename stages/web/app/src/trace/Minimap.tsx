@@ -5,6 +5,7 @@ import { counted, duration } from "../format";
 import { paint } from "../theme";
 import { createSize } from "../ui/parts";
 import { paletteOf, prepared } from "./canvas";
+import type { Matches } from "./matches";
 import { FAILED } from "./outline";
 import type { TraceView, Zoom } from "./view";
 
@@ -17,7 +18,7 @@ const DRAWN_MAX = 4000;
 /** A shorter drag, in pixels, is a click. */
 const DRAG_MIN = 4;
 
-export function Minimap(props: { view: TraceView }): JSX.Element {
+export function Minimap(props: { view: TraceView; matches?: Matches }): JSX.Element {
   let canvas!: HTMLCanvasElement;
   const { trace } = props.view;
   const whole = Math.max(trace.durationNanos, 1);
@@ -34,6 +35,9 @@ export function Minimap(props: { view: TraceView }): JSX.Element {
         Math.max(trace.duration[span]! * scale, least),
         BAR_HEIGHT,
       );
+
+    const found = props.matches?.spans ?? [];
+    context.globalAlpha = found.length ? 0.25 : 1;
     for (let span = 0; span < trace.spans; span += Math.ceil(trace.spans / DRAWN_MAX)) {
       context.fillStyle = colors[trace.service[span]!]!;
       draw(span, 2);
@@ -43,6 +47,10 @@ export function Minimap(props: { view: TraceView }): JSX.Element {
     for (let span = 0, seen = 0; span < trace.spans; span++) {
       if (trace.flags[span]! & FAILED && !trace.failedBelow[span] && seen++ % every === 0) draw(span, 3);
     }
+
+    context.globalAlpha = 1;
+    context.fillStyle = paint("ink");
+    for (let at = 0; at < found.length; at += Math.ceil(found.length / DRAWN_MAX)) draw(found[at]!, 3);
   });
 
   const timeAt = (event: PointerEvent): number => Math.max(Math.min(event.offsetX / size().width, 1), 0) * whole;

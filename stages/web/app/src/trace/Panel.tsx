@@ -1,37 +1,29 @@
 // All about the selected span: what the outline has at once, the rest when it has been fetched.
 
 import { createMemo, ErrorBoundary, For, type JSX, Show } from "solid-js";
-import { href, MINUTE } from "../address";
+import { href, MINUTE, param } from "../address";
 import { peers } from "../api/summaries";
+import type { Peers as PeersAnswer } from "../api/types";
 import { hexOfBase64 } from "../api/values";
-import { count, duration, utc } from "../format";
-import { createLoad } from "../load";
+import { about, aboutCount, gapsOf, weightOf } from "../estimate";
+import { duration, utc } from "../format";
+import { createLoad, createRefinedLoad } from "../load";
 import { LogsLink } from "../ui/LogsLink";
 import { Copy, Service } from "../ui/parts";
 import { Failure, Loaded } from "../ui/states";
-import { Attributes, LongText, searchHref } from "./Attributes";
+import { Attributes, rangeAround } from "./Attributes";
+import { Consumers } from "./Consumers";
+import { Exception } from "./Exception";
 import type { Trace } from "./layout";
-import {
-  FAILED,
-  HIDDEN,
-  has,
-  idOf,
-  KINDS,
-  labelOf,
-  MOVED,
-  millisOf,
-  nameOf,
-  ORPHAN,
-  reasonOf,
-  serviceOf,
-  WAIT,
-} from "./outline";
+import { HIDDEN, has, idOf, KINDS, labelOf, MOVED, millisOf, nameOf, ORPHAN, serviceOf, WAIT } from "./outline";
 import { exampleOf, groupSummary, isClosedGroup } from "./rows";
 import { type Details, fetchSpan, grouped, offsetOf } from "./spans";
 import type { TraceView } from "./view";
 
 /** Fewer peers say nothing. */
 const PEERS_MIN = 5;
+/** This many sampled peers place a span within ten percentage points. */
+const SAMPLED_PEERS_MIN = 100;
 const ABOUT_WAIT = "The message waited from the end of the span that sent it to the start of its consumer.";
 const ABOUT_HIDDEN = "This span is hidden from you. Only its service and its times are shown.";
 
@@ -40,11 +32,16 @@ function settled(): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, 50));
 }
 
+/** Counts do not have statements, so a sample answers for a frequent one. */
+function isReliable({ peers, estimate }: PeersAnswer): boolean {
+  return !estimate || peers >= SAMPLED_PEERS_MIN * weightOf(estimate);
+}
+
 function Peers(props: { trace: Trace; span: number }): JSX.Element {
   const millis = (): number => millisOf(props.trace, props.trace.start[props.span]!);
-  const load = createLoad(
+  const load = createRefinedLoad(
     () => props.span,
-    async (span, signal) => {
+    async (span, sample, signal) => {
       const { trace } = props;
       const to = Math.min(Math.max(Date.now(), millis() + 1000), millis() + 30 * MINUTE);
       const kind = KINDS[trace.kind[span]!] || undefined;
@@ -52,29 +49,48 @@ function Peers(props: { trace: Trace; span: number }): JSX.Element {
         service: serviceOf(trace, span),
         name: nameOf(trace, span),
         kind,
+        statement: (kind === "client" && trace.texts[trace.label[span]!]) || undefined,
+        sample,
+        // A trace also has spans outside the scope.
+        scope: undefined,
         duration: `${trace.duration[span]}ns`,
       };
       await settled();
       const isRecent = to > Date.now() - MINUTE;
       return { ...(await peers({ from: Math.max(to - 60 * MINUTE, 1), to }, asked, signal)), isRecent };
     },
+    (_, estimate) => (isReliable(estimate) ? "never" : "atOnce"),
   );
-  const answer = () => (load.loading() ? undefined : load.value());
+  const answer = () => (load.loading() || load.refinement()?.state === "running" ? undefined : load.value());
   return (
     <p class="soft peers">
       <Show when={load.error()}>{(error) => `Not compared with its peers: ${error().message}`}</Show>
       <Show when={answer()}>
         {(found) => (
-          <Show when={found().peers >= PEERS_MIN} fallback="Too few spans of this name to compare.">
-            Slower than <b>{Math.floor((found().faster / found().peers) * 100)} %</b> of the{" "}
-            <a class="link" href={searchHref(found().query, millis(), "slowest")}>
-              {count(found().peers)} like it
+          <Show when={found().peers >= PEERS_MIN} fallback="Too few spans like it to compare.">
+            Slower than{" "}
+            <b>
+              {found().estimate && "≈ "}
+              {Math.floor((found().faster / found().peers) * 100)} %
+            </b>{" "}
+            of the{" "}
+            <a
+              class="link"
+              href={href("search", {
+                q: found().query,
+                order: "slowest",
+                scope: param("scope") && "all",
+                ...rangeAround(millis()),
+              })}
+            >
+              {aboutCount(found().peers, found().estimate)} like it
             </a>{" "}
-            in {found().isRecent ? "the last" : "that"} hour; usual is {duration(found().p50 ?? 0)}.
+            in {found().isRecent ? "the last" : "that"} hour; usual is{" "}
+            {about(duration(found().p50 ?? 0), found().estimate, found().peers)}.
           </Show>
         )}
       </Show>
-      <Show when={answer()?.message}>{(message) => ` Incomplete: ${message()}`}</Show>
+      <Show when={gapsOf(answer())}>{(message) => ` Incomplete: ${message()}`}</Show>
     </p>
   );
 }
@@ -82,12 +98,12 @@ function Peers(props: { trace: Trace; span: number }): JSX.Element {
 function Content(props: { trace: Trace; details: Details }): JSX.Element {
   const { trace, details } = props;
   const millis = millisOf(trace, trace.start[details.row]!);
-  const isFailed = has(trace, details.row, FAILED);
   const sentStart = offsetOf(trace, { timeUnixNano: details.startTimeUnixNano });
   const linkHref = (link: NonNullable<Details["links"]>[number]): string =>
     href(`trace/${hexOfBase64(link.traceId ?? "")}`, { span: hexOfBase64(link.spanId ?? "") });
   return (
     <>
+      <Exception trace={trace} details={details} />
       <LogsLink
         service={serviceOf(trace, details.row)}
         range={{ from: millis, to: millis + trace.duration[details.row]! / 1e6 }}
@@ -96,16 +112,11 @@ function Content(props: { trace: Trace; details: Details }): JSX.Element {
         resource={details.resource}
         span={details.attributes}
       />
-      <Show when={isFailed || details.status?.message}>
-        <div class="message" classList={{ error: isFailed }}>
-          <LongText
-            name="stacktrace"
-            text={details.status?.message || reasonOf(trace, details.row) || "Failed, without a message"}
-          />
-        </div>
-      </Show>
       <Show when={has(trace, details.row, MOVED)}>
         <p class="notice">Its time was adjusted. It was sent with the start {utc(millisOf(trace, sentStart))}.</p>
+      </Show>
+      <Show when={KINDS[trace.kind[details.row]!] === "producer"}>
+        <Consumers trace={trace} producer={details.row} />
       </Show>
       <For each={grouped(details.attributes)}>
         {(group) => (

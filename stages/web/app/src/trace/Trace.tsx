@@ -5,15 +5,18 @@ import { amend, href, hrefWith, param } from "../address";
 import { ApiError, request } from "../api/http";
 import { capitalized, counted, duration, percent, shortName } from "../format";
 import { onKeys } from "../keys";
-import { createLoad, poll } from "../load";
+import { createLoad, poll, type Report } from "../load";
+import { KeepTrace } from "../saved/KeepTrace";
 import { Choices, Copy, Service, Time, useTitle } from "../ui/parts";
 import { Empty, Loaded, Partial } from "../ui/states";
 import { Beside } from "./Beside";
 import { Events } from "./Events";
+import { Find, textToFind } from "./Find";
 import { Flame } from "./Flame";
 import { fetchTrace, idInAddress, NotAnId } from "./fetchTrace";
 import type { Trace as Data } from "./layout";
 import { Minimap } from "./Minimap";
+import { findMatches, type Matches } from "./matches";
 import { countWith, FAILED, HIDDEN, has, idOf, labelOf, millisOf, ORPHAN, spanCount, spanOf } from "./outline";
 import { Panel } from "./Panel";
 import { nextError, openingSpan } from "./rows";
@@ -116,6 +119,7 @@ function Heading(props: { view: TraceView; toError: () => void }): JSX.Element {
           </Show>
           <Copy label="Copy id" button text={() => trace.traceId} />
           <Show when={!trace.ofFile}>
+            <KeepTrace id={trace.traceId} />
             <Download id={trace.traceId} />
           </Show>
         </span>
@@ -177,6 +181,9 @@ export function Shown(props: { trace: Data; children?: JSX.Element }): JSX.Eleme
   let panel: HTMLElement | undefined;
   const { trace } = props;
   const view = createView(trace, spanOf(trace, param("span")) ?? openingSpan(trace, spanOf(trace, param("match"))));
+  const matches = createLoad(textToFind, (text, signal, report: Report<Matches>) =>
+    findMatches(trace, text, signal, report),
+  );
   const grid = (): HTMLElement | null => document.querySelector(".waterfall");
   const isWaterfall = (): boolean => !Object.values(FORMS).includes(param("view") ?? "");
   const toError = (): void => view.select(nextError(trace, view.selected()) ?? view.selected());
@@ -218,8 +225,10 @@ export function Shown(props: { trace: Data; children?: JSX.Element }): JSX.Eleme
             </Match>
             <Match when={isWaterfall()}>
               <div class="spans">
-                <Minimap view={view} />
-                <Waterfall view={view} label="Spans" onOpen={() => panel?.focus()} />
+                <Find view={view} matches={matches} onLeave={() => grid()?.focus()} />
+                <Partial message={matches.error()?.message ?? matches.value()?.message} />
+                <Minimap view={view} matches={matches.value()} />
+                <Waterfall view={view} label="Spans" matches={matches.value()} onOpen={() => panel?.focus()} />
               </div>
             </Match>
           </Switch>

@@ -7,6 +7,7 @@ import { createSize, Dot, Failed } from "../ui/parts";
 import { type Shapes, shapesOf, ticksOf } from "./bars";
 import { paletteOf, prepared } from "./canvas";
 import { itemsOf } from "./layout";
+import type { Matches } from "./matches";
 import { FAILED, HIDDEN, has, labelOf, ORPHAN, reasonOf, serviceOf, WAIT } from "./outline";
 import { isClosedGroup, rowOf } from "./rows";
 import type { TraceView } from "./view";
@@ -17,7 +18,13 @@ const INDENT = 12;
 const HEIGHT_MAX = 8_000_000;
 const SHAPES_KEPT = 512;
 
-function Row(props: { view: TraceView; row: number; indent: (level: number) => number; id: string }): JSX.Element {
+function Row(props: {
+  view: TraceView;
+  row: number;
+  indent: (level: number) => number;
+  id: string;
+  matches?: Matches;
+}): JSX.Element {
   const { trace, rows, folding } = props.view;
   const span = createMemo(() => rows().spans[props.row] ?? 0);
   const level = (): number => rows().level[span()]!;
@@ -29,6 +36,12 @@ function Row(props: { view: TraceView; row: number; indent: (level: number) => n
     trace.service[trace.parent[span()]!] !== trace.service[span()] && !has(trace, span(), WAIT);
   const open = (): boolean | undefined => props.view.isOpen(span());
   const label = createMemo(() => labelOf(trace, span()));
+  // A closed row is marked for the matches that it hides.
+  const isFound = (): boolean => {
+    if (!props.matches) return false;
+    const { own, within, groups } = props.matches;
+    return isGroup() ? groups.has(trace.group[span()]!) : (open() ? own : within)[span()] === 1;
+  };
   const toggle = (event: Event, act: (span: number) => void): void => {
     event.stopPropagation();
     act(span());
@@ -52,7 +65,7 @@ function Row(props: { view: TraceView; row: number; indent: (level: number) => n
         <Show when={has(trace, span(), FAILED) || (open() === false && trace.failedBelow[span()])}>
           <Failed />
         </Show>
-        <span class="cut">
+        <span class="cut" classList={{ found: isFound() }}>
           <bdi classList={{ concealed: has(trace, span(), HIDDEN | WAIT) }}>{shortName(label())}</bdi>{" "}
           <span class="soft">
             {namesService() ? serviceOf(trace, span()) : ""}
@@ -128,7 +141,12 @@ function Bars(props: { view: TraceView; shown: number[]; width: number; ticks: n
   );
 }
 
-export function Waterfall(props: { view: TraceView; label: string; onOpen?: () => void }): JSX.Element {
+export function Waterfall(props: {
+  view: TraceView;
+  label: string;
+  matches?: Matches;
+  onOpen?: () => void;
+}): JSX.Element {
   let scroller!: HTMLDivElement;
   const { rows, selected, zoom } = props.view;
   const id = createUniqueId();
@@ -226,7 +244,9 @@ export function Waterfall(props: { view: TraceView; label: string; onOpen?: () =
             </div>
           </div>
           <div class="rows" style={{ transform: `translateY(${first() * ROW - top()}px)` }}>
-            <Index each={shown()}>{(row) => <Row view={props.view} row={row()} indent={indent} id={id} />}</Index>
+            <Index each={shown()}>
+              {(row) => <Row view={props.view} row={row()} indent={indent} id={id} matches={props.matches} />}
+            </Index>
             <Bars view={props.view} shown={shown()} width={lane().width} ticks={ticks()} />
           </div>
         </div>

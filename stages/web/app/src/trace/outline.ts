@@ -5,6 +5,7 @@ import type { OutlineHeader } from "../api/types";
 export const FAILED = 1;
 export const HIDDEN = 2;
 export const ORPHAN = 4;
+export const HAS_EVENTS = 8;
 export const MOVED = 32;
 export const MERGED = 64;
 /** The row is not a span, but the wait of a message in a queue. */

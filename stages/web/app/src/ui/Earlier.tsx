@@ -1,16 +1,17 @@
 // What to offer when a range is empty: the newest trace of the last week that matches.
 
 import { type JSX, Show } from "solid-js";
-import { hrefWith, MINUTE } from "../address";
+import { hrefWith, MINUTE, type Range } from "../address";
 import { search, startOf } from "../api/search";
 import { createLoad, type Load } from "../load";
 import { Time } from "./parts";
 
+export const lastWeek = (): Range => ({ from: Date.now() - 7 * 24 * 60 * MINUTE, to: Date.now() });
+
 /** Start of the newest match; none if there is none. Nothing is asked without a query. */
 export function createNewest(query: () => string | undefined): Load<{ start: number | undefined }> {
   return createLoad(query, async (q, signal) => {
-    const range = { from: Date.now() - 7 * 24 * 60 * MINUTE, to: Date.now() };
-    const found = await search({ q, range, order: "newest", limit: 1 }, signal);
+    const found = await search({ q, range: lastWeek(), order: "newest", limit: 1 }, signal);
     return { start: found.traces.map(startOf)[0] };
   });
 }

@@ -1,25 +1,11 @@
 // The link to the logs of a span or a service, if the operator has set a template.
 
-import { createSignal, type JSX, Show } from "solid-js";
-import { getJson } from "../api/http";
-import { type Logged, logsUrl } from "../logs";
-
-const [template, setTemplate] = createSignal<string | null>();
-let isAsked = false;
-
-function fetchTemplate(): void {
-  isAsked = true;
-  getJson("/api/status/page", {}).then(
-    (page) => setTemplate(page.logsUrl),
-    (error: unknown) => {
-      isAsked = false;
-      console.warn("There are no links to logs", error);
-    },
-  );
-}
+import { type JSX, Show } from "solid-js";
+import { pageSettings } from "../api/settings";
+import { type Logged, logsUrl } from "../templates";
 
 export function LogsLink(props: Logged): JSX.Element {
-  if (!isAsked) fetchTemplate();
+  const template = () => pageSettings()?.logsUrl;
   return (
     <Show when={(props.traceId || template()?.includes("{service}")) && template()}>
       {(template) => (

@@ -4,7 +4,7 @@ import { For, type JSX, Show } from "solid-js";
 import { hrefWith } from "../address";
 import type { Suggestion } from "../api/types";
 import { finding } from "../box/check";
-import { withoutEnvironment } from "../environment";
+import { withoutScope } from "../scope";
 
 /** Text in backticks is code. */
 export function withCode(text: string): JSX.Element {
@@ -21,11 +21,11 @@ export function Suggestions(props: { suggestions: Suggestion[]; notice?: boolean
       {(suggestion) => (
         <p classList={{ notice: props.notice }} data-suggestion>
           {withCode(suggestion.text)}
-          <Show when={withoutEnvironment(suggestion.query)}>
+          <Show when={withoutScope(suggestion.query)}>
             {(query) => (
               <>
                 {" Did you mean "}
-                <a class="link mono" href={hrefWith({ q: query() })}>
+                <a class="link mono" href={hrefWith({ q: query(), words: undefined })}>
                   {query()}
                 </a>
                 ?

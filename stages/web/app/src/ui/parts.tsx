@@ -4,6 +4,7 @@ import { createEffect, createSignal, For, type JSX, onCleanup } from "solid-js";
 import { serviceColor } from "../colors";
 import { datedTime, utc } from "../format";
 import { openIncidents } from "../incident/open";
+import { scopeName } from "../scope";
 
 export function Dot(props: { service: string }): JSX.Element {
   return <i class="dot" style={{ background: serviceColor(props.service) }} />;
@@ -100,7 +101,7 @@ export function useTitle(title: () => string | undefined): void {
   createEffect(() => {
     const open = openIncidents().filter(({ muted }) => !muted).length;
     const incidents = open > 0 && `● ${open} ${open === 1 ? "incident" : "incidents"}`;
-    document.title = [incidents, title(), "Vivace"].filter(Boolean).join(" · ");
+    document.title = [incidents, title(), scopeName(), "Vivace"].filter(Boolean).join(" · ");
   });
 }
 

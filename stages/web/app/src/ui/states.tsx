@@ -24,7 +24,7 @@ export function Partial(props: { message: string | undefined }): JSX.Element {
   return (
     <Show when={props.message}>
       <p class="notice" data-state="partial" role="status">
-        <b>Incomplete.</b> {props.message}
+        <b>Incomplete.</b> {capitalized(props.message ?? "")}
       </p>
     </Show>
   );

@@ -26,7 +26,7 @@ use self::variances::Tally;
 use super::exemplars::Exemplars;
 use super::weights::RowWeights;
 use super::{label, overflow_list};
-use crate::ast::{Attribute, FieldExpr, Intrinsic, Target};
+use crate::ast::{Attribute, FieldExpr, Intrinsic, Relative, Target};
 use crate::collect::batch::mistyped;
 use crate::collect::labels::LabelKey;
 use crate::eval::Filter;
@@ -177,7 +177,7 @@ impl CompareCollector {
         let mut compared = self.compared(batch, rows, weights)?;
         for (name, intrinsic) in INTRINSICS {
             let attribute =
-                Attribute { parent: false, target: Target::Intrinsic(intrinsic), written: name.into() };
+                Attribute { of: Relative::Own, target: Target::Intrinsic(intrinsic), written: name.into() };
             if self.facets && attribute.needs_trace() {
                 continue;
             }

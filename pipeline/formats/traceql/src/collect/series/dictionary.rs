@@ -11,7 +11,7 @@ use hashbrown::HashMap;
 use vivace_otlp::value::Nested;
 
 use crate::ast::{Attribute, Kind, Status};
-use crate::collect::batch::ParentRows;
+use crate::collect::batch::RelativeRows;
 use crate::collect::labels::LabelKey;
 use crate::{Batch, ColumnVector, EvalError, Lists, Value, Values};
 
@@ -120,14 +120,14 @@ pub(crate) struct DictionaryEncoder<'a> {
     vectors: Vec<(ColumnVector<'a>, Vec<u32>)>,
     default_value: Option<Value<'a>>,
     /// If set, each row has the value of this other row.
-    parents: Option<ParentRows>,
+    relatives: Option<RelativeRows>,
 }
 
 impl<'a> DictionaryEncoder<'a> {
-    /// Encodes a label of `by()`. That of a parent is read from the parent's row, so its dictionary is of use.
+    /// Encodes a label of `by()`. That of a relative is read from the relative's row, so its dictionary is of use.
     pub(crate) fn of_label(batch: &'a Batch<'_>, attribute: &Attribute) -> Result<Self, EvalError> {
-        match batch.parents(attribute)? {
-            Some(parents) => Ok(Self { parents: Some(parents.rows), ..Self::new(parents.values)? }),
+        match batch.relatives(attribute)? {
+            Some(relatives) => Ok(Self { relatives: Some(relatives.rows), ..Self::new(relatives.values)? }),
             None => Self::new(batch.values(attribute, Lists::Whole)?),
         }
     }
@@ -142,19 +142,19 @@ impl<'a> DictionaryEncoder<'a> {
         Ok(Self {
             vectors: vectors.collect::<Result<_, EvalError>>()?,
             default_value: values.default_value,
-            parents: None,
+            relatives: None,
         })
     }
 
     /// The codes of the first value of each row.
     pub(crate) fn fill(&mut self, codes: &mut ValueDictionary, rows: &[u32], out: &mut Vec<u32>) {
-        let Some(parents) = &self.parents else { return self.fill_own(codes, rows, out) };
-        let parents: Vec<_> = rows.iter().map(|row| parents[*row as usize]).collect();
-        let (present, mut found) = (parents.iter().flatten().copied().collect::<Vec<_>>(), Vec::new());
+        let Some(relatives) = &self.relatives else { return self.fill_own(codes, rows, out) };
+        let relatives: Vec<_> = rows.iter().map(|row| relatives[*row as usize]).collect();
+        let (present, mut found) = (relatives.iter().flatten().copied().collect::<Vec<_>>(), Vec::new());
         self.fill_own(codes, &present, &mut found);
         let mut found = found.into_iter();
         out.clear();
-        out.extend(parents.iter().map(|parent| parent.and_then(|_| found.next()).unwrap_or(NIL)));
+        out.extend(relatives.iter().map(|relative| relative.and_then(|_| found.next()).unwrap_or(NIL)));
     }
 
     fn fill_own(&mut self, codes: &mut ValueDictionary, rows: &[u32], out: &mut Vec<u32>) {

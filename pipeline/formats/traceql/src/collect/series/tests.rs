@@ -15,8 +15,8 @@ use self::rows::{Row, Size, batch, row};
 use super::SeriesCollector;
 use super::exemplars::Exemplars;
 use crate::ast::{
-    Attribute, FieldExpr, Intrinsic, Literal, MetricsExpr, MetricsFunction, Pipeline, SpansetExpr, Stage,
-    Status, Target,
+    Attribute, FieldExpr, Intrinsic, Literal, MetricsExpr, MetricsFunction, Pipeline, Relative, SpansetExpr,
+    Stage, Status, Target,
 };
 use crate::collect::labels::LabelKey;
 use crate::{Batch, FinishOptions, Finished, Grid, NeededRows, Selected, Spans, finish};
@@ -24,7 +24,7 @@ use crate::{Batch, FinishOptions, Finished, Grid, NeededRows, Selected, Spans, f
 const GRID: Grid = Grid { start: 1000, step: 100, intervals: 10 };
 
 fn attribute(target: Target, written: &str) -> Attribute {
-    Attribute { parent: false, target, written: written.into() }
+    Attribute { of: Relative::Own, target, written: written.into() }
 }
 
 fn service() -> Attribute {

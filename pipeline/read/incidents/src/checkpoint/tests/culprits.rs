@@ -152,6 +152,16 @@ fn two_faults_among_300_services_are_told_apart() {
 }
 
 #[test]
+fn a_new_environment_of_300_services_that_stops_beside_another_is_one_incident() {
+    let history = company(&mut Random(0)).play(40, &[]);
+
+    let mut checkpoint = Checkpoint::new(None, START);
+    checkpoint.advance_beside(&history, &[&history], START + 55, &[]);
+
+    assert_eq!(Vec::from_iter(checkpoint.open().map(|incident| incident.urgent_at.is_some())), [true]);
+}
+
+#[test]
 fn a_pod_is_named_if_it_alone_is_bad() {
     let incident = only_incident(70, &[("geo", Fault::Fails(0.3), LATE)]);
     for (failures, odd) in

@@ -102,7 +102,10 @@ impl System {
 
         let named =
             self.keys.iter().map(|(key, position)| (key.clone(), std::mem::take(&mut series[*position])));
-        History { series: named.filter(|(_, series)| !series.minutes.all().is_empty()).collect() }
+        History {
+            series: named.filter(|(_, series)| !series.minutes.all().is_empty()).collect(),
+            ..History::default()
+        }
     }
 
     fn step(&mut self, name: &str) -> usize {

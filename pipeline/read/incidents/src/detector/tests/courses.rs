@@ -179,3 +179,11 @@ fn minutes_that_are_left_out_end_nothing_and_a_removed_service_leaves_no_state()
     }
     assert_eq!(detector.state(), DetectorState::default());
 }
+
+#[test]
+fn a_fault_near_the_threshold_is_one_symptom() {
+    only(
+        &of_service(900, |minute| if minute < 200 { USUAL } else { Load { millis: 56.0, ..USUAL } }),
+        Signal::Slower,
+    );
+}

@@ -110,9 +110,12 @@ fn a_job_has_stopped_if_it_does_not_resume_after_its_pause() {
 }
 
 #[test]
-fn a_job_may_start_late_or_by_hand() {
+fn a_job_may_start_late_or_by_hand_or_miss_a_run() {
     let found =
         of_job(700, |minute| (minute % 10 == minute / 10 * 7 % 11 % 2 && minute < 600) || minute == 555);
+    assert!(only(&found, Signal::Stopped).urgent_at.is_some());
+
+    let found = of_job(700, |minute| minute % 10 == 0 && minute != 550 && minute < 600);
     assert!(only(&found, Signal::Stopped).urgent_at.is_some());
 }
 
@@ -143,4 +146,34 @@ fn a_rare_job_is_urgent_after_three_failed_runs() {
         let found = of_part(Part::Operation("export".into()), 8 * DAY + 3 * interval, load);
         assert_eq!(only(&found, Signal::Errors).urgent_at, Some(8 * DAY + 2 * interval + 1));
     }
+}
+
+#[test]
+fn a_job_has_recovered_with_its_first_good_run() {
+    let load = |minute| {
+        if minute % HOUR == 0 {
+            Load { errors: f64::from((DAY..DAY + 4 * HOUR).contains(&minute)), ..RUN }
+        } else {
+            IDLE
+        }
+    };
+    let found = of_part(Part::Operation("export".into()), DAY + 5 * HOUR, load);
+    assert_eq!(only(&found, Signal::Errors).ending, Some(Ending::Recovered));
+}
+
+#[test]
+fn a_short_slowdown_of_each_hour_becomes_a_habit_but_a_frequent_one_stays_open() {
+    for (minutes, interval, stays_open) in [(5, HOUR, false), (10, 25, true)] {
+        let is_slow = |minute| minute > 150 && minute % interval < minutes;
+        let found =
+            of_service(1210, |minute| if is_slow(minute) { Load { millis: 600.0, ..USUAL } } else { USUAL });
+        let is_open = found.iter().any(|symptom| symptom.ending.is_none() && symptom.urgent_at.is_some());
+        assert_eq!(is_open, stays_open, "{found:?}");
+    }
+}
+
+#[test]
+fn work_that_comes_in_uneven_batches_may_pause() {
+    let found = of_service(DAY, |minute| if minute % 47 < 40 { Load { rate: 200.0, ..USUAL } } else { IDLE });
+    assert_eq!(urgent_from(6 * HOUR, found), []);
 }

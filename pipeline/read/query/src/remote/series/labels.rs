@@ -64,7 +64,7 @@ impl Subquery {
         for (group_label, attribute) in labels.iter_mut().zip(&self.by) {
             let is_same_attribute = parsed
                 .as_ref()
-                .is_some_and(|parsed| parsed.parent == attribute.parent && parsed.target == attribute.target);
+                .is_some_and(|parsed| parsed.of == attribute.of && parsed.target == attribute.target);
 
             if is_same_attribute || attribute.written.replace('"', "") == *key {
                 *group_label = label(attribute.written.to_string(), value_of(attribute, tempo_label));

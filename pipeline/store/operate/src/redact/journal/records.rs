@@ -12,23 +12,21 @@ const PATH_TO_SPANS: [u32; 3] = [1, 2, 2];
 /// The number of a span's `trace_id`.
 const TRACE_ID: u32 = 1;
 
-impl RedactedTraces {
-    /// The record without these traces, and without the resources and scopes that had only them; `None` if it has none
-    /// of them. Its fingerprint differs from that of the record in the topic.
-    pub(crate) fn remove_from(&self, record: &Record) -> Option<Record> {
-        let tenant = TenantId::of_record(record.header(TenantId::HEADER)).ok()?;
-        if !self.concerns(&tenant) {
-            return None;
-        }
-
-        let is_redacted = |span: &[u8]| trace_id(span).is_some_and(|id| self.contains(&tenant, id));
-        let value = match filter(&record.value, &PATH_TO_SPANS, &is_redacted) {
-            Filtered::Unchanged => return None,
-            Filtered::Rewritten(value) => value,
-            Filtered::Removed => Vec::new(),
-        };
-        Some(Record { value: value.into(), ..record.clone() })
+/// The record without these traces, and without the resources and scopes that had only them; `None` if it has none
+/// of them. Its fingerprint differs from that of the record in the topic.
+pub(crate) fn without(record: &Record, traces: &RedactedTraces) -> Option<Record> {
+    let tenant = TenantId::of_record(record.header(TenantId::HEADER)).ok()?;
+    if !traces.concerns(&tenant) {
+        return None;
     }
+
+    let is_redacted = |span: &[u8]| trace_id(span).is_some_and(|id| traces.contains(&tenant, id));
+    let value = match filter(&record.value, &PATH_TO_SPANS, &is_redacted) {
+        Filtered::Unchanged => return None,
+        Filtered::Rewritten(value) => value,
+        Filtered::Removed => Vec::new(),
+    };
+    Some(Record { value: value.into(), ..record.clone() })
 }
 
 /// What remains of a message.
@@ -126,14 +124,14 @@ mod tests {
         let after = record(&[&[&[1, 2]], &[&[3]]]);
 
         let traces = redacted(&TenantId::default());
-        assert_eq!(traces.remove_from(&before), Some(after.clone()));
-        assert_eq!(traces.remove_from(&after), None);
-        assert_eq!(redacted(&"other".parse().unwrap()).remove_from(&before), None);
+        assert_eq!(without(&before, &traces), Some(after.clone()));
+        assert_eq!(without(&after, &traces), None);
+        assert_eq!(without(&before, &redacted(&"other".parse().unwrap())), None);
     }
 
     #[test]
     fn an_ingester_takes_a_record_that_has_no_span_left() {
-        let emptied = redacted(&TenantId::default()).remove_from(&record(&[&[&[9]]])).unwrap();
+        let emptied = without(&record(&[&[&[9]]]), &redacted(&TenantId::default())).unwrap();
         assert!(emptied.value.is_empty());
 
         let mut block = OpenBlock::new(TenantId::default(), &BlockConfig::default());

@@ -22,7 +22,7 @@ async fn documents(server: &Server) -> Value {
 async fn incidents_are_restored_and_a_redaction_erases_their_details_in_all_points() {
     let server = Server::empty().await.filled().await;
     let store = &server.rig.bucket.store;
-    let whole = json!({"ids": ["a"], "details": "GET /users/alice"});
+    let whole = json!({"ids": ["a"], "details": "GET /users/4711"});
     let erased = json!({"ids": ["a"]});
     let mutes = json!({"answers": [1]});
     for (folder, version, content) in [

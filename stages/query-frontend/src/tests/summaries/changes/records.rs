@@ -202,6 +202,31 @@ async fn a_new_filter_withdraws_the_open_incident_of_its_spans() {
     assert_eq!(watch.advance(Some(before.progress), &[]).await.unwrap().incidents, []);
 }
 
+#[tokio::test]
+async fn steadily_late_spans_are_no_silence_until_they_stop() {
+    let clock = Arc::new(ManualClock::new(UnixNanos(NOW.0 - 30 * MINUTE)));
+    let options = Options { clock: Some(Arc::clone(&clock) as _), ..Options::default() };
+    let resource_spans = vec![service("orders", 0..200, 0..0), service("mail", 38..200, 0..0)];
+    let caller =
+        Box::pin(Caller::with(options, &[TracesData { resource_spans }], TracesData::default())).await;
+    let mut watch = watch_of(&caller);
+    let mut round = watch.advance(None, &[]).await.unwrap();
+
+    for minute in (0..30).rev() {
+        clock.advance(Duration::from_mins(1));
+        let is_sending = minute >= 10;
+        if is_sending {
+            send(&caller, service("mail", minute + 8..minute + 9, 0..0)).await;
+        }
+        round = watch.advance(Some(round.progress), &[]).await.unwrap();
+        assert!(!is_sending || round.incidents.is_empty(), "{minute}: {:?}", round.incidents);
+    }
+
+    let [silence] = &round.incidents[..] else { panic!("{round:?}") };
+    assert_eq!(changes::change_of(silence).summary, "mail has sent no spans");
+    assert!(u64::from(silence.since).abs_diff(NOW.0 / MINUTE - 18) <= 1, "{silence:?}");
+}
+
 /// A process whose clock shows this time.
 async fn at(now: u64, blocks: &[TracesData]) -> Caller {
     let options = Options { clock: Some(Arc::new(ManualClock::new(UnixNanos(now)))), ..Options::default() };

@@ -31,6 +31,16 @@ async fn errors_that_are_left_after_an_outage_keep_it_open() {
 }
 
 #[tokio::test]
+async fn after_a_mitigation_headline_and_explanation_have_the_present_level() {
+    let caller = system(100, 20, |ago, turn| [Some(PAY.failing_if(ago < 40 && (ago >= 12 || turn < 2)))]);
+    let caller = caller.await;
+
+    let change = &urgent_changes(&caller).await[0];
+    assert_eq!(change["summary"], "shop POST /pay has 10 % errors");
+    assert_eq!(why(caller, change).await, "10 % of shop POST /pay fail with no");
+}
+
+#[tokio::test]
 async fn a_comparison_within_an_incident_names_it() {
     let caller =
         system(400, 10, |ago, turn| [Some(PAY.failing_if(ago < 180 && turn % 2 == 0)), Some(OTHER)]).await;

@@ -7,7 +7,8 @@ use super::*;
 const JSON: (&str, &str) = ("content-type", "application/json");
 
 async fn post(caller: &Caller, path: &str, headers: &[(&str, &str)], body: &Json) -> (u16, String) {
-    let mut request = Request::post(path).extension(Account { name: "ann".into(), may_answer: true });
+    let mut request =
+        Request::post(path).extension(Account { name: "on-call".into(), may_answer: true, may_save: false });
     for (name, value) in headers {
         request = request.header(*name, *value);
     }
@@ -31,7 +32,7 @@ async fn a_muted_incident_stays_visible_and_a_mask_hides_who_muted_it() {
     let mut caller = shop(90, during(0..20, Fault::Errors)).await;
     let id = only_change(&caller).await["id"].take();
     let mute =
-        json!({"action": "mute", "incident": id, "duration": "1h", "author": "eve", "comment": "a\nb"});
+        json!({"action": "mute", "incident": id, "duration": "1h", "author": "viewer", "comment": "a\nb"});
     let (status, text) = post(&caller, "/api/answer", &[JSON], &mute).await;
     assert_eq!(status, 200, "{text}");
 
@@ -40,7 +41,7 @@ async fn a_muted_incident_stays_visible_and_a_mask_hides_who_muted_it() {
     assert_eq!(json!([incident["state"], incident["muted"]]), json!(["open", true]));
     assert_eq!(
         json!([answer["author"], answer["comment"], answer["scope"]["service"]]),
-        json!(["ann", "a b", "orders"])
+        json!(["on-call", "a b", "orders"])
     );
     assert_eq!(answer["untilMs"], (NOW.0 + 60 * MINUTE) / MILLISECOND);
 
@@ -55,7 +56,7 @@ async fn a_muted_incident_stays_visible_and_a_mask_hides_who_muted_it() {
     caller.mask = None;
     assert_eq!(post(&caller, "/api/answer/undo", &[JSON], &undo).await.0, 200);
     assert_eq!(only_change(&caller).await["muted"], false);
-    assert_eq!(listed(&caller).await["answers"][0]["undoneBy"], "ann");
+    assert_eq!(listed(&caller).await["answers"][0]["undoneBy"], "on-call");
 }
 
 #[tokio::test]

@@ -1,0 +1,61 @@
+//! Words that ask for groups.
+
+use vivace_traceql::ast::Attribute;
+
+use super::{Shop, shortened};
+use crate::Measure::{Cost, Count, ErrorRate, Errors, P50, P95, P99, Sum, TotalTime};
+
+#[test]
+fn a_figure_by_attributes_is_a_table() {
+    let cart = r#"SERVICE = "cart""#;
+    for (text, conditions, measure, by) in [
+        ("p95 by customer.id", "", Some(P95), "span.customer.id"),
+        ("cart P99 latency per customer", cart, Some(P99), "span.customer.id"),
+        ("median of cart by version", cart, Some(P50), "resource.service.version"),
+        ("count by service, route", "", Some(Count), "resource.service.name span.http.route"),
+        ("errors by endpoint and customers", "", Some(Errors), "span:operation span.customer.id"),
+        ("total time by name, cart", cart, Some(TotalTime), "name"),
+        ("slow requests by env", "", Some(P95), "environment"),
+        ("error rate by customer id", "", Some(ErrorRate), "span.customer.id"),
+        ("sum of user.id by vendor", "", Some(Sum(Attribute::span("user.id"))), "span.vendor"),
+        ("acme by service", r#"span.customer.id = "acme""#, None, "resource.service.name"),
+        ("timeout grouped by user", "TEXT(timeout)", None, "span.user.id"),
+        ("cost by model", "", Some(Cost), "model"),
+        ("cart p95", cart, Some(P95), ""),
+    ] {
+        let (words, _) = Shop::with_customers().read(text);
+        let groups = words.groups.clone().expect(text);
+        let attributes: Vec<_> = groups.keys.iter().map(ToString::to_string).collect();
+
+        assert_eq!(shortened(&words), conditions, "{text}");
+        assert_eq!(groups.measure, measure, "{text}");
+        assert_eq!(attributes.join(" "), by, "{text}");
+        assert!(!words.slowest, "{text}");
+    }
+}
+
+#[test]
+fn by_in_a_message_or_before_a_service_is_no_table() {
+    for text in ["connection reset by peer", "cancelled by user", "errors by cart", "cart by duration"] {
+        assert!(Shop::new().read(text).0.groups.is_none(), "{text}");
+    }
+}
+
+#[test]
+fn what_a_table_lacks_is_named() {
+    for (text, note) in [
+        ("p95 by planet", r#"no attribute "planet" is known in this time range"#),
+        ("avg by service", r#"groups have no "avg", so they are sorted by p95"#),
+    ] {
+        assert_eq!(Shop::new().read(text).0.note().unwrap(), note);
+    }
+}
+
+#[test]
+fn exceptions_and_statements_are_counted_on_all_spans() {
+    for (text, of_all_spans) in
+        [("errors by exception.type", true), ("p95 by sql", true), ("errors by pod", false)]
+    {
+        assert_eq!(Shop::new().read(text).0.groups.unwrap().of_all_spans, of_all_spans, "{text}");
+    }
+}

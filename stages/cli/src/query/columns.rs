@@ -1,0 +1,276 @@
+//! The tables of `vivace query`: groups, spans or traces with chosen columns, as text or CSV.
+
+use std::ops::Range;
+
+use anyhow::{Context, Result, ensure};
+use clap::Args;
+use reqwest::Url;
+use serde::Deserialize;
+use vivace_api::resolve::Grouping;
+use vivace_api::table::{Cell, ColumnKind, Table};
+use vivace_model::UnixNanos;
+
+use crate::api::{Api, Parameters, UnknownRoute};
+use crate::period::{page_range, parameters};
+use crate::terminal::{Line, Style, Terminal, printable, shortened};
+use crate::{suggestions, times};
+
+/// A value is not cut below this width. The terminal then wraps the line, and no number is lost.
+const VALUE_WIDTH_MIN: usize = 20;
+const GAP: &str = "  ";
+
+/// The options that ask for a table.
+#[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct TableOptions {
+    /// Show a table with these rows. Default: groups with --by or --target, else traces.
+    #[arg(long, value_name = "ROWS", value_parser = ["groups", "spans", "traces"])]
+    table: Option<String>,
+    /// Group spans by an attribute, or by `service`, `operation`, `version`, `pod`, `caller`, `statement` or `model`.
+    #[arg(long, value_name = "ATTRIBUTE", value_delimiter = ',')]
+    by: Vec<String>,
+    /// Add a column to the table. Groups show its sum.
+    #[arg(long, alias = "columns", value_name = "ATTRIBUTE", value_delimiter = ',')]
+    column: Vec<String>,
+    /// Show the share of each group that succeeded within this time, such as `300ms`.
+    #[arg(long, value_name = "DURATION")]
+    target: Option<String>,
+    /// Sort all matches by this column of the table, the greatest first.
+    #[arg(long, value_name = "COLUMN")]
+    sort: Option<String>,
+    /// Sort the least first.
+    #[arg(long)]
+    ascending: bool,
+    /// Print the table as CSV.
+    #[arg(long)]
+    csv: bool,
+}
+
+/// What a table is about.
+pub(super) struct TableQuery<'a> {
+    pub(super) traceql: &'a str,
+    pub(super) range: Range<UnixNanos>,
+    pub(super) limit: u32,
+    pub(super) slowest: bool,
+    pub(super) estimate: bool,
+}
+
+#[derive(Deserialize)]
+struct Answer {
+    #[serde(flatten)]
+    table: Table,
+    message: Option<String>,
+    #[serde(default)]
+    extrapolated: bool,
+}
+
+impl TableOptions {
+    pub(super) fn is_given(&self) -> bool {
+        *self != Self::default()
+    }
+
+    /// Adds what words have asked for. Options take precedence.
+    pub(super) fn add_words(&mut self, words: &Grouping) {
+        self.table.get_or_insert_with(|| "groups".to_owned());
+        self.by = [&words.by[..], &self.by].concat();
+        self.column.extend_from_slice(&words.sums);
+        self.sort.get_or_insert_with(|| words.sort.clone());
+    }
+
+    fn rows(&self) -> Result<&str> {
+        let needs_groups = !self.by.is_empty() || self.target.is_some();
+        let rows = self.table.as_deref().unwrap_or(if needs_groups { "groups" } else { "traces" });
+        ensure!(rows == "groups" || !needs_groups, "--by and --target make groups: leave out --table {rows}");
+        Ok(rows)
+    }
+
+    /// The parameters that have the same names in the API and on the page.
+    fn shared_parameters(&self, query: &TableQuery<'_>) -> Result<Parameters> {
+        let by_duration = if self.rows()? == "groups" { "p95" } else { "duration" };
+        let sort = self.sort.as_deref().or(query.slowest.then_some(by_duration));
+
+        let mut shared = vec![("q", query.traceql.to_owned()), ("limit", query.limit.to_string())];
+        shared.extend(sort.map(|key| ("sort", key.to_owned())));
+        shared.extend(self.target.clone().map(|target| ("target", target)));
+        Ok(shared)
+    }
+
+    fn api_parameters(&self, query: &TableQuery<'_>) -> Result<Parameters> {
+        let mut question = [self.shared_parameters(query)?, parameters(Some(&query.range))].concat();
+        question.extend(self.by.iter().map(|name| ("by", name.clone())));
+        question.extend(self.column.iter().map(|name| ("column", name.clone())));
+        question.push(("ascending", self.ascending.to_string()));
+        question.push(("sample", query.estimate.to_string()));
+        question.push(("extrapolate", true.to_string()));
+        question.push(suggestions::parameter());
+        Ok(question)
+    }
+
+    fn page_parameters(&self, query: &TableQuery<'_>) -> Result<Parameters> {
+        let mut page = [self.shared_parameters(query)?, page_range(&query.range)].concat();
+        page.extend([
+            ("view", self.rows()?.to_owned()),
+            ("by", self.by.join(",")),
+            ("columns", self.column.join(",")),
+        ]);
+        page.extend(self.ascending.then(|| ("asc", "1".to_owned())));
+        page.retain(|(_, value)| !value.is_empty());
+        Ok(page)
+    }
+}
+
+/// Renders the table; also returns its URL on the web page.
+pub(super) async fn run(
+    api: &Api,
+    options: &TableOptions,
+    query: &TableQuery<'_>,
+    terminal: Terminal,
+) -> Result<(String, Option<Url>)> {
+    ensure!(!(options.csv && api.json), "give either --csv or --json");
+    ensure!(
+        !query.estimate || (options.rows()? == "groups" && !options.csv),
+        "--estimate is for groups, and not for CSV"
+    );
+
+    let text = match fetch(api, options, query, terminal).await {
+        Err(error) if error.is::<UnknownRoute>() => Err(error).context("this server is too old for tables"),
+        text => text,
+    }?;
+    Ok((text, api.page(&["search"], &options.page_parameters(query)?)))
+}
+
+async fn fetch(
+    api: &Api,
+    options: &TableOptions,
+    query: &TableQuery<'_>,
+    terminal: Terminal,
+) -> Result<String> {
+    let rows = options.rows()?;
+    let path = ["api", "tables", rows];
+    let question = options.api_parameters(query)?;
+
+    if api.json {
+        api.print_json(&path, &question).await?;
+        return Ok(String::new());
+    }
+
+    let Answer { table, message, extrapolated } = api.json(&path, &question).await?;
+    let warning =
+        message.or(extrapolated.then(|| "the numbers are estimates, as spans were sampled".to_owned()));
+
+    let for_notes = if options.csv { Terminal::of_stderr() } else { terminal };
+    let mut notes = String::new();
+    if table.rows.is_empty() {
+        notes = format!(
+            "no {rows} found\n{}",
+            suggestions::searched(api, query.traceql, Some(&query.range), for_notes)
+        );
+    }
+
+    let of_all = table.total.map(|total| format!(" of {total}")).unwrap_or_default();
+    let more = table.more.then(|| {
+        format!(
+            "these are the first {}{of_all} {rows} by {}: --limit lists more",
+            table.rows.len(),
+            table.sort
+        )
+    });
+    notes.extend(
+        [&more, &warning, &table.hint].into_iter().flatten().map(|note| for_notes.uncut().note(note)),
+    );
+    notes += &suggestions::of(&table.suggestions, &[], for_notes);
+
+    if !options.csv {
+        return Ok(if table.rows.is_empty() { notes } else { draw(&table, terminal) + &notes });
+    }
+
+    notes.lines().for_each(crate::print_error);
+    let csv = table.csv(warning.as_deref());
+    // A terminal would act on the control characters of a span.
+    let is_shown = terminal.columns.is_some();
+    Ok(if is_shown { csv.lines().map(|line| printable(line).into_owned() + "\n").collect() } else { csv })
+}
+
+fn draw(table: &Table, terminal: Terminal) -> String {
+    let mut kinds: Vec<_> = table.columns.iter().map(|column| column.kind).collect();
+    let mut lines: Vec<Vec<String>> = vec![table.columns.iter().map(|column| column.key.clone()).collect()];
+    for row in &table.rows {
+        let texts = row.cells.iter().zip(&kinds).map(|(cell, kind)| text_of(cell, *kind));
+        lines.push(texts.chain(row.trace_id.clone()).collect());
+    }
+    if table.rows.iter().any(|row| row.trace_id.is_some()) {
+        // Like a time, an id is aligned to the left and never cut.
+        kinds.push(ColumnKind::Time);
+        lines[0].push("trace".to_owned());
+    }
+
+    let widths = widths(&lines, &kinds, terminal.columns.unwrap_or(usize::MAX));
+    let mut out = String::new();
+    for (number, texts) in lines.iter().enumerate() {
+        let fields =
+            texts.iter().zip(&kinds).zip(&widths).map(|((text, kind), width)| aligned(text, *kind, *width));
+        let style = if number == 0 { Style::Dim } else { Style::Plain };
+        Line::styled(style, fields.collect::<Vec<_>>().join(GAP).trim_end()).end(terminal.uncut(), &mut out);
+    }
+    out
+}
+
+fn text_of(cell: &Cell, kind: ColumnKind) -> String {
+    match (&cell.text, cell.number) {
+        (_, Some(millis)) if kind == ColumnKind::Time => times::shown(UnixNanos::from_millis(millis as u64)),
+        (Some(text), _) => printable(text).into_owned(),
+        (None, _) if kind == ColumnKind::Value => "(none)".to_owned(),
+        (None, _) => "-".to_owned(),
+    }
+}
+
+/// The widest values give way until the lines fit.
+fn widths(lines: &[Vec<String>], kinds: &[ColumnKind], room: usize) -> Vec<usize> {
+    let mut widths = vec![0; kinds.len()];
+    for texts in lines {
+        for (width, text) in widths.iter_mut().zip(texts) {
+            *width = Line::new(text).columns().max(*width);
+        }
+    }
+
+    while widths.iter().map(|width| width + GAP.len()).sum::<usize>() > room {
+        let of_values = widths.iter_mut().zip(kinds).filter(|(_, kind)| **kind == ColumnKind::Value);
+        match of_values.map(|(width, _)| width).max() {
+            Some(widest) if *widest > VALUE_WIDTH_MIN => *widest -= 1,
+            _ => break,
+        }
+    }
+    widths
+}
+
+fn aligned(text: &str, kind: ColumnKind, width: usize) -> String {
+    let text = shortened(text, width);
+    let blanks = " ".repeat(width.saturating_sub(Line::new(&text).columns()));
+    if matches!(kind, ColumnKind::Value | ColumnKind::Time) { text + &blanks } else { blanks + &text }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn numbers_are_aligned_and_only_values_are_cut() {
+        let long = "select everything from a table with a very long name";
+        let table = json!({
+            "columns": [{"key": "statement", "kind": "value"}, {"key": "p95", "kind": "duration"}],
+            "rows": [{"cells": [{"text": long}, {"text": "721 ms"}]}, {"cells": [{}, {"text": "1 s"}]}],
+        });
+        let table = serde_json::from_value(table).unwrap();
+
+        assert!(draw(&table, Terminal::default()).contains(&format!("\n{long}  721 ms\n")));
+        assert_eq!(
+            Vec::from_iter(draw(&table, Terminal { columns: Some(30), ..Terminal::default() }).lines()),
+            [
+                "statement                p95",
+                &format!("{}  721 ms", shortened(long, 20)),
+                "(none)                   1 s"
+            ]
+        );
+    }
+}

@@ -1,0 +1,100 @@
+//! The options that choose a scope, and `vivace scope`, which remembers one.
+
+use std::path::{Path, PathBuf};
+use std::sync::Once;
+use std::{env, fs};
+
+use anyhow::{Context, Result, ensure};
+use clap::Args;
+use serde_json::Value;
+use vivace_input::ResourceScope;
+
+use crate::api::Api;
+use crate::output::print_error;
+use crate::terminal::printable;
+
+/// The part of the system that a command is about.
+#[derive(Args, Clone, Debug, Default)]
+pub(crate) struct ScopeOptions {
+    /// Only spans of this deployment environment.
+    #[arg(long, visible_alias = "env", value_name = "NAME")]
+    environment: Option<String>,
+    /// Only spans with these resource attributes, such as `team=pay`, or `all`. Default: that of `vivace scope`.
+    #[arg(long, value_name = "KEY=VALUE")]
+    scope: Vec<String>,
+}
+
+impl ScopeOptions {
+    /// Whether the command line names a scope.
+    pub(super) const fn is_given(&self) -> bool {
+        self.environment.is_some() || !self.scope.is_empty()
+    }
+
+    /// The scope of the command line. Without `--scope`, the remembered one applies, and standard error says so.
+    pub(super) fn resolve(&self) -> Result<ResourceScope> {
+        static NOTICE: Once = Once::new();
+
+        let environment = self.environment.as_deref();
+        if !self.scope.is_empty() {
+            return Ok(ResourceScope::parse(environment, Some(&self.scope.join(",")))?);
+        }
+
+        let scope = remembered(environment)?;
+        if scope != ResourceScope::of_environment(environment) {
+            let notice = format!("Only {scope}, as `vivace scope` has set. --scope all shows everything.");
+            NOTICE.call_once(|| print_error(&printable(&notice)));
+        }
+        Ok(scope)
+    }
+
+    /// The same for routes that take it as parameters. Vivace 0.5 would ignore all but the environment.
+    pub(super) async fn resolve_for(&self, api: &Api) -> Result<ResourceScope> {
+        let scope = self.resolve()?;
+        if scope.has_attributes() || scope.hides_health_checks {
+            let question = [("since", "1s".to_owned()), ("scope", scope.to_string())];
+            let answer: Value = api.json(&["api", "metrics", "environments"], &question).await?;
+            ensure!(
+                answer.get("hidden").is_some(),
+                "this server knows no scopes: give --scope all, or upgrade it"
+            );
+        }
+        Ok(scope)
+    }
+}
+
+/// Remembers a scope if one is given, and describes the remembered one.
+pub(super) fn run(items: &[String]) -> Result<String> {
+    if !items.is_empty() {
+        let list = items.join(",");
+        let is_reset = ["clear", "none", "off", "reset", "unset"].contains(&list.as_str());
+        let scope = ResourceScope::parse(None, (!is_reset).then_some(list.as_str()))?;
+        let folder = folder().context("there is no place for the scope: set HOME or XDG_CONFIG_HOME")?;
+        fs::create_dir_all(&folder)
+            .and_then(|()| fs::write(folder.join("scope"), format!("{scope}\n")))
+            .with_context(|| format!("failed to write the scope to {}", folder.display()))?;
+    }
+
+    let scope = remembered(None)?;
+    Ok(if scope.is_everything() {
+        "Commands show everything. `vivace scope production team=pay` would narrow them.\n".to_owned()
+    } else {
+        format!("Commands show only {}. `vivace scope all` undoes that.\n", printable(&scope.to_string()))
+    })
+}
+
+fn remembered(environment: Option<&str>) -> Result<ResourceScope> {
+    // An account of a service or a container often has a home that it may not enter.
+    let Some(file) = folder().map(|folder| folder.join("scope")).filter(|file| file.exists()) else {
+        return Ok(ResourceScope::of_environment(environment));
+    };
+
+    let list = fs::read_to_string(&file).with_context(|| format!("failed to read {}", file.display()))?;
+    ResourceScope::parse(environment, Some(&list))
+        .with_context(|| format!("{} has no valid scope", file.display()))
+}
+
+fn folder() -> Option<PathBuf> {
+    let configured = env::var_os("XDG_CONFIG_HOME").filter(|path| !path.is_empty()).map(PathBuf::from);
+    let settings = configured.or_else(|| Some(Path::new(&env::var_os("HOME")?).join(".config")))?;
+    Some(settings.join("vivace"))
+}

@@ -1,0 +1,144 @@
+//! `vivace status`: whether an installation is well, and what it stores.
+
+use std::process::ExitCode;
+
+use anyhow::Result;
+use serde::Deserialize;
+use vivace_model::counted;
+
+use crate::api::{Api, JSON, Parameters, print_indented};
+use crate::terminal::{Line, Style, Terminal};
+
+/// The exit code if something needs attention. A server that does not answer gives 1.
+const CODE_PROBLEMS: u8 = 4;
+
+/// What the terminal shows of `/api/status/overview`.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Overview {
+    version: String,
+    problems: Vec<Problem>,
+    partitions: Vec<Partition>,
+    disk: Option<Disk>,
+    refused_senders: Vec<RefusedSenders>,
+    blocks: Option<Vec<SizeClass>>,
+    missing: Vec<String>,
+    prober_advice: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct Problem {
+    name: String,
+    message: String,
+}
+
+#[derive(Deserialize)]
+struct Partition {
+    owner: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct Disk {
+    warning: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct RefusedSenders {
+    summary: String,
+    remedy: String,
+    harmless: bool,
+}
+
+#[derive(Deserialize)]
+struct SizeClass {
+    blocks: u64,
+    spans: u64,
+}
+
+pub(super) async fn run(api: &Api, terminal: Terminal) -> Result<ExitCode> {
+    let response = api.get(&["api", "status", "overview"], &[], JSON).await?;
+    let overview: Overview = response.json()?;
+
+    if api.json {
+        print_indented(&response)?;
+    } else {
+        api.output(overview.draw(terminal), api.page(&["status"], &Parameters::new())).print()?;
+    }
+    Ok(if overview.concerns().is_empty() { ExitCode::SUCCESS } else { CODE_PROBLEMS.into() })
+}
+
+impl Overview {
+    /// What needs attention, the worst first.
+    fn concerns(&self) -> Vec<String> {
+        let mut concerns: Vec<_> =
+            self.problems.iter().map(|Problem { name, message }| format!("{name}: {message}")).collect();
+
+        let unowned = self.partitions.iter().filter(|partition| partition.owner.is_none()).count();
+        if unowned > 0 {
+            concerns.push(format!("No ingester is known for {}.", counted(unowned, "partition")));
+        }
+        concerns.extend(self.disk.iter().filter_map(|disk| disk.warning.clone()));
+
+        let refused = self.refused_senders.iter().filter(|senders| !senders.harmless);
+        concerns.extend(refused.map(|senders| format!("{} {}", senders.summary, senders.remedy)));
+        concerns
+    }
+
+    fn draw(&self, terminal: Terminal) -> String {
+        let concerns = self.concerns();
+        let gaps: Vec<_> =
+            self.missing.iter().filter(|gap| self.prober_advice.as_ref() != Some(*gap)).collect();
+        let verdict = match concerns.len() {
+            0 if gaps.is_empty() => "All is well.".to_owned(),
+            0 => "No problem is known, but some facts are missing.".to_owned(),
+            count => format!("{}:", counted(count, "problem")),
+        };
+
+        let mut out = String::new();
+        Line::styled(Style::Bold, &verdict).wrap(0, terminal, &mut out);
+        for concern in &concerns {
+            Line::styled(Style::Red, "● ").add(Style::Plain, concern).wrap(2, terminal, &mut out);
+        }
+        for gap in gaps {
+            Line::styled(Style::Dim, "○ ").add(Style::Plain, gap).wrap(2, terminal, &mut out);
+        }
+
+        let mut facts = format!("Vivace {}, {}", self.version, counted(self.partitions.len(), "partition"));
+        if let Some(classes) = &self.blocks {
+            let spans: u64 = classes.iter().map(|class| class.spans).sum();
+            let blocks: u64 = classes.iter().map(|class| class.blocks).sum();
+            facts += &format!(", {} in {}", counted(spans, "span"), counted(blocks, "block"));
+        }
+        out + &terminal.note(&facts)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn drawn(answer: Value) -> String {
+        Overview::deserialize(answer).unwrap().draw(Terminal::default())
+    }
+
+    #[test]
+    fn all_is_well_without_a_prober_but_not_without_facts() {
+        let answer = json!({
+            "version": "1.0", "partitions": [{"owner": "a"}], "blocks": [{"blocks": 2, "spans": 30}],
+            "missing": ["No prober."], "proberAdvice": "No prober.",
+        });
+        assert_eq!(drawn(answer), "All is well.\nVivace 1.0, 1 partition, 30 spans in 2 blocks\n");
+        assert!(drawn(json!({"missing": ["No backlog."]})).starts_with("No problem is known"));
+    }
+
+    #[test]
+    fn problems_come_first() {
+        let text = drawn(json!({"problems": [{"name": "store", "message": "down"}], "partitions": [{}]}));
+        assert!(
+            text.starts_with("2 problems:\n● store: down\n● No ingester is known for 1 partition."),
+            "{text}"
+        );
+    }
+}

@@ -1,0 +1,203 @@
+//! The routes of saved views and kept traces.
+//! Owns: which URLs a view may have. Does not own: files, limits and who sees what (vivace-saved, vivace-query).
+
+use axum::body::Body;
+use axum::response::{IntoResponse, Response};
+use axum::routing::{get, post};
+use axum::{Extension, Json};
+use serde::Serialize;
+use tracing::info;
+use vivace_access::{Need, Verb};
+use vivace_api::saved::{
+    KeptTrace, KeptTraces, NewKeptTrace, NewView, SavedId, SavedView, SavedViews, ViewPin,
+};
+use vivace_query::QueryError;
+use vivace_saved::SavedError;
+
+use crate::error::{ApiError, not_found};
+use crate::openapi::{Content, Operation, Parameter};
+use crate::request::ApiRequest;
+use crate::request::lookup::{pasted_trace, trace_not_found};
+use crate::request::writing::{Sender, line, read_body};
+use crate::serving::endpoint::Endpoint;
+
+/// What the routes of [`writing_endpoints`] need.
+pub(crate) const NEED: Need = Need::Caller(Verb::Save);
+
+/// Maximum length of a view's URL. Proxies refuse longer ones.
+const URL_BYTES_MAX: usize = 8 << 10;
+const NO_VIEW: &str = "there is no such view: somebody may have deleted it";
+
+const VIEWS: Operation = Operation {
+    path: "/api/saved/views",
+    summary: "The saved views of the web page",
+    description: "Times are Unix milliseconds. The list is empty for several tenants.",
+    response: Some(Content::json::<SavedViews>()),
+    headers: &[],
+    ..Operation::GET
+};
+
+const TRACES: Operation = Operation {
+    path: "/api/saved/traces",
+    summary: "The traces that are kept beyond their retention",
+    parameters: &[Parameter::text("id", "Only this trace.")],
+    response: Some(Content::json::<KeptTraces>()),
+    ..VIEWS
+};
+
+const SAVE: Operation = Operation {
+    method: "post",
+    path: "/api/save",
+    summary: "Saves a view",
+    description: "It replaces no other view. If one has this name and URL already, the response is that.",
+    body: Some(Content::json::<NewView>()),
+    response: Some(Content::json::<SavedView>()),
+    need: NEED,
+    ..VIEWS
+};
+
+const PIN: Operation = Operation {
+    path: "/api/save/pin",
+    summary: "Pins a saved view to the start page, or unpins it",
+    description: "",
+    body: Some(Content::json::<ViewPin>()),
+    errors: &[(404, "There is no such view.")],
+    ..SAVE
+};
+
+const DELETE_VIEW: Operation = Operation {
+    path: "/api/save/undo",
+    summary: "Deletes a saved view",
+    body: Some(Content::json::<SavedId>()),
+    ..PIN
+};
+
+const KEEP: Operation = Operation {
+    path: "/api/keep",
+    summary: "Keeps a trace beyond its retention",
+    description: "Lookups by id find the copy, but searches do not. Keeping it again adds later spans, and the comment.",
+    body: Some(Content::json::<NewKeptTrace>()),
+    response: Some(Content::json::<KeptTrace>()),
+    errors: &[(404, "There is no such trace.")],
+    ..SAVE
+};
+
+const DELETE_TRACE: Operation = Operation {
+    path: "/api/keep/undo",
+    summary: "Stops keeping a trace",
+    description: "If its retention has passed, the trace is gone.",
+    body: Some(Content::json::<SavedId>()),
+    errors: &[(404, "The trace is not kept.")],
+    ..KEEP
+};
+
+pub(crate) fn list_endpoints() -> [Endpoint; 2] {
+    [Endpoint::new(VIEWS, get(views)), Endpoint::new(TRACES, get(traces))]
+}
+
+/// Their paths are not below that of a query, so CORS never allows them.
+pub(crate) fn writing_endpoints() -> [Endpoint; 5] {
+    [
+        Endpoint::new(SAVE, post(save)),
+        Endpoint::new(PIN, post(pin)),
+        Endpoint::new(DELETE_VIEW, post(delete_view)),
+        Endpoint::new(KEEP, post(keep)),
+        Endpoint::new(DELETE_TRACE, post(delete_trace)),
+    ]
+}
+
+impl From<SavedError> for ApiError {
+    fn from(error: SavedError) -> Self {
+        Self(error.into())
+    }
+}
+
+async fn views(request: ApiRequest, sender: Sender) -> Result<Json<SavedViews>, ApiError> {
+    let Ok(viewer) = request.caller.as_viewer() else { return Ok(Json(SavedViews::default())) };
+
+    let views = request.api.engine.saved().views(&viewer).await?;
+    Ok(Json(SavedViews { may_save: sender.is_none_or(|account| account.may_save), ..views }))
+}
+
+async fn traces(request: ApiRequest, sender: Sender) -> Result<Json<KeptTraces>, ApiError> {
+    let only = request.params.get("id").map(pasted_trace).transpose()?.map(|pasted| pasted.id());
+    let Ok(tenant) = request.caller.keeping_tenant() else { return Ok(Json(KeptTraces::default())) };
+
+    let traces = request.api.engine.saved().traces(&tenant, only).await?;
+    Ok(Json(KeptTraces { traces, may_keep: sender.is_none_or(|account| account.may_save) }))
+}
+
+async fn save(request: ApiRequest, sender: Sender, body: Body) -> Result<Json<SavedView>, ApiError> {
+    let viewer = request.caller.as_viewer()?;
+    let mut new: NewView = read_body(&request, body).await?;
+    new.name = line("name", Some(&new.name))?;
+    check(&new)?;
+
+    Ok(Json(request.api.engine.saved().save(&viewer, new, author(sender), request.api.now()).await?))
+}
+
+async fn pin(request: ApiRequest, body: Body) -> Result<Response, ApiError> {
+    let viewer = request.caller.as_viewer()?;
+    let ViewPin { id, pinned } = read_body(&request, body).await?;
+    Ok(found_or(request.api.engine.saved().pin(&viewer, &id, pinned).await?, NO_VIEW))
+}
+
+async fn delete_view(request: ApiRequest, sender: Sender, body: Body) -> Result<Response, ApiError> {
+    let viewer = request.caller.as_viewer()?;
+    let SavedId { id } = read_body(&request, body).await?;
+
+    let deleted = request.api.engine.saved().delete_view(&viewer, &id).await?;
+    if deleted.is_some() {
+        info!(tenant = %viewer.tenant, %id, author = ?author(sender), "a saved view was deleted");
+    }
+    Ok(found_or(deleted, NO_VIEW))
+}
+
+async fn keep(request: ApiRequest, sender: Sender, body: Body) -> Result<Response, ApiError> {
+    let new: NewKeptTrace = read_body(&request, body).await?;
+    let id = pasted_trace(&new.id)?.id();
+    let comment = line("comment", new.comment.as_deref())?;
+
+    let kept = request.api.engine.keep_trace(&request.caller, id, author(sender), comment).await?;
+    Ok(found_or(kept, &trace_not_found()))
+}
+
+async fn delete_trace(request: ApiRequest, sender: Sender, body: Body) -> Result<Response, ApiError> {
+    let tenant = request.caller.keeping_tenant()?;
+    let SavedId { id } = read_body(&request, body).await?;
+    let id = pasted_trace(&id)?.id();
+
+    let deleted = request.api.engine.saved().delete_trace(&tenant, id).await?;
+    if deleted.is_some() {
+        info!(%tenant, %id, author = ?author(sender), "a trace is no longer kept");
+    }
+    Ok(found_or(deleted, "this trace is not kept"))
+}
+
+fn author(sender: Sender) -> String {
+    sender.map(|Extension(account)| account.name).unwrap_or_default()
+}
+
+fn found_or(found: Option<impl Serialize>, missing: &str) -> Response {
+    match found {
+        Some(found) => Json(found).into_response(),
+        None => not_found(missing.to_owned()),
+    }
+}
+
+/// Colleagues click the URL, so its path is one word, which cannot lead away from the page.
+fn check(view: &NewView) -> Result<(), QueryError> {
+    let (path, query) = view.url.split_once('?').unwrap_or((&view.url, ""));
+    let is_relative = path.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'-');
+
+    let mistake = if view.name.trim().is_empty() {
+        "a view needs a name".to_owned()
+    } else if !is_relative || !query.bytes().all(|byte| byte.is_ascii_graphic()) {
+        "url must be relative to the start page and percent-encoded, such as search?last=1h".to_owned()
+    } else if view.url.len() > URL_BYTES_MAX {
+        format!("the URL of a view may have at most {URL_BYTES_MAX} bytes")
+    } else {
+        return Ok(());
+    };
+    Err(QueryError::Invalid(mistake))
+}

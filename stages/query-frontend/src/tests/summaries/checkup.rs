@@ -1,0 +1,189 @@
+//! The check-up finds each fault, and nothing in what only resembles one.
+
+use serde_json::{Value as Json, json};
+use vivace_model::time_units::HOUR;
+use vivace_proto::otlp::trace::{ResourceSpans, Span, Status};
+use vivace_query::PathLabels;
+use vivace_testkit::{attribute, of_resource, of_service};
+
+use super::services::columns;
+use super::{Caller, expire_catalogs, list, span, texts, word};
+
+const INTERNAL: i32 = 1;
+const SERVER: i32 = 2;
+const CLIENT: i32 = 3;
+const ROUTE: &str = "/api/checkup?";
+
+fn request(id: u64, parent: u64, name: &str) -> Span {
+    Span { name: name.into(), ..span(id, parent, SERVER, vec![]) }
+}
+
+fn query(id: u64, parent: u64, statement: &str) -> Span {
+    span(id, parent, CLIENT, vec![attribute("db.system", "postgresql"), attribute("db.statement", statement)])
+}
+
+fn call(id: u64, parent: u64, host: &str) -> Span {
+    span(id, parent, CLIENT, vec![attribute("server.address", host)])
+}
+
+/// Ten traces of each shape. A shape gets the number of its trace, from 0 to 9.
+async fn system(shapes: &[fn(u8) -> Vec<ResourceSpans>]) -> Caller {
+    let mut all = Vec::new();
+    for (shape, position) in shapes.iter().zip(1..) {
+        for number in 0..10 {
+            for mut resource in shape(number) {
+                for span in &mut resource.scope_spans[0].spans {
+                    span.trace_id = [position, number].repeat(8);
+                }
+                all.push(resource);
+            }
+        }
+    }
+    Caller::of_block(all).await
+}
+
+fn findings(answer: &Json) -> Vec<Json> {
+    list(answer, "checks").iter().flat_map(|check| list(check, "findings")).cloned().collect()
+}
+
+/// An ORM puts each of its twelve queries below a span of its own.
+fn with_loop(number: u8) -> Vec<ResourceSpans> {
+    let mut spans = vec![request(2, 1, "GET /cart")];
+    for item in (0..12).filter(|_| number < 5) {
+        spans.push(span(30 + item, 2, INTERNAL, vec![]));
+        spans.push(query(10 + item, 30 + item, &format!("SELECT price FROM items WHERE id = {item}")));
+    }
+    vec![of_service("web", vec![request(1, 0, "GET /")]), of_service("cart", spans)]
+}
+
+async fn faulty_system() -> Caller {
+    system(&[
+        with_loop,
+        |_| vec![of_service("web", vec![request(1, 0, "GET /"), call(2, 1, "mail")])],
+        |_| vec![of_service("mail", vec![request(3, 0, "POST /send")])],
+        |_| vec![of_service("mail", vec![query(4, 0, "SELECT 1")])],
+        |number| vec![of_service("users", vec![request(5, 99, &format!("GET /users/{number}"))])],
+        |_| vec![of_service("unknown_service:node", vec![request(6, 0, "GET /")])],
+        |_| vec![of_resource(vec![], vec![request(7, 0, "GET /")])],
+    ])
+    .await
+}
+
+#[tokio::test]
+async fn each_fault_is_found_once_with_an_example() {
+    let answer = faulty_system().await.get(ROUTE).await;
+    let found = findings(&answer);
+
+    let expected = json!([
+        ["cart GET /cart: 50 % of the requests run this statement about 12 times, for 190 ms in all.", 60],
+        ["web calls mail, which begins a new trace for 100 % of these calls.", 10],
+        ["users gets 100 % of its requests from a caller whose span is missing.", 10],
+        ["mail makes 100 % of its calls in traces of their own.", 10],
+        ["users has at least 10 names for GET /users/*, such as:", 10],
+        ["4.8 % of the spans have no service name.", 10],
+        ["4.8 % of the spans are from unknown_service:node.", 10],
+    ]);
+    assert_eq!(columns(&found, &["summary", "spans"]), expected);
+    assert_eq!(found[0]["detail"], "SELECT price FROM items WHERE id = ?");
+
+    let examples: Vec<_> = found.iter().map(|finding| finding["example"].clone()).collect();
+    assert_eq!(texts(&examples, "spanId"), [10, 2, 5, 4, 5, 7, 6].map(|id| format!("{id:016x}")));
+    assert!(list(&answer, "volume").iter().all(|row| row["bytes"].is_u64()), "{answer}");
+}
+
+#[tokio::test]
+async fn counts_answer_the_same_and_each_query_finds_its_spans() {
+    let mut caller = faulty_system().await;
+    // Periods that the range cuts would be scanned.
+    caller.range.start -= HOUR;
+    let scanned = caller.get(ROUTE).await;
+
+    caller.fixture.count_spans().await;
+    expire_catalogs().await;
+    assert_eq!(caller.get(ROUTE).await, scanned);
+    let counted = PathLabels { path: "calls", reason: "used" };
+    assert!(caller.fixture.metrics.planned_spans.get_or_create(&counted).get() > 0);
+
+    for finding in findings(&scanned) {
+        if let Some(query) = finding["query"].as_str() {
+            assert_eq!(finding["spans"], caller.count(query).await, "{query}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn what_only_resembles_a_fault_is_no_finding() {
+    let caller = system(&[
+        // One request warms a cache up, and a pool pings its database.
+        |number| with_loop(number + 4),
+        |_| vec![of_service("cart", vec![query(1, 0, "SELECT 1")])],
+        // One parent is still on its way, and the calls go to a host that sends no spans.
+        |number| {
+            let parent = if number == 0 { 99 } else { 0 };
+            vec![of_service("pay", vec![request(1, parent, "GET /api/2/pay"), call(2, 1, "bank.example")])]
+        },
+        // Failed calls never arrive, and `cart` begins no traces.
+        |_| {
+            let status = Some(Status { code: 2, ..Status::default() });
+            let refused = Span { status, ..call(2, 1, "pay") };
+            vec![of_service("web", vec![request(1, 0, "GET /"), refused, call(3, 1, "cart")])]
+        },
+        // A request reads unrelated keys of a cache.
+        |number| {
+            let name = if number < 5 { "GET" } else { "redis-GET" };
+            let mut spans = vec![request(1, 0, "GET /")];
+            for id in 10..22 {
+                let command = attribute("db.statement", format!("GET {}", word(id)));
+                let read = span(id, 1, CLIENT, vec![attribute("db.system", "redis"), command]);
+                spans.push(Span { name: name.into(), ..read });
+            }
+            vec![of_service("home", spans)]
+        },
+        // Each of many requests in a trace has one query.
+        |_| {
+            let requests = (10..22)
+                .flat_map(|id| [request(id, 1, "GET /stock"), query(id + 20, id, "SELECT n FROM stock")]);
+            vec![of_service("web", vec![request(1, 0, "GET /")]), of_service("stock", requests.collect())]
+        },
+    ])
+    .await;
+
+    assert_eq!(json!(findings(&caller.get(ROUTE).await)), json!([]));
+    assert_eq!(json!(findings(&Caller::of_shop().await.get(ROUTE).await)), json!([]));
+}
+
+#[tokio::test]
+async fn spans_outside_of_a_scope_or_mask_are_neither_checked_nor_missed() {
+    let mut caller = faulty_system().await;
+    for service in ["cart", "web"] {
+        let answer = caller.get(&format!("{ROUTE}scope=service.name%3D{service}")).await;
+        assert_eq!(texts(list(&answer, "volume"), "service"), [service]);
+        assert_eq!(texts(&findings(&answer), "service"), [service]);
+    }
+
+    caller.mask = Some(r#"{ resource.service.name = "cart" }"#);
+    let answer = caller.get(ROUTE).await;
+    assert_eq!(texts(&findings(&answer), "service"), ["cart"]);
+    assert!(answer["notes"][0].as_str().unwrap().contains("were not checked"), "{answer}");
+    assert!(!answer.to_string().contains("web"), "{answer}");
+}
+
+#[tokio::test]
+async fn the_volume_names_health_checks_and_long_values() {
+    let caller = system(&[
+        |_| vec![of_service("web", vec![request(1, 0, "GET /healthz"), query(2, 1, "SELECT 1")])],
+        |_| vec![of_service("web", vec![request(1, 0, "GET /")])],
+        |_| vec![of_service("chat", vec![span(1, 0, SERVER, vec![attribute("prompt", "a".repeat(20_000))])])],
+    ])
+    .await;
+    let answer = caller.get(&format!("{ROUTE}scope=healthChecks%3Dfalse")).await;
+    let rows = list(&answer, "volume");
+
+    let expected = json!([["web", 30, 0.75, 20, "db.statement"], ["chat", 10, 0.25, 0, "prompt"]]);
+    assert_eq!(columns(rows, &["service", "spans", "share", "healthChecks", "largestAttribute"]), expected);
+    assert!((200_000..202_000).contains(&rows[1]["bytes"].as_u64().unwrap()), "{answer}");
+    assert_eq!(caller.count(texts(rows, "query")[0]).await, 30);
+
+    let remedies = texts(rows, "remedy");
+    assert!(remedies[0].contains("health checks") && remedies[1].contains("LENGTH_LIMIT=1024"), "{answer}");
+}

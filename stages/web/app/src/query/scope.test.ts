@@ -1,0 +1,35 @@
+import { expect, test } from "vitest";
+import { hidesHealthChecks, itemsOf, listOf, narrowed, resourceConditions, widened } from "./scope";
+
+const view = (scope: string): URLSearchParams => new URLSearchParams({ scope });
+
+test.each([
+  ["all", "{ }", "{ }"],
+  ["team=a,team=b%2Cc", "{ }", '{ (resource.team = "a" || resource.team = "b,c") }'],
+  ["shard=3", "{ }", '{ (resource.shard = "3" || resource.shard = 3) }'],
+  ["team=a", '{ resource.team = "b" }', '{ resource.team = "b" && (resource.team = "a") }'],
+  ["team=a", "{ .x } >> { .y }", '{ .x } >> { .y && (resource.team = "a") }'],
+  ["team=a", "{ .x } && { .y }", '{ .x } && { .y } | { (resource.team = "a") }'],
+  [
+    "team=a",
+    "({ .x } | rate()) / ({ } | rate())",
+    '({ .x && (resource.team = "a") } | rate()) / ({ (resource.team = "a") } | rate())',
+  ],
+])("the scope %s narrows the results of %s, and can be taken out again", (scope, query, expected) => {
+  expect(narrowed(query, resourceConditions(view(scope)))).toBe(expected);
+  expect(widened(expected, view(scope))).toBe(query);
+});
+
+test("a value may have commas and equals signs", () => {
+  expect(itemsOf(view(listOf([["team", "a,b=5%2C"]])))).toEqual([["team", "a,b=5%2C"]]);
+});
+
+test.each([
+  ['{ name = "GET /shipping" }', true],
+  ['{ name != "GET /healthz" }', true],
+  ['{ resource.service.name = "health" }', true],
+  ['{ name =~ ".*/readyz.*" }', false],
+  ["{ span:healthCheck }", false],
+])("whether %s hides health checks", (query, hides) => {
+  expect(hidesHealthChecks(view(""), query)).toBe(hides);
+});

@@ -1,0 +1,81 @@
+// The newest or the slowest traces, which appear while the search runs.
+
+import { type JSX, Show } from "solid-js";
+import { range } from "../address";
+import type { Search } from "../api/search";
+import type { Suggestion } from "../api/types";
+import { count, counted } from "../format";
+import { conditionsOf, isFailure, withStage } from "../query/conditions";
+import { SERVICE } from "../query/known";
+import { selectedBy } from "../query/table";
+import { suggestionsOf } from "../sentence";
+import { Suggestions } from "../ui/Suggestions";
+import { Empty, Loaded, Partial } from "../ui/states";
+import { chosen } from "./choices";
+import { Listing, Nothing } from "./Listing";
+import { WithPlan } from "./PlanNote";
+import { Reach, type SearchLoad } from "./Reach";
+import { Results } from "./Results";
+import { type Found, isUnfinished } from "./rounds";
+
+const order = (): Search["order"] => (chosen().sort === "duration" ? "slowest" : "newest");
+
+/** The table shows the service of a matching span, and for errors its message. */
+function withColumns(query: string): string {
+  const conditions = conditionsOf(query);
+  if (!conditions?.length) return query;
+  return withStage(query, `select(${SERVICE}${conditions.some(isFailure) ? ", statusMessage" : ""})`);
+}
+
+/** The user has not asked for these columns, so a suggested query does not have them. */
+function withoutColumns(suggestions: Suggestion[]): Suggestion[] {
+  return suggestions.map(({ query, ...rest }) => ({ ...rest, query: query?.replace(/ \| select\([^)]*\)$/, "") }));
+}
+
+/** The search for the URL; none if that asks for other rows, columns or orders than a search has. */
+export function streamedSearch(): Search | undefined {
+  const { q, view, columns, sort = "start", ascending, limit } = chosen();
+  const hasColumns = columns.length > 0 || selectedBy(q).length > 0;
+  if (view !== "traces" || hasColumns || ascending || !["start", "duration"].includes(sort)) return undefined;
+  return { q: withColumns(q), order: order(), range: range(), limit, hints: true };
+}
+
+function titleOf(found: Found): string {
+  const traces = found.traces.length;
+  if (!found.done || isUnfinished(found)) return `${counted(traces, "trace")} so far`;
+  return traces < chosen().limit ? counted(traces, "trace") : `The ${count(traces)} ${order()} traces`;
+}
+
+function NoTraces(props: { found: Found; load: SearchLoad }): JSX.Element {
+  return (
+    <>
+      <Reach load={props.load} />
+      <Show when={!isUnfinished(props.found)} fallback={<Empty title="No trace matches so far" />}>
+        <Nothing suggestions={withoutColumns(suggestionsOf(props.found))} />
+      </Show>
+    </>
+  );
+}
+
+export function Streamed(props: { load: SearchLoad }): JSX.Element {
+  return (
+    <WithPlan load={props.load}>
+      <Loaded load={props.load} doing="Searching">
+        {(found) => (
+          <>
+            <Partial message={found().message} />
+            <Show when={found().traces.length} fallback={<NoTraces found={found()} load={props.load} />}>
+              <Suggestions suggestions={withoutColumns(suggestionsOf(found()))} notice />
+              <Listing title={titleOf(found())} hasMore={found().traces.length >= chosen().limit}>
+                <Reach load={props.load} />
+                <div classList={{ stale: props.load.loading() && !props.load.unfinished() }}>
+                  <Results traces={found().traces} query={chosen().q} isSlowest={order() === "slowest"} />
+                </div>
+              </Listing>
+            </Show>
+          </>
+        )}
+      </Loaded>
+    </WithPlan>
+  );
+}
