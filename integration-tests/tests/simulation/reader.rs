@@ -229,7 +229,9 @@ impl QueryTally {
                 let late = ["older than what is held", "no longer holds offset", "was not answered within"];
                 let hasty = !world.plan.files_stay() && error.contains("its ledger had moved on meanwhile");
                 let stale = late.iter().any(|late| error.contains(late)) || hasty;
-                let is_of_store = error.contains("faulty error") || error == vivace_query::WITHOUT_BUCKET;
+                let is_of_store = error.contains("faulty error")
+                    || error.contains("the bucket with saved views and kept traces is unavailable")
+                    || error == vivace_query::WITHOUT_BUCKET;
                 if !is_of_store && !stale {
                     world.fail(format_args!("reader {index} has no answer about {what}: {error}"));
                 }
