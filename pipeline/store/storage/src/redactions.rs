@@ -126,7 +126,8 @@ mod tests {
     #[test]
     fn a_file_has_a_version_ids_tenants_and_a_checksum() {
         let file = example().encode();
-        let (ones, twos) = ("01".repeat(16), "02".repeat(16));
+        let ones = "01".repeat(16);
+        let twos = "02".repeat(16);
         assert!(file.starts_with(&format!("vivace-redaction 1\n{ones}\n{twos} shop\ncrc32c ")), "{file}");
 
         let decoded = RedactedTraces::decode(file.as_bytes()).unwrap();

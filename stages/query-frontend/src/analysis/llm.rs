@@ -30,7 +30,8 @@ pub(super) const SESSIONS: Operation = Operation {
 };
 
 pub(super) async fn sessions(request: ApiRequest) -> Summary<llm::Sessions> {
-    let (text, mapping) = (request.params.get("text"), Arc::clone(&request.api.llm_mapping));
+    let text = request.params.get("text");
+    let mapping = Arc::clone(&request.api.llm_mapping);
     let sessions = SessionsRequest { limit: rows(&request)?, text, query: search(&request).await? };
     respond(&request, "llm sessions", |scope| llm::sessions(scope, mapping, sessions)).await
 }
@@ -57,7 +58,8 @@ pub(super) const USAGE: Operation = Operation {
 };
 
 pub(super) async fn usage(request: ApiRequest) -> Summary<llm::Usage> {
-    let (by, mapping) = (request.params.get("by").unwrap_or("model"), Arc::clone(&request.api.llm_mapping));
+    let by = request.params.get("by").unwrap_or("model");
+    let mapping = Arc::clone(&request.api.llm_mapping);
     let usage = UsageRequest { by: by.parse()?, limit: rows(&request)?, query: search(&request).await? };
     respond(&request, "llm usage", |scope| llm::usage(scope, mapping, usage)).await
 }

@@ -176,7 +176,8 @@ impl GroupTable {
         ))
     }
 
-    /// Percentiles are rounded, so many groups share one. Their means order these; otherwise, the larger comes first.
+    /// The sort key of a group. Percentiles are rounded, so the mean duration breaks their ties. In other columns,
+    /// the group with more spans wins a tie.
     fn rank<'a>(&self, measure: Option<Measure<'_>>, key: &Key<'a>, totals: &Totals) -> [SortKey<'a>; 2] {
         let value = match measure {
             Some(measure) => measure.of(totals).map(Value::Float),

@@ -150,7 +150,8 @@ impl<'a> DictionaryEncoder<'a> {
     pub(crate) fn fill(&mut self, codes: &mut ValueDictionary, rows: &[u32], out: &mut Vec<u32>) {
         let Some(relatives) = &self.relatives else { return self.fill_own(codes, rows, out) };
         let relatives: Vec<_> = rows.iter().map(|row| relatives[*row as usize]).collect();
-        let (present, mut found) = (relatives.iter().flatten().copied().collect::<Vec<_>>(), Vec::new());
+        let present: Vec<_> = relatives.iter().flatten().copied().collect();
+        let mut found = Vec::new();
         self.fill_own(codes, &present, &mut found);
         let mut found = found.into_iter();
         out.clear();
