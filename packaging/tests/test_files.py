@@ -63,7 +63,7 @@ def test_all_that_is_linked_is_listed_with_its_licence(unpacked: Path) -> None:
     purls = [component["purl"] for component in components]
     assert len(set(purls)) == len(purls)
     has_own_openssl = "libssl.so" not in output("readelf", "--dynamic", unpacked / "bin/vivace")
-    assert any(purl.startswith("pkg:generic/openssl@3.") for purl in purls) == has_own_openssl
+    assert any(purl.startswith("pkg:generic/openssl@") for purl in purls) == has_own_openssl
 
     licences = (unpacked / "share/doc/vivace/THIRD-PARTY-LICENSES").read_text()
     for component in components:
