@@ -247,7 +247,7 @@ fn code(error: &ApiError) -> String {
         ApiError::Partial { .. } => "partial".to_owned(),
         ApiError::Malformed { .. } => "malformed".to_owned(),
         ApiError::TooLarge { .. } => "too large".to_owned(),
-        ApiError::Url(_) => "not asked".to_owned(),
+        ApiError::Url(_) | ApiError::Login(_) => "not asked".to_owned(),
     }
 }
 

@@ -1,16 +1,18 @@
 //! Builds and sends requests.
 
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use reqwest::Url;
+use reqwest::{StatusCode, Url};
 use tokio::time::Instant;
 use vivace_model::{ByteSize, TenantId, TraceId};
 use vivace_proto::otlp::trace::TracesData;
 use vivace_proto::tempopb::TraceByIdResponse;
 
 use crate::error::ApiError;
+use crate::login::Login;
 use crate::messages::{MetricsResponse, SearchResponse, Trace};
 use crate::response::Response;
 
@@ -37,6 +39,8 @@ pub struct Client {
     pub remote: bool,
     /// The most memory that the body of a response may take; unlimited by default.
     pub body_bytes_max: usize,
+    /// The login of all requests; none by default.
+    pub login: Option<Arc<dyn Login>>,
 }
 
 /// A request, which can be sent many times.
@@ -65,6 +69,7 @@ impl Client {
             timeout: Duration::from_mins(2),
             remote: true,
             body_bytes_max: usize::MAX,
+            login: None,
         })
     }
 
@@ -165,7 +170,35 @@ impl Request {
         self.exchange(self.client.http.post(self.url.clone()).body(body), None).await
     }
 
+    /// Sends the request, and once more if its login had to be renewed.
     async fn exchange(
+        &self,
+        request: reqwest::RequestBuilder,
+        mut watch: Option<Watch<'_>>,
+    ) -> Result<Response, ApiError> {
+        let Some(login) = &self.client.login else {
+            return Box::pin(self.exchange_once(request, watch)).await;
+        };
+
+        let repetition = request.try_clone();
+        let sent = login.headers()?;
+        let first_watch: Option<Watch<'_>> = match &mut watch {
+            Some(watch) => Some(&mut **watch),
+            None => None,
+        };
+        let response = Box::pin(self.exchange_once(request.headers(sent.clone()), first_watch)).await?;
+
+        if response.status == StatusCode::UNAUTHORIZED
+            && let Some(repetition) = repetition
+            && login.renew(&sent, &response).await?
+        {
+            let renewed = login.headers()?;
+            return Box::pin(self.exchange_once(repetition.headers(renewed), watch)).await;
+        }
+        Ok(response)
+    }
+
+    async fn exchange_once(
         &self,
         request: reqwest::RequestBuilder,
         watch: Option<Watch<'_>>,

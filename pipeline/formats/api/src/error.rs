@@ -14,6 +14,9 @@ pub enum ApiError {
     /// The server returned an error. Tempo, proxies and earlier releases send no `code`.
     #[error("{path} answered {status}: {text:.500}")]
     Refused { path: String, status: StatusCode, code: Option<String>, text: String },
+    /// The client's login is missing, unreadable or has ended. Sending the request again does not help.
+    #[error("{0}")]
+    Login(String),
     /// The body exceeds the client's `body_bytes_max`.
     #[error("{path} gave an answer that is too large for the memory limit")]
     TooLarge { path: String },

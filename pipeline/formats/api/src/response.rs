@@ -60,6 +60,11 @@ impl Response {
         self.headers.get(name).map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned())
     }
 
+    /// All values of a header that may be repeated, except those that are not ASCII.
+    pub fn header_values(&self, name: &'static str) -> impl Iterator<Item = &str> {
+        self.headers.get_all(name).into_iter().filter_map(|value| value.to_str().ok())
+    }
+
     /// The reasons that the headers give why the answer is partial.
     pub fn warnings(&self) -> impl Iterator<Item = String> {
         let damaged = self.header("x-vivace-damaged-blocks");
