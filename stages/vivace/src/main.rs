@@ -10,6 +10,7 @@ mod disk;
 mod early_ports;
 mod folder_requests;
 mod freed_pages;
+mod health;
 mod help;
 mod installation;
 mod kafka_tokens;
@@ -36,6 +37,7 @@ mod start_checks;
 mod start_gates;
 mod status;
 mod store_check;
+mod tempo_leftovers;
 mod tls;
 mod topics;
 mod version;
@@ -123,6 +125,11 @@ enum AdminCommand {
     /// Sets up and administers the systemd service of the packages.
     #[command(subcommand)]
     Service(service::ServiceCommand),
+    /// Checks that the server on this machine is ready. Exit code 0: it is; 1: it is not.
+    ///
+    /// It takes the port and TLS from the server's own VIVACE_* variables, and needs no login. The container image runs
+    /// it as its health check. For another server, use `vivace status`.
+    Health,
     /// Writes traces at a low rate, and reads them back by id, by search and by exact counts.
     Probe(probe::Arguments),
     /// Asks Vivace and a Tempo that gets the same spans, and says where their answers differ.
@@ -159,6 +166,10 @@ impl Command {
 }
 
 fn main() -> ExitCode {
+    if let Some(advice) = tempo_leftovers::advice_on_flags(std::env::args_os().skip(1)) {
+        return show_usage(&clap::Error::raw(ErrorKind::UnknownArgument, format!("{advice}\n")));
+    }
+
     let command = match Arguments::try_parse() {
         Ok(arguments) => arguments.command.map_or(Command::All, Command::ungrouped),
         Err(message) => return show_usage(&with_tip(message)),
@@ -269,6 +280,9 @@ fn start_with_settings(command: Command, log: &LogWriter) -> Result<ExitCode> {
     let (settings, list) = Settings::load(environment)?;
     if let Command::Config { .. } = command {
         return print(&environment_file(&list)).map(|()| ExitCode::SUCCESS);
+    }
+    if let Command::Admin(AdminCommand::Health) = command {
+        return ask(health::run(&settings));
     }
     let own_traces = own_traces(&command, &settings);
     init_telemetry(&settings.telemetry, log, own_traces.as_ref())?;

@@ -8,7 +8,7 @@ use anyhow::{Result, bail};
 use axum::http::StatusCode;
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
-use tracing::info;
+use tracing::{info, warn};
 use vivace_access::{Access, Port};
 use vivace_distributor::{Receiver, SenderRefusals};
 use vivace_ledger::{LayoutKeeper, LedgerMemory};
@@ -35,7 +35,7 @@ use crate::status::receivers;
 use crate::store_check::open_stores;
 use crate::version::BUILD;
 use crate::wrong_port::WrongPort;
-use crate::{access, demo, disk, memory, servers, start, start_checks};
+use crate::{access, demo, disk, memory, servers, start, start_checks, tempo_leftovers};
 
 /// Arguments of a process.
 #[derive(Debug)]
@@ -192,6 +192,11 @@ fn announce(settings: &Settings) {
         info!("Vivace {version} starts, with its data in {}", data_dir.display());
     } else {
         info!("Vivace {version} starts, with blocks and ledger in {storage_url}");
+    }
+
+    let uses_data_dir = storage_url.is_empty() || !settings.log().is_kafka();
+    if uses_data_dir && let Some(warning) = tempo_leftovers::unused_volume("/".as_ref(), data_dir) {
+        warn!("{warning}");
     }
 }
 

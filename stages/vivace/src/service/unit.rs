@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::net::Ipv4Addr;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
@@ -20,6 +19,7 @@ use super::environment_file::EnvironmentFile;
 use super::signals::Interruptions;
 use super::systemd::{self, output, systemctl};
 use super::variable_names::SettingNames;
+use crate::health::HealthCheck;
 use crate::print_error;
 use crate::settings::Settings;
 
@@ -173,17 +173,7 @@ pub(super) async fn restart(settings: &Settings, interruptions: &mut Interruptio
 }
 
 async fn wait_until_ready(settings: &Settings) -> Result<()> {
-    let mut address = settings.process.http_listen;
-    if address.ip().is_unspecified() {
-        address.set_ip(Ipv4Addr::LOCALHOST.into());
-    }
-    let scheme = if settings.tls.certificate_file.is_some() { "https" } else { "http" };
-    let url = format!("{scheme}://{address}/ready");
-
-    // The certificate need not name this address. The request has no secret, and stays on this machine.
-    let client =
-        reqwest::Client::builder().danger_accept_invalid_certs(true).no_proxy().timeout(8 * POLL).build()?;
-
+    let check = HealthCheck::new(settings)?;
     let mut is_ready = false;
     loop {
         // Also after the answer: it may be from another program, whose port the service then fails to open.
@@ -192,6 +182,6 @@ async fn wait_until_ready(settings: &Settings) -> Result<()> {
         if is_ready {
             return Ok(());
         }
-        is_ready = client.get(&url).send().await.is_ok_and(|answer| answer.status().is_success());
+        is_ready = check.require_ready().await.is_ok();
     }
 }

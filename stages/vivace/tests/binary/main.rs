@@ -10,6 +10,7 @@ mod disk;
 mod exit_codes;
 mod exports;
 mod flipped_bits;
+mod health;
 mod history;
 mod large_spans;
 mod layout;
