@@ -236,7 +236,7 @@ impl CollectorKind {
     fn new(plan: &ScanPlan) -> Self {
         match plan.kind() {
             PlanKind::Traces { order, limit, spans_max, attributes } => {
-                Self::Traces(TracesCollector::new(*order, *limit, *spans_max, attributes, plan.selectors()))
+                Self::Traces(TracesCollector::new(*order, *limit, *spans_max, attributes, plan))
             }
             PlanKind::Series {
                 pipelines,

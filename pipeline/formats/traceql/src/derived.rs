@@ -54,6 +54,11 @@ pub(crate) fn instances(spans: &Spans<'_>) -> Result<Vec<u64>, EvalError> {
     roles::instances(&SpanColumns::new(spans, &[])?)
 }
 
+/// The outcome of each span, from the columns that [`add_columns`] names for it.
+pub(crate) fn outcomes(spans: &Spans<'_>) -> Result<Vec<roles::Outcome>, EvalError> {
+    roles::outcomes(&SpanColumns::new(spans, &[])?)
+}
+
 impl DerivedFields {
     fn counted() -> Self {
         Self { fields: Intrinsic::ROLES.into_iter().chain([Intrinsic::SelfTime]).collect(), visible: None }
@@ -98,7 +103,7 @@ impl DerivedFields {
 }
 
 /// Adds all that can change the value of a field. The rules take the other columns for empty.
-fn add_columns(field: Intrinsic, columns: &mut Projection) {
+pub(crate) fn add_columns(field: Intrinsic, columns: &mut Projection) {
     use Intrinsic::{
         Call, Callee, CalleeNamespace, Connection, Healed, HealthCheck, Operation, Origin, Outcome, Peer,
         PeerSystem, Request,

@@ -77,7 +77,7 @@ pub use parse::{TEXT_BYTES_MAX, compile_bytes, parse, parse_lenient_filter};
 pub use parse_error::{ParseError, Position};
 pub use pattern::go_syntax::from_go_syntax;
 pub use plain_roles::{has_roles, nearest_attribute, without_roles};
-pub use plan::{CompiledQuery, Grid, Hints, PlanKind, RollupNeeds, ScanPlan, TraceContext};
+pub use plan::{COLUMNS_HINT, CompiledQuery, Grid, Hints, PlanKind, RollupNeeds, ScanPlan, TraceContext};
 pub use relevant::Relevant;
 pub use select::{Selected, Spanset};
 pub use sort_key::SortKey;

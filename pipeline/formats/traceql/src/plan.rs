@@ -35,6 +35,8 @@ pub use self::compiled_query::CompiledQuery;
 pub use self::rollup_needs::RollupNeeds;
 pub use self::trace_context::TraceContext;
 
+/// The name of [`Hints::columns`].
+pub const COLUMNS_HINT: &str = "columns";
 /// The range of a search that names none.
 const ANY_TIME: Range<UnixNanos> = UnixNanos(0)..UnixNanos(u64::MAX);
 
@@ -63,6 +65,8 @@ pub struct Hints {
     /// `facets = true`: `compare()` leaves out the values of the trace, so it needs no full traces, and the values of
     /// attributes that have many.
     pub facets: bool,
+    /// `columns = true`: spans have only the attributes of `select()`, each under its [`Attribute::column_key`].
+    pub columns: bool,
 }
 
 /// The spans that are in a sample together, or not at all.
@@ -256,6 +260,12 @@ impl ScanPlan {
     /// None unless the search reads a sample.
     pub(crate) const fn sampling_unit(&self) -> Option<SamplingUnit> {
         self.query.sampling_unit
+    }
+
+    /// Whether its sample leaves out whole row groups. The others are then searched each by itself.
+    #[must_use]
+    pub fn skips_row_groups(&self) -> bool {
+        self.query.sampling_unit == Some(SamplingUnit::Batch)
     }
 
     /// The other spans that a metrics query needs of a trace.

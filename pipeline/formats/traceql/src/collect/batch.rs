@@ -248,7 +248,7 @@ impl<'a> Batch<'a> {
         self.rows.numbers()[row]
     }
 
-    fn spans(&self) -> Spans<'_> {
+    pub(super) fn spans(&self) -> Spans<'_> {
         let spans = Spans::without_traces(&self.columns);
         let spans = self.meter.map_or(spans, |meter| spans.metered(meter));
         self.selector.map_or(spans, |selector| spans.matching(selector))

@@ -8,21 +8,24 @@ use std::ops::Range;
 use arrow::array::{Array, AsArray, FixedSizeBinaryArray, StringArray, TypedDictionaryArray};
 use arrow::datatypes::{Int32Type, Int64Type};
 use hashbrown::HashMap;
-use vivace_model::schema::{AttributeScope, DURATION_NANOS, NAME, PARENT_SPAN_ID, SPAN_ID, STATUS_CODE};
+use vivace_model::schema::{
+    AttributeScope, DURATION_NANOS, KIND, NAME, PARENT_SPAN_ID, SPAN_ID, STATUS_CODE,
+};
 use vivace_model::span_time::{is_timed, timed_range};
 use vivace_proto::internal::{FoundRoot, FoundTrace, FoundTraces, ServiceStats, TraceSummary};
+use vivace_trace::roles::Outcome;
 
 use super::batch::{Batch, column, numbers};
 use crate::ast::{Attribute, Relative, Status, Target};
 use crate::merge::merge_summary;
-use crate::{EvalError, Lists, Value, Values};
+use crate::{EvalError, Lists, Value, Values, derived};
 
 /// The columns of a batch that summaries are made of.
 #[derive(Debug)]
 pub(super) struct SummaryColumns<'a> {
     starts: &'a [i64],
     durations: &'a [i64],
-    statuses: &'a [i32],
+    has_failed: Vec<bool>,
     span_ids: &'a FixedSizeBinaryArray,
     parent_ids: &'a FixedSizeBinaryArray,
     names: TypedDictionaryArray<'a, Int32Type, StringArray>,
@@ -39,7 +42,7 @@ impl<'a> SummaryColumns<'a> {
         Ok(Self {
             starts: batch.starts()?,
             durations: numbers::<Int64Type>(columns, DURATION_NANOS)?,
-            statuses: numbers::<Int32Type>(columns, STATUS_CODE)?,
+            has_failed: failures(batch)?,
             span_ids: ids(SPAN_ID)?,
             parent_ids: ids(PARENT_SPAN_ID)?,
             names: column(columns, NAME, |names| names.as_dictionary_opt::<Int32Type>()?.downcast_dict())?,
@@ -84,9 +87,9 @@ impl<'a> SummaryColumns<'a> {
             summary.end = summary.end.max(start.saturating_add(self.duration(at)));
             let (spans, errors) = services.entry(service.as_deref().unwrap_or_default()).or_default();
             *spans += 1;
-            *errors += u32::from(self.statuses[at] == Status::Error as i32);
+            *errors += u32::from(self.has_failed[at]);
             if self.is_root(at) {
-                let is_ok = self.statuses[at] != Status::Error as i32;
+                let is_ok = !self.has_failed[at];
                 let duration = Some(self.duration(at)).filter(|duration| is_timed(start, *duration));
                 // The order of `merge_summary`.
                 let candidate = (start, self.span_id(at), is_ok, Reverse(duration), at);
@@ -111,6 +114,18 @@ impl<'a> SummaryColumns<'a> {
         summary.services.sort_by(|a, b| a.service.cmp(&b.service));
         summary
     }
+}
+
+/// Whether each span has failed, as `span:outcome` defines it.
+fn failures(batch: &Batch<'_>) -> Result<Vec<bool>, EvalError> {
+    // An ingester of release 0.5 sends only the statuses.
+    if batch.columns().column_by_name(KIND).is_none() {
+        let statuses = numbers::<Int32Type>(batch.columns(), STATUS_CODE)?;
+        return Ok(statuses.iter().map(|status| *status == Status::Error as i32).collect());
+    }
+
+    let outcomes = derived::outcomes(&batch.spans())?;
+    Ok(outcomes.into_iter().map(|outcome| outcome == Outcome::Failed).collect())
 }
 
 /// A value as text, for names.

@@ -16,7 +16,7 @@ use super::summaries_collector::SummaryColumns;
 use crate::ast::{Attribute, Literal};
 use crate::merge::TopTraces;
 use crate::select::Selector;
-use crate::{EvalError, Lists, Selected, Spans, TraceOrder, Values};
+use crate::{EvalError, Lists, ScanPlan, Selected, Spans, TraceOrder, Values};
 
 /// Collects the first traces of an order.
 #[derive(Debug)]
@@ -26,6 +26,8 @@ pub(super) struct TracesCollector {
     spans_max: usize,
     /// Returned with each span.
     attributes: Vec<Attribute>,
+    /// Their names in results.
+    keys: Vec<String>,
     selectors: Arc<[Selector]>,
     top: TopTraces,
     more: bool,
@@ -46,14 +48,18 @@ impl TracesCollector {
         limit: usize,
         spans_max: usize,
         attributes: &[Attribute],
-        selectors: &Arc<[Selector]>,
+        plan: &ScanPlan,
     ) -> Self {
+        let keys = attributes.iter().map(|attribute| {
+            if plan.hints().columns { attribute.column_key() } else { attribute.answer_key().to_owned() }
+        });
         Self {
             order,
             limit,
             spans_max,
             attributes: attributes.to_vec(),
-            selectors: Arc::clone(selectors),
+            keys: keys.collect(),
+            selectors: Arc::clone(plan.selectors()),
             top: TopTraces::new(order, limit, spans_max),
             more: false,
         }
@@ -96,7 +102,8 @@ impl TracesCollector {
         let attributes = self
             .attributes
             .iter()
-            .map(|attribute| Ok((attribute.answer_key(), matching.values(attribute, Lists::Whole)?)));
+            .zip(&self.keys)
+            .map(|(attribute, key)| Ok((key.as_str(), matching.values(attribute, Lists::Whole)?)));
         let columns = TraceColumns {
             summary: SummaryColumns::new(batch)?,
             lefts: numbers::<Int32Type>(batch.columns(), NESTED_SET_LEFT)?,

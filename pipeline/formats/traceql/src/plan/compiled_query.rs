@@ -12,14 +12,15 @@ use vivace_proto::internal::{
 };
 
 use super::references::{Metrics, References, metrics};
-use super::trace_context::TraceContext;
+use super::trace_context::{TraceContext, stays_in_instance};
 use super::{
-    Grid, Hints, PlanKind, RollupNeeds, SamplingUnit, derived_fields, full_trace, output, projection,
+    COLUMNS_HINT, Grid, Hints, PlanKind, RollupNeeds, SamplingUnit, derived_fields, full_trace, output,
+    projection,
 };
 use crate::ast::{
     Attribute, Body, Intrinsic, Literal, MetricsFunction, Pipeline, Query, Reach, Stage, Target,
 };
-use crate::derived::DerivedFields;
+use crate::derived::{self, DerivedFields};
 use crate::eval;
 use crate::select::Selector;
 use crate::{EvalError, TraceOrder, VisibleSpans, parse, parse_lenient_filter};
@@ -107,6 +108,12 @@ impl CompiledQuery {
         self.needs_full_trace
     }
 
+    /// The other spans that it needs of a trace.
+    #[must_use]
+    pub const fn trace_context(&self) -> TraceContext {
+        self.trace_context
+    }
+
     /// What a rollup must have to answer the query; none if no rollup can.
     #[must_use]
     pub const fn rollup_needs(&self) -> Option<&RollupNeeds> {
@@ -116,7 +123,8 @@ impl CompiledQuery {
     fn traces(order: TraceOrder, kind: &TracesKind, query: &Query) -> Result<Self, EvalError> {
         let pipeline = spans_of(query)?;
         let references = References::of(pipeline);
-        let attributes = output::attributes(&references);
+        let attributes =
+            if hints(query).columns { output::columns(&references) } else { output::attributes(&references) };
         let selector = Selector::new(pipeline)?;
         let mut filter_columns = Projection::default();
         projection::add_filter_columns(&references, &mut filter_columns);
@@ -200,8 +208,11 @@ impl CompiledQuery {
         }
         let trace_context =
             if needs_full_trace && !limits_joins { TraceContext::of(&found) } else { TraceContext::Near };
+        let is_local = found.iter().all(|&(spans, function, by)| {
+            function.filter().is_none() && stays_in_instance(spans, by.iter().chain(function.attribute()))
+        });
         let rollup_needs = RollupNeeds::of(kind, &found);
-        let sampling_unit = sampling_unit(kind, needs_full_trace);
+        let sampling_unit = sampling_unit(kind, !needs_full_trace || is_local);
         let grid = Grid { start: kind.grid_start, step: kind.step, intervals: kind.intervals };
         let kind = PlanKind::Series {
             pipelines: found.iter().map(|(_, function, by)| ((*function).clone(), by.to_vec())).collect(),
@@ -300,6 +311,9 @@ impl CompiledQuery {
                 compiled.needs_full_trace = true;
             }
         }
+        if stays_in_instance(spans_of(query)?, columns.iter()) {
+            compiled.trace_context = TraceContext::Near;
+        }
         Ok(compiled)
     }
 
@@ -383,6 +397,7 @@ fn summary() -> Projection {
     let mut columns = Projection::default();
     columns.fixed.extend(projection::SUMMARY);
     columns.attributes.insert((AttributeScope::Resource, "service.name".to_owned()));
+    derived::add_columns(Intrinsic::Outcome, &mut columns);
     columns
 }
 
@@ -414,13 +429,13 @@ fn columns_of(
     Ok(needs_full_trace)
 }
 
-/// None if all spans are read. A search for full traces never skips row groups.
-fn sampling_unit(kind: &SeriesKind, needs_full_trace: bool) -> Option<SamplingUnit> {
+/// None if all spans are read.
+fn sampling_unit(kind: &SeriesKind, may_skip_row_groups: bool) -> Option<SamplingUnit> {
     if kind.from_samples {
         return Some(SamplingUnit::Trace);
     }
 
-    let skips_row_groups = kind.sample?.row_groups_one_in > 1 && !needs_full_trace;
+    let skips_row_groups = kind.sample?.row_groups_one_in > 1 && may_skip_row_groups;
     Some(if skips_row_groups { SamplingUnit::Batch } else { SamplingUnit::Trace })
 }
 
@@ -446,6 +461,7 @@ fn hints(query: &Query) -> Hints {
             ("exemplars", Literal::Bool(false)) => hints.exemplars = Some(0),
             ("most_recent", Literal::Bool(value)) => hints.most_recent = Some(*value),
             ("facets", Literal::Bool(value)) => hints.facets = *value,
+            (COLUMNS_HINT, Literal::Bool(value)) => hints.columns = *value,
             _ => {}
         }
     }

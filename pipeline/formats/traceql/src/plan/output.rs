@@ -58,6 +58,12 @@ impl Attribute {
         }
     }
 
+    /// Its name under the hint `columns`. Unlike [`Self::answer_key`], it tells `span.a` from `resource.a`.
+    #[must_use]
+    pub fn column_key(&self) -> String {
+        format!("select({self})")
+    }
+
     /// Whether the value depends on other spans of the trace. All others are properties of the span alone.
     #[must_use]
     pub const fn needs_trace(&self) -> bool {
@@ -95,6 +101,11 @@ impl Attribute {
     }
 }
 
+/// The attributes of `select()` that are no fields of each returned span.
+pub(super) fn columns(references: &References) -> Vec<Attribute> {
+    references.selected.iter().filter(|attribute| !attribute.is_field()).cloned().collect()
+}
+
 /// The returned attributes, without duplicates: those of conditions and those of `select()`.
 pub(super) fn attributes(references: &References) -> Vec<Attribute> {
     let filtered = references.in_conditions.iter().filter(|attribute| !attribute.is_always_returned());
@@ -102,8 +113,8 @@ pub(super) fn attributes(references: &References) -> Vec<Attribute> {
     let filtered =
         filtered.filter(|attribute| attribute.target.intrinsic_type() != Some(IntrinsicType::Bool));
     let mut attributes: Vec<Attribute> = Vec::new();
-    let selected = references.selected.iter().filter(|attribute| !attribute.is_field());
-    for attribute in filtered.chain(selected) {
+    let selected = columns(references);
+    for attribute in filtered.chain(&selected) {
         let same = |other: &Attribute| other.of == attribute.of && other.target == attribute.target;
         if !attributes.iter().any(same) {
             attributes.push(attribute.clone());

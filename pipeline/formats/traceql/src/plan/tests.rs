@@ -6,7 +6,7 @@ use vivace_model::scan::{Condition, ScanColumn, Test};
 use vivace_model::schema::{self, AttributeScope};
 use vivace_model::{ErrorKind, WorkBudget, WorkEnd};
 use vivace_proto::internal::search::Kind;
-use vivace_proto::internal::{Search, SeriesKind, SummariesKind, TagNamesKind, TagValuesKind};
+use vivace_proto::internal::{SampleRate, Search, SeriesKind, SummariesKind, TagNamesKind, TagValuesKind};
 use vivace_testkit::attribute;
 
 use super::{Hints, PlanKind, ScanPlan};
@@ -264,7 +264,7 @@ fn plans_tell_how_much_work_they_may_be() {
 fn hints() {
     assert_eq!(
         plan("{ } with(most_recent=true)").hints(),
-        Hints { most_recent: Some(true), exemplars: None, facets: false }
+        Hints { most_recent: Some(true), ..Hints::default() }
     );
     let of = |query: &str| ScanPlan::new(&series(query)).unwrap().hints().exemplars;
     assert_eq!(of("{ } | rate() with(exemplars=false)"), Some(0));
@@ -328,4 +328,21 @@ fn nothing_found_is_nothing() {
     let spans = [TestSpan { attributes: vec![attribute("a", 1_i64)], ..span(1, 0) }];
     let (selected, _) = select(&search("{ .a = 2 }"), &spans).unwrap();
     assert_eq!(selected, [Selected::default()]);
+}
+
+#[test]
+fn a_sample_skips_row_groups_unless_the_query_looks_beyond_an_instance() {
+    for (query, skips) in [
+        ("{ } | rate()", true),
+        ("{ span:request && !span:healthCheck } | rate() by (span.a)", true),
+        ("{ span:origin } | rate()", false),
+        ("{ span:request } | rate() by (root.a)", false),
+        ("{ span:request } > { } | rate()", false),
+        ("{ span:request } && { span.a = 1 } | rate()", false),
+    ] {
+        let mut search = series(query);
+        let Some(Kind::Series(kind)) = &mut search.kind else { panic!("{query} is for series") };
+        kind.sample = Some(SampleRate { traces_one_in: 8, row_groups_one_in: 4 });
+        assert_eq!(ScanPlan::new(&search).unwrap().skips_row_groups(), skips, "{query}");
+    }
 }

@@ -1,7 +1,7 @@
 //! Which other spans of its trace decide what a span adds to a series. A sample may lack some of them.
 
 use super::references::{Metrics, References};
-use crate::ast::{Attribute, Intrinsic, MetricsFunction, Target};
+use crate::ast::{Attribute, Intrinsic, MetricsFunction, Pipeline, Reach, Target};
 
 /// The spans that a metrics query needs besides those that it counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,4 +49,21 @@ fn needs_only_roles(&(spans, function, by): &Metrics<'_>) -> bool {
     };
     let mut attributes = references.in_conditions.iter().chain(by).chain(function.attribute());
     !references.structural && function.filter().is_none() && attributes.all(is_near)
+}
+
+/// Whether the spans of one instance of a service decide which of them match, and what their `outputs` are.
+pub(super) fn stays_in_instance<'a>(
+    spans: &Pipeline,
+    mut outputs: impl Iterator<Item = &'a Attribute>,
+) -> bool {
+    let references = References::of(spans);
+    let compares_spans = references.structural || references.beyond_ancestors;
+    !compares_spans && references.in_conditions.iter().all(is_of_instance) && outputs.all(is_of_instance)
+}
+
+fn is_of_instance(attribute: &Attribute) -> bool {
+    match attribute.target {
+        Target::Intrinsic(field) if field.role_reach() == Some(Reach::Instance) => attribute.is_own(),
+        _ => !attribute.needs_trace(),
+    }
 }

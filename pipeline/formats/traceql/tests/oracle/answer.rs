@@ -4,7 +4,7 @@ use vivace_proto::internal::label_value::Value as Wire;
 use vivace_proto::internal::{
     FoundRoot, FoundSpan, FoundSpanset, FoundTrace, Label, LabelValue, ServiceStats, TraceSummary,
 };
-use vivace_traceql::ast::{Attribute, Pipeline, Target};
+use vivace_traceql::ast::{Attribute, Kind, Pipeline, Status, Target};
 
 use crate::lookup::service;
 use crate::matching_values::{Filters, filters, shown};
@@ -96,11 +96,18 @@ fn labels(trace: &Trace, span: usize, attributes: &[Attribute], filters: &Filter
     labels
 }
 
+/// These spans have no status codes of HTTP or gRPC.
+fn has_failed(span: &Span) -> bool {
+    let has_exception = span.events.iter().any(|event| event.name == "exception");
+    span.status == Status::Error
+        || (span.status == Status::Unset && span.kind == Kind::Server && has_exception)
+}
+
 pub(crate) fn summary(trace: &Trace) -> TraceSummary {
     let mut services: Vec<ServiceStats> = Vec::new();
     for span in &trace.spans {
         let service = service_name(span);
-        let errors = u32::from(span.status as i32 == 2);
+        let errors = u32::from(has_failed(span));
         match services.iter_mut().find(|stats| stats.service == service) {
             Some(stats) => {
                 stats.spans += 1;
@@ -116,7 +123,7 @@ pub(crate) fn summary(trace: &Trace) -> TraceSummary {
         start: root.start,
         span_id: root.id.to_vec(),
         duration: Some(root.duration),
-        failed: Some(root.status as i32 == 2),
+        failed: Some(has_failed(root)),
     });
     TraceSummary { start: trace.start(), end: trace.end(), root, services, timed: None }
 }
