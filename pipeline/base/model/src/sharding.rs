@@ -129,6 +129,13 @@ impl TenantShard {
         self.partition_count
     }
 
+    /// Whether any trace goes to this partition.
+    #[must_use]
+    pub const fn contains(&self, partition: Partition) -> bool {
+        let count = self.partition_count;
+        partition.0 < count && (partition.0 + count - self.first) % count < self.size
+    }
+
     /// The partition of a trace.
     #[must_use]
     #[inline]
@@ -185,6 +192,17 @@ mod tests {
     fn partitions(sharding: Sharding, tenant: &str) -> BTreeSet<u32> {
         let sharding = TenantShard::new(sharding, &tenant.parse().unwrap());
         (0..=255).map(|byte| sharding.partition_of(&[byte; 16]).0).collect()
+    }
+
+    #[test]
+    fn a_shard_contains_the_partitions_of_its_traces() {
+        for tenant in ["a", "b", "c", "d"] {
+            for sharding in [Sharding::all(8), Sharding::new(8, 1), Sharding::new(8, 6)] {
+                let shard = TenantShard::new(sharding, &tenant.parse().unwrap());
+                let contained = (0..20).filter(|number| shard.contains(Partition(*number)));
+                assert_eq!(BTreeSet::from_iter(contained), partitions(sharding, tenant));
+            }
+        }
     }
 
     #[test]

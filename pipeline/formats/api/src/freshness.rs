@@ -9,6 +9,9 @@ pub const ROLES_MAY_LAG: &str =
 /// What people are told of [`Freshness::plain_history`].
 pub const PLAIN_HISTORY: &str = "Tempo's spans count as requests and failures by their kind and status alone";
 
+/// What people are told of [`Freshness::deleted_before`]. The time follows.
+pub const DELETED_BEFORE: &str = "the disk limit has deleted spans from before";
+
 /// How current an answer is. The default has all acknowledged spans, with their final roles.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Freshness {
@@ -18,6 +21,8 @@ pub struct Freshness {
     pub roles_may_lag: bool,
     /// A summary has spans of Tempo, which have no roles.
     pub plain_history: bool,
+    /// The time range reaches back beyond this time, up to which the disk limit has deleted spans.
+    pub deleted_before: Option<UnixNanos>,
 }
 
 impl Freshness {
@@ -27,12 +32,15 @@ impl Freshness {
     pub const ROLES_HEADER: &str = "x-vivace-roles-may-lag";
     /// The header that is `true` for [`Self::plain_history`].
     pub const HISTORY_HEADER: &str = "x-vivace-plain-history";
+    /// The header with [`Self::deleted_before`], in RFC 3339.
+    pub const DELETED_HEADER: &str = "x-vivace-deleted-before";
 
     /// An answer is as old as its oldest part.
     pub fn merge(&mut self, other: Self) {
         self.as_of = self.as_of.into_iter().chain(other.as_of).min();
         self.roles_may_lag |= other.roles_may_lag;
         self.plain_history |= other.plain_history;
+        self.deleted_before = self.deleted_before.max(other.deleted_before);
     }
 }
 
@@ -44,9 +52,9 @@ mod tests {
     fn an_answer_is_as_old_as_its_oldest_part() {
         let mut sum = Freshness::default();
         for (as_of, roles_may_lag) in [(Some(7), false), (Some(5), true), (None, false)] {
-            sum.merge(Freshness { as_of: as_of.map(UnixNanos), roles_may_lag, plain_history: false });
+            sum.merge(Freshness { as_of: as_of.map(UnixNanos), roles_may_lag, ..Freshness::default() });
         }
 
-        assert_eq!(sum, Freshness { as_of: Some(UnixNanos(5)), roles_may_lag: true, plain_history: false });
+        assert_eq!(sum, Freshness { as_of: Some(UnixNanos(5)), roles_may_lag: true, ..Freshness::default() });
     }
 }

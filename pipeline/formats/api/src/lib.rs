@@ -33,7 +33,7 @@ pub use check::{QueryCheck, QueryPosition};
 pub use client::{Client, PROTOBUF, REMOTE_HEADER, Request};
 pub use error::ApiError;
 pub use estimate::Estimate;
-pub use freshness::{Freshness, PLAIN_HISTORY, ROLES_MAY_LAG};
+pub use freshness::{DELETED_BEFORE, Freshness, PLAIN_HISTORY, ROLES_MAY_LAG};
 pub use login::{Login, Renewal};
 pub use response::Response;
 pub use suggestion::{SEE_DOCS, Suggestion};

@@ -9,7 +9,7 @@ use serde::Deserialize;
 use vivace_model::ErrorCode;
 
 use crate::error::ApiError;
-use crate::freshness::{Freshness, PLAIN_HISTORY, ROLES_MAY_LAG};
+use crate::freshness::{DELETED_BEFORE, Freshness, PLAIN_HISTORY, ROLES_MAY_LAG};
 
 /// A response with its full body.
 #[derive(Clone, Debug, Default)]
@@ -77,7 +77,8 @@ impl Response {
         let as_of = self.header(Freshness::AS_OF_HEADER).map(|time| format!("counted as of {time}"));
         let roles = self.header(Freshness::ROLES_HEADER).map(|_| ROLES_MAY_LAG.to_owned());
         let history = self.header(Freshness::HISTORY_HEADER).map(|_| PLAIN_HISTORY.to_owned());
-        [as_of, roles, history].into_iter().flatten()
+        let deleted = self.header(Freshness::DELETED_HEADER).map(|time| format!("{DELETED_BEFORE} {time}"));
+        [as_of, roles, history, deleted].into_iter().flatten()
     }
 
     /// A number of the header `Server-Timing`, such as `cpu` or `store_bytes`.

@@ -37,6 +37,12 @@ impl Query {
         self.hints.iter().any(|(name, value)| name == "buckets" && value.plain() == "tempo")
     }
 
+    /// Whether it has the hint `slowest=true`, for clients such as Grafana that cannot send an order.
+    #[must_use]
+    pub fn asks_for_slowest(&self) -> bool {
+        self.hints.iter().any(|(name, value)| name == "slowest" && matches!(value, Literal::Bool(true)))
+    }
+
     /// The hint `extrapolate`: whether a sampled span counts for all that it stands for.
     #[must_use]
     pub fn extrapolates(&self) -> Option<bool> {

@@ -29,7 +29,7 @@ pub(crate) struct TenantDeletions {
     /// Those of them that went on arrival, because they were older than what the limit keeps.
     pub(crate) imported_spans: u64,
     /// The end of the newest deleted span.
-    newest_unix_ms: u64,
+    pub(crate) newest_unix_ms: u64,
     /// The time of the last deletion.
     at_unix_ms: u64,
 }

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::Serialize;
 use vivace_model::quantity::bytes;
-use vivace_model::{ByteSize, counted};
+use vivace_model::{ByteSize, TenantId, UnixNanos, counted};
 
 use crate::budget::Budget;
 use crate::deletions::Deletions;
@@ -32,6 +32,13 @@ pub struct DiskReport {
     pub(crate) warning: Option<String>,
     /// The last tenants that have lost traces to the limit, the most recent first.
     pub(crate) deleted: Deletions,
+}
+
+impl DiskReport {
+    /// The tenants that have last lost traces to the limit, each with the end of its newest deleted span.
+    pub fn deletions(&self) -> impl Iterator<Item = (&TenantId, UnixNanos)> {
+        self.deleted.0.iter().map(|deleted| (&deleted.tenant, UnixNanos::from_millis(deleted.newest_unix_ms)))
+    }
 }
 
 /// What the messages of one round are about.

@@ -4,7 +4,7 @@
 
 use axum::http::StatusCode;
 use reqwest::Url;
-use vivace_api::{Freshness, PLAIN_HISTORY, ROLES_MAY_LAG, Suggestion};
+use vivace_api::{DELETED_BEFORE, Freshness, PLAIN_HISTORY, ROLES_MAY_LAG, Suggestion};
 use vivace_model::UnixNanos;
 use vivace_query::QueryError;
 
@@ -123,6 +123,9 @@ impl ToolOutput {
         if freshness.plain_history {
             lines.extend(["Note: ", PLAIN_HISTORY, ".\n"]);
         }
+        if let Some(time) = freshness.deleted_before {
+            lines.push_str(&format!("Note: {DELETED_BEFORE} {}.\n", vivace_query::rfc_3339(time)));
+        }
         lines.extend([ABOUT_DATA, "\n"]);
 
         let through = freshness.as_of.unwrap_or(began);
@@ -177,7 +180,7 @@ mod tests {
     fn an_answer_from_older_counts_names_their_time_and_is_not_partial() {
         let as_of = UnixNanos::from_secs(600);
         let mut output = ToolOutput::new("2 services", None);
-        output.note_freshness(Freshness { as_of: Some(as_of), roles_may_lag: true, plain_history: false });
+        output.note_freshness(Freshness { as_of: Some(as_of), roles_may_lag: true, ..Freshness::default() });
 
         let text = output.finish(UnixNanos::from_secs(620), false);
 

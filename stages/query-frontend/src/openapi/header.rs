@@ -49,6 +49,10 @@ const PLAIN_HISTORY: Header = Header {
     description: "A summary has spans of Tempo, which count as requests and failures by their kind and status alone.",
     values: Values::True,
 };
+const DELETED_BEFORE: Header = Header::text(
+    "X-Vivace-Deleted-Before",
+    "The disk limit has deleted spans of the time range, up to this time. It is in RFC 3339.",
+);
 const SERVER_TIMING: Header = Header::text(
     "Server-Timing",
     "What the answer cost: processor time, requests to the object store, and bytes by their source.",
@@ -84,6 +88,7 @@ impl Header {
         AS_OF,
         ROLES_MAY_LAG,
         PLAIN_HISTORY,
+        DELETED_BEFORE,
         SERVER_TIMING,
     ];
 

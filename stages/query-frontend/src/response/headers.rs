@@ -36,9 +36,12 @@ pub(crate) fn describe<T>(answer: &Answer<T>) -> HeaderMap {
         headers.insert(TRUNCATED, HeaderValue::from_static("true"));
     }
 
-    let Freshness { as_of, roles_may_lag, plain_history } = answer.totals.freshness;
+    let Freshness { as_of, roles_may_lag, plain_history, deleted_before } = answer.totals.freshness;
     if let Some(time) = as_of.and_then(|time| printable(&rfc_3339(time))) {
         headers.insert(Freshness::AS_OF_HEADER, time);
+    }
+    if let Some(time) = deleted_before.and_then(|time| printable(&rfc_3339(time))) {
+        headers.insert(Freshness::DELETED_HEADER, time);
     }
     if plain_history {
         headers.insert(Freshness::HISTORY_HEADER, HeaderValue::from_static("true"));
