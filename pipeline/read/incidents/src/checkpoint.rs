@@ -85,23 +85,25 @@ impl Checkpoint {
 
     /// Judges the minutes before `until`, and returns the incidents that closed in them.
     pub fn advance(&mut self, history: &History, until: Minute, normals: &[Normal]) -> Vec<Incident> {
-        self.advance_beside(history, &[], until, normals)
+        self.advance_beside(history, &[], until, normals, &|| true)
     }
 
     /// The same beside the other environments of the tenant, which tell a new name or a preview from an outage.
+    /// It stops early, at [`Self::next`], once the result is no longer wanted.
     pub fn advance_beside(
         &mut self,
         history: &History,
         others: &[&History],
         until: Minute,
         normals: &[Normal],
+        is_wanted: &dyn Fn() -> bool,
     ) -> Vec<Incident> {
         let mut graph = Graph::new(history);
         graph.others = others;
         let mut detector = Detector::resume(history, &self.detector);
         let mut closed = Vec::new();
 
-        for minute in self.next..until {
+        for minute in (self.next..until).take_while(|_| is_wanted()) {
             self.next = minute + 1;
             let mut ended = detector.step(minute);
             let accepted = self.accepted(normals);

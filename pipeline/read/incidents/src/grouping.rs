@@ -54,6 +54,11 @@ pub(crate) fn group(groups: &mut Groups, mut members: Vec<Member>, graph: &Graph
 
 /// Whether a symptom is graver than an old incident of its culprit, or harms requests in another way.
 fn is_news(member: &Member, label: &Label, others: &[Member]) -> bool {
+    // This comes first, because thousands of symptoms begin together when all services stop.
+    if member.symptom.since <= label.since + FAULT_SPREAD {
+        return false;
+    }
+
     let harms_requests = !member.is_traffic() && !member.is_of_link();
     let differs = |other: &Member| {
         member.class() < other.class() || (harms_requests && member.class() != other.class())
@@ -62,7 +67,7 @@ fn is_news(member: &Member, label: &Label, others: &[Member]) -> bool {
         && others
             .iter()
             .any(|other| other.service() == member.service() && other.series().1 == member.series().1);
-    member.symptom.since > label.since + FAULT_SPREAD && !is_same_loss && others.iter().all(differs)
+    !is_same_loss && others.iter().all(differs)
 }
 
 fn size(members: &[Member]) -> u64 {

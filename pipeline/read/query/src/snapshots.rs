@@ -12,14 +12,12 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tracing::warn;
 use vivace_compute::TenantContext;
 use vivace_counts::Coverage;
-use vivace_ledger::View;
 use vivace_memory::Part;
 use vivace_model::scan::TimeRange;
 use vivace_model::time_units::{MINUTE, SECOND};
 use vivace_model::{UnixNanos, causes};
 
 use self::counted_tail::TailError;
-use crate::view::TenantCounts;
 use crate::view::snapshot::{Slot, Snapshot};
 use crate::{Caller, Engine, QueryError};
 
@@ -40,37 +38,41 @@ const COSTLY_TAIL_FACTOR: u64 = 4;
 /// Maximum time by which stored counts trail the clock while spans flow. They stall if the spans stop.
 const STORED_LAG_MAX: Duration = Duration::from_mins(5);
 
+/// Who gets a snapshot. Both may get the stored counts alone, if the tail is costly.
+#[derive(Clone, Copy)]
+pub(crate) enum Purpose {
+    /// It must accept their age, and prefers a tail that is counted already. Its curves end with a whole minute.
+    View,
+    /// It always gets them, so that its late spans do not come and go with the viewers.
+    Watch,
+}
+
 impl Engine {
     /// The same caller, all of whose queries use one snapshot, or none. So the parts of an analysis fit together, and
     /// it can tell the seconds after [`Caller::as_of`] from a silence.
     pub async fn with_snapshot(&self, caller: &Caller, range: &TimeRange) -> Result<Caller, QueryError> {
-        if !caller.accepts_snapshot() {
-            return Ok(caller.clone());
-        }
-
-        let find = |admitted: Caller| async move { self.snapshot(&admitted, range).await };
-        let snapshot = self.as_one_query(caller, "snapshot", find).await?;
-        Ok(Caller { snapshot, max_age: Duration::ZERO, ..caller.clone() })
+        self.with_snapshot_for(Purpose::View, caller, range).await
     }
 
     /// The same for a caller who asks all day, and can wait some minutes. If the tail is large, it gets only the stored
     /// counts, and [`Caller::as_of`] says where they end. It then sees late spans once these are counted.
     pub async fn with_stored_counts(&self, caller: &Caller, range: &TimeRange) -> Result<Caller, QueryError> {
-        let (view, mut counts) = self.counts.read(&self.views, caller.tenants()).await?;
-        if self.config.digests_enabled
-            && caller.tenants().len() == 1
-            && let Some(counts) = counts.pop()
-            && let Some(as_of) = self.start_of_costly_tail(&counts.coverage)
-        {
-            let snapshot = Some(self.without_tail(counts, as_of, &view));
-            return Ok(Caller { snapshot, max_age: Duration::ZERO, ..caller.clone() });
-        }
-        self.with_snapshot(caller, range).await
+        self.with_snapshot_for(Purpose::Watch, caller, range).await
     }
 
-    fn without_tail(&self, mut counts: TenantCounts, as_of: UnixNanos, view: &View) -> Arc<Snapshot> {
-        counts.tail = Some(Arc::default());
-        Arc::new(Snapshot::new(counts, as_of, view, self.memory.empty(Part::Groups)))
+    async fn with_snapshot_for(
+        &self,
+        purpose: Purpose,
+        caller: &Caller,
+        range: &TimeRange,
+    ) -> Result<Caller, QueryError> {
+        if !caller.accepts_snapshot() {
+            return Ok(caller.clone());
+        }
+
+        let find = |admitted: Caller| async move { self.snapshot(purpose, &admitted, range).await };
+        let snapshot = self.as_one_query(caller, "snapshot", find).await?;
+        Ok(Caller { snapshot, max_age: Duration::ZERO, ..caller.clone() })
     }
 
     /// The earliest watermark of the partitions that get spans; none if their tails are small, or it has stalled.
@@ -88,6 +90,7 @@ impl Engine {
     /// The snapshot for a query of this range; none if it scans the tail.
     pub(crate) async fn snapshot(
         &self,
+        purpose: Purpose,
         caller: &Caller,
         range: &TimeRange,
     ) -> Result<Option<Arc<Snapshot>>, QueryError> {
@@ -97,22 +100,25 @@ impl Engine {
         let [tenant] = caller.tenants() else { return Ok(None) };
 
         let (view, mut counts) = self.counts.read(&self.views, caller.tenants()).await?;
-        let Some(counts) = counts.pop().filter(|counts| self.is_worth_counting(&counts.coverage, range))
-        else {
-            return Ok(None);
-        };
+        let Some(mut counts) = counts.pop() else { return Ok(None) };
 
         // Whoever accepts the age of the stored counts neither starts a count of the tail nor waits for one.
-        if caller.max_age >= STORED_LAG_MAX
-            && !self.snapshots.is_ready(tenant)
-            && let Some(watermark) = self.start_of_costly_tail(&counts.coverage)
-        {
-            let as_of = UnixNanos(watermark.0 / MINUTE * MINUTE);
-            if range.start < as_of && self.now().since(as_of) <= caller.max_age {
-                return Ok(Some(self.without_tail(counts, as_of, &view)));
+        let stored_until = self.start_of_costly_tail(&counts.coverage).and_then(|watermark| match purpose {
+            Purpose::Watch => Some(watermark),
+            Purpose::View => {
+                let as_of = UnixNanos(watermark.0 / MINUTE * MINUTE);
+                let is_accepted = caller.max_age >= STORED_LAG_MAX.max(self.now().since(as_of));
+                (is_accepted && watermark < range.end && !self.snapshots.is_ready(tenant)).then_some(as_of)
             }
+        });
+        if let Some(as_of) = stored_until.filter(|as_of| range.start < *as_of) {
+            counts.tail = Some(Arc::default());
+            return Ok(Some(Arc::new(Snapshot::new(counts, as_of, &view, self.memory.empty(Part::Groups)))));
         }
 
+        if !self.is_worth_counting(&counts.coverage, range) {
+            return Ok(None);
+        }
         let Some(slot) = self.snapshots.slot(tenant) else { return Ok(None) };
         let wait = self.time_left(caller).mul_f64(WAIT_SHARE);
         let Ok(Some(snapshot)) = timeout(wait, self.snapshots.wait_for(&slot)).await else { return Ok(None) };

@@ -181,8 +181,8 @@ impl Sender {
 
     /// The answer of an incident's explanation; empty unless that is clear.
     async fn explain(&self, tenant: &TenantId, incident: &Change) -> String {
-        // The explanation of a gap would blame one of its services.
-        if incident.service.is_empty() {
+        // The explanation of a gap would only repeat its detail.
+        if incident.culprits.is_empty() {
             return String::new();
         }
 

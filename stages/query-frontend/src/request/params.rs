@@ -233,8 +233,9 @@ pub(crate) fn question_of(parameters: &ExplainParameters, now: UnixNanos) -> Res
 }
 
 /// The value of the parameter `culprits`.
-pub(crate) fn culprits(json: Option<&str>) -> Result<Vec<Culprit>, QueryError> {
-    serde_json::from_str(json.unwrap_or("[]"))
+pub(crate) fn culprits(json: Option<&str>) -> Result<Option<Vec<Culprit>>, QueryError> {
+    json.map(serde_json::from_str)
+        .transpose()
         .map_err(|error| QueryError::Invalid(format!("culprits must be those of a change, as JSON: {error}")))
 }
 

@@ -357,3 +357,17 @@ async fn the_watcher_of_a_busy_tenant_judges_only_what_is_counted() {
         assert_eq!(fixture.metrics.tail_counts.get(), tail_counts);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_round_without_a_new_minute_does_not_count_the_tail() {
+    let fixture = busy(500).await;
+    let mut watch = vivace_analysis::changes::Watch::new(&fixture.engine, Default::default(), None);
+    let mut progress = None;
+
+    // The second round follows a cold start. By the third, their snapshot has expired.
+    for pause in [0, 31, 31] {
+        tokio::time::sleep(Duration::from_secs(pause)).await;
+        progress = Some(Box::pin(watch.advance(progress, &[])).await.unwrap().progress);
+    }
+    assert_eq!(fixture.metrics.tail_counts.get(), 2);
+}

@@ -153,6 +153,17 @@ impl Caller {
         serde_json::from_str(&body).unwrap()
     }
 
+    /// Follows the link "Why?" of a change.
+    async fn explanation_of(&mut self, change: &Json) -> Json {
+        let question = change["explain"].as_object().unwrap();
+        let parameters =
+            question.iter().map(|(name, value)| format!("{name}={}", encoded(value.as_str().unwrap())));
+        let seconds = |name: &str| question[name].as_str().unwrap().parse::<u64>().unwrap() * S;
+
+        self.range = seconds("start")..seconds("end");
+        self.get(&format!("/api/explain?{}", Vec::from_iter(parameters).join("&"))).await
+    }
+
     /// Whether the answer says that its roles may be out of date.
     async fn roles_may_lag(&self, path: &str) -> bool {
         let response = self.respond(path).await;

@@ -1,5 +1,6 @@
 //! Learns how late the spans of each service arrive, as behind a tail sampler or a batching gateway.
 //! Otherwise their newest minutes would always look silent.
+//! Guarantee: a watermark never moves backwards, so only spans can disprove a silence that was found.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -11,53 +12,70 @@ use super::counting::{Environment, Sender};
 use super::survey::SharedNames;
 use super::totals::Totals;
 
-/// A minute was incomplete if it gains one in this many of the spans of a usual one. Fewer would not look like a loss.
-const LATE_ONE_IN: u64 = 4;
+/// Length of the running median of delays. It outvotes a stalled collector that takes two minutes to catch up.
+const DELAYS_KEPT: usize = 5;
 
-/// For each service that is late, the first minute whose spans may still be on their way.
+/// For each service, the first minute whose spans may still be on their way.
 pub(super) type Watermarks = BTreeMap<Environment, BTreeMap<Service, Minute>>;
 
-/// The longest recent delay of each service that had one.
+/// The services whose spans the watcher has seen arrive.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(super) struct Lateness(Vec<(Sender, Delay)>);
+pub(super) struct Lateness(Vec<(Sender, Arrivals)>);
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-struct Delay {
-    minutes: Minute,
-    seen_at: Minute,
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+struct Arrivals {
+    /// For the last minutes in which spans arrived: how far these reached back into the judged time.
+    /// A pause between two batches adds nothing, and neither does a silence.
+    delays: BTreeMap<Minute, Minute>,
+    watermark: Minute,
 }
 
 impl Lateness {
-    /// Compares the totals by the minute of two rounds. The earlier one has left the `unsettled` minutes open.
-    pub(super) fn learn(&mut self, before: &Totals, now: &Totals, unsettled: &Range<Minute>) {
-        let mut delays = BTreeMap::from_iter(std::mem::take(&mut self.0));
-        delays.retain(|_, delay| delay.seen_at >= unsettled.start);
-
-        for (sender, known) in &before.senders {
-            let Some(minutes) = now.senders.get(sender) else { continue };
-            let usual = minutes.values().sum::<u64>() / minutes.len().max(1) as u64;
-            let first_late = minutes.iter().find(|(minute, spans)| {
-                let gained = spans.saturating_sub(known.get(*minute).copied().unwrap_or_default());
-                unsettled.contains(*minute) && LATE_ONE_IN * gained > usual
-            });
-
-            if let Some((minute, _)) = first_late {
-                let seen = Delay { minutes: unsettled.end - minute, seen_at: unsettled.end };
-                let longest = delays.entry(sender.clone()).or_insert(seen);
-                *longest = seen.max(*longest);
-            }
+    /// Compares the totals by the minute of two rounds. The earlier one has judged the time before `judged_until`.
+    pub(super) fn learn(&mut self, before: &Totals, now: &Totals, judged_until: Minute) {
+        let mut all = BTreeMap::from_iter(std::mem::take(&mut self.0));
+        // The first spans of a service may be an upload of its past.
+        for (sender, minute) in now.grown(before).filter(|(sender, _)| before.senders.contains_key(sender)) {
+            all.entry(sender.clone()).or_default().add(judged_until, judged_until.saturating_sub(minute));
         }
-        self.0 = Vec::from_iter(delays);
+        self.0 = Vec::from_iter(all);
     }
 
-    /// They lie within the `unsettled` minutes, because earlier ones are not judged again.
-    pub(super) fn watermarks(&self, names: &SharedNames, unsettled: &Range<Minute>) -> Watermarks {
+    /// Forgets the services that have no spans in these totals.
+    pub(super) fn retain(&mut self, totals: &Totals) {
+        self.0.retain(|(sender, _)| totals.senders.contains_key(sender));
+    }
+
+    /// Moves the watermarks on. They lie within the `unsettled` minutes, because earlier ones are not judged again.
+    pub(super) fn advance(&mut self, names: &SharedNames, unsettled: &Range<Minute>) -> Watermarks {
         let mut watermarks = Watermarks::new();
-        for (Sender { environment, service }, delay) in &self.0 {
-            let service = names.shorten(environment, service.clone());
-            let watermark = unsettled.end.saturating_sub(delay.minutes).max(unsettled.start);
-            watermarks.entry(environment.clone()).or_default().insert(service, watermark);
+        for (Sender { environment, service }, arrivals) in &mut self.0 {
+            let arrived_until = unsettled.end.saturating_sub(arrivals.median_delay()).max(unsettled.start);
+            arrivals.watermark = arrivals.watermark.max(arrived_until);
+
+            if arrivals.watermark < unsettled.end {
+                let service = names.shorten(environment, service.clone());
+                watermarks.entry(environment.clone()).or_default().insert(service, arrivals.watermark);
+            }
         }
         watermarks
+    }
+}
+
+impl Arrivals {
+    fn add(&mut self, minute: Minute, delay: Minute) {
+        let longest = self.delays.entry(minute).or_default();
+        *longest = delay.max(*longest);
+        if self.delays.len() > DELAYS_KEPT {
+            self.delays.pop_first();
+        }
+    }
+
+    /// The lower median: the delay that most arrivals had at least.
+    fn median_delay(&self) -> Minute {
+        let mut delays: Vec<_> = self.delays.values().copied().collect();
+        delays.sort_unstable();
+        delays.get(delays.len().saturating_sub(1) / 2).copied().unwrap_or_default()
     }
 }

@@ -35,3 +35,23 @@ fn arrives_at(step: usize, part: &Series, all: &Series) -> bool {
     // A rare value comes and goes. One that comes back must take over.
     expected_spans >= EXPECTED_SPANS_MIN && (previous_step.is_none() || share > TAKEOVER_SHARE)
 }
+
+#[cfg(test)]
+mod tests {
+    use vivace_query::Stats;
+
+    use super::*;
+
+    fn series(steps: std::ops::Range<usize>, spans: usize) -> Series {
+        let steps = steps.map(|step| (step, Stats::of_durations(&vec![1.0; spans])));
+        Series { steps: steps.collect(), ..Series::default() }
+    }
+
+    #[test]
+    fn the_first_span_of_a_rare_version_is_no_deploy() {
+        let all = series(0..10, 100);
+
+        assert_eq!(arrival(&series(5..6, 1), &all), None);
+        assert_eq!(arrival(&series(5..10, 10), &all), Some(5));
+    }
+}

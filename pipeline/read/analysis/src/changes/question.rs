@@ -120,7 +120,8 @@ pub(super) fn about_incident(
     symptom: &Symptom,
     culprits: &[Culprit],
 ) -> ExplainParameters {
-    let requests = Pipeline::filter([in_environment(incident, [requests_to_explain(incident, symptom)])]);
+    let spans = if culprits.is_empty() { is_request() } else { requests_to_explain(incident, symptom) };
+    let requests = Pipeline::filter([in_environment(incident, [spans])]);
 
     let mut explained = symptom.clone();
     let mut onset = incident.since;
@@ -142,14 +143,14 @@ pub(super) fn about_incident(
         explained.since = (explained.since + 1).min(symptom.until);
     }
     let mut parameters = about_symptom(&explained, onset, &requests);
+    parameters.insert("culprits".to_owned(), serde_json::json!(culprits).to_string());
 
-    if let Some(service) = incident.service() {
-        parameters.insert("culprits".to_owned(), serde_json::json!(culprits).to_string());
-
-        // Whatever was deployed between the baseline and the window differs, but came too late to be the cause.
-        if incident.version.is_none() && symptom.until > onset + WINDOW_MAX {
-            parameters.insert("unrelatedRelease".to_owned(), service.name.clone());
-        }
+    // Whatever was deployed between the baseline and the window differs, but came too late to be the cause.
+    if let Some(service) = incident.service()
+        && incident.version.is_none()
+        && symptom.until > onset + WINDOW_MAX
+    {
+        parameters.insert("unrelatedRelease".to_owned(), service.name.clone());
     }
     parameters
 }

@@ -12,6 +12,7 @@ use vivace_incidents::{
     Checkpoint, HOUR, History, Incident, MINUTES_BEFORE, Minute, Normal, Series, SeriesKey, Service,
 };
 use vivace_memory::{Part, Permit};
+use vivace_model::WorkBudget;
 use vivace_model::time_units::MILLISECOND;
 use vivace_query::{QueryError, compute};
 
@@ -85,13 +86,14 @@ impl Checkpoints {
         self.environments.iter().flat_map(|(_, checkpoint)| checkpoint.open())
     }
 
-    /// Returns the incidents that have closed.
+    /// Returns the incidents that have closed. After an error, the checkpoints are of no use.
     fn advance(
         &mut self,
         all: &BTreeMap<Environment, Counted>,
         until: Minute,
         normals: &Normals,
-    ) -> Vec<Incident> {
+        budget: &WorkBudget,
+    ) -> Result<Vec<Incident>, QueryError> {
         let mut checkpoints = BTreeMap::from_iter(std::mem::take(&mut self.environments));
         for name in all.keys() {
             checkpoints.entry(name.clone()).or_insert_with(|| Checkpoint::new(name.clone(), self.next));
@@ -104,14 +106,20 @@ impl Checkpoints {
             let others = all.iter().filter(|(other, _)| **other != name);
             let others: Vec<_> = others.map(|(_, counted)| &counted.history).collect();
             let normals = normals.get(&name).map_or(&[][..], Vec::as_slice);
-            closed.extend(checkpoint.advance_beside(history, &others, until, normals));
+            closed.extend(
+                checkpoint.advance_beside(history, &others, until, normals, &|| budget.check().is_ok()),
+            );
+            if checkpoint.next() < until {
+                return Err(QueryError::Stopped);
+            }
+
             if all.contains_key(&name) || checkpoint.open().next().is_some() {
                 self.environments.push((name, checkpoint));
             }
         }
 
         self.next = until;
-        closed
+        Ok(closed)
     }
 }
 
@@ -192,6 +200,10 @@ impl Reader {
             return Ok(Vec::new());
         }
 
+        // Hours without spans are one step, which stops if nobody waits for it any more.
+        let budget = WorkBudget::unlimited();
+        let _cancel_on_drop = budget.cancel_on_drop();
+
         let counted = Arc::clone(&self.counted);
         let normals = normals.clone();
         let mut advanced = checkpoints.clone();
@@ -201,7 +213,7 @@ impl Reader {
             for (environment, Counted { history, .. }) in &mut *all {
                 history.watermarks = watermarks.remove(environment).unwrap_or_default();
             }
-            Ok((advanced.advance(&all, until, &normals), advanced))
+            Ok((advanced.advance(&all, until, &normals, &budget)?, advanced))
         })
         .await?;
 
@@ -318,4 +330,21 @@ fn trim(series: &mut Series, first_hour: Minute, minutes: &Range<Minute>) {
         series.hours.entry(hour_of(*minute)).add(point);
     }
     series.minutes.keep(minutes.clone());
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cancelled_step_fails_instead_of_judging_its_minutes() {
+        let all = BTreeMap::from([(None, Counted::default())]);
+        let budget = WorkBudget::unlimited();
+        let mut checkpoints = Checkpoints::at(0);
+        assert_eq!(checkpoints.advance(&all, HOUR, &Normals::new(), &budget).unwrap(), []);
+
+        budget.cancel();
+        let cancelled = checkpoints.advance(&all, 2 * HOUR, &Normals::new(), &budget);
+        assert!(matches!(cancelled, Err(QueryError::Stopped)), "{cancelled:?}");
+    }
 }

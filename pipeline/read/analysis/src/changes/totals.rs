@@ -103,16 +103,16 @@ impl Totals {
         steps
     }
 
-    /// The first step in which a service has clearly more spans than it had.
-    pub(super) fn first_grown(&self, before: &Self) -> Option<Minute> {
-        let firsts = self.senders.iter().filter_map(|(sender, steps)| {
+    /// The services that have clearly more spans than they had, each with the first such step.
+    pub(super) fn grown<'a>(&'a self, before: &'a Self) -> impl Iterator<Item = (&'a Sender, Minute)> {
+        self.senders.iter().filter_map(|(sender, steps)| {
             let known = before.senders.get(sender);
-            steps.iter().find(|(step, spans)| {
+            let (step, _) = steps.iter().find(|(step, spans)| {
                 let known = known.and_then(|known| known.get(*step)).copied().unwrap_or_default();
                 **spans > known + known / GROWTH_ONE_IN
-            })
-        });
-        firsts.map(|(step, _)| *step).min()
+            })?;
+            Some((sender, *step))
+        })
     }
 
     /// Takes the steps of `before` in place of its own ones before a minute.

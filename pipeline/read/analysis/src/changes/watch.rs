@@ -48,8 +48,8 @@ pub struct Watch {
     next_rewind: Minute,
     /// Until this minute, earlier days are not read, because that has just failed.
     shallow_until: Minute,
-    /// The last round, and the time up to which it knew spans.
-    last: Option<(Round, UnixNanos)>,
+    /// The last round, and the time of its snapshot. Only a busy tenant has one.
+    last: Option<(Round, Option<UnixNanos>)>,
 }
 
 /// What a watcher stores, so that any process can go on.
@@ -116,16 +116,24 @@ impl Watch {
         answers: &[Answer],
     ) -> Result<Round, QueryError> {
         let range = UnixNanos(0)..self.engine.now();
+        let last = self.last.as_ref().filter(|(last, _)| progress.as_ref() == Some(&last.progress));
+
+        // A read costs by its series, so the late spans of a busy tenant wait for its next minute. The clock is asked
+        // first, because a snapshot may have to count the tail.
+        if let Some((last, Some(_))) = last
+            && last.has_judged(judged_until(&Scope::new(&self.engine, &self.caller, range.clone())))
+        {
+            return Ok(last.clone());
+        }
+
         let caller = self.engine.with_stored_counts(&self.caller, &range).await?;
         let scope = Scope::new(&self.engine, &caller, range).with_detection(self.detection.clone());
         let scope = scope.extrapolating(true);
 
         // Stored counts advance only with blocks, and may end before what a round has seen of the tail.
-        // A read costs by its series, so the late spans of a busy tenant wait for its next minute.
-        if let Some((last, known_until)) = &self.last
+        if let Some((last, known_until)) = last
             && let Some(as_of) = caller.as_of()
-            && (as_of <= *known_until || last.has_judged(judged_until(&scope)))
-            && progress.as_ref() == Some(&last.progress)
+            && (as_of <= known_until.unwrap_or(last.judged.end) || last.has_judged(judged_until(&scope)))
         {
             return Ok(last.clone());
         }
@@ -136,7 +144,7 @@ impl Watch {
         }
 
         let round = self.deepest_round(&scope, progress, answers).await?;
-        self.last = Some((round.clone(), scope.now()));
+        self.last = Some((round.clone(), caller.as_of()));
         Ok(round)
     }
 
@@ -202,12 +210,13 @@ impl Watch {
 
         // A back-fill says nothing about the delay of live spans.
         if let Some((last, _)) = self.last.as_ref().filter(|_| origin.is_none()) {
-            lateness.learn(&self.unsettled, &minutes, &(self.checkpoint..minute_of(last.judged.end.0)));
+            lateness.learn(&self.unsettled, &minutes, minute_of(last.judged.end.0));
         }
+        lateness.retain(&hours);
 
         let mut reader = self.take_reader(scope, depth, shared_names, &judged).await?;
-        reader.watermarks = lateness.watermarks(&reader.survey.shared_names, &(settled..until));
-        let changed = minutes.first_grown(&self.unsettled).unwrap_or(until);
+        reader.watermarks = lateness.advance(&reader.survey.shared_names, &(settled..until));
+        let changed = minutes.grown(&self.unsettled).map(|(_, minute)| minute).min().unwrap_or(until);
         minutes.restore(&self.unsettled, changed);
         reader.forget_from(changed);
 

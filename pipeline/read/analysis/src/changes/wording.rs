@@ -24,6 +24,10 @@ const LOSS_SHARE_MAX: f64 = 0.99;
 /// The least usual share of requests that is written as a number. An expectation is never quite zero.
 const USUAL_SHARE_MIN: f64 = 0.001;
 
+/// What an incident without a culprit and its explanation both say.
+pub(crate) const ALL_SPANS_MISSING: &str =
+    "All services lost their spans at once, so check the collectors and the way to Vivace";
+
 /// `cart`, or `shop/cart` if it has namesakes.
 pub(super) fn name_of(service: &Service) -> String {
     match &service.namespace {
@@ -77,8 +81,7 @@ pub(super) fn summary(incident: &Incident) -> Phrase {
     let figure = Phrase::of(PartKind::Figure, leading_figure(incident));
 
     let Some(service) = incident.service() else {
-        let whose = incident.environment.as_ref().map(|_| " from this environment");
-        return phrase!["Vivace ", tense(incident, "has received ", "received "), figure, whose];
+        return phrase!["Vivace ", tense(incident, "has received ", "received "), figure];
     };
     if *service == lead.key.service {
         let subject = Phrase::of(PartKind::Subject, subject(&lead.key).text());
@@ -133,12 +136,7 @@ pub(super) fn impact(incident: &Incident) -> String {
 /// Whole sentences: where to look, the version, the usual level, and what else has changed.
 pub(super) fn detail(incident: &Incident) -> Phrase {
     let Some((first, others)) = incident.cause.culprits.split_first() else {
-        let place = incident.environment.as_ref().map(|name| format!(" in {name}"));
-        return phrase![
-            "All services",
-            place,
-            " lost their spans at once, so check the collectors and the way to Vivace."
-        ];
+        return phrase![ALL_SPANS_MISSING, "."];
     };
 
     let mut sentences = Vec::from_iter(evidence(incident, first));

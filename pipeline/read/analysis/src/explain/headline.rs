@@ -23,6 +23,8 @@ pub(super) enum Headline<'a> {
         who: Option<&'a Attribution<'a>>,
         effect: Option<Effect<'a>>,
     },
+    /// The incident has no culprit, because the spans of all services are missing.
+    AllSpansMissing,
     /// This side has too few requests, as only Tempo has the traces of its time.
     OnlyInTempo {
         side: usize,
@@ -136,7 +138,7 @@ impl<'a> Headline<'a> {
 
     pub(super) const fn verdict(&self) -> Verdict {
         match self {
-            Self::Cause { .. } | Self::NoSingleCause { .. } => Verdict::Changed,
+            Self::Cause { .. } | Self::AllSpansMissing | Self::NoSingleCause { .. } => Verdict::Changed,
             Self::OnlyInTempo { .. }
             | Self::NoRequests { .. }
             | Self::TooFewRequests { .. }

@@ -25,8 +25,9 @@ pub struct Question {
     pub durations: Option<Range<u64>>,
     /// A service whose release since the baseline did not come with the change, and so is not its cause.
     pub unrelated_release: Option<String>,
-    /// The culprits of the incident that is asked about. Without any, the samples decide.
-    pub culprits: Vec<Culprit>,
+    /// The culprits of the incident that is asked about, which are empty if all spans are missing.
+    /// Without an incident, the samples decide.
+    pub culprits: Option<Vec<Culprit>>,
     /// Where to look for an open incident, if the baseline is no different.
     pub detection: Detection,
 }

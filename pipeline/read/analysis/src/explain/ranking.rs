@@ -49,10 +49,11 @@ pub(super) fn candidates<'a>(
 
 /// Gives the candidates their culprits, and adds the findings that sum up what a culprit has done.
 fn blame<'a>(question: &Question, requests: &Requests<'a>, candidates: &mut Vec<Candidate<'a>>) {
-    culprits::assign(requests, &question.culprits, candidates);
+    let known = question.culprits.as_deref().unwrap_or_default();
+    culprits::assign(requests, known, candidates);
     candidates.extend(links::slowdowns(requests, candidates));
 
-    let first = question.culprits.first().or_else(|| candidates.first()?.culprits.first());
+    let first = known.first().or_else(|| candidates.first()?.culprits.first());
     if let Some(culprit) = first.filter(|culprit| culprit.dependency.is_some()).cloned() {
         let lost = links::lost_dependency(requests, &culprit, candidates);
         candidates.extend(lost);

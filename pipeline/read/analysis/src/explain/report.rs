@@ -2,7 +2,7 @@
 
 use vivace_api::changes::ChangeKind;
 use vivace_api::differences::Comparison;
-use vivace_api::explain::{Example, Explanation, Finding, Side};
+use vivace_api::explain::{Example, Explanation, Finding, FindingKind, Side};
 use vivace_model::{IndirectSort, UnixNanos};
 use vivace_query::Sample;
 use vivace_traceql::ast::Query;
@@ -65,8 +65,13 @@ pub(super) fn report(
     let window = describe_side(&requests, WINDOW, &selections[WINDOW]);
     let baseline = selections.get(BASELINE).map(|selection| describe_side(&requests, BASELINE, selection));
 
-    // Suspects and shares count all candidates, also those that are not reported.
     let mut candidates = ranking::candidates(question, about, &requests);
+    let is_gap = is_gap(question, &window, &candidates);
+    if is_gap {
+        candidates.clear();
+    }
+
+    // Suspects and shares count all candidates, also those that are not reported.
     let suspects = ranking::suspects(&candidates);
     let totals = TotalChanges::of(&candidates);
 
@@ -104,13 +109,17 @@ pub(super) fn report(
 
     let who_of_first = attributions.first().and_then(Option::as_ref);
     let circumstances = Circumstances { window: &window, baseline: baseline.as_ref(), samples, about };
-    let headline = Headline::new(&requests, &circumstances, candidates.first(), who_of_first);
+    let headline = if is_gap {
+        Headline::AllSpansMissing
+    } else {
+        Headline::new(&requests, &circumstances, candidates.first(), who_of_first)
+    };
     let surge = surge(&headline, &candidates).map(|surge| (&candidates[surge], attributions[surge].as_ref()));
     let summary = wording::headline(&headline, surge, precision);
 
     let culprits = match headline {
-        Headline::Cause { cause, .. } if question.culprits.is_empty() => cause.culprits.clone(),
-        _ => question.culprits.clone(),
+        Headline::Cause { cause, .. } if question.culprits.is_none() => cause.culprits.clone(),
+        _ => question.culprits.clone().unwrap_or_default(),
     };
 
     let omitted = significant.saturating_sub(FINDINGS_MAX);
@@ -130,6 +139,15 @@ pub(super) fn report(
         notes,
         ..Explanation::default()
     }
+}
+
+/// Whether the incident is a gap in all spans, and the window shows it. Any finding would blame an innocent service.
+fn is_gap(question: &Question, window: &Side, candidates: &[Candidate<'_>]) -> bool {
+    let lacks_requests = window.sampled == 0
+        || candidates.iter().any(|candidate| {
+            candidate.is_significant && matches!(candidate.kind(), FindingKind::Silent | FindingKind::Traffic)
+        });
+    lacks_requests && question.culprits.as_ref().is_some_and(Vec::is_empty)
 }
 
 fn is_worth_reporting(candidate: &Candidate<'_>) -> bool {

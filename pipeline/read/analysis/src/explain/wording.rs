@@ -26,6 +26,7 @@ use super::headline::{Effect, Headline};
 use super::statistics::WINDOW;
 use super::who::{Attribution, Control};
 use crate::changes::phrase::{Phrase, phrase};
+use crate::changes::wording::ALL_SPANS_MISSING;
 
 const VERSION: Key<'_> = Key::Resource("service.version");
 /// The characters of a headline that fit on one line of the page.
@@ -70,6 +71,7 @@ fn main_clause(headline: &Headline<'_>, precision: Precision) -> Phrase {
                 effect.as_ref().map(|effect| phrase![what_users_notice(effect, precision), ", because "]);
             phrase![effect, cause_and_who(cause, who, precision)]
         }
+        Headline::AllSpansMissing => phrase![ALL_SPANS_MISSING],
         Headline::OnlyInTempo { side } => {
             let time = if side == WINDOW { "this time range" } else { "the baseline" };
             phrase!["Only Tempo has the traces of ", time, ", and explanations cannot read them"]

@@ -74,15 +74,8 @@ async fn urgent(caller: &Caller) -> Vec<String> {
 }
 
 /// The sentence that explains a change.
-async fn why(caller: Caller, change: &Json) -> String {
-    let question = change["explain"].as_object().unwrap();
-    let parameters =
-        question.iter().map(|(name, value)| format!("{name}={}", encoded(value.as_str().unwrap())));
-    let seconds = |name: &str| question[name].as_str().unwrap().parse::<u64>().unwrap() * S;
-
-    let caller = Caller { range: seconds("start")..seconds("end"), ..caller };
-    let why = caller.get(&format!("/api/explain?{}", Vec::from_iter(parameters).join("&"))).await;
-    why["summary"].as_str().unwrap().to_owned()
+async fn why(mut caller: Caller, change: &Json) -> String {
+    caller.explanation_of(change).await["summary"].as_str().unwrap().to_owned()
 }
 
 #[tokio::test]

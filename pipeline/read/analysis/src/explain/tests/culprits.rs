@@ -44,7 +44,7 @@ fn the_culprit_of_the_incident_comes_first_and_another_fault_stays_apart() {
     assert_eq!(unfolded(&explain(&samples)), ["cart", "pay"]);
 
     let pay = Culprit { name: "pay".into(), service: Some("pay".into()), ..Culprit::default() };
-    let answer = report(&Question { culprits: vec![pay], ..question() }, None, &samples, false);
+    let answer = report(&Question { culprits: Some(vec![pay]), ..question() }, None, &samples, false);
     assert_eq!(culprits(&answer), ["pay"]);
     assert_eq!(unfolded(&answer), ["pay", "cart"]);
 }

@@ -101,7 +101,7 @@ fn an_environment_may_stop_if_it_is_renamed_or_a_preview() {
         [(0..100, 0..120, true), (0..100, 100..120, false), (68..100, 0..120, false), (68..100, 0..70, true)]
     {
         let mut checkpoint = Checkpoint::new(None, START);
-        checkpoint.advance_beside(&during(own), &[&during(other)], START + 120, &[]);
+        checkpoint.advance_beside(&during(own), &[&during(other)], START + 120, &[], &|| true);
         assert_eq!(
             Vec::from_iter(checkpoint.open().map(|incident| incident.urgent_at.is_some())),
             [is_urgent]
@@ -156,7 +156,7 @@ fn a_new_environment_of_300_services_that_stops_beside_another_is_one_incident()
     let history = company(&mut Random(0)).play(40, &[]);
 
     let mut checkpoint = Checkpoint::new(None, START);
-    checkpoint.advance_beside(&history, &[&history], START + 55, &[]);
+    checkpoint.advance_beside(&history, &[&history], START + 55, &[], &|| true);
 
     assert_eq!(Vec::from_iter(checkpoint.open().map(|incident| incident.urgent_at.is_some())), [true]);
 }

@@ -105,3 +105,27 @@ async fn a_second_outage_within_old_errors_is_a_worsening_of_its_own() {
     assert!(change["worsening"]["sinceMs"].as_u64() > Some((NOW.0 - 600 * S) / MILLISECOND), "{change}");
     assert_eq!(why(caller, change).await, "100 % of shop POST /pay fail with no");
 }
+
+#[tokio::test]
+async fn a_baseline_with_ample_requests_does_not_reach_into_an_earlier_outage() {
+    let caller = system(240, 20, |ago, _| [Some(PAY.failing_if(ago < 60 || (100..110).contains(&ago)))]);
+    let mut caller = caller.await;
+
+    let change = &urgent_changes(&caller).await[0];
+    let why = caller.explanation_of(change).await;
+    assert_eq!(why["window"]["errorShare"], 1.0, "{why}");
+    assert_eq!(why["baseline"]["errorShare"], 0.0, "{why}");
+}
+
+#[tokio::test]
+async fn the_explanation_of_a_rare_job_that_has_stopped_shows_its_schedule() {
+    let caller =
+        system(3 * DAY, 1, |ago, _| [Some(USUAL), (ago > 12 * HOUR && ago % (3 * HOUR) == 5).then_some(JOB)]);
+    let mut caller = caller.await;
+
+    let answer = caller.get("/api/changes?").await;
+    let change = &answer["changes"][0];
+    assert_eq!(change["kind"], "stopped", "{answer}");
+    let why = caller.explanation_of(change).await;
+    assert!(why["findings"][0].to_string().contains("every 3 h"), "{why}");
+}
