@@ -38,3 +38,7 @@ mod timeline;
 pub use by::By;
 pub use latency::Latency;
 pub use scope::Scope;
+
+/// Maximum number of groups of one grouping that a querier returns for a job. Analyses ask for it where the limit of
+/// metrics queries is too low.
+const JOB_GROUPS_MAX: usize = 100_000;

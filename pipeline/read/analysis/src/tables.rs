@@ -2,6 +2,7 @@
 //! Owns: when a column is taken from the root. Does not own: CSV (vivace-api).
 //! Guarantee: the rows are the first of all matches, unless the answer has a warning.
 
+mod by_count;
 mod cells;
 mod groups;
 mod llm_usage;

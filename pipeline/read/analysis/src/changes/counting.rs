@@ -11,15 +11,12 @@ use vivace_traceql::LabelKey;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr};
 
 use super::series::EXPORT_DELAY;
-use crate::Scope;
 use crate::environments::environment_of;
 use crate::name::Name;
 use crate::namesakes::Of;
 use crate::scope::{ENVIRONMENT_KEYS, is_in_environment};
 use crate::timeline::Axis;
-
-/// Maximum number of groups of one grouping in a job. The limit of metrics queries is too low for a company.
-const JOB_GROUPS_MAX: usize = 100_000;
+use crate::{JOB_GROUPS_MAX, Scope};
 
 static ENVIRONMENT: LazyLock<[Attribute; 2]> = LazyLock::new(|| ENVIRONMENT_KEYS.map(Attribute::resource));
 

@@ -13,12 +13,10 @@ use vivace_traceql::{Accuracy, SortKey, Value};
 use super::cells::{number_cell, value_cell, value_column};
 use super::measure::{Measure, Totals, misses_target};
 use super::request::TableRequest;
-use crate::Scope;
 use crate::by::ColumnValue;
 use crate::outcome::has_outcome;
+use crate::{JOB_GROUPS_MAX, Scope};
 
-/// The groups that one job returns: all that a querier allows.
-const JOB_GROUPS_MAX: usize = 100_000;
 /// About the memory of a group while it is sorted.
 const GROUP_BYTES: usize = 600;
 /// More lines cannot be told apart in a chart.

@@ -1,12 +1,13 @@
-//! The table of traces. The newest and the slowest are an ordinary search. For any other order, each trace ranks as its
-//! first matching span, and a search for the ids of those spans follows.
+//! The table of traces. The newest and the slowest are an ordinary search. For any other order, each trace ranks by a
+//! count (`by_count`) or as its first matching span, and a search for the ids of the first traces follows.
 
 use vivace_api::table::{Cell, Column, ColumnKind, Row, Table};
 use vivace_proto::internal::{FoundSpan, FoundTrace};
 use vivace_query::{QueryError, Reports, SearchRequest, compute};
-use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Pipeline, Query};
-use vivace_traceql::{LabelKey, SpanRow, TraceOrder};
+use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Literal, Pipeline, Query};
+use vivace_traceql::{COLUMNS_HINT, LabelKey, TraceOrder};
 
+use super::by_count::{Counted, first_traces};
 use super::cells::{column, list_column, number_cell, value_cell};
 use super::request::TableRequest;
 use super::spans::{first_spans, with_columns};
@@ -24,28 +25,35 @@ struct Layout {
     is_masked: bool,
 }
 
+/// One of the first traces.
+struct RankedTrace {
+    id: Vec<u8>,
+    /// Those of the sorted attribute in its first span; empty if a count has ranked it.
+    values: Vec<LabelKey>,
+}
+
 pub(super) async fn table(scope: &Scope, request: TableRequest) -> Result<Table, QueryError> {
     let layout = Layout::new(&request, scope.caller.is_masked());
     let columns = layout.columns();
     let sort = columns[request.sorted_column(&columns, "start")?].key.clone();
-    let spans = scope.narrow(request.spans.clone());
+    let mut spans = scope.narrow(request.spans.clone());
     let query = with_columns(spans.clone(), &layout.chosen).to_string();
 
-    let mut ranking = Vec::new();
-    let traces = match (sort.as_str(), request.ascending) {
-        ("start", false) => layout.search(scope, spans, TraceOrder::Newest, request.limit).await?,
-        ("duration", false) => layout.search(scope, spans, TraceOrder::Slowest, request.limit).await?,
-        _ => {
-            ranking = first_spans(scope, &request, layout.attributes_of(&sort)).await?;
-            let ids =
-                ranking.iter().map(|span| Intrinsic::TraceId.equals(hex::encode(&span.trace_id).as_str()));
-            let of_ranked = spans.and(FieldExpr::any(ids));
-            layout.search(scope, of_ranked, TraceOrder::Newest, request.limit).await?
-        }
+    let order = match (sort.as_str(), request.ascending) {
+        ("start", false) => Some(TraceOrder::Newest),
+        ("duration", false) => Some(TraceOrder::Slowest),
+        _ => None,
     };
+    let mut ranking = Vec::new();
+    if order.is_none() {
+        ranking = Box::pin(layout.rank(scope, &request, &sort)).await?;
+        let ids = ranking.iter().map(|trace| Intrinsic::TraceId.equals(hex::encode(&trace.id).as_str()));
+        spans = spans.and(FieldExpr::any(ids));
+    }
+    let traces = layout.search(scope, spans, order.unwrap_or(TraceOrder::Newest), request.limit).await?;
 
     compute(move || {
-        let place_of = |trace: &FoundTrace| ranking.iter().position(|span| span.trace_id == trace.trace_id);
+        let place_of = |trace: &FoundTrace| ranking.iter().position(|ranked| ranked.id == trace.trace_id);
         let mut ranked: Vec<_> = traces.iter().map(|trace| (place_of(trace), trace)).collect();
         ranked.sort_by_key(|(place, _)| *place);
         ranked.truncate(request.limit as usize);
@@ -86,15 +94,30 @@ impl Layout {
         }
 
         columns.extend(
-            ["spans", "errors"].map(|key| Column { sortable: false, ..column(key, ColumnKind::Number) }),
+            ["spans", "errors"]
+                .map(|key| Column { sortable: !self.is_masked, ..column(key, ColumnKind::Number) }),
         );
         columns.extend(self.chosen.iter().map(list_column));
         columns
     }
 
-    fn attributes_of(&self, key: &str) -> Vec<Attribute> {
-        let column = self.fixed.iter().chain(&self.chosen).find(|column| column.name == key);
-        column.map(|column| column.attributes.clone()).unwrap_or_default()
+    async fn rank(
+        &self,
+        scope: &Scope,
+        request: &TableRequest,
+        sort: &str,
+    ) -> Result<Vec<RankedTrace>, QueryError> {
+        if let Some(column) = self.fixed.iter().chain(&self.chosen).find(|column| column.name == sort) {
+            let spans = first_spans(scope, request, column.attributes.clone()).await?;
+            return Ok(spans
+                .into_iter()
+                .map(|span| RankedTrace { id: span.trace_id, values: span.values })
+                .collect());
+        }
+
+        let counted = if sort == "errors" { Counted::Errors } else { Counted::Spans };
+        let ids = first_traces(scope, request, counted).await?;
+        Ok(ids.into_iter().map(|id| RankedTrace { id, values: Vec::new() }).collect())
     }
 
     /// One trace beyond the limit shows that there are more.
@@ -105,8 +128,11 @@ impl Layout {
         order: TraceOrder,
         limit: u32,
     ) -> Result<Vec<FoundTrace>, QueryError> {
+        let mut query = Query::from(with_columns(spans, &self.chosen));
+        query.hints.push((COLUMNS_HINT.to_owned(), Literal::Bool(true)));
+
         let request = SearchRequest {
-            query: Query::from(with_columns(spans, &self.chosen)).into(),
+            query: query.into(),
             order,
             limit: limit + 1,
             spans_max: if self.chosen.is_empty() { 1 } else { SEARCHED_SPANS },
@@ -116,11 +142,11 @@ impl Layout {
     }
 
     /// A sorted attribute shows the value by which the trace was ranked.
-    fn row(&self, trace: &FoundTrace, sort: &str, ranked_by: Option<&SpanRow>) -> Row {
+    fn row(&self, trace: &FoundTrace, sort: &str, ranked_by: Option<&RankedTrace>) -> Row {
         let mut cells = self.summary_cells(trace);
         for column in &self.chosen {
             let values = match ranked_by.filter(|_| column.name == sort) {
-                Some(span) => span.values.clone(),
+                Some(ranked) => ranked.values.clone(),
                 None => column.attributes.iter().map(|attribute| first_match(trace, attribute)).collect(),
             };
             cells.push(value_cell(column, first_value(&values)));
@@ -149,8 +175,8 @@ impl Layout {
             .map(|(column, value)| value_cell(column, first_value([value])))
             .collect();
 
-        let spans = summary.services.iter().map(|service| f64::from(service.spans)).sum();
-        let errors = summary.services.iter().map(|service| f64::from(service.errors)).sum();
+        let spans = Counted::Spans.of(trace) as f64;
+        let errors = Counted::Errors.of(trace) as f64;
         cells.push(number_cell(ColumnKind::Number, Some(spans)));
         cells.push(number_cell(ColumnKind::Number, (!self.is_masked).then_some(errors)));
         cells
@@ -164,7 +190,9 @@ fn matching_spans(trace: &FoundTrace) -> impl Iterator<Item = &FoundSpan> {
 /// The value of the first matching span that has the attribute.
 fn first_match(trace: &FoundTrace, attribute: &Attribute) -> LabelKey {
     let mut labels = matching_spans(trace).flat_map(|span| &span.attributes);
-    LabelKey::of_message(
-        labels.find(|label| label.name == attribute.answer_key()).and_then(|label| label.value.clone()),
-    )
+
+    // Tempo and queriers of release 0.5 ignore the hint, and leave out the scope.
+    let key = attribute.column_key();
+    let label = labels.find(|label| label.name == key || label.name == attribute.answer_key());
+    LabelKey::of_message(label.and_then(|label| label.value.clone()))
 }

@@ -2,6 +2,7 @@
 
 use vivace_model::ByteSize;
 use vivace_proto::otlp::trace::Status;
+use vivace_testkit::of_resource;
 
 use super::*;
 
@@ -150,7 +151,9 @@ async fn a_mask_hides_the_attributes_of_the_root() {
 
     let by_condition = format!("/api/tables/groups?q={}", encoded("{ root.customer.id = `c1` }"));
     assert_eq!(caller.send(&by_condition).await.0, 403);
-    assert_eq!(caller.send("/api/tables/traces?sort=name").await.0, 400);
+    for sort in ["name", "spans", "errors"] {
+        assert_eq!(caller.send(&format!("/api/tables/traces?sort={sort}")).await.0, 400, "{sort}");
+    }
 }
 
 #[tokio::test]
@@ -235,4 +238,77 @@ async fn words_leave_a_key_with_the_spans_that_have_it() {
 
     let words = resolve::resolve(&caller, "billing http.route=/pay", "").await;
     assert_eq!(caller.count(words["query"].as_str().unwrap()).await, 0, "{words}");
+}
+
+fn unavailable(id: u64, parent: u64) -> Span {
+    span(id, parent, 2, vec![attribute("http.response.status_code", 503_i64)])
+}
+
+#[tokio::test]
+async fn a_failure_without_a_status_counts_in_every_list() {
+    let part = |span| TracesData { resource_spans: vec![of_service("a", vec![span])] };
+    let blocks = [part(unavailable(1, 0)), part(span(2, 1, 2, vec![]))];
+    let caller = Caller::new(Config::default(), &blocks, part(unavailable(3, 1))).await;
+
+    for rows in ["groups", "traces"] {
+        assert_eq!(column(&caller.get(&format!("/api/tables/{rows}?")).await, "errors"), "2", "{rows}");
+    }
+    let found = caller.get(&format!("/api/search?q={}", encoded("{ duration = 2ms }"))).await;
+    assert_eq!(found["traces"][0]["serviceStats"]["a"]["errorCount"], 2, "{found}");
+}
+
+#[tokio::test]
+async fn columns_of_one_key_keep_their_scopes_apart() {
+    let resource = vec![attribute("zone", "east"), attribute("team", "pay")];
+    let spans = vec![span(1, 0, 2, vec![attribute("zone", "west")])];
+    let caller = Caller::of_block(vec![of_resource(resource, spans)]).await;
+
+    let query = encoded("{ resource.team = `pay` && kind = server }");
+    let keys = ["span.zone", "resource.zone", "span.team", "span.kind"];
+    for rows in ["spans", "traces"] {
+        let table =
+            caller.get(&format!("/api/tables/{rows}?q={query}&column={}", keys.join("&column="))).await;
+        assert_eq!(keys.map(|key| column(&table, key)), ["west", "east", "-", "-"], "{rows}");
+    }
+}
+
+#[tokio::test]
+async fn traces_sort_by_all_their_spans_and_errors_beyond_the_newest() {
+    let mut parts: [TracesData; 2] = Default::default();
+    for number in 1..=700_u64 {
+        let (failed, sound) = match number {
+            1 => (0, 9),
+            2 => (4, 0),
+            3 => (0, 0),
+            4..400 => (2, 0),
+            _ => (1, 0),
+        };
+        let in_trace = |span: Span| Span {
+            trace_id: u128::from(number).to_be_bytes().to_vec(),
+            start_time_unix_nano: BEGIN + number * S / 2,
+            end_time_unix_nano: BEGIN + number * S / 2 + 1000,
+            ..span
+        };
+
+        let root = span(1, 0, 2, vec![attribute("number", number as i64)]);
+        let calls = (0..failed)
+            .map(|id| unavailable(10 + id, 1))
+            .chain((0..sound).map(|id| span(20 + id, 1, 2, vec![])));
+        parts[0].resource_spans.push(of_service("billing", vec![in_trace(root)]));
+        parts[1].resource_spans.push(of_service("bank", calls.map(in_trace).collect()));
+    }
+    let caller = Caller::new(Config::default(), &parts, TracesData::default()).await;
+
+    for (sort, ascending, numbers, counts) in [
+        ("spans", false, "1,2,399", "10,5,3"),
+        ("spans", true, "3,700,699", "1,2,2"),
+        ("errors", false, "2,399,398", "4,2,2"),
+        ("errors", true, "3,1,700", "0,0,1"),
+    ] {
+        let path =
+            format!("/api/tables/traces?q={BILLING}&column=number&limit=3&sort={sort}&ascending={ascending}");
+        let table = caller.get(&path).await;
+        assert_eq!([column(&table, "number"), column(&table, sort)], [numbers, counts], "{path}");
+        assert!(table["more"] == true && table["message"].is_null(), "{table}");
+    }
 }
