@@ -14,6 +14,7 @@ use clap::Args;
 use futures::{StreamExt, stream};
 use vivace_api::messages::{MASKED_TRACE, SearchResponse};
 use vivace_api::{Request, Response};
+use vivace_input::SimpleSearch;
 use vivace_model::{TraceId, UnixNanos, counted};
 use vivace_proto::otlp::trace::TracesData;
 use vivace_proto::tempopb::TraceByIdResponse;
@@ -121,7 +122,7 @@ pub(super) async fn run(asked: ExportOptions) -> Result<ExitCode> {
 }
 
 async fn select(api: &Api, words: &[String], period: Period, scope: ScopeOptions) -> Result<Selection> {
-    let meaning = query::meaning_of(api, words, &period, &scope.resolve()?).await?;
+    let meaning = query::meaning_of(api, words, &period, &scope.resolve()?, SimpleSearch::default()).await?;
     if !meaning.traces.is_empty() {
         return Ok(Selection::Ids(meaning.traces));
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use vivace_api::messages::TagsResponse;
 use vivace_api::resolve::{Grouping, Resolution, TypedKind};
-use vivace_input::{KnownNames, NamedTrace, ResourceScope, Typed, Words};
+use vivace_input::{KnownNames, NamedTrace, ResourceScope, SimpleSearch, Typed, Words};
 use vivace_model::{TraceId, UnixNanos};
 use vivace_traceql::ast::{Attribute, FieldExpr, Pipeline};
 
@@ -41,6 +41,8 @@ pub(super) struct Search<'a> {
     /// Whether options have set the range, so that words do not.
     pub(super) keeps_range: bool,
     pub(super) scope: &'a ResourceScope,
+    /// What options such as `--service` add to the search.
+    pub(super) options: SimpleSearch,
 }
 
 impl Meaning {
@@ -83,7 +85,8 @@ impl Meaning {
         let condition = filter::single(&self.query);
         ensure!(
             condition.is_ok() || self.kind != TypedKind::Words,
-            "these words exclude full traces, but a condition on one span is needed here: leave out the negation"
+            "these words are about full traces, but a condition on one span is needed here: leave out the negation, \
+             or the value that another span has"
         );
         condition
     }
@@ -122,6 +125,9 @@ impl Meaning {
         question.push(("keepRange", search.keeps_range.to_string()));
         question.push(("q", text.to_owned()));
         question.extend(search.scope.parameters());
+        if !search.options.is_empty() {
+            question.push(("filter", Pipeline::filter(search.options.conditions()).to_string()));
+        }
 
         let Resolution { kind, query, slowest, last_seconds, groups, traces, message, note } =
             api.json(&["api", "search", "resolve"], &question).await?;
@@ -209,7 +215,12 @@ mod tests {
         let endpoint = Some(listener.local_addr().unwrap().to_string());
         let api = Api::new(QUERY_API, &Options { endpoint, ..Options::default() }).unwrap();
 
-        let search = Search { range: None, keeps_range: false, scope: &ResourceScope::default() };
+        let search = Search {
+            range: None,
+            keeps_range: false,
+            scope: &ResourceScope::default(),
+            options: SimpleSearch::default(),
+        };
         let meaning = tokio::select! {
             meaning = Box::pin(Meaning::read(&api, "chekout errors last 2h", search)) => meaning.unwrap(),
             ended = axum::serve(listener, routes) => panic!("{ended:?}"),

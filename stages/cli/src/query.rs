@@ -105,7 +105,9 @@ pub(super) async fn run(
     mut options: QueryOptions,
     terminal: Terminal,
 ) -> Result<(String, Option<Url>)> {
-    let meaning = meaning_of(api, &options.query, &options.period, &options.scope.resolve()?).await?;
+    let meaning =
+        meaning_of(api, &options.query, &options.period, &options.scope.resolve()?, simple_search(&options))
+            .await?;
     if meaning.groups.is_some() || options.table.is_given() {
         return Box::pin(show_table(api, &meaning, options, terminal)).await;
     }
@@ -285,6 +287,7 @@ pub(super) async fn meaning_of(
     words: &[String],
     period: &Period,
     scope: &ResourceScope,
+    options: SimpleSearch,
 ) -> Result<Meaning> {
     if words.is_empty() {
         return Ok(Meaning::of_traceql(ALL));
@@ -292,7 +295,7 @@ pub(super) async fn meaning_of(
 
     let range = period.range(SystemClock.now())?;
     let keeps_range = range.is_some();
-    Meaning::read(api, &words.join(" "), Search { range, keeps_range, scope }).await
+    Meaning::read(api, &words.join(" "), Search { range, keeps_range, scope, options }).await
 }
 
 /// The TraceQL of all arguments. Words may also set the order and the period.

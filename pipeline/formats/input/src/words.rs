@@ -48,6 +48,8 @@ pub struct Words {
     pub conditions: Vec<FieldExpr>,
     /// The conditions that no span of its trace may meet.
     pub exclusions: Vec<FieldExpr>,
+    /// The conditions that some span of its trace has to meet. Only a look at the data moves them here.
+    pub elsewhere: Vec<FieldExpr>,
     /// For the user: which words were ignored, and how ambiguous ones were read.
     pub notes: Vec<String>,
     /// Whether some word names nothing, so that it is searched as text.
@@ -143,6 +145,9 @@ impl fmt::Display for Words {
             let excluded = FieldExpr::any(self.exclusions.iter().cloned());
             let others = complement(&excluded);
             write!(f, "({{ {excluded} }} !<< ({{ }} !>> {{ {others} }})) && {{ }} | ")?;
+        }
+        for condition in &self.elsewhere {
+            write!(f, "{{ {condition} }} && {{ }} | ")?;
         }
 
         f.write_str("{")?;

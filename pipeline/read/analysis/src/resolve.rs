@@ -58,6 +58,8 @@ pub struct TypedSearch<'a> {
     pub keeps_range: bool,
     /// The scope to which the client narrows the search.
     pub resources: ResourceScope,
+    /// A further condition that the client adds to the search, as for `--service`.
+    pub filter: Option<FieldExpr>,
 }
 
 /// Only words and ids cost a query.
@@ -140,7 +142,7 @@ async fn of_words(
     caller: &Caller,
     search: TypedSearch<'_>,
 ) -> Result<Resolution, QueryError> {
-    let TypedSearch { text, range, keeps_range, resources } = search;
+    let TypedSearch { text, range, keeps_range, resources, filter } = search;
 
     // The words may name the time range, which is needed before any name is looked up.
     let owned_text = text.to_owned();
@@ -153,7 +155,7 @@ async fn of_words(
     let latency_range = range.clone().unwrap_or_else(|| now.before(LATENCY_LOOKBACK)..now);
     let scope = Scope::new(engine, caller, latency_range).within(resources).extrapolating(true);
     let understand = |scope: Scope| async move {
-        let mut values = ValueSearch::new(range.clone());
+        let mut values = ValueSearch::new(range.clone(), filter);
         let reading = Box::pin(read_with_names(&scope, range, text, &mut values, &mut words));
         let refusal = scope.optional(WITHOUT_NAMES, reading).await;
         if let Some(Some(error)) = refusal {
@@ -161,7 +163,7 @@ async fn of_words(
         }
 
         words.notes.extend(values.note());
-        scope.optional(WITHOUT_ROOTS, Box::pin(values.try_root(&scope, text, &mut words))).await;
+        scope.optional(WITHOUT_ROOTS, Box::pin(values.try_other_spans(&scope, text, &mut words))).await;
         scope.optional(WITHOUT_P95, narrow_to_slow_spans(&scope, &mut words)).await;
         if !text.contains(Intrinsic::Status.name()) {
             scope.optional(WITHOUT_OUTCOMES, Box::pin(judge_by_outcome(&scope, &mut words))).await;

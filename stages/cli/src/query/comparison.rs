@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use anyhow::{Result, bail};
 use vivace_api::messages::MetricsResponse;
-use vivace_input::ResourceScope;
+use vivace_input::{ResourceScope, SimpleSearch};
 use vivace_model::UnixNanos;
 use vivace_traceql::ast::{BinaryOp, Body, Field, FieldExpr, Intrinsic, Literal, Pipeline, Query};
 
@@ -24,7 +24,8 @@ pub(super) async fn query(
         bail!("--compare needs a search, but this query returns series: leave it out")
     };
 
-    let within = Search { range: Some(range.clone()), keeps_range: true, scope };
+    let within =
+        Search { range: Some(range.clone()), keeps_range: true, scope, options: SimpleSearch::default() };
     let meaning = Meaning::read(api, selection, within).await?;
     let mut selection = Pipeline::filter([meaning.condition()?]);
     if meaning.slowest {

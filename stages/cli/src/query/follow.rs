@@ -16,7 +16,9 @@ use vivace_traceql::ast::Body;
 use super::answer::JsonTrace;
 use super::rounds::{self, Question};
 use super::table::Table;
-use super::{QueryOptions, failures, interrupted, meaning_of, search_parameters, shown_spans, translate};
+use super::{
+    QueryOptions, failures, interrupted, meaning_of, search_parameters, shown_spans, simple_search, translate,
+};
 use crate::api::Api;
 use crate::print_error;
 use crate::terminal::{Terminal, printable};
@@ -43,7 +45,9 @@ pub(crate) async fn run(api: &Api, options: QueryOptions, terminal: Terminal) ->
 }
 
 async fn follow(api: &Api, mut options: QueryOptions, terminal: Terminal) -> Result<()> {
-    let meaning = meaning_of(api, &options.query, &options.period, &options.scope.resolve()?).await?;
+    let meaning =
+        meaning_of(api, &options.query, &options.period, &options.scope.resolve()?, simple_search(&options))
+            .await?;
     let is_search = matches!(vivace_traceql::parse(&meaning.query)?.body, Body::Spans(_));
     let is_ranked =
         options.slowest || meaning.slowest || options.compare.is_some() || meaning.groups.is_some();

@@ -128,10 +128,16 @@ impl WhyOptions {
         let scope = &self.scope.resolve()?;
         let window = |last: Option<Duration>| self.period.or_last(last.or(Some(WINDOW))).range_or_hour(now);
 
+        let options = SimpleSearch { service: service.map(str::to_owned), ..SimpleSearch::default() };
         let keeps_range = self.period.range(now)?.is_some();
         let meaning = match written {
             Some(text) => {
-                Meaning::read(api, &text, Search { range: Some(window(None)?), keeps_range, scope }).await?
+                Meaning::read(
+                    api,
+                    &text,
+                    Search { range: Some(window(None)?), keeps_range, scope, options: options.clone() },
+                )
+                .await?
             }
             None => Meaning::of_traceql("{ }"),
         };
@@ -141,8 +147,7 @@ impl WhyOptions {
             meaning.ignore_order();
         }
 
-        let service = service.map(str::to_owned);
-        let mut common = SimpleSearch { service, ..SimpleSearch::default() }.conditions();
+        let mut common = options.conditions();
         if let Some(name) = &self.operation {
             common.push(filter::operation(api, name, &range).await);
         }
@@ -157,7 +162,7 @@ impl WhyOptions {
         let mut question = parameters(Some(&range));
         question.push(("q", query(&meaning)?));
         if let Some(text) = &self.baseline_query {
-            let search = Search { range: Some(range.clone()), keeps_range: true, scope };
+            let search = Search { range: Some(range.clone()), keeps_range: true, scope, options };
             let baseline = Meaning::read(api, text, search).await?;
             baseline.refuse_groups()?;
             baseline.ignore_order();

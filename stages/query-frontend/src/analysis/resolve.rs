@@ -3,7 +3,8 @@
 use vivace_analysis::resolve::{self, TypedSearch};
 use vivace_api::resolve::Resolution;
 use vivace_input::NamedTrace;
-use vivace_query::compute;
+use vivace_query::{QueryError, compute};
+use vivace_traceql::ast::{Body, FieldExpr, Query};
 
 use crate::error::ApiError;
 use crate::openapi::{Operation, Parameter};
@@ -27,6 +28,10 @@ pub(super) const RESOLVE: Operation = Operation {
             "The environment whose p95 `slow` stands for. It is not added to `query`.",
         ),
         Parameter::text("scope", "The same for resource attributes, such as `team=pay`."),
+        Parameter::text(
+            "filter",
+            "A span filter that the client adds to `query`. Words are read so that spans meet both.",
+        ),
         Parameter::flag(
             "onlyId",
             "`q` must name one trace, so short ids and ids without a label count, too.",
@@ -51,9 +56,22 @@ pub(super) async fn resolve(
             range: params.range_or_since(api.now())?,
             keeps_range: params.flag("keepRange")?,
             resources: params.scope()?,
+            filter: match params.get("filter") {
+                Some(filter) => Some(condition_of(api.engine.parse(&caller, filter).await?.ast())?),
+                None => None,
+            },
         };
         resolve::resolve(&api.engine, &caller, search).await?
     };
 
     Ok(Reply::new(resolution, &api).await?)
+}
+
+fn condition_of(filter: &Query) -> Result<FieldExpr, QueryError> {
+    if let Body::Spans(spans) = &filter.body
+        && let Some(condition) = spans.as_filter()
+    {
+        return Ok(condition.clone());
+    }
+    Err(QueryError::Invalid("filter must be a single span filter, such as { status = error }".into()))
 }

@@ -33,6 +33,7 @@ pub(super) async fn translate(
             range: Some(call.range()?),
             keeps_range: call.arguments.text(START).or(call.arguments.text(END)).is_some(),
             resources: call.resources()?,
+            filter: None,
         };
         let mut resolution = resolve(&call.api.engine, &call.caller, search).await?;
         if resolution.kind == TypedKind::Traceql {

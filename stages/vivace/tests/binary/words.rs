@@ -242,3 +242,25 @@ async fn options_find_the_operations_and_errors_that_tables_show() {
     let answer: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(answer["traces"].as_array().map(Vec::len), Some(1), "{output:?}");
 }
+
+#[tokio::test]
+async fn a_value_of_another_span_goes_together_with_options() {
+    let data = tempfile::tempdir().unwrap();
+    let process = Running::start(&mut vivace(data.path())).await;
+    let server = format!("http://{}", process.ports()["http"].address);
+
+    let mut spans = [1, 2, 3].map(request).concat();
+    spans[0]["tags"]["customer.id"] = "acme".into();
+    spans[3]["tags"]["bank"] = "initech".into();
+    let zipkin = format!("http://{}/api/v2/spans", process.ports()["zipkin"].address);
+    assert_eq!(http().post(zipkin).json(&spans).send().await.unwrap().status(), 202);
+
+    for (text, trace, span) in [
+        ("acme --service payment", 1, 2),
+        ("acme --service checkout", 1, 1),
+        ("initech --service checkout", 2, 1),
+        ("initech --slower-than 500ms", 2, 1),
+    ] {
+        assert_eq!(by_terminal(&server, text), Spans::from([(trace_id(trace), span)]), "{text}");
+    }
+}

@@ -229,6 +229,7 @@ impl<'a> Reading<'a> {
         Words {
             conditions,
             exclusions: self.exclusions,
+            elsewhere: Vec::new(),
             notes: self.notes,
             has_unknown_words: self.has_unknown_words,
             slowest: self.slowest,

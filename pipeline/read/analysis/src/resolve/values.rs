@@ -12,7 +12,7 @@ use vivace_model::schema::AttributeScope;
 use vivace_proto::internal::Label;
 use vivace_proto::internal::label_value::Value;
 use vivace_query::QueryError;
-use vivace_traceql::ast::{Attribute, Field, FieldExpr, Literal, Pipeline, Relative, Target};
+use vivace_traceql::ast::{Attribute, Field, FieldExpr, Literal, Pipeline, Relative, SpansetOp, Target};
 
 use super::newest::newest_spans;
 use crate::Scope;
@@ -28,6 +28,8 @@ const TIME_BUDGET: Duration = Duration::from_secs(4);
 /// The lookups of values for one string.
 pub(super) struct ValueSearch {
     range: Option<Range<UnixNanos>>,
+    /// The condition that the client adds to the words.
+    filter: Option<FieldExpr>,
     time_left: Duration,
     /// The attributes in which words were found.
     holders: Vec<Attribute>,
@@ -36,8 +38,8 @@ pub(super) struct ValueSearch {
 }
 
 impl ValueSearch {
-    pub(super) const fn new(range: Option<Range<UnixNanos>>) -> Self {
-        Self { range, time_left: TIME_BUDGET, holders: Vec::new(), unfinished: Vec::new() }
+    pub(super) const fn new(range: Option<Range<UnixNanos>>, filter: Option<FieldExpr>) -> Self {
+        Self { range, filter, time_left: TIME_BUDGET, holders: Vec::new(), unfinished: Vec::new() }
     }
 
     /// Those of the attributes that have the word in its newest traces.
@@ -101,14 +103,16 @@ impl ValueSearch {
         Some(format!("looking for \"{all}\" among values took too long: for a value, write key={first}"))
     }
 
-    /// Often only the gateway knows the customer. If `billing acme` finds nothing, this asks the root for the value.
-    pub(super) async fn try_root(
+    /// Often only the gateway knows the customer. If `billing acme` finds nothing, this asks the root for the value,
+    /// and then any span of the trace.
+    pub(super) async fn try_other_spans(
         &self,
         scope: &Scope,
         text: &str,
         words: &mut Words,
     ) -> Result<(), QueryError> {
-        let conditions = words.conditions.len() + usize::from(scope.resources.has_attributes());
+        let is_narrowed = scope.resources.has_attributes() || self.filter.is_some();
+        let conditions = words.conditions.len() + usize::from(is_narrowed);
         // A mask may hide the root.
         if conditions < 2 || scope.caller.is_masked() {
             return Ok(());
@@ -119,22 +123,84 @@ impl ValueSearch {
         if with_typed_keys == words.conditions {
             return Ok(());
         }
-        if finds(scope, &words.conditions).await? {
-            return note_spans_below_roots(scope, with_values, words).await;
+        if self.finds(scope, &words.conditions).await? {
+            return self.note_spans_below_roots(scope, with_values, words).await;
         }
 
         // A key that the spans have themselves, such as their status code, is never that of the root.
         let has_own_keys = with_typed_keys == with_values
-            || finds(scope, &with_any_value(&with_values, &with_typed_keys)).await?;
+            || self.finds(scope, &with_any_value(&with_values, &with_typed_keys)).await?;
         let reading = if has_own_keys { with_values } else { with_typed_keys };
 
-        if reading != words.conditions && finds(scope, &reading).await? {
+        if reading != words.conditions && self.finds(scope, &reading).await? {
             words.conditions = reading;
             words
                 .notes
                 .push("no span meets all words, so some were searched on the root of its trace".into());
+            return Ok(());
+        }
+        self.try_any_span(scope, words).await
+    }
+
+    /// The gateway is not the root if a browser or a proxy sends spans, too.
+    async fn try_any_span(&self, scope: &Scope, words: &mut Words) -> Result<(), QueryError> {
+        let mut own = Vec::new();
+        let mut elsewhere = Vec::new();
+        let mut traces = Pipeline::filter([]);
+        for (condition, moved) in words.conditions.iter().zip(self.of_root(&words.conditions, "")) {
+            if *condition == moved {
+                own.push(moved);
+            } else {
+                traces = Pipeline::filter([condition.clone()]).join(SpansetOp::And, &traces);
+                elsewhere.push(condition.clone());
+            }
+        }
+
+        if !elsewhere.is_empty() && self.finds_any(scope, traces.then(&Pipeline::filter(own.clone()))).await?
+        {
+            words.conditions = own;
+            words.elsewhere = elsewhere;
+            words
+                .notes
+                .push("no span meets all words, so some were searched on all spans of its trace".into());
         }
         Ok(())
+    }
+
+    /// `acme errors` finds the failures of the gateway. Those of spans that lack the customer must not go unmentioned.
+    async fn note_spans_below_roots(
+        &self,
+        scope: &Scope,
+        mut of_root: Vec<FieldExpr>,
+        words: &mut Words,
+    ) -> Result<(), QueryError> {
+        if of_root == words.conditions {
+            return Ok(());
+        }
+
+        let mut without_own = of_root.clone();
+        for attribute in of_root.iter_mut().flat_map(attributes_of) {
+            if attribute.of == Relative::Root && !matches!(attribute.target, Target::Intrinsic(_)) {
+                without_own.push(attribute.own().is_absent());
+            }
+        }
+
+        if self.finds(scope, &without_own).await? {
+            let wider = Words { conditions: of_root, ..words.clone() };
+            words
+                .notes
+                .push(format!("more spans match if the value may be on the root of their trace: {wider}"));
+        }
+        Ok(())
+    }
+
+    async fn finds(&self, scope: &Scope, conditions: &[FieldExpr]) -> Result<bool, QueryError> {
+        self.finds_any(scope, Pipeline::filter(conditions.to_vec())).await
+    }
+
+    async fn finds_any(&self, scope: &Scope, spans: Pipeline) -> Result<bool, QueryError> {
+        let spans = scope.narrow(self.filter.iter().cloned().fold(spans, Pipeline::and));
+        Ok(!newest_spans(&scope.without_remote(), spans, Some(scope.range.clone())).await?.is_empty())
     }
 
     /// The same conditions, which ask the root for values that were found, for ids, and for the keys in `text`.
@@ -152,30 +218,6 @@ impl ValueSearch {
     }
 }
 
-/// `acme errors` finds the failures of the gateway. Those of spans that lack the customer must not go unmentioned.
-async fn note_spans_below_roots(
-    scope: &Scope,
-    mut of_root: Vec<FieldExpr>,
-    words: &mut Words,
-) -> Result<(), QueryError> {
-    if of_root == words.conditions {
-        return Ok(());
-    }
-
-    let mut without_own = of_root.clone();
-    for attribute in of_root.iter_mut().flat_map(attributes_of) {
-        if attribute.of == Relative::Root && !matches!(attribute.target, Target::Intrinsic(_)) {
-            without_own.push(attribute.own().is_absent());
-        }
-    }
-
-    if finds(scope, &without_own).await? {
-        let wider = Words { conditions: of_root, ..words.clone() };
-        words.notes.push(format!("more spans match if the value may be on the root of their trace: {wider}"));
-    }
-    Ok(())
-}
-
 /// Those of the conditions that differ from the `moved` ones ask only whether the span has their keys.
 fn with_any_value(conditions: &[FieldExpr], moved: &[FieldExpr]) -> Vec<FieldExpr> {
     let mut relaxed = conditions.to_vec();
@@ -189,11 +231,6 @@ fn with_any_value(conditions: &[FieldExpr], moved: &[FieldExpr]) -> Vec<FieldExp
         }
     }
     relaxed
-}
-
-async fn finds(scope: &Scope, conditions: &[FieldExpr]) -> Result<bool, QueryError> {
-    let filter = scope.narrow(Pipeline::filter(conditions.to_vec()));
-    Ok(!newest_spans(&scope.without_remote(), filter, Some(scope.range.clone())).await?.is_empty())
 }
 
 fn is_candidate(attribute: &Attribute) -> bool {

@@ -210,3 +210,20 @@ async fn a_note_names_further_matches_below_the_root_that_has_the_value() {
     assert!(note.ends_with(r#"{ kind = server && root.span.customer.id = "Acme" }"#), "{answer}");
     assert!(resolve(&caller, "gateway acme", "").await["note"].is_null());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_value_may_be_on_any_span_of_the_trace() {
+    let caller = customers(2).await;
+    let gateway = "{ resource.service.name = `gateway` }";
+
+    for (words, filter) in [("gateway invoices", "{ }"), ("invoices", gateway)] {
+        let answer = resolve(&caller, words, &format!("&filter={}", encoded(filter))).await;
+        let query = answer["query"].as_str().unwrap();
+        assert_eq!(caller.count(&format!("{query} | {filter}")).await, 2, "{query}");
+        assert!(answer["note"].as_str().unwrap().contains("all spans of its trace"), "{answer}");
+    }
+
+    let (status, refusal) =
+        caller.send(&format!("/api/search/resolve?q=a&filter={}", encoded("{ } > { }"))).await;
+    assert!(status == 400 && refusal.contains("single span filter"), "{refusal}");
+}
