@@ -3,8 +3,10 @@
 //! ```text
 //! counts ─► context: broken traces      volume: spans and unnamed services
 //! sample ─► sampled: N+1 queries, ids in names, and the sizes for the volume
+//!           channels: lost context on the local host and over queues
 //! ```
 
+mod channels;
 mod context;
 mod examples;
 mod finding;
@@ -53,7 +55,12 @@ pub async fn checkup(scope: Scope) -> Result<Checkup, QueryError> {
         let sampled = Sampled::read(&sample, &volume.namesakes);
 
         let mut found = vec![(CheckKind::NPlusOne, sampled.repeated_queries())];
-        found.extend(broken_traces);
+        for (kind, mut findings) in broken_traces {
+            if matches!(kind, CheckKind::LostContext) {
+                findings.extend(channels::lost_context(&sample, &volume.namesakes));
+            }
+            found.push((kind, findings));
+        }
         found.push((CheckKind::IdsInNames, sampled.ids_in_names()));
         found.push((CheckKind::UnnamedServices, volume.unnamed_services(&scope)));
 
@@ -93,7 +100,8 @@ const fn title_and_remedy(kind: CheckKind) -> (&'static str, &'static str) {
         ),
         CheckKind::LostContext => (
             "Lost context",
-            "Set `OTEL_PROPAGATORS=tracecontext,baggage` in both services, and let proxies pass `traceparent` on.",
+            "Set `OTEL_PROPAGATORS=tracecontext,baggage` in both services, and let proxies pass `traceparent` on. \
+             A message must carry it in its headers.",
         ),
         CheckKind::DetachedCalls => (
             "Calls outside of requests",
@@ -117,8 +125,8 @@ fn notes(scope: &Scope, sample: &Sample) -> Vec<String> {
     let mut notes = Vec::new();
     if !sample.complete {
         notes.push(format!(
-            "N+1 queries, ids in names and sizes come from a sample of {}, which may lack rare operations. A narrower \
-             scope finds more.",
+            "N+1 queries, ids in names, sizes, and lost context on localhost and over queues come from a sample of {}, \
+             which may lack rare operations. A narrower scope finds more.",
             counted(sample.traces.len(), "trace")
         ));
     }

@@ -9,15 +9,13 @@ use vivace_trace::roles::{Call, Outcome};
 use vivace_traceql::LabelKey;
 use vivace_traceql::ast::{Field, FieldExpr, Intrinsic, Kind, Pipeline};
 
-use super::finding::{AFFECTED_MIN, counted_finding, subject};
+use super::finding::{counted_finding, is_standing, subject};
 use crate::Scope;
 use crate::addresses::{Addresses, Target};
 use crate::dependencies::{call_attributes, call_of};
 use crate::namesakes::{Namesakes, Of, ServiceKey};
 use crate::roles::is_request;
 
-/// Minimum share of broken traces. Some always look so, because their other spans are still on the way.
-const BROKEN_SHARE_MIN: f64 = 0.2;
 /// Maximum number of hosts that a query names. A caller may address each pod by itself.
 const HOSTS_MAX: usize = 20;
 
@@ -255,10 +253,6 @@ impl Counts<'_> {
     fn by_service(&self, grouping: GroupingId) -> BTreeMap<ServiceKey, Stats> {
         self.groups.totals_by(grouping, |group| Some(self.namesakes.service(Of::Span, group)))
     }
-}
-
-fn is_standing(broken: f64, all: f64) -> bool {
-    broken >= AFFECTED_MIN.max(all * BROKEN_SHARE_MIN)
 }
 
 fn count_of(spans: &BTreeMap<ServiceKey, Stats>, service: &ServiceKey) -> f64 {

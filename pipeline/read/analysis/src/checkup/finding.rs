@@ -7,6 +7,13 @@ use crate::namesakes::ServiceKey;
 
 /// Minimum number of affected requests or calls. Fewer may be a migration, or a cache that warms up.
 pub(super) const AFFECTED_MIN: f64 = 3.0;
+/// Minimum share of broken traces. Some always look so, because their other spans are still on the way.
+const BROKEN_SHARE_MIN: f64 = 0.2;
+
+/// Whether enough of some requests or calls are broken for a finding.
+pub(super) fn is_standing(broken: f64, all: f64) -> bool {
+    broken >= AFFECTED_MIN.max(all * BROKEN_SHARE_MIN)
+}
 
 /// The service as the subject of a sentence.
 pub(super) fn subject(service: &ServiceKey) -> &str {

@@ -265,12 +265,12 @@ fn is_bare_command(label: &str, span: &Span) -> bool {
     command.is_some_and(|command| command.trim_matches([' ', '-', '?']).chars().all(char::is_alphabetic))
 }
 
-fn service_of(resource: &ResourceSpans) -> ServiceKey {
+pub(super) fn service_of(resource: &ResourceSpans) -> ServiceKey {
     let namespace = text(attributes_of(resource), keys::NAMESPACE);
     let namespace = namespace.map_or(LabelKey::Nil, |name| LabelKey::Text(name.into()));
     ServiceKey::new(Name::of_text(service_name(resource)), Some(namespace))
 }
 
-fn example(trace: &SampledTrace, span: &Span) -> Example {
+pub(super) fn example(trace: &SampledTrace, span: &Span) -> Example {
     Example { trace_id: trace.id.to_string(), span_id: hex::encode(&span.span_id) }
 }

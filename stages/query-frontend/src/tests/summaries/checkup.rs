@@ -2,6 +2,7 @@
 
 use serde_json::{Value as Json, json};
 use vivace_model::time_units::HOUR;
+use vivace_proto::otlp::trace::span::Link;
 use vivace_proto::otlp::trace::{ResourceSpans, Span, Status};
 use vivace_query::PathLabels;
 use vivace_testkit::{attribute, of_resource, of_service};
@@ -12,6 +13,8 @@ use super::{Caller, expire_catalogs, list, span, texts, word};
 const INTERNAL: i32 = 1;
 const SERVER: i32 = 2;
 const CLIENT: i32 = 3;
+const PRODUCER: i32 = 4;
+const CONSUMER: i32 = 5;
 const ROUTE: &str = "/api/checkup?";
 
 fn request(id: u64, parent: u64, name: &str) -> Span {
@@ -186,4 +189,77 @@ async fn the_volume_names_health_checks_and_long_values() {
 
     let remedies = texts(rows, "remedy");
     assert!(remedies[0].contains("health checks") && remedies[1].contains("LENGTH_LIMIT=1024"), "{answer}");
+}
+
+fn local_call(id: u64, port: i64) -> Span {
+    span(id, 1, CLIENT, vec![attribute("http.url", format!("http://127.0.0.1:{port}/items?from=a:1"))])
+}
+
+fn request_at(id: u64, parent: u64, host: &str, port: i64) -> Span {
+    span(id, parent, SERVER, vec![attribute("server.address", host), attribute("server.port", port)])
+}
+
+fn message(id: u64, parent: u64, kind: i32, topic: &str) -> Span {
+    span(
+        id,
+        parent,
+        kind,
+        vec![attribute("messaging.system", "kafka"), attribute("messaging.destination.name", topic)],
+    )
+}
+
+#[tokio::test]
+async fn context_is_lost_on_the_local_host_and_over_a_queue() {
+    let caller = system(&[
+        |_| {
+            let spans = vec![
+                request_at(1, 0, "localhost", 3000),
+                local_call(2, 5001),
+                message(3, 1, PRODUCER, "orders"),
+            ];
+            vec![of_service("web", spans), of_service("audit", vec![message(4, 3, CONSUMER, "orders")])]
+        },
+        |_| vec![of_service("stock", vec![request_at(5, 0, "localhost", 5001)])],
+        |_| vec![of_service("mail", vec![message(6, 0, CONSUMER, "orders")])],
+    ])
+    .await;
+    let found = findings(&caller.get(ROUTE).await);
+
+    let expected = json!([
+        ["web calls stock at localhost:5001, which begins a new trace for 100 % of these calls.", 10],
+        [
+            "web sends messages over orders to mail, which begins a new trace without a link for 100 % of them.",
+            10
+        ],
+    ]);
+    assert_eq!(columns(&found, &["summary", "spans"]), expected);
+    assert!(found.iter().all(|finding| finding["example"].is_object()), "{found:?}");
+}
+
+#[tokio::test]
+async fn other_servers_other_senders_and_links_are_no_lost_context() {
+    let caller = system(&[
+        // The server at 8080 sends no spans, and the gateway has that port on another host.
+        |_| vec![of_service("web", vec![request_at(1, 0, "localhost", 3000), local_call(2, 8080)])],
+        |_| vec![of_service("gateway", vec![request_at(1, 0, "shop.example", 8080)])],
+        // `stock` continues the traces of `web`, and also gets requests and messages from outside.
+        |_| {
+            let web = vec![request(1, 0, "GET /"), local_call(2, 5001), message(3, 1, PRODUCER, "orders")];
+            vec![of_service("web", web), of_service("stock", vec![request_at(4, 2, "localhost", 5001)])]
+        },
+        |number| {
+            let link = Link {
+                trace_id: [3, number].repeat(8),
+                span_id: 3_u64.to_be_bytes().to_vec(),
+                ..Link::default()
+            };
+            vec![of_service("stock", vec![Span { links: vec![link], ..message(1, 0, CONSUMER, "orders") }])]
+        },
+        |_| vec![of_service("stock", vec![request_at(1, 0, "localhost", 5001)])],
+        |_| vec![of_service("stock", vec![message(1, 0, CONSUMER, "orders")])],
+        |_| vec![of_service("stock", vec![message(1, 0, CONSUMER, "deliveries")])],
+    ])
+    .await;
+
+    assert_eq!(json!(findings(&caller.get(ROUTE).await)), json!([]));
 }
