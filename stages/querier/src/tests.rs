@@ -6,6 +6,7 @@ mod fixture;
 mod log_tail;
 mod recent;
 mod round_trips;
+mod sampled_scans;
 mod search_fixture;
 mod search_jobs;
 mod slices;

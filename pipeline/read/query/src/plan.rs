@@ -48,7 +48,7 @@ use vivace_model::UnixNanos;
 use vivace_model::scan::Condition;
 use vivace_proto::internal::Search;
 use vivace_proto::internal::search::Kind;
-use vivace_traceql::CompiledQuery;
+use vivace_traceql::{CompiledQuery, TraceContext};
 
 pub(crate) use self::counts::CountsPlanner;
 pub(crate) use self::dry_run::{DryRun, Findings};
@@ -83,6 +83,7 @@ impl SearchQuery {
 
         let blocks = range.map_or(Window::Any, Window::Of);
         let (start, end) = blocks.bounds();
+        let is_table = matches!(kind, Kind::Rows(_));
         let search = Search { tenant: String::new(), query: text, start, end, kind: Some(kind) };
 
         let suits = Suitability {
@@ -99,6 +100,7 @@ impl SearchQuery {
             portion: Portion::All,
             days: None,
             full_traces: compiled.needs_full_trace(),
+            lists_by_roles: is_table && compiled.trace_context() == TraceContext::Near,
             may_skip: !matches!(compiled.condition(), Condition::Always),
             suits,
         };

@@ -31,6 +31,7 @@ use futures::future::BoxFuture;
 use vivace_digest::samples::is_drawn;
 use vivace_model::UnixNanos;
 use vivace_model::scan::{TimeRange, TraceShare};
+use vivace_proto::internal::SampleRate;
 use vivace_traceql::{Collector, PlanKind, TraceOrder, TraceWeights};
 
 use self::candidates::{CandidateSources, Candidates};
@@ -38,7 +39,7 @@ pub(crate) use self::named_trace::NamedTrace;
 pub(crate) use self::rare_traces::RareTraces;
 use self::split::Split;
 pub(crate) use self::subjob::Subset;
-use super::evaluation::Evaluation;
+use super::evaluation::{Evaluation, UnitTask};
 use super::samples::rate;
 use super::scan_units::{Block, ScanUnit};
 use super::{Search, SearchState};
@@ -73,6 +74,13 @@ impl Search<'_> {
         share: TraceShare,
     ) -> BoxFuture<'a, Result<SearchState, JobError>> {
         Box::pin(async move {
+            if let Some(sample) = self.sample
+                && self.plan.skips_row_groups()
+                && matches!(self.traces, TraceChoice::All)
+            {
+                return Box::pin(self.sample_fragments(state, sample, blocks, share)).await;
+            }
+
             let SearchState { evaluation, collector, recent } = state;
             let units = self.units(blocks, recent);
 
@@ -92,6 +100,32 @@ impl Search<'_> {
             };
             Ok(SearchState { evaluation, collector, recent: Vec::new() })
         })
+    }
+
+    /// Searches each sampled unit by itself, so that the others are not opened. An instance sends the spans of a request
+    /// together, so few of the roles that depend on it alone are lost.
+    async fn sample_fragments(
+        &self,
+        state: SearchState,
+        sample: SampleRate,
+        blocks: &[Arc<Block>],
+        share: TraceShare,
+    ) -> Result<SearchState, JobError> {
+        let SearchState { evaluation, collector, recent } = state;
+        let mut tasks = Vec::new();
+        for unit in recent {
+            tasks.extend(rate::sampled_task(Some(sample), UnitTask::all_of(unit)));
+        }
+
+        // Shares divide only recent data. The row groups go with the first.
+        if share.parts().0 == 0 {
+            let units =
+                blocks.iter().flat_map(Block::units).filter(|unit| unit.may_start_in(self.plan.range()));
+            tasks.extend(units.filter_map(|unit| rate::sampled_fragments(sample, unit)));
+        }
+
+        let collector = evaluation.run(collector, tasks).await?;
+        Ok(SearchState { evaluation, collector, recent: Vec::new() })
     }
 
     async fn candidate_sources(

@@ -32,6 +32,8 @@ pub(crate) struct SearchQuery {
     pub(crate) days: Option<LocalDays>,
     /// Whether its jobs have to assemble full traces.
     pub(crate) full_traces: bool,
+    /// Whether it is for a table of spans that needs their traces at most for roles, which only close joins decide.
+    pub(crate) lists_by_roles: bool,
     /// Whether queriers may skip row groups by its filter.
     pub(crate) may_skip: bool,
     pub(crate) suits: Suitability,

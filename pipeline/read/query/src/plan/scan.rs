@@ -33,7 +33,7 @@ pub(super) const FOLLOWED_ROW_GROUPS_MAX: u32 = 128;
 impl Planner<'_> {
     /// The time around the range in which all spans of full traces are read.
     pub(super) fn trace_slack(&self) -> Duration {
-        if self.scans_beside_counts() {
+        if self.joins_like_counts() {
             JOIN_SLACK
         } else if self.query.limits_joins() {
             self.config.trace_slack.max(self.rule.long + CLOSE_SLACK)
@@ -48,12 +48,12 @@ impl Planner<'_> {
         if matches!(scan.part, TracePart::Slowest { .. } | TracePart::Ongoing(_)) {
             return self.slowest_far_blocks(scan, blocks);
         }
-        if !self.scans_beside_counts() && !self.query.limits_joins() {
+        if !self.joins_like_counts() && !self.query.limits_joins() {
             return out_of_range_blocks(self.partition, blocks, self.rule);
         }
 
         let rule = ReachRule {
-            long: if self.scans_beside_counts() { LONG_TRACE } else { self.rule.long },
+            long: if self.joins_like_counts() { LONG_TRACE } else { self.rule.long },
             slack_without_root: if self.query.limits_joins() { PARENT_REACH } else { Duration::ZERO },
             ..*self.rule
         };
@@ -63,9 +63,10 @@ impl Planner<'_> {
         }
     }
 
-    /// Whether its scans are those of gaps and the tail, which are mostly far shorter than the slack of the settings.
-    const fn scans_beside_counts(&self) -> bool {
-        self.counts.is_ok() && !self.query.is_for_slowest()
+    /// Whether its scans are those of gaps and the tail, or the windows of a table. These are mostly far shorter than the
+    /// slack of the settings.
+    const fn joins_like_counts(&self) -> bool {
+        self.query.lists_by_roles || (self.counts.is_ok() && !self.query.is_for_slowest())
     }
 
     /// Scans a part of the range, in blocks and in recent data.
@@ -116,7 +117,7 @@ impl Planner<'_> {
     pub(super) fn trace_scans(&self, window: &Window, during: Option<TimeRange>) -> Vec<Work> {
         let blocks = self.blocks(&window.widened(self.trace_slack()));
         let out_of_range = match window {
-            Window::Of(_) if self.scans_beside_counts() => {
+            Window::Of(_) if self.joins_like_counts() => {
                 self.other_blocks(&window.widened(PARENT_REACH), &blocks)
             }
             Window::Of(_) => self.other_blocks(&Window::Any, &blocks),

@@ -24,16 +24,26 @@ pub(crate) fn sampled_task(rate: Option<SampleRate>, task: UnitTask) -> Option<U
     Some(UnitTask { traces_one_in: Some(weight_of(rate)), ..task })
 }
 
+/// The task for whole traces of a row group, as far as it has them; none if the sample skips it.
+pub(crate) fn sampled_fragments(rate: SampleRate, unit: ScanUnit) -> Option<UnitTask> {
+    let traces_one_in = Some(rate.traces_one_in);
+    is_read(rate, &unit).then(|| UnitTask { traces_one_in, prune: true, ..UnitTask::all_of(unit) })
+}
+
+/// Row groups are slices of time, so every M-th covers the time evenly.
+fn is_read(rate: SampleRate, unit: &ScanUnit) -> bool {
+    unit.row_group().is_some_and(|(file, group)| {
+        let position = xxh3_64(file.path.as_bytes()).wrapping_add(group as u64);
+        position.is_multiple_of(rate.row_groups_one_in.max(1).into())
+    })
+}
+
 /// None if nothing is read of the row group.
 fn sampled_rows(rate: SampleRate, unit: &ScanUnit) -> Option<Range<usize>> {
     let (file, group) = unit.row_group()?;
-    let path = file.path.as_bytes();
-    let group = group as u64;
-
-    // Row groups are slices of time, so every M-th covers the time evenly.
-    let is_read = xxh3_64(path).wrapping_add(group).is_multiple_of(rate.row_groups_one_in.max(1).into());
-    let rows = equal_part(unit.rows(), rate.traces_one_in, xxh3_64_with_seed(path, group + 1));
-    (is_read && !rows.is_empty()).then_some(rows)
+    let hash = xxh3_64_with_seed(file.path.as_bytes(), group as u64 + 1);
+    let rows = equal_part(unit.rows(), rate.traces_one_in, hash);
+    (is_read(rate, unit) && !rows.is_empty()).then_some(rows)
 }
 
 /// The sampled part of the ids of full traces.
