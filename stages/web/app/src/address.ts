@@ -22,8 +22,6 @@ export const MINUTE = 60_000;
 const LAST_DEFAULT = 15 * MINUTE;
 const UNITS: Record<string, number> = { s: 1000, m: MINUTE, h: 60 * MINUTE, d: 1440 * MINUTE };
 export const SCOPE_PARAMETERS = ["environment", "scope", "healthChecks"];
-/** A link with any other parameter shows what its sender saw, whatever scope its reader has chosen. */
-const ENTRY_PARAMETERS = ["tenant", "last"];
 /** The latest time that the API takes. */
 export const TIME_MAX = 2 ** 32 * 1000;
 
@@ -92,9 +90,13 @@ function rememberedScope(params: URLSearchParams): Changes {
   return Object.fromEntries(new URLSearchParams(readStorage(scopeStorageKey(params))));
 }
 
+/** Whether it is the bare address of the server, which people type. Only that opens in the remembered scope. */
+function isEntrance(path: string, params: URLSearchParams): boolean {
+  return path === "" && [...params.keys()].every((name) => name === "tenant");
+}
+
 function withRememberedScope(url: URL): URL {
-  if ([...url.searchParams.keys()].every((name) => ENTRY_PARAMETERS.includes(name)))
-    apply(url.searchParams, rememberedScope(url.searchParams));
+  if (isEntrance(pathOf(url), url.searchParams)) apply(url.searchParams, rememberedScope(url.searchParams));
   return url;
 }
 
@@ -106,8 +108,11 @@ function apply(params: URLSearchParams, changes: Changes): URLSearchParams {
   return params;
 }
 
+/** It is never the entrance, so it shows the same to everybody. */
 function urlOf(path: string, params: URLSearchParams): string {
-  return `${BASE.pathname}${path}${params.size ? `?${params}` : ""}`;
+  const named = new URLSearchParams(params);
+  if (isEntrance(path, params)) named.set("last", spelled(LAST_DEFAULT));
+  return `${BASE.pathname}${path}${named.size ? `?${named}` : ""}`;
 }
 
 const [place, setPlace] = createSignal(placeOf(withRememberedScope(new URL(location.href))));
@@ -163,9 +168,11 @@ export function hrefWith(changes: Changes): string {
 /** The parameters that lead from a fixed range back to the present. */
 export const untilNow = (): Changes => timeParams(last() ?? lastChosen);
 
-/** The start page of the present. It names no scope, so it gets the remembered one. */
-export const homeHref = (): string =>
-  urlOf("", apply(new URLSearchParams(), { tenant: param("tenant"), ...untilNow() }));
+/** The start page of the present, in the remembered scope of a tenant. */
+export function homeHref(tenant = param("tenant")): string {
+  const home = apply(new URLSearchParams(), { tenant });
+  return urlOf("", apply(home, { ...rememberedScope(home), ...untilNow() }));
+}
 
 /** Goes to a URL. A link to exactly the shown times keeps a relative range. */
 export function go(address: string): void {
@@ -173,7 +180,7 @@ export function go(address: string): void {
   const given = relative(url.searchParams) ? undefined : absolute(url.searchParams);
   if (last() && given?.from === range().from && given.to === range().to) apply(url.searchParams, untilNow());
 
-  const next = placeOf(pathOf(url) === "" ? withRememberedScope(url) : url, isPaused() ? place().now : Date.now());
+  const next = placeOf(url, isPaused() ? place().now : Date.now());
   enter(next, url.href === location.href ? "replaceState" : "pushState");
 }
 

@@ -31,7 +31,7 @@ function columnsOf(hasMatches: boolean): Column<FoundTrace>[] {
     { key: "name", label: "Request", class: "name", sortable: true },
     { key: "service", label: "Service", class: "wide service", sortable: true },
     ...(hasMatches ? ofMatch : []),
-    { key: "spans", label: "Spans", class: "wide number" },
+    { key: "spans", label: "Spans", class: "wide number", sortable: true },
     { key: "start", label: "Start", class: hasMatches ? "wide number" : "number", sortable: true },
     { key: "duration", label: "Trace took", class: "number", sortable: true },
   ];

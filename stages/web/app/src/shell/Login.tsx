@@ -1,7 +1,7 @@
 // The login form: single sign-on, a token, or a name and a password; and the tenant.
 
 import { batch, createEffect, createSignal, type JSX, on, Show } from "solid-js";
-import { amend, BASE, go, href, MINUTE, param, path } from "../address";
+import { amend, BASE, go, homeHref, MINUTE, param, path } from "../address";
 import { challenge, setChallenge } from "../api/http";
 import {
   account,
@@ -75,8 +75,7 @@ export function Login(): JSX.Element {
 
   const leave = (tenant: string): void =>
     batch(() => {
-      if (path() === "login")
-        go(href("", { tenant, environment: undefined, scope: undefined, healthChecks: undefined }));
+      if (path() === "login") go(homeHref(tenant));
       else amend({ tenant });
       setChallenge(undefined);
     });

@@ -40,18 +40,48 @@ test("job: production only", async ({ page }) => {
   await expect(page.getByRole("main")).not.toContainText("no such database");
   await expect(page.getByRole("contentinfo")).toContainText("The scope hides 1 service. cron has no environment.");
 
-  await page.goto(`${server.url}/search`);
+  await page.goto(server.url);
+  await open(page, "Explore");
   await expect(page).toHaveTitle(/production · Vivace/);
   await expect(traces(page)).toHaveText([/items/, /order/]);
 
   // A link to a query shows what its sender saw.
   await page.goto(`${server.url}/search?q={status=error}`);
   await expect(traces(page)).toHaveText([/draft/]);
-  await open(page, "Services");
+  await page.getByRole("banner").getByRole("link", { name: "Vivace" }).click();
   await page.getByRole("button", { name: "Scope: production" }).click();
   await page.getByRole("button", { name: "Show everything" }).click();
   await page.goto(server.url);
   await expect(services(page)).toHaveCount(4);
+});
+
+test("a link without a scope shows everything to a reader who has one", async ({ page }) => {
+  await page.goto(server.url);
+  await expect(services(page)).toHaveCount(4);
+  const links = [page.url()];
+  for (const view of ["Explore", "Map", "Services"]) {
+    await open(page, view);
+    links.push(page.url());
+  }
+
+  await page.getByRole("button", { name: "Scope: Everything" }).click();
+  await page.getByLabel("Environment", { exact: true }).selectOption("production");
+  for (const link of links) {
+    await page.goto(link);
+    await expect(page.getByRole("button", { name: "Scope: Everything" }), link).toBeVisible();
+  }
+
+  await page.goto(server.url);
+  await expect(page.getByRole("button", { name: "Scope: production" })).toBeVisible();
+});
+
+test("traces sort by their spans and by their errors", async ({ page }) => {
+  await page.goto(`${server.url}/search`);
+  const table = page.getByRole("table", { name: "Traces" });
+  await table.getByRole("button", { name: "Spans" }).click();
+  await expect(table.locator("tbody tr").first()).toContainText("POST /order");
+  await table.getByRole("button", { name: "Errors" }).click();
+  await expect(table.locator("tbody tr").first()).toContainText("GET /draft");
 });
 
 test("job: my team's services", async ({ page }) => {
