@@ -337,7 +337,7 @@ test("a foreign return address is not followed, and another site can neither rea
   const foreign = `${provider.url}/jwks`;
 
   await signOn(page, `${server.url}/login?${new URLSearchParams({ link: foreign, redirect_uri: foreign })}`, "member");
-  await expect(page).toHaveURL(`${server.url}/`);
+  await expect(page).toHaveURL(`${server.url}/?last=15m`);
   expect(await post(page, server, { step: "begin", redirectUri: foreign, asksAgain: false })).toBe(403);
 
   await page.goto(`${provider.url}/.well-known/openid-configuration`);
