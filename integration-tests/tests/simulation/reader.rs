@@ -147,10 +147,11 @@ impl QueryPath {
         }
         let answer = TraceByIdResponse::decode(body).expect("the answer is protobuf");
         // Like a failure, this answer claims nothing.
-        if answer.message == vivace_query::WITHOUT_BUCKET {
+        if answer.message.starts_with(vivace_query::WITHOUT_BUCKET) {
             return Err(answer.message);
         }
-        assert_eq!(answer.status, 0, "the answer is partial: {}", answer.message);
+        let tells_of_loss = self.world.plan.loses && answer.message.starts_with(vivace_query::LOST_SPANS);
+        assert!(answer.status == 0 || tells_of_loss, "the answer is partial: {}", answer.message);
         let mut numbers = numbers_in(answer.trace.unwrap_or_default().resource_spans);
         let spans = numbers.remove(&trace.id).unwrap_or_default();
         assert!(numbers.is_empty(), "the answer holds other traces: {numbers:?}");

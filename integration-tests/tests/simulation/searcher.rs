@@ -75,8 +75,13 @@ impl QueryPath {
         let response = self.router.clone().oneshot(request).await.expect("it never fails");
         let (head, body) = response.into_parts();
         let body = to_bytes(body, usize::MAX).await.map_err(|error| error.to_string())?;
-        if head.headers.get("x-vivace-warning").is_some_and(|warning| warning == vivace_query::WITHOUT_BUCKET)
-        {
+        let warning =
+            head.headers.get("x-vivace-warning").map_or("", |warning| warning.to_str().expect("it is text"));
+        assert!(
+            self.world.plan.loses || !warning.contains(vivace_query::LOST_SPANS),
+            "nothing is lost: {warning}"
+        );
+        if warning.starts_with(vivace_query::WITHOUT_BUCKET) {
             return Err(vivace_query::WITHOUT_BUCKET.to_owned());
         }
         if head.status != StatusCode::OK {

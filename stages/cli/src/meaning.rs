@@ -54,7 +54,10 @@ impl Meaning {
     /// If the TraceQL is invalid, the error has the server's advice.
     pub(super) async fn read(api: &Api, text: &str, search: Search<'_>) -> Result<Self> {
         let meaning = match Typed::read(text) {
-            Typed::TraceQl => Self::of_traceql(text),
+            Typed::TraceQl => {
+                let slowest = vivace_traceql::parse(text).is_ok_and(|query| query.asks_for_slowest());
+                Self { slowest, ..Self::of_traceql(text) }
+            }
             Typed::Condition(query) => Self::of_traceql(&query),
             // A long list of ids would not fit into a URL, and is no text to search for.
             Typed::Traces(traces) if Words::in_place_of_id(text).is_none() => {

@@ -125,7 +125,8 @@ impl Scope {
 
         // The answer takes the notes, but callers may still ask whether it is extrapolated.
         let empty_notes = Answer::new(self.is_extrapolated());
-        let notes = std::mem::replace(&mut *self.notes.lock(), empty_notes);
+        let mut notes = std::mem::replace(&mut *self.notes.lock(), empty_notes);
+        self.engine.note_missing_spans(&self.caller, &self.range, &mut notes);
         Ok(notes.map(|_| value))
     }
 

@@ -8,6 +8,7 @@ use jiff::Timestamp;
 use vivace_api::{Estimate, Freshness};
 use vivace_model::UnixNanos;
 use vivace_model::quantity::{estimated_count, percent};
+use vivace_model::scan::TimeRange;
 use vivace_proto::internal::JobCosts;
 use vivace_traceql::Accuracy;
 
@@ -46,6 +47,9 @@ pub const WITHOUT_LOG: &str = "the newest spans may be missing, because the mess
 /// What an answer says of [`Warnings::other_topic`].
 pub const OTHER_TOPIC: &str = "new spans are missing, because the spans topic was recreated and ingesters refuse it; \
     see docs/guides/troubleshooting.md";
+
+/// What an answer says of [`Warnings::lost`]. The time follows.
+pub const LOST_SPANS: &str = "spans may be missing, because some could not be stored; they arrived";
 
 /// What an answer says of [`Warnings::plain_roles`].
 pub const PLAIN_ROLES: &str = "some requests, failures and calls are judged only by their kind, status and name, \
@@ -142,6 +146,8 @@ pub struct Warnings {
     pub without_bucket: bool,
     /// The spans topic was recreated, and no operator has accepted it yet.
     pub other_topic: bool,
+    /// Records that arrived during this time were lost before they were stored.
+    pub lost: Option<TimeRange>,
     /// Tempo or an older querier has answered the nearest query without role fields.
     pub plain_roles: bool,
     /// A search for the newest traces has only looked back to this time, which is a whole second.
@@ -183,6 +189,25 @@ impl Warnings {
         self.other_topic |= other.other_topic;
         self.plain_roles |= other.plain_roles;
         self.searched_since = self.searched_since.max(other.searched_since);
+        if let Some(arrival) = other.lost {
+            self.add_loss(arrival);
+        }
+    }
+
+    pub(crate) fn add_loss(&mut self, arrival: TimeRange) {
+        let lost = self.lost.get_or_insert(arrival.clone());
+        *lost = lost.start.min(arrival.start)..lost.end.max(arrival.end);
+    }
+
+    /// The warning of [`Self::lost`], in whole seconds.
+    pub fn loss_message(&self) -> Option<String> {
+        let arrival = self.lost.as_ref()?;
+        let end = rfc_3339(UnixNanos::from_secs(arrival.end.as_secs() + 1));
+
+        Some(match arrival.start.as_secs() {
+            0 => format!("{LOST_SPANS} before {end}"),
+            start => format!("{LOST_SPANS} between {} and {end}", rfc_3339(UnixNanos::from_secs(start))),
+        })
     }
 
     /// Whether the answer is complete and exact.
@@ -295,6 +320,7 @@ impl Warnings {
         if self.other_topic {
             reasons.push(OTHER_TOPIC.to_owned());
         }
+        reasons.extend(self.loss_message());
         if self.plain_roles {
             reasons.push(PLAIN_ROLES.to_owned());
         }
@@ -401,8 +427,6 @@ pub struct Totals {
     pub traces_inspected: u64,
     /// Processor time and reads of the queriers.
     pub costs: Option<JobCosts>,
-    /// Whether counts have ranked the slowest traces.
-    pub used_calls: bool,
     /// How current the answer is.
     pub freshness: Freshness,
 }
@@ -416,7 +440,6 @@ impl Totals {
         self.bytes_inspected += other.bytes_inspected;
         self.spans_inspected += other.spans_inspected;
         self.traces_inspected += other.traces_inspected;
-        self.used_calls |= other.used_calls;
         self.freshness.merge(other.freshness);
         JobCosts::add(&mut self.costs, other.costs);
     }

@@ -1,6 +1,7 @@
 //! The engine: its parts, and the task that keeps them up to date. Its entry points are in `search`, `trace` and
 //! `aggregate`.
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::fmt;
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use vivace_compute::FairSemaphore;
 use vivace_ledger::{PartitionState, ViewKeeper};
 use vivace_log::SharedLog;
 use vivace_memory::{CountedCache, Governor};
-use vivace_model::{Clock, Limits, UnixNanos};
+use vivace_model::{Clock, Limits, TenantId, UnixNanos};
 use vivace_proto::internal::QuerierService;
 use vivace_runtime::{GrpcClient, ReadinessCheck, Watched};
 use vivace_saved::SavedStore;
@@ -42,6 +43,8 @@ pub struct Engine {
     pub(crate) snapshots: Snapshots,
     pub(crate) dispatcher: Dispatcher,
     pub(crate) damage: Damage,
+    /// Up to which time the disk limit has deleted spans of each tenant.
+    pub(crate) deletions: parking_lot::Mutex<BTreeMap<TenantId, UnixNanos>>,
     pub(crate) cache: ResultCache,
     pub(crate) memos: CountedCache<String, Arc<str>>,
     pub(crate) memo_turns: Vec<Mutex<()>>,
@@ -107,6 +110,7 @@ impl Engine {
             cache: ResultCache::new(&config, &memory, metrics),
             memos: CountedCache::new(&memory, MEMO_BYTES_MAX, |key, memo| key.len() + memo.len()),
             memo_turns: (0..MEMO_TURNS).map(|_| Mutex::new(())).collect(),
+            deletions: parking_lot::Mutex::default(),
             snapshots: Snapshots::new(),
             running: FairSemaphore::new(running_max, queued_max),
             multitenancy: dependencies.multitenancy_enabled,

@@ -250,11 +250,17 @@ pub(crate) fn baselines(names: &str) -> Result<Vec<Baseline>, QueryError> {
     Baseline::read_list(names).map_err(|error| QueryError::Invalid(error.to_string()))
 }
 
-/// The order of this name; empty: the default.
-pub(crate) fn trace_order(name: &str) -> Result<TraceOrder, QueryError> {
+/// The order of a search that names none.
+pub(crate) fn default_order(query: &vivace_traceql::ast::Query) -> TraceOrder {
+    if query.asks_for_slowest() { TraceOrder::Slowest } else { TraceOrder::Newest }
+}
+
+/// The order of this name; none if it is empty.
+pub(crate) fn trace_order(name: &str) -> Result<Option<TraceOrder>, QueryError> {
     match name {
-        "" | "newest" => Ok(TraceOrder::Newest),
-        "slowest" => Ok(TraceOrder::Slowest),
+        "" => Ok(None),
+        "newest" => Ok(Some(TraceOrder::Newest)),
+        "slowest" => Ok(Some(TraceOrder::Slowest)),
         _ => Err(QueryError::Invalid("order must be newest or slowest".into())),
     }
 }

@@ -54,6 +54,7 @@ pub(crate) fn describe<T>(answer: &Answer<T>) -> HeaderMap {
 
 /// The spans that an answer lacks for another reason than a limit.
 pub(crate) fn describe_gaps(warnings: &Warnings) -> HeaderMap {
+    let loss = warnings.loss_message();
     let Warnings {
         damaged,
         remote,
@@ -75,8 +76,9 @@ pub(crate) fn describe_gaps(warnings: &Warnings) -> HeaderMap {
         (shard_changed, SHARD_CHANGED),
         (plain_roles, PLAIN_ROLES),
     ];
-    let warnings: Vec<_> =
+    let mut warnings: Vec<_> =
         warnings.into_iter().filter_map(|(applies, warning)| applies.then_some(warning)).collect();
+    warnings.extend(loss.as_deref());
 
     let mut bytes = 0;
     let paths = damaged.iter().map(|file| file.path.as_str()).take_while(|path| {

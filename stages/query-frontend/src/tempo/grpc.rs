@@ -29,14 +29,15 @@ use super::legacy_search::search_of_tags;
 use super::tags::{Subject, TagLookup, unscoped};
 use crate::api::Api;
 use crate::error::ErrorStatus;
-use crate::request::params::{DEFAULT_LOOKBACK, LIMIT_DEFAULT, trace_order};
+use crate::request::params::{DEFAULT_LOOKBACK, LIMIT_DEFAULT, default_order, trace_order};
 use crate::response::encoded_body::check_size;
 use crate::response::headers::describe_gaps;
 use crate::serving::RequestGuard;
 use crate::serving::apart::run_apart;
 use crate::tempo::responses::{
-    instant_response, names_v1, names_v2, range_response, search_response, split_instant, split_names_v1,
-    split_names_v2, split_range, split_traces, split_values_v1, split_values_v2, values_v1, values_v2,
+    adapt_to_grafana, instant_response, names_v1, names_v2, range_response, search_response, split_instant,
+    split_names_v1, split_names_v2, split_range, split_traces, split_values_v1, split_values_v2, values_v1,
+    values_v2,
 };
 
 /// Reports that wait for a slow client.
@@ -103,7 +104,7 @@ impl StreamingApi {
                 SeriesRequest { step, exemplars, series_max, instant, ..SeriesRequest::new(query, range) };
 
             let mut found = api.engine.series(&caller, request, reports).await?;
-            found.do_without_marks();
+            adapt_to_grafana(&mut found, api.engine.config());
             Ok(found)
         };
         Ok(self.stream(route, caller, work, messages))
@@ -182,6 +183,7 @@ impl StreamingQuerier for StreamingApi {
         let (spans_max, range) = (request.spans_per_span_set, seconds(request.start, request.end)?);
         let work = move |api: Arc<Api>, caller, reports| async move {
             let query = api.parse(&caller, &query, range.clone()).await?;
+            let order = order.unwrap_or_else(|| default_order(query.ast()));
             let request = vivace_query::SearchRequest { query, order, limit, spans_max, range };
             api.engine.search(&caller, request, reports).await
         };

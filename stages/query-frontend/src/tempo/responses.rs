@@ -15,7 +15,7 @@ mod stream_messages;
 mod tag_responses;
 
 pub(crate) use search_responses::{SearchLine, search_line, search_response};
-pub(crate) use series_responses::{instant_response, range_response, take_margins};
+pub(crate) use series_responses::{adapt_to_grafana, instant_response, range_response, take_margins};
 pub(crate) use stream_messages::{
     split_instant, split_names_v1, split_names_v2, split_range, split_traces, split_values_v1,
     split_values_v2,

@@ -110,19 +110,44 @@ async fn the_stream_has_the_order_too_and_both_refuse_others() {
     };
     fixture.ingest(Partition(0), 1, &traces((0..3).map(of_trace).collect())).await;
     fixture.refresh().await;
-    let search = |order: &str| {
-        let request = SearchRequest { order: order.into(), limit: 2, ..SearchRequest::default() };
+    let search = |order: &str, query: &str| {
+        let request =
+            SearchRequest { order: order.into(), query: query.into(), limit: 2, ..SearchRequest::default() };
         fixture.streaming.search(Request::new(request))
     };
     // The results of one order are cached when the other is asked for.
-    for (order, expected) in [("", [2, 1]), ("slowest", [0, 1]), ("newest", [2, 1])] {
-        let messages: Vec<_> = search(order).await.unwrap().into_inner().try_collect().await.unwrap();
+    for (order, query, expected) in [
+        ("", "", [2, 1]),
+        ("slowest", "", [0, 1]),
+        ("newest", "", [2, 1]),
+        ("", "{} with(slowest=true)", [0, 1]),
+        ("", "{} with(slowest=false)", [2, 1]),
+        ("newest", "{} with(slowest=true)", [2, 1]),
+    ] {
+        let messages: Vec<_> = search(order, query).await.unwrap().into_inner().try_collect().await.unwrap();
         let found: Vec<_> = messages.last().unwrap().traces.iter().map(|it| it.trace_id.clone()).collect();
-        assert_eq!(found, expected.map(|number| hex::encode(id(number))), "{order}");
+        assert_eq!(found, expected.map(|number| hex::encode(id(number))), "{order} {query}");
     }
-    assert_eq!(search("oldest").await.err().unwrap().code(), Code::InvalidArgument);
+    assert_eq!(search("oldest", "").await.err().unwrap().code(), Code::InvalidArgument);
     let answer = fixture.get("/api/search?order=oldest", &[]).await;
     assert_eq!((answer.status.as_u16(), answer.text().as_str()), (400, "order must be newest or slowest"));
+}
+
+#[tokio::test]
+async fn a_hint_asks_for_the_slowest_and_only_long_traces_get_a_note_on_pauses() {
+    for (seconds, has_note) in [(9, false), (HOUR, true)] {
+        let traces = vec![stored(&[("root", 0, seconds)]), stored(&[("root", HOUR, 5)])];
+        let case = Case::new(traces, BEGIN..BEGIN + 2 * HOUR, 1).await;
+        let answer = case.get("/api/search", "hints=true\nq={} with(slowest=true)", "application/json").await;
+
+        assert_eq!(answer.json()["traces"][0]["durationMs"], seconds * 1000);
+        assert_eq!(
+            answer.text().contains("longer than 15m. A trace that pauses"),
+            has_note,
+            "{}",
+            answer.text()
+        );
+    }
 }
 
 #[tokio::test]

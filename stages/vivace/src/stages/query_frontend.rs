@@ -6,8 +6,11 @@ use std::mem::take;
 use std::sync::Arc;
 
 use futures::FutureExt;
+use tokio::sync::watch;
+use vivace_disk::DiskReport;
 use vivace_ledger::ViewKeeper;
 use vivace_memory::{Claim, Demand, Part};
+use vivace_query::Engine;
 use vivace_query_frontend::{Dependencies, IncidentMetrics, Metrics, QueryFrontend};
 use vivace_runtime::serve_on_runtime;
 
@@ -83,6 +86,16 @@ fn watch_incidents(wiring: &mut Wiring, frontend: &QueryFrontend) -> anyhow::Res
     Ok(())
 }
 
+/// Lets answers say what the disk limit has deleted.
+async fn follow_deletions(mut reports: watch::Receiver<Option<DiskReport>>, engine: Arc<Engine>) {
+    reports.mark_changed();
+    while reports.changed().await.is_ok() {
+        for (tenant, until) in reports.borrow().iter().flat_map(DiskReport::deletions) {
+            engine.record_deletion(tenant, until);
+        }
+    }
+}
+
 fn start(wiring: &mut Wiring) -> anyhow::Result<()> {
     let Settings { query_frontend, topics, process, .. } = wiring.settings.clone();
     let stages = wiring.stages;
@@ -117,7 +130,7 @@ fn start(wiring: &mut Wiring) -> anyhow::Result<()> {
             .map_err(anyhow::Error::msg)?,
         services: Arc::new(move || names(stages)),
         metrics: Metrics::new(&mut wiring.registry.lock()),
-        engine: vivace_query::Engine::new(query_frontend, dependencies),
+        engine: Engine::new(query_frontend, dependencies),
     });
     let overrides = overrides::routes(&wiring.settings, Arc::clone(&wiring.limit_sources))
         .layered(|routes| wiring.gates.store_checked.guard(routes));
@@ -148,6 +161,7 @@ fn start(wiring: &mut Wiring) -> anyhow::Result<()> {
 
     let ready = wiring.readiness.check(QUERY_FRONTEND.name);
     let requests = (!wiring.settings.log().is_kafka()).then(|| FolderRequests::refresh(&wiring.settings));
+    let deletions = follow_deletions(wiring.offers.disk.subscribe(), frontend.engine());
     wiring.spawn(&QUERY_FRONTEND, |shutdown| async move {
         let answer = async {
             if let Some(requests) = &requests {
@@ -155,7 +169,8 @@ fn start(wiring: &mut Wiring) -> anyhow::Result<()> {
                 shutdown.run_until_cancelled(requests.answer(refresh)).await;
             }
         };
-        tokio::join!(frontend.engine().run(ready, shutdown.clone()), Box::pin(answer)).0
+        let deletions = shutdown.run_until_cancelled(deletions);
+        tokio::join!(frontend.engine().run(ready, shutdown.clone()), Box::pin(answer), deletions).0
     });
     Ok(())
 }

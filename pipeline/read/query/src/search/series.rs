@@ -96,6 +96,7 @@ impl Engine {
             let extrapolation = self.extrapolation(&caller);
             let compile_bytes = caller.compile_bytes(request.query.text());
             let is_masked = caller.is_masked();
+            let range = request.range.clone();
             let without_hint =
                 if config.estimate_long_queries { SampleHint::UnlessRefused } else { SampleHint::Exact };
             let query =
@@ -110,6 +111,7 @@ impl Engine {
             answer.warnings.approximate = answer.value.approximate;
             answer.warnings.accuracy = answer.value.accuracy;
             answer.warnings.unweighted = answer.value.sampling.unweighted;
+            self.note_missing_spans(&query.search.caller, &range, &mut answer);
             Ok(answer.map(|finished| TimeSeries::new(&query, finished)))
         })
     }

@@ -82,15 +82,27 @@ impl Engine {
         self.as_one_query(caller, &text, move |caller| async move {
             let config = self.settings_for(&caller);
             let compile_bytes = caller.compile_bytes(request.query.text());
+            let mut range = request.range.clone().unwrap_or(UnixNanos(0)..UnixNanos(u64::MAX));
             let query = compute_over(compile_bytes, move || request.plan(&caller, &config)).await?;
 
             let mut search = TraceSearch::new(self, &query).await?;
+            let mut answer;
             if let Some(since) = search.run_in_time(&mut reports).await? {
-                return Ok(search.partial_answer(since, &mut reports));
+                answer = search.partial_answer(since, &mut reports);
+                range.start = since;
+            } else {
+                answer = search.runner.answer(search.top.all_traces());
+                answer.warnings.remote = self.add_remote_traces(&query, &mut answer.value).await?;
             }
 
-            let mut answer = search.runner.answer(search.top.all_traces());
-            answer.warnings.remote = self.add_remote_traces(&query, &mut answer.value).await?;
+            // A full list of the newest traces does not depend on older spans.
+            if query.order == TraceOrder::Newest
+                && let Some(FoundTrace { summary: Some(oldest), .. }) =
+                    answer.value.get(query.limit as usize - 1)
+            {
+                range.start = range.start.max(UnixNanos(oldest.start));
+            }
+            self.note_missing_spans(&query.search.caller, &range, &mut answer);
             Ok(answer)
         })
     }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use prost::Message;
 use vivace_api::messages::MASKED_TRACE;
-use vivace_model::scan::ran_during;
+use vivace_model::scan::{TimeRange, ran_during};
 use vivace_model::{SpanId, TraceId, UnixNanos, WorkBudget};
 use vivace_otlp::decoded;
 use vivace_proto::otlp::trace::TracesData;
@@ -91,7 +91,14 @@ impl Engine {
     ) -> Reply<'a, Trace> {
         self.as_one_query(caller, &request.trace_id.to_string(), move |caller| async move {
             let found = self.gather(&caller, request, excerpt).await?;
-            self.decode(&caller, request, excerpt, found).await
+            let mut found = self.decode(&caller, request, excerpt, found).await?;
+
+            if excerpt == Excerpt::Full
+                && let Some(time) = time_of(&found.value.data)
+            {
+                self.note_lost_fragments(&caller, &time, &mut found);
+            }
+            Ok(found)
         })
     }
 
@@ -138,6 +145,14 @@ impl Engine {
         })
         .await
     }
+}
+
+/// From the first start to the last end of the spans that say when they ran.
+fn time_of(trace: &TracesData) -> Option<TimeRange> {
+    let scopes = trace.resource_spans.iter().flat_map(|resource| &resource.scope_spans);
+    let spans = scopes.flat_map(|scope| &scope.spans).filter(|span| span.start_time_unix_nano > 0);
+    let times = spans.map(|span| UnixNanos(span.start_time_unix_nano)..UnixNanos(span.end_time_unix_nano));
+    times.reduce(|all, time| all.start.min(time.start)..all.end.max(time.end))
 }
 
 pub(super) fn too_many_spans(spans_max: usize) -> String {

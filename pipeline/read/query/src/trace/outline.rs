@@ -1,6 +1,7 @@
 //! Looks up the outline of a trace.
 //! Owns: its limit and its memory. Does not own: its shape (vivace-trace).
 
+use vivace_model::UnixNanos;
 use vivace_spans::Excerpt;
 use vivace_trace::outline::{Outline, OutlineBuilder, WaitRows};
 
@@ -34,6 +35,10 @@ impl Engine {
             }
             found.value.spans = outline.tree.spans().len();
 
+            if found.value.spans > 0 {
+                let time = UnixNanos(outline.time.start)..UnixNanos(outline.time.end);
+                self.note_lost_fragments(caller, &time, &mut found);
+            }
             Ok(found)
         })
     }

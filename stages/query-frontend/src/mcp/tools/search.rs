@@ -17,7 +17,7 @@ use crate::mcp::call::{Call, END, ENVIRONMENT, SCOPE, START};
 use crate::mcp::data::{data, value};
 use crate::mcp::measure::{duration, during, time};
 use crate::mcp::tool::Tool;
-use crate::request::params::trace_order;
+use crate::request::params::{default_order, trace_order};
 
 const QUERY: Parameter = Parameter::query(
     "query",
@@ -49,7 +49,9 @@ async fn search(call: Call) -> Result<ToolOutput, QueryError> {
 
     let limit = call.arguments.number(LIMIT);
     let resolution = call.resolutions.first().map(|(_, resolution)| resolution);
-    let asks_for_slowest = resolution.is_some_and(|resolution| resolution.slowest);
+    let query = call.search(QUERY).await?;
+    let asks_for_slowest =
+        query.asks_for_slowest() || resolution.is_some_and(|resolution| resolution.slowest);
     let order = call.arguments.text(ORDER).unwrap_or(if asks_for_slowest { "slowest" } else { "newest" });
 
     // An id finds its trace at any age.
@@ -58,8 +60,8 @@ async fn search(call: Call) -> Result<ToolOutput, QueryError> {
     let range = if names_traces && !has_range { None } else { Some(call.range()?) };
 
     let request = SearchRequest {
-        query: call.narrow(call.search(QUERY).await?)?.into(),
-        order: trace_order(order)?,
+        order: trace_order(order)?.unwrap_or_else(|| default_order(&query)),
+        query: call.narrow(query)?.into(),
         // One more tells whether there are more.
         limit: limit as u32 + 1,
         spans_max: call.arguments.number(SPANS) as u32,

@@ -9,12 +9,16 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use prost::Message;
 use vivace_analysis::suggestions::Outcome;
+use vivace_api::DELETED_BEFORE;
 use vivace_proto::internal::FoundTags;
-use vivace_query::{Answer, ESTIMATED, QueryError, Reports, SearchRequest, SeriesRequest, TimeSeries};
+use vivace_query::{
+    Answer, ESTIMATED, QueryError, Reports, SearchRequest, SeriesRequest, TimeSeries, rfc_3339,
+};
+use vivace_traceql::TraceOrder;
 use vivace_traceql::ast::{Attribute, SpansetOp};
 
 use self::search_lines::SearchLine;
-use self::suggestions::Suggestions;
+use self::suggestions::{Suggestions, note_on_pauses};
 use super::accept::{
     AS_PROTOBUF, AS_SIMPLIFIED, Format, JSON_LINES, accepts_lines, accepts_refusal_line, accepts_simplified,
     as_simplified,
@@ -26,7 +30,9 @@ use crate::error::ApiError;
 use crate::openapi::{Content, Operation, Parameter};
 use crate::request::ApiRequest;
 use crate::request::max_age::{MAX_AGE, with_max_age};
-use crate::request::params::{END, LIMIT_DEFAULT, Params, SINCE, SINCE_OR_HOUR, START, trace_order};
+use crate::request::params::{
+    END, LIMIT_DEFAULT, Params, SINCE, SINCE_OR_HOUR, START, default_order, trace_order,
+};
 use crate::request::sample::{SAMPLE, with_sample_hint};
 use crate::response::encoded_body::encode_json;
 use crate::response::headers::{WARNING, describe, printable};
@@ -38,7 +44,8 @@ use crate::tempo::json::search_schemas::{
 use crate::tempo::json::{Remarks, WriteJson};
 use crate::tempo::legacy_search::search_of_tags;
 use crate::tempo::responses::{
-    instant_response, names_v1, names_v2, range_response, search_response, take_margins, values_v1, values_v2,
+    adapt_to_grafana, instant_response, names_v1, names_v2, range_response, search_response, take_margins,
+    values_v1, values_v2,
 };
 use crate::tempo::simplified;
 use crate::tempo::tags::{Subject, TagLookup, unscoped};
@@ -140,7 +147,12 @@ pub(super) const SEARCH: Operation = Operation {
         Parameter::text("operation", "The name of that span."),
         Parameter::text("slowerThan", "A duration that the span exceeds, such as `250ms`."),
         Parameter::flag("errors", "Whether that span must have failed."),
-        Parameter::choice("order", &["newest", "slowest"], Some("newest"), "Which traces come first."),
+        Parameter::choice(
+            "order",
+            &["newest", "slowest"],
+            None,
+            "Which traces come first. Default: `newest`, unless `q` ends in `with(slowest=true)`.",
+        ),
         Parameter::count("limit", LIMIT_DEFAULT, 262_144, "The number of traces."),
         Parameter::up_to("spss", 3, 100, "The number of spans in each span set; 0: the default."),
         HINTS,
@@ -155,9 +167,6 @@ pub(super) const SEARCH: Operation = Operation {
     alternatives: &[Content::of::<SearchLine>(JSON_LINES), AS_PROTOBUF],
     ..Operation::GET
 };
-
-/// What the bounds of durations cannot know. Nothing shows whether there is such a trace.
-const RANKED_BY_COUNTS: &str = "A trace that resumes after the range or a day, or under a second root, may be ranked by only one of its parts.";
 
 async fn traces(
     Extension(uncounted): Extension<Uncounted>,
@@ -179,11 +188,14 @@ async fn search(request: ApiRequest, stream: Option<Uncounted>) -> Result<Respon
     let query = query_of(&params).await?;
     let range = params.range_or_since(api.now())?;
     let requested = Suggestions::of(&params, &headers, SEARCH_PARAMETERS, others_are_tags(&params))?;
+    let parsed = api.parse(&caller, &query, range.clone()).await?;
+    let order =
+        trace_order(params.get("order").unwrap_or_default())?.unwrap_or_else(|| default_order(parsed.ast()));
     let request = SearchRequest {
-        order: trace_order(params.get("order").unwrap_or_default())?,
+        order,
         limit: params.number("limit")?.unwrap_or(LIMIT_DEFAULT),
         spans_max: params.number("spss")?.unwrap_or(0),
-        query: api.parse(&caller, &query, range.clone()).await?,
+        query: parsed,
         range: range.clone(),
     };
 
@@ -204,8 +216,12 @@ async fn search(request: ApiRequest, stream: Option<Uncounted>) -> Result<Respon
 
         let sent = api.sent(&caller, &query, range);
         let mut suggestions = requested.find(sent, Outcome::Count(found.value.len())).await;
-        if has_hints && found.totals.used_calls {
-            suggestions.push(RANKED_BY_COUNTS.to_owned().into());
+        if has_hints && order == TraceOrder::Slowest {
+            suggestions.extend(note_on_pauses(&found.value, &api.engine));
+        }
+        if takes_partial && let Some(time) = found.totals.freshness.deleted_before {
+            // The headers of a stream are sent before this is known.
+            suggestions.push(format!("Note: {DELETED_BEFORE} {}.", rfc_3339(time)).into());
         }
         Ok::<_, QueryError>((found, Remarks { suggestions, ..Remarks::default() }))
     };
@@ -358,7 +374,7 @@ async fn series(request: &ApiRequest, instant: bool) -> Result<(Answer<TimeSerie
         remarks.estimate = found.warnings.estimate();
         remarks.margins = found.value.finished.series.iter_mut().map(take_margins).collect();
     } else {
-        found.do_without_marks();
+        adapt_to_grafana(&mut found, api.engine.config());
     }
     Ok((found, remarks))
 }

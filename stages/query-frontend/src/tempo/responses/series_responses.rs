@@ -9,11 +9,39 @@ use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::tempopb::{
     Exemplar, InstantSeries, PartialStatus, QueryInstantResponse, QueryRangeResponse, Sample, TimeSeries,
 };
-use vivace_query::{Answer, Warnings};
+use vivace_query::{Answer, Config, Warnings};
 use vivace_traceql::ast::Literal;
 use vivace_traceql::{Margin, Series};
 
 use super::{attribute, search_metrics};
+
+/// Adapts series to a client that knows only Tempo's fields.
+pub(crate) fn adapt_to_grafana(found: &mut Answer<vivace_query::TimeSeries>, config: &Config) {
+    found.do_without_marks();
+
+    if config.tempo_labels {
+        for series in &mut found.value.finished.series {
+            drop_missing_labels(&mut series.labels);
+        }
+    }
+}
+
+/// Tempo leaves out the label of a missing attribute. If all attributes are missing, the first has the string `nil`.
+fn drop_missing_labels(labels: &mut Vec<(Arc<str>, Literal)>) {
+    let mut values = labels.iter_mut().filter(|(key, _)| is_attribute(key)).map(|(_, value)| value);
+    if let Some(first @ Literal::Nil) = values.next()
+        && values.all(|value| matches!(value, Literal::Nil))
+    {
+        *first = Literal::Text("nil".into());
+    }
+
+    labels.retain(|(_, value)| !matches!(value, Literal::Nil));
+}
+
+/// Functions add labels of their own: `p` for a quantile, and reserved ones such as `__bucket`.
+fn is_attribute(label: &str) -> bool {
+    label != "p" && !label.starts_with("__")
+}
 
 /// Series over time.
 pub(crate) fn range_response(found: Answer<vivace_query::TimeSeries>) -> QueryRangeResponse {

@@ -27,6 +27,8 @@ export interface Freshness {
   rolesMayLag?: boolean;
   /** Some spans are from Tempo, which knows no roles. */
   plainHistory?: boolean;
+  /** The disk limit has deleted spans of the range, up to this time. Unix milliseconds. */
+  deletedBefore?: number;
 }
 
 const [noted, setNoted] = createSignal<Freshness & { view: string; end: number }>();
@@ -43,11 +45,12 @@ export function freshnessOf(headers: Headers): Freshness {
     asOf: time ? Date.parse(time) : undefined,
     rolesMayLag: headers.has("X-Vivace-Roles-May-Lag"),
     plainHistory: headers.has("X-Vivace-Plain-History"),
+    deletedBefore: Date.parse(headers.get("X-Vivace-Deleted-Before") ?? "") || undefined,
   };
 }
 
 /** Adds an answer that the view shows. */
-export function noteFreshness({ asOf, rolesMayLag, plainHistory }: Freshness): void {
+export function noteFreshness({ asOf, rolesMayLag, plainHistory, deletedBefore }: Freshness): void {
   const earlier = noted()?.end === range().to ? freshness() : {};
   const oldest = asOf && earlier.asOf ? Math.min(asOf, earlier.asOf) : (asOf ?? earlier.asOf);
   setNoted({
@@ -56,5 +59,6 @@ export function noteFreshness({ asOf, rolesMayLag, plainHistory }: Freshness): v
     asOf: oldest,
     rolesMayLag: rolesMayLag || earlier.rolesMayLag,
     plainHistory: plainHistory || earlier.plainHistory,
+    deletedBefore: deletedBefore ?? earlier.deletedBefore,
   });
 }

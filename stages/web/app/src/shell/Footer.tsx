@@ -32,7 +32,8 @@ const hasHiddenHealthChecks = (): boolean =>
   Boolean(surroundings()?.healthChecks) && COUNTING_VIEWS.includes(path()) && hidesHealthChecks(params(), param("q"));
 
 export function Footer(): JSX.Element {
-  const isDated = () => freshness().asOf || freshness().rolesMayLag || freshness().plainHistory || lag();
+  const isDated = () =>
+    freshness().asOf || freshness().rolesMayLag || freshness().plainHistory || freshness().deletedBefore || lag();
   return (
     <Show when={isDated() || hiddenServices() || hasHiddenHealthChecks()}>
       <footer class="freshness soft">
@@ -62,6 +63,9 @@ export function Footer(): JSX.Element {
           )}
         </Show>
         <Show when={freshness().asOf}>{(asOf) => <span title={utc(asOf())}>Counted as of {time(asOf())}. </span>}</Show>
+        <Show when={freshness().deletedBefore}>
+          {(before) => <b title={utc(before())}>The disk limit has deleted spans from before {time(before())}. </b>}
+        </Show>
         <Show when={freshness().rolesMayLag}>Late spans may still change some requests, calls and error origins. </Show>
         <Show when={freshness().plainHistory}>
           Spans from Tempo count as requests and errors by their kind and status.

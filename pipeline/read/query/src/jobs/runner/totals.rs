@@ -9,7 +9,6 @@ impl Totals {
     pub(super) fn count_plan(&mut self, estimator: Estimator<'_>, plan: &Plan, parent: Option<&Work>) {
         self.jobs += plan.jobs.len() as u64;
         self.freshness.roles_may_lag |= plan.roles_may_lag;
-        self.used_calls |= estimator.query.is_for_slowest() && plan.counted_spans > 0.0;
 
         // A lookup was counted with all its blocks. How many it leaves would tell of hidden spans.
         let has_new_blocks = !matches!(parent, Some(Work::Lookup(_)));

@@ -3,7 +3,11 @@
 use axum::http::{HeaderMap, header};
 use vivace_analysis::suggestions::{Outcome, SentQuery, similar};
 use vivace_api::Suggestion;
-use vivace_query::QueryError;
+use vivace_model::duration_text::format_duration;
+use vivace_model::nanos;
+use vivace_model::reach::ReachRule;
+use vivace_proto::internal::FoundTrace;
+use vivace_query::{Engine, QueryError};
 
 use crate::request::params::Params;
 use crate::tempo::http::accept::Format;
@@ -70,6 +74,20 @@ impl Suggestions {
         }
         suggestions
     }
+}
+
+/// A search cannot know that a trace which looks finished continues much later. Long traces among the slowest are the
+/// only sign that a system has such traces.
+pub(super) fn note_on_pauses(slowest: &[FoundTrace], engine: &Engine) -> Option<Suggestion> {
+    let config = engine.config();
+    let long = ReachRule::new(config.trace_slack, config.trace_slack_without_root, engine.now()).long;
+    let (_, longest) = slowest.first()?.summary.as_ref()?.start_and_duration();
+
+    let note = format!(
+        "Some traces take longer than {}. A trace that pauses for that long may be missing from this list.",
+        format_duration(long)
+    );
+    (longest > nanos(long)).then(|| note.into())
 }
 
 fn unknown(name: &str, known: &[&str], as_tag: bool) -> String {

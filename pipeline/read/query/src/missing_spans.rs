@@ -1,0 +1,91 @@
+//! Tells an answer of acknowledged spans that are not stored: lost records, and what the disk limit has deleted.
+//! Owns: which tenants and times they concern. Does not own: finding losses in the ledger (`view::losses`).
+
+use std::time::Duration;
+
+use vivace_ledger::View;
+use vivace_model::scan::TimeRange;
+use vivace_model::{Partition, Sharding, TenantId, TenantShard, UnixNanos};
+
+use crate::view::Loss;
+use crate::{Answer, Caller, Engine, Trace};
+
+/// How long before its arrival a lost span is taken to have started. SDKs and collectors batch spans for seconds.
+const ARRIVAL_DELAY: Duration = Duration::from_mins(1);
+
+impl Engine {
+    /// Remembers that the disk limit has deleted spans of a tenant, up to a time.
+    pub fn record_deletion(&self, tenant: &TenantId, until: UnixNanos) {
+        let mut deletions = self.deletions.lock();
+        let known = deletions.entry(tenant.clone()).or_default();
+        *known = until.max(*known);
+    }
+
+    /// Makes an answer say which spans of its time range are lost or deleted.
+    pub fn note_missing_spans<T>(&self, caller: &Caller, range: &TimeRange, answer: &mut Answer<T>) {
+        for arrival in self.lost_arrivals(caller, range, self.views.losses.all()) {
+            answer.warnings.add_loss(arrival);
+        }
+
+        let deletions = self.deletions.lock();
+        let deleted_before = caller.tenants().iter().filter_map(|tenant| deletions.get(tenant)).max();
+        answer.totals.freshness.deleted_before = deleted_before.copied().filter(|time| range.start < *time);
+    }
+
+    /// Warns if a partition of a trace has lost records while the trace ran.
+    pub(crate) fn note_lost_fragments<T>(
+        &self,
+        caller: &Caller,
+        time: &TimeRange,
+        found: &mut Answer<Trace<T>>,
+    ) {
+        let mut losses = self.views.losses.all();
+        losses.retain(|(partition, _)| found.value.through.contains_key(partition));
+
+        for arrival in self.lost_arrivals(caller, time, losses) {
+            found.warnings.add_loss(arrival);
+        }
+    }
+
+    /// The times of those losses that may have had spans of the caller in this range.
+    fn lost_arrivals(
+        &self,
+        caller: &Caller,
+        range: &TimeRange,
+        mut losses: Vec<(Partition, Loss)>,
+    ) -> Vec<TimeRange> {
+        // The ledger does not name the tenant of a quarantined record, and the other tenants must not learn of it.
+        losses.retain(|(_, loss)| !(loss.is_quarantine && self.has_tenants()));
+        losses.retain(|(_, Loss { arrival, .. })| {
+            arrival.start.before(ARRIVAL_DELAY) < range.end && range.start <= arrival.end
+        });
+        if losses.is_empty() {
+            return Vec::new();
+        }
+        let Ok(view) = self.views.current() else { return Vec::new() };
+        losses.sort_by_key(|(_, loss)| loss.arrival.end);
+
+        let mut arrivals = Vec::new();
+        for tenant in caller.tenants() {
+            // A loss from before a tenant's oldest span is beyond its retention, or older than the tenant.
+            let too_old =
+                losses.partition_point(|(_, loss)| !has_spans_before(&view, tenant, loss.arrival.end));
+            let shardings = self.views.shardings(&view, tenant);
+
+            for (partition, loss) in &losses[too_old..] {
+                if shardings.iter().any(|sharding| uses(*sharding, tenant, *partition)) {
+                    arrivals.push(loss.arrival.clone());
+                }
+            }
+        }
+        arrivals
+    }
+}
+
+fn has_spans_before(view: &View, tenant: &TenantId, time: UnixNanos) -> bool {
+    view.partitions().iter().any(|state| state.blocks(tenant, Some(UnixNanos(0)..time)).next().is_some())
+}
+
+fn uses(sharding: Sharding, tenant: &TenantId, partition: Partition) -> bool {
+    sharding == Sharding::UNKNOWN || TenantShard::new(sharding, tenant).contains(partition)
+}
