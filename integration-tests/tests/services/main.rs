@@ -11,6 +11,7 @@ mod cluster;
 mod drill;
 mod embedded;
 mod external_topics;
+mod generated_client;
 mod global_rates;
 mod grafana;
 mod incidents;

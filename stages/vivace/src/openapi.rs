@@ -43,7 +43,7 @@ const METRICS: Operation = Operation {
     path: "/metrics",
     summary: "The metrics of the process, for Prometheus",
     description: "It needs an admin of all tenants.",
-    response: Some(Content::opaque("application/openmetrics-text")),
+    response: Some(Content::of::<String>("application/openmetrics-text")),
     need: Need::OperatorOrStage,
     ..OF_PROCESS
 };

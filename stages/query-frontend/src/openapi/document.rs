@@ -1,6 +1,7 @@
 //! Writes operations and the schemas of their bodies as an OpenAPI 3.1 document.
 
 use schemars::SchemaGenerator;
+use serde::{Serialize, Serializer};
 use serde_json::{Map, Value, json};
 use vivace_access::{Need, Verb};
 
@@ -60,7 +61,22 @@ pub fn document(operations: &[Operation], prefix: &str) -> String {
             },
         },
     });
-    format!("{document:#}\n")
+    serde_json::to_string_pretty(&PlainTextFirst(&document)).expect("a JSON value has only string keys")
+        + "\n"
+}
+
+/// Writes `text/plain` before other media types. Generated clients expect the first format of a response, and a route
+/// that has plain text sends it by default.
+struct PlainTextFirst<'a>(&'a Value);
+
+impl Serialize for PlainTextFirst<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Value::Object(object) = self.0 else { return self.0.serialize(serializer) };
+
+        let mut entries: Vec<_> = object.iter().map(|(key, value)| (key.as_str(), Self(value))).collect();
+        entries.sort_by_key(|(key, _)| *key != Content::TEXT.media_type);
+        serializer.collect_map(entries)
+    }
 }
 
 fn describe(operation: &Operation, generator: &mut SchemaGenerator) -> Value {

@@ -1,6 +1,6 @@
 //! The description of one method of a route.
 
-use schemars::{JsonSchema, Schema, SchemaGenerator};
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use vivace_access::Need;
 
 use super::header::Header;
@@ -79,6 +79,12 @@ pub struct Content {
 impl Content {
     /// Plain text.
     pub const TEXT: Self = Self::of::<String>("text/plain");
+
+    /// The bytes of a file.
+    pub const FILE: Self = Self {
+        media_type: "application/octet-stream",
+        schema: Some(|_| json_schema!({"type": "string", "format": "binary"})),
+    };
 
     /// The JSON of a type.
     #[must_use]

@@ -1,4 +1,4 @@
-//! Makes the schemas of types. Owns: which fields may be absent, and which may be null.
+//! Makes the schemas of types. Owns: which fields may be absent, and which may be null, and how enums are written.
 
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
@@ -9,7 +9,10 @@ use serde_json::Value;
 pub(super) fn generator() -> SchemaGenerator {
     let mut settings = SchemaSettings::draft2020_12().for_serialize();
     settings.definitions_path = "/components/schemas".into();
-    settings.with_transform(RecursiveTransform(absent_is_not_null)).into_generator()
+    settings
+        .with_transform(RecursiveTransform(absent_is_not_null))
+        .with_transform(RecursiveTransform(constants_as_enum))
+        .into_generator()
 }
 
 /// For `#[schemars(transform = omit_none)]`: each `Option` of the struct is left out if it is none.
@@ -31,6 +34,26 @@ fn absent_is_not_null(schema: &mut Schema) {
             *property = present;
         }
     }
+}
+
+/// Schemars writes documented variants as `oneOf` constants, but generators of clients need `enum`. The descriptions
+/// of the variants become a list.
+fn constants_as_enum(schema: &mut Schema) {
+    let Some(Value::Array(variants)) = schema.get("oneOf") else { return };
+    let mut names = Vec::new();
+    let mut description =
+        format!("{}\n", schema.get("description").and_then(Value::as_str).unwrap_or_default());
+
+    for variant in variants {
+        let Some(name) = variant["const"].as_str() else { return };
+        names.push(Value::from(name));
+        description += &format!("\n- `{name}`: {}", variant["description"].as_str().unwrap_or_default());
+    }
+
+    schema.remove("oneOf");
+    schema.insert("type".to_owned(), "string".into());
+    schema.insert("enum".to_owned(), names.into());
+    schema.insert("description".to_owned(), description.trim_start().into());
 }
 
 /// The schema of `T`, if this is the schema of an `Option<T>`.
@@ -74,6 +97,25 @@ mod tests {
     struct Sparse {
         always: bool,
         sometimes: Option<bool>,
+    }
+
+    /// A side.
+    #[derive(JsonSchema)]
+    enum Side {
+        /// Port.
+        Left,
+        /// Starboard.
+        Right,
+    }
+
+    #[test]
+    fn documented_variants_are_an_enum() {
+        let mut generator = generator();
+        generator.subschema_for::<Side>();
+
+        let description = "A side.\n\n- `Left`: Port.\n- `Right`: Starboard.";
+        let expected = json!({"type": "string", "enum": ["Left", "Right"], "description": description});
+        assert_eq!(generator.take_definitions(true)["Side"], expected);
     }
 
     #[test]

@@ -44,7 +44,7 @@ const TRACE_FILE: Operation = Operation {
     summary: "The traces of a file",
     description: "The body is a saved trace file of any supported format. Nothing is stored.",
     parameters: &[Parameter::text("id", "Reads only the trace with this id.")],
-    body: Some(Content::opaque("application/octet-stream")),
+    body: Some(Content::FILE),
     response: Some(Content::json::<TraceFile>()),
     errors: &[(422, "The file has over 64 MiB, also after decompression, or needs too much memory.")],
     headers: &[],

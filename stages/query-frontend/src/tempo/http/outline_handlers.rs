@@ -61,8 +61,9 @@ const OUTLINE: Operation = Operation {
             "format",
             &["json", "binary"],
             None,
-            "Default: `json` if `Accept` names it, else `binary`.",
-        ),
+            "Generated clients read `json`. A request without it gets `binary`, unless `Accept` names JSON.",
+        )
+        .required(),
         Parameter::flag("summary", "Answers in JSON, without the rows."),
         Parameter::flag("waits", "Adds rows for the waits of messages in queues."),
     ],

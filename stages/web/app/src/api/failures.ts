@@ -16,7 +16,7 @@ export async function failureOf(trace: FoundTrace, signal: AbortSignal): Promise
   const key = JSON.stringify([trace.traceID, countOf(trace, "spanCount"), apiHeaders()]);
   if (known.has(key) || countOf(trace, "spanCount") > SPANS_MAX) return known.get(key);
   const ask = (): Promise<OutlineSummary> =>
-    getJson("/api/traces/{id}/outline", { id: trace.traceID, summary: true }, signal);
+    getJson("/api/traces/{id}/outline", { id: trace.traceID, format: "json", summary: true }, signal);
   const answer = last.then(ask, ask);
   last = answer;
   const { failure } = await answer;

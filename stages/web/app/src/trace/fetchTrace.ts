@@ -44,7 +44,7 @@ async function fetchAndLayOut(id: string, signal: AbortSignal): Promise<Trace> {
   // Without an `await`, the request for the trace goes out before those of the page's header.
   const traceId = /^[\da-f]{1,32}$/i.test(id) ? id : await traceIdOf(id, signal);
   if (!traceId) throw new NotAnId(id);
-  const params = { id: traceId, waits: true };
+  const params = { id: traceId, format: "binary", waits: true } as const;
   const response = request("/api/traces/{id}/outline", params, signal, "application/vnd.vivace.outline");
   return layOutInWorker(response.then((response) => response.arrayBuffer()));
 }
