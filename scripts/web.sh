@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs a script of the web page's package.json, after installing its packages, and Chromium where a browser is needed.
-# Usage: scripts/web.sh check | types | format | unit | browser | bench | dev [ARGUMENT...]
+# Usage: scripts/web.sh check | types | format | unit | browser | keycloak | bench | dev [ARGUMENT...]
 set -euo pipefail
 cd "$(dirname "$0")/.."
 PATH="$PWD/.tools/node/bin:$PATH"
@@ -9,7 +9,7 @@ export BINARY="${BINARY:-$(realpath -m "${CARGO_TARGET_DIR:-target}")/debug/viva
 has_browser() {
     [ -n "${CHROMIUM:-}" ] || command -v chromium || command -v chromium-browser || command -v google-chrome
 }
-if [[ "$1" =~ ^(browser|bench)$ ]] && ! has_browser >/dev/null; then
+if [[ "$1" =~ ^(browser|keycloak|bench)$ ]] && ! has_browser >/dev/null; then
     scripts/ask.sh "Install these packages with apt-get: chromium fonts-dejavu-core"
     sudo=()
     [ "$(id -u)" -eq 0 ] || sudo=(sudo)

@@ -2,6 +2,7 @@
 
 use std::error::Error;
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -15,7 +16,9 @@ use vivace_model::{ErrorCode, TraceId};
 
 use super::certificates::TOKEN_VARIABLE;
 use super::output::{Output, print_with};
-use super::terminal::printable;
+use super::session::Session;
+use super::session::store::LoginFile;
+use super::terminal::{printable, printable_lines};
 use super::{ENDPOINT_DEFAULT, Options, indented, memory};
 
 /// The query API.
@@ -24,15 +27,18 @@ pub const QUERY_API: Endpoint = Endpoint {
     default: ENDPOINT_DEFAULT,
     option: "--endpoint or VIVACE_ENDPOINT",
     server: VIVACE,
+    has_logins: true,
 };
 /// The query API of a Tempo that Vivace is compared with.
-pub(super) const TEMPO_API: Endpoint = Endpoint { option: TEMPO.address, server: TEMPO, ..QUERY_API };
+pub(super) const TEMPO_API: Endpoint =
+    Endpoint { option: TEMPO.address, server: TEMPO, has_logins: false, ..QUERY_API };
 /// Where spans are sent.
 pub(super) const OTLP_PORT: Endpoint = Endpoint {
     name: "the port of OTLP over HTTP",
     default: "http://localhost:4318",
     option: "--to",
     server: Server { address: "--to", ..VIVACE },
+    has_logins: false,
 };
 /// The admin port.
 pub(super) const ADMIN_PORT: Endpoint = Endpoint {
@@ -40,6 +46,7 @@ pub(super) const ADMIN_PORT: Endpoint = Endpoint {
     default: "http://localhost:3210",
     option: "--endpoint",
     server: VIVACE,
+    has_logins: false,
 };
 
 const VIVACE: Server = Server { name: "Vivace", address: "--endpoint", ca: "--ca", token: TOKEN_VARIABLE };
@@ -59,6 +66,8 @@ pub struct Endpoint {
     default: &'static str,
     option: &'static str,
     server: Server,
+    /// Whether `vivace login` signs in there.
+    has_logins: bool,
 }
 
 /// What advice calls a server, and the options for its address, its CA and its token.
@@ -130,7 +139,15 @@ impl Api {
         let mut client = Client::with_http(http, address.as_str())?;
         client.tenant.clone_from(&options.tenant);
         client.body_bytes_max = memory::budget();
-        let name = without_credentials(address).as_str().trim_end_matches('/').to_owned();
+        let name = server_name(address.clone());
+
+        if endpoint.has_logins
+            && options.certificates.token().is_none()
+            && let Some(file) = LoginFile::of(&name)
+        {
+            client.login =
+                Some(Arc::new(Session { file, address, certificates: options.certificates.clone() }));
+        }
 
         let mut repeated = options.certificates.file_options();
         repeated.extend(options.endpoint.as_ref().map(|_| ("--endpoint", name.clone())));
@@ -320,7 +337,13 @@ impl Api {
 
     /// The error for a refused request, with advice.
     fn refused(&self, status: StatusCode, code: Option<&str>, text: &str) -> String {
-        let (endpoint, text) = (&self.name, printable(text.trim()));
+        let endpoint = &self.name;
+        // A person who may not enter gets their claims, one on each line.
+        let text = if status == StatusCode::FORBIDDEN {
+            printable_lines(text).into()
+        } else {
+            printable(text.trim())
+        };
         let token = self.endpoint.server.token;
 
         match status {
@@ -360,6 +383,11 @@ pub fn parse_address(text: &str, example: &str, option: &str) -> Result<Url> {
         Ok(url) if ["http", "https"].contains(&url.scheme()) => Ok(url),
         _ => bail!("{text:?} is not the URL of a server, such as {example}: set {option}"),
     }
+}
+
+/// The URL by which messages and logins name a server.
+pub(super) fn server_name(address: Url) -> String {
+    without_credentials(address).as_str().trim_end_matches('/').to_owned()
 }
 
 /// Messages and links get copied to other people.

@@ -56,6 +56,11 @@ impl Certificates {
         Self { ca, token, ..Self::default() }
     }
 
+    /// Only the files.
+    pub(super) fn without_token(&self) -> Self {
+        Self { token: None, ..self.clone() }
+    }
+
     /// The secret, unless it is empty.
     pub fn token(&self) -> Option<&Secret> {
         self.token.as_ref().filter(|token| !token.is_empty())

@@ -9,6 +9,7 @@ mod changes;
 mod chart;
 mod checkup;
 mod compare;
+mod config_folder;
 mod export;
 mod file;
 mod filter;
@@ -17,6 +18,8 @@ mod help;
 mod import;
 mod incidents;
 mod indented;
+mod login;
+mod mcp;
 mod meaning;
 mod measure;
 mod memory;
@@ -31,6 +34,7 @@ mod saved;
 mod scope;
 mod series;
 mod services;
+mod session;
 mod status;
 mod suggestions;
 mod tags;
@@ -195,6 +199,21 @@ pub enum ClientCommand {
         /// An environment, resource attributes such as `team=pay`, or `all`.
         items: Vec<String>,
     },
+    /// Signs you in to a server that has single sign-on.
+    ///
+    /// It prints a link, which you can open on any machine, and asks for the code that the page then shows. Other
+    /// commands use the login for that server unless `VIVACE_TOKEN` is set. The login renews itself, and ends with your
+    /// account. It is kept in `~/.config/vivace/logins`.
+    Login(login::LoginOptions),
+    /// Deletes your login for a server, and revokes it at the identity provider.
+    ///
+    /// Exit code 0: you are signed out; 3: the login is deleted, but revoking it failed; 1: nothing was deleted.
+    Logout(login::LoginServer),
+    /// Connects an AI agent to the server, with your login.
+    ///
+    /// Add this command to your agent as an MCP server of the type `stdio`.
+    #[command(mut_arg("json", |json| json.hide(true)))]
+    Mcp(Options),
     /// Says whether the server is well, and what needs attention.
     ///
     /// Exit code 0: no problem is known; 4: something needs attention; 1: the server did not tell.
@@ -249,6 +268,11 @@ pub async fn run(command: ClientCommand) -> Result<ExitCode> {
         ClientCommand::Scope { items } => return print(&scope::run(&items)?).map(|()| ExitCode::SUCCESS),
         ClientCommand::Status(options) => {
             return status::run(&Api::new(QUERY_API, &options)?, terminal).await;
+        }
+        ClientCommand::Login(options) => return login::sign_in(options).await,
+        ClientCommand::Logout(server) => return login::sign_out(server).await,
+        ClientCommand::Mcp(options) => {
+            return mcp::run(&Api::new(QUERY_API, &options)?).await.map(|()| ExitCode::SUCCESS);
         }
         ClientCommand::Keep(options) => saved::keep(options, terminal).await?,
         ClientCommand::Saved(options) => saved::list(&options, terminal).await?,

@@ -35,7 +35,7 @@ impl<'a> Retry<'a> {
             let status = response.map_or(0, |response| response.status.as_u16());
             let reason = match status {
                 _ if started.elapsed() >= RETRY_MAX => return result,
-                _ if matches!(result, Err(ApiError::TooLarge { .. })) => return result,
+                _ if matches!(result, Err(ApiError::TooLarge { .. } | ApiError::Login(_))) => return result,
                 429 => "the server limits the rate (429): slowing down",
                 0 | 502..=504 => "the server is unavailable: retrying for up to 5 minutes",
                 _ => return result,

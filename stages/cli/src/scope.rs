@@ -1,8 +1,7 @@
 //! The options that choose a scope, and `vivace scope`, which remembers one.
 
-use std::path::{Path, PathBuf};
+use std::fs;
 use std::sync::Once;
-use std::{env, fs};
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
@@ -10,6 +9,7 @@ use serde_json::Value;
 use vivace_input::ResourceScope;
 
 use crate::api::Api;
+use crate::config_folder::config_folder;
 use crate::output::print_error;
 use crate::terminal::printable;
 
@@ -68,7 +68,8 @@ pub(super) fn run(items: &[String]) -> Result<String> {
         let list = items.join(",");
         let is_reset = ["clear", "none", "off", "reset", "unset"].contains(&list.as_str());
         let scope = ResourceScope::parse(None, (!is_reset).then_some(list.as_str()))?;
-        let folder = folder().context("there is no place for the scope: set HOME or XDG_CONFIG_HOME")?;
+        let folder =
+            config_folder().context("there is no place for the scope: set HOME or XDG_CONFIG_HOME")?;
         fs::create_dir_all(&folder)
             .and_then(|()| fs::write(folder.join("scope"), format!("{scope}\n")))
             .with_context(|| format!("failed to write the scope to {}", folder.display()))?;
@@ -84,17 +85,11 @@ pub(super) fn run(items: &[String]) -> Result<String> {
 
 fn remembered(environment: Option<&str>) -> Result<ResourceScope> {
     // An account of a service or a container often has a home that it may not enter.
-    let Some(file) = folder().map(|folder| folder.join("scope")).filter(|file| file.exists()) else {
+    let Some(file) = config_folder().map(|folder| folder.join("scope")).filter(|file| file.exists()) else {
         return Ok(ResourceScope::of_environment(environment));
     };
 
     let list = fs::read_to_string(&file).with_context(|| format!("failed to read {}", file.display()))?;
     ResourceScope::parse(environment, Some(&list))
         .with_context(|| format!("{} has no valid scope", file.display()))
-}
-
-fn folder() -> Option<PathBuf> {
-    let configured = env::var_os("XDG_CONFIG_HOME").filter(|path| !path.is_empty()).map(PathBuf::from);
-    let settings = configured.or_else(|| Some(Path::new(&env::var_os("HOME")?).join(".config")))?;
-    Some(settings.join("vivace"))
 }

@@ -222,6 +222,11 @@ pub(super) fn printable(text: &str) -> Cow<'_, str> {
     Cow::Owned(shown)
 }
 
+/// The same for a message of several lines. Those after the first are indented, so none can pass for our own.
+pub(super) fn printable_lines(text: &str) -> String {
+    text.trim().lines().filter(|line| !line.is_empty()).map(printable).collect::<Vec<_>>().join("\n  ")
+}
+
 pub(super) fn is_acted_on(c: char) -> bool {
     c.is_control() || matches!(c, '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }

@@ -153,7 +153,7 @@ fn all_metrics() -> BTreeMap<String, Registered> {
     let traced = OwnTracesConfig { endpoint: "http://localhost:4317".into(), ..OwnTracesConfig::default() };
     let own_traces = traced.prepare(None, String::new(), &TlsConfig::default());
     own_traces.unwrap().register(&mut registry);
-    let [store, ..] = ["store", "log", "own_traces"]
+    let [store, ..] = ["store", "log", "own_traces", "identity_provider"]
         .map(|metric| Dependency::new(metric, metric, readiness.dependency(metric), &mut registry));
     let _pipeline = (
         ConnectionMetrics::new(&mut registry),

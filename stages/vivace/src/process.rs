@@ -159,6 +159,7 @@ async fn secure(
     let has_peers = settings.log().is_kafka() && stages.iter().any(|stage| stage.serves_grpc);
     let tls = settings.tls.open(has_peers)?;
     let access = open_access(settings, readiness).await?;
+    access.report_provider_to(readiness, &mut registry.lock());
     let client = GrpcClient::new(tls.clone()).with_token(settings.access.internal_token.reveal())?;
     let ports = common(settings, stages, &tls, &access, registry, memory);
 

@@ -1,4 +1,4 @@
-// The tests in a browser, against the binary that BINARY names. The benchmark runs only when it is asked for.
+// The tests in a browser, against the binary that BINARY names. The other projects run only when they are asked for.
 
 import { existsSync } from "node:fs";
 import { delimiter, join } from "node:path";
@@ -25,6 +25,7 @@ export default defineConfig({
   },
   projects: [
     { name: "tests", testMatch: "*.spec.ts" },
+    { name: "keycloak", testMatch: "keycloak.nightly.ts", timeout: 1_200_000, use: { actionTimeout: 60_000 } },
     { name: "benchmark", testMatch: "*.bench.ts", timeout: 1_200_000 },
   ],
 });

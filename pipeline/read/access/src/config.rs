@@ -44,7 +44,7 @@ settings! {
         jwt_verbs_claim: String = String::new(),
         /// JWT claim with a mask or `all`, which each reader's token must then have.
         jwt_mask_claim: String = String::new(),
-        /// URL of the OpenID Connect provider at which people sign in to the web page.
+        /// URL of the OpenID Connect provider at which people sign in, on the web page and with `vivace login`.
         oidc_issuer: String = String::new(),
         /// Client id at that provider.
         oidc_client_id: String = String::new(),
@@ -55,7 +55,7 @@ settings! {
         /// Let people who match an allow rule read without the named claims of verbs and tenants. Set it if only
         /// machines have these claims.
         oidc_claims_optional: bool = false,
-        /// Scopes to request besides `openid`.
+        /// Scopes to request besides `openid`. Vivace adds useful scopes such as `groups` if the provider accepts them.
         oidc_scopes: Vec<String> = vec!["email".to_owned(), "profile".to_owned()],
     }
 }

@@ -17,7 +17,9 @@ use base64::engine::general_purpose::STANDARD;
 use prometheus_client::registry::Registry;
 use tokio_util::sync::CancellationToken;
 use vivace_model::ErrorCode;
-use vivace_runtime::{Anonymous, ClientCertificate, Guard, ReadinessCheck, WatchedError};
+use vivace_runtime::{
+    Anonymous, ClientCertificate, Dependency, Guard, Readiness, ReadinessCheck, WatchedError,
+};
 
 use crate::jwt::{KeysError, Tokens};
 use crate::login::seal::{BrowserKey, Content};
@@ -149,6 +151,16 @@ impl Access {
         self.0.credentials.report_to(check);
     }
 
+    /// Shows in the report of readiness and in a metric whether the identity provider answers, if there is one.
+    pub fn report_provider_to(&self, readiness: &Readiness, registry: &mut Registry) {
+        if self.0.config.has_oidc() {
+            let check = readiness.dependency("single-sign-on");
+            self.0.oidc.health.get_or_init(|| {
+                Dependency::new("the identity provider", "identity_provider", check, registry)
+            });
+        }
+    }
+
     /// Reloads the credentials file and the keys of tokens, until shutdown.
     ///
     /// # Errors
@@ -251,7 +263,7 @@ impl Inner {
         self.credentials.current().of_certificate(names).ok_or_else(|| Reason::Unknown.into())
     }
 
-    /// The same by a login of the web page.
+    /// The same by a login of the web page or the terminal.
     async fn identify_by_login(
         &self,
         request: &Parts,
@@ -261,6 +273,10 @@ impl Inner {
         match BrowserKey::unseal(&request.headers, sealed) {
             Some(Content::Authorization(header)) => self.identify_by(&header, verb).await,
             Some(Content::Identity(identity)) if self.config.has_oidc() => {
+                // A distributor needs the provider only once a person imports spans.
+                if verb == Verb::Write {
+                    self.oidc.start();
+                }
                 self.oidc.provider().await.map_err(|_| Reason::Provider)?.permissions(&identity).await
             }
             _ => Err(Reason::Unknown.into()),

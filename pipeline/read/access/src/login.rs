@@ -1,4 +1,4 @@
-//! `/api/login`, at which the web page exchanges a secret or the answer of a provider for a login that lasts.
+//! `/api/login`, at which page and terminal exchange a secret or the answer of a provider for a login that lasts.
 //! Guarantee: the server keeps nothing, so a login holds for every replica and after a restart. It redirects nobody.
 
 pub(crate) mod seal;
@@ -11,12 +11,12 @@ use axum::http::header::{CACHE_CONTROL, ORIGIN, SET_COOKIE};
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
-use oauth2::RedirectUrl;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use self::seal::{BrowserKey, Content};
 use crate::guard::{Access, Inner};
+use crate::oidc::authorization::SignInOptions;
 use crate::oidc::provider::{Callback, Grant, Provider, SignInError};
 use crate::permissions::{Reason, Refusal, Verb};
 use crate::refusal::REQUESTED_WITH;
@@ -25,14 +25,15 @@ use crate::rules::{Need, Port};
 
 const BODY_BYTES_MAX: usize = 64 << 10;
 
-/// What the page asks for. `attempt` and `renewal` are sealed.
+/// What the page or the terminal asks for. `attempt` and `renewal` are sealed.
 #[derive(Deserialize)]
 #[serde(tag = "step", rename_all = "camelCase", rename_all_fields = "camelCase")]
 enum Step {
     Secret { authorization: String },
-    Begin { redirect_uri: RedirectUrl, asks_again: bool },
+    Begin(SignInOptions),
     Finish { attempt: String, callback: Callback },
     Renew { renewal: String },
+    Revoke { renewal: String },
     End,
 }
 
@@ -64,8 +65,8 @@ async fn answer(access: Arc<Inner>, request: Parts, step: Step) -> Response {
 
     match Box::pin(take_step(&access, &request, step, &key)).await {
         Ok(body) => ([(SET_COOKIE, cookie)], [(CACHE_CONTROL, "no-store")], Json(body)).into_response(),
-        Err(SignInError { reason, detail }) => {
-            access.refusals.refuse_with(Port::Http, &request, Need::READ, reason.into(), &detail)
+        Err(SignInError { refusal, detail }) => {
+            access.refusals.refuse_with(Port::Http, &request, Need::READ, refusal, &detail)
         }
     }
 }
@@ -96,14 +97,14 @@ async fn take_step(
             permissions.check_for_page(access.surroundings.multitenancy_enabled)?;
             return Ok(json!({"login": key.seal(&Content::Authorization(authorization))}));
         }
-        Step::Begin { redirect_uri, asks_again } => {
+        Step::Begin(options) => {
             if headers
                 .get(ORIGIN)
-                .is_none_or(|origin| *origin != redirect_uri.url().origin().ascii_serialization())
+                .is_none_or(|origin| *origin != options.redirect_uri.url().origin().ascii_serialization())
             {
                 return Err(Refusal::from(Reason::OtherSite).into());
             }
-            let (url, attempt) = provider(access).await?.begin(redirect_uri, asks_again);
+            let (url, attempt) = provider(access).await?.begin(options).await?;
             return Ok(json!({"url": url.as_str(), "attempt": key.seal(&Content::Attempt(attempt))}));
         }
         Step::Finish { attempt, callback } => {
@@ -111,6 +112,13 @@ async fn take_step(
                 return Err(of_other_browser());
             };
             provider(access).await?.finish(attempt, callback).await?
+        }
+        Step::Revoke { renewal } => {
+            let Some(Content::RefreshToken(token)) = BrowserKey::unseal(headers, &renewal) else {
+                return Err(of_other_browser());
+            };
+            let is_revoked = provider(access).await?.revoke(&token).await?;
+            return Ok(json!({"revoked": is_revoked}));
         }
         Step::Renew { renewal } => {
             let Some(Content::RefreshToken(token)) = BrowserKey::unseal(headers, &renewal) else {

@@ -1,31 +1,40 @@
 //! Sign-in by OpenID Connect.
-//! Owns: waiting for the provider, which may be down at the start. Does not own: what a browser keeps (`login`).
+//! Owns: waiting for the provider, which may be down at the start, and watching its health.
+//! Does not own: what a browser keeps (`login`).
 
 pub(crate) mod admission;
+pub(crate) mod authorization;
 pub(crate) mod google;
 pub(crate) mod http;
+mod metadata;
 pub(crate) mod provider;
+mod revocation;
 mod user_info;
 
 use std::future::pending;
-use std::sync::Arc;
+use std::io;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 use tracing::warn;
+use vivace_runtime::Dependency;
 
 use self::provider::Provider;
 use crate::Config;
 
 const RETRY: Duration = Duration::from_secs(5);
+/// How often a healthy provider is checked. An outage should show before a person has to renew a login.
+const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The provider, once it has answered.
 #[derive(Debug, Default)]
 pub(crate) struct Oidc {
-    /// Only a process that serves the page asks the provider.
+    /// Only a process that serves the page, or gets spans from a person, asks the provider.
     is_needed: Notify,
     last_try: watch::Sender<Option<Result<Arc<Provider>, String>>>,
+    pub(crate) health: OnceLock<Dependency>,
 }
 
 impl Oidc {
@@ -41,16 +50,43 @@ impl Oidc {
 
         self.is_needed.notified().await;
         loop {
-            let found = Box::pin(Provider::discover(config, multitenancy_enabled)).await.map(Arc::new);
+            let discovery = Provider::discover(config, multitenancy_enabled, self.health.get());
+            let found = Box::pin(discovery).await.map(Arc::new);
+            self.report(found.as_ref().err().cloned());
+
             let before = self.last_try.send_replace(Some(found.clone()));
             match found {
-                Ok(provider) => return provider.tokens.keys.follow().await,
+                Ok(provider) => {
+                    tokio::join!(provider.tokens.keys.follow(), Box::pin(self.watch(&provider)));
+                }
                 Err(error) if before.and_then(Result::err).as_ref() != Some(&error) => {
                     warn!(error, "nobody can sign in at VIVACE_ACCESS_OIDC_ISSUER, trying again");
                 }
                 Err(_) => {}
             }
             sleep(RETRY).await;
+        }
+    }
+
+    async fn watch(&self, provider: &Provider) {
+        let mut pause = RETRY;
+        loop {
+            sleep(pause).await;
+            let problem = provider.check().await.err();
+            pause = if problem.is_some() { RETRY } else { CHECK_INTERVAL };
+            self.report(problem);
+        }
+    }
+
+    fn report(&self, problem: Option<String>) {
+        let Some(health) = self.health.get() else { return };
+        match problem {
+            Some(problem) => {
+                health.failed(&io::Error::other(format!(
+                    "{problem}. People cannot sign in or renew their logins"
+                )));
+            }
+            None => health.answered(),
         }
     }
 

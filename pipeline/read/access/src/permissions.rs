@@ -127,23 +127,25 @@ pub(crate) enum Reason {
 }
 
 /// A refused request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Refusal {
     pub(crate) reason: Reason,
     /// A detail for the log only, as it would help an attacker.
     pub(crate) detail: Option<&'static str>,
+    /// The claims of a valid token, one on each line. They are personal, so only the caller gets them, not the log.
+    pub(crate) claims: Option<String>,
 }
 
 impl Refusal {
     /// The refusal of an invalid token.
     pub(crate) const fn of_token(detail: &'static str) -> Self {
-        Self { reason: Reason::Unknown, detail: Some(detail) }
+        Self { reason: Reason::Unknown, detail: Some(detail), claims: None }
     }
 }
 
 impl From<Reason> for Refusal {
     fn from(reason: Reason) -> Self {
-        Self { reason, detail: None }
+        Self { reason, detail: None, claims: None }
     }
 }
 

@@ -17,7 +17,7 @@ use vivace_traceql::VisibleSpans;
 
 use self::machines::{CLIENT_CLAIMS, is_machine};
 use crate::Config;
-use crate::claims::{Claims, account_name, claim_at, words};
+use crate::claims::{Claims, account_name, claim_at, describe, words};
 use crate::oidc::admission::Admission;
 use crate::permissions::{ALL, Mask, Permissions, Reason, Refusal, Tenants, Verb};
 
@@ -70,7 +70,8 @@ impl Policy {
         if needs_allow_rule && !self.admission.admits(claims) {
             let detail =
                 "no rule matches the claims of the token; for a machine, add the rule sub=ITS_SUBJECT";
-            return Err(Refusal { reason: Reason::NotAllowed, detail: Some(detail) });
+            let claims = Some(describe(claims, &self.deciding_claims()));
+            return Err(Refusal { reason: Reason::NotAllowed, detail: Some(detail), claims });
         }
 
         // Most providers know nothing of verbs and tenants, so an allow rule can be enough to read.
@@ -81,6 +82,19 @@ impl Policy {
         let tenants = self.tenants(claims, has_defaults).ok_or(Reason::NoTenant)?;
         let mask = self.mask(claims, &verbs)?;
         Ok(Arc::new(Permissions { account: account_name(claims), tenants, verbs, mask }))
+    }
+
+    /// The names of the claims that decide a person's access.
+    pub(crate) fn deciding_claims(&self) -> BTreeSet<&str> {
+        let config = &self.config;
+        let of_permissions = [config.tenants_claim(), config.verbs_claim(), config.jwt_mask_claim.as_str()];
+        let mut claims: BTreeSet<_> =
+            self.admission.claims().chain(of_permissions).filter(|name| !name.is_empty()).collect();
+
+        // A provider knows `realm_access.roles` as `realm_access`. The dots of a URL nest nothing.
+        let outer_claims: Vec<_> = claims.iter().copied().filter_map(|name| name.split('.').next()).collect();
+        claims.extend(outer_claims.into_iter().filter(|name| !name.contains("://")));
+        claims
     }
 
     /// Whether a bearer token has the issuer and the client of single sign-on. Other applications hold tokens of the

@@ -1,5 +1,5 @@
 //! Refuses requests: the answers, the counter, the log lines.
-//! Guarantee: none of them repeats what the caller sent.
+//! Guarantee: none of them repeats a credential.
 
 use axum::http::request::Parts;
 use axum::http::{HeaderName, HeaderValue, StatusCode, header};
@@ -116,7 +116,8 @@ impl Refusals {
         refusal: Refusal,
         cause: &str,
     ) -> Response {
-        let (port, Refusal { reason, detail }) = (port.name(), refusal);
+        let port = port.name();
+        let Refusal { reason, detail, claims } = refusal;
         self.metrics.refused.get_or_create(&Labels { port, reason }).inc();
         let (status, grpc_code, code) = match reason {
             Reason::Missing | Reason::Unknown | Reason::Stage => {
@@ -142,7 +143,8 @@ impl Refusals {
             let response: Response = Status::new(grpc_code, text).into_http();
             return (code.header(), response).into_response();
         }
-        let mut response = (status, code.header(), format!("{text}\n")).into_response();
+        let claims = claims.map(|claims| format!("\nYour claims:\n{claims}\n")).unwrap_or_default();
+        let mut response = (status, code.header(), format!("{text}\n{claims}")).into_response();
         if status == StatusCode::UNAUTHORIZED {
             for scheme in &self.schemes {
                 let (name, value) = match scheme.split(' ').next() {
@@ -151,7 +153,7 @@ impl Refusals {
                 };
                 response.headers_mut().append(name, HeaderValue::from_static(value));
             }
-            if self.has_oidc && request.headers.contains_key(REQUESTED_WITH) {
+            if self.has_oidc {
                 response.headers_mut().append(SCHEMES, HeaderValue::from_static("OIDC"));
             }
         }
@@ -171,7 +173,7 @@ mod tests {
         ] {
             let request = axum::http::Request::post("/").header(header::CONTENT_TYPE, content_type);
             let (request, ()) = request.body(()).unwrap().into_parts();
-            let refusal = Refusal { reason, detail: None };
+            let refusal = Refusal::from(reason);
             let response =
                 Refusals::new(&Config::default()).refuse(Port::Http, &request, Need::Operator, refusal);
             assert_eq!(response.headers()[ErrorCode::HEADER], code);

@@ -1,13 +1,14 @@
 //! Sends the batches of an import by OTLP over HTTP.
 //! Owns: finding the port, asking for the retention, and dividing batches that are too large for the server.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use reqwest::{StatusCode, Url};
 use serde_json::Value;
-use vivace_api::{Request, Response};
+use vivace_api::{Login, Request, Response};
 use vivace_model::{ErrorCode, UnixNanos, counted};
 use vivace_otlp::ExpiredSpans;
 use vivace_proto::otlp::collector::trace::ExportTraceServiceResponse;
@@ -52,16 +53,21 @@ pub(super) struct Sender<'a> {
 impl Target {
     /// Sends an empty request, so that a wrong address, token or tenant shows before any file is read.
     pub(super) async fn connect(queries: &Api, to: Option<String>, options: Options) -> Result<Self> {
+        let login = queries.client.login.clone();
         if let Some(url) = to {
-            return Self::at(&url, options).await;
+            // A login must not reach another server.
+            let is_same_origin = OTLP_PORT.address(&url)?.origin() == queries.client.get("/").url().origin();
+            return Self::at(&url, options, login.filter(|_| is_same_origin)).await;
         }
         let url = otlp_url(queries).await?;
-        Self::at(url.as_str(), options).await.context("cannot send spans (--to names another address)")
+        Self::at(url.as_str(), options, login).await.context("cannot send spans (--to names another address)")
     }
 
-    async fn at(url: &str, options: Options) -> Result<Self> {
+    async fn at(url: &str, options: Options, login: Option<Arc<dyn Login>>) -> Result<Self> {
         let endpoint = Some(url.trim_end_matches('/').trim_end_matches("/v1/traces").to_owned());
-        let api = Api::new(OTLP_PORT, &Options { endpoint, ..options })?;
+        let mut api = Api::new(OTLP_PORT, &Options { endpoint, ..options })?;
+        api.client.login = login;
+
         let request = api.client.get("/v1/traces").header("content-type", PROTOBUF);
         let response =
             request.clone().header(ExpiredSpans::RETENTION_HEADER, "?").post_unchecked(Bytes::new()).await;

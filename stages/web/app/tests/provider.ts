@@ -25,7 +25,7 @@ const CONFIGURATION: Configuration = {
       grant_types: ["authorization_code", "refresh_token"],
       // The redirect URI of a native client may have any port.
       application_type: "native",
-      redirect_uris: ["http://localhost/login"],
+      redirect_uris: ["http://localhost/login", "http://localhost/traces/login"],
     },
     {
       client_id: "public",
@@ -36,8 +36,7 @@ const CONFIGURATION: Configuration = {
   ],
   jwks: { keys: [privateKey.export({ format: "jwk" })] },
   claims: { email: ["email", "email_verified"], groups: ["groups"], app: ["app"], profile: ["tenants", "mask"] },
-  features: { devInteractions: { enabled: false }, claimsParameter: { enabled: true } },
-  findAccount: (_, accountId) => ({ accountId, claims: () => ({ sub: accountId, ...ACCOUNTS[accountId] }) }),
+  features: { devInteractions: { enabled: false }, claimsParameter: { enabled: true }, revocation: { enabled: true } },
   pkce: { required: () => true },
   rotateRefreshToken: true,
   ttl: Object.fromEntries(
@@ -75,6 +74,15 @@ async function interact(provider: Provider, request: IncomingMessage, response: 
 export class IdentityProvider {
   /** The claims that replace those of the next ID token. */
   falsifyNext: (() => object) | undefined;
+  /** The claims that replace those of every ID token. */
+  shapeTokens: ((accessToken: string) => object) | undefined;
+  /** The answer to all requests below a path. */
+  outage: { path: string; status: number; error: string } | undefined;
+  /** The scopes that it advertises, but refuses. */
+  foreignScopes: string[] = [];
+  /** The scopes of the last authorization request. */
+  scopes: string[] = [];
+  readonly disabled = new Set<string>();
   issuesRefreshTokens = true;
   /** Without the `claims` parameter, only its UserInfo endpoint has a person's claims. */
   offersClaimsParameter = true;
@@ -97,16 +105,35 @@ export class IdentityProvider {
 
   async start(): Promise<void> {
     await once(this.server.listen(0, "127.0.0.1"), "listening");
-    const provider = new Provider(this.url, { ...CONFIGURATION, issueRefreshToken: () => this.issuesRefreshTokens });
+    const provider = new Provider(this.url, {
+      ...CONFIGURATION,
+      issueRefreshToken: () => this.issuesRefreshTokens,
+      findAccount: (_, accountId) =>
+        this.disabled.has(accountId)
+          ? undefined
+          : { accountId, claims: () => ({ sub: accountId, ...ACCOUNTS[accountId] }) },
+    });
 
     provider.on("grant.success", (context) => {
-      const body = context.body as { id_token: string };
+      const body = context.body as { id_token: string; access_token: string };
+      if (this.shapeTokens) body.id_token = withClaims(body.id_token, this.shapeTokens(body.access_token));
       if (this.falsifyNext) body.id_token = withClaims(body.id_token, this.falsifyNext());
       this.falsifyNext = undefined;
       this.grants.push(context.oidc.params?.grant_type);
     });
 
     provider.use(async (context, next) => {
+      if (this.outage && context.path.startsWith(this.outage.path)) {
+        context.status = this.outage.status;
+        context.body = { error: this.outage.error };
+        return;
+      }
+      if (context.path === "/auth") {
+        this.scopes = String(context.query.scope).split(" ");
+        const isRefused = this.scopes.some((scope) => this.foreignScopes.includes(scope));
+        if (isRefused) return context.redirect(`${context.query.redirect_uri}?error=invalid_scope`);
+      }
+
       await next();
       if (context.path.startsWith("/.well-known/")) {
         Object.assign(context.body ?? {}, { claims_parameter_supported: this.offersClaimsParameter });

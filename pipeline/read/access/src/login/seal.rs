@@ -11,7 +11,8 @@ use reqwest::Url;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use serde::{Deserialize, Serialize};
 
-use crate::oidc::provider::{Attempt, Identity};
+use crate::oidc::authorization::Attempt;
+use crate::oidc::provider::Identity;
 use crate::random::random_bytes;
 
 /// The port follows, because all ports of a host share their cookies.

@@ -92,7 +92,7 @@ impl Admission {
     }
 
     /// The claims that it looks at.
-    pub(super) fn claims(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn claims(&self) -> impl Iterator<Item = &str> {
         self.0.iter().flat_map(|rule| match rule {
             Rule::Address(_) | Rule::Domain(_) => vec!["email", "email_verified"],
             Rule::Claim { name, .. } => vec![name.as_str()],
@@ -106,7 +106,9 @@ fn has_value(claim: &Value, value: &str) -> bool {
         Value::String(text) => text == value,
         Value::Bool(flag) => value.parse() == Ok(*flag),
         Value::Number(number) => number.to_string() == value,
-        Value::Null | Value::Object(_) => false,
+        // Zitadel's roles are keys, each with an object of the organizations that grant it.
+        Value::Object(fields) => fields.get(value).is_some_and(Value::is_object),
+        Value::Null => false,
     }
 }
 
@@ -214,6 +216,15 @@ mod tests {
         for rule in ["groups=*", "groups=a groups=b", "\"@shop.example\""] {
             assert!(Admission::parse(&[rule.to_owned()]).is_err(), "{rule}");
         }
+    }
+
+    #[test]
+    fn a_role_may_be_the_key_of_an_object() {
+        let admission = Admission::parse(&["roles=sre".to_owned()]).unwrap();
+        let admits = |claims: Value| admission.admits(claims.as_object().unwrap());
+
+        assert!(admits(json!({"roles": {"sre": {"1": "shop.example"}}})));
+        assert!(!admits(json!({"roles": {"sre": false, "dev": {"1": "sre"}}})));
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use oauth2::{AsyncHttpClient, HttpRequest, HttpResponse};
 use reqwest::redirect::Policy;
-use reqwest::{Client, Url};
+use reqwest::{Client, StatusCode, Url};
 
 pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
 const BYTES_MAX: usize = 1 << 20;
@@ -48,7 +48,13 @@ impl Http {
 
     pub(super) async fn send(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let mut response = self.0.execute(request.try_into()?).await?;
-        if response.status().is_server_error() {
+
+        // These statuses say nothing about a person's credentials, whatever the body has.
+        let is_transient = matches!(
+            response.status(),
+            StatusCode::NOT_FOUND | StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS
+        );
+        if is_transient || response.status().is_server_error() {
             response.error_for_status_ref()?;
         }
 

@@ -1,14 +1,17 @@
-//! Asks the provider's UserInfo endpoint for a mail address that an ID token lacks.
-//! Guarantee: it takes no other claim. A caller can present the access token of another client, whose roles and groups
-//! may differ.
+//! Asks the provider's UserInfo endpoint for claims that an ID token lacks.
+//! Guarantee: it takes only the mail address, unless the ID token names the access token. A caller can present the
+//! access token of another client, whose roles and groups may differ.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use axum::http::header::AUTHORIZATION;
 use axum::http::{Request, StatusCode};
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use oauth2::AccessToken;
 use reqwest::Url;
-use ring::digest::{SHA256, digest};
+use ring::digest::{SHA256, SHA384, SHA512, digest};
+use serde_json::Value;
 use tokio::sync::{Mutex, Semaphore};
 use tracing::warn;
 use vivace_model::causes;
@@ -25,46 +28,52 @@ const REQUESTS_MAX: usize = 64;
 #[derive(Debug)]
 pub(super) struct UserInfo {
     endpoint: Url,
-    /// By the hash of the ID token, so an address is used no longer than that token.
-    addresses: Mutex<HashMap<Vec<u8>, Claims>>,
+    /// By the hash of both tokens, so an answer is used no longer than the ID token.
+    answers: Mutex<HashMap<Vec<u8>, Claims>>,
     requests: Semaphore,
 }
 
 impl UserInfo {
     pub(super) fn new(endpoint: Url) -> Self {
-        Self { endpoint, addresses: Mutex::default(), requests: Semaphore::new(REQUESTS_MAX) }
+        Self { endpoint, answers: Mutex::default(), requests: Semaphore::new(REQUESTS_MAX) }
     }
 
-    /// Replaces the address among the `claims` of a valid ID token.
+    /// Adds the `deciding` claims that the `claims` of a valid ID token lack.
     pub(super) async fn complete(
         &self,
         claims: &mut Claims,
+        deciding: &BTreeSet<&str>,
         id_token: &str,
         access_token: &AccessToken,
         http: &Http,
     ) -> Result<(), Refusal> {
-        let key = digest(&SHA256, id_token.as_bytes()).as_ref().to_vec();
-        let cached = self.addresses.lock().await.get(&key).cloned();
+        let missing = obtainable_claims(claims, deciding, access_token);
+        if missing.is_empty() {
+            return Ok(());
+        }
 
-        let address = match cached {
-            Some(address) => address,
+        let key =
+            digest(&SHA256, format!("{id_token} {}", access_token.secret()).as_bytes()).as_ref().to_vec();
+        let cached = self.answers.lock().await.get(&key).cloned();
+        let answer = match cached {
+            Some(answer) => answer,
             None => {
-                let address = address_in(self.fetch(access_token, http).await?, claims)?;
-                self.remember(key, address.clone()).await;
-                address
+                let answer = select(self.fetch(access_token, http).await?, claims, &missing)?;
+                self.remember(key, answer.clone()).await;
+                answer
             }
         };
 
-        replace_address(claims, address);
+        merge(claims, answer);
         Ok(())
     }
 
-    async fn remember(&self, key: Vec<u8>, address: Claims) {
-        let mut addresses = self.addresses.lock().await;
-        if addresses.len() >= CACHED_MAX {
-            addresses.clear();
+    async fn remember(&self, key: Vec<u8>, answer: Claims) {
+        let mut answers = self.answers.lock().await;
+        if answers.len() >= CACHED_MAX {
+            answers.clear();
         }
-        addresses.insert(key, address);
+        answers.insert(key, answer);
     }
 
     async fn fetch(&self, access_token: &AccessToken, http: &Http) -> Result<Claims, Refusal> {
@@ -91,34 +100,77 @@ impl UserInfo {
     }
 }
 
-fn address_in(mut user_info: Claims, of_id_token: &Claims) -> Result<Claims, Refusal> {
+/// The deciding claims that the ID token lacks, and that UserInfo may supply.
+fn obtainable_claims<'a>(
+    claims: &Claims,
+    deciding: &BTreeSet<&'a str>,
+    access_token: &AccessToken,
+) -> Vec<&'a str> {
+    let mut missing: Vec<_> = deciding.iter().copied().filter(|name| !claims.contains_key(*name)).collect();
+    let lacks_address = missing.iter().any(|name| ADDRESS_CLAIMS.contains(name));
+
+    if !names_access_token(claims, access_token) {
+        missing.clear();
+    }
+    if lacks_address {
+        missing.extend(ADDRESS_CLAIMS);
+    }
+    missing
+}
+
+/// Whether the ID token was issued with this access token: its `at_hash` is then the first half of that token's hash.
+fn names_access_token(claims: &Claims, access_token: &AccessToken) -> bool {
+    let Some(named) = claims.get("at_hash").and_then(Value::as_str) else { return false };
+    [&SHA256, &SHA384, &SHA512].into_iter().any(|algorithm| {
+        let hash = digest(algorithm, access_token.secret().as_bytes());
+        URL_SAFE_NO_PAD.encode(&hash.as_ref()[..algorithm.output_len() / 2]) == named
+    })
+}
+
+fn select(mut user_info: Claims, of_id_token: &Claims, names: &[&str]) -> Result<Claims, Refusal> {
     if user_info.get("sub").is_none_or(|subject| of_id_token.get("sub") != Some(subject)) {
         return Err(Refusal::of_token("the UserInfo endpoint describes another person (sub)"));
     }
 
-    user_info.retain(|name, _| ADDRESS_CLAIMS.contains(&name.as_str()));
+    user_info.retain(|name, _| names.contains(&name.as_str()));
     Ok(user_info)
 }
 
-/// Both claims come from one source, so that `email_verified` never vouches for another address.
-fn replace_address(claims: &mut Claims, address: Claims) {
-    if address.contains_key("email") {
+/// Both claims of the address come from one source, so that `email_verified` never vouches for another address.
+fn merge(claims: &mut Claims, mut user_info: Claims) {
+    if user_info.contains_key("email") {
         claims.remove("email_verified");
-        claims.extend(address);
+    } else {
+        user_info.remove("email_verified");
     }
+    claims.extend(user_info);
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{Value, from_value, json};
+    use serde_json::{from_value, json};
 
     use super::*;
 
     fn completed(of_id_token: Value, user_info: Value) -> Option<Value> {
         let mut claims = from_value(of_id_token).unwrap();
-        let address = address_in(from_value(user_info).unwrap(), &claims).ok()?;
-        replace_address(&mut claims, address);
+        let deciding = ["email", "email_verified", "groups", "verbs"].into();
+        let missing = obtainable_claims(&claims, &deciding, &AccessToken::new("abc".into()));
+        let answer = select(from_value(user_info).unwrap(), &claims, &missing).ok()?;
+        merge(&mut claims, answer);
         Some(claims.into())
+    }
+
+    #[test]
+    fn groups_are_taken_only_for_the_access_token_that_the_id_token_names() {
+        let user_info = json!({"sub": "1", "groups": ["sre"], "verbs": "admin"});
+
+        for (hash, groups) in [("ungWv48Bz-pBQUDeXa4iIw", json!(["sre"])), ("another", Value::Null)] {
+            let claims =
+                completed(json!({"sub": "1", "at_hash": hash, "verbs": "read"}), user_info.clone()).unwrap();
+            assert_eq!(claims["groups"], groups);
+            assert_eq!(claims["verbs"], "read");
+        }
     }
 
     #[test]

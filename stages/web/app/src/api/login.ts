@@ -107,7 +107,11 @@ export async function signOut(): Promise<void> {
 
 /** Goes to the identity provider, which sends the browser back to `/login`. */
 export async function leaveForProvider(link: string): Promise<void> {
-  const fields = { redirectUri: new URL("login", BASE), asksAgain: readStorage("asksAgain") !== undefined };
+  const fields = {
+    redirectUri: new URL("login", BASE),
+    asksAgain: readStorage("asksAgain") !== undefined,
+    account: account(),
+  };
   const { url, attempt } = await take<{ url: string; attempt: string }>("begin", fields);
   writeStorage("departure", JSON.stringify({ attempt, link }), "sessionStorage");
   location.assign(url);
@@ -151,7 +155,7 @@ export async function renew(refused: string | undefined): Promise<boolean> {
       return { ...current, renewal: null };
     });
     // The person may have signed out meanwhile.
-    if (sealedLogin() === refused) keep(next);
+    if (sealedLogin() === refused) keep({ ...next, account: next.account ?? current.account });
   };
 
   // A refresh token may work only once, so requests and tabs take turns. Only pages with TLS have locks.

@@ -19,6 +19,7 @@ import { dropParkedFiles, parkFiles } from "../file/parked";
 import { readStorage, writeStorage } from "../storage";
 import { useTitle } from "../ui/parts";
 import { Waiting } from "../ui/states";
+import { isForTerminal, TerminalCode } from "./TerminalCode";
 
 /** The parameters of the provider, if it has sent the browser here. They do not stay in the history. */
 function takeCallback(): Record<string, string> | undefined {
@@ -41,6 +42,26 @@ function basic(name: string, password: string): string {
 }
 
 export function Login(): JSX.Element {
+  const callback = takeCallback();
+  return callback && isForTerminal(callback) ? <TerminalCode callback={callback} /> : <Form callback={callback} />;
+}
+
+/** Why a sign-in has failed. After an empty line, the server lists the person's claims. */
+function Refusal(props: { outcome: string; message: string }): JSX.Element {
+  const parts = (): string[] => props.message.split("\n\n");
+  return (
+    <>
+      <p class="error" role="alert">
+        {props.outcome}: {parts()[0]}.
+      </p>
+      <Show when={parts()[1]}>
+        <pre>{parts().slice(1).join("\n")}</pre>
+      </Show>
+    </>
+  );
+}
+
+function Form({ callback }: { callback?: Record<string, string> }): JSX.Element {
   useTitle(() => "Sign in");
   const [offered, setOffered] = createSignal<string[]>();
   if (!challenge()) offeredSchemes().then(setOffered);
@@ -49,7 +70,6 @@ export function Login(): JSX.Element {
   const onlyTenant = (): boolean => schemes().length === 0;
   const [wrong, setWrong] = createSignal(isSignedIn() && !onlyTenant() ? challenge()?.message : undefined);
   const [tenant, setTenant] = createSignal(param("tenant") ?? "");
-  const callback = takeCallback();
   const [isReturning, setReturning] = createSignal(callback !== undefined);
   const hasProvider = (): boolean => schemes().includes("OIDC") || callback !== undefined;
   const isAccountValid = (): boolean => account() !== undefined && !callback && (!challenge() || onlyTenant());
@@ -105,9 +125,7 @@ export function Login(): JSX.Element {
           </p>
         </Show>
         <Show when={wrong()}>
-          <p class="error" role="alert">
-            {isAccountValid() ? "Not switched" : "Not signed in"}: {wrong()}.
-          </p>
+          {(message) => <Refusal outcome={isAccountValid() ? "Not switched" : "Not signed in"} message={message()} />}
         </Show>
         <Show when={hasProvider() && !isAccountValid()}>
           <button type="button" class="button main" onClick={useProvider}>

@@ -1,0 +1,196 @@
+//! The authorization request, with which a browser goes to the provider: its scopes, claims and prompts.
+
+use std::collections::BTreeSet;
+
+use axum::http::Request;
+use axum::http::header::LOCATION;
+use oauth2::{CsrfToken, PkceCodeChallenge, PkceCodeVerifier, RedirectUrl};
+use reqwest::Url;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+
+use super::google;
+use super::http::Http;
+use super::metadata::Metadata;
+use crate::Config;
+
+/// Begins the state of a terminal's sign-in. The page then shows the provider's answer instead of using it.
+const TERMINAL_STATE_PREFIX: &str = "terminal.";
+/// The scope that asks for a refresh token that outlasts the browser's session.
+const OFFLINE_ACCESS: &str = "offline_access";
+
+/// How a person wants to sign in.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct SignInOptions {
+    pub(crate) redirect_uri: RedirectUrl,
+    /// Lets the person use another account than last time.
+    asks_again: bool,
+    /// A terminal needs a refresh token, because it cannot renew a login by a redirect.
+    #[serde(default)]
+    for_terminal: bool,
+    /// The account whose login has expired.
+    account: Option<String>,
+}
+
+/// What must be known again when a person comes back from the provider.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Attempt {
+    pub(super) state: String,
+    pub(super) nonce: String,
+    pub(super) verifier: PkceCodeVerifier,
+    pub(super) redirect_uri: RedirectUrl,
+}
+
+pub(super) struct Authorization<'a> {
+    pub(super) config: &'a Config,
+    pub(super) metadata: &'a Metadata,
+    /// The claims that decide a person's access.
+    pub(super) claims: BTreeSet<&'a str>,
+    pub(super) options: SignInOptions,
+}
+
+impl Authorization<'_> {
+    /// The URL at which the person signs in.
+    pub(super) async fn begin(&self, http: &Http) -> (Url, Attempt) {
+        let (mut url, attempt) = self.request(&self.scopes(http).await);
+
+        if self.metadata.claims_parameter_supported == Some(true) {
+            let claims: Map<_, _> =
+                self.claims.iter().map(|name| ((*name).to_owned(), Value::Null)).collect();
+            url.query_pairs_mut().append_pair("claims", &json!({"id_token": claims}).to_string());
+        }
+        url.query_pairs_mut().extend_pairs(self.prompts());
+        (url, attempt)
+    }
+
+    fn request(&self, scopes: &str) -> (Url, Attempt) {
+        let (challenge, verifier) = PkceCodeChallenge::new_random_sha256();
+        let prefix = if self.options.for_terminal { TERMINAL_STATE_PREFIX } else { "" };
+        let state = format!("{prefix}{}", CsrfToken::new_random().secret());
+        let nonce = CsrfToken::new_random().into_secret();
+        let redirect_uri = self.options.redirect_uri.clone();
+
+        let mut url = self.metadata.authorization_endpoint.url().clone();
+        url.query_pairs_mut()
+            .append_pair("response_type", "code")
+            .append_pair("client_id", &self.config.oidc_client_id)
+            .append_pair("redirect_uri", &redirect_uri)
+            .append_pair("scope", scopes)
+            .append_pair("state", &state)
+            .append_pair("nonce", &nonce)
+            .append_pair("code_challenge", challenge.as_str())
+            .append_pair("code_challenge_method", "S256");
+        (url, Attempt { state, nonce, verifier, redirect_uri })
+    }
+
+    /// The configured scopes, and the useful ones that the provider accepts from this client.
+    async fn scopes(&self, http: &Http) -> String {
+        let configured = &self.config.oidc_scopes;
+        let is_default = *configured == Config::default().oidc_scopes;
+        let mut scopes: BTreeSet<_> = configured.iter().flat_map(|list| list.split_whitespace()).collect();
+        scopes.insert("openid");
+
+        // Many providers give a claim such as `groups` only for the scope of that name.
+        let mut useful = self.claims.clone();
+        if self.options.for_terminal {
+            useful.insert(OFFLINE_ACCESS);
+        }
+
+        for scope in useful {
+            let is_candidate = self.metadata.advertises(scope) && !scopes.contains(scope);
+            if is_candidate && self.is_accepted(scope, http).await.unwrap_or(is_default) {
+                scopes.insert(scope);
+            }
+        }
+        Vec::from_iter(scopes).join(" ")
+    }
+
+    /// Tries a scope in a request that signs nobody in. None if the provider's answer does not tell.
+    async fn is_accepted(&self, scope: &str, http: &Http) -> Option<bool> {
+        let (mut url, _) = self.request(&format!("openid {scope}"));
+        url.query_pairs_mut().append_pair("prompt", "none");
+
+        let request = Request::get(url.as_str()).body(Vec::new()).ok()?;
+        let response = http.send(request).await.ok()?;
+        let target = url.join(response.headers().get(LOCATION)?.to_str().ok()?).ok()?;
+        Some(!target.query_pairs().any(|(name, value)| name == "error" && value == "invalid_scope"))
+    }
+
+    /// The parameters that decide what the provider asks the person.
+    fn prompts(&self) -> Vec<(&'static str, &str)> {
+        let SignInOptions { asks_again, for_terminal, account, .. } = &self.options;
+        let is_google = self.metadata.issuer == google::ISSUER;
+
+        match account {
+            // Google knows no `offline_access`, and issues a refresh token only after its consent screen.
+            _ if is_google && *for_terminal => {
+                vec![("access_type", "offline"), ("prompt", "select_account consent")]
+            }
+            _ if is_google && *asks_again => vec![("prompt", "select_account")],
+            _ if *asks_again => vec![("prompt", "login")],
+            // A person with two accounts would otherwise have to choose one every hour.
+            Some(account) if is_google => vec![("login_hint", account.as_str())],
+            _ => Vec::new(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use serde_json::from_value;
+
+    use super::*;
+
+    /// The parameters of the request for a provider that does not answer.
+    async fn parameters(issuer: &str, config: &Config, mut options: Value) -> BTreeMap<String, String> {
+        let not_listening = tokio::net::TcpSocket::new_v4().unwrap();
+        not_listening.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let endpoint = format!("http://{}", not_listening.local_addr().unwrap());
+        let metadata = json!({
+            "issuer": issuer, "authorization_endpoint": endpoint, "token_endpoint": endpoint, "jwks_uri": endpoint,
+            "scopes_supported": ["openid", "email", "profile", "groups"],
+        });
+        options["redirectUri"] = "https://traces.example/login".into();
+
+        let authorization = Authorization {
+            config,
+            metadata: &from_value(metadata).unwrap(),
+            claims: ["groups", "verbs"].into(),
+            options: from_value(options).unwrap(),
+        };
+        let (url, _) = authorization.begin(&Http::new().unwrap()).await;
+        url.query_pairs().into_owned().collect()
+    }
+
+    #[tokio::test]
+    async fn google_is_asked_for_a_refresh_token_by_a_terminal_and_gets_a_hint_from_the_page() {
+        let config = Config::default();
+
+        let terminal =
+            parameters(google::ISSUER, &config, json!({"asksAgain": false, "forTerminal": true})).await;
+        assert_eq!(terminal["access_type"], "offline");
+        assert_eq!(terminal["prompt"], "select_account consent");
+        assert!(!terminal["scope"].contains(OFFLINE_ACCESS));
+
+        let page =
+            parameters(google::ISSUER, &config, json!({"asksAgain": false, "account": "a@shop.example"}))
+                .await;
+        assert_eq!(page["login_hint"], "a@shop.example");
+        assert!(!page.contains_key("prompt"));
+    }
+
+    #[tokio::test]
+    async fn a_scope_that_the_provider_has_not_confirmed_is_added_only_to_the_default_list() {
+        let changed = Config { oidc_scopes: vec!["email".into()], ..Config::default() };
+
+        for (config, scopes) in
+            [(Config::default(), "email groups openid profile"), (changed, "email openid")]
+        {
+            let found = parameters("https://login.example", &config, json!({"asksAgain": false})).await;
+            assert_eq!(found["scope"], scopes);
+        }
+    }
+}

@@ -1,0 +1,245 @@
+//! `vivace login` and `vivace logout`: the dialogue with the person.
+//! Does not own: the requests, the stored login, and its use by other commands (`session`).
+
+use std::collections::BTreeMap;
+use std::env;
+use std::io::{self, IsTerminal};
+use std::process::{Command, ExitCode, Stdio};
+
+use anyhow::{Context, Result, anyhow, bail, ensure};
+use clap::Args;
+use reqwest::{StatusCode, Url};
+use vivace_api::ApiError;
+
+use crate::api::{Api, QUERY_API, server_name};
+use crate::session::LOGIN_HEADER;
+use crate::session::steps::{Steps, offers_sign_on};
+use crate::session::store::LoginFile;
+use crate::terminal::{Terminal, printable, printable_lines};
+use crate::{CODE_PARTIAL, Certificates, ENDPOINT_VARIABLE, Options, TOKEN_VARIABLE, print, print_error};
+
+const NO_RENEWAL: &str = "vivace: the provider has issued no refresh token, so this login ends with its ID token. Ask \
+                          your operator to allow refresh tokens and the scope offline_access.";
+
+/// The server of `vivace login` and `vivace logout`.
+#[derive(Args, Clone, Debug)]
+#[command(mut_arg("token", |token| token.hide(true)))]
+pub struct LoginServer {
+    /// URL of the server's web page, with any path prefix. Default: `VIVACE_ENDPOINT`, or `http://localhost:3200`.
+    url: Option<String>,
+    /// The same as the argument.
+    #[arg(long, env = ENDPOINT_VARIABLE, hide_env = true, value_name = "URL")]
+    endpoint: Option<String>,
+    #[command(flatten)]
+    certificates: Certificates,
+}
+
+/// Arguments of `vivace login`.
+#[derive(Args, Clone, Debug)]
+pub struct LoginOptions {
+    /// Only print the link, and do not open a browser.
+    #[arg(long)]
+    no_browser: bool,
+    /// Have the provider ask who you are, even if the browser is signed in there.
+    #[arg(long)]
+    switch_account: bool,
+    #[command(flatten)]
+    server: LoginServer,
+}
+
+impl LoginServer {
+    /// The server's API, without a token or an earlier login.
+    fn connect(&self) -> Result<Api> {
+        let endpoint = self.url.clone().or_else(|| self.endpoint.clone());
+        let options =
+            Options { endpoint, certificates: self.certificates.without_token(), ..Options::default() };
+        let mut api = Api::new(QUERY_API, &options)?;
+        api.client.login = None;
+        Ok(api)
+    }
+}
+
+pub(super) async fn sign_in(options: LoginOptions) -> Result<ExitCode> {
+    let api = options.server.connect()?;
+    let file = file_of(&api)?;
+    check_sign_on(&api).await?;
+    // A folder that cannot be written should show before the person has typed a password.
+    drop(file.lock().await?);
+
+    let steps = Steps(&api.client);
+    let redirect_uri = format!("{}/login", api.name);
+    let begun =
+        steps.begin(&redirect_uri, options.switch_account).await.map_err(|error| explain(&api, error))?;
+    let link = provider_link(&begun.url)?;
+
+    print_error(&format!("To sign in, open this link in a browser on any machine:\n\n{link}\n"));
+    if !options.no_browser {
+        open_browser(&link);
+    }
+    let callback = ask_for_code(&redirect_uri)?;
+
+    let login = steps.finish(begun, &callback).await.map_err(|error| explain(&api, error))?;
+    file.lock().await?.write(&login)?;
+    let account = printable(login.account.as_deref().unwrap_or_default());
+    print(&format!("Signed in to {} as {account}.\n", api.name))?;
+
+    if login.renewal.is_none() {
+        print_error(NO_RENEWAL);
+    }
+    if options.server.certificates.token().is_some() {
+        print_error(&format!("vivace: commands ignore this login while {TOKEN_VARIABLE} is set."));
+    }
+    let default = QUERY_API.address(&env::var(ENDPOINT_VARIABLE).unwrap_or_default());
+    if !default.is_ok_and(|default| server_name(default) == api.name) {
+        let advice =
+            format!("To make it the server of all commands: export {ENDPOINT_VARIABLE}={}", api.name);
+        print_error(Terminal::of_stderr().uncut().note(&advice).trim_end());
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+pub(super) async fn sign_out(server: LoginServer) -> Result<ExitCode> {
+    let api = server.connect()?;
+    let file = file_of(&api)?;
+    ensure!(
+        file.exists(),
+        "you are not signed in to {}. For another server, run `vivace logout URL`.",
+        api.name
+    );
+
+    let locked = file.lock().await?;
+    let login = file.read();
+    locked.remove()?;
+    print(&format!("Signed out of {}.\n", api.name))?;
+
+    let revoked = match login {
+        Ok(Some(login)) if login.renewal.is_some() => {
+            Steps(&api.client).revoke(&login).await.map_err(|error| api.explain(error))
+        }
+        Ok(_) => return Ok(ExitCode::SUCCESS),
+        Err(error) => Err(error),
+    };
+    match revoked {
+        Ok(true) => {}
+        Ok(false) => {
+            print_error("note: this provider cannot revoke a login, so a copy of its file would still work")
+        }
+        Err(error) => {
+            print_error(&format!(
+                "vivace: the login is deleted here, but not revoked at the provider: {error:#}"
+            ));
+            return Ok(CODE_PARTIAL.into());
+        }
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn file_of(api: &Api) -> Result<LoginFile> {
+    LoginFile::of(&api.name).context("there is no place for logins: set HOME or XDG_CONFIG_HOME")
+}
+
+async fn check_sign_on(api: &Api) -> Result<()> {
+    // An invalid login is refused even if the caller has a certificate, and the refusal lists the ways to sign in.
+    let request = api.client.get("/api/status/buildinfo").header(LOGIN_HEADER, "none");
+    let response = request.send_unchecked().await.map_err(|error| api.explain(error))?;
+    if offers_sign_on(&response) {
+        return Ok(());
+    }
+
+    match response.error_for_status() {
+        Ok(_) => bail!("{} does not ask for a login", api.name),
+        Err(ApiError::Refused { status: StatusCode::UNAUTHORIZED, code: Some(_), .. }) => bail!(
+            "{} has no single sign-on for the terminal. Set {TOKEN_VARIABLE} to a secret from your operator.",
+            api.name
+        ),
+        Err(error) => Err(api.explain(error)),
+    }
+}
+
+/// The desktop would open a link of any scheme, also one that starts a program.
+fn provider_link(text: &str) -> Result<Url> {
+    let link = Url::parse(text).ok().filter(|link| ["http", "https"].contains(&link.scheme()));
+    link.with_context(|| format!("the server has sent {text:?}, which is no link to a provider"))
+}
+
+/// Opens the link on the person's desktop. Without one, a text browser would take over the terminal.
+fn open_browser(link: &Url) {
+    let has_desktop = ["DISPLAY", "WAYLAND_DISPLAY"].into_iter().any(|name| env::var_os(name).is_some());
+    if !has_desktop || env::var_os("SSH_CONNECTION").is_some() || !io::stdin().is_terminal() {
+        return;
+    }
+
+    let mut opener = Command::new("xdg-open");
+    opener.arg(link.as_str()).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+    if let Err(error) = opener.spawn() {
+        print_error(&format!("note: xdg-open could not open the link for you: {error}"));
+    }
+}
+
+fn ask_for_code(redirect_uri: &str) -> Result<BTreeMap<String, String>> {
+    print_error("Then paste the code that the page shows, and press Enter:");
+
+    for line in io::stdin().lines() {
+        let line = line.context("failed to read the code")?;
+        match parse_code(&line, redirect_uri) {
+            Some(callback) => return Ok(callback),
+            None if line.trim().is_empty() => {}
+            None => {
+                print_error(&format!("That is not the code, which begins with {redirect_uri}. Try again:"))
+            }
+        }
+    }
+    bail!("not signed in: no code was entered")
+}
+
+/// The code is the URL to which the provider has sent the browser. A code for another server must not reach this one.
+fn parse_code(text: &str, redirect_uri: &str) -> Option<BTreeMap<String, String>> {
+    let mut url = Url::parse(text.trim()).ok()?;
+    let callback: BTreeMap<_, _> = url.query_pairs().into_owned().collect();
+    url.set_query(None);
+    url.set_fragment(None);
+
+    let is_complete = callback.contains_key("code") && callback.contains_key("state");
+    (is_complete && url.as_str() == redirect_uri).then_some(callback)
+}
+
+fn explain(api: &Api, error: ApiError) -> anyhow::Error {
+    let (text, advice) = match error {
+        ApiError::Refused { status: StatusCode::FORBIDDEN, text, .. } => {
+            (text, "Ask your operator for access, or try again with --switch-account.")
+        }
+        ApiError::Refused { status: StatusCode::UNAUTHORIZED, text, .. } => {
+            (text, "A code works once, and may expire within a minute. Run `vivace login` again.")
+        }
+        error => return api.explain(error),
+    };
+    anyhow!("not signed in: {}\n\n{advice}", printable_lines(&text))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const REDIRECT_URI: &str = "https://traces.example/staging/login";
+
+    #[test]
+    fn only_a_complete_code_of_this_server_is_accepted() {
+        let callback = parse_code(&format!(" {REDIRECT_URI}?state=s&code=4%2Fa#\r"), REDIRECT_URI).unwrap();
+        assert_eq!(callback["code"], "4/a");
+
+        for wrong in [
+            "https://traces.example/login?state=s&code=c",
+            "https://other.example/staging/login?state=s&code=c",
+            "https://traces.example/staging/login?state=s",
+            "c",
+        ] {
+            assert_eq!(parse_code(wrong, REDIRECT_URI), None, "{wrong}");
+        }
+    }
+
+    #[test]
+    fn only_web_links_are_opened() {
+        assert!(provider_link("https://login.example/auth?state=s").is_ok());
+        assert!(provider_link("file:///tmp/start.desktop").is_err());
+    }
+}
