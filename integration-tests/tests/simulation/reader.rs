@@ -150,7 +150,8 @@ impl QueryPath {
         if answer.message.starts_with(vivace_query::WITHOUT_BUCKET) {
             return Err(answer.message);
         }
-        let tells_of_loss = self.world.plan.loses && answer.message.starts_with(vivace_query::LOST_SPANS);
+        let tells_of_loss =
+            self.world.plan.loses && answer.message.starts_with(vivace_api::messages::LOST_SPANS);
         assert!(answer.status == 0 || tells_of_loss, "the answer is partial: {}", answer.message);
         let mut numbers = numbers_in(answer.trace.unwrap_or_default().resource_spans);
         let spans = numbers.remove(&trace.id).unwrap_or_default();

@@ -78,7 +78,7 @@ impl QueryPath {
         let warning =
             head.headers.get("x-vivace-warning").map_or("", |warning| warning.to_str().expect("it is text"));
         assert!(
-            self.world.plan.loses || !warning.contains(vivace_query::LOST_SPANS),
+            self.world.plan.loses || !warning.contains(vivace_api::messages::LOST_SPANS),
             "nothing is lost: {warning}"
         );
         if warning.starts_with(vivace_query::WITHOUT_BUCKET) {

@@ -95,7 +95,7 @@ impl Client {
     pub async fn trace(&self, id: TraceId) -> Result<TracesData, ApiError> {
         let response = self.get(&format!("/api/v2/traces/{id}")).header("accept", PROTOBUF).send().await?;
         match response.protobuf()? {
-            TraceByIdResponse { status: 1.., message, .. } => {
+            TraceByIdResponse { status: 1.., message, .. } if !has_all_stored_spans(&message) => {
                 Err(ApiError::Partial { path: response.path, text: message })
             }
             TraceByIdResponse { trace: Some(trace), .. } => {
@@ -116,12 +116,19 @@ impl Client {
         let response = self.get("/api/metrics/query").query(&[("q", query)]).during(&seconds).send().await?;
         let answer: MetricsResponse = response.json()?;
         match answer.series.as_slice() {
-            _ if answer.is_partial() => Err(ApiError::Partial { path: response.path, text: answer.message }),
+            _ if answer.is_partial() && !has_all_stored_spans(&answer.message) => {
+                Err(ApiError::Partial { path: response.path, text: answer.message })
+            }
             [] => Ok(0),
             [only] => Ok(only.value.0 as u64),
             _ => Err(response.malformed("it has several series")),
         }
     }
+}
+
+/// Whether the only warning is of lost spans. A retry would not end it, and the prober must count what is missing.
+fn has_all_stored_spans(message: &str) -> bool {
+    message.starts_with(crate::messages::LOST_SPANS) && !message.contains("; ")
 }
 
 impl Request {

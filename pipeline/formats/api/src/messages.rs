@@ -14,6 +14,9 @@ use crate::value::{KeyValue, Number};
 pub const NO_ROOT: &str = "<root span not yet received>";
 /// The message of a trace that is asked for as stored, and lacks the spans that the caller may not see.
 pub const MASKED_TRACE: &str = "the spans that your mask hides are left out";
+
+/// The warning that acknowledged spans were lost. Their time follows.
+pub const LOST_SPANS: &str = "spans may be missing, because Vivace could not store all that arrived";
 /// Why a trace may not be found, although all spans were read.
 pub const NO_TRACE_ADVICE: &str = "check that the id has all its digits, and the tenant. \
     The trace may also not have been sampled, still be on its way, or have expired";

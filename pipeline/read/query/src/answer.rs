@@ -5,6 +5,7 @@ use std::fmt;
 
 use futures::future::BoxFuture;
 use jiff::Timestamp;
+use vivace_api::messages::LOST_SPANS;
 use vivace_api::{Estimate, Freshness};
 use vivace_model::UnixNanos;
 use vivace_model::quantity::{estimated_count, percent};
@@ -47,9 +48,6 @@ pub const WITHOUT_LOG: &str = "the newest spans may be missing, because the mess
 /// What an answer says of [`Warnings::other_topic`].
 pub const OTHER_TOPIC: &str = "new spans are missing, because the spans topic was recreated and ingesters refuse it; \
     see docs/guides/troubleshooting.md";
-
-/// What an answer says of [`Warnings::lost`]. The time follows.
-pub const LOST_SPANS: &str = "spans may be missing, because some could not be stored; they arrived";
 
 /// What an answer says of [`Warnings::plain_roles`].
 pub const PLAIN_ROLES: &str = "some requests, failures and calls are judged only by their kind, status and name, \

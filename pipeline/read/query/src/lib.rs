@@ -52,8 +52,8 @@ mod view;
 
 pub use aggregate::{Aggregate, Group, GroupingId, Groups, Measures, Stats, TOO_MANY_GROUPS};
 pub use answer::{
-    Answer, DamagedFile, DoubtfulPoints, ESTIMATED, FAR_TRACES, LOST_SPANS, OTHER_TOPIC, Omission,
-    PLAIN_ROLES, SHARD_CHANGED, Totals, UNJOINED_TRACE, WITHOUT_BUCKET, WITHOUT_LOG, Warnings, rfc_3339,
+    Answer, DamagedFile, DoubtfulPoints, ESTIMATED, FAR_TRACES, OTHER_TOPIC, Omission, PLAIN_ROLES,
+    SHARD_CHANGED, Totals, UNJOINED_TRACE, WITHOUT_BUCKET, WITHOUT_LOG, Warnings, rfc_3339,
 };
 pub use caller::Caller;
 pub use compute::{compute, compute_over};
