@@ -113,6 +113,7 @@ async fn unclean_election(kafka: &mut KafkaCluster, vivace: &mut Vivace) -> Resu
     ensure!(matches!(read, Err(LogError::Truncated { .. })), "it read on: {read:?}");
     counts(vivace, 65).await?;
     shows(vivace, "/metrics", "vivace_ingester_truncations_total 1").await?;
+    shows(vivace, "/api/metrics/services", vivace_api::messages::LOST_SPANS).await?;
 
     // Queries may have counted the new spans in the log, and an ingester that stops stores only what it has read.
     stores(vivace, 65).await?;

@@ -105,8 +105,8 @@ settings! {
         trace_slack: Duration = Duration::from_mins(30),
         /// How far searches look around a trace that lacks its root. 0 suits systems whose roots are not sent.
         trace_slack_without_root: Duration = Duration::from_hours(24),
-        /// Gives the labels of fields Tempo's names: `by(span:name)` gives `name`. Otherwise a label is spelled as in
-        /// the query.
+        /// Gives series Tempo's labels: `by(span:name)` gives `name`, and a missing attribute gives no label. Otherwise
+        /// labels are as in the query.
         tempo_labels: bool = false,
         /// YAML file with LLM prices and additional attribute names, read at start.
         llm_file: PathBuf = PathBuf::new(),
