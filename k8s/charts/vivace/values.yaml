@@ -581,7 +581,7 @@ gateway:
   enabled: false
   image:
     repository: nginxinc/nginx-unprivileged
-    tag: 1.28.0-alpine
+    tag: 1.30-alpine
   livenessProbe: &gateway
     httpGet: {path: /live, port: http}
   readinessProbe: *gateway

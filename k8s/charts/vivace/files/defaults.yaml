@@ -33,7 +33,7 @@ queryFrontend: {"mcp_server": {"enabled": false}, "resources": {}}
 compactor: {"resources": {}}
 metricsGenerator: {"enabled": false, "resources": {}}
 memcached: {"enabled": false, "image": {"repository": "memcached", "tag": "1.6.39-alpine"}, "livenessProbe": {"tcpSocket": {"port": "memcached"}}, "readinessProbe": {"tcpSocket": {"port": "memcached"}}, "startupProbe": {"tcpSocket": {"port": "memcached"}}, "resources": {}}
-gateway: {"enabled": false, "image": {"repository": "nginxinc/nginx-unprivileged", "tag": "1.28.0-alpine"}, "livenessProbe": {"httpGet": {"path": "/live", "port": "http"}}, "readinessProbe": {"httpGet": {"path": "/live", "port": "http"}}, "startupProbe": {"httpGet": {"path": "/live", "port": "http"}}, "resources": {}}
+gateway: {"enabled": false, "image": {"repository": "nginxinc/nginx-unprivileged", "tag": "1.30-alpine"}, "livenessProbe": {"httpGet": {"path": "/live", "port": "http"}}, "readinessProbe": {"httpGet": {"path": "/live", "port": "http"}}, "startupProbe": {"httpGet": {"path": "/live", "port": "http"}}, "resources": {}}
 basicAuth: {"existingSecret": ""}
 keda: {"prometheus": {"serverAddress": "", "labels": {}, "customHeaders": "", "authModes": "", "authenticationRef": {}}}
 ingress: {"enabled": false, "ingressClassName": "", "annotations": {"nginx.ingress.kubernetes.io/proxy-body-size": "64m", "nginx.ingress.kubernetes.io/proxy-read-timeout": "600"}, "labels": {}, "hosts": [], "paths": {"query-frontend": [{"path": "/api"}, {"path": "/status/services"}], "distributor": [{"path": "/v1/traces"}]}, "page": true, "jaeger": true, "tls": [], "grpc": {"enabled": false, "hosts": [], "pathType": "Prefix", "annotations": {"nginx.ingress.kubernetes.io/backend-protocol": "GRPC"}}}
