@@ -562,6 +562,14 @@ groups:
           runbook_url: docs/reference/alerts.md#vivacebadcredentials
           summary: "{{ $labels.instance }} has a mistake in its credentials file."
           description: Only its valid entries count, so some callers may be refused. The log, and `/ready?detail`, say what is wrong.
+      - alert: VivaceIdentityProviderDown
+        expr: vivace_identity_provider_up == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: docs/reference/alerts.md#vivaceidentityproviderdown
+          summary: "{{ $labels.instance }} cannot use the identity provider."
+          description: People cannot sign in or renew their logins. The log and `vivace status` have the reason.
       - alert: VivaceCertificateExpires
         expr: vivace_tls_expiry_timestamp_seconds > 0 and vivace_tls_expiry_timestamp_seconds - time() < 7 * 86400
         labels: {severity: warning}

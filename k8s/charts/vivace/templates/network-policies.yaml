@@ -46,7 +46,7 @@ spec:
       {{- end }}
     {{- end }}
   {{- $urls := list (and .stage $.Values.access.jwt.keys) (and (has "query-frontend" .runs) $.Values.history.url) }}
-  {{- $urls = append $urls (and (has "query-frontend" .runs) $.Values.access.oidc.issuer) }}
+  {{- $urls = append $urls (and (or (has "query-frontend" .runs) (has "distributor" .runs)) $.Values.access.oidc.issuer) }}
   {{- with $.Values.networkPolicy.egress }}
   egress:
     - to:

@@ -15,6 +15,8 @@ pub(super) const ELSEWHERE: &[(&str, &str)] = &[
     ("vivace metrics-generator", "integration-tests/tests/services/prometheus.rs"),
     // A stand-in for Tempo
     ("vivace compare-with-tempo", "stages/vivace/tests/binary/history.rs"),
+    // An identity provider and a browser
+    ("vivace login", "stages/web/app/tests/terminal-login.spec.ts"),
     // Minutes
     ("vivace probe", "integration-tests/src/prober.rs"),
     ("vivace-bench", "bench/tests/commands.rs"),
