@@ -73,6 +73,11 @@ async fn damaged_records_are_lost_alone_and_counted_once() {
         let (_, report) = deep_audit(data.path());
         assert!(report.contains("note: 2 offsets were lost") && !report.contains("quarantined"), "{report}");
     }
+
+    let mut process = start(data.path()).await;
+    while !process.get("/api/search").await.unwrap().headers().contains_key("x-vivace-warning") {
+        process.wait_a_moment().await;
+    }
 }
 
 #[tokio::test]
