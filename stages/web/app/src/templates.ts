@@ -1,4 +1,4 @@
-// Fills in the templates for links to logs and code: docs/guides/investigate.md#logs.
+// Fills in the templates for links to logs and code: docs/guides/web-ui.md#link-to-logs.
 
 import type { Range } from "./address";
 import type { KeyValue } from "./api/types";
