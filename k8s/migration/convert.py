@@ -1,41 +1,78 @@
 """The steps of a conversion in their order, and what concerns the installation as a whole."""
 
-from migration import charts, generator, ingress, pods, receivers, retention, storage, table, tenants, tls
+import math
+
+from migration import (
+    generator,
+    ingress,
+    pods,
+    protections,
+    receivers,
+    retention,
+    sources,
+    standalone,
+    storage,
+    table,
+    tenants,
+    tls,
+)
 from migration.files import Values
 from migration.move import SECRET, Move, duration, seconds
 from migration.old import Old
 
+INSTALL = "Install in Tempo's namespace, which has its Secrets:\nhelm install vivace k8s/charts/vivace -f values.yaml"
 
-def convert(
-    values: Values, key: str | None = None, texts: dict[str, str] | None = None, notes: list[str] | None = None
-) -> Move:
-    """Converts values, which may be those of a parent chart. Each of their leaves has a fate afterwards."""
-    notes, place = notes or [], charts.place(values, key)
-    if place:
-        notes.append(f"The values are those below `{'.'.join(place)}`. The new ones are for a release of its own.")
-    move = Move(Old(values, place, texts or {}, notes), notes)
-    retention.convert(move, texts or {})
+
+def convert(values: Values) -> Move:
+    """Converts an input that needs no other file."""
+    notes: list[str] = []
+    return convert_source(sources.identify(values, notes), {}, notes)
+
+
+def convert_source(source: sources.Source, texts: dict[str, str], notes: list[str]) -> Move:
+    """Each leaf of the input has a fate afterwards."""
+    move = Move(Old(source, texts, notes), notes)
+    retention.convert(move, texts)
     table.switched_off(move)
-    minio(move)
-    history(move)
-    for step in (
-        storage.convert,
-        storage.account,
-        tenants.convert,
-        generator.convert,
-        receivers.convert,
-        tls.kafka,
-        tls.caches,
-        ingress.convert,
-        pods.convert,
-        table.convert,
-        pods.complete,
-        storage.credentials,
-        labels,
-        required,
-    ):
+
+    steps = [history, storage.convert, tenants.convert, generator.convert, receivers.convert, tls.kafka, tls.caches]
+    if source.kind == sources.SINGLE_BINARY:
+        steps.append(standalone.convert)
+    if move.is_server:
+        steps += [one_server, table.convert]
+    else:
+        steps += [minio, storage.account, ingress.convert, pods.convert, table.convert, pods.complete]
+        steps += [storage.credentials, required]
+    for step in (*steps, timings, labels, protections.mark):
         step(move)
     return move
+
+
+def one_server(move: Move) -> None:
+    pods.arguments(move, "standalone")
+    if move.old.value("config.target", "all") != "all":
+        advice = "these settings are for one process. For a cluster, convert with --set-file config=FILE"
+        move.manual([move.old.at("config.target")], advice)
+    if move.new.get("storage.url") and not any(move.new.get(("config", key)) for key in storage.KEYS):
+        move.before.append("Add credentials for the bucket (docs/reference/buckets.md). Tempo's file has none.")
+    move.before.append(
+        "Give Vivace a data folder of its own: mount a volume at /data, or set VIVACE_DATA_DIR. "
+        "It has Tempo's ports, so change the *_LISTEN settings to run both on one host."
+    )
+
+
+def timings(move: Move) -> None:
+    """Vivace does not start if these settings exceed others."""
+    reload = math.ceil(seconds(move.new.get("config.VIVACE_OVERRIDES_RELOAD")))
+    if reload > 60:
+        move.new.set("config.VIVACE_DISTRIBUTOR_OVERRIDES_SETTLE", f"{2 * reload}s")
+
+    delay = math.ceil(seconds(move.new.get("distributor.config.VIVACE_DISTRIBUTOR_SHUTDOWN_DELAY")))
+    if delay:
+        move.new.set("distributor.config.VIVACE_SHUTDOWN_GRACE", f"{delay + 45}s")
+    if delay and not move.is_server:
+        pod = "standalone" if move.is_standalone else "distributor"
+        move.new.set((pod, "terminationGracePeriodSeconds"), delay + 60)
 
 
 def minio(move: Move) -> None:
@@ -50,7 +87,8 @@ def history(move: Move) -> None:
     name = old.value("fullnameOverride") or ("tempo" if name in "tempo" else f"tempo-{name}")
     port = old.value("queryFrontend.service.httpMetricsPort") or old.value("config.server.http_listen_port", 3200)
     scheme = "https" if tls.has_certificate(old.below("config.server.http_tls_config")) else "http"
-    url = " ".join(f"{scheme}://{name}-query-frontend:{port}{old.value('config.http_api_prefix', '')}".split())
+    host = name if move.is_standalone else f"{name}-query-frontend"
+    url = " ".join(f"{scheme}://{host}:{port}{old.value('config.http_api_prefix', '')}".split())
     move.replaced(old.below("nameOverride", "fullnameOverride"), "names that begin with `vivace`")
     move.new.ending = (
         "# SWITCH: Tempo answers for the time before `until` (docs/guides/migrate-from-tempo.md#history).\n"
@@ -77,11 +115,19 @@ def required(move: Move) -> None:
     """What no old value can tell."""
     first = []
     for key, value, step in (
-        ("image.repository", "vivace", "Set image.repository to where you pushed the image (docs/reference/packages.md)."),
-        ("kafka.brokers", "", "Set kafka.brokers. Vivace makes its own topics there, vivace.* (docs/reference/kafka.md)."),
+        (
+            "image.repository",
+            "vivace",
+            "Set image.repository to where you pushed the image (docs/reference/packages.md).",
+        ),
+        (
+            "kafka.brokers",
+            "",
+            "Set kafka.brokers. Vivace makes its own topics there, vivace.* (docs/reference/kafka.md).",
+        ),
         ("storage.url", "", "Set storage.url to a bucket, or a prefix beside Tempo's (docs/reference/buckets.md)."),
     ):
-        if not move.new.get(key):
+        if not move.new.get(key) and (key == "image.repository" or not move.is_standalone):
             move.new.set(key, value, f"TO DO: {step}")
             first.append(step)
     if move.secrets:
@@ -89,4 +135,4 @@ def required(move: Move) -> None:
         first.append(
             f"Put {' and '.join(move.secrets.values())} into a Secret:\nkubectl create secret generic {SECRET} {keys}"
         )
-    move.before[:0] = first
+    move.before = [*first, *move.before, INSTALL]

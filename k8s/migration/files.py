@@ -16,6 +16,9 @@ Key = tuple[str | int, ...]
 VALUES_MAX = 1_000_000
 # Numbers that Helm reads and writes, but PyYAML takes for text: 2e+07.
 EXPONENT = re.compile(r"^[-+]?\d+(\.\d*)?[eE][-+]?\d+$")
+# Tempo expands ${NAME} before it parses, so `[${NAME}]` is valid. Characters for private use stand in for the braces.
+BRACES = re.compile(r"\$\{([\w:=./-]+)\}")
+HIDDEN_BRACES = re.compile("\\$\ue000(.*?)\ue001")
 # The first line of `helm get values`.
 TITLE = re.compile(r"\A\s*(USER-SUPPLIED|COMPUTED) VALUES:")
 # Where Flux and Argo CD have values.
@@ -24,7 +27,7 @@ RELEASES = {"HelmRelease": ["spec.values"], "Application": ["spec.source.helm.va
 ELSEWHERE = ["spec.valuesFrom", "spec.source.helm.valueFiles", "spec.source.helm.parameters"]
 # Where they name their chart, and the other charts that install Tempo.
 CHART_NAMES = ["spec.chart.spec.chart", "spec.source.chart"]
-OTHER_CHARTS = ["grafana-tempo", "tempo", "tempo-operator"]
+OTHER_CHARTS = ["grafana-tempo", "tempo-operator"]
 BY_HAND = "Nothing is converted. docs/guides/migrate-from-tempo.md#settings says how to move such an installation."
 
 
@@ -40,6 +43,14 @@ class OverridesGap(Gap):
     """The part that was not read has limits of tenants."""
 
 
+class ChartName(str):
+    """A note that Flux or Argo CD names the chart."""
+
+    @property
+    def chart(self) -> str:
+        return self.split("`")[1]
+
+
 class Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):
     """Gives what Helm gets: keys and dates are text, and the last of two equal keys holds."""
 
@@ -47,6 +58,9 @@ class Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):
         super().__init__(text)
         self.repeated: list[tuple[int, str]] = []
         self.merged: set[int] = set()
+
+    def construct_scalar(self, node: yaml.ScalarNode) -> str:
+        return HIDDEN_BRACES.sub(r"${\1}", super().construct_scalar(node))
 
     def flatten_mapping(self, node: yaml.MappingNode) -> None:
         # Once `<<` is resolved, keys repeat on purpose.
@@ -124,7 +138,7 @@ def documents(text: str, name: str, notes: list[str]) -> list[Values]:
     except RecursionError as problem:
         raise Unreadable(f"{name} cannot be read: a value contains itself, or is nested too deeply") from problem
     if not all(isinstance(document, dict) for document in found):
-        raise Unreadable(f"{name} has no values: it must be a map, as the values file of tempo-distributed is")
+        raise Unreadable(f"{name} has no values: it must be a map, as a values file or a tempo.yaml is")
     return found
 
 
@@ -133,7 +147,7 @@ def parsed(text: str, name: str, notes: list[str]) -> list[Any]:
         # JSON may be indented by tabs, YAML not.
         return [json.loads(text)]
     except ValueError:
-        loader, found = Loader(text), []
+        loader, found = Loader(BRACES.sub("$\ue000\\1\ue001", text)), []
     while loader.check_data():
         found.append(loader.get_data())
         loader.merged.clear()
@@ -161,7 +175,9 @@ def unwrapped(document: Values, name: str, notes: list[str]) -> list[Values]:
     kind = str(document["kind"])
     for key in CHART_NAMES:
         if (chart := find(document, key.split("."))) in OTHER_CHARTS:
-            raise Unreadable(f"The {kind} in {name} installs the chart `{chart}`, not tempo-distributed.\n{BY_HAND}")
+            raise Unreadable(f"The {kind} in {name} installs the chart `{chart}`, which is not known.\n{BY_HAND}")
+        if chart:
+            notes.append(ChartName(f"The release installs the chart `{chart}`."))
 
     found = [inner for key in RELEASES.get(kind, []) if (inner := find(document, key.split(".")))]
     if not found:

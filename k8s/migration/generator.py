@@ -4,13 +4,11 @@ import re
 
 from migration.files import find
 from migration.move import VARIABLE, Move, duration
-from migration.old import Leaf
+from migration.old import FILE, Leaf
 
 OLD = "config.metrics_generator"
 SETTING = "VIVACE_METRICS_GENERATOR_"
 DEFAULTS = "overrides.defaults.metrics_generator"
-# What tempo-distributed sets. Tempo itself, and Vivace, have other bounds from a second on.
-BUCKETS = [0.002, 0.004, 0.008, 0.016, 0.032, 0.064, 0.128, 0.256, 0.512, 1.02, 2.05, 4.1]
 OPTIONS = {
     "basic_auth.username": "USERNAME",
     "remote_timeout": "TIMEOUT",
@@ -24,26 +22,27 @@ SECRETS = {
     "basic_auth.password": "PASSWORD",
     "bearer_token": "BEARER_TOKEN",
 }
-FROM_FILES = "credentials do not come from files: name their Secret in remoteWrite.existingSecret"
+FROM_FILES = "credentials do not come from files: set remoteWrite.existingSecret"
 UNUSED = {
     "name": "receivers are called by their address",
-    "queue_config": "samples wait in Kafka, not in a queue",
+    "queue_config": "samples wait in the message log, not in a queue",
     "send_exemplars": "exemplars and native histograms are sent if they are made",
     "send_native_histograms": "exemplars and native histograms are sent if they are made",
 }
 
 
 def convert(move: Move) -> None:
-    enabled = move.old.at("metricsGenerator.enabled")
-    if not enabled:
+    if not move.old.has_generator():
         return
-    comment = "SWITCH: true. Until then Tempo writes these series, and sums over both would count each span twice."
-    move.new.set("metricsGenerator.enabled", False, comment)
-    move.replaced([enabled], "false, until the switch")
-    move.switch.append("Set metricsGenerator.enabled: false for Tempo, and then true for Vivace.")
-    # Without these, Vivace would make metrics that Tempo does not, and other buckets.
-    move.new.set(f"{DEFAULTS}.processors", [], "Tempo has none by default.")
-    move.new.set(f"{DEFAULTS}.processor.span_metrics.histogram_buckets", BUCKETS, "The default of tempo-distributed.")
+    if move.is_server:
+        move.before.append("Leave out remoteWrite.url while Tempo gets the same spans, or sums count each span twice.")
+    else:
+        comment = "SWITCH: true. Until then Tempo writes these series, and sums over both would count each span twice."
+        move.new.set("metricsGenerator.enabled", False, comment)
+        move.replaced([move.old.at("metricsGenerator.enabled")], "false, until the switch")
+        move.switch.append("Set metricsGenerator.enabled: false for Tempo, and then true for Vivace.")
+    processors(move)
+    tenant_header(move)
     replicas = move.old.value("metricsGenerator.replicas")
     if isinstance(replicas, int) and replicas > 1:
         move.new.set(f"metricsGenerator.config.{SETTING}SLOTS", replicas, "So that all replicas share the work.")
@@ -51,9 +50,28 @@ def convert(move: Move) -> None:
     pairs(move, move.old.below(f"{OLD}.registry.external_labels"), "externalLabels")
     move.setting(move.old.at(f"{OLD}.registry.inject_tenant_id_as"), f"metricsGenerator.config.{SETTING}TENANT_LABEL")
     receivers(move)
-    move.setting(move.old.at("metricsGenerator.remoteWriteUrl"), "remoteWrite.url")
+    address = move.old.at("metricsGenerator.remoteWriteUrl")
+    if move.old.value(f"{OLD}.storage.remote_write"):
+        move.unused([address], "Tempo takes the addresses in remote_write instead")
+    elif address:
+        url(move, address, str(address.value))
     if not move.new.get("remoteWrite.url"):
         move.switch.append("Set remoteWrite.url, where the metrics-generator writes to.")
+
+
+def processors(move: Move) -> None:
+    """Without a list, Vivace would make metrics that Tempo does not."""
+    key = f"{DEFAULTS}.processors"
+    if move.new.get(key) is None and move.is_standalone and all(leaf.rank != FILE for leaf in move.old.leaves()):
+        move.new.set(key, ["service-graphs", "span-metrics"])
+        move.switch.append(f"Check {key}. Older versions of Tempo's chart ran these two by default; newer ones none.")
+    move.new.set(key, [], "Tempo has none by default.")
+
+
+def tenant_header(move: Move) -> None:
+    leaf = move.old.at(f"{OLD}.storage.remote_write_add_org_id_header")
+    if leaf and leaf.value is not True and move.new.get("multitenancyEnabled"):
+        move.lost([leaf], "Vivace sends each tenant's name in X-Scope-OrgID, unless remoteWrite.headers has another")
 
 
 def pairs(move: Move, leaves: list[Leaf], name: str) -> None:
@@ -78,12 +96,15 @@ def receivers(move: Move) -> None:
     urls = ",".join(str(target.value["url"]) for target in alike)
     for target in alike:
         move.old.split(target)
-        address = move.old.at((*target.key, "url"))
-        if re.search(r"//[^/,]*@", urls):
-            move.manual([address], "it has credentials: write it without them into remoteWrite.url")
-        else:
-            move.setting(address, "remoteWrite.url", urls)
+        url(move, move.old.at((*target.key, "url")), urls)
         receiver(move, target)
+
+
+def url(move: Move, leaf: Leaf | None, urls: str) -> None:
+    if re.search(r"//[^/,]*@", urls):
+        move.manual([leaf], "it has credentials: write it without them into remoteWrite.url")
+    else:
+        move.setting(leaf, "remoteWrite.url", urls)
 
 
 def receiver(move: Move, target: Leaf) -> None:
@@ -105,7 +126,7 @@ def receiver(move: Move, target: Leaf) -> None:
         move.put(skip, f"config.{setting}TLS_VERIFY", move.expanded(str(skip.value)).lower() != "true")
     headers = move.old.below((*target.key, "headers"))
     secret = [leaf for leaf in headers if re.search("auth|key|token|secret", str(leaf.key[-1]), re.I)]
-    if any(not VARIABLE.search(str(leaf.value)) for leaf in secret):
+    if not move.is_server and any(not VARIABLE.search(str(leaf.value)) for leaf in secret):
         move.manual(headers, f"one is secret: put all, as NAME=VALUE, into a Secret for secretConfig.{setting}HEADERS")
     else:
         pairs(move, headers, "headers")

@@ -1,9 +1,9 @@
-# What becomes of the keys of tempo-distributed 1.x to 3.x, as far as no step has code for them. Keys below `config`
+# What becomes of the keys of Tempo and of its charts, as far as no step has code for them. Keys below `config`
 # are those of Tempo's configuration, wherever they were written. The longest pattern holds; `*` as its first part
 # is any component. The chart's files/tempo-distributed.yaml counts as a part of this table.
 # A key that is in neither keeps its name if the chart has it, and is else reported as not known.
 
-# Values of the chart, and their place in Tempo's configuration.
+# Values of tempo-distributed, and their place in Tempo's configuration.
 aliases:
   backendScheduler.config: config.backend_scheduler
   backendWorker.config: config.backend_worker
@@ -44,19 +44,46 @@ aliases:
 # Arguments of Tempo, and the same.
 flags:
   auth.enabled: config.multitenancy_enabled
+  backend-worker.compaction.block-retention: config.backend_worker.compaction.block_retention
   compactor.compaction.block-retention: config.compactor.compaction.block_retention
+  compactor.disabled: config.compactor.disabled
+  http-api-prefix: config.http_api_prefix
+  log.format: config.server.log_format
   log.level: config.server.log_level
   multitenancy.enabled: config.multitenancy_enabled
+  reporting.enabled: config.usage_report.reporting_enabled
+  search.enabled: config.search_enabled
+  server.grpc-listen-address: config.server.grpc_listen_address
+  server.grpc-listen-port: config.server.grpc_listen_port
+  server.http-listen-address: config.server.http_listen_address
+  server.http-listen-port: config.server.http_listen_port
+  shutdown-delay: config.shutdown_delay
   storage.trace.azure.container_name: config.storage.trace.azure.container_name
   storage.trace.azure.storage_account_key: config.storage.trace.azure.storage_account_key
   storage.trace.azure.storage_account_name: config.storage.trace.azure.storage_account_name
   storage.trace.backend: config.storage.trace.backend
   storage.trace.gcs.bucket: config.storage.trace.gcs.bucket_name
+  storage.trace.local.path: config.storage.trace.local.path
   storage.trace.s3.access_key: config.storage.trace.s3.access_key
   storage.trace.s3.bucket: config.storage.trace.s3.bucket
   storage.trace.s3.endpoint: config.storage.trace.s3.endpoint
   storage.trace.s3.prefix: config.storage.trace.s3.prefix
   storage.trace.s3.secret_key: config.storage.trace.s3.secret_key
+  storage.trace.wal.path: config.storage.trace.wal.path
+  target: config.target
+
+# Regular expressions for keys that protect data or access. If one is not carried over, the exit code is 3.
+protects:
+  - (?<![a-z])(m?tls|ssl|sse|kms)|encrypt|cipher|cert|(?<![a-z])ca_
+  - auth|sasl|sigv4|azuread|password|token|credential|secret.?key|access.?key|account.?key|api.?key
+  - multitenancy|multi_tenant|enterprise|deny|allow.?list|white.?list|source.?range|internal_server
+  - networkPolicy|securityContext|Snippet|nginxConfig\.file|extraContainers|route\..*filters|middlewares
+  - compaction_disabled|override.?config|write_relabel_configs|filter_policies|^config\.storage\..*endpoint
+# Exceptions: these weaken a protection, or go together with all that they protected.
+harmless:
+  - insecure|skip_verify|opencensus
+  - ^(minio|memcached|queryFrontend\.query|metaMonitoring\.grafanaAgent|config\.cache)\b
+  - ^config\.storage\.trace\.(memcached|redis)
 
 # Sections that count only with `enabled: true`, and what else depends on that.
 offByDefault:
@@ -98,6 +125,9 @@ replaced:
 
 # What to do instead: keys. They are not carried over, and somebody must decide. If they are false or 0, nobody must.
 manual:
+  "Tempo's chart is not known to pass these on, so they probably had no effect": [ignored]
+  "queries see the newest spans, whose traces may be incomplete: end the range of an alert 30 seconds earlier":
+    - config.query_frontend.query_end_cutoff
   "Tempo's release owns these objects: move those that Vivace needs before you remove it": [extraObjects]
   "these rules stay with Tempo's release: the chart brings its own, as Vivace has other metrics":
     - prometheusRule.groups
@@ -151,7 +181,9 @@ manual:
 
 # Why they have no meaning here: keys.
 unused:
-  "there is no ring: Kafka replicates, and shares the work":
+  "a compactor always runs; without Tempo's, the new retention is for ever": [config.compactor.disabled]
+  "the one pod is replaced at each upgrade": [tempo.updateStrategy]
+  "there is no ring: the message log shares the work":
     - config.*.ring
     - config.*_client
     - config.distributor.extend_writes
@@ -164,7 +196,7 @@ unused:
     - config.querier.query_relevant_ingesters
     - config.querier.shuffle_sharding_*
     - tempo.memberlist
-  "spans are safe in Kafka, and are stored every two minutes (VIVACE_INGESTER_BLOCK_AGE_MAX)":
+  "spans are safe in the message log, and are stored every two minutes (VIVACE_INGESTER_BLOCK_AGE_MAX)":
     - config.ingester.complete_block_timeout
     - config.ingester.concurrent_flushes
     - config.ingester.flush_*
@@ -231,11 +263,12 @@ unused:
     - config.query_frontend.metrics.max_response_series
     - config.query_frontend.search.max_spans_per_span_set
     - config.server.grpc_server_max_*_msg_size
-  "the chart's alerts judge queries by their histograms": [config.query_frontend.*.*_slo]
+  "Vivace's alerts judge queries by their histograms": [config.query_frontend.*.*_slo]
   "ports are fixed: 3200 for HTTP, 9095 for gRPC, 80 at the gateway":
     - "*.ports"
     - "*.service.*Port"
     - "*.service.port"
+    - standalone.service.protocol
     - config.server.*_listen_*
   "the servers have timeouts of their own":
     - config.server.graceful_shutdown_timeout
@@ -249,7 +282,7 @@ unused:
   "costs are counted for tenants with cost_attribution.dimensions":
     - config.distributor.usage.cost_attribution.enabled
     - config.distributor.usage.cost_attribution.stale_duration
-  "the metrics-generator has no files: spans wait in Kafka":
+  "the metrics-generator has no files: spans wait in the message log":
     - config.metrics_generator.storage.path
     - config.metrics_generator.storage.remote_write_flush_deadline
     - config.metrics_generator.storage.wal
@@ -263,7 +296,7 @@ unused:
     - config.distributor.receivers.kafka.client_id
     - config.distributor.receivers.kafka.initial_offset
     - config.distributor.receivers.kafka.protocol_version
-  "Vivace has topics and groups of its own":
+  "Vivace has a message log and ingesters of its own":
     - blockBuilder
     - config.block_builder
     - config.ingest.enabled
@@ -279,7 +312,7 @@ unused:
     - memcachedBloom
     - memcachedFrontendSearch
     - memcachedParquet*
-  "the chart mounts the file of overrides, in the format with groups":
+  "Vivace gets a file of overrides of its own, in the format with groups":
     - config.overrides.enable_legacy_overrides
     - config.overrides.per_tenant_override_config
     - externalRuntimeConfigName
@@ -324,7 +357,7 @@ limits:
   max_search_bytes_per_trace: &format blocks have one format, and common attributes get columns by themselves
   metrics_generator.collection_interval:
   metrics_generator.disable_collection:
-  metrics_generator.forwarder: &wait "the metrics-generator has no files: spans wait in Kafka"
+  metrics_generator.forwarder: &wait "the metrics-generator has no files: spans wait in the message log"
   metrics_generator.forwarder.queue_size: *wait
   metrics_generator.forwarder.workers: *wait
   metrics_generator.generate_native_histograms:
@@ -369,7 +402,7 @@ limits:
   metrics_generator.processor.span_metrics.target_info_excluded_dimensions:
   metrics_generator.processors:
   metrics_generator.remote_write_headers:
-  metrics_generator.ring_size: "there is no ring: Kafka replicates, and shares the work"
+  metrics_generator.ring_size: "there is no ring: the message log shares the work"
   metrics_generator.span_name_sanitization:
   metrics_generator.trace_id_label_name:
   read.left_pad_trace_ids: {instead: ids in search results lack leading zeros}

@@ -7,7 +7,8 @@ from typing import Any
 
 from migration.files import Key, find
 from migration.new import New, fits
-from migration.old import STAGES, Fate, Leaf, Old, key_of
+from migration.old import COMMON, STAGES, Fate, Leaf, Old, key_of
+from migration.sources import CONFIG_FILE, DISTRIBUTED
 from migration.templates import TEMPLATE
 
 # ${NAME} and ${NAME:-default} of Tempo, and $(NAME) of Kubernetes.
@@ -21,11 +22,16 @@ SAME: Any = object()
 class Move:
     def __init__(self, old: Old, notes: list[str]) -> None:
         self.old, self.new = old, New()
+        # Whether one process runs all stages, and whether it does so without Kubernetes.
+        self.is_standalone = old.source.kind != DISTRIBUTED
+        self.is_server = old.source.kind == CONFIG_FILE
+        # Whether Tempo had settings that the input does not show.
+        self.is_input_incomplete = False
         # What to know, what to do before the installation, and what at the switch.
         self.notes: list[str] = notes
         self.before: list[str] = []
         self.switch: list[str] = []
-        # Steps that come before all others: they decide how long traces are kept.
+        # Doubts, which the report has before all steps. Most concern how long traces are kept.
         self.first: list[str] = []
         # Keys of SECRET, and the old values that they come from.
         self.secrets: dict[str, str] = {}
@@ -44,16 +50,20 @@ class Move:
             if self.new.get(target) == value:
                 leaf.settle(Fate.REPLACED, why or name, target)
                 return True
+            if leaf.is_default:
+                leaf.settle(Fate.UNUSED, "the input has another value")
+                return False
             origin = self.origins.get(target)
             leaf.settle(Fate.MANUAL, f"{name} has another value" + (f", from {origin.name()}" if origin else ""))
-        elif has_template(value, is_setting=leaf.key[0] == "config"):
+        elif not self.is_server and has_template(value, is_setting=leaf.key[0] == "config"):
             leaf.settle(Fate.MANUAL, f"it has a template of the old chart: write the result into {name}")
         elif not fits(target, value):
-            leaf.settle(Fate.MANUAL, f"the chart does not take this as {name}")
+            leaf.settle(Fate.MANUAL, f"{'Vivace' if self.is_server else 'the chart'} does not take this as {name}")
         else:
             self.new.set(target, value)
             self.origins[target] = leaf
             is_same = value == leaf.value and target in (leaf.source, leaf.source[len(self.old.place) :])
+            is_same &= not self.is_server
             leaf.settle(*((Fate.CARRIED, "") if is_same else (Fate.REPLACED, why or name)), target)
         return leaf.fate is not Fate.MANUAL
 
@@ -69,8 +79,9 @@ class Move:
         return self.put(leaf, target, self.expanded(value) if isinstance(value, str) else value)
 
     def secret(self, leaf: Leaf | None, variable: str) -> None:
-        """Takes a credential over by reference. It is written neither to the new values nor to the report."""
-        if leaf is None:
+        """Takes a credential over: into a server's private file, or by reference. It is never in the report."""
+        if leaf is None or self.is_server:
+            self.put(leaf, ("config", variable))
             return
         whole = VARIABLE.fullmatch(str(leaf.value))
         reference = whole and find(self.definition(whole[1]), ["valueFrom", "secretKeyRef"])
@@ -86,7 +97,7 @@ class Move:
 
     def definition(self, name: str) -> dict[str, Any] | None:
         """The item of an `extraEnv` that sets a variable."""
-        leaves = [leaf for owner in ("global", "defaults", *STAGES) for leaf in self.old.all_below((owner, "extraEnv"))]
+        leaves = [leaf for owner in (*COMMON, *STAGES) for leaf in self.old.all_below((owner, "extraEnv"))]
         return next((leaf.value for leaf in leaves if find(leaf.value, ["name"]) == name), None)
 
     def expanded(self, text: str) -> str:
@@ -100,7 +111,8 @@ class Move:
                 return variable[2]
             return self.reference(variable[1])
 
-        return VARIABLE.sub(one, text)
+        # Those of a tempo.yaml were expanded when it was read.
+        return text if self.is_server else VARIABLE.sub(one, text)
 
     def reference(self, name: str) -> str:
         step = f"Set the variable {name} in global.extraEnv. The old values use it, but do not set it."
@@ -110,7 +122,7 @@ class Move:
 
     def has_sources(self) -> bool:
         """Whether variables come from ConfigMaps or Secrets, so that their names are not known."""
-        return any(self.old.value((owner, "extraEnvFrom")) for owner in ("global", "defaults", *STAGES))
+        return any(self.old.value((owner, "extraEnvFrom")) for owner in (*COMMON, *STAGES))
 
     def replaced(self, leaves: Iterable[Leaf | None], by: str) -> None:
         settle(leaves, Fate.REPLACED, by)
@@ -120,6 +132,12 @@ class Move:
 
     def manual(self, leaves: Iterable[Leaf | None], advice: str) -> None:
         settle(leaves, Fate.MANUAL, advice)
+
+    def lost(self, leaves: Iterable[Leaf | None], advice: str) -> None:
+        """As `manual`, for settings that protect data or access although their names do not say so."""
+        for leaf in filter(None, leaves):
+            leaf.settle(Fate.MANUAL, advice)
+            leaf.protects = True
 
 
 def settle(leaves: Iterable[Leaf | None], fate: Fate, why: str) -> None:

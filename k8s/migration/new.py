@@ -15,7 +15,7 @@ CHART = Path(__file__).resolve().parents[1] / "charts/vivace"
 SCHEMA = json.loads((CHART / "values.schema.json").read_text())
 TYPES = {str: ["string"], bool: ["boolean"], int: ["integer", "number"], float: ["number"], list: ["array"]}
 TYPES |= {dict: ["object"], type(None): ["null"]}
-HEAD = "# Values for the chart vivace, made by migrate.py from those of tempo-distributed.\n"
+HEAD = "# Values for the chart vivace, made by migrate.py from those of Tempo's chart.\n"
 
 
 class Dumper(yaml.SafeDumper):

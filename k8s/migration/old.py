@@ -1,9 +1,9 @@
-"""The old values as a list of leaves, each of which gets one fate.
+"""The configuration that Tempo had in force, as a list of leaves, each of which gets one fate.
 
-A setting of Tempo can be written in several places: a value of the chart, the text in `config`,
+A setting of Tempo can be written in several places: its file, a value of a chart or its default, the text in `config`,
 `tempo.structuredConfig`, an argument. All get one key here, below `config`, so that each step knows one spelling.
 Limits of tenants are below `limits.TENANT`, and their defaults below the tenant with an empty name.
-Guarantee: no leaf leaves the list, except for its parts, and no fate is changed.
+Guarantee: no leaf of the input leaves the list, except for its parts, and no fate is changed.
 """
 
 import re
@@ -18,10 +18,15 @@ import yaml
 
 from migration import templates
 from migration.files import Key, Values, find
+from migration.sources import CONFIG_FILE, DISTRIBUTED, IGNORED, Source
 
 TABLE = yaml.safe_load((Path(__file__).parent / "keys.yaml").read_text())
 STAGES = ["distributor", "ingester", "querier", "queryFrontend", "compactor", "metricsGenerator"]
-COMPONENTS = [*STAGES, "memcached", "gateway", "defaults"]
+COMPONENTS = [*STAGES, "standalone", "memcached", "gateway", "defaults"]
+# The sections whose variables and flags reach all stages.
+COMMON = ["global", "defaults", "standalone"]
+# Ranks: where a setting was written. Tempo takes the highest.
+DEFAULT, VALUE, FILE, STRUCTURED, FLAG = range(-1, 4)
 # Lists whose items have fates of their own.
 ITEMS = {"extraArgs", "extraEnv", "extraVolumes", "extraVolumeMounts", "initContainers", "extraContainers"}
 EMPTY = "they are empty"
@@ -51,7 +56,7 @@ class Leaf:
     key: Key
     value: Any
     # Where two leaves have one key, Tempo uses that of the higher rank.
-    rank: int = 0
+    rank: int = VALUE
     # What the indexes in `source` are called in the report.
     labels: dict[int, str] = field(default_factory=dict)
     fate: Fate | None = None
@@ -59,6 +64,12 @@ class Leaf:
     # Where the new values have it, if they do.
     target: Key = ()
     parts: list["Leaf"] = field(default_factory=list)
+    # Whether it protected data or access, and was not carried over.
+    protects: bool = False
+
+    @property
+    def is_default(self) -> bool:
+        return self.rank == DEFAULT
 
     @property
     def is_empty(self) -> bool:
@@ -76,34 +87,56 @@ class Leaf:
 
 
 class Old:
-    def __init__(self, values: Values, place: Key, texts: dict[str, str], notes: list[str]) -> None:
-        self.place = place
+    def __init__(self, origin: Source, texts: dict[str, str], notes: list[str]) -> None:
+        self.source = origin
+        self.place = place = origin.place
         self.roots: list[Leaf] = []
         self.by_section: dict[str | int, list[Leaf]] = defaultdict(list)
         self.by_key: dict[Key, Leaf] = {}
-        own = find(values, place)
-        for source, value in flattened(values, ()):
+        own = origin.with_defaults()
+        for source, value in flattened(origin.values, ()):
             if source[: len(place)] != place and source[0] != "global":
                 self.roots.append(Leaf(source, source, value, fate=Fate.UNUSED, why="they are for other charts"))
                 continue
             key = source[len(place) :] if source[: len(place)] == place else source
             if len(key) == 1 and key[0] in texts:
                 self.roots.append(Leaf(source, key, value, fate=Fate.UNUSED, why="--set-file takes their place"))
+            elif value is None and find(origin.defaults, key):
+                self.roots.append(Leaf(source, key, value, fate=Fate.UNUSED, why="they remove a default of the chart"))
             else:
-                self.add(source, key, value, own, notes)
+                is_file = origin.kind == CONFIG_FILE or key[0] == "config"
+                common = origin.common_key(key)
+                rank = STRUCTURED if common[:2] == ("tempo", "structuredConfig") else FILE if is_file else VALUE
+                self.add(Leaf(source, common, value, rank), own, notes)
+
         for name, text in texts.items():
-            self.add((name,), (name,), text, own, notes)
+            self.add(Leaf((name,), (name,), text, FILE if name == "config" else VALUE), own, notes)
+        self.roots += items(Leaf(("flags",), ("standalone", "extraArgs"), origin.flags))
+        for key, value in flattened({} if "config" in texts else origin.defaults, ()):
+            if find(own, key) == value and origin.common_key(key)[0] != IGNORED:
+                self.roots.append(Leaf(("(default)", *key), origin.common_key(key), value, DEFAULT))
         self.choose()
 
-    def add(self, source: Key, key: Key, value: Any, own: Values, notes: list[str]) -> None:
-        if key in (("config",), ("overrides",), ("per_tenant_overrides",)) and isinstance(value, str):
-            inner = [pair for part in templates.read(value, key[0], own, notes) for pair in flattened(part, ())]
-            leaves = [Leaf(source + below, key + below, value) for below, value in inner]
-            self.roots += leaves or [Leaf(source, key, None)]
-        elif len(key) == 2 and key[1] in ITEMS and isinstance(value, list) and value:
-            self.roots += items(Leaf(source, key, value))
+    def add(self, leaf: Leaf, own: Values, notes: list[str]) -> None:
+        key = leaf.key
+        if key in (("config",), ("overrides",), ("per_tenant_overrides",)) and isinstance(leaf.value, str):
+            inner = [pair for part in templates.read(leaf.value, key[0], own, notes) for pair in flattened(part, ())]
+            leaves = [Leaf(leaf.source + below, key + below, value, leaf.rank) for below, value in inner]
+            self.roots += leaves or [Leaf(leaf.source, key, None, leaf.rank)]
+        elif len(key) == 2 and key[1] in ITEMS and isinstance(leaf.value, list) and leaf.value:
+            self.roots += items(leaf)
+        elif len(key) == 3 and key[:2] == ("standalone", "extraArgs"):
+            # The single-binary chart has its flags as a map, and passes one without a value by its name alone.
+            value = "true" if leaf.value is True else leaf.value
+            self.roots.append(Leaf(leaf.source, key, f"-{key[2]}={value}" if value else f"-{key[2]}"))
         else:
-            self.roots.append(Leaf(source, key, value))
+            self.roots.append(leaf)
+
+    def has_generator(self) -> bool:
+        """One process runs its metrics-generator if its file says where that writes to."""
+        targets = self.by_key.get(key_of("config.metrics_generator.storage.remote_write"))
+        is_in_file = self.source.kind != DISTRIBUTED and targets and targets.rank == FILE and not targets.is_empty
+        return bool(is_in_file) or self.value("metricsGenerator.enabled") is True
 
     def choose(self) -> None:
         """Gives each leaf its common key. Of those with one key, that which Tempo uses stays open."""
@@ -120,7 +153,8 @@ class Old:
             self.by_section[leaf.key[0] if leaf.key else ""].append(leaf)
 
     def leaves(self) -> list[Leaf]:
-        return list(with_parts(self.roots))
+        """All but the defaults that had no effect."""
+        return [leaf for leaf in with_parts(self.roots) if not (leaf.is_default and leaf.fate is Fate.UNUSED)]
 
     def all_below(self, key: str | Key) -> list[Leaf]:
         """The leaves at a key and below it, with a fate or without."""
@@ -182,15 +216,15 @@ def items(leaf: Leaf) -> list[Leaf]:
 def rename(leaf: Leaf) -> None:
     """Gives a leaf the key that all spellings of its setting share."""
     written = leaf.key
-    leaf.rank = 2 if written[:2] == ("tempo", "structuredConfig") else 1 if written[:1] == ("config",) else 0
-    if len(written) == 3 and written[0] in [*STAGES, "global", "defaults"] and written[1] == "extraArgs":
+    if len(written) == 3 and written[0] in [*STAGES, *COMMON] and written[1] == "extraArgs":
         flag, _, value = str(leaf.value).lstrip("-").partition("=")
+        value = value or ("true" if flag.endswith(("enabled", "disabled")) else "")
         # The level of one component is not that of all.
         is_common = flag != "log.level" or written[0] not in STAGES
         # Only the compactor deletes by its retention.
-        is_used = not flag.startswith("compactor.") or written[0] in ("compactor", "global", "defaults")
+        is_used = not flag.startswith("compactor.") or written[0] in ("compactor", *COMMON)
         if value and flag in TABLE["flags"] and is_common and is_used:
-            leaf.key, leaf.rank = key_of(TABLE["flags"][flag]), 3
+            leaf.key, leaf.rank = key_of(TABLE["flags"][flag]), FLAG
             leaf.value = {"true": True, "false": False}.get(value, value)
         return
     for _ in ("into the configuration", "within it"):

@@ -73,7 +73,7 @@ def arguments(move: Move, owner: str) -> None:
             continue
         elif flag == "log.level" and value:
             move.setting(leaf, (owner, "config", "VIVACE_LOG_LEVEL"), value)
-        elif flag == "config.expand-env":
+        elif flag in ("config.expand-env", "config.file"):
             move.unused([leaf], "settings are environment variables")
         elif flag == "mem-ballast-size-mbs":
             move.unused([leaf], "Vivace is no program in Go: memory follows the limit of the container")
@@ -97,7 +97,7 @@ def variables(move: Move, owner: str) -> None:
 def volumes(move: Move, component: str) -> None:
     for leaf in move.old.below((component, "extraVolumes")):
         if find(leaf.value, ["persistentVolumeClaim"]):
-            move.manual([leaf], "Tempo uses this claim, and Vivace needs no disk")
+            move.manual([leaf], "Tempo uses this claim, and Vivace must not share it")
         else:
             move.put(leaf, leaf.key)
     carried = [volume for owner in ("defaults", component) for volume in move.new.get((owner, "extraVolumes")) or []]
@@ -173,7 +173,7 @@ def autoscaling(move: Move, component: str) -> None:
 
 def labels(move: Move) -> None:
     port = str(move.old.value("config.server.http_listen_port", 3100))
-    for owner in ("tempo", *STAGES, "defaults"):
+    for owner in ("tempo", *STAGES, "standalone", "defaults"):
         for leaf in move.old.below((owner, "podAnnotations")):
             if "port" in str(leaf.key[-1]).lower() and str(leaf.value) == port != "3200":
                 move.put(leaf, ("defaults" if owner == "tempo" else owner, *leaf.key[1:]), "3200")
@@ -194,6 +194,9 @@ def images(move: Move) -> None:
 def complete(move: Move) -> None:
     """Adds what the new values need where the charts have different defaults."""
     for component in COMPONENTS:
+        for context in ("podSecurityContext", "securityContext"):
+            if move.new.get((component, context, "runAsUser")) == 0:
+                move.new.set((component, context, "runAsNonRoot"), False)
         strategy = move.new.get((component, "strategy"))
         if find(strategy, ["type"]) == "Recreate":
             strategy["rollingUpdate"] = None
@@ -208,5 +211,5 @@ def complete(move: Move) -> None:
     most = max((move.new.get(key) or 0 for key in keys), default=0)
     if most > PARTITIONS:
         move.new.set("topics.partitions", most, "More pods of a stage than partitions would have nothing to do.")
-    if any(move.new.get((stage, key)) for stage in STAGES for key in ("replicas", "resources")):
+    if any(move.new.get((stage, key)) for stage in (*STAGES, "standalone") for key in ("replicas", "resources")):
         move.notes.append("Replicas and resources are still those of Tempo. Compare them with docs/reference/sizing.md.")

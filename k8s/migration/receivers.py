@@ -2,7 +2,7 @@
 
 import re
 
-from migration import tls
+from migration import listeners, tls
 from migration.move import Move
 from migration.new import fits
 from migration.old import Leaf, key_of
@@ -24,20 +24,44 @@ SIZES = {"max_recv_msg_size_mib": 2**20, "max_request_body_size": 1}
 
 def convert(move: Move) -> None:
     on = [name for name in [*OTLP, *RECEIVERS, "opencensus"] if is_on(move, f"{OLD}.{name}")]
-    tls.ports(move, [f"{OLD}.{name}" for name in on])
+    has_tls = tls.ports(move, [f"{OLD}.{name}" for name in on])
+    if not move.is_server:
+        loopback(move, on)
+
+    opened = []
     for name in on:
         key = f"{OLD}.{name}"
         switches = [leaf for leaf in move.old.all_below(key) if is_switch(leaf, key) and not leaf.fate]
-        if name in OTLP:
+        if name == "opencensus":
+            move.manual({*switches, *move.old.below(key)}, "instead: an OpenTelemetry Collector that sends OTLP")
+        elif name.endswith(("compact", "binary")) and (has_tls or move.new.get("multitenancyEnabled")):
+            switch = listeners.setting(name)[1] if move.is_server else f"traces.{RECEIVERS[name]}.enabled"
+            advice = f"a UDP packet has neither a tenant nor TLS: set {switch} with traces.jaeger.udpTenant"
+            move.manual({*switches, *move.old.below(key)}, advice)
+        elif move.is_server:
+            move.replaced(switches, listeners.setting(name)[1])
+            opened.append(name)
+        elif name in OTLP:
             move.unused(switches, "OTLP over gRPC and HTTP is always on")
             otlp_port(move, key, OTLP[name])
-        elif name in RECEIVERS:
-            receiver(move, key, f"traces.{RECEIVERS[name]}", switches)
         else:
-            move.manual([*switches], "instead: an OpenTelemetry Collector that sends OTLP")
+            receiver(move, key, f"traces.{RECEIVERS[name]}", switches)
+    if move.is_server:
+        listeners.convert(move, opened)
+
     options(move, [f"{OLD}.{name}" for name in on])
     topics(move)
     own_kafka(move)
+
+
+def loopback(move: Move, receivers: list[str]) -> None:
+    """A port on loopback was reached only through another container of the pod, which may have checked callers."""
+    endpoints = move.old.below(*(f"{OLD}.{name}.endpoint" for name in receivers))
+    addresses = move.old.below("config.server.http_listen_address", "config.server.grpc_listen_address")
+    hosts = {leaf: str(leaf.value).rpartition(":")[0] for leaf in endpoints}
+    hosts |= {leaf: str(leaf.value) for leaf in addresses}
+    advice = "Tempo listened on loopback, but Vivace's pods listen on all addresses: set `access` or networkPolicy"
+    move.lost([leaf for leaf, host in hosts.items() if listeners.is_loopback(host)], advice)
 
 
 def is_switch(leaf: Leaf, key: str) -> bool:
@@ -47,17 +71,13 @@ def is_switch(leaf: Leaf, key: str) -> bool:
 
 def is_on(move: Move, key: str) -> bool:
     leaves = move.old.all_below(key)
-    if any(leaf.rank > 0 or (is_switch(leaf, key) and leaf.value is True) for leaf in leaves):
+    if any(move.is_standalone or leaf.rank > 0 or (is_switch(leaf, key) and leaf.value is True) for leaf in leaves):
         return True
     move.unused(move.old.below(key), "they were switched off")
     return False
 
 
 def receiver(move: Move, key: str, target: str, switches: list[Leaf]) -> None:
-    if target.endswith(("Compact", "Binary")) and (move.new.get("multitenancyEnabled") or move.new.get("tls")):
-        advice = f"a UDP packet has neither a tenant nor TLS: set {target}.enabled with traces.jaeger.udpTenant"
-        move.manual({*switches, *move.old.below(key)}, advice)
-        return
     for switch in switches:
         move.put(switch, f"{target}.enabled", True)
     move.new.set(f"{target}.enabled", True)
@@ -96,6 +116,8 @@ def options(move: Move, keys: list[str]) -> None:
             move.unused([leaf], "requests may have 64 MiB (VIVACE_DISTRIBUTOR_REQUEST_BYTES_MAX)")
     move.unused(named("include_metadata"), "the header of the tenant is always read")
     move.unused(named("keepalive"), "connections are kept alive, and renewed every five minutes")
+    tuning = named("max_concurrent_streams") + named("read_buffer_size") + named("write_buffer_size")
+    move.unused(tuning, "requests are limited by their memory (VIVACE_DISTRIBUTOR_INFLIGHT_BYTES_MAX)")
     move.manual(named("parse_string_tags"), "the tags of Zipkin stay strings")
     move.manual(named("tls"), "instead: `tls`, for all ports (docs/guides/security.md)")
     if protections := named("auth"):
@@ -121,6 +143,8 @@ def topics(move: Move) -> None:
         if leaf := move.old.at(f"{key}.{name}"):
             value = [move.expanded(str(item)) for item in leaf.value] if isinstance(leaf.value, list) else leaf.value
             move.setting(leaf, f"traces.kafka.{name}", value)
+    if move.is_standalone:
+        move.new.set("traces.kafka.brokers", ["localhost:9092"], "The default of Tempo's receiver.")
     if not any(names):
         move.new.set("traces.kafka.topic", "otlp_spans")
     move.replaced([leaf for leaf in leaves if leaf.key == key_of(key)], "traces.kafka.topic")

@@ -1,35 +1,54 @@
-"""The report for the terminal. What needs no action comes first, so that the steps are what stays on the screen."""
+"""The report for the terminal. What was not carried over comes first, then the steps, then what needs no action."""
 
+import re
 import textwrap
 from collections import Counter, defaultdict
 
-from migration.files import Key
+from migration import protections, server
+from migration.files import Gap, Key
 from migration.move import Move
 from migration.old import EMPTY, Fate, Leaf
 
 WIDTH = 110
 # A section whose values all have one fate is named as a whole if it has more than these.
 NAMED_MAX = 3
-INSTALL = "Install in Tempo's namespace, which has its Secrets:\nhelm install vivace k8s/charts/vivace -f values.yaml"
+UNPROTECTED = "Exit code 3: the result may lack a setting that protects data or access. See the top of this report.\n"
 
 
 def report(move: Move, each: bool) -> str:
     leaves = move.old.leaves()
-    if each:
-        sections = [["Each value", *(f"  {line(leaf, move)}" for leaf in leaves)]]
-    else:
-        groups = grouped([leaf for leaf in leaves if leaf.why != EMPTY], move)
-        sections = [
-            ["Not needed", *by_reason(groups[Fate.UNUSED])],
-            ["Replaced", *by_target(groups[Fate.REPLACED])],
-            ["To check: not carried over", *by_reason(groups[Fate.MANUAL])],
-        ]
-    sections += [
-        ["Good to know", *(item("- ", note) for note in move.notes)],
-        ["Before you install", *numbered([*move.first, *move.before, INSTALL])],
-        ["At the switch (docs/guides/migrate-from-tempo.md)", *numbered(move.switch)],
+    groups = grouped([leaf for leaf in leaves if leaf.why != EMPTY and not leaf.protects], move)
+    lost: dict[str, list[str]] = defaultdict(list)
+    for leaf in leaves:
+        if leaf.protects:
+            lost[worded(leaf.why, move)].append(leaf.name())
+
+    gaps = [note for note in move.notes if isinstance(note, Gap)]
+    notes = [note for note in move.notes if note not in gaps]
+    sections = [
+        ["To check first: these protected data or access, and are not carried over", *by_reason(lost)],
+        ["In doubt", *(item("- ", worded(doubt, move)) for doubt in [*gaps, *move.first])],
+        ["To check: not carried over", *by_reason(groups[Fate.MANUAL])],
+        ["Before you install", *numbered(move.before, move)],
+        ["At the switch (docs/guides/migrate-from-tempo.md)", *numbered(move.switch, move)],
+        ["Good to know", *(item("- ", worded(note, move)) for note in notes)],
     ]
-    return "".join("\n".join(lines) + "\n\n" for lines in sections if len(lines) > 1) + summary(leaves, each)
+    if each:
+        sections.append(["Each value", *(f"  {line(leaf, move)}" for leaf in leaves)])
+    else:
+        sections += [["Replaced", *by_target(groups[Fate.REPLACED])], ["Not needed", *by_reason(groups[Fate.UNUSED])]]
+
+    source = move.old.source
+    doubt = " Its keys also fit another kind of input, which --from can name." if source.is_guessed else ""
+    body = "".join("\n".join(lines) + "\n\n" for lines in sections if len(lines) > 1)
+    ending = summary(leaves, each) + (UNPROTECTED if protections.exit_code(move) else "")
+    return f"Converted from {source.title}.{doubt}\n\n{body}{ending}"
+
+
+def worded(text: str, move: Move) -> str:
+    """The text in the words of the result, and without the credentials of a URL."""
+    paragraph, newline, commands = re.sub(r"(?<=://)\S*@", "", text).partition("\n")
+    return (server.reworded(paragraph) if move.is_server else paragraph) + newline + commands
 
 
 def summary(leaves: list[Leaf], each: bool) -> str:
@@ -54,8 +73,8 @@ def replacement(leaf: Leaf, move: Move) -> str:
 
 def line(leaf: Leaf, move: Move) -> str:
     if leaf.fate is Fate.REPLACED:
-        return f"{leaf.name()}: replaced by {' '.join(replacement(leaf, move).split())}"
-    return f"{leaf.name()}: {leaf.fate.value}{': ' + leaf.why if leaf.why else ''}"
+        return f"{leaf.name()}: replaced by {' '.join(worded(replacement(leaf, move), move).split())}"
+    return f"{leaf.name()}: {leaf.fate.value}{': ' + worded(leaf.why, move) if leaf.why else ''}"
 
 
 def grouped(leaves: list[Leaf], move: Move) -> dict[Fate, dict[str, list[str]]]:
@@ -80,7 +99,7 @@ def grouped(leaves: list[Leaf], move: Move) -> dict[Fate, dict[str, list[str]]]:
         # Each of many tenants would have the same lines.
         if len(tenants) > NAMED_MAX and leaf.key[0] == "limits" and leaf.fate is not Fate.MANUAL and not whole:
             name, why = (text.replace(f".{leaf.key[1]}.", ".*.", 1) for text in (name, why))
-        names[leaf.fate][why][name] = None
+        names[leaf.fate][worded(why, move)][name] = None
     return {fate: {why: list(found) for why, found in reasons.items()} for fate, reasons in names.items()}
 
 
@@ -99,8 +118,8 @@ def by_target(targets: dict[str, list[str]]) -> list[str]:
     return [f"  {name:<{width}} -> {target}" for name, target in pairs]
 
 
-def numbered(steps: list[str]) -> list[str]:
-    return [item(f"{number}. ", step) for number, step in enumerate(steps, 1)]
+def numbered(steps: list[str], move: Move) -> list[str]:
+    return [item(f"{number}. ", worded(step, move)) for number, step in enumerate(steps, 1)]
 
 
 def item(mark: str, text: str) -> str:

@@ -11,10 +11,10 @@ from typing import Any
 from migration.files import Gap, Key, OverridesGap, find
 from migration.limit_values import is_tenant
 from migration.move import VARIABLE, Move, duration, is_zero, seconds
-from migration.old import Leaf, Old
+from migration.old import COMMON, FILE, Leaf, Old
+from migration.sources import CONFIG_FILE, IGNORED, KINDS
 
-CHART_DEFAULT = "48h"
-TEMPO_DEFAULT = "336h"
+TEMPO_DEFAULT = KINDS[CONFIG_FILE]["retention"]
 FOR_EVER = "0s"
 # Tempo 2 deletes by the retention of its compactor, and Tempo 3 by that of its worker.
 OF_COMPACTOR = ("config", "compactor", "compaction", "block_retention")
@@ -34,7 +34,8 @@ def convert(move: Move, texts: dict[str, str]) -> None:
     missing = missing_files(move, texts)
     if missing:
         flags = " ".join(f"--set-file {name}" for name in missing)
-        step = "Tempo reads files that are not in these values, so traces are kept for ever, and its TLS is unknown."
+        step = "Tempo reads files that are not in the input, so traces are kept for ever, and other settings are lost."
+        move.is_input_incomplete = True
         move.first.append(f"{step} Save these files, and convert again with\n{flags}")
         move.new.set("retention", FOR_EVER, "TO DO: for ever, since Tempo's retention is not known.")
         move.manual([*candidates(move), *move.old.below(("limits", "", *OF_TENANT))], "Tempo may have a longer one")
@@ -50,6 +51,7 @@ def missing_files(move: Move, texts: dict[str, str]) -> list[str]:
 
     has_tenants = any(leaf.key[1] for leaf in move.old.all_below("limits"))
     is_from_values = path in OVERRIDES_FILES and not is_external and (has_tenants or "config" not in texts)
+    is_from_values &= not move.is_server
     has_unread_lines = any(isinstance(note, OverridesGap) for note in move.notes)
     if "overrides" not in texts and (missing or has_unread_lines or (path and not is_from_values)):
         missing.append("overrides=overrides.yaml")
@@ -63,7 +65,7 @@ def candidates(move: Move) -> dict[Leaf, Any]:
         # A tenant called `defaults` was meant for all.
         if leaf.fate or leaf.is_empty or (leaf.key[0] == "limits" and leaf.key[1] != "defaults"):
             continue
-        if leaf.key[-1] == "block_retention" or leaf.key in (("retention",), ("tempo", "retention")):
+        if leaf.key[-1] == "block_retention" or leaf.key in (("retention",), (IGNORED, "retention"), ("tempo", "retention")):
             found[leaf] = leaf.value
         elif leaf.key[1:2] == ("extraArgs",) and (flag := FLAG.fullmatch(str(leaf.value))):
             found[leaf] = flag["value"]
@@ -79,12 +81,16 @@ def of_installation(move: Move, texts: dict[str, str]) -> None:
         move.new.set("retention", written[longest])
     else:
         move.new.set("retention", unwritten, why)
-        if unwritten != CHART_DEFAULT:
+        if unwritten != KINDS[move.old.source.kind]["retention"]:
             move.first.append(f"Check `retention: {unwritten}`. {why} Tempo shows its own at /status/config.")
+        else:
+            move.notes.append(f"Unless an override has another, the retention is {unwritten}. {why}")
 
     for leaf, value in written.items():
         if length(value) == length(move.new.get("retention")):
             move.put(leaf, "retention", move.new.get("retention"))
+        elif leaf.is_default:
+            move.unused([leaf], SHORTER)
         else:
             move.manual([leaf], SHORTER)
 
@@ -92,23 +98,24 @@ def of_installation(move: Move, texts: dict[str, str]) -> None:
 def default(move: Move, texts: dict[str, str]) -> tuple[str | None, str]:
     """The retention that Tempo may have applied although no value names it, and why."""
     old = move.old
+    usual = KINDS[old.source.kind]["retention"]
     has_worker = may_have_worker(old)
     if not has_worker and is_compactor_off(old):
         return FOR_EVER, "Traces are kept for ever, since Tempo ran no compactor."
 
     # A configuration that replaces that of the chart has neither its defaults, nor perhaps its values.
-    has_own_config = "config" in texts or any(leaf.rank == 1 for leaf in old.leaves())
+    has_own_config = "config" in texts or any(leaf.rank == FILE for leaf in old.leaves())
     deciding = old.at(OF_WORKER if has_worker else OF_COMPACTOR)
-    if deciding and (deciding.rank > 0 or not has_own_config):
+    if deciding and not deciding.is_default and (deciding.rank > 0 or not has_own_config):
         # Tempo 3 needs Kafka. Without it, the worker may be off, and the compactor have its default.
         may_be_off = has_worker and not old.at(OF_COMPACTOR) and not old.below("config.ingest")
-        return (CHART_DEFAULT if may_be_off else None), "The default of the compactor of tempo-distributed."
+        return (usual if may_be_off and not move.is_standalone else None), "The default of the compactor of tempo-distributed."
     if any(isinstance(note, Gap) for note in move.notes):
         return FOR_EVER, "Traces are kept for ever, since a part of the input was not read."
     if has_worker or has_own_config:
         owner = "worker" if has_worker else "configuration"
         return TEMPO_DEFAULT, f"It is the default of Tempo, whose {owner} has no block_retention."
-    return CHART_DEFAULT, "The default of tempo-distributed. That of this chart is 14d."
+    return usual, f"It is the default of {old.source.title}. That of Vivace is 14d."
 
 
 def may_have_worker(old: Old) -> bool:
@@ -118,12 +125,10 @@ def may_have_worker(old: Old) -> bool:
 
 
 def is_compactor_off(old: Old) -> bool:
-    arguments = old.below("compactor.extraArgs", "defaults.extraArgs", "global.extraArgs")
     return (
         old.value("compactor.replicas") == 0
         or old.value("compactor.enabled") is False
         or old.value("config.compactor.disabled") is True
-        or any(re.fullmatch(r"--?compactor\.disabled(=true)?", str(leaf.value)) for leaf in arguments)
     )
 
 
@@ -166,13 +171,14 @@ def resolved(move: Move, leaf: Leaf, value: Any) -> str:
     if seconds(text):
         return text
     if not is_zero(text):
+        move.is_input_incomplete = True
         move.first.append(f"Replace the retention of 0s, which is for ever: the value of {leaf.name()} is not known.")
     return FOR_EVER
 
 
 def value_of(move: Move, variable: re.Match[str]) -> str:
     """The value of a variable for the components that delete, if all that set it agree."""
-    owners = ("global", "defaults", "compactor", "backendScheduler", "backendWorker")
+    owners = (*COMMON, "compactor", "backendScheduler", "backendWorker")
     items = [leaf.value for owner in owners for leaf in move.old.all_below((owner, "extraEnv"))]
     values = {str(item.get("value", variable[0])) for item in items if find(item, ["name"]) == variable[1]}
     if not values and variable[2] and not any(move.old.value((owner, "extraEnvFrom")) for owner in owners):

@@ -1,10 +1,11 @@
 """The bucket: a place beside Tempo's files, the variables of its cloud, and who may write there."""
 
+import base64
 import re
 
 from migration.files import find
 from migration.move import Move, beside
-from migration.old import STAGES, Leaf
+from migration.old import COMMON, STAGES, Leaf
 
 TRACE = "config.storage.trace"
 # Scheme, and the key that names the bucket.
@@ -17,6 +18,7 @@ IDENTITIES = {
     "azure.workload.identity/client-id": "Add a federated credential for system:serviceaccount:NAMESPACE:{account} to "
     "the identity {identity}.",
 }
+KEYS = ["AWS_ACCESS_KEY_ID", "AZURE_STORAGE_ACCOUNT_KEY"]
 CLOUD_VARIABLE = re.compile(r"AWS_(ACCESS_KEY_ID|ROLE_ARN)|GOOGLE_|AZURE_")
 
 
@@ -27,8 +29,15 @@ def convert(move: Move) -> None:
     if backend in BACKENDS:
         url(move, backend)
         {"s3": s3, "gcs": gcs, "azure": azure}[backend](move)
+
+    # Its backend is still open if no URL was made.
+    unconverted = move.old.below(f"{TRACE}.backend")
+    if not move.is_standalone:
+        move.manual(unconverted, "Vivace needs a bucket: storage.url")
+    elif backend == "local":
+        move.replaced(unconverted + move.old.below(f"{TRACE}.local"), "Vivace's own data folder")
     else:
-        move.manual([move.old.at(f"{TRACE}.backend")], "Vivace needs a bucket: storage.url")
+        move.lost(unconverted, "the bucket is not known, so traces stay on the local disk: set storage.url")
 
 
 def url(move: Move, backend: str) -> None:
@@ -63,7 +72,9 @@ def s3(move: Move) -> None:
         move.put(at("sse.type"), "storage.sse.type", kind)
     if kind == "SSE-KMS":
         move.setting(at("sse.kms_key_id"), "storage.sse.kmsKeyId")
-    if kind == "SSE-C" and (key := at("sse.encryption_key")):
+    if kind == "SSE-C" and move.is_server and (key := at("sse.encryption_key")):
+        move.put(key, "config.AWS_SSE_CUSTOMER_KEY_BASE64", base64.b64encode(str(key.value).encode()).decode())
+    elif kind == "SSE-C" and (key := at("sse.encryption_key")):
         move.put(key, "secretConfig.AWS_SSE_CUSTOMER_KEY_BASE64", {"name": "vivace-bucket-key", "key": "key"})
         move.before.append(f"Create the Secret vivace-bucket-key. Its `key` is the Base64 of {key.name()}.")
     move.setting(at("storage_class"), "config.AWS_STORAGE_CLASS")
@@ -149,10 +160,11 @@ def credentials(move: Move) -> None:
         return bool(move.new.get((owner, "extraEnvFrom"))) or any(map(CLOUD_VARIABLE.match, names))
 
     settings = {**(move.new.get("config") or {}), **(move.new.get("secretConfig") or {})}
-    keys = [name for name in ("AWS_ACCESS_KEY_ID", "AZURE_STORAGE_ACCOUNT_KEY") if name in settings]
+    keys = [name for name in KEYS if name in settings]
     is_complete = keys and "$(" not in str([settings[name] for name in keys])
     has_identity = IDENTITIES.keys() & (move.new.get("serviceAccount.annotations") or {}).keys()
-    if is_complete or has_identity or has_variables("global") or has_variables("defaults"):
+    needs_none = move.is_standalone and (keys or not move.new.get("storage.url"))
+    if needs_none or is_complete or has_identity or any(map(has_variables, COMMON)):
         return
     stages = [stage for stage in STAGES if stage != "metricsGenerator" or move.new.get(stage)]
     without = [stage for stage in stages if not has_variables(stage)]

@@ -21,8 +21,10 @@ def switched_off(move: Move) -> None:
     for pattern, others in TABLE["offByDefault"].items():
         for section in dict.fromkeys(pattern.replace("*", component) for component in COMPONENTS):
             enabled = move.old.value(f"{section}.enabled", move.old.value(f"{section}.keda.enabled"))
-            if enabled is not True:
+            if enabled is not True and not (section == "metricsGenerator" and move.old.has_generator()):
                 move.unused(move.old.below(section, *others), OFF)
+    if move.is_standalone:
+        move.unused(move.old.below("config.ingest"), "one process needs no Kafka")
     if move.old.value("memcached.enabled") is False:
         move.unused([leaf for leaf in move.old.below("memcached") if leaf.key[1] != "host"], OFF)
 

@@ -30,6 +30,7 @@ def convert(move: Move) -> None:
             limit(move, leaf, "", key_of(new) + leaf.key[len(key_of(old)) :])
     if move.new.get("per_tenant_overrides") and move.new.get("overrides.defaults"):
         move.notes.append("What a tenant's entry leaves out comes from overrides.defaults. In Tempo it is zero.")
+    move.notes.append("Tempo's default limits on rates, sizes and time ranges are not set (docs/reference/tempo.md).")
     several(move)
 
 
@@ -46,7 +47,7 @@ def limit(move: Move, leaf: Leaf, tenant: str, key: Key) -> None:
         move.manual([leaf], why["instead"])
     elif why:
         move.unused([leaf], why)
-    elif VARIABLE.search(str(leaf.value)):
+    elif not move.is_server and VARIABLE.search(str(leaf.value)):
         move.manual([leaf], f"limits cannot have variables: write the value into {by}")
     elif key == PROCESSORS and isinstance(leaf.value, list) and not is_valid(key, leaf.value):
         move.new.set(scope + key, [])
@@ -88,3 +89,4 @@ def several(move: Move) -> None:
     move.new.set("queries.multiTenant", True)
     trust = "As in Tempo, whoever reaches a port may name any tenant. docs/guides/security.md has access control."
     move.new.set("access.tenantHeaderTrusted", True, trust)
+    move.notes.append(trust)

@@ -1,7 +1,7 @@
 """TLS of the ports, of Kafka and of caches.
 
 Guarantee: what Tempo encrypted is not sent in plain text. Certificates are not copied: the new values name Secrets,
-without which no pod starts.
+without which no pod starts. A server's settings name Tempo's files.
 """
 
 import json
@@ -28,13 +28,18 @@ def has_certificate(leaves: list[Leaf]) -> bool:
     return bool(named(leaves, CERTIFICATE))
 
 
-def ports(move: Move, receivers: list[str]) -> None:
-    """Vivace has one certificate for all ports, so all speak TLS if one of Tempo's did."""
+def ports(move: Move, receivers: list[str]) -> bool:
+    """Vivace has one certificate for all ports, so all speak TLS if one of Tempo's did. Returns whether they do."""
     sections = ["config.server.http_tls_config", "config.server.grpc_tls_config", *(f"{key}.tls" for key in receivers)]
     leaves = move.old.below(*sections)
     of_gateway = [leaf for leaf in move.old.below("gateway.nginxConfig.ssl") if not is_off(leaf.value)]
     if not (has_certificate(leaves) or of_gateway):
-        return
+        return False
+
+    requirements = [leaf for leaf in named(leaves, "client_auth_type") if str(leaf.value).startswith("Require")]
+    if move.is_server:
+        server_ports(move, leaves, requirements)
+        return True
 
     move.new.set("tls.existingSecret", SERVER_SECRET, "TO DO: create this Secret. Tempo had ports with TLS.")
     move.replaced(named(leaves, CERTIFICATE) + of_gateway, "tls.existingSecret")
@@ -45,7 +50,6 @@ def ports(move: Move, receivers: list[str]) -> None:
     monitor = move.old.below("metaMonitoring.serviceMonitor.scheme", "metaMonitoring.serviceMonitor.tlsConfig")
     move.unused(monitor, "monitors follow `tls`")
 
-    requirements = [leaf for leaf in named(leaves, "client_auth_type") if str(leaf.value).startswith("Require")]
     if mutual := named(leaves, CLIENT_CA) + requirements:
         move.new.set("tls.clientCertificate", "required")
         move.new.set("tls.existingClientSecret", CLIENT_SECRET)
@@ -54,12 +58,39 @@ def ports(move: Move, receivers: list[str]) -> None:
             f"Add the CA of your clients to that ca.crt, and create the Secret {CLIENT_SECRET} with a client's tls.crt "
             "and tls.key, for prober and monitors. Grafana needs a certificate, too."
         )
+    return True
+
+
+def server_ports(move: Move, leaves: list[Leaf], requirements: list[Leaf]) -> None:
+    key_pair(move, named(leaves, CERTIFICATE), "VIVACE_TLS_{}_FILE")
+    step = "Let Vivace read the files in VIVACE_TLS_*. All ports speak TLS, also those that did not in Tempo."
+    if requirements or named(leaves, CLIENT_CA):
+        file(move, named(leaves, CLIENT_CA), "VIVACE_TLS_CA_FILE")
+        move.new.set("config.VIVACE_TLS_CLIENT_CERTIFICATE", "required")
+        move.replaced(requirements, "VIVACE_TLS_CLIENT_CERTIFICATE")
+        step += " All require a client certificate, so Grafana needs one, too."
+    move.before.append(step)
+
+
+def key_pair(move: Move, leaves: list[Leaf], pattern: str) -> None:
+    file(move, named(leaves, ".*cert.*"), pattern.format("CERTIFICATE"))
+    file(move, named(leaves, ".*key.*"), pattern.format("KEY"))
+
+
+def file(move: Move, leaves: list[Leaf], variable: str) -> None:
+    """If Tempo had no such file, the setting names one that is missing, so that nothing starts in plain text."""
+    for leaf in named(leaves, ".*_(file|path)"):
+        move.put(leaf, ("config", variable))
+    move.manual([leaf for leaf in leaves if not leaf.fate], f"save it as a file, and name that in {variable}")
+    if not move.new.get(("config", variable)):
+        move.new.set(("config", variable), "TO-DO.pem")
+        move.before.append(f"Set {variable}. Vivace does not start without this file.")
 
 
 def kafka(move: Move) -> None:
     """Vivace has one protocol for its own brokers and those of external topics."""
     leaves = named(move.old.below(OWN_KAFKA), r"tls_.*")
-    has_tls = not is_off(move.old.value(f"{OWN_KAFKA}.tls_enabled"))
+    has_tls = not move.is_standalone and not is_off(move.old.value(f"{OWN_KAFKA}.tls_enabled"))
     if not has_tls:
         move.unused(leaves, "they were switched off")
         leaves = []
@@ -83,7 +114,11 @@ def kafka(move: Move) -> None:
 
 def kafka_files(move: Move, ca: list[Leaf], certificate: list[Leaf]) -> None:
     """All stages need the files, which only some pods of Tempo may have mounted."""
-    if not (ca or certificate):
+    if move.is_server and ca:
+        file(move, ca, "VIVACE_KAFKA_SSL_CA_LOCATION")
+    if move.is_server and certificate:
+        key_pair(move, certificate, "VIVACE_KAFKA_SSL_{}_LOCATION")
+    if move.is_server or not (ca or certificate):
         return
     keys = {"caKey": "ca.crt" if ca else ""}
     if certificate:

@@ -70,12 +70,12 @@ def check(values: dict[str, Any]) -> None:
     for path in scalars(values):
         assert sum(sources[path[:length]] for length in range(len(path) + 1)) == 1, path
 
-    lines = report(move, each=True).split("\n\n")[0].splitlines()[1:]
+    lines = report(move, each=True).partition("\nEach value\n")[2].split("\n\n")[0].splitlines()
     assert len(lines) == len(leaves)
     for leaf, line in zip(leaves, lines):
         assert re.fullmatch(rf"  {re.escape(leaf.name())}: (carried over|(replaced by|not needed:|to check:) .+)", line)
     # What somebody must look at is in the short report, by its name or by that of its section.
-    short = report(move, each=False).partition("To check")[2]
+    short = report(move, each=False).partition("Before you install")[0]
     for leaf in leaves:
         sections = [f" {leaf.name(length)}.* " for length in range(1, len(leaf.source))]
         assert leaf.fate is not Fate.MANUAL or any(name in short for name in [f" {leaf.name()}\n", *sections])
@@ -116,7 +116,7 @@ def test_unknown_keys_are_named_wherever_they_are() -> None:
         "storage": {"trace": {"backend": "s3", "s3": {"bucket": "b", "typo": 1}}},
         "traces": {"otlp": {"grpc": {"enabled": True, "receiverConfig": {"typo": 1}}}},
     }
-    said = report(convert(values), each=False).partition("To check")[2]
+    said = report(convert(values), each=False).partition("Before you install")[0]
     assert sorted(re.findall(r"^    (\S*typo\S*)$", said, re.M)) == [
         "config.server.typo",
         "global.typo",

@@ -50,7 +50,7 @@ def section(component: str, retention: str) -> str:
 def test_the_retention_is_the_longest_that_may_have_applied(old: str, expected: str, is_certain: bool) -> None:
     new, said = converted(old)
     assert new["retention"] == expected
-    assert ("1. Set image.repository" in said) == is_certain, "a doubt is the first step"
+    assert ("In doubt" not in said.partition("Before you install")[0]) == is_certain, "a doubt comes first"
 
 
 def test_a_leftover_shortens_no_retention() -> None:
@@ -74,15 +74,13 @@ def test_an_entry_without_a_retention_inherits_no_shorter_one(shorter: str) -> N
 @pytest.mark.parametrize(
     "old, reason",
     [
-        ("tempo: {retention: 240h, metricsGenerator: {enabled: true}}", "single-binary"),
-        ("tempo: {storage: {trace: {backend: s3}}}", "single-binary"),
-        ("{persistence: {enabled: true}, storage: {}}", "single-binary"),
         ("{tempo: {configuration: 'a: b'}, ingester: {replicaCount: 2}}", "Bitnami"),
         ("compactor: {compaction: {block_retention: 720h}}", "--set-file config=FILE"),
         ("{loki: {}, ingester: {replicas: 3}}", "another chart"),
-        ("tempo: {tempo: {retention: 240h}}", "no section of tempo-distributed"),
+        ("services: {tempo: {image: tempo}}", "no section of Tempo"),
+        ("{server: {http_listen_port: 3100}, schema_config: {}}", "another program"),
         ("{apiVersion: v1, kind: TempoStack, spec: {retention: {global: {traces: 720h}}}}", "kind TempoStack"),
-        ("{apiVersion: v2, kind: HelmRelease, spec: {chart: {spec: {chart: tempo}}}}", "the chart `tempo`"),
+        ("{apiVersion: v2, kind: HelmRelease, spec: {chart: {spec: {chart: tempo-operator}}}}", "`tempo-operator`"),
     ],
 )
 def test_other_charts_are_refused(old: str, reason: str) -> None:

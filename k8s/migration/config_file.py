@@ -1,0 +1,109 @@
+"""Completes a tempo.yaml with what Tempo read beside it: its flags, its variables and its per-tenant overrides."""
+
+import re
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from migration.files import Unreadable, documents, find, text_of
+from migration.sources import Source
+
+# `${NAME}` with what follows the name, or an escaped `$${`.
+REFERENCE = re.compile(r"\$(\$\{)|\$\{(?:env:)?([A-Za-z_]\w*)([^}]*)\}")
+FALLBACK = re.compile(r"(?::?[-=]|:(?![?+]))(.*)")
+ASSIGNMENT = re.compile(r"""(?:export\s+)?(\w+)\s*=\s*(?:'([^']*)'|"((?:[^"\\]|\\.)*)"|(?!['"])(.*?))(?:\s+#.*)?""")
+
+
+class Variables:
+    """Replaces references by their values, and remembers where each came from."""
+
+    def __init__(self, environment: Mapping[str, str]) -> None:
+        self.environment = environment
+        self.used: set[str] = set()
+        self.defaulted: set[str] = set()
+        self.missing: set[str] = set()
+
+    def expand(self, value: Any) -> Any:
+        if isinstance(value, dict):
+            return {REFERENCE.sub(self.value_of, key): self.expand(inner) for key, inner in value.items()}
+        if isinstance(value, list):
+            return [self.expand(inner) for inner in value]
+        if not (isinstance(value, str) and REFERENCE.search(value)):
+            return value
+
+        # Only what reads the same afterwards gets a type, so that a password such as 007 stays as it is.
+        text = REFERENCE.sub(self.value_of, value)
+        return yaml.safe_load(text) if re.fullmatch(r"true|false|0|[1-9][0-9]*", text) else text
+
+    def value_of(self, reference: re.Match[str]) -> str:
+        escaped, name, rest = reference.groups()
+        if escaped:
+            return escaped
+
+        fallback = FALLBACK.fullmatch(rest)
+        if rest and not (fallback or rest.startswith(":?")):
+            raise Unreadable(f"The expression with ${{{name}}} cannot be evaluated. Write its result into the file.")
+        if fallback and not self.environment.get(name):
+            self.defaulted.add(name)
+            return fallback[1]
+        (self.used if name in self.environment else self.missing).add(name)
+        return self.environment.get(name, "")
+
+
+def complete(
+    source: Source, texts: dict[str, str], folder: Path, environment: Mapping[str, str], notes: list[str]
+) -> list[str]:
+    """Changes `source` and `texts`. Returns what the user should check first."""
+    variables = Variables(environment)
+    expands = not any(flag.lstrip("-") == "config.expand-env=false" for flag in source.flags)
+    if expands:
+        source.values = variables.expand(source.values)
+
+    path = find(source.values, ["overrides", "per_tenant_override_config"])
+    if path and "overrides" not in texts:
+        # The path is often that in a container, to which the file beside tempo.yaml is mounted.
+        places = [folder / str(path), folder / Path(str(path)).name]
+        if file := next(filter(Path.is_file, places), None):
+            texts["overrides"] = text_of(str(file))
+            notes.append(f"The per-tenant overrides were read from {file}.")
+    if expands and "overrides" in texts:
+        parts = documents(texts["overrides"], "the file of overrides", notes)
+        texts["overrides"] = yaml.safe_dump_all(variables.expand(parts), sort_keys=False)
+
+    # Without its endpoint, for example, a bucket would be looked for at Amazon.
+    if variables.missing:
+        raise Unreadable(
+            f"The configuration uses variables that are not set: {', '.join(sorted(variables.missing))}.\n"
+            "Set them as Tempo has them, even if empty, or name their file with --env-file.\n"
+            "If Tempo does not expand variables, end the command with: -- -config.expand-env=false"
+        )
+    if variables.used:
+        notes.append(f"The values of these variables were filled in: {', '.join(sorted(variables.used))}.")
+    names = ", ".join(sorted(variables.defaulted))
+    return [f"Convert again with --env-file if Tempo has a value for {names}. The defaults were used."] if names else []
+
+
+def read_variables(names: list[str]) -> dict[str, str]:
+    """The variables in files of Compose or systemd."""
+    found = {}
+    for name in names:
+        for number, line in enumerate(map(str.strip, text_of(name).splitlines()), 1):
+            if assignment := ASSIGNMENT.fullmatch(line):
+                variable, literal, quoted, bare = assignment.groups("")
+                found[variable] = literal or re.sub(r'\\([\\"$`])', r"\1", quoted) or bare
+            elif line and not line.startswith(("#", ";")):
+                raise Unreadable(f"{name} cannot be read: line {number} is not NAME=VALUE")
+    return found
+
+
+def joined_flags(arguments: list[str]) -> list[str]:
+    """Tempo's flags with `-name=value` for `-name value`."""
+    flags: list[str] = []
+    for argument in arguments:
+        if flags and "=" not in flags[-1] and not argument.startswith("-"):
+            flags[-1] += f"={argument}"
+        else:
+            flags.append(argument)
+    return flags

@@ -1,0 +1,92 @@
+"""The addresses of one server.
+
+Guarantee: a port that Tempo bound to one address is not opened on all of a host's, unless the report says so first.
+"""
+
+from ipaddress import ip_address
+
+from migration.move import Move
+from migration.old import Leaf
+
+RECEIVERS = "config.distributor.receivers"
+# For each receiver, its word in the name of the setting, and its usual port.
+PORTS = {
+    "otlp.protocols.grpc": ("GRPC", 4317),
+    "otlp.protocols.http": ("HTTP", 4318),
+    "zipkin": ("ZIPKIN", 9411),
+    "jaeger.protocols.grpc": ("JAEGER_GRPC", 14250),
+    "jaeger.protocols.thrift_http": ("JAEGER_HTTP", 14268),
+    "jaeger.protocols.thrift_compact": ("JAEGER_COMPACT", 6831),
+    "jaeger.protocols.thrift_binary": ("JAEGER_BINARY", 6832),
+}
+
+
+def ip_of(host: str) -> str | None:
+    """The host as a setting takes it. A name has no address here: it may resolve only where Tempo runs."""
+    try:
+        address = ip_address({"": "0.0.0.0", "localhost": "127.0.0.1"}.get(host, host.strip("[]")))
+    except ValueError:
+        return None
+    return f"[{address}]" if address.version == 6 else str(address)
+
+
+def is_loopback(host: str) -> bool:
+    return (ip_of(host) or "").startswith(("127.", "[::1]"))
+
+
+def convert(move: Move, enabled: list[str]) -> None:
+    for protocol, usual in (("http", 3200), ("grpc", 9095)):
+        keys = [f"config.server.{protocol}_listen_{part}" for part in ("address", "port")]
+        address = f"{move.old.value(keys[0], '')}:{move.old.value(keys[1], usual)}"
+        listen(move, f"VIVACE_{protocol.upper()}_LISTEN", address, usual, move.old.below(*keys))
+    if is_loopback(str(move.old.value("config.server.http_listen_address", ""))):
+        move.before.append("If a proxy passes its own host name on to Vivace, list it in VIVACE_ALLOWED_HOSTS.")
+
+    for name in enabled:
+        word, usual = PORTS[name]
+        if endpoint := move.old.at(f"{RECEIVERS}.{name}.endpoint"):
+            listen(move, f"VIVACE_DISTRIBUTOR_{word}_LISTEN", str(endpoint.value), usual, [endpoint])
+
+    # Without an endpoint, Tempo listens on all addresses before 2.7, and on localhost since.
+    unbound = [name for name in enabled if not move.new.get(setting(name))]
+    if unbound:
+        move.before.append(
+            f"Outside a container, set {', '.join(setting(name)[1] for name in unbound)} for senders on other "
+            "machines. Tempo's file has no IP address for these ports, so they have Vivace's default: all addresses in "
+            "the image, and otherwise 127.0.0.1. Zipkin and Jaeger follow OTLP over HTTP."
+        )
+    close_others(move, enabled, unbound)
+
+
+def setting(receiver: str) -> tuple[str, str]:
+    return ("config", f"VIVACE_DISTRIBUTOR_{PORTS[receiver][0]}_LISTEN")
+
+
+def listen(move: Move, variable: str, address: str, usual: int, leaves: list[Leaf]) -> None:
+    host, _, port = address.rpartition(":")
+    if not (port.isdecimal() and int(port) < 2**16):
+        move.lost(leaves, f"this is no address with a port: set {variable}")
+    elif ip := ip_of(host):
+        move.new.set(("config", variable), f"{ip}:{port}")
+        move.replaced(leaves, variable)
+    elif int(port) == usual:
+        move.manual(leaves, f"{variable} takes no host name, and keeps its default. That suits a container")
+    else:
+        move.new.set(("config", variable), f"0.0.0.0:{port}")
+        move.lost(leaves, f"{variable} takes no host name, so it has all addresses. Outside a container, write one")
+
+
+def close_others(move: Move, enabled: list[str], unbound: list[str]) -> None:
+    """Vivace opens all receivers by default. Those of OTLP cannot be closed, so they stay on loopback."""
+    settings = move.new.get("config") or {}
+    taken = {address.rpartition(":")[2] for name, address in settings.items() if name.endswith("_LISTEN")}
+    is_followed = any(not name.startswith("otlp") for name in unbound)
+    for name, (word, usual) in PORTS.items():
+        if name in enabled or (word == "HTTP" and is_followed and str(usual) not in taken):
+            continue
+        loopback = f"127.0.0.1:{0 if str(usual) in taken else usual}"
+        move.new.set(setting(name), loopback if name.startswith("otlp") else "off")
+
+    move.new.set("config.VIVACE_DISTRIBUTOR_JAEGER_SAMPLING_LISTEN", "off")
+    if "3210" in taken:
+        move.new.set("config.VIVACE_ADMIN_LISTEN", "127.0.0.1:0")

@@ -1,0 +1,35 @@
+"""Finds the settings that protected data or access, and were not carried over. They give exit code 3."""
+
+import re
+
+from migration.files import Gap, find
+from migration.move import Move
+from migration.old import TABLE, Fate, Leaf
+from migration.sources import IGNORED
+
+CODE_UNPROTECTED = 3
+PROTECTS = re.compile("|".join(TABLE["protects"]), re.IGNORECASE)
+HARMLESS = re.compile("|".join(TABLE["harmless"]))
+
+
+def mark(move: Move) -> None:
+    """Runs when each leaf has its fate. Words decide, so that a key of a later Tempo counts, too."""
+    move.is_input_incomplete |= any(isinstance(note, Gap) for note in move.notes)
+    for leaf in move.old.leaves():
+        was_in_force = leaf.key[0] != IGNORED or move.old.source.is_guessed
+        if leaf.fate is Fate.MANUAL and was_in_force and not leaf.is_default:
+            text = words(leaf)
+            leaf.protects |= bool(PROTECTS.search(text)) and not HARMLESS.search(text)
+
+
+def words(leaf: Leaf) -> str:
+    """The key without the name of a tenant, but with that of a flag, and with the kinds of Kubernetes objects."""
+    key = leaf.key[2:] if leaf.key[0] == "limits" else leaf.key
+    items = leaf.value if isinstance(leaf.value, list) else []
+    kinds = [find(item, ["kind"]) or re.findall(r"^kind: *(\w+)", str(item), re.MULTILINE) for item in items]
+    flags = leaf.labels.values() if "extraArgs" in key else []
+    return ".".join(map(str, [*key, *flags, *filter(None, kinds)]))
+
+
+def exit_code(move: Move) -> int:
+    return CODE_UNPROTECTED if move.is_input_incomplete or any(leaf.protects for leaf in move.old.leaves()) else 0
