@@ -13,7 +13,8 @@ FROM docker.io/library/rust:1.95.0-bookworm AS compiled
 COPY --from=node /usr/local /usr/local
 WORKDIR /source
 COPY . .
-RUN scripts/setup.sh && cargo build --profile dist --locked --package vivace && scripts/image-files.sh target/dist/vivace /image
+RUN scripts/setup.sh && cargo build --profile dist --locked --package vivace --features own-openssl \
+    && scripts/image-files.sh target/dist/vivace /image
 
 FROM scratch AS packed
 COPY target/image /image
@@ -39,5 +40,8 @@ ENV SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt \
 EXPOSE 3200 4317 4318 9095
 # Zipkin and Jaeger. They take the address of OTLP; settings above would switch them on in every distributor on Kafka.
 EXPOSE 9411 14250 14268 6831/udp 6832/udp 5778
+VOLUME /data
+# A start may have to read a long log. Failures do not count during the start period, which the first success ends.
+HEALTHCHECK --interval=10s --timeout=5s --start-period=5m CMD ["/usr/bin/vivace", "health"]
 USER 10001:10001
 ENTRYPOINT ["/usr/bin/vivace"]

@@ -44,6 +44,8 @@ services:
     pull_policy: never
     command: [probe, "--endpoint=http://vivace:3200", "--otlp=http://vivace:4317", --rate=0.1, "--listen=0.0.0.0:3201"]
     read_only: true
+    # The image's check is for a server.
+    healthcheck: {disable: true}
     depends_on: [vivace]
     restart: on-failure
 

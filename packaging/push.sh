@@ -20,9 +20,10 @@ packaging/compose.sh "$image" "$folder/packages"
 manifest="$(podman manifest create "vivace-release-$$")"
 trap 'podman manifest rm "$manifest" >/dev/null' EXIT
 for archive in "$folder"/images/*.tar; do
-    podman manifest add "$manifest" "oci-archive:$archive"
+    podman manifest add "$manifest" "docker-archive:$archive"
 done
-podman manifest push "${podman_options[@]}" --all --digestfile "$folder/image-digest" \
+# Only Docker's format has the health check.
+podman manifest push "${podman_options[@]}" --all --format v2s2 --digestfile "$folder/image-digest" \
     "$manifest" "docker://$image:$version"
 
 .tools/chart/helm3/bin/helm push "${helm_options[@]}" "$folder/packages/vivace-$version.tgz" "oci://$charts" 2>&1 |

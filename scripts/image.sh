@@ -9,6 +9,7 @@ scripts/debian-packages.sh podman runc newuidmap:uidmap
 version="$(scripts/version.sh)"
 commit="$(git describe --always --dirty --abbrev=12 --exclude '*' 2>/dev/null || true)"
 scripts/image-files.sh "$1" target/image
-# Works in containers, too, where others want to mount things.
-podman build --isolation chroot --build-arg FILES=packed --build-arg "VERSION=$version" --file Containerfile \
+# Works in containers, too, where others want to mount things. The OCI format would drop the health check.
+podman build --isolation chroot --format docker \
+    --build-arg FILES=packed --build-arg "VERSION=$version" --file Containerfile \
     --tag "vivace:$version" ${commit:+--tag "vivace:$version-$commit" --label "org.opencontainers.image.revision=$commit"} .

@@ -70,7 +70,7 @@ jobs:
           scripts/image.sh target/*-linux-gnu/dist/vivace
           .tools/chart/venv/bin/python -m pytest -q -c k8s/tests/pytest.ini compose/tests/test_image.py
           mkdir target/images
-          podman save --format oci-archive --output "target/images/$ARCHITECTURES.tar" "vivace:$(scripts/version.sh)"
+          podman save --format docker-archive --output "target/images/$ARCHITECTURES.tar" "vivace:$(scripts/version.sh)"
       - uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
         with:
           name: ${{ matrix.architecture }}

@@ -28,6 +28,12 @@ def test_settings_of_the_image(config):
     assert {"9411/tcp", "14250/tcp", "14268/tcp", "6831/udp", "6832/udp", "5778/tcp"} <= set(config["ExposedPorts"])
 
 
+def test_the_image_has_a_volume_and_a_health_check(config) -> None:
+    assert list(config["Volumes"]) == ["/data"]
+    check = subprocess.check_output(("podman", "image", "inspect", "--format={{json .HealthCheck.Test}}", IMAGE))
+    assert json.loads(check) == ["CMD", "/usr/bin/vivace", "health"]
+
+
 def test_versions_agree():
     toolchain = re.search(r'channel = "(.*)"', (ROOT / "rust-toolchain.toml").read_text())[1]
     assert f"/rust:{toolchain}-" in (ROOT / "Containerfile").read_text()
@@ -57,9 +63,10 @@ def test_the_list_of_software():
 def test_a_span_goes_in_and_comes_out(tmp_path):
     with Services(tmp_path) as services:
         # As docs/reference/packages.md has it without Kafka.
-        services.start_image(options=["--volume=/data"])
+        services.start_image(options=["--volume=/data", f"--cidfile={tmp_path}/id"])
         api, otlp = (f"http://{services.address('vivace', port)}" for port in (3200, 4317))
         assert eventually(lambda: fetch(f"{api}/ready")).strip() == "ready"
+        subprocess.run([*RUN[:2], "healthcheck", "run", (tmp_path / "id").read_text()], check=True, timeout=120)
         assert "assets/" in fetch(f"{api}/"), "the binary was built without Node, and has no page"
         # It fails if it does not find each span that it sent.
         probe = ("probe", "--for=2s", f"--endpoint={api}", f"--otlp={otlp}", "--listen=127.0.0.1:0")
