@@ -20,6 +20,7 @@ step "spelling" "$tools/typos"
 step "licences, sources, duplicate versions" "$tools/cargo-deny" --locked check -D unmatched-skip licenses sources bans
 step "unused dependencies" "$tools/cargo-shear" --locked --exclude vivace-workspace-hack
 step "workflows and scripts that package" check_scripts
+step "format, lints and types of Python" scripts/python.sh check
 step "format, lints and types of the web page" scripts/web.sh check
 if [ "${1:-all}" != quick ]; then
     step "lints" cargo clippy --workspace --all-targets --locked -- -D warnings
