@@ -13,13 +13,11 @@ mod vote;
 pub use instances::odd_instance;
 
 use crate::culprit::{Cause, Culprit, Evidence};
-use crate::graph::{Excess, Graph, Link, Window};
+use crate::graph::{Excess, Graph, Link, SHARE_MIN, Window};
 use crate::history::{Part, Series, SeriesKey, Service};
 use crate::point::Point;
 use crate::symptom::{Signal, Symptom};
 
-/// The least share of an effect that its cause must account for.
-const SHARE_MIN: f64 = 0.25;
 /// Links are followed if they have this share of the fit of the service itself. Its own spans often echo them.
 const TIE_SHARE: f64 = 0.9;
 

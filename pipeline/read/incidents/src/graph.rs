@@ -8,8 +8,8 @@ use std::ops::Range;
 use crate::history::{Callee, DAY, HOUR, History, Minute, Part, Series, SeriesKey, Service};
 use crate::point::Point;
 
-/// The least cosine similarity of two curves that have one cause. Unrelated noise rarely reaches it.
-const SIMILARITY_MIN: f64 = 0.4;
+/// The least share of an effect that its cause must account for. A curve with a lower similarity is noise.
+pub(crate) const SHARE_MIN: f64 = 0.25;
 /// The most callers that a record names.
 const CALLERS_MAX: usize = 5;
 
@@ -21,8 +21,17 @@ pub struct Graph<'a> {
     empty: Node<'a>,
     /// The other environments of its tenant.
     pub(crate) others: &'a [&'a History],
-    /// Whether it is a preview, by the bounds of a window. When all services stop, thousands of symptoms ask that.
-    pub(crate) previews: RefCell<BTreeMap<[Minute; 4], bool>>,
+    /// By the bounds of a window. When all services stop, thousands of symptoms ask for the same.
+    pub(crate) standstills: RefCell<BTreeMap<[Minute; 4], Option<Standstill>>>,
+}
+
+/// A time in which most minutes have no span of any service.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Standstill {
+    /// The spans that have arrived all the same.
+    pub(crate) spans: f64,
+    /// Whether the environment was a preview.
+    pub(crate) is_preview: bool,
 }
 
 /// The series of a service.
@@ -87,7 +96,7 @@ impl<'a> Graph<'a> {
                 Part::Instance(_) => {}
             }
         }
-        Self { history, nodes, empty: Node::default(), others: &[], previews: RefCell::default() }
+        Self { history, nodes, empty: Node::default(), others: &[], standstills: RefCell::default() }
     }
 
     pub(crate) fn series(&self, key: &SeriesKey) -> Option<&'a Series> {
@@ -246,7 +255,7 @@ impl Excess {
     pub(crate) fn fit(&self, effect: &Self) -> f64 {
         let similarity = self.dot(effect) / (self.dot(self) * effect.dot(effect)).sqrt();
         let share = self.total() / effect.total();
-        if similarity >= SIMILARITY_MIN && share > 0.0 { similarity * share.min(1.0) } else { 0.0 }
+        if similarity >= SHARE_MIN && share > 0.0 { similarity * share.min(1.0) } else { 0.0 }
     }
 
     fn dot(&self, other: &Self) -> f64 {

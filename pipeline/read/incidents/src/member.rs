@@ -14,8 +14,8 @@ const BASELINE: Minute = 45;
 const SETTLED_AGE: Minute = 16;
 /// The factor on its usual traffic from which a series is under load.
 const LOAD_FACTOR: f64 = 1.5;
-/// The harm from which the lost messages of a single operation are urgent. It takes five minutes without any.
-const UNCONSUMED_HARM_MIN: f64 = 1.5;
+/// The harm from which a loss is urgent if its callers or producers go on. It takes five minutes without requests.
+const MISSED_HARM_MIN: f64 = 1.5;
 
 /// A symptom of an open incident.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -139,9 +139,11 @@ impl Member {
 
     /// Calls are not urgent while their requests succeed, nor are missing requests that nobody misses.
     pub(crate) fn is_urgent(&self) -> bool {
+        let is_lost = self.symptom.signal.is_absence() && self.symptom.harm >= MISSED_HARM_MIN;
         match self.cause.evidence {
             Evidence::Unmissed => false,
-            Evidence::Unconsumed if self.symptom.harm >= UNCONSUMED_HARM_MIN => true,
+            Evidence::Unconsumed if is_lost => true,
+            Evidence::FailedCalls if is_lost && self.symptom.key.part == Part::Requests => true,
             _ => self.symptom.urgent_at.is_some() && !self.is_of_link(),
         }
     }

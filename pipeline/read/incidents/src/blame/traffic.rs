@@ -4,18 +4,18 @@ use std::collections::BTreeSet;
 
 use super::{Inquiry, Measure, SHARE_MIN, best_by, is_most};
 use crate::culprit::{Cause, Evidence};
-use crate::graph::{Excess, Link, Window};
-use crate::history::{HOUR, History, Minute, Part, Series, SeriesKey, Service};
-use crate::incident::ONSET_SPREAD;
-use crate::symptom::STEADY_MINUTES;
+use crate::graph::{Excess, Link, Standstill, Window};
+use crate::history::{DAY, HOUR, History, Minute, Part, Series, SeriesKey, Service};
 
 impl<'a> Inquiry<'a> {
     /// Goes up while the requests of a caller have changed alike, or until calls fail.
     pub(super) fn blame_traffic(&self, mut service: &'a Service, series: &Series, is_loss: bool) -> Cause {
-        if is_loss && (self.has_moved(service) || self.is_preview()) {
+        let standstill = self.standstill();
+        if is_loss && (standstill.is_some_and(|standstill| standstill.is_preview) || self.has_moved(service))
+        {
             return Cause::of_service(service, Evidence::Unmissed);
         }
-        if is_loss && self.are_all_spans_missing(service) {
+        if is_loss && standstill.is_some_and(|standstill| self.are_others_missing(service, standstill)) {
             return Cause { culprits: Vec::new(), evidence: Evidence::NoSpans };
         }
 
@@ -131,42 +131,45 @@ impl<'a> Inquiry<'a> {
         })
     }
 
-    fn is_preview(&self) -> bool {
+    fn standstill(&self) -> Option<Standstill> {
         let Window { before, now } = self.window;
         let bounds = [before.start, before.end, now.start, now.end];
-        *self.graph.previews.borrow_mut().entry(bounds).or_insert_with(|| self.is_new_and_has_stopped())
+        *self.graph.standstills.borrow_mut().entry(bounds).or_insert_with(|| {
+            self.has_stopped().then(|| Standstill {
+                spans: self.spans_now(self.graph.history),
+                is_preview: self.is_preview(),
+            })
+        })
     }
 
-    /// Whether the environment is new and has stopped, while an older one goes on with over half as many spans.
-    fn is_new_and_has_stopped(&self) -> bool {
-        let Window { before, now } = self.window;
-        let has_spans_before = |history: &History, end: Minute| {
-            history.series.iter().filter(|(key, _)| key.part == Part::Spans).any(|(_, series)| {
-                !series.hours.during(0..end / HOUR * HOUR).is_empty()
-                    || !series.minutes.during(before.start..end).is_empty()
-            })
-        };
+    /// Whether an older environment goes on with over half as many spans as this one lacks, and had more spans before
+    /// this one began than this one has had since.
+    fn is_preview(&self) -> bool {
         let own = self.graph.history;
-        let oldest = now.start.saturating_sub(STEADY_MINUTES);
-        if self.graph.others.is_empty() || !self.has_stopped() || has_spans_before(own, oldest) {
-            return false;
-        }
+        let end = self.window.now.start;
+        let week = Vec::from_iter(end.saturating_sub(7 * DAY)..end);
+        let absent = week.partition_point(|minute| self.spans_of_week(own, *minute) == 0.0);
+        let Some(&first) = week[..absent].last() else { return false };
 
-        let missing: f64 = self
-            .graph
-            .nodes()
-            .filter_map(|(_, node)| node.spans)
-            .map(|spans| self.window.expected(spans))
-            .sum();
-        let mut busy = self.graph.others.iter().filter(|other| {
-            let all = other.series.iter().filter(|(key, _)| key.part == Part::Spans);
-            is_most(all.map(|(_, spans)| self.window.count(spans)).sum(), missing)
+        let missing: f64 = spans_by_service(own).map(|spans| self.window.expected(spans)).sum();
+        let mut busy = self.graph.others.iter().filter(|other| is_most(self.spans_now(other), missing));
+        busy.any(|other| self.spans_of_week(other, first) > self.spans_of_week(own, end))
+    }
+
+    fn spans_now(&self, history: &History) -> f64 {
+        spans_by_service(history).map(|spans| self.window.count(spans)).sum()
+    }
+
+    /// The spans of an environment from a week before the symptom until a minute. Before the window, only whole hours
+    /// count.
+    fn spans_of_week(&self, history: &History, end: Minute) -> f32 {
+        let Window { before, now } = self.window;
+        let hour = end / HOUR * HOUR;
+        let periods = spans_by_service(history).flat_map(|spans| {
+            let hours = spans.hours.during(now.start.saturating_sub(7 * DAY)..hour);
+            hours.iter().chain(spans.minutes.during(before.start.max(hour)..end))
         });
-        busy.any(|other| {
-            let times: Vec<_> = (oldest..now.start).collect();
-            let first = oldest + times.partition_point(|end| !has_spans_before(own, *end)) as Minute;
-            has_spans_before(other, first.saturating_sub(ONSET_SPREAD))
-        })
+        periods.map(|(_, point)| point.count).sum()
     }
 
     /// Whether most minutes have no span of any service.
@@ -179,19 +182,20 @@ impl<'a> Inquiry<'a> {
         })
     }
 
-    /// Whether most minutes have no span at all, and the other services lack most of theirs, too.
-    fn are_all_spans_missing(&self, service: &Service) -> bool {
-        if !self.has_stopped() {
-            return false;
-        }
-
+    /// Whether the other services lack most of their spans, too.
+    fn are_others_missing(&self, service: &'a Service, standstill: Standstill) -> bool {
         let all = self.graph.nodes().filter_map(|(name, node)| Some((name, node.spans?)));
         let mut others = all.filter(|(name, _)| *name != service).map(|(_, spans)| spans);
-        let arrived: f64 = others.clone().map(|spans| self.window.count(spans)).sum();
+        let arrived =
+            standstill.spans - self.graph.node(service).spans.map_or(0.0, |spans| self.window.count(spans));
         let mut expected = 0.0;
         others.any(|spans| {
             expected += self.window.expected(spans);
             expected >= self.window.now.len() as f64 && !is_most(arrived, expected)
         })
     }
+}
+
+fn spans_by_service(history: &History) -> impl Iterator<Item = &Series> {
+    history.series.iter().filter(|(key, _)| key.part == Part::Spans).map(|(_, spans)| spans)
 }

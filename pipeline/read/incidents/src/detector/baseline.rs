@@ -68,7 +68,7 @@ pub(super) struct Habits {
     pub(super) gap: Minute,
     /// Whether it runs at regular intervals of `gap`.
     pub(super) is_job: bool,
-    /// Whether it had spans a week before. Later, an idle weekend at the start of the history may hide that.
+    /// Whether its season has a whole week. Later, an idle weekend at the start of the history may hide that.
     pub(super) is_old: bool,
     /// The mean duration; 0 if its spans have no latency.
     pub(super) mean_nanos: f32,
@@ -120,7 +120,7 @@ impl<'a> Past<'a> {
             rate: median_of(self.blocks.iter().map(|block| block.sum.count / block.minutes())).unwrap_or(0.0),
             gap: interval.unwrap_or_else(|| self.usual_gap()),
             is_job: interval.is_some(),
-            is_old: self.time.start + 7 * DAY <= self.time.end,
+            is_old: self.time.start + 7 * DAY + HOUR <= self.time.end / HOUR * HOUR,
             mean_nanos: self.typical(|sum| sum.nanos / sum.timed),
             log_variance: self.typical(Point::log_variance),
             slow_octave: self.typical(slow_octave).max(far_above_typical) as u8,

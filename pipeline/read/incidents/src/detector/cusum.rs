@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::baseline::{Baseline, Habits};
 use super::expectation::Expectation;
-use super::harm::{HARM_LIMIT, harm, harm_limit, urgency};
+use super::harm::{HARM_LIMIT, MILD_HARM_MAX, harm, harm_limit, urgency};
 use super::measure::{Measure, Sample};
 use super::tally::{Level, Tally};
 use crate::history::{DAY, HOUR, MINUTES_BEFORE, Minute, Part, SeriesKey, Track};
@@ -40,6 +40,8 @@ pub(super) struct Observation<'a> {
     pub(super) is_silent: bool,
     /// Whether the series began after its environment did.
     pub(super) is_new: bool,
+    /// Whether its service was absent from the history for longer than it has been there, as a preview is.
+    pub(super) is_newcomer: bool,
     /// The least usual number of requests.
     pub(super) requests_min: f32,
     /// The log-likelihood ratio at which a symptom opens.
@@ -56,6 +58,12 @@ pub(super) struct Cusum {
     since: Minute,
     /// The minutes since then in which the service had no spans.
     silent: Minute,
+    /// The minutes since then, or since the last span of the series if that is later.
+    #[serde(default)]
+    empty: Minute,
+    /// Whether the service was a newcomer then.
+    #[serde(default)]
+    was_newcomer: bool,
     tally: Tally,
     /// The CUSUM of the harm.
     harm: f32,
@@ -119,6 +127,11 @@ impl Cusum {
     /// Once there is much evidence: the end of the hours to learn from, and the baseline from before the trouble.
     pub(super) fn held(&self) -> Option<(Minute, Baseline)> {
         self.baseline.map(|baseline| (self.since.max(self.healthy_hour), baseline))
+    }
+
+    /// Whether its symptom is open and was bad within half an hour, as in a crash loop.
+    pub(super) fn is_going_on(&self) -> bool {
+        self.open().is_some() && self.calm < HOUR / 2
     }
 
     /// Whether it has nothing to remember.
@@ -209,7 +222,10 @@ impl Cusum {
             self.harm = 0.0;
             self.lasting_harm = 0.0;
             self.silent = 0;
+            self.empty = 0;
+            self.was_newcomer = seen.is_newcomer;
         }
+        self.empty = if seen.point.count > 0.0 { 0 } else { self.empty + 1 };
         self.silent += Minute::from(seen.is_silent);
         let harm = harm(expectation, seen.point, sample.value);
         self.tally.add(expectation, seen.minute, seen.point, sample);
@@ -235,6 +251,15 @@ impl Cusum {
         } else if let Some(symptom) = self.open() {
             self.relief = (self.relief + recovery(symptom, expectation, sample) / seen.limit).max(0.0);
         }
+    }
+
+    /// Whether the history is too short to tell a loss of some minutes from the end of a preview, or from a first
+    /// evening or weekend. Those leave some requests, so an unbroken silence for most of the loss is no such lull.
+    fn may_be_planned(&self, habits: &Habits, minutes: Minute) -> bool {
+        // A silence begins within the last minute that has a span.
+        let silence = self.empty + 1;
+        let has_stopped = silence as f32 * MILD_HARM_MAX >= HARM_LIMIT && 2 * silence >= minutes;
+        self.was_newcomer || !(habits.is_old || has_stopped)
     }
 
     /// Opens the symptom, or extends it to this minute.
@@ -268,7 +293,8 @@ impl Cusum {
         let is_blip = self.harm < 1.0 && self.lasting_harm < HARM_LIMIT;
         let has_harmed = (self.harm >= harm_limit(expectation) && !is_blip)
             || (signal == Signal::Stopped && habits.gap > 1);
-        let is_urgent = has_harmed && is_news && !is_quiet_route;
+        let may_be_planned = signal.is_absence() && self.may_be_planned(habits, inner_minutes);
+        let is_urgent = has_harmed && is_news && !is_quiet_route && !may_be_planned;
 
         self.symptom = Some(Symptom {
             key: seen.key.clone(),

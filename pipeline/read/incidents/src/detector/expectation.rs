@@ -31,8 +31,10 @@ pub(super) struct Expectation {
     pub(super) bound: f32,
     /// The worst hourly value that the earlier days usually had around this time.
     pub(super) habit: Option<f32>,
+    /// For errors: by how much that exceeds the baseline and the calm hours of the last day.
+    pub(super) burst: f32,
     /// The value that speaks neither for nor against a symptom.
-    reference: f32,
+    pub(super) reference: f32,
     /// The log-likelihood ratio of a sample of size 1 that exceeds the reference by 1.
     slope: f32,
 }
@@ -47,7 +49,7 @@ impl Expectation {
     ) -> Self {
         let habits = &baseline.habits;
         let level = measure.score(baseline.usual);
-        let seasonal = season.expect(measure, habits);
+        let seasonal = season.expect(measure, &baseline);
         let scores = hours.iter().filter_map(|(_, hour)| score(measure, hour, habits));
         let (earlier_level, earlier_bound) = match &seasonal {
             Some(seasonal) => (seasonal.usual, seasonal.bound),
@@ -65,7 +67,7 @@ impl Expectation {
         let mut bound = baseline.bound.min(earlier_bound + drift_max);
         if seasonal.is_some() || measure.is_traffic() {
             bound = bound.max(earlier_bound);
-        } else if let Some(calm) = Band::of_better_half(scores).filter(|_| !measure.is_outcome()) {
+        } else if let Some(calm) = Band::of_better_half(scores.clone()).filter(|_| !measure.is_outcome()) {
             // A fault may fill most of the first hours, but a habit shows in all.
             bound = bound.max(calm.bound());
         }
@@ -73,7 +75,11 @@ impl Expectation {
         // People compare with the last hours, unless those were far from usual themselves.
         let usual = if level > bound { measure.value(earlier_level) } else { baseline.usual };
         let habit = seasonal.map(|seasonal| measure.value(seasonal.worst));
-        Self { habit, ..Self::between(measure, baseline, usual, bound) }
+        let burst = habit.filter(|_| measure == Measure::Errors).map_or(0.0, |habit| {
+            let calm = Band::of_better_half(scores).map_or(level, |calm| calm.level.max(level));
+            habit - measure.value(calm)
+        });
+        Self { habit, burst, ..Self::between(measure, baseline, usual, bound) }
     }
 
     /// That of the errors of a series without a past.
@@ -103,6 +109,7 @@ impl Expectation {
             usual,
             bound: null,
             habit: None,
+            burst: 0.0,
             reference,
             slope: slope / baseline.dispersion,
         }

@@ -1,5 +1,6 @@
 //! How much harm a minute does. A second CUSUM adds it up, and decides what is urgent.
 
+use super::baseline::{Habits, SLOW_DOUBLINGS};
 use super::expectation::Expectation;
 use super::measure::Measure;
 use crate::history::HOUR;
@@ -10,21 +11,20 @@ pub(super) const HARM_LIMIT: f32 = 0.5;
 /// Share of failed or slow requests, beyond the usual ones, that never becomes urgent.
 const SHARE_TOLERATED: f32 = 0.02;
 /// Highest harm of a minute in which no request fails. So slowdowns, refusals and silences take at least five minutes.
-const MILD_HARM_MAX: f32 = 0.11;
+pub(super) const MILD_HARM_MAX: f32 = 0.11;
 
 /// Share of the least usual traffic below which a loss does harm.
 const TRAFFIC_LEFT: f32 = 0.3;
 /// Harm of a slow request, or of each further doubling of its latency, where that of a failure is 1.
 const SLOW_HARM: f32 = 0.5;
+/// Power of two of the nanoseconds from which a span may be a stream that no attribute marks: 137 seconds,
+/// which is beyond the usual timeouts of requests.
+const STREAM_OCTAVE: u8 = 37;
 
 /// The harm from which a symptom is urgent. A nightly burst of errors must be twice as bad as usual.
 pub(super) fn harm_limit(expectation: &Expectation) -> f32 {
-    let Expectation { measure: Measure::Errors, habit: Some(habit), baseline, .. } = *expectation else {
-        return HARM_LIMIT;
-    };
-    let burst = habit - Measure::Errors.value(baseline.bound);
-    let minutes_with_requests = HOUR as f32 * baseline.habits.rate.min(1.0);
-    HARM_LIMIT.max(minutes_with_requests * (2.0 * burst - SHARE_TOLERATED))
+    let minutes_with_requests = HOUR as f32 * expectation.baseline.habits.rate.min(1.0);
+    HARM_LIMIT.max(2.0 * expectation.burst * minutes_with_requests)
 }
 
 /// The harm of a minute in which a measure has a value. It is negative if that value is tolerated.
@@ -39,9 +39,13 @@ pub(super) fn harm(expectation: &Expectation, point: &Point, value: f32) -> f32 
             let unserved = 1.0 - usual - (point.count - point.refused) / baseline.habits.rate;
             excess.min(unserved) - MILD_HARM_MAX
         }
-        Measure::Tail => SLOW_HARM * excess.min(MILD_HARM_MAX),
-        // The first doubling is tolerated.
-        Measure::Latency => SLOW_HARM * (measure.score(value) - measure.score(bound) - 1.0),
+        Measure::Tail => SLOW_HARM * (excess - stream_share(point, &baseline.habits)).min(MILD_HARM_MAX),
+        Measure::Latency => {
+            let longest = f32::from(point.octave_above(0.0));
+            let of_requests = value - stream_share(point, &baseline.habits) * (longest - usual);
+            // The first doubling is tolerated.
+            SLOW_HARM * (measure.score(of_requests) - measure.score(bound) - 1.0)
+        }
         Measure::Loss if bound > 0.0 => {
             // A loss that came slowly may be a holiday, so it must be up to twice as deep.
             TRAFFIC_LEFT - value / measure.value(baseline.bound).clamp(bound / 2.0, bound)
@@ -49,6 +53,15 @@ pub(super) fn harm(expectation: &Expectation, point: &Point, value: f32) -> f32 
         Measure::Loss | Measure::Surge => 0.0,
     };
     harm.min(1.0)
+}
+
+/// The share of spans that last until a client leaves or a deploy cuts them, so that their duration harms nobody.
+/// Requests that hang are as long, but they take the place of quick ones.
+fn stream_share(point: &Point, habits: &Habits) -> f32 {
+    let long = point.slower_than(STREAM_OCTAVE);
+    let are_usual = habits.slow_octave > STREAM_OCTAVE + SLOW_DOUBLINGS as u8;
+    let are_others_served = 2.0 * (point.count - long) > habits.rate;
+    if !habits.is_job && (are_usual || are_others_served) { long / point.timed } else { 0.0 }
 }
 
 /// The part of a minute's harm that counts for urgency.

@@ -2,7 +2,8 @@
 
 use std::ops::Range;
 
-use super::baseline::{Habits, slow_octave};
+use super::baseline::{Baseline, Habits, slow_octave};
+use super::bursts::BURST_MINUTES;
 use super::measure::{Measure, Sample};
 use super::robust::{Band, median_of};
 use crate::history::{DAY, HOUR, Minute};
@@ -10,6 +11,8 @@ use crate::point::Point;
 
 /// Factor on the usual variance of durations from which an hour is taken to have had some slow minutes.
 const VARIANCE_RATIO: f32 = 1.4;
+/// The days of a working week.
+const WORKDAYS: usize = 5;
 
 /// The same time of day on each day of the last week.
 pub(super) struct Season {
@@ -53,21 +56,15 @@ impl Season {
     }
 
     /// None if no earlier day has the measure at this time.
-    pub(super) fn expect(&self, measure: Measure, habits: &Habits) -> Option<Seasonal> {
-        // One day is enough to explain a lull or a slow batch, but an outage of one day must not excuse the next.
-        let trusts_one_day = !measure.is_outcome();
-
-        let bands = self.hours.each_ref().map(|days| {
-            let scores = days.iter().filter_map(|point| score(measure, point, habits));
-            Band::of(scores)
-                .filter(|_| trusts_one_day || days.iter().filter(|day| day.count > 0.0).count() > 1)
-        });
+    pub(super) fn expect(&self, measure: Measure, baseline: &Baseline) -> Option<Seasonal> {
+        let habits = &baseline.habits;
+        let bands = self.hours.each_ref().map(|days| band_of_habit(measure, days, baseline));
         let spread = median_of(bands.iter().flatten().map(|band| band.spread))?;
         let mut worst = bands.iter().flatten().map(|band| band.level).reduce(f32::max)?;
         let usual = bands[1].map_or(worst, |band| band.level);
 
         let bound = Band { level: worst, spread }.bound();
-        if self.has_weekday && trusts_one_day {
+        if self.has_weekday && !measure.is_outcome() {
             let last_week = self.hours.iter().filter_map(|days| score(measure, days.first()?, habits));
             worst = last_week.fold(worst, f32::max);
         }
@@ -81,6 +78,30 @@ impl Season {
         let of_latest = median_of(latest.iter().map(|(_, hour)| slow_octave(hour)));
         medians.chain(of_latest).fold(0.0, f32::max) as u8
     }
+}
+
+/// What is usual in one hour of some days. The graver a deviation is, the more days must have it, or else earlier
+/// incidents would excuse the next one.
+fn band_of_habit(measure: Measure, days: &[Point], baseline: &Baseline) -> Option<Band> {
+    let mut scores = Vec::from_iter(days.iter().filter_map(|day| score(measure, day, &baseline.habits)));
+    scores.sort_by(f32::total_cmp);
+
+    // One day explains a lull or a slow batch. A burst of failures needs two, and an outage a working week.
+    if measure.is_outcome() {
+        let outage = measure.score(measure.value(baseline.bound) + BURST_MINUTES as f32 / HOUR as f32);
+        let milder_days = scores.partition_point(|score| *score <= outage);
+        if scores.len() - milder_days < WORKDAYS {
+            scores.truncate(milder_days);
+        }
+        if scores.len() < 2 {
+            return None;
+        }
+    }
+    // Two bad days do not outvote a healthy one.
+    if scores.len() == 3 {
+        scores.pop();
+    }
+    Band::of(scores.into_iter())
 }
 
 /// The score of an hour.

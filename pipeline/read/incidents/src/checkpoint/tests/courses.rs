@@ -65,6 +65,14 @@ fn an_outage_within_a_mild_incident_is_a_worsening_with_an_id_of_its_own() {
 }
 
 #[test]
+fn errors_that_multiply_but_stay_far_from_an_outage_are_no_worsening() {
+    let incident =
+        only_incident(150, &[("rate", Fault::Fails(0.06), 50..150), ("rate", Fault::Fails(0.25), 130..150)]);
+    assert!(incident.urgent_at.is_some_and(|at| at < START + 120), "{incident:?}");
+    assert_eq!(incident.worsening, None);
+}
+
+#[test]
 fn a_worsening_names_the_culprit_of_the_outage() {
     let incident =
         only_incident(120, &[("catalog", Fault::Fails(0.1), 50..120), ("db1", Fault::Dead, 110..120)]);

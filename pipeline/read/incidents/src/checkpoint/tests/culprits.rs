@@ -97,16 +97,40 @@ fn an_environment_may_stop_if_it_is_renamed_or_a_preview() {
         }
         history
     };
-    for (own, other, is_urgent) in
-        [(0..100, 0..120, true), (0..100, 100..120, false), (68..100, 0..120, false), (68..100, 0..70, true)]
-    {
+    for (own, other, is_urgent) in [
+        (0..100, 0..120, true),
+        (0..100, 100..120, false),
+        (68..100, 0..120, false),
+        (68..100, 0..70, true),
+        (600..1100, 0..1120, false),
+        (60..500, 0..520, true),
+    ] {
+        let end = START + own.end + 20;
         let mut checkpoint = Checkpoint::new(None, START);
-        checkpoint.advance_beside(&during(own), &[&during(other)], START + 120, &[], &|| true);
+        checkpoint.advance_beside(&during(own), &[&during(other)], end, &[], &|| true);
         assert_eq!(
             Vec::from_iter(checkpoint.open().map(|incident| incident.urgent_at.is_some())),
             [is_urgent]
         );
     }
+}
+
+#[test]
+fn the_silence_of_a_new_service_is_urgent_if_calls_to_it_fail_behind_a_fallback() {
+    let mut history =
+        System::of(&["web/item advice/list"]).play(1010, &[("advice", Fault::Dead, 1000..1010)]);
+    for (key, series) in &mut history.series {
+        if key.service.name == "advice" {
+            series.minutes.keep(START + 600..Minute::MAX);
+            series.hours.keep(START + 600..Minute::MAX);
+        } else if !matches!(key.part, Part::Link(_)) {
+            (1000..1010).for_each(|minute| series.minutes.entry(START + minute).failed = 0.0);
+        }
+    }
+
+    let all = incidents(&history, 1010);
+    assert_eq!(names(&all), ["advice"]);
+    assert!(all[0].urgent_at.is_some(), "{all:?}");
 }
 
 #[test]
