@@ -59,7 +59,8 @@ def test_single_sign_on_takes_claims_without_the_mode_jwt_and_reaches_its_provid
 
     settings = variables(pods(objects)["Deployment", "query-frontend"])
     assert settings["VIVACE_ACCESS_OIDC_ALLOW"] == "@example.com,groups=sre"
-    assert {"ports": [{"port": 8443}]} in objects["NetworkPolicy", "query-frontend"]["spec"]["egress"]
+    for stage in ["query-frontend", "distributor"]:
+        assert {"ports": [{"port": 8443}]} in objects["NetworkPolicy", stage]["spec"]["egress"]
 
 
 @pytest.mark.parametrize(

@@ -341,7 +341,8 @@ mod tests {
         assert_eq!(listed[..3], ["why", "incidents", "services"]);
         assert_eq!(listed.len(), 12);
 
-        listed.extend(help.lines().find_map(|line| line.strip_prefix("More: ")).unwrap().split(", "));
+        let (others, _) = help.split_once("More: ").unwrap().1.split_once('`').unwrap();
+        listed.extend(others.split(',').map(str::trim));
         for group in ["admin", "stage"] {
             let names = command.find_subcommand(group).unwrap().get_subcommands().map(Command::get_name);
             listed.extend(names.filter(|name| *name != "help"));
@@ -377,6 +378,9 @@ mod tests {
                 "incidents",
                 "keep",
                 "list",
+                "login",
+                "logout",
+                "mcp",
                 "mute",
                 "normal",
                 "notify",
