@@ -369,7 +369,8 @@ impl Scope {
     /// Takes over the notes of a [part](Self::part). Returns whether that has no warning.
     pub(crate) fn note_part(&self, part: &Self) -> bool {
         let notes = std::mem::take(&mut *part.notes.lock());
-        let is_whole = notes.warnings.message().is_none();
+        // Lost spans do not come back, and `run` warns of them in each answer.
+        let is_whole = Warnings { lost: None, ..notes.warnings.clone() }.message().is_none();
 
         let is_extrapolated = self.note(notes);
         self.note_extrapolation(is_extrapolated);

@@ -3,7 +3,6 @@
 
 use std::time::Duration;
 
-use vivace_ledger::View;
 use vivace_model::scan::TimeRange;
 use vivace_model::{Partition, Sharding, TenantId, TenantShard, UnixNanos};
 
@@ -28,8 +27,10 @@ impl Engine {
         }
 
         let deletions = self.deletions.lock();
-        let deleted_before = caller.tenants().iter().filter_map(|tenant| deletions.get(tenant)).max();
-        answer.totals.freshness.deleted_before = deleted_before.copied().filter(|time| range.start < *time);
+        let deleted = caller.tenants().iter().filter_map(|tenant| {
+            deletions.get(tenant).filter(|until| **until > range.start.max(self.retained_since(tenant)))
+        });
+        answer.totals.freshness.deleted_before = deleted.max().copied();
     }
 
     /// Warns if a partition of a trace has lost records while the trace ran.
@@ -63,27 +64,28 @@ impl Engine {
             return Vec::new();
         }
         let Ok(view) = self.views.current() else { return Vec::new() };
-        losses.sort_by_key(|(_, loss)| loss.arrival.end);
 
         let mut arrivals = Vec::new();
         for tenant in caller.tenants() {
-            // A loss from before a tenant's oldest span is beyond its retention, or older than the tenant.
-            let too_old =
-                losses.partition_point(|(_, loss)| !has_spans_before(&view, tenant, loss.arrival.end));
+            let retained_since = self.retained_since(tenant);
             let shardings = self.views.shardings(&view, tenant);
 
-            for (partition, loss) in &losses[too_old..] {
-                if shardings.iter().any(|sharding| uses(*sharding, tenant, *partition)) {
+            for (partition, loss) in &losses {
+                if loss.arrival.end > retained_since
+                    && shardings.iter().any(|sharding| uses(*sharding, tenant, *partition))
+                {
                     arrivals.push(loss.arrival.clone());
                 }
             }
         }
         arrivals
     }
-}
 
-fn has_spans_before(view: &View, tenant: &TenantId, time: UnixNanos) -> bool {
-    view.partitions().iter().any(|state| state.blocks(tenant, Some(UnixNanos(0)..time)).next().is_some())
+    /// Nobody expects all spans from before this time.
+    fn retained_since(&self, tenant: &TenantId) -> UnixNanos {
+        let keep = self.limits.current().of(tenant).retention.keep;
+        if keep.is_zero() { UnixNanos(0) } else { self.now().before(keep) }
+    }
 }
 
 fn uses(sharding: Sharding, tenant: &TenantId, partition: Partition) -> bool {

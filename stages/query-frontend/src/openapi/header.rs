@@ -92,6 +92,9 @@ impl Header {
         SERVER_TIMING,
     ];
 
+    /// What the compared traces may lack.
+    pub(crate) const OF_DIFF: &[Self] = &[WARNING];
+
     /// What the lookup of a trace lacks, has cost and has read.
     pub(crate) const OF_LOOKUP: &[Self] = &[
         DAMAGED_BLOCKS,

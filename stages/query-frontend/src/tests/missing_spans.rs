@@ -3,6 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::body::Body;
+use axum::http::Request;
+use serde_json::json;
+use tower::ServiceExt;
 use vivace_ledger::{EntryBody, Fingerprint, Proposal, Rejected};
 use vivace_log::Notification;
 use vivace_model::block::Description;
@@ -15,6 +19,7 @@ use vivace_proto::otlp::trace::Span;
 use super::fixture::{Answer, Fixture, LEDGER, NOW, Options, PARTITIONS, TRACE_HEX, home, span, traces};
 
 const WARNING: &str = "x-vivace-warning";
+const DELETED: &str = "x-vivace-deleted-before";
 const COUNT: &str = "/api/metrics/query?q=%7B%7D%7Ccount_over_time()";
 const ROUTES: [&str; 4] = ["/api/search?limit=20", COUNT, "/api/metrics/services?", "/api/tables/spans?"];
 /// The warning of a loss from 50 to 30 minutes ago.
@@ -147,6 +152,12 @@ async fn a_trace_warns_only_if_it_ran_during_a_loss_of_its_partition() {
             assert_eq!(site.ask(&route, 120, 0).await.header(WARNING), expected, "{route}");
         }
         assert_eq!(site.fixture.get("/api/traces/abcdef", &[]).await.status, 404);
+
+        let pair = json!({"base": {"traceId": TRACE_HEX}, "compare": {"traceId": TRACE_HEX}});
+        let request = Request::post("/api/v2/traces/diff").body(Body::from(pair.to_string())).unwrap();
+        let diff = site.fixture.router.clone().oneshot(request).await.unwrap();
+        assert_eq!(diff.status(), 200);
+        assert_eq!(diff.headers().contains_key(WARNING), expected == LOSS);
     }
 }
 
@@ -205,7 +216,7 @@ async fn a_replay_ends_the_warning_of_a_quarantine() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_loss_does_not_concern_later_tenants_or_those_of_other_partitions() {
+async fn a_loss_concerns_only_the_tenants_of_its_partition() {
     let limits =
         Limits::new(&TenantLimits { shard_size: 1, ..TenantLimits::default() }, Overrides::default());
     let mut site = Site::new(Options { multitenancy: true, limits, ..Options::default() }).await;
@@ -222,17 +233,34 @@ async fn a_loss_does_not_concern_later_tenants_or_those_of_other_partitions() {
     site.ingest(2, 30).await;
     assert_eq!(site.warning().await, LOSS);
 
-    for (tenant, minutes) in [(&here[1], 10), (&elsewhere[0], 50)] {
-        site.tenant = tenant.clone();
-        site.partition = partition_of(tenant);
-        site.ingest(3, minutes).await;
-        assert_eq!(site.warning().await, "", "{tenant}");
+    site.tenant = here[1].clone();
+    assert_eq!(site.warning().await, LOSS, "it may have lost all its spans");
+
+    site.tenant = elsewhere[0].clone();
+    site.partition = partition_of(&site.tenant);
+    site.ingest(3, 50).await;
+    assert_eq!(site.warning().await, "");
+}
+
+#[tokio::test(start_paused = true)]
+async fn losses_and_deletions_expire_with_the_retention() {
+    for (minutes, is_named) in [(40, true), (20, false)] {
+        let mut own = TenantLimits::default();
+        own.retention.keep = Duration::from_mins(minutes);
+        let site =
+            Site::new(Options { limits: Limits::new(&own, Overrides::default()), ..Options::default() })
+                .await;
+        site.lose().await;
+        site.ingest(1, 30).await;
+        site.fixture.engine.record_deletion(&site.tenant, ago(30));
+
+        let answer = site.ask(COUNT, 120, 0).await;
+        assert_eq!([WARNING, DELETED].map(|name| answer.headers.contains_key(name)), [is_named; 2]);
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_deletion_by_the_disk_limit_is_a_note_for_its_tenant_and_time() {
-    const DELETED: &str = "x-vivace-deleted-before";
     let site = Site::new(Options { multitenancy: true, ..Options::default() }).await;
     site.ingest(1, 10).await;
     site.fixture.engine.record_deletion(&site.tenant, ago(50));

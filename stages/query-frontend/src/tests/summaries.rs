@@ -315,7 +315,7 @@ async fn labels_of_fields_are_spelled_as_in_the_query_or_as_in_tempo() {
     for (tempo_labels, expected) in [(false, written), (true, of_tempo)] {
         let recent = TracesData { resource_spans: vec![of_service("a", vec![span(1, 0, 2, vec![])])] };
         let caller = Caller::new(Config { tempo_labels, ..Config::default() }, &[], recent).await;
-        let answer = caller.get(&format!("/api/metrics/query?q={query}")).await;
+        let answer = caller.get(&format!("/api/metrics/query?q={query}&hints=true")).await;
         assert_eq!(texts(list(&answer["series"][0], "labels"), "key"), expected);
     }
 }

@@ -46,7 +46,13 @@ impl Engine {
             let second = self.decode(&caller, second, Excerpt::Full, second_fragments).await;
             let second = second.map_err(|error| budget.error_beside(error, &first.memory))?;
 
-            Ok([first, second])
+            let mut pair = [first, second];
+            for found in &mut pair {
+                if let Some(time) = time_of(&found.value.data) {
+                    self.note_lost_fragments(&caller, &time, found);
+                }
+            }
+            Ok(pair)
         })
     }
 

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
 use tracing::warn;
 use vivace_ledger::{Chain, Entry, EntryBody, LedgerError, PartitionState, Rejected};
@@ -14,6 +15,8 @@ use vivace_model::{Offset, OffsetRange, Partition, UnixNanos};
 
 /// Maximum number of entries that are read backwards: about a month of a busy partition.
 const ENTRIES_MAX: usize = 50_000;
+/// Entries of a partition that are requested at once. New losses are found only after the old ones.
+const READS_AT_ONCE: usize = 8;
 /// Maximum number of losses that are kept for a partition. Beyond it, the two oldest become one.
 const LOSSES_MAX: usize = 256;
 
@@ -103,8 +106,12 @@ impl<'a> LossReader<'a> {
         // These losses wait for the time of the record before them.
         let mut undated: Vec<(u64, Loss)> = Vec::new();
 
-        for sequence in (1..=state.sequence()).rev().take(ENTRIES_MAX) {
-            let Some(entry) = self.entry(sequence).await? else { break };
+        let sequences = (1..=state.sequence()).rev().take(ENTRIES_MAX);
+        let mut entries =
+            stream::iter(sequences).map(|sequence| self.entry(sequence)).buffered(READS_AT_ONCE).boxed();
+
+        while let Some(Some(entry)) = entries.try_next().await? {
+            let sequence = entry.sequence;
             marks = marks.saturating_sub(marks_of(&entry.body));
 
             let last_record = last_record_of(&entry.body);

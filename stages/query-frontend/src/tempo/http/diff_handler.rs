@@ -13,13 +13,14 @@ use serde::{Deserialize, Serialize};
 use serde_json::to_writer;
 use vivace_analysis::diff::{Patch, Summary, diff};
 use vivace_model::UnixNanos;
-use vivace_query::{MemoryPermit, QueryError, TraceRequest, compute};
+use vivace_query::{MemoryPermit, QueryError, TraceRequest, Warnings, compute};
 
 use crate::error::ApiError;
-use crate::openapi::{Content, Operation, omit_none};
+use crate::openapi::{Content, Header, Operation, omit_none};
 use crate::request::ApiRequest;
 use crate::request::lookup::{pasted_trace, trace_not_found};
 use crate::response::encoded_body::Encoded;
+use crate::response::headers::describe_gaps;
 use crate::serving::endpoint::Endpoint;
 
 const USAGE: &str = r#"send POST with {"base": {"traceId": "…"}, "compare": {"traceId": "…"}}"#;
@@ -36,7 +37,7 @@ const DIFF: Operation = Operation {
     body: Some(Content::json::<Request>()),
     response: Some(Content::json::<Diff<'static>>()),
     errors: &[(404, "A trace is missing."), (422, "A trace is too large, and so partial.")],
-    headers: &[],
+    headers: Header::OF_DIFF,
     ..Operation::GET
 };
 
@@ -123,7 +124,11 @@ async fn answer(ApiRequest { api, caller, .. }: ApiRequest, body: Bytes) -> Resu
 
     let mut traces = Vec::new();
     let mut memory = MemoryPermit::default();
-    for (name, found) in ["base", "compare"].into_iter().zip(pair) {
+    let mut losses = Warnings::default();
+    for (name, mut found) in ["base", "compare"].into_iter().zip(pair) {
+        // A loss is permanent, and may not have hit this trace, so it only gives a warning.
+        losses.merge(Warnings { lost: found.warnings.lost.take(), ..Warnings::default() });
+
         // Spans that are missing would count as added or removed.
         if let Some(reason) = found.warnings.truncated {
             let message = format!("{name}: a partial trace cannot be compared: {reason}");
@@ -148,7 +153,7 @@ async fn answer(ApiRequest { api, caller, .. }: ApiRequest, body: Bytes) -> Resu
         let written = format.unwrap_or_default().write(&mut encoded, &summary, &patch);
         written.map_err(|_| encoded.failure()).map(|()| encoded.into_body())
     });
-    Ok(([(header::CONTENT_TYPE, "application/json")], body.await?).into_response())
+    Ok((describe_gaps(&losses), [(header::CONTENT_TYPE, "application/json")], body.await?).into_response())
 }
 
 impl Side {

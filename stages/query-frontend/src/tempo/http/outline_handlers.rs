@@ -61,7 +61,8 @@ const OUTLINE: Operation = Operation {
             "format",
             &["json", "binary"],
             None,
-            "Generated clients read `json`. A request without it gets `binary`, unless `Accept` names JSON.",
+            "Generated clients must send `json`. For earlier clients, the server also accepts a request without \
+             it, and answers in `binary` unless `Accept` names JSON.",
         )
         .required(),
         Parameter::flag("summary", "Answers in JSON, without the rows."),

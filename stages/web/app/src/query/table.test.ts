@@ -5,6 +5,11 @@ import { choicesOf, chosenName, groupedBy, labelOf, namesLike, selectedBy, targe
 
 const read = (search: string) => choicesOf(new URLSearchParams(search));
 
+test("a hint sorts by duration, but not inside a string", () => {
+  expect(read("q={ } with(slowest=true)").sort).toBe("duration");
+  expect(read('q={ name = "with(slowest=true)" }').sort).toBeUndefined();
+});
+
 test("earlier URLs show traces, and the slowest groups are those with the highest p95", () => {
   expect(read("view=scatter&order=slowest")).toMatchObject({ q: "{ }", view: "traces", sort: "duration", limit: 50 });
   expect(read("view=groups&order=slowest&limit=x")).toMatchObject({ sort: "p95", limit: 10 });

@@ -4,6 +4,9 @@ import type { Changes } from "../address";
 import { SERVICE } from "./known";
 import { spanned, split, tokensOf } from "./tokens";
 
+/** A query that ends in `with(slowest=true)`, as it is written in Grafana. */
+const SLOWEST_HINT = /\bwith\s*\([^()]*\bslowest\s*=\s*true\b[^()]*\)\s*$/;
+
 export type View = "traces" | "spans" | "groups";
 
 export interface TableChoices {
@@ -82,13 +85,14 @@ export function choicesOf(params: URLSearchParams): TableChoices {
   const view = named === "spans" || named === "groups" ? named : "traces";
   const isGrouped = view === "groups";
   const slowest = isGrouped ? "p95" : "duration";
+  const asksForSlowest = params.get("order") === "slowest" || SLOWEST_HINT.test(params.get("q") ?? "");
   const limit = Math.floor(Number(params.get("limit")));
   return {
     q: params.get("q")?.trim() || "{ }",
     view,
     by: namesOf(params.get("by") ?? ""),
     columns: namesOf(params.get("columns") ?? ""),
-    sort: params.get("sort") || (params.get("order") === "slowest" ? slowest : undefined),
+    sort: params.get("sort") || (asksForSlowest ? slowest : undefined),
     ascending: params.get("asc") === "1",
     target: params.get("target") || undefined,
     limit: limit > 0 ? Math.min(limit, Math.max(...LIMITS)) : LIMITS[isGrouped ? 0 : 1],
