@@ -40,7 +40,7 @@ pub struct LoginOptions {
     /// Only print the link, and do not open a browser.
     #[arg(long)]
     no_browser: bool,
-    /// Have the provider ask who you are, even if the browser is signed in there.
+    /// Sign out first, and have the provider ask who you are.
     #[arg(long)]
     switch_account: bool,
     #[command(flatten)]
@@ -50,7 +50,7 @@ pub struct LoginOptions {
 impl LoginServer {
     /// The server's API, without a token or an earlier login.
     fn connect(&self) -> Result<Api> {
-        let endpoint = self.url.clone().or_else(|| self.endpoint.clone());
+        let endpoint = self.url.as_deref().map(with_scheme).or_else(|| self.endpoint.clone());
         let options =
             Options { endpoint, certificates: self.certificates.without_token(), ..Options::default() };
         let mut api = Api::new(QUERY_API, &options)?;
@@ -62,7 +62,17 @@ impl LoginServer {
 pub(super) async fn sign_in(options: LoginOptions) -> Result<ExitCode> {
     let api = options.server.connect()?;
     let file = file_of(&api)?;
+    if is_unencrypted(&api.name) {
+        print_error(
+            "vivace: this login will travel in clear text. If the server has TLS, begin its URL with https://.",
+        );
+    }
     check_sign_on(&api).await?;
+
+    // Revoking the old login afterwards could end the new one, too.
+    let is_switch = options.switch_account && file.exists();
+    let exit_code = if is_switch { sign_out(options.server.clone()).await? } else { ExitCode::SUCCESS };
+
     // A folder that cannot be written should show before the person has typed a password.
     drop(file.lock().await?);
 
@@ -95,7 +105,7 @@ pub(super) async fn sign_in(options: LoginOptions) -> Result<ExitCode> {
             format!("To make it the server of all commands: export {ENDPOINT_VARIABLE}={}", api.name);
         print_error(Terminal::of_stderr().uncut().note(&advice).trim_end());
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(exit_code)
 }
 
 pub(super) async fn sign_out(server: LoginServer) -> Result<ExitCode> {
@@ -132,6 +142,19 @@ pub(super) async fn sign_out(server: LoginServer) -> Result<ExitCode> {
         }
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// A bare host name means HTTPS, except on loopback.
+fn with_scheme(url: &str) -> String {
+    let needs_tls = !url.contains("://") && is_unencrypted(&format!("http://{url}"));
+    if needs_tls { format!("https://{url}") } else { url.to_owned() }
+}
+
+/// Whether requests to this URL leave the machine in clear text.
+fn is_unencrypted(url: &str) -> bool {
+    Url::parse(url).is_ok_and(|url| {
+        url.scheme() == "http" && !matches!(url.host_str(), Some("localhost" | "127.0.0.1" | "[::1]"))
+    })
 }
 
 fn file_of(api: &Api) -> Result<LoginFile> {
@@ -235,6 +258,13 @@ mod tests {
         ] {
             assert_eq!(parse_code(wrong, REDIRECT_URI), None, "{wrong}");
         }
+    }
+
+    #[test]
+    fn a_bare_host_name_means_https_except_on_loopback() {
+        assert_eq!(with_scheme("traces.example/staging"), "https://traces.example/staging");
+        assert_eq!(with_scheme("http://traces.example"), "http://traces.example");
+        assert_eq!(with_scheme("localhost:3200"), "localhost:3200");
     }
 
     #[test]

@@ -68,7 +68,9 @@ impl Bridge<'_> {
             Ok(response) => response,
             Err(error) => {
                 print_error(&format!("vivace: {error:#}"));
-                message.get("id").map(|id| failure(id, INTERNAL_ERROR, &format!("{error:#}")))
+                let advice =
+                    if message["method"] == "initialize" { "\nThen reconnect the agent." } else { "" };
+                message.get("id").map(|id| failure(id, INTERNAL_ERROR, &format!("{error:#}{advice}")))
             }
         }
     }

@@ -1,5 +1,5 @@
 //! Sends the login of `vivace login` with each request, and renews it when the server refuses it.
-//! Guarantee: a refresh token is used once, however many commands run. No failure deletes a login.
+//! Guarantee: a refresh token is used once, however many commands run. No outage ends a login.
 
 pub(crate) mod steps;
 pub(crate) mod store;
@@ -11,7 +11,7 @@ use tokio::task::spawn_blocking;
 use vivace_api::{ApiError, Client, Login, Renewal, Response};
 
 use self::steps::{REQUESTED_WITH, Steps, offers_sign_on};
-use self::store::LoginFile;
+use self::store::{LoginFile, StoredLogin};
 use crate::certificates::{Certificates, TOKEN_VARIABLE};
 use crate::terminal::printable_lines;
 
@@ -78,7 +78,8 @@ impl Session {
 
     async fn renew_once(&self, refused: &HeaderValue) -> Result<()> {
         let server = &self.file.server;
-        let advice = format!("Sign in again with `vivace login {server}`.");
+        let advice =
+            format!("Sign in again with `vivace login {server}`, or remove the login with `vivace logout`.");
 
         let locked = self.file.lock().await?;
         let stored = self.file.read()?.with_context(|| format!("you have signed out. {advice}"))?;
@@ -92,11 +93,18 @@ impl Session {
 
         let http = self.certificates.for_http(reqwest::Client::builder())?.build()?;
         let client = Client::with_http(http, self.address.as_str())?;
-        match Steps(&client).renew(stored).await {
+        match Steps(&client).renew(&stored).await {
             Ok(renewed) => locked.write(&renewed),
             Err(ApiError::Refused {
-                status: StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN, text, ..
+                status: status @ (StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN),
+                code: Some(_),
+                text,
+                ..
             }) => {
+                if status == StatusCode::FORBIDDEN {
+                    // The provider has accepted the refresh token, which is now spent.
+                    locked.write(&StoredLogin { renewal: None, ..stored })?;
+                }
                 bail!("your login has ended: {}\n{advice}", printable_lines(&text))
             }
             Err(error) => Err(error.into()),

@@ -13,6 +13,11 @@ const WITH_AGENTS = { QUERY_FRONTEND_MCP_ENABLED: "true" };
 const terminalFor = (url: string): Terminal => new Terminal(test.info().outputPath("home"), url);
 const outcome = (code: number, text: string | RegExp): object => ({ code, text: expect.stringMatching(text) });
 
+/** The claim by which an ID token names its access token. */
+function naming(accessToken: string): object {
+  return { at_hash: createHash("sha256").update(accessToken).digest().subarray(0, 16).toString("base64url") };
+}
+
 async function signedIn(page: Page, url: string, account = "member"): Promise<Terminal> {
   const terminal = terminalFor(url);
   expect(await terminal.login(page, () => click(page, account))).toEqual(outcome(0, `Signed in to ${url} as .*\n$`));
@@ -130,9 +135,13 @@ test("a provider that is down shows in the status until it is back", async ({ pa
   const { server } = await open();
   const status = (): Promise<object> => terminalFor(server.url).run("status", "--token", secret);
 
-  provider.outage = { path: "/", status: 503, error: "down" };
+  const terminal = await signedIn(page, server.url);
 
-  await expect.poll(status, { timeout: 60_000 }).toEqual(outcome(4, "the identity provider does not answer"));
+  provider.outage = { path: "/", status: 503, error: "down" };
+  terminal.expire();
+  for (let failure = 0; failure < 3; failure++) await terminal.run("services");
+
+  await expect.poll(status, { timeout: 60_000 }).toEqual(outcome(4, "does not answer.*People cannot sign in"));
   expect((await fetch(`${server.url}/ready`)).status).toBe(200);
   const headers = { Authorization: `Bearer ${secret}` };
   expect(await (await fetch(`${server.url}/metrics`, { headers })).text()).toContain("vivace_identity_provider_up 0");
@@ -165,9 +174,7 @@ test("as at Keycloak, an advertised scope may belong to another client", async (
 
 test("as at Okta, groups may be only in UserInfo, and need their scope", async ({ page, open, provider }) => {
   provider.offersClaimsParameter = false;
-  provider.shapeTokens = (accessToken) => ({
-    at_hash: createHash("sha256").update(accessToken).digest().subarray(0, 16).toString("base64url"),
-  });
+  provider.shapeTokens = naming;
   const { server } = await open({ ACCESS_OIDC_SCOPES: "email" });
 
   const terminal = await signedIn(page, server.url, "auditor");
@@ -175,6 +182,26 @@ test("as at Okta, groups may be only in UserInfo, and need their scope", async (
   expect(provider.scopes).toEqual(["email", "groups", "offline_access", "openid"]);
   terminal.expire();
   await expectAccess(terminal);
+});
+
+test("the verbs may be the only claim that needs UserInfo", async ({ page, open, provider }) => {
+  provider.offersClaimsParameter = false;
+  provider.shapeTokens = (accessToken) => ({ ...naming(accessToken), groups: ["guests"] });
+  const { server } = await open({ ACCESS_JWT_VERBS_CLAIM: "app.roles" });
+
+  await expectAccess(await signedIn(page, server.url, "auditor"));
+});
+
+test("a person who no longer matches a rule is told why, and can switch accounts", async ({ page, open, provider }) => {
+  const terminal = await signedIn(page, (await open()).server.url);
+
+  provider.falsifyNext = () => ({ email: "member@other.example" });
+  terminal.expire();
+  expect(await terminal.run("services")).toEqual(outcome(1, 'email = "member@other.example"'));
+  expect(await terminal.run("services")).toEqual(outcome(1, "your login has expired"));
+
+  const login = await terminal.login(page, () => click(page, "auditor"), "--switch-account");
+  expect(login).toEqual(outcome(0, /Signed out.*as auditor/s));
 });
 
 test("as at GitLab, the ID token may have groups_direct, which a refusal shows", async ({ page, open, provider }) => {

@@ -140,6 +140,12 @@ impl Provider {
         if self.tokens.keys.are_missing() {
             return Err(format!("the keys at {} cannot be read", self.metadata.jwks_uri));
         }
+
+        // Nobody may sign in for hours after an outage. Refusing a made-up token shows that the endpoint is back.
+        if self.token_health.as_ref().is_some_and(Dependency::is_failing) {
+            let token = RefreshToken::new("health-check".to_owned());
+            drop(self.tokens_of(self.client.exchange_refresh_token(&token).request_async(&self.http).await));
+        }
         Ok(())
     }
 
@@ -192,12 +198,17 @@ impl Provider {
     /// Each request is judged again, so a change of the rules also holds for those who have signed in.
     pub(crate) async fn permissions(&self, identity: &Identity) -> Result<Arc<Permissions>, Refusal> {
         let mut claims = self.tokens.claims(&identity.id_token).await?;
-        if let Ok(permissions) = self.permissions_of(&claims) {
+        if let Some(permissions) = self.without_user_info(&claims) {
             return Ok(permissions);
         }
 
         self.add_user_info(&mut claims, identity).await?;
         self.permissions_of(&claims)
+    }
+
+    /// The permissions of an ID token that is enough by itself.
+    fn without_user_info(&self, claims: &Claims) -> Option<Arc<Permissions>> {
+        self.permissions_of(claims).ok().filter(|permissions| !permissions.verbs.is_empty())
     }
 
     /// The standard lets a provider leave a person's claims out of the ID token.
@@ -241,7 +252,7 @@ impl Provider {
             return Err(SignInError::invalid("the token belongs to another sign-in (nonce)"));
         }
 
-        if self.permissions_of(&claims).is_ok() {
+        if self.without_user_info(&claims).is_some() {
             identity.access_token = None;
         }
         self.add_user_info(&mut claims, identity).await?;
