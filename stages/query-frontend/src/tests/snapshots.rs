@@ -360,13 +360,26 @@ async fn the_watcher_of_a_busy_tenant_judges_only_what_is_counted() {
 
 #[tokio::test(start_paused = true)]
 async fn a_round_without_a_new_minute_does_not_count_the_tail() {
-    let fixture = busy(500).await;
+    let clock = Arc::new(vivace_model::ManualClock::new(NOW));
+    let options = Options {
+        config: Config { shared_tail_spans_min: 500, ..Config::default() },
+        querier: vivace_querier::Config { owner_wait: Duration::ZERO, ..Default::default() },
+        clock: Some(Arc::clone(&clock) as _),
+        ..Options::default()
+    };
+    let fixture = Fixture::new(options).await;
+    store(&fixture, 0, 100..600).await;
+    fixture.add_counts().await;
+    store(&fixture, 0, 50..100).await;
+    fixture.refresh().await;
+
     let mut watch = vivace_analysis::changes::Watch::new(&fixture.engine, Default::default(), None);
     let mut progress = None;
 
-    // The second round follows a cold start. By the third, their snapshot has expired.
+    // Each snapshot expires, but the minute stays. The round after a cold start is never skipped.
     for pause in [0, 31, 31] {
         tokio::time::sleep(Duration::from_secs(pause)).await;
+        clock.advance(Duration::from_secs(1));
         progress = Some(Box::pin(watch.advance(progress, &[])).await.unwrap().progress);
     }
     assert_eq!(fixture.metrics.tail_counts.get(), 2);
