@@ -126,6 +126,11 @@ test("300 services open on the incident, fold into namespaces, and zoom", async 
   await expect(page.locator(".edge")).toHaveCount(aroundCulprit.length);
   await expect(page.locator(".node:has(.source)")).toBeInViewport({ ratio: 1 });
 
+  // A phone shows the table first, far above the caption.
+  await page.setViewportSize({ width: 360, height: 760 });
+  await expect(page.getByText("The incident began in checkout")).toBeInViewport();
+  await page.setViewportSize({ width: 1360, height: 760 });
+
   await page.getByRole("link", { name: "All namespaces" }).click();
   await expect(page.locator(".node")).toHaveCount(16);
   await expect(page.locator(".node:has(.source)")).toHaveText(/^shop.*8 services.*cause: checkout/);

@@ -173,7 +173,7 @@ export function HealthTable<T extends Named>(props: Props<T>): JSX.Element {
                         <a class={toneOf(trend())} href={explainHref(trend().explain)} title="Explain this change">
                           {trend().figure}
                         </a>{" "}
-                        <span class="soft wide">
+                        <span class="soft wide since">
                           since <Minute millis={trend().sinceMs} />
                         </span>
                       </span>

@@ -181,7 +181,7 @@ export default function Home(): JSX.Element {
                     <h2>What changed</h2>
                     <CheckupHint />
                     <a class="link" href={href("incident")}>
-                      Mutes and maintenance
+                      Mutes<span class="wide"> and maintenance</span>
                     </a>
                   </div>
                   <Show

@@ -30,6 +30,7 @@ function titleOf({ view, rows, more, total, estimate, sort, ascending }: Table):
   if (total) return `${count(rows.length)} of ${counted(total, "group")}`;
   if (sort === "start") return `The ${count(rows.length)} ${ascending ? "oldest" : "newest"} ${view}`;
   if (sort === "duration") return `The ${count(rows.length)} ${ascending ? "fastest" : "slowest"} ${view}`;
+  if (sort === "spans" || sort === "errors") return `The ${shown} with the ${ascending ? "fewest" : "most"} ${sort}`;
   return `The first ${shown} by ${labelOf(sort)}`;
 }
 

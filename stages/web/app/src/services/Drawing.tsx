@@ -81,6 +81,17 @@ function fitted(name: string, width: number): string {
   return text;
 }
 
+/** Cuts a phrase after a word, as its beginning says the most. */
+function fittedPhrase(phrase: string, width: number): string {
+  const words = phrase.split(" ");
+  let text = phrase;
+  while (words.length > 2 && ruler.measureText(text).width > width) {
+    words.pop();
+    text = `${words.join(" ")}…`;
+  }
+  return fitted(text, width);
+}
+
 async function draw(sketch: Sketch, signal: AbortSignal): Promise<Drawn> {
   const { map, room } = sketch;
   const widths = map.nodes.map((node) => indentOf(node) + ruler.measureText(titleOf(node)).width + PADDING);
@@ -296,7 +307,7 @@ function Box(props: { node: Node; place: Point; drawn: Drawn }): JSX.Element {
       >
         {(change) => (
           <text class="change" x={PADDING} y="58">
-            {fitted(change(), right() - PADDING)}
+            {fittedPhrase(change(), right() - PADDING)}
           </text>
         )}
       </Show>

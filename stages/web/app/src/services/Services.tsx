@@ -62,6 +62,11 @@ export default function Services(): JSX.Element {
             <Show when={map().nodes.length > 0 && part()} fallback={<NoServices />}>
               {(part) => (
                 <>
+                  <Show when={part().isIncident}>
+                    <p class="notice incident-note">
+                      The incident began in <b>{part().choice.around}</b>. These are its calls.
+                    </p>
+                  </Show>
                   <Drawing map={part().drawn} choice={part().choice}>
                     <Caption part={part()} />
                   </Drawing>
@@ -229,7 +234,10 @@ function Calls(props: { map: Graph }): JSX.Element {
                 <td class="number wide" classList={{ soft: hasTooFew("p50", edge, props.map.estimate) }}>
                   {figuresOf(edge, props.map).p50}
                 </td>
-                <td class="number" classList={{ soft: hasTooFew("p95", edge, props.map.estimate) }}>
+                <td
+                  class="number"
+                  classList={{ soft: hasTooFew("p95", edge, props.map.estimate), changed: edge.tone === "changed" }}
+                >
                   {figuresOf(edge, props.map).p95}
                 </td>
               </tr>
