@@ -3,6 +3,8 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 [ ! -d .tools/jdk ] || export JAVA_HOME="$PWD/.tools/jdk/lib/jvm"
+# Keycloak would look for SSSD on the D-Bus of the machine.
+export DBUS_SYSTEM_BUS_ADDRESS="unix:path=$PWD/.tools/keycloak/no-bus"
 
 scripts/maven-packages.sh .tools/keycloak integration-tests/keycloak/pom.xml
 if [ ! -e .tools/keycloak/built ]; then

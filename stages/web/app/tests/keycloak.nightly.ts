@@ -106,8 +106,14 @@ test("page, terminal and agent have access for as long as the account", async ({
   });
 
   await test.step("a disabled account loses the terminal, the agent and the page", async () => {
-    await page.context().clearCookies({ domain: "127.0.0.1" });
-    expect(await terminal.login(page, () => enterPassword(page, "member"))).toMatchObject({ code: 0 });
+    // The logout may have ended the page's login, too.
+    await page.evaluate(() => localStorage.clear());
+    await page.context().clearCookies();
+    await page.goto(link);
+    await click(page, "Use single sign-on");
+    await enterPassword(page, "member");
+    await expectTrace(page);
+    expect(await terminal.login(page)).toMatchObject({ code: 0 });
     const agent = await terminal.agent();
     terminal.expire();
     expect(await agent.search()).toContain("GET /pay");

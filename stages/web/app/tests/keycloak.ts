@@ -9,6 +9,11 @@ const OPTIONS = "--optimized --cache=local --hostname-strict=false --http-enable
 /** Of all accounts. */
 export const PASSWORD = "only for this test";
 
+/** The script starts Java as a child, so the signal must reach its whole group. False if it has ended before. */
+function killGroup({ pid, exitCode, signalCode }: ChildProcess): boolean {
+  return pid !== undefined && exitCode === null && signalCode === null && process.kill(-pid, "SIGKILL");
+}
+
 export class Keycloak {
   private constructor(
     private readonly child: ChildProcess,
@@ -23,8 +28,8 @@ export class Keycloak {
       // The optimizing compiler would only slow down so short a run.
       JAVA_OPTS_APPEND: "-XX:TieredStopAtLevel=1",
     };
-    const child = spawn(PROGRAM, ["start", ...OPTIONS.split(" "), "--http-port=0"], { env });
-    process.once("exit", () => child.kill("SIGKILL"));
+    const child = spawn(PROGRAM, ["start", ...OPTIONS.split(" "), "--http-port=0"], { env, detached: true });
+    process.once("exit", () => killGroup(child));
 
     let log = "";
     const url = await new Promise<string>((resolve, reject) => {
@@ -53,6 +58,6 @@ export class Keycloak {
   }
 
   async stop(): Promise<void> {
-    if (this.child.kill("SIGKILL")) await once(this.child, "exit");
+    if (killGroup(this.child)) await once(this.child, "exit");
   }
 }
