@@ -224,7 +224,7 @@ for (const difference of ["port", "path"]) {
 
       await page.goto(`${left}/login`);
       await click(page, "Sign out");
-      await expect(page).toHaveURL(`${left}/`);
+      await expect(page).toHaveURL(`${left}/?last=15m`);
       await expectForm(page);
 
       await page.goto(`${kept}/trace/${traceId(1)}`);
