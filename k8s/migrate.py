@@ -70,7 +70,9 @@ def migrate(given: argparse.Namespace) -> Move:
         sys.stdout.buffer.flush()
         return move
 
-    if not (given.output and values) or "config" in texts:
+    if not values and "config" not in texts:
+        raise files.Unreadable("The input has no settings: is the file empty?")
+    if not given.output or "config" in texts:
         raise files.Unreadable(
             "For one server or container, name Tempo's configuration file and add --output FOLDER.\n"
             "For values of the chart, name it with --set-file config=FILE instead."

@@ -123,6 +123,18 @@ replaced:
   tempo.image.pullPolicy: image.pullPolicy
   tempo.revisionHistoryLimit: defaults.revisionHistoryLimit
 
+# New keys for which the chart's schema takes more than Vivace starts with, and the pattern of their values.
+patterns:
+  config.VIVACE_OVERRIDES_RELOAD: (?=.*[1-9])(\d+(ms|[smhdw]))+
+  distributor.config.VIVACE_DISTRIBUTOR_SHUTDOWN_DELAY: (\d+(ms|[smhdw]))+
+  log.level: (?i)error|warn|info|debug
+  queryFrontend.config.VIVACE_QUERY_FRONTEND_HTTP_API_PREFIX: (/[\w.~-]+)*
+  remoteWrite.url: https?://\S+
+  storage.url: \w+://[\w.-]+(/.*)?
+  traces.kafka.topic: &topic '[\w.-]+'
+  traces.kafka.traces.topic: *topic
+  traces.kafka.traces.topics: *topic
+
 # What to do instead: keys. They are not carried over, and somebody must decide. If they are false or 0, nobody must.
 manual:
   "Tempo's chart is not known to pass these on, so they probably had no effect": [ignored]

@@ -6,8 +6,8 @@ from collections.abc import Iterable
 from typing import Any
 
 from migration.files import Key, find
-from migration.new import New, fits
-from migration.old import COMMON, STAGES, Fate, Leaf, Old, key_of
+from migration.new import New, fits, listed
+from migration.old import COMMON, STAGES, TABLE, Fate, Leaf, Old, key_of
 from migration.sources import CONFIG_FILE, DISTRIBUTED
 from migration.templates import TEMPLATE
 
@@ -57,7 +57,7 @@ class Move:
             leaf.settle(Fate.MANUAL, f"{name} has another value" + (f", from {origin.name()}" if origin else ""))
         elif not self.is_server and has_template(value, is_setting=leaf.key[0] == "config"):
             leaf.settle(Fate.MANUAL, f"it has a template of the old chart: write the result into {name}")
-        elif not fits(target, value):
+        elif not (fits(target, value) and self.has_pattern(name, value)):
             leaf.settle(Fate.MANUAL, f"{'Vivace' if self.is_server else 'the chart'} does not take this as {name}")
         else:
             self.new.set(target, value)
@@ -66,6 +66,12 @@ class Move:
             is_same &= not self.is_server
             leaf.settle(*((Fate.CARRIED, "") if is_same else (Fate.REPLACED, why or name)), target)
         return leaf.fate is not Fate.MANUAL
+
+    def has_pattern(self, name: str, value: Any) -> bool:
+        """Whether Vivace starts with the value. What Kubernetes fills in is not known here."""
+        if name not in TABLE["patterns"] or ("$(" in str(value) and not self.is_server):
+            return True
+        return all(re.fullmatch(TABLE["patterns"][name], str(item)) for item in listed(value))
 
     def moved(self, key: str | Key, target: str | Key) -> None:
         """Puts all that is at a key, or below it, at another one."""

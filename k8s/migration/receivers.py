@@ -17,6 +17,8 @@ RECEIVERS = {
     "jaeger.protocols.thrift_binary": "jaeger.thriftBinary",
 }
 OTLP = {"otlp.protocols.grpc": "4317", "otlp.protocols.http": "4318"}
+# What can match the origin of a page: it has at most one wildcard, and no path.
+ORIGIN = re.compile(r"(?!.*\*.*\*)(null|file://|[^/ ,]*(//[^/ ,]|\*)[^/ ,]*)")
 # The default of VIVACE_DISTRIBUTOR_REQUEST_BYTES_MAX.
 REQUEST_BYTES = 64 * 2**20
 SIZES = {"max_recv_msg_size_mib": 2**20, "max_request_body_size": 1}
@@ -103,7 +105,11 @@ def options(move: Move, keys: list[str]) -> None:
         return move.old.below(*(f"{key}.{name}" for key in keys))
 
     origins = [leaf for leaf in named("cors.allowed_origins") if isinstance(leaf.value, list)]
-    every = list(dict.fromkeys(str(origin) for leaf in origins for origin in leaf.value))
+    origins = [origin for leaf in origins for origin in move.old.split(leaf)]
+    invalid = [leaf for leaf in origins if not ORIGIN.fullmatch(str(leaf.value))]
+    move.manual(invalid, "this matches no page: an origin has a scheme and no path, such as https://shop.example")
+    origins = [leaf for leaf in origins if not leaf.fate]
+    every = list(dict.fromkeys(leaf.value for leaf in origins))
     for leaf in origins:
         move.put(leaf, "distributor.config.VIVACE_DISTRIBUTOR_CORS_ORIGINS", every)
     move.unused(named("cors.allowed_headers") + named("cors.max_age"), "the allowed origins may send any header")

@@ -20,13 +20,13 @@ TEXT = (ROOT / "k8s/tests/old-tempo.yaml").read_text()
 # Each section that becomes a value of the chart.
 RICH = """
 multitenancy_enabled: true
-http_api_prefix: /tempo
+http_api_prefix: /tempo/
 server: {log_level: warn, log_format: logfmt, http_server_write_timeout: 90s}
 query_frontend: {search: {max_duration: 0}, metrics: {max_duration: 48h}, mcp_server: {enabled: true}}
 distributor:
   receivers:
     kafka: {brokers: ["a:9092", "b:9092"], traces: {topics: [x, z], encoding: otlp_json}, tls: {}}
-    otlp: {protocols: {http: {cors: {allowed_origins: ["https://*.shop.example"]}}}}
+    otlp: {protocols: {http: {cors: {allowed_origins: ["https://*.shop.example", "localhost:3000"]}}}}
 storage:
   trace:
     backend: s3
@@ -66,6 +66,8 @@ def test_a_server_gets_the_variables_that_the_chart_gives_a_pod() -> None:
     new = convert(yaml.safe_load(RICH)).new
     settings = server.variables(new)
     assert vivace(settings, "config").returncode == 0
+    assert settings["VIVACE_QUERY_FRONTEND_HTTP_API_PREFIX"] == "/tempo"
+    assert settings["VIVACE_DISTRIBUTOR_CORS_ORIGINS"] == "https://*.shop.example"
 
     def of_pod(values: dict[str, object]) -> dict[str, str]:
         return dict(variables(pods(render(values | {"standalone": {"enabled": True}}))["StatefulSet", "standalone"]))
@@ -74,7 +76,7 @@ def test_a_server_gets_the_variables_that_the_chart_gives_a_pod() -> None:
     assert of_pod(new.values).items() - of_pod({}).items() <= settings.items() <= of_pod(new.values).items()
 
 
-def test_each_value_has_a_fate_whatever_its_type() -> None:
+def test_vivace_takes_the_settings_whatever_tempo_had() -> None:
     for seed in range(60):
         chance = random.Random(seed)
         values = yaml.safe_load(chance.choice([RICH, TEXT]))
@@ -83,7 +85,7 @@ def test_each_value_has_a_fate_whatever_its_type() -> None:
 
         move = convert(values)
         assert all(leaf.fate for leaf in move.old.leaves()) and report(move, each=False), seed
-        assert server.variables(move.new)["VIVACE_COMPACTOR_RETENTION"], seed
+        assert vivace(server.variables(move.new), "config").stderr == "", seed
 
 
 def test_tls_and_tenants_stay_on(tmp_path: Path) -> None:
