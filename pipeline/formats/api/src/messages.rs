@@ -16,7 +16,7 @@ pub const NO_ROOT: &str = "<root span not yet received>";
 pub const MASKED_TRACE: &str = "the spans that your mask hides are left out";
 
 /// The warning that acknowledged spans were lost. Their time follows.
-pub const LOST_SPANS: &str = "spans may be missing, because Vivace could not store all that arrived";
+pub const LOST_SPANS: &str = "Vivace may have lost some spans that arrived";
 /// Why a trace may not be found, although all spans were read.
 pub const NO_TRACE_ADVICE: &str = "check that the id has all its digits, and the tenant. \
     The trace may also not have been sampled, still be on its way, or have expired";

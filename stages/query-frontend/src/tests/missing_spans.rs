@@ -23,7 +23,7 @@ const DELETED: &str = "x-vivace-deleted-before";
 const COUNT: &str = "/api/metrics/query?q=%7B%7D%7Ccount_over_time()";
 const ROUTES: [&str; 4] = ["/api/search?limit=20", COUNT, "/api/metrics/services?", "/api/tables/spans?"];
 /// The warning of a loss from 50 to 30 minutes ago.
-const LOSS: &str = "spans may be missing, because Vivace could not store all that arrived \
+const LOSS: &str = "Vivace may have lost some spans that arrived \
     between 2026-05-28T19:36:40Z and 2026-05-28T19:56:41Z";
 
 fn ago(minutes: u64) -> UnixNanos {
