@@ -135,7 +135,7 @@ VivaceMetricsGeneratorSeriesLimited:
 VivaceBadOverrides: {at: 10, series: {vivace_overrides_wrong: 1x80}}
 VivaceIncidentsNotSent: {at: 15, series: {'vivace_incidents_send_failures_total{destination="slack"}': 0+1x80}}
 VivaceBadCredentials: {at: 10, series: {vivace_access_credentials_wrong: 1x80}}
-VivaceIdentityProviderDown: {at: 10, series: {vivace_identity_provider_up: 0x80}}
+VivaceIdentityProviderDown: {at: 10, series: {vivace_identity_provider_up: 0+0x80}}
 VivaceCertificateExpires: {at: 10, series: {vivace_tls_expiry_timestamp_seconds: 5000x80}}
 VivaceBadCertificate: {at: 10, series: {vivace_tls_wrong: 1x80}}
 VivaceMemoryRefused: {at: 50, series: {'vivace_memory_refused_total{part="decode"}': 0+1x240}}
