@@ -282,7 +282,13 @@ impl RecentRows<'_> {
         vivace_traceql::mark_extended(&mut search);
 
         let plan = &self.search.plan;
-        let query = RowsQuery { search, near: self.search.recent_time(), share, budget: plan.budget(), sink };
+        let query = RowsQuery {
+            search,
+            near: self.search.recent_time(),
+            share: self.search.recent_share(share),
+            budget: plan.budget(),
+            sink,
+        };
         let RecentAnswer { answer, through, caveats, .. } =
             self.sources.find(&query, self.request.start).await?;
 

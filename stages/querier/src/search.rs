@@ -107,6 +107,11 @@ impl Search<'_> {
         Some(if reaches_far { near.start.before(PARENT_REACH)..near.end.after(PARENT_REACH) } else { near })
     }
 
+    /// The recent traces that are read to search a share.
+    pub(crate) fn recent_share(&self, share: TraceShare) -> TraceShare {
+        if let TraceChoice::Named(named) = &self.traces { named.share() } else { share }
+    }
+
     /// Searches one unit by itself.
     pub(crate) async fn add(&self, state: SearchState, unit: ScanUnit) -> Result<SearchState, JobError> {
         let SearchState { evaluation, collector, recent } = state;

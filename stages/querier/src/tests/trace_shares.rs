@@ -8,11 +8,13 @@ use vivace_memory::{Governor, Part};
 use vivace_model::ByteSize;
 use vivace_model::scan::TraceShare;
 use vivace_proto::internal::search_job_part::Found;
-use vivace_proto::internal::{JointSearch, RecentColumnsPart, RecentColumnsRequest, Search, SearchJob};
+use vivace_proto::internal::{
+    JointSearch, NamedTrace, RecentColumnsPart, RecentColumnsRequest, Search, SearchJob,
+};
 
 use super::fixture::{FakeIngester, Fixture};
 use super::search_fixture::{
-    TestSpan, columns_in_parts, counted, encoded, job, series, test_span, traces, with_recent,
+    TestSpan, columns_in_parts, counted, encoded, ids, job, run, series, test_span, traces, with_recent,
 };
 use crate::Config;
 
@@ -141,4 +143,24 @@ async fn only_the_memory_for_messages_is_reserved_between_shares() {
     let reserved = reserved.lock();
     assert!(reserved.len() > 1, "all traces, then those that did not fit: {reserved:?}");
     assert!(reserved.iter().all(|bytes| *bytes == 4 << 20), "{reserved:?}");
+}
+
+#[tokio::test]
+async fn the_job_of_a_named_trace_reads_no_other_recent_trace() {
+    let ingester = ingester(|_| ());
+    let fixture = Fixture::new(Config::default(), &[("local", &ingester)]).await;
+    fixture.announce(Some("local")).await;
+    fixture.append_values([encoded(&chains())]).await;
+
+    let search = traces("{ span.number = 1 } >> { }", 100);
+    for chain in chains().chunks(10) {
+        let trace = chain[0].trace;
+        let named = NamedTrace { trace_id: vec![trace; 16], end: u64::MAX, ..NamedTrace::default() };
+        let job = SearchJob { named: Some(named), ..with_recent(job(&search, &[])) };
+
+        let (found, metrics, _) = run(&fixture, job).await;
+        let Found::Traces(found) = &found else { panic!("{found:?}") };
+        assert_eq!(ids(found), [trace]);
+        assert_eq!(metrics.bytes_read, columns(chain, 1)[0].arrow.len() as u64);
+    }
 }

@@ -63,8 +63,8 @@ impl Planner<'_> {
         }
     }
 
-    /// Whether its scans are those of gaps and the tail, or the windows of a table. These are mostly far shorter than the
-    /// slack of the settings.
+    /// Whether its scans are those of gaps and the tail, or the windows of a table. These are mostly far shorter than
+    /// the slack of the settings.
     const fn joins_like_counts(&self) -> bool {
         self.query.lists_by_roles || (self.counts.is_ok() && !self.query.is_for_slowest())
     }

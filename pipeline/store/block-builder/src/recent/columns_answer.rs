@@ -292,7 +292,7 @@ impl Scan {
     /// The tenant's rows in records, and the end of their segment. CPU-bound.
     fn rows(&self, records: &SegmentRange, columns: &Projection) -> Result<(Batches, Offset), RecentError> {
         let range = self.range.as_ref().filter(|_| !self.plan.needs_full_trace());
-        let (batches, through) = records.scan(&self.tenant, columns, range)?;
+        let (batches, through) = records.scan(&self.tenant, columns, range, self.share)?;
         let with_runs =
             batches.into_iter().map(|batch| trace_runs(&batch).map(|runs| (batch, Arc::new(runs))));
         Ok((with_runs.collect::<Result<_, _>>()?, through))

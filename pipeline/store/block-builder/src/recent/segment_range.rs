@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use parking_lot::RwLockReadGuard;
-use vivace_model::scan::{Projection, TimeRange};
+use vivace_model::scan::{Projection, TimeRange, TraceShare};
 use vivace_model::{Offset, OffsetRange, Sharding, TenantId, TraceId};
 use vivace_proto::internal::RecentSharding;
 use vivace_spans::{Excerpt, OpenBlock, SealedBlock};
@@ -51,16 +51,17 @@ impl SegmentRange {
         })
     }
 
-    /// Columns of the spans that start in `time`. CPU-bound.
+    /// Columns of the spans that start in `time`. Only the traces of `share` are sure to be complete. CPU-bound.
     pub(super) fn scan(
         &self,
         tenant: &TenantId,
         columns: &Projection,
         time: Option<&TimeRange>,
+        share: TraceShare,
     ) -> Result<Found, RecentError> {
         self.read(
             tenant,
-            |open, rows| open.scan_rows(rows, columns, time),
+            |open, rows| open.scan_rows(rows_around(share, open, rows), columns, time),
             |sealed| match self.row_group {
                 Some(group) => sealed.scan_group(group, columns, time).into_iter().collect(),
                 None => sealed.scan(columns, time),
@@ -135,6 +136,18 @@ impl SegmentRange {
         let content = self.segment.content.read();
         if content.changing { Err(RecentError::HalfChanged) } else { Ok(content) }
     }
+}
+
+/// The part of `rows` from the first span of a share to its last. The spans of one trace arrive close together.
+fn rows_around(share: TraceShare, open: &OpenBlock, rows: Range<usize>) -> Range<usize> {
+    if share == TraceShare::ALL {
+        return rows;
+    }
+
+    let ids = open.trace_ids().skip(rows.start).zip(rows);
+    let mut of_share = ids.filter(|(id, _)| share.has(id)).map(|(_, row)| row);
+    let Some(first) = of_share.next() else { return 0..0 };
+    first..of_share.last().unwrap_or(first) + 1
 }
 
 #[cfg(test)]
@@ -223,7 +236,9 @@ mod tests {
         ] {
             assert_eq!(names(&segment, TENANT, range.clone()), set(expected), "{range:?}");
             let columns = Projection { fixed: ["trace_id"].into(), ..Projection::default() };
-            let (batches, _) = part(&segment, range).scan(&TENANT.parse().unwrap(), &columns, None).unwrap();
+            let (batches, _) = part(&segment, range)
+                .scan(&TENANT.parse().unwrap(), &columns, None, TraceShare::ALL)
+                .unwrap();
             assert_eq!(batches.iter().map(RecordBatch::num_rows).sum::<usize>(), 2 * expected.len());
         }
         decode_for_queries(&segment, &[record(16, None, records[0].value.clone())], Offset(17), &mut seen);
@@ -237,7 +252,9 @@ mod tests {
         let record = record(0, None, value((1..=5).map(|trace| span(trace, 1, "a")).collect()));
         segment.content.write().append(&tenant, &record, &config, &mut DuplicateFilter::new(1));
         let rows = || -> Vec<usize> {
-            let scan = |part: SegmentRange| part.scan(&tenant, &Projection::default(), None).unwrap().0;
+            let scan = |part: SegmentRange| {
+                part.scan(&tenant, &Projection::default(), None, TraceShare::ALL).unwrap().0
+            };
             let parts = SegmentRange::parts(Arc::clone(&segment), &tenant).unwrap().into_iter();
             parts.map(|part| scan(part).iter().map(RecordBatch::num_rows).sum()).collect()
         };
@@ -248,6 +265,23 @@ mod tests {
         let sealed = Rows::Sealed(Arc::new(open.block.seal(BlockLayout::ByTime)));
         segment.content.write().tenants.insert(tenant.clone(), sealed);
         assert_eq!(rows(), [2, 1, 2]);
+    }
+
+    #[test]
+    fn a_share_is_scanned_from_its_first_span_to_its_last() {
+        let segment = Segment::new(Offset(0));
+        let spans = (1..).zip([1, 7, 2, 7, 3]).map(|(id, trace)| span(trace, id, "a"));
+        let records: Vec<_> =
+            (0..).zip(spans).map(|(offset, span)| record(offset, None, value(vec![span]))).collect();
+        decode_for_queries(&segment, &records, Offset(5), &mut DuplicateFilter::new(1));
+
+        let tenant: TenantId = TENANT.parse().unwrap();
+        for (trace, offsets, rows) in [(7, 0..5, 3), (7, 2..5, 1), (3, 0..5, 1), (3, 0..4, 0), (9, 0..5, 0)] {
+            let share = TraceShare::new(trace, 256);
+            let (batches, _) =
+                part(&segment, offsets).scan(&tenant, &Projection::default(), None, share).unwrap();
+            assert_eq!(batches.iter().map(RecordBatch::num_rows).sum::<usize>(), rows, "{trace}");
+        }
     }
 
     #[test]

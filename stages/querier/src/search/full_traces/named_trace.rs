@@ -6,7 +6,7 @@ use std::sync::Arc;
 use vivace_block::BlockReader;
 use vivace_memory::Governor;
 use vivace_model::UnixNanos;
-use vivace_model::scan::TimeRange;
+use vivace_model::scan::{TimeRange, TraceShare};
 use vivace_proto::internal::{self, SearchJobMetrics};
 
 use super::candidates::{self, CandidateSources, Candidates};
@@ -42,6 +42,15 @@ impl NamedTrace {
     /// The part of a time in which the trace is looked for.
     pub(crate) fn time_within(&self, time: &TimeRange) -> TimeRange {
         self.time.start.max(time.start)..self.time.end.min(time.end)
+    }
+
+    /// The smallest share that has the trace. If ids are random, it has no other.
+    pub(crate) fn share(&self) -> TraceShare {
+        (1..u32::BITS).fold(TraceShare::ALL, |share, _| {
+            let (number, shares) = share.parts();
+            let first_half = TraceShare::new(2 * number, 2 * shares);
+            if first_half.has(&self.id) { first_half } else { TraceShare::new(2 * number + 1, 2 * shares) }
+        })
     }
 
     /// The trace with its units. The units of `sources` are recent data.
