@@ -1,8 +1,12 @@
 //! The spans of a file, and OTLP requests that are made of them.
 
+use std::borrow::Cow;
+
 use prost::bytes::Bytes;
 use vivace_model::TraceId;
-use vivace_otlp::view::{self, Group, RequestWriter, Span, skip};
+use vivace_model::conventions::SpanFields;
+use vivace_otlp::value::key_value;
+use vivace_otlp::view::{self, Event, Group, RequestWriter, Span, skip};
 use vivace_otlp::wire::{Parts, WireError};
 
 /// A valid span with its resource and scope.
@@ -15,6 +19,39 @@ pub struct FileSpan<'a> {
     pub(crate) resource: Group<'a>,
     scope: Group<'a>,
     encoded: &'a [u8],
+}
+
+impl SpanFields for FileSpan<'_> {
+    fn attribute(&self, key: &str) -> Option<Cow<'_, str>> {
+        let mut first = None;
+        let read_attribute = |attribute| {
+            first = first.take().or_else(|| text_under(key, attribute));
+            Ok(())
+        };
+        Span::read::<WireError>(self.encoded, read_attribute, skip, skip).ok()?;
+        first
+    }
+
+    fn event_attribute(&self, key: &str) -> Option<Cow<'_, str>> {
+        let mut last = None;
+        let mut read_attribute = |attribute| {
+            last = text_under(key, attribute).or_else(|| last.take());
+            Ok(())
+        };
+        let read_event = |event| Event::read::<WireError>(event, &mut read_attribute).map(drop);
+        Span::read::<WireError>(self.encoded, skip, read_event, skip).ok()?;
+        last
+    }
+
+    fn status_message(&self) -> &str {
+        std::str::from_utf8(self.fields.status_message).unwrap_or_default()
+    }
+}
+
+/// The value of a `KeyValue`, if it has this key.
+fn text_under<'a>(key: &str, attribute: &'a [u8]) -> Option<Cow<'a, str>> {
+    let (_, value) = key_value(attribute).ok().filter(|(name, _)| *name == key.as_bytes())?;
+    value.text().ok()?
 }
 
 /// The spans of a request that was validated, so that reading it cannot fail.

@@ -10,7 +10,7 @@ use vivace_model::span_time::is_timed;
 use vivace_otlp::decoded;
 use vivace_otlp::value::{AnyValue, entries};
 use vivace_proto::otlp::trace::TracesData;
-use vivace_proto::otlp::trace::status::StatusCode;
+use vivace_trace::roles::has_failed;
 
 use crate::batch::{Batch, FileSpan};
 
@@ -109,7 +109,8 @@ impl TraceSummary {
     fn add(&mut self, span: &FileSpan<'_>) {
         let fields = &span.fields;
         self.spans = self.spans.saturating_add(1);
-        self.errors = self.errors.saturating_add((fields.status_code == StatusCode::Error as i32).into());
+        let kind = u8::try_from(fields.kind).unwrap_or(0);
+        self.errors = self.errors.saturating_add(has_failed(kind, fields.status_code, span).into());
         let is_timed = is_timed(fields.start, fields.end.saturating_sub(fields.start));
         if is_timed {
             let end = (self.start_unix_nano + self.duration_nanos).max(fields.end).max(fields.start);

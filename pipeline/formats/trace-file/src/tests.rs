@@ -153,6 +153,23 @@ fn divided_at(part_bytes: usize, mut limits: Limits<'_>) -> Limits<'_> {
 }
 
 #[test]
+fn the_list_counts_failures_without_a_status() {
+    let code = |value: Value| json!([{"key": "http.response.status_code", "value": value}]);
+    let thrown = json!([{"key": "exception.type", "value": {"stringValue": "KeyError"}}]);
+    for (field, value, errors) in [
+        ("status", json!({"code": 2}), 1),
+        ("attributes", code(json!({"intValue": 503})), 1),
+        ("attributes", code(json!({"doubleValue": 503})), 1),
+        ("attributes", code(json!({"intValue": 404})), 0),
+        ("events", json!([{"name": "exception", "attributes": thrown}, {"name": "sent"}]), 1),
+    ] {
+        let mut file = otlp([1, 2]);
+        file["resourceSpans"][0]["scopeSpans"][0]["spans"][1][field] = value;
+        assert_eq!(open(file.to_string()).0.traces()[0].errors, errors, "{file}");
+    }
+}
+
+#[test]
 fn each_format_gives_the_same_trace() {
     let expected = json!([{"traceId": TRACE, "service": "shop", "name": NAME, "startUnixNano": MICROS * 1000,
         "durationNanos": 1_500_000, "spans": 2, "errors": 0}]);
