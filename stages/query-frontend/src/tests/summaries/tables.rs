@@ -312,3 +312,23 @@ async fn traces_sort_by_all_their_spans_and_errors_beyond_the_newest() {
         assert!(table["more"] == true && table["message"].is_null(), "{table}");
     }
 }
+
+#[tokio::test]
+async fn a_ranking_that_runs_out_of_rounds_says_so() {
+    // Each round of 200 traces finds only those with one more span.
+    let mut spans = Vec::new();
+    for age in 0..14 * 200_u64 {
+        let start = BEGIN + 300 * S - age * S / 10;
+        spans.extend((0..=age / 200).map(|parent| Span {
+            trace_id: u128::from(age + 1).to_be_bytes().to_vec(),
+            start_time_unix_nano: start,
+            end_time_unix_nano: start + 1000,
+            ..span(parent + 1, parent, 2, vec![])
+        }));
+    }
+    let caller = Caller::of_block(vec![of_service("billing", spans)]).await;
+
+    let table = caller.get("/api/tables/traces?limit=1&sort=spans").await;
+    assert_eq!(column(&table, "spans"), "13");
+    assert!(table["message"].as_str().unwrap().contains("too many to rank"), "{table}");
+}
