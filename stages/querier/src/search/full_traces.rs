@@ -102,8 +102,7 @@ impl Search<'_> {
         })
     }
 
-    /// Searches each sampled unit by itself, so that the others are not opened. An instance sends the spans of a
-    /// request together, so few of the roles that depend on it alone are lost.
+    /// Searches each sampled unit by itself, so that the others are not opened.
     async fn sample_fragments(
         &self,
         state: SearchState,

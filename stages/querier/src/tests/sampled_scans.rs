@@ -31,3 +31,19 @@ async fn a_sample_without_health_checks_skips_row_groups_and_still_knows_their_c
     let (_, of_sample, _) = run(&fixture, job(&sampled, &blocks)).await;
     assert!(3 * of_sample.row_groups_inspected < of_all.row_groups_inspected, "{of_sample:?}");
 }
+
+#[tokio::test]
+async fn a_job_whose_steps_are_in_a_later_block_is_one_request_in_a_sample() {
+    let fixture = Fixture::new(Config::default(), &[]).await;
+    let mut blocks = Vec::new();
+    for (id, name) in [(1, "job"), (2, "step")] {
+        let spans: Vec<_> =
+            (1..=128_u8).map(|trace| test_span(trace, id, id - 1, trace.into(), name)).collect();
+        blocks.push(store(&fixture, name, &spans, 16).await);
+    }
+
+    let mut sampled = series("{ span:request && name = `step` } | count_over_time()");
+    let Some(Kind::Series(kind)) = &mut sampled.kind else { panic!("{sampled:?}") };
+    kind.sample = Some(SampleRate { traces_one_in: 1, row_groups_one_in: 4 });
+    assert_eq!(counted(&fixture, job(&sampled, &blocks)).await, 0);
+}

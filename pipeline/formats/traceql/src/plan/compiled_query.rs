@@ -12,7 +12,7 @@ use vivace_proto::internal::{
 };
 
 use super::references::{Metrics, References, metrics};
-use super::trace_context::{TraceContext, stays_in_instance};
+use super::trace_context::{TraceContext, stays_in_fragment, stays_in_instance};
 use super::{
     COLUMNS_HINT, Grid, Hints, PlanKind, RollupNeeds, SamplingUnit, derived_fields, full_trace, output,
     projection,
@@ -209,7 +209,7 @@ impl CompiledQuery {
         let trace_context =
             if needs_full_trace && !limits_joins { TraceContext::of(&found) } else { TraceContext::Near };
         let is_local = found.iter().all(|&(spans, function, by)| {
-            function.filter().is_none() && stays_in_instance(spans, by.iter().chain(function.attribute()))
+            function.filter().is_none() && stays_in_fragment(spans, by.iter().chain(function.attribute()))
         });
         let rollup_needs = RollupNeeds::of(kind, &found);
         let sampling_unit = sampling_unit(kind, !needs_full_trace || is_local);

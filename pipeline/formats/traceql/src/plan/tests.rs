@@ -331,14 +331,16 @@ fn nothing_found_is_nothing() {
 }
 
 #[test]
-fn a_sample_skips_row_groups_unless_the_query_looks_beyond_an_instance() {
+fn a_sample_skips_row_groups_unless_the_query_looks_beyond_a_fragment() {
     for (query, skips) in [
         ("{ } | rate()", true),
-        ("{ span:request && !span:healthCheck } | rate() by (span.a)", true),
+        ("{ !span:healthCheck } | rate() by (span.a)", true),
+        ("{ span:request && !span:healthCheck } | rate()", false),
+        ("{ } | rate() by (span:connection)", false),
         ("{ span:origin } | rate()", false),
-        ("{ span:request } | rate() by (root.a)", false),
-        ("{ span:request } > { } | rate()", false),
-        ("{ span:request } && { span.a = 1 } | rate()", false),
+        ("{ span:healthCheck } | rate() by (root.a)", false),
+        ("{ span:healthCheck } > { } | rate()", false),
+        ("{ span:healthCheck } && { span.a = 1 } | rate()", false),
     ] {
         let mut search = series(query);
         let Some(Kind::Series(kind)) = &mut search.kind else { panic!("{query} is for series") };

@@ -52,18 +52,28 @@ fn needs_only_roles(&(spans, function, by): &Metrics<'_>) -> bool {
 }
 
 /// Whether the spans of one instance of a service decide which of them match, and what their `outputs` are.
-pub(super) fn stays_in_instance<'a>(
+pub(super) fn stays_in_instance<'a>(spans: &Pipeline, outputs: impl Iterator<Item = &'a Attribute>) -> bool {
+    needs_at_most(|field| field.role_reach() == Some(Reach::Instance), spans, outputs)
+}
+
+/// Whether a fragment of a trace decides that. A health check is brief, so its spans are stored together. A job is not,
+/// and each of its fragments would count as a request.
+pub(super) fn stays_in_fragment<'a>(spans: &Pipeline, outputs: impl Iterator<Item = &'a Attribute>) -> bool {
+    needs_at_most(|field| field == Intrinsic::HealthCheck, spans, outputs)
+}
+
+/// Whether other spans matter only for the roles that are allowed.
+fn needs_at_most<'a>(
+    is_allowed: fn(Intrinsic) -> bool,
     spans: &Pipeline,
     mut outputs: impl Iterator<Item = &'a Attribute>,
 ) -> bool {
+    let is_local = |attribute: &Attribute| match attribute.target {
+        Target::Intrinsic(field) if is_allowed(field) => attribute.is_own(),
+        _ => !attribute.needs_trace(),
+    };
+
     let references = References::of(spans);
     let compares_spans = references.structural || references.beyond_ancestors;
-    !compares_spans && references.in_conditions.iter().all(is_of_instance) && outputs.all(is_of_instance)
-}
-
-fn is_of_instance(attribute: &Attribute) -> bool {
-    match attribute.target {
-        Target::Intrinsic(field) if field.role_reach() == Some(Reach::Instance) => attribute.is_own(),
-        _ => !attribute.needs_trace(),
-    }
+    !compares_spans && references.in_conditions.iter().all(is_local) && outputs.all(is_local)
 }
