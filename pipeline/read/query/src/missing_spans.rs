@@ -1,12 +1,11 @@
 //! Tells an answer of acknowledged spans that are not stored: lost records, and what the disk limit has deleted.
-//! Owns: which tenants and times they concern. Does not own: finding losses in the ledger (`view::losses`).
+//! Owns: which tenants and times they concern. Does not own: finding and dating losses (the ledger).
 
 use std::time::Duration;
 
 use vivace_model::scan::TimeRange;
 use vivace_model::{Partition, Sharding, TenantId, TenantShard, UnixNanos};
 
-use crate::view::Loss;
 use crate::{Answer, Caller, Engine, Trace};
 
 /// How long before its arrival a lost span is taken to have started. SDKs and collectors batch spans for seconds.
@@ -22,7 +21,7 @@ impl Engine {
 
     /// Makes an answer say which spans of its time range are lost or deleted.
     pub fn note_missing_spans<T>(&self, caller: &Caller, range: &TimeRange, answer: &mut Answer<T>) {
-        for arrival in self.lost_arrivals(caller, range, self.views.losses.all()) {
+        for arrival in self.lost_arrivals(caller, range, |_| true) {
             answer.warnings.add_loss(arrival);
         }
 
@@ -40,10 +39,9 @@ impl Engine {
         time: &TimeRange,
         found: &mut Answer<Trace<T>>,
     ) {
-        let mut losses = self.views.losses.all();
-        losses.retain(|(partition, _)| found.value.through.contains_key(partition));
-
-        for arrival in self.lost_arrivals(caller, time, losses) {
+        let arrivals =
+            self.lost_arrivals(caller, time, |partition| found.value.through.contains_key(&partition));
+        for arrival in arrivals {
             found.warnings.add_loss(arrival);
         }
     }
@@ -53,17 +51,22 @@ impl Engine {
         &self,
         caller: &Caller,
         range: &TimeRange,
-        mut losses: Vec<(Partition, Loss)>,
+        is_read: impl Fn(Partition) -> bool,
     ) -> Vec<TimeRange> {
+        let Ok(view) = self.views.current() else { return Vec::new() };
+        let states = view.partitions().iter().filter(|state| is_read(state.partition()));
+        let mut losses: Vec<_> = states
+            .flat_map(|state| state.losses().iter().map(move |loss| (state.partition(), loss)))
+            .collect();
+
         // The ledger does not name the tenant of a quarantined record, and the other tenants must not learn of it.
-        losses.retain(|(_, loss)| !(loss.is_quarantine && self.has_tenants()));
-        losses.retain(|(_, Loss { arrival, .. })| {
-            arrival.start.before(ARRIVAL_DELAY) < range.end && range.start <= arrival.end
+        losses.retain(|(_, loss)| !(loss.is_quarantine() && self.has_tenants()));
+        losses.retain(|(_, loss)| {
+            loss.arrival.start.before(ARRIVAL_DELAY) < range.end && range.start <= loss.arrival.end
         });
         if losses.is_empty() {
             return Vec::new();
         }
-        let Ok(view) = self.views.current() else { return Vec::new() };
 
         let mut arrivals = Vec::new();
         for tenant in caller.tenants() {

@@ -7,13 +7,11 @@ mod catalogs;
 mod counts;
 pub(crate) mod damage;
 mod keeper;
-mod losses;
 mod replan;
 pub(crate) mod snapshot;
 
 pub(crate) use self::catalogs::Catalogs;
 pub(crate) use self::counts::{CountCatalogs, TenantCounts};
 pub(crate) use self::keeper::Views;
-pub(crate) use self::losses::Loss;
 pub(crate) use self::replan::PlannedPartition;
 pub(crate) use self::snapshot::Snapshot;

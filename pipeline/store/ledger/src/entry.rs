@@ -144,11 +144,6 @@ pub struct Fingerprint {
 }
 
 impl EntryBody {
-    /// The reason of the [`Self::Recreated`] entry that a move writes.
-    pub const MOVED: &str = "moved to Kafka";
-    /// The reason of the [`Self::Recreated`] entry that a restore writes.
-    pub const RESTORED: &str = "restored from a backup";
-
     /// The offsets of entries that always extend the chain.
     #[must_use]
     pub const fn offsets(&self) -> Option<OffsetRange> {

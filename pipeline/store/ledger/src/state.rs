@@ -1,6 +1,7 @@
 //! The state of a partition: its entries folded into live blocks and an end offset.
 //! Owns: the effect of each kind of entry. Does not own: whether an entry may follow (`rules`).
 
+mod losses;
 mod redacted_tenants;
 mod restore;
 pub(crate) mod rules;
@@ -13,6 +14,8 @@ use std::time::Duration;
 use serde::{Deserialize, Deserializer, Serialize};
 use vivace_model::{BlockId, Offset, OffsetRange, Partition, Sharding, TenantId, UnixNanos};
 
+pub use self::losses::Loss;
+use self::losses::Losses;
 use self::redacted_tenants::RedactedTenants;
 pub(crate) use self::restore::List;
 use crate::account::Account;
@@ -52,6 +55,8 @@ pub(crate) struct Folded {
     redacted: Option<OffsetRange>,
     #[serde(default, skip_serializing_if = "RedactedTenants::is_empty")]
     redacted_tenants: RedactedTenants,
+    #[serde(default, skip_serializing_if = "Losses::is_empty")]
+    losses: Losses,
     /// Superseded blocks of earlier generations.
     #[serde(default, rename = "kept", deserialize_with = "emptied")]
     superseded: Blocks,
@@ -108,6 +113,7 @@ impl PartitionState {
             last: None,
             redacted: None,
             redacted_tenants: RedactedTenants::default(),
+            losses: Losses::default(),
             superseded: Blocks::new(account),
         }))
     }
@@ -208,6 +214,12 @@ impl PartitionState {
         self.0.totals
     }
 
+    /// When records were lost or quarantined, the oldest first.
+    #[must_use]
+    pub fn losses(&self) -> &[Loss] {
+        &self.0.losses.known
+    }
+
     /// The live blocks of a tenant that can hold spans of `[range.start, range.end)`, newest first; of any time if no
     /// range is given.
     pub fn blocks(
@@ -269,6 +281,7 @@ impl Folded {
         self.note_redacted(&entry.body);
         self.retire(entry);
         self.live.insert(entry.body.added());
+        self.losses.add(entry, self.last, self.incarnation);
         self.advance(&entry.body);
         self.totals.add(&entry.body);
     }

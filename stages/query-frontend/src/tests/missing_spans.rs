@@ -7,7 +7,7 @@ use axum::body::Body;
 use axum::http::Request;
 use serde_json::json;
 use tower::ServiceExt;
-use vivace_ledger::{EntryBody, Fingerprint, Proposal, Rejected};
+use vivace_ledger::{EntryBody, Fingerprint, Proposal, Rejected, Truncation};
 use vivace_log::Notification;
 use vivace_model::block::Description;
 use vivace_model::{
@@ -162,14 +162,13 @@ async fn a_trace_warns_only_if_it_ran_during_a_loss_of_its_partition() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn another_log_is_a_loss_unless_the_data_was_moved_or_restored() {
-    for (reason, expected) in
-        [("the volume is gone", LOSS), (EntryBody::MOVED, ""), (EntryBody::RESTORED, "")]
-    {
+async fn a_truncated_log_is_a_loss_but_another_log_is_not() {
+    let cut = Truncation { offsets: OffsetRange::new(Offset(1), Offset(2)), last: None };
+
+    for (truncation, end, expected) in [(Some(cut), Offset(1), LOSS), (None, Offset(2), "")] {
         let site = Site::new(Options::default()).await;
         site.ingest(1, 50).await;
-        let reason = reason.to_owned();
-        site.append(EntryBody::Recreated { generation: 1, end: Offset(2), reason, truncation: None }).await;
+        site.append(EntryBody::Recreated { generation: 1, end, reason: "changed".into(), truncation }).await;
         site.ingest(2, 30).await;
 
         assert_eq!(site.warning().await, expected);

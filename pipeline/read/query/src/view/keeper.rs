@@ -12,7 +12,7 @@ use std::convert::Infallible;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use futures::future::{join, join_all, join3};
+use futures::future::{join, join_all};
 use futures::stream::{FuturesUnordered, StreamExt};
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -25,7 +25,6 @@ use vivace_model::{Backoff, ErrorKind, Limits, Partition, Sharding, TenantId};
 use vivace_runtime::{ReadinessCheck, Watched};
 
 use super::damage::ledger_problem;
-use super::losses::{LossReader, Losses};
 use crate::{Metrics, QueryError};
 
 /// Pauses after failures in a row.
@@ -48,9 +47,6 @@ pub(crate) struct Views {
     partition_counts: Mutex<BTreeSet<u32>>,
     /// Partitions with a chain that cannot be read, and the error.
     refused: watch::Sender<BTreeMap<Partition, LedgerError>>,
-    /// Signals that a partition may have new entries.
-    advanced: watch::Sender<()>,
-    pub(crate) losses: Losses,
     metrics: Metrics,
 }
 
@@ -68,8 +64,6 @@ impl Views {
             partitions,
             partition_counts: Mutex::default(),
             refused: watch::Sender::default(),
-            advanced: watch::Sender::default(),
-            losses: Losses::default(),
             metrics,
         }
     }
@@ -122,9 +116,7 @@ impl Views {
 
     /// Refreshes a partition to its newest ledger entry.
     pub(crate) async fn refresh(&self, partition: Partition) -> Result<PartitionState, QueryError> {
-        let refreshed = self.keeper.refresh(partition).await;
-        self.advanced.send_replace(());
-        refreshed.map_err(|source| QueryError::Ledger { partition, source })
+        self.keeper.refresh(partition).await.map_err(|source| QueryError::Ledger { partition, source })
     }
 
     /// Waits until the ledger was read once.
@@ -211,28 +203,7 @@ impl Follower<'_> {
     async fn follow_partition(&self, partition: Partition) {
         // This says whether its notifications are read, and all earlier entries are known.
         let subscribed = AtomicBool::new(false);
-        let notifications = self.follow_notifications(partition, &subscribed);
-        join3(self.poll(partition, &subscribed), notifications, self.follow_losses(partition)).await;
-    }
-
-    /// Looks for losses whenever the View has advanced.
-    async fn follow_losses(&self, partition: Partition) {
-        let Views { keeper, advanced, losses, .. } = self.views;
-        let Some(chain) = keeper.chain(partition) else { return };
-        let mut reader = LossReader::new(losses, chain);
-        let mut advances = advanced.subscribe();
-
-        loop {
-            let state = keeper.current().partition(partition).cloned();
-            if let Some(state) = state
-                && let Err(error) = reader.update(&state).await
-            {
-                warn!(%partition, %error, "failed to look for lost records in the ledger; trying again");
-                tokio::time::sleep(self.poll_interval).await;
-            } else if advances.changed().await.is_err() {
-                return;
-            }
-        }
+        join(self.poll(partition, &subscribed), self.follow_notifications(partition, &subscribed)).await;
     }
 
     /// Refreshes a partition regularly, in case a notification was lost.
@@ -260,7 +231,6 @@ impl Follower<'_> {
         for (attempt, pause) in RETRY_PAUSES.enumerate() {
             let Err(error) = self.views.keeper.refresh(partition).await else {
                 self.accept(partition);
-                self.views.advanced.send_replace(());
                 return;
             };
 
@@ -354,7 +324,6 @@ impl Follower<'_> {
         // A sequence number that is known already may be that of another chain.
         let continues_chain = sequence > known_sequence && self.views.refused(partition).is_none();
         if continues_chain && keeper.follow(partition, sequence).await.is_ok() {
-            self.views.advanced.send_replace(());
             return;
         }
 

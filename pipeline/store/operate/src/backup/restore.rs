@@ -210,7 +210,7 @@ impl Restore<'_> {
                 ingest.store(records::decode(&file.path, &content)?).await?;
             }
         }
-        continue_on_topic(target, partition, EntryBody::RESTORED).await
+        continue_on_topic(target, partition, "restored from a backup").await
     }
 }
 

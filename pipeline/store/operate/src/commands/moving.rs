@@ -5,7 +5,6 @@
 
 use std::sync::Arc;
 
-use vivace_ledger::EntryBody;
 use vivace_log::{LogError, SharedLog};
 use vivace_model::Partition;
 
@@ -186,7 +185,7 @@ async fn to_kafka(host: &impl MoveHost, site: &Site, embedded: SharedLog, kafka:
 
     let target = host.replayer(to, Arc::clone(&kafka));
     for partition in target.partitions().await? {
-        continue_on_topic(&target, partition, EntryBody::MOVED).await?;
+        continue_on_topic(&target, partition, "moved to Kafka").await?;
     }
     let id = InstallationId::ensure(to, None).await?;
     let record = site.record(id, has_ledger(&*to.store).await?).await?;
