@@ -10,6 +10,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::trace::v1::Span;
+use vivace_api::Client;
 use vivace_integration_tests::{Sender, Vivace, eventually};
 use vivace_model::{Clock, SystemClock};
 use vivace_testkit::export_request;
@@ -43,7 +44,10 @@ async fn send(distributor: &Vivace, spans: u64) -> Result<()> {
 
 /// Waits until a query counts exactly these spans. No query may count more.
 async fn counts(frontend: &Vivace, spans: u64) -> Result<()> {
-    let api = frontend.client();
+    counts_with(&frontend.client(), spans).await
+}
+
+async fn counts_with(api: &Client, spans: u64) -> Result<()> {
     let now = SystemClock.now().as_secs();
     eventually(STEP_LIMIT, async || {
         let count = api.count("{ } | count_over_time()", now - 3600..now + 60).await?;

@@ -41,6 +41,8 @@ impl Probe {
         (api.tenant, api.timeout) = (config.tenant.clone(), config.answer_timeout);
         // A trace that has not arrived yet must not be looked up in the remote source.
         api.remote = false;
+        // A retry would not end that warning, and the prober must count what is missing.
+        api.accepts_losses = true;
         let sender = Sender::new(&config)?;
         let checker = Checker {
             api,

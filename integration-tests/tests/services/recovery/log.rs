@@ -10,7 +10,7 @@ use vivace_integration_tests::{KafkaCluster, S3Server, Vivace, VivaceOptions, bo
 use vivace_log::{KafkaConfig, KafkaLog, Log, LogError, Reader, Record};
 use vivace_model::{Offset, Partition};
 
-use super::{SPANS, STEP_LIMIT, TEST_LIMIT, counts, operate, request, send, shows};
+use super::{SPANS, STEP_LIMIT, TEST_LIMIT, counts, counts_with, operate, request, send, shows};
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the binary, Kafka and S3"]
@@ -111,7 +111,9 @@ async fn unclean_election(kafka: &mut KafkaCluster, vivace: &mut Vivace) -> Resu
 
     let read = read_patiently(&mut *reader).await;
     ensure!(matches!(read, Err(LogError::Truncated { .. })), "it read on: {read:?}");
-    counts(vivace, 65).await?;
+    let mut api = vivace.client();
+    api.accepts_losses = true;
+    counts_with(&api, 65).await?;
     shows(vivace, "/metrics", "vivace_ingester_truncations_total 1").await?;
     shows(vivace, "/api/metrics/services", vivace_api::messages::LOST_SPANS).await?;
 

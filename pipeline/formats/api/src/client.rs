@@ -39,6 +39,8 @@ pub struct Client {
     pub remote: bool,
     /// The most memory that the body of a response may take; unlimited by default.
     pub body_bytes_max: usize,
+    /// Whether [`Self::trace`] and [`Self::count`] accept an answer that warns of lost spans; not by default.
+    pub accepts_losses: bool,
     /// The login of all requests; none by default.
     pub login: Option<Arc<dyn Login>>,
 }
@@ -69,6 +71,7 @@ impl Client {
             timeout: Duration::from_mins(2),
             remote: true,
             body_bytes_max: usize::MAX,
+            accepts_losses: false,
             login: None,
         })
     }
@@ -95,7 +98,7 @@ impl Client {
     pub async fn trace(&self, id: TraceId) -> Result<TracesData, ApiError> {
         let response = self.get(&format!("/api/v2/traces/{id}")).header("accept", PROTOBUF).send().await?;
         match response.protobuf()? {
-            TraceByIdResponse { status: 1.., message, .. } if !has_all_stored_spans(&message) => {
+            TraceByIdResponse { status: 1.., message, .. } if !self.accepts(&message) => {
                 Err(ApiError::Partial { path: response.path, text: message })
             }
             TraceByIdResponse { trace: Some(trace), .. } => {
@@ -116,7 +119,7 @@ impl Client {
         let response = self.get("/api/metrics/query").query(&[("q", query)]).during(&seconds).send().await?;
         let answer: MetricsResponse = response.json()?;
         match answer.series.as_slice() {
-            _ if answer.is_partial() && !has_all_stored_spans(&answer.message) => {
+            _ if answer.is_partial() && !self.accepts(&answer.message) => {
                 Err(ApiError::Partial { path: response.path, text: answer.message })
             }
             [] => Ok(0),
@@ -124,11 +127,11 @@ impl Client {
             _ => Err(response.malformed("it has several series")),
         }
     }
-}
 
-/// Whether the only warning is of lost spans. A retry would not end it, and the prober must count what is missing.
-fn has_all_stored_spans(message: &str) -> bool {
-    message.starts_with(crate::messages::LOST_SPANS) && !message.contains("; ")
+    /// Whether a partial answer with these warnings is good enough.
+    fn accepts(&self, warnings: &str) -> bool {
+        self.accepts_losses && warnings.starts_with(crate::messages::LOST_SPANS) && !warnings.contains("; ")
+    }
 }
 
 impl Request {
