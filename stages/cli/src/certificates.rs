@@ -2,13 +2,13 @@
 //! The variables are those of the process, so what it has in its environment works for its client, too.
 
 use std::fs;
-use std::path::Path;
+use std::path::{self, Path};
 
 use anyhow::{Context, Result, bail};
 use clap::Args;
 use openssl::pkey::PKey;
-use reqwest::ClientBuilder;
 use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderValue};
+use reqwest::{ClientBuilder, Url};
 use tonic::transport::{Certificate, ClientTlsConfig, Identity};
 use vivace_model::Secret;
 
@@ -59,6 +59,13 @@ impl Certificates {
     /// Only the files.
     pub(super) fn without_token(&self) -> Self {
         Self { token: None, ..self.clone() }
+    }
+
+    /// Names the credentials of a request besides a token: the client certificate, and the user in the URL.
+    pub(crate) fn credential_names(&self, address: &Url) -> Vec<String> {
+        let file = self.certificate.as_deref().and_then(|file| path::absolute(file).ok());
+        let user = address.password().map(|_| address.username().to_owned());
+        file.map(|file| file.display().to_string()).into_iter().chain(user).collect()
     }
 
     /// The secret, unless it is empty.

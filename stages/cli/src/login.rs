@@ -14,7 +14,7 @@ use vivace_api::ApiError;
 use crate::api::{Api, QUERY_API, server_name};
 use crate::session::LOGIN_HEADER;
 use crate::session::steps::{Steps, offers_sign_on};
-use crate::session::store::LoginFile;
+use crate::session::store::{LoginFile, StoredLogin};
 use crate::terminal::{Terminal, printable, printable_lines};
 use crate::{CODE_PARTIAL, Certificates, ENDPOINT_VARIABLE, Options, TOKEN_VARIABLE, print, print_error};
 
@@ -73,23 +73,15 @@ pub(super) async fn sign_in(options: LoginOptions) -> Result<ExitCode> {
     let is_switch = options.switch_account && file.exists();
     let exit_code = if is_switch { sign_out(options.server.clone()).await? } else { ExitCode::SUCCESS };
 
-    // A folder that cannot be written should show before the person has typed a password.
-    drop(file.lock().await?);
-
-    let steps = Steps(&api.client);
-    let redirect_uri = format!("{}/login", api.name);
-    let begun =
-        steps.begin(&redirect_uri, options.switch_account).await.map_err(|error| explain(&api, error))?;
-    let link = provider_link(&begun.url)?;
-
-    print_error(&format!("To sign in, open this link in a browser on any machine:\n\n{link}\n"));
-    if !options.no_browser {
-        open_browser(&link);
-    }
-    let callback = ask_for_code(&redirect_uri)?;
-
-    let login = steps.finish(begun, &callback).await.map_err(|error| explain(&api, error))?;
-    file.lock().await?.write(&login)?;
+    let made_with = options.server.certificates.credential_names(api.client.get("/").url());
+    let login = if let Some(login) = renew_stored(&api, &file, &made_with).await? {
+        print_error("note: your login is still valid. To use another account, add --switch-account.");
+        login
+    } else {
+        let login = StoredLogin { made_with, ..ask_provider(&api, &options).await? };
+        file.lock().await?.write(&login)?;
+        login
+    };
     let account = printable(login.account.as_deref().unwrap_or_default());
     print(&format!("Signed in to {} as {account}.\n", api.name))?;
 
@@ -106,6 +98,44 @@ pub(super) async fn sign_in(options: LoginOptions) -> Result<ExitCode> {
         print_error(Terminal::of_stderr().uncut().note(&advice).trim_end());
     }
     Ok(exit_code)
+}
+
+/// Renews the stored login, unless it has ended. Replacing it would leave a refresh token that no logout revokes.
+async fn renew_stored(api: &Api, file: &LoginFile, made_with: &[String]) -> Result<Option<StoredLogin>> {
+    // A folder that cannot be written should show before the person has typed a password.
+    let locked = file.lock().await?;
+    // A new login is also the remedy for a damaged file.
+    let Ok(Some(stored @ StoredLogin { renewal: Some(_), .. })) = file.read() else { return Ok(None) };
+
+    match Steps(&api.client).renew(&stored).await {
+        Ok(renewed) => {
+            let login = StoredLogin { made_with: made_with.to_vec(), ..renewed };
+            locked.write(&login)?;
+            Ok(Some(login))
+        }
+        Err(ApiError::Refused { status: StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN, .. }) => {
+            locked.remove()?;
+            Ok(None)
+        }
+        Err(error) => Err(api.explain(error)),
+    }
+}
+
+/// Sends the person to the provider, and exchanges their code for a login.
+async fn ask_provider(api: &Api, options: &LoginOptions) -> Result<StoredLogin> {
+    let steps = Steps(&api.client);
+    let redirect_uri = format!("{}/login", api.name);
+    let begun =
+        steps.begin(&redirect_uri, options.switch_account).await.map_err(|error| explain(api, error))?;
+    let link = provider_link(&begun.url)?;
+
+    print_error(&format!("To sign in, open this link in a browser on any machine:\n\n{link}\n"));
+    if !options.no_browser {
+        open_browser(&link);
+    }
+    let callback = ask_for_code(&redirect_uri)?;
+
+    steps.finish(begun, &callback).await.map_err(|error| explain(api, error))
 }
 
 pub(super) async fn sign_out(server: LoginServer) -> Result<ExitCode> {

@@ -55,6 +55,12 @@ impl Session {
         let mut headers = HeaderMap::new();
         let Some(stored) = self.file.read_private()? else { return Ok(headers) };
 
+        // The server would prefer the login to a certificate or password that was given to replace it.
+        let given = self.certificates.credential_names(&self.address);
+        if !given.iter().all(|name| stored.made_with.contains(name)) {
+            return Ok(headers);
+        }
+
         for (name, text) in [(HeaderName::from_static(LOGIN_HEADER), stored.login), (COOKIE, stored.cookie)] {
             let mut value =
                 HeaderValue::try_from(text).context("the stored login is damaged: run `vivace login`")?;

@@ -49,9 +49,9 @@ impl Steps<'_> {
         Ok(StoredLogin { cookie: begun.cookie, ..login })
     }
 
-    pub(super) async fn renew(&self, old: &StoredLogin) -> Result<StoredLogin, ApiError> {
+    pub(crate) async fn renew(&self, old: &StoredLogin) -> Result<StoredLogin, ApiError> {
         let login = self.take(json!({"step": "renew", "renewal": old.renewal}), &old.cookie).await?.json()?;
-        Ok(StoredLogin { cookie: old.cookie.clone(), ..login })
+        Ok(StoredLogin { cookie: old.cookie.clone(), made_with: old.made_with.clone(), ..login })
     }
 
     /// Returns false if the provider offers no revocation.

@@ -23,6 +23,9 @@ pub(crate) struct StoredLogin {
     pub(crate) account: Option<String>,
     pub(crate) login: String,
     pub(crate) renewal: Option<String>,
+    /// The client certificate and the URL's user that `vivace login` had. A proxy may need them besides the login.
+    #[serde(default)]
+    pub(crate) made_with: Vec<String>,
     #[serde(default)]
     pub(crate) cookie: String,
 }
@@ -126,8 +129,13 @@ mod tests {
 
     async fn stored_in(home: &Path) -> LoginFile {
         let file = LoginFile::in_folder(home.join("logins"), "https://traces.example");
-        let login =
-            StoredLogin { account: None, login: "sealed".into(), renewal: None, cookie: "key".into() };
+        let login = StoredLogin {
+            account: None,
+            login: "sealed".into(),
+            renewal: None,
+            made_with: vec![],
+            cookie: "key".into(),
+        };
         file.lock().await.unwrap().write(&login).unwrap();
         file
     }

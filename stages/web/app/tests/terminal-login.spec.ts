@@ -95,6 +95,30 @@ test("a logout stops a running agent, and revokes copies of the login", async ({
   expect(await terminal.run("services")).toEqual(outcome(1, "your login has ended"));
 });
 
+test("a second login keeps a valid login, and replaces one that has ended", async ({ page, open, provider }) => {
+  const terminal = await signedIn(page, (await open()).server.url);
+
+  expect(await terminal.run("login")).toEqual(outcome(0, "still valid"));
+  expect(provider.grants).toEqual(["authorization_code", "refresh_token"]);
+  await expectAccess(terminal);
+
+  provider.disabled.add("member");
+  await page.context().clearCookies();
+  await expectAccess(await signedIn(page, terminal.endpoint, "auditor"));
+});
+
+test("a password in the URL replaces a login, unless the login was made with it", async ({ page, open }) => {
+  const { server, secret } = await open({ ACCESS_MODES: "tokens,basic" });
+  await signedIn(page, server.url);
+  const withUser = (user: string): Terminal => terminalFor(server.url.replace("//", `//${user}@`));
+
+  await expectAccess(withUser(`team:${secret}`));
+  expect(await withUser("proxy:word").run("services")).toEqual(outcome(1, "not valid"));
+
+  expect(await withUser("proxy:word").run("login")).toEqual(outcome(0, "Signed in"));
+  await expectAccess(withUser("proxy:word"));
+});
+
 test("a person with the verb write imports spans, but not into another server", async ({ page, open, provider }) => {
   provider.shapeTokens = () => ({ verbs: "read write" });
   const { server } = await open();
