@@ -87,9 +87,10 @@ impl Authorization<'_> {
     /// The configured scopes, and the useful ones that the provider accepts from this client.
     async fn scopes(&self, http: &Http) -> String {
         let configured = &self.config.oidc_scopes;
-        let is_default = *configured == Config::default().oidc_scopes;
         let mut scopes: BTreeSet<_> = configured.iter().flat_map(|list| list.split_whitespace()).collect();
         scopes.insert("openid");
+        // An operator who has removed a default scope wants no guesses.
+        let may_guess = Config::default().oidc_scopes.iter().all(|scope| scopes.contains(scope.as_str()));
 
         // Many providers give a claim such as `groups` only for the scope of that name.
         let mut useful = self.claims.clone();
@@ -99,7 +100,7 @@ impl Authorization<'_> {
 
         for scope in useful {
             let is_candidate = self.metadata.advertises(scope) && !scopes.contains(scope);
-            if is_candidate && self.is_accepted(scope, http).await.unwrap_or(is_default) {
+            if is_candidate && self.is_accepted(scope, http).await.unwrap_or(may_guess) {
                 scopes.insert(scope);
             }
         }
@@ -183,12 +184,15 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_scope_that_the_provider_has_not_confirmed_is_added_only_to_the_default_list() {
+    async fn a_scope_that_the_provider_has_not_confirmed_is_added_unless_a_default_was_removed() {
+        let extended = Config { oidc_scopes: vec!["openid profile email roles".into()], ..Config::default() };
         let changed = Config { oidc_scopes: vec!["email".into()], ..Config::default() };
 
-        for (config, scopes) in
-            [(Config::default(), "email groups openid profile"), (changed, "email openid")]
-        {
+        for (config, scopes) in [
+            (Config::default(), "email groups openid profile"),
+            (extended, "email groups openid profile roles"),
+            (changed, "email openid"),
+        ] {
             let found = parameters("https://login.example", &config, json!({"asksAgain": false})).await;
             assert_eq!(found["scope"], scopes);
         }
