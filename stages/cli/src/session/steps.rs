@@ -50,8 +50,10 @@ impl Steps<'_> {
     }
 
     pub(crate) async fn renew(&self, old: &StoredLogin) -> Result<StoredLogin, ApiError> {
-        let login = self.take(json!({"step": "renew", "renewal": old.renewal}), &old.cookie).await?.json()?;
-        Ok(StoredLogin { cookie: old.cookie.clone(), made_with: old.made_with.clone(), ..login })
+        let login: StoredLogin =
+            self.take(json!({"step": "renew", "renewal": old.renewal}), &old.cookie).await?.json()?;
+        let account = login.account.or_else(|| old.account.clone());
+        Ok(StoredLogin { account, cookie: old.cookie.clone(), made_with: old.made_with.clone(), ..login })
     }
 
     /// Returns false if the provider offers no revocation.
