@@ -2,9 +2,9 @@
 
 use std::error::Error;
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::{Context, Result, anyhow, bail};
 use reqwest::{StatusCode, Url};
@@ -102,8 +102,6 @@ pub(super) struct Api {
     is_partial: AtomicBool,
     /// Whether notes were printed. The further requests of a command would repeat them.
     has_notes: AtomicBool,
-    /// The warnings of the last response that had any. They are not printed again.
-    last_gaps: Mutex<Vec<String>>,
 }
 
 /// The error of a request that got a 404.
@@ -157,16 +155,7 @@ impl Api {
 
         let is_partial = AtomicBool::new(false);
         let has_notes = AtomicBool::new(false);
-        Ok(Self {
-            client,
-            endpoint,
-            name,
-            json: options.json,
-            options: repeated,
-            is_partial,
-            has_notes,
-            last_gaps: Mutex::default(),
-        })
+        Ok(Self { client, endpoint, name, json: options.json, options: repeated, is_partial, has_notes })
     }
 
     /// The output that was rendered from the answers so far. It is partial if any of them was.
@@ -281,7 +270,10 @@ impl Api {
     fn checked(&self, response: Result<Response, ApiError>) -> Result<Response> {
         let response = response.map_err(|error| self.explain(error))?;
 
-        self.print_gaps(gaps(&response).collect());
+        for gap in gaps(&response) {
+            crate::print_error(&format!("vivace: {}", printable(&gap)));
+            self.note_partial();
+        }
 
         let notes: Vec<_> = response.notes().collect();
         if !notes.is_empty() && !self.has_notes.swap(true, Relaxed) {
@@ -289,19 +281,6 @@ impl Api {
         }
 
         response.error_for_status().map_err(|error| self.explain(error))
-    }
-
-    fn print_gaps(&self, gaps: Vec<String>) {
-        if gaps.is_empty() {
-            return;
-        }
-        self.note_partial();
-
-        let mut last_gaps = self.last_gaps.lock().unwrap_or_else(PoisonError::into_inner);
-        for gap in gaps.iter().filter(|gap| !last_gaps.contains(*gap)) {
-            crate::print_error(&format!("vivace: {}", printable(gap)));
-        }
-        *last_gaps = gaps;
     }
 
     /// Adds advice to an error of the client.
