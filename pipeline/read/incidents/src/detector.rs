@@ -84,7 +84,6 @@ impl<'a> Detector<'a> {
                 minute,
                 limit,
                 first,
-                service_first: monitors.iter().map(|monitor| monitor.first).min().unwrap_or(first),
                 is_silent: monitors.iter().all(|monitor| monitor.point.is_none()),
                 is_late: watermark.is_some_and(|watermark| minute >= *watermark),
                 coverage: Coverage::of(monitors, minute),

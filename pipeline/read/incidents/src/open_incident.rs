@@ -82,7 +82,9 @@ impl OpenIncident {
 
         let ranked = ranked(members, record.service(), (!is_over).then_some(record.until));
         let Some((lead, others)) = ranked.split_first() else { return };
-        record.since = start(&harmful, lead);
+        // A start that was sent does not give way to that of a later symptom that has done more harm.
+        let since = start(&harmful, lead);
+        record.since = if record.urgent_at.is_some() { since.min(record.since) } else { since };
         record.lead.clone_from(&lead.symptom);
         record.others = telling(others);
         record.impact = impact(lead, &ranked);

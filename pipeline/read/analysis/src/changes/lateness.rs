@@ -12,8 +12,9 @@ use super::counting::{Environment, Sender};
 use super::survey::SharedNames;
 use super::totals::Totals;
 
-/// Length of the running median of delays. It outvotes a stalled collector that takes two minutes to catch up.
-const DELAYS_KEPT: usize = 5;
+/// The number of arrivals that are remembered. It holds two batches, each of which may count three times: its newest
+/// spans look punctual in the next two minutes, when their time is first judged.
+const DELAYS_KEPT: usize = 6;
 
 /// For each service, the first minute whose spans may still be on their way.
 pub(super) type Watermarks = BTreeMap<Environment, BTreeMap<Service, Minute>>;
@@ -51,7 +52,7 @@ impl Lateness {
     pub(super) fn advance(&mut self, names: &SharedNames, unsettled: &Range<Minute>) -> Watermarks {
         let mut watermarks = Watermarks::new();
         for (Sender { environment, service }, arrivals) in &mut self.0 {
-            let arrived_until = unsettled.end.saturating_sub(arrivals.median_delay()).max(unsettled.start);
+            let arrived_until = unsettled.end.saturating_sub(arrivals.usual_delay()).max(unsettled.start);
             arrivals.watermark = arrivals.watermark.max(arrived_until);
 
             if arrivals.watermark < unsettled.end {
@@ -72,10 +73,10 @@ impl Arrivals {
         }
     }
 
-    /// The lower median: the delay that most arrivals had at least.
-    fn median_delay(&self) -> Minute {
+    /// The second longest delay, because one that has not recurred was a stall.
+    fn usual_delay(&self) -> Minute {
         let mut delays: Vec<_> = self.delays.values().copied().collect();
         delays.sort_unstable();
-        delays.get(delays.len().saturating_sub(1) / 2).copied().unwrap_or_default()
+        delays.get(delays.len().saturating_sub(2)).copied().unwrap_or_default()
     }
 }

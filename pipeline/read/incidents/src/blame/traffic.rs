@@ -6,6 +6,7 @@ use super::{Inquiry, Measure, SHARE_MIN, best_by, is_most};
 use crate::culprit::{Cause, Evidence};
 use crate::graph::{Excess, Link, Standstill, Window};
 use crate::history::{DAY, HOUR, History, Minute, Part, Series, SeriesKey, Service};
+use crate::symptom::STEADY_MINUTES;
 
 impl<'a> Inquiry<'a> {
     /// Goes up while the requests of a caller have changed alike, or until calls fail.
@@ -143,7 +144,8 @@ impl<'a> Inquiry<'a> {
     }
 
     /// Whether an older environment goes on with over half as many spans as this one lacks, and had more spans before
-    /// this one began than this one has had since.
+    /// this one began than this one has had since. After its first hours, it must also be far smaller, or else it may
+    /// be a new region.
     fn is_preview(&self) -> bool {
         let own = self.graph.history;
         let end = self.window.now.start;
@@ -152,7 +154,8 @@ impl<'a> Inquiry<'a> {
         let Some(&first) = week[..absent].last() else { return false };
 
         let missing: f64 = spans_by_service(own).map(|spans| self.window.expected(spans)).sum();
-        let mut busy = self.graph.others.iter().filter(|other| is_most(self.spans_now(other), missing));
+        let least = if end < first + STEADY_MINUTES { missing / 2.0 } else { missing / SHARE_MIN };
+        let mut busy = self.graph.others.iter().filter(|other| self.spans_now(other) > least);
         busy.any(|other| self.spans_of_week(other, first) > self.spans_of_week(own, end))
     }
 

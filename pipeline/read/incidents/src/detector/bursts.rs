@@ -3,11 +3,8 @@
 use std::ops::Range;
 
 use super::expectation::Expectation;
+use super::season::BURST_MINUTES;
 use crate::history::{HOUR, MINUTES_BEFORE, Minute, Track};
-
-/// Minutes by which a recurring burst of failures may move. More failures than in a total outage of this length are
-/// no burst.
-pub(super) const BURST_MINUTES: Minute = 5;
 
 /// Whether a minute belongs to a burst of failures or refusals that each of the last two hours had at about that time.
 /// Few failures vary much, so it may be three times as bad as the milder of them.

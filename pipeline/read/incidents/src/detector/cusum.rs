@@ -40,8 +40,6 @@ pub(super) struct Observation<'a> {
     pub(super) is_silent: bool,
     /// Whether the series began after its environment did.
     pub(super) is_new: bool,
-    /// Whether its service was absent from the history for longer than it has been there, as a preview is.
-    pub(super) is_newcomer: bool,
     /// The least usual number of requests.
     pub(super) requests_min: f32,
     /// The log-likelihood ratio at which a symptom opens.
@@ -61,9 +59,9 @@ pub(super) struct Cusum {
     /// The minutes since then, or since the last span of the series if that is later.
     #[serde(default)]
     empty: Minute,
-    /// Whether the service was a newcomer then.
+    /// Whether no earlier day had that time of day.
     #[serde(default)]
-    was_newcomer: bool,
+    was_first_day: bool,
     tally: Tally,
     /// The CUSUM of the harm.
     harm: f32,
@@ -223,7 +221,7 @@ impl Cusum {
             self.lasting_harm = 0.0;
             self.silent = 0;
             self.empty = 0;
-            self.was_newcomer = seen.is_newcomer;
+            self.was_first_day = expectation.habit.is_none();
         }
         self.empty = if seen.point.count > 0.0 { 0 } else { self.empty + 1 };
         self.silent += Minute::from(seen.is_silent);
@@ -253,13 +251,14 @@ impl Cusum {
         }
     }
 
-    /// Whether the history is too short to tell a loss of some minutes from the end of a preview, or from a first
-    /// evening or weekend. Those leave some requests, so an unbroken silence for most of the loss is no such lull.
-    fn may_be_planned(&self, habits: &Habits, minutes: Minute) -> bool {
+    /// Whether a loss of some minutes may be a lull that the history is too short to show: the first evening, or a
+    /// brief one in the first week. A lull leaves some requests, so an unbroken silence for most of the loss is none.
+    fn may_be_lull(&self, habits: &Habits, minutes: Minute) -> bool {
         // A silence begins within the last minute that has a span.
         let silence = self.empty + 1;
         let has_stopped = silence as f32 * MILD_HARM_MAX >= HARM_LIMIT && 2 * silence >= minutes;
-        self.was_newcomer || !(habits.is_old || has_stopped)
+        let is_brief = self.harm < 2.0 * HARM_LIMIT;
+        !has_stopped && (self.was_first_day || (is_brief && !habits.is_old))
     }
 
     /// Opens the symptom, or extends it to this minute.
@@ -293,8 +292,8 @@ impl Cusum {
         let is_blip = self.harm < 1.0 && self.lasting_harm < HARM_LIMIT;
         let has_harmed = (self.harm >= harm_limit(expectation) && !is_blip)
             || (signal == Signal::Stopped && habits.gap > 1);
-        let may_be_planned = signal.is_absence() && self.may_be_planned(habits, inner_minutes);
-        let is_urgent = has_harmed && is_news && !is_quiet_route && !may_be_planned;
+        let may_be_lull = signal.is_absence() && self.may_be_lull(habits, inner_minutes);
+        let is_urgent = has_harmed && is_news && !is_quiet_route && !may_be_lull;
 
         self.symptom = Some(Symptom {
             key: seen.key.clone(),

@@ -14,12 +14,10 @@ use super::measure::Measure;
 use super::season::Season;
 use crate::history::{DAY, HOUR, HOURS_BEFORE, MINUTES_BEFORE, Minute, Part, Series, SeriesKey};
 use crate::point::Point;
-use crate::symptom::{Ending, Symptom};
+use crate::symptom::{Ending, STEADY_MINUTES, Symptom};
 
 /// Minutes for which the expectations of a whole service hold. Those of its many operations and links hold for an hour.
 const RENEWAL_MINUTES: Minute = 10;
-/// Minutes for which a new series may leave without a symptom, as a batch does, or succeed another in a rename.
-const STEADY_MINUTES: Minute = 6 * HOUR;
 
 /// What the detector remembers about a series.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -61,8 +59,6 @@ pub(super) struct Context {
     pub(super) limit: f32,
     /// When the spans of the environment begin.
     pub(super) first: Minute,
-    /// When those of the service begin.
-    pub(super) service_first: Minute,
     /// Whether the service has no span.
     pub(super) is_silent: bool,
     /// Whether its spans of this minute may still be on their way.
@@ -204,7 +200,6 @@ impl<'a> Monitor<'a> {
             minutes: &self.series.minutes,
             is_silent: context.is_silent,
             is_new: self.is_new(context),
-            is_newcomer: context.service_first > context.first.midpoint(minute),
             requests_min: self.expectations[Measure::Loss as usize]
                 .and_then(|loss| loss.habit)
                 .unwrap_or(habits.rate),

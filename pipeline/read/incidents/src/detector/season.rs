@@ -3,7 +3,6 @@
 use std::ops::Range;
 
 use super::baseline::{Baseline, Habits, slow_octave};
-use super::bursts::BURST_MINUTES;
 use super::measure::{Measure, Sample};
 use super::robust::{Band, median_of};
 use crate::history::{DAY, HOUR, Minute};
@@ -11,6 +10,9 @@ use crate::point::Point;
 
 /// Factor on the usual variance of durations from which an hour is taken to have had some slow minutes.
 const VARIANCE_RATIO: f32 = 1.4;
+/// Minutes by which a recurring burst of failures may move. More failures than in a total outage of this length are
+/// no burst.
+pub(super) const BURST_MINUTES: Minute = 5;
 /// The days of a working week.
 const WORKDAYS: usize = 5;
 
@@ -97,8 +99,8 @@ fn band_of_habit(measure: Measure, days: &[Point], baseline: &Baseline) -> Optio
             return None;
         }
     }
-    // Two bad days do not outvote a healthy one.
-    if scores.len() == 3 {
+    // Two days do not outvote a third if they are over twice as bad.
+    if matches!(scores[..], [best, middle, _] if middle > best + 1.0) {
         scores.pop();
     }
     Band::of(scores.into_iter())

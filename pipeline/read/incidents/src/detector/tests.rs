@@ -173,7 +173,7 @@ fn each_fault_is_found_with_its_start_and_end_and_a_grave_one_is_urgent_sooner()
         (Signal::LessTraffic, Load { rate: 5.0, ..USUAL }, Some(5..12)),
         (Signal::MoreTraffic, Load { rate: 150.0, ..USUAL }, None),
     ] {
-        // In the first week, less traffic may be an evening or a weekend.
+        // In the first week, less traffic takes longer to become urgent.
         let earliest = if signal == Signal::LessTraffic { 8 * DAY } else { 0 };
         for start in [earliest + 33, earliest + DAY + 500] {
             let found =

@@ -65,6 +65,14 @@ fn an_outage_within_a_mild_incident_is_a_worsening_with_an_id_of_its_own() {
 }
 
 #[test]
+fn the_start_stays_when_a_later_symptom_outgrows_the_first() {
+    let faults = [("rate", Fault::Slow(100.0), 50..60), ("rate", Fault::Fails(1.0), 58..150)];
+    for end in [57, 70, 150] {
+        assert_eq!(only_incident(end, &faults).since, START + 50, "at {end}");
+    }
+}
+
+#[test]
 fn errors_that_multiply_but_stay_far_from_an_outage_are_no_worsening() {
     let incident =
         only_incident(150, &[("rate", Fault::Fails(0.06), 50..150), ("rate", Fault::Fails(0.25), 130..150)]);

@@ -102,7 +102,7 @@ fn an_environment_may_stop_if_it_is_renamed_or_a_preview() {
         (0..100, 100..120, false),
         (68..100, 0..120, false),
         (68..100, 0..70, true),
-        (600..1100, 0..1120, false),
+        (600..1100, 0..1120, true),
         (60..500, 0..520, true),
     ] {
         let end = START + own.end + 20;
@@ -113,6 +113,19 @@ fn an_environment_may_stop_if_it_is_renamed_or_a_preview() {
             [is_urgent]
         );
     }
+}
+
+#[test]
+fn a_small_preview_may_stop_after_many_hours() {
+    let mut preview = System::of(&["web/item advice/list"]).play(1080, &[]);
+    for series in preview.series.values_mut() {
+        series.minutes.keep(START + 600..Minute::MAX);
+        series.hours.keep(START + 600..Minute::MAX);
+    }
+
+    let mut checkpoint = Checkpoint::new(None, START);
+    checkpoint.advance_beside(&preview, &[&shop().play(1100, &[])], START + 1100, &[], &|| true);
+    assert_eq!(Vec::from_iter(checkpoint.open().map(|incident| incident.urgent_at)), [None]);
 }
 
 #[test]

@@ -58,13 +58,25 @@ fn two_bad_days_after_a_healthy_one_excuse_no_third() {
 }
 
 #[test]
-fn quiet_evenings_and_weekends_of_the_first_week_are_only_listed() {
+fn quiet_evenings_and_weekends_are_not_urgent_but_the_first_early_closing_is() {
     let found = of_service(15 * DAY, |minute| {
         let closing = [1080, 1080, 1080, 1080, 900, 0, 0][(minute / DAY % 7) as usize];
         if (480..closing).contains(&(minute % DAY)) { USUAL } else { Load { rate: 2.0, ..USUAL } }
     });
     assert!(found.iter().any(|symptom| symptom.signal == Signal::LessTraffic && symptom.since < DAY));
-    assert_eq!(urgent_from(0, found), []);
+
+    // It has the counts of an outage that leaves one request in fifteen.
+    let hours = Vec::from_iter(found.iter().filter_map(|symptom| Some(symptom.urgent_at? / HOUR)));
+    assert_eq!(hours, [4 * 24 + 15]);
+}
+
+#[test]
+fn a_partial_loss_is_urgent_after_ten_minutes_with_a_day_of_history() {
+    for start in [DAY, 3 * DAY + 500, 7 * DAY] {
+        let rate = |minute| if minute < start { 200.0 } else { 20.0 };
+        let found = of_service(start + 20, |minute| Load { rate: rate(minute), ..USUAL });
+        assert_eq!(only(&found, Signal::LessTraffic).urgent_at, Some(start + 10));
+    }
 }
 
 #[test]
@@ -85,12 +97,11 @@ fn a_holiday_is_not_urgent_but_as_deep_a_sudden_loss_is() {
 }
 
 #[test]
-fn a_service_may_leave_until_it_has_stayed_as_long_as_it_was_absent() {
-    for (days, is_urgent) in [(1, false), (3, false), (4, true)] {
-        let life = 7 * DAY..(7 + days) * DAY;
-        let found =
-            of_service(life.end + 2 * DAY, |minute| if life.contains(&minute) { USUAL } else { IDLE });
-        assert_eq!(only(&found, Signal::Silent).urgent_at.is_some(), is_urgent, "{days}");
+fn the_death_of_a_service_is_urgent_from_its_first_day_on() {
+    for age in [7 * HOUR, DAY, 3 * DAY] {
+        let life = 7 * DAY..7 * DAY + age;
+        let found = of_service(life.end + 10, |minute| if life.contains(&minute) { USUAL } else { IDLE });
+        assert_eq!(only(&found, Signal::Silent).urgent_at, Some(life.end + 5));
     }
 }
 

@@ -64,13 +64,11 @@ async fn the_onset_of_a_steady_delay_is_sent_once_and_withdrawn() {
 }
 
 #[tokio::test]
-async fn batches_are_no_silence_once_most_arrivals_were_late() {
+async fn batches_are_no_silence_once_two_were_late() {
     let (states, minutes) = messages_if(|minute| if minute < 8 { minute } else { minute / 8 * 8 }).await;
 
-    // The third batch arrives in minute 32. Until then, each pause may be a stall.
-    let opened: Vec<_> = states.iter().zip(minutes).filter(|(state, _)| *state == "open").collect();
-    assert!(opened.last().is_some_and(|(_, minute)| *minute <= 32), "{opened:?}");
-    assert_eq!(states.iter().filter(|state| *state == "lost").count(), opened.len());
+    // The second batch arrives in minute 24. Until then, each pause may be a stall.
+    assert_eq!(states, ["open", "lost", "open", "lost"], "{minutes:?}");
 }
 
 #[tokio::test]
