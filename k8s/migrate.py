@@ -11,7 +11,7 @@ A tempo.yaml becomes vivace.env and overrides.yaml, for one server or container.
 
 A report goes to standard error. It begins with what was not carried over.
 Exit code 1: nothing was written. Exit code 3: the result may lack a setting that protects data or access.
-docs/guides/migrate-from-tempo.md leads through the move.
+docs/guides/migrate-from-tempo.md describes the migration.
 """
 
 import argparse
@@ -75,7 +75,8 @@ def migrate(given: argparse.Namespace) -> Move:
     if not given.output or "config" in texts:
         raise files.Unreadable(
             "For one server or container, name Tempo's configuration file and add --output FOLDER.\n"
-            "For values of the chart, name it with --set-file config=FILE instead."
+            "For values of the chart, name it with --set-file config=FILE instead.\n"
+            "If the input is a values file, add --from tempo-distributed or --from tempo."
         )
     source.flags = given.flags
     environment = os.environ | config_file.read_variables(given.env_file)

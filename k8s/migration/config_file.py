@@ -102,7 +102,9 @@ def joined_flags(arguments: list[str]) -> list[str]:
     """Tempo's flags with `-name=value` for `-name value`."""
     flags: list[str] = []
     for argument in arguments:
-        if flags and "=" not in flags[-1] and not argument.startswith("-"):
+        lacks_value = flags and "=" not in flags[-1]
+        # A secret may begin with a dash, and the report would print it as the name of a flag.
+        if lacks_value and (not argument.startswith("-") or flags[-1].endswith(("key", "password", "secret", "token"))):
             flags[-1] += f"={argument}"
         else:
             flags.append(argument)

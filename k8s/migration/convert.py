@@ -97,6 +97,12 @@ def history(move: Move) -> None:
         '#   until: "YYYY-MM-DDThh:mm:00Z"\n'
     )
     step = f"Set history.url ({url}) and history.until, so that old traces are still found."
+    if move.is_server:
+        # Vivace takes over Tempo's name and port, so with that address it would query itself.
+        step = (
+            "To find old traces, keep Tempo running under another name or port. Set history.url to that address, "
+            "and history.until to the time of the switch."
+        )
     # Longer queries are divided, by default at the limits that Tempo has by default.
     for kind, hours in (("search", 168), ("metrics", 3)):
         limit = old.value(f"config.query_frontend.{kind}.max_duration")

@@ -47,6 +47,7 @@ flags:
   backend-worker.compaction.block-retention: config.backend_worker.compaction.block_retention
   compactor.compaction.block-retention: config.compactor.compaction.block_retention
   compactor.disabled: config.compactor.disabled
+  config.per-user-override-config: config.overrides.per_tenant_override_config
   http-api-prefix: config.http_api_prefix
   log.format: config.server.log_format
   log.level: config.server.log_level
@@ -79,6 +80,7 @@ protects:
   - multitenancy|multi_tenant|enterprise|deny|allow.?list|white.?list|source.?range|internal_server
   - networkPolicy|securityContext|Snippet|nginxConfig\.file|extraContainers|route\..*filters|middlewares
   - compaction_disabled|override.?config|write_relabel_configs|filter_policies|^config\.storage\..*endpoint
+  - ^ignored\.storage\.trace\.(s3|gcs|azure)\.(bucket|container)
 # Exceptions: these weaken a protection, or go together with all that they protected.
 harmless:
   - insecure|skip_verify|opencensus

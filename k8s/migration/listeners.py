@@ -49,13 +49,27 @@ def convert(move: Move, enabled: list[str]) -> None:
 
     # Without an endpoint, Tempo listens on all addresses before 2.7, and on localhost since.
     unbound = [name for name in enabled if not move.new.get(setting(name))]
-    if unbound:
-        move.before.append(
-            f"Outside a container, set {', '.join(setting(name)[1] for name in unbound)} for senders on other "
-            "machines. Tempo's file has no IP address for these ports, so they have Vivace's default: all addresses in "
-            "the image, and otherwise 127.0.0.1. Zipkin and Jaeger follow OTLP over HTTP."
-        )
     close_others(move, enabled, unbound)
+    report_defaults(move, unbound)
+
+
+def report_defaults(move: Move, unbound: list[str]) -> None:
+    """Says where the receivers without an IP address listen. Zipkin and Jaeger take that of OTLP over HTTP."""
+    inherited = (move.new.get(setting("otlp.protocols.http")) or "").rpartition(":")[0]
+    followers = [name for name in unbound if inherited and not name.startswith("otlp")]
+    if followers:
+        # Only Tempo's version would tell whether these ports were private.
+        move.is_input_incomplete |= not is_loopback(inherited)
+        move.first.append(
+            f"Set {', '.join(setting(name)[1] for name in followers)} to an address or to `off`. Otherwise Vivace "
+            f"opens these ports on {inherited}. Tempo's file has no IP address for them, and its default is localhost "
+            "since 2.7."
+        )
+    if others := [setting(name)[1] for name in unbound if name not in followers]:
+        move.first.append(
+            f"Check {', '.join(others)}. Tempo's file has no IP address for these ports. In a container, Vivace opens "
+            "them on all addresses. On a server, it uses 127.0.0.1, which senders on other machines cannot reach."
+        )
 
 
 def setting(receiver: str) -> tuple[str, str]:

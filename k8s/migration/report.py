@@ -12,6 +12,7 @@ from migration.old import EMPTY, Fate, Leaf
 WIDTH = 110
 # A section whose values all have one fate is named as a whole if it has more than these.
 NAMED_MAX = 3
+GUESSED = "\nThis is a guess, since the keys fit both charts. Name yours with --from tempo or --from tempo-distributed."
 UNPROTECTED = "Exit code 3: the result may lack a setting that protects data or access. See the top of this report.\n"
 
 
@@ -39,7 +40,7 @@ def report(move: Move, each: bool) -> str:
         sections += [["Replaced", *by_target(groups[Fate.REPLACED])], ["Not needed", *by_reason(groups[Fate.UNUSED])]]
 
     source = move.old.source
-    doubt = " Its keys also fit another kind of input, which --from can name." if source.is_guessed else ""
+    doubt = GUESSED if source.is_guessed and not move.is_server else ""
     body = "".join("\n".join(lines) + "\n\n" for lines in sections if len(lines) > 1)
     ending = summary(leaves, each) + (UNPROTECTED if protections.exit_code(move) else "")
     return f"Converted from {source.title}.{doubt}\n\n{body}{ending}"

@@ -11,8 +11,8 @@ from typing import Any
 from migration.files import Gap, Key, OverridesGap, find
 from migration.limit_values import is_tenant
 from migration.move import VARIABLE, Move, duration, is_zero, seconds
-from migration.old import COMMON, FILE, Leaf, Old
-from migration.sources import CONFIG_FILE, IGNORED, KINDS
+from migration.old import COMMON, FILE, STAGES, Leaf, Old
+from migration.sources import CONFIG_FILE, DISTRIBUTED, IGNORED, KINDS, SINGLE_BINARY
 
 TEMPO_DEFAULT = KINDS[CONFIG_FILE]["retention"]
 FOR_EVER = "0s"
@@ -20,10 +20,13 @@ FOR_EVER = "0s"
 OF_COMPACTOR = ("config", "compactor", "compaction", "block_retention")
 OF_WORKER = ("config", "backend_worker", "compaction", "block_retention")
 OF_TENANT = ("compaction", "block_retention")
+# Keys that the chart ignores, although they were meant to set the retention.
+MISPLACED = [("retention",), (IGNORED, "retention"), ("tempo", "retention")]
 # Values seldom name a version, but these sections are those of Tempo 3.
 OF_TEMPO_3 = ["backendScheduler", "backendWorker", "blockBuilder", "liveStore"]
 OF_TEMPO_3 += [f"config.{name}" for name in ("backend_scheduler", "backend_worker", "ingest", "live_store")]
-# Where the chart mounts the overrides that it has made of the values.
+# Where the chart mounts the configuration and the overrides that it has made of the values.
+CHART_CONFIG = "/conf/tempo.yaml"
 OVERRIDES_FILES = ["/conf/overrides.yaml", "/runtime-config/overrides.yaml"]
 SHORTER = "the longest retention that Tempo may have applied is kept, and this one is shorter"
 FLAG = re.compile(r"-[\w.-]*\.block-retention(=(?P<value>.*))?")
@@ -41,11 +44,12 @@ def convert(move: Move, texts: dict[str, str]) -> None:
         move.manual([*candidates(move), *move.old.below(("limits", "", *OF_TENANT))], "Tempo may have a longer one")
     else:
         of_installation(move, texts)
+        warn_of_version(move)
     of_tenants(move)
 
 
 def missing_files(move: Move, texts: dict[str, str]) -> list[str]:
-    is_external = move.old.value("useExternalConfig") is True
+    is_external = move.old.value("useExternalConfig") is True or has_other_config(move)
     path = move.old.value("config.overrides.per_tenant_override_config")
     missing = ["config=tempo.yaml"] if is_external and "config" not in texts else []
 
@@ -53,9 +57,41 @@ def missing_files(move: Move, texts: dict[str, str]) -> list[str]:
     is_from_values = path in OVERRIDES_FILES and not is_external and (has_tenants or "config" not in texts)
     is_from_values &= not move.is_server
     has_unread_lines = any(isinstance(note, OverridesGap) for note in move.notes)
-    if "overrides" not in texts and (missing or has_unread_lines or (path and not is_from_values)):
+    is_elsewhere = (path and not is_from_values) or is_mounted(move.old, OVERRIDES_FILES)
+    if "overrides" not in texts and (missing or has_unread_lines or is_elsewhere):
         missing.append("overrides=overrides.yaml")
     return missing
+
+
+def has_other_config(move: Move) -> bool:
+    """Whether a flag or a mount replaces the configuration that the chart has made."""
+    flags = [str(flag).lstrip("-").partition("=") for flag in of_pods(move.old, "extraArgs")]
+    is_named = any(name == "config.file" and path != CHART_CONFIG for name, _, path in flags)
+    return not move.is_server and (is_named or is_mounted(move.old, [CHART_CONFIG]))
+
+
+def is_mounted(old: Old, paths: list[str]) -> bool:
+    return any(find(mount, ["mountPath"]) in paths for mount in of_pods(old, "extraVolumeMounts"))
+
+
+def of_pods(old: Old, name: str) -> list[Any]:
+    """The items of a list that each of Tempo's pods may have."""
+    return [leaf.value for owner in (*COMMON, *STAGES, "backendWorker") for leaf in old.all_below((owner, name))]
+
+
+def warn_of_version(move: Move) -> None:
+    """Version 3 of the single-binary chart passes tempo.retention to the scheduler, although the worker deletes."""
+    old = move.old
+    is_known = may_have_worker(old) or re.match(r"v?[12]\.", str(old.value("tempo.image.tag")))
+    # Tempo 3 has no ingester.
+    if old.source.kind != SINGLE_BINARY or is_known or old.below("config.ingester"):
+        return
+    kept = move.new.get("retention")
+    if length(kept) < length(TEMPO_DEFAULT):
+        move.first.append(
+            f"If you run Tempo 3, check `retention: {kept}`. Its worker may have kept traces for {TEMPO_DEFAULT}, "
+            "whatever tempo.retention says. Tempo shows the value under backend_worker at /status/config."
+        )
 
 
 def candidates(move: Move) -> dict[Leaf, Any]:
@@ -65,7 +101,7 @@ def candidates(move: Move) -> dict[Leaf, Any]:
         # A tenant called `defaults` was meant for all.
         if leaf.fate or leaf.is_empty or (leaf.key[0] == "limits" and leaf.key[1] != "defaults"):
             continue
-        if leaf.key[-1] == "block_retention" or leaf.key in (("retention",), (IGNORED, "retention"), ("tempo", "retention")):
+        if leaf.key[-1] == "block_retention" or leaf.key in MISPLACED:
             found[leaf] = leaf.value
         elif leaf.key[1:2] == ("extraArgs",) and (flag := FLAG.fullmatch(str(leaf.value))):
             found[leaf] = flag["value"]
@@ -76,6 +112,12 @@ def of_installation(move: Move, texts: dict[str, str]) -> None:
     written = {leaf: resolved(move, leaf, value) for leaf, value in candidates(move).items()}
     longest = max(written, key=lambda leaf: length(written[leaf]), default=None)
     unwritten, why = default(move, texts)
+
+    of_other_chart = KINDS[DISTRIBUTED]["retention"]
+    may_be_other_chart = move.old.source.kind == SINGLE_BINARY and move.old.source.is_guessed
+    if may_be_other_chart and (unwritten is None or length(unwritten) < length(of_other_chart)):
+        unwritten = of_other_chart
+        why = "It is the default of tempo-distributed, which these values also fit."
 
     if longest and (unwritten is None or length(written[longest]) >= length(unwritten)):
         move.new.set("retention", written[longest])
@@ -109,7 +151,8 @@ def default(move: Move, texts: dict[str, str]) -> tuple[str | None, str]:
     if deciding and not deciding.is_default and (deciding.rank > 0 or not has_own_config):
         # Tempo 3 needs Kafka. Without it, the worker may be off, and the compactor have its default.
         may_be_off = has_worker and not old.at(OF_COMPACTOR) and not old.below("config.ingest")
-        return (usual if may_be_off and not move.is_standalone else None), "The default of the compactor of tempo-distributed."
+        may_be_off &= not move.is_standalone
+        return (usual if may_be_off else None), "The default of the compactor of tempo-distributed."
     if any(isinstance(note, Gap) for note in move.notes):
         return FOR_EVER, "Traces are kept for ever, since a part of the input was not read."
     if has_worker or has_own_config:

@@ -15,6 +15,11 @@ SINGLE_BINARY = "tempo"
 CONFIG_FILE = "tempo.yaml"
 # Sections that tempo-distributed shares with Tempo's configuration, and with the charts of Loki and Mimir.
 SHARED = {"compactor", "distributor", "ingest", "ingester", "overrides", "querier", "storage"}
+# Further sections that do not tell the kind. Values may consist of these alone.
+GENERAL = {
+    *("cache", "config", "defaults", "extraObjects", "fullnameOverride", "global", "ingress", "memberlist"),
+    *("nameOverride", "networkPolicy", "prometheusRule", "rbac", "server", "serviceAccount", "tempo"),
+}
 # These have some keys of Tempo, but their retention and TLS are elsewhere, and a conversion would lose them.
 OTHERS = {
     "Bitnami's chart": ["tempo.configuration", "tempo.existingConfigmap", "tempo.traces", "vulture"],
@@ -87,11 +92,23 @@ def identify(
         return Source(kind, values, place)
 
     # Helm ignores unknown keys, so many files have some of another chart. The kind with the most signs wins.
-    signs = {name: count for name in KINDS if (count := len(present(own, KINDS[name]["signs"])))}
+    signs = count_signs(own, otherwise)
     refuse_others(own)
-    if own and not (signs or own.keys() & {*SHARED, "config"}):
+    if own and not (signs or own.keys() & (SHARED | GENERAL)):
         raise Unreadable(f"This input has no section of Tempo or its charts. If it is one, say which: {CHOICE}")
     return Source(max(signs, key=signs.__getitem__, default=otherwise), values, place, is_guessed=len(signs) != 1)
+
+
+def count_signs(values: Values, expected: str) -> dict[str, int]:
+    """For each kind that the input may be, the number of keys that indicate it."""
+    signs = {name: len(present(values, kind["signs"])) for name, kind in KINDS.items()}
+
+    # Tempo refuses unknown keys, so one key of a chart rules out its own file. Only one chart has the shared sections.
+    if expected != CONFIG_FILE and (signs[DISTRIBUTED] or signs[SINGLE_BINARY]):
+        signs[CONFIG_FILE] = 0
+        sections = {key.split(".")[0] for key in present(values, KINDS[DISTRIBUTED]["signs"])}
+        signs[DISTRIBUTED] += sum(bool(values.get(name)) for name in SHARED - sections)
+    return {name: count for name, count in signs.items() if count}
 
 
 def present(values: Values, keys: list[str]) -> list[str]:

@@ -144,6 +144,21 @@ def test_a_secret_is_only_in_the_private_file(secret: str, tmp_path: Path) -> No
     assert (tmp_path / "vivace/vivace.env").stat().st_mode & 0o777 == 0o600
 
 
+def test_a_secret_with_a_dash_is_not_taken_for_a_flag(tmp_path: Path) -> None:
+    result = convert_file(tmp_path, RICH, "--", "-storage.trace.s3.secret_key", "-hush")
+    assert result.settings["AWS_SECRET_ACCESS_KEY"] == "-hush" and "hush" not in result.report
+
+
+def test_overrides_that_a_flag_names_may_have_a_longer_retention(tmp_path: Path) -> None:
+    result = convert_file(tmp_path, TEXT, "--", "-config.per-user-override-config=/mounted/limits.yaml")
+    assert (result.code, result.settings["VIVACE_COMPACTOR_RETENTION"]) == (3, "0s")
+
+
+def test_history_does_not_come_from_the_address_that_vivace_takes_over(tmp_path: Path) -> None:
+    said = convert_file(tmp_path, TEXT).report
+    assert "under another name or port" in said and "tempo:3200" not in said
+
+
 def test_a_variable_without_a_value_is_asked_for(tmp_path: Path) -> None:
     result = convert_file(tmp_path, "compactor: {compaction: {block_retention: '${KEEP}'}}")
     assert result.code == 1 and "not set: KEEP" in result.report and not (tmp_path / "vivace").exists()
@@ -165,6 +180,7 @@ def test_the_overrides_beside_the_file_are_read(tmp_path: Path) -> None:
     [
         (otlp("{auth: {authenticator: basic}}"), "auth.authenticator"),
         (otlp("{tls: {cert_pem: hush, key_pem: hush}}"), "tls.key_pem"),
+        ("distributor: {receivers: {zipkin: , otlp: {protocols: {http: {endpoint: ':4318'}}}}}", "ports on 0.0.0.0"),
         ("query_frontend: {url_deny_list: [a]}", "url_deny_list"),
         ("storage: {trace: {backend: gcs, gcs: {bucket_name: b, future_encryption: hush}}}", "future_encryption"),
         ("overrides: {per_tenant_override_config: /conf/overrides.yaml}", "kept for ever"),

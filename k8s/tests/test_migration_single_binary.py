@@ -57,13 +57,41 @@ def test_the_defaults_of_the_chart_apply_unless_they_are_removed() -> None:
         ("{tempo: {retention: 6h}, config: 'server: {log_level: warn}'}", "336h"),
         ("{replicas: 1, config: 'compactor: {compaction: {block_retention: {{ .Values.tempo.retention }} }}'}", "24h"),
         ("{loki: {}, tempo: {tempo: {retention: 240h}}}", "240h"),
-        ("{traces: {}, replicas: 1, tempo: {retention: 6h}}", "6h"),
+        ("{traces: {}, replicas: 1, tempo: {retention: 6h}}", "48h"),
+        ("{traces: {}, replicas: 1, tempo: {retention: 72h}}", "72h"),
         ("{apiVersion: v2, kind: HelmRelease, spec: {chart: {spec: {chart: tempo}}, values: {gateway: {}}}}", "24h"),
     ],
 )
 def test_the_chart_is_recognised_and_keeps_its_retention(old: str, expected: str) -> None:
     new = yaml.safe_load(run("-", given=old).stdout)
     assert new["standalone"]["enabled"] and new["retention"] == expected
+
+
+@pytest.mark.parametrize(
+    "old",
+    [
+        "ingress: {enabled: true, hosts: [tempo.shop.example]}",
+        "{tempo: {image: {tag: 2.6.0}}, server: {logLevel: warn}}",
+        "{ingester: {resources: {limits: {memory: 1Gi}}}, nodeSelector: {pool: a}}",
+        "{traces: {}, storage: {trace: {backend: s3}}, serviceMonitor: {enabled: true}, persistence: {enabled: true}}",
+        "{traces: {}, distributor: {receivers: {otlp: {}}}, server: {http_listen_port: 3100}}",
+        "global: {extraArgs: [-config.file=/conf/tempo.yaml]}",
+    ],
+)
+def test_few_or_misplaced_keys_are_still_those_of_a_cluster(old: str) -> None:
+    done = run("-", given=old)
+    assert done.returncode == 0, done.stderr
+    new = yaml.safe_load(done.stdout)
+    assert "standalone" not in new and new["retention"] == "48h"
+
+
+@pytest.mark.parametrize(
+    "old, is_in_doubt",
+    [("retention: 72h", True), ("retention: 72h, tag: 2.9.0", False), ("retention: 720h", False)],
+)
+def test_a_retention_that_depends_on_the_version_is_named_first(old: str, is_in_doubt: bool) -> None:
+    _, said = converted(f"tempo: {{{old}}}")
+    assert ("If you run Tempo 3" in said.partition("Before you install")[0]) == is_in_doubt
 
 
 def test_a_bucket_keeps_its_credentials_and_needs_no_kafka() -> None:
@@ -89,6 +117,10 @@ def test_a_bucket_keeps_its_credentials_and_needs_no_kafka() -> None:
         ("gateway: {enabled: true, nginxConfig: {serverSnippet: 'deny all;'}}", "serverSnippet"),
         ("{traces: {}, extraObjects: [{kind: NetworkPolicy}]}", "extraObjects"),
         ("useExternalConfig: true", "--set-file"),
+        ("tempo: {extraArgs: {config.file: /ours/tempo.yaml}}", "--set-file config="),
+        ("compactor: {extraVolumeMounts: [{name: ours, mountPath: /conf/tempo.yaml}]}", "--set-file config="),
+        ("{replicas: 1, tempo: {extraVolumeMounts: [{mountPath: /conf/overrides.yaml}]}}", "--set-file overrides="),
+        ("{replicas: 1, persistence: {}, storage: {trace: {s3: {bucket: b}}}}", "storage.trace.s3.bucket"),
     ],
 )
 def test_a_lost_protection_is_said_first_and_gives_exit_code_3(old: str, named: str) -> None:
