@@ -60,8 +60,11 @@ pub(super) fn harm(expectation: &Expectation, point: &Point, value: f32) -> f32 
 fn stream_share(point: &Point, habits: &Habits) -> f32 {
     let long = point.slower_than(STREAM_OCTAVE);
     let are_usual = habits.slow_octave > STREAM_OCTAVE + SLOW_DOUBLINGS as u8;
-    let are_others_served = 2.0 * (point.count - long) > habits.rate;
-    if !habits.is_job && (are_usual || are_others_served) { long / point.timed } else { 0.0 }
+
+    // Streams come on top of the usual requests, whose number varies by its Poisson noise.
+    let surplus = (point.count - habits.rate + habits.rate.sqrt()).max(0.0);
+    let streams = if are_usual { long } else { long.min(surplus) };
+    if habits.is_job { 0.0 } else { streams / point.timed }
 }
 
 /// The part of a minute's harm that counts for urgency.

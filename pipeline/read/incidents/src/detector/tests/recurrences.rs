@@ -122,3 +122,20 @@ fn streams_that_deploys_cut_are_not_urgent_but_requests_that_hang_are() {
     let hanging = of_service(210, |minute| if minute < 200 { USUAL } else { Load { millis: 1e6, ..USUAL } });
     only(&urgent_from(0, hanging), Signal::Slower);
 }
+
+#[test]
+fn a_third_of_the_requests_that_hang_are_no_streams() {
+    let parts = [Part::Requests, Part::Operation("GET".into())];
+    let third = Load { rate: USUAL.rate / 3.0, ..USUAL };
+    let mut history = History::default();
+    add(&mut history, "shop", &parts, 230, |_| Load { rate: 2.0 * third.rate, ..USUAL });
+    add(
+        &mut history,
+        "shop",
+        &parts,
+        230,
+        |minute| if minute < 200 { third } else { Load { millis: 3e5, ..third } },
+    );
+
+    assert_ne!(urgent_from(0, symptoms(&history, 230)), []);
+}
