@@ -314,7 +314,7 @@ async fn a_search_by_bounds_says_that_it_may_not_join_a_second_root() {
 
     let scanned = pair.0[0].get(&search).await;
     assert!(scanned["traces"][0]["durationMs"].as_u64() > Some(8 * 3_600_000), "{scanned}");
-    assert!(!scanned.to_string().contains("may be missing"), "{scanned}");
+    assert!(scanned["hints"].to_string().contains("may be missing"), "{scanned}");
 
     let counted = pair.0[1].get(&search).await;
     assert!(counted["hints"].to_string().contains("may be missing"), "{counted}");
