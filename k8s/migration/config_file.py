@@ -7,6 +7,7 @@ from typing import Any
 
 import yaml
 
+from migration import flags
 from migration.files import Unreadable, documents, find, refuse_repetitions, text_of
 from migration.move import Move
 from migration.sources import Source
@@ -64,7 +65,7 @@ def complete(
     """Changes `source` and `texts`."""
     variables = Variables(environment)
     # Compose or systemd expands the variables in flags, whether or not Tempo expands those in its files.
-    source.flags = joined_flags([variables.filled(word) for word in source.flags])
+    source.flags = flags.joined([variables.filled(word) for word in source.flags])
     expands = not any(flag.lstrip("-") == "config.expand-env=false" for flag in source.flags)
     if expands:
         source.values = variables.expand(source.values)
@@ -119,22 +120,8 @@ def read_variables(names: list[str]) -> dict[str, str]:
     return found
 
 
-def refuse_other_words(flags: list[str]) -> None:
-    """A word with several flags, or a variable that holds some, would hide their settings."""
-    for number, flag in enumerate(flags, 1):
+def refuse_other_words(words: list[str]) -> None:
+    for number, word in enumerate(words, 1):
         # Without the word itself, which may have a password.
-        if not flag.startswith("-") or re.search(r"\s--?[a-z]", flag):
+        if not flags.is_one_flag(word):
             raise Unreadable(f"Flag {number} after `--` is not one flag. Write each as a word of its own: -name=value.")
-
-
-def joined_flags(arguments: list[str]) -> list[str]:
-    """Tempo's flags with `-name=value` for `-name value`."""
-    flags: list[str] = []
-    for argument in arguments:
-        lacks_value = flags and "=" not in flags[-1]
-        # A secret may begin with a dash, and the report would print it as the name of a flag.
-        if lacks_value and (not argument.startswith("-") or flags[-1].endswith(("key", "password", "secret", "token"))):
-            flags[-1] += f"={argument}"
-        elif argument:
-            flags.append(argument)
-    return flags

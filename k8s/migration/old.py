@@ -16,7 +16,7 @@ from typing import Any
 
 import yaml
 
-from migration import templates
+from migration import flags, templates
 from migration.files import Key, Values, find
 from migration.sources import CONFIG_FILE, DISTRIBUTED, IGNORED, Source
 
@@ -69,6 +69,8 @@ class Leaf:
     parts: list["Leaf"] = field(default_factory=list)
     # Whether it protected data or access, and was not carried over.
     protects: bool = False
+    # For a flag that reached the pods of only one stage.
+    stage: str | None = None
 
     @property
     def is_default(self) -> bool:
@@ -167,15 +169,19 @@ class Old:
         # If the flags of one process repeat a setting, Tempo takes the last.
         last_flags = {(leaf.source[:-1], leaf.key): leaf for leaf in candidates if leaf.rank == FLAG}
 
-        def precedence(leaf: Leaf) -> tuple[bool, int, bool]:
-            is_replaced = last_flags.get((leaf.source[:-1], leaf.key), leaf) is not leaf
-            return leaf.is_empty, -leaf.rank, is_replaced
+        def is_replaced(leaf: Leaf) -> bool:
+            return last_flags.get((leaf.source[:-1], leaf.key), leaf) is not leaf
 
-        for leaf in sorted(candidates, key=precedence):
+        for leaf in sorted(candidates, key=lambda leaf: (leaf.is_empty, -leaf.rank, is_replaced(leaf))):
             winner = self.by_key.setdefault(leaf.key, leaf)
             # Between values of the chart, its version decides. So the longest of their retentions must count.
             is_rival = leaf.key[-1:] == ("block_retention",) and leaf.rank == winner.rank and not leaf.is_empty
-            if winner is not leaf and not is_rival:
+            if winner is leaf or is_rival:
+                continue
+
+            if not is_replaced(leaf) and stages_disagree(winner, leaf):
+                leaf.settle(Fate.MANUAL, f"Tempo's pods disagree, and the new values follow {winner.name()}")
+            else:
                 leaf.settle(Fate.UNUSED, EMPTY if leaf.is_empty else f"Tempo takes {winner.name()} instead")
         for leaf in candidates:
             self.by_section[leaf.key[0] if leaf.key else ""].append(leaf)
@@ -214,6 +220,13 @@ class Old:
         return [part for part in parts if not part.is_empty]
 
 
+def stages_disagree(winner: Leaf, loser: Leaf) -> bool:
+    """Whether some pods may have had the loser's value. Only the compactor reads its own section."""
+    if loser.is_empty or loser.is_default or loser.key[1:2] == (winner.stage,):
+        return False
+    return winner.stage != loser.stage and str(winner.value) != str(loser.value)
+
+
 def with_parts(leaves: list[Leaf]) -> Iterator[Leaf]:
     for leaf in leaves:
         yield from with_parts(leaf.parts) if leaf.parts else [leaf]
@@ -246,13 +259,14 @@ def rename(leaf: Leaf) -> None:
     written = leaf.key
     if len(written) == 3 and written[0] in [*STAGES, *COMMON] and written[1] == "extraArgs":
         flag, _, value = str(leaf.value).lstrip("-").partition("=")
-        value = value or ("true" if flag.endswith(("enabled", "disabled")) else "")
+        value = value or ("true" if flags.is_switch(flag) else "")
         # The level of one component is not that of all.
         is_common = flag != "log.level" or written[0] not in STAGES
         # Only the compactor deletes by its retention.
         is_used = not flag.startswith("compactor.") or written[0] in ("compactor", *COMMON)
-        if value and flag in TABLE["flags"] and is_common and is_used:
+        if value and flag in TABLE["flags"] and is_common and is_used and flags.is_one_flag(str(leaf.value)):
             leaf.key, leaf.rank = key_of(TABLE["flags"][flag]), FLAG
+            leaf.stage = str(written[0]) if written[0] in STAGES else None
             leaf.value = {"true": True, "false": False}.get(value, value)
         return
     for _ in ("into the configuration", "within it"):

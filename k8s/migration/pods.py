@@ -4,6 +4,7 @@ import json
 import re
 from typing import Any
 
+from migration import flags
 from migration.files import find
 from migration.move import Move
 from migration.old import COMPONENTS, STAGES, Leaf
@@ -71,6 +72,8 @@ def arguments(move: Move, owner: str) -> None:
                 move.unused([leaf], "the chart sets the sizes of memcached, by its memory limit")
         elif owner == "gateway":
             continue
+        elif not flags.is_one_flag(text):
+            move.lost([leaf], "this may hide any setting: write each flag as one item, -name=value, and convert again")
         elif flag == "log.level" and value:
             move.setting(leaf, (owner, "config", "VIVACE_LOG_LEVEL"), value)
         elif flag in ("config.expand-env", "config.file"):

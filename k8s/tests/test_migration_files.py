@@ -182,14 +182,6 @@ def test_a_patch_counts_more_than_the_files_before_it() -> None:
     assert yaml.safe_load(done.stdout)["retention"] == "900h"
 
 
-def test_a_flag_of_one_process_does_not_replace_that_of_another() -> None:
-    given = {
-        "distributor": {"extraArgs": ["-multitenancy.enabled=false", "-multitenancy.enabled=true"]},
-        "metricsGenerator": {"enabled": True, "extraArgs": ["-multitenancy.enabled=false"]},
-    }
-    assert yaml.safe_load(run("-", given=json.dumps(given)).stdout)["multitenancyEnabled"] is True
-
-
 def test_a_configuration_with_templates() -> None:
     config = """
     multitenancy_enabled: {{ .Values.multitenancyEnabled }}

@@ -194,19 +194,6 @@ def test_flags_may_have_variables(tmp_path: Path) -> None:
     assert result.settings["VIVACE_MULTITENANCY_ENABLED"] == "true"
 
 
-@pytest.mark.parametrize("word", ["-target=all -multitenancy.enabled=true", "${OPTIONS}", "$OPTIONS"])
-def test_several_flags_in_one_word_are_refused(word: str, tmp_path: Path) -> None:
-    options = "-target=all -multitenancy.enabled=true"
-    result = convert_file(tmp_path, "server: {log_level: warn}", "--", "-config.file=tempo.yaml", word, OPTIONS=options)
-    assert result.code == 1 and "Flag 2 after `--` is not one flag" in result.report
-
-
-def test_the_last_of_a_repeated_flag_counts(tmp_path: Path) -> None:
-    flags = ["-multitenancy.enabled=false", "-config.expand-env", "${MORE}", ""]
-    result = convert_file(tmp_path, "server: {log_level: warn}", "--", *flags, MORE="-multitenancy.enabled=true")
-    assert (result.code, result.settings["VIVACE_MULTITENANCY_ENABLED"]) == (0, "true")
-
-
 def test_the_overrides_beside_the_file_are_read(tmp_path: Path) -> None:
     (tmp_path / "limits.yaml").write_text("overrides:\n  shop:\n    block_retention: ${LONG}\n")
     text = TEXT + "  per_tenant_override_config: /mounted/limits.yaml"

@@ -1,0 +1,32 @@
+"""The syntax of Tempo's command line, which is that of Go's package `flag`."""
+
+import re
+
+
+def is_one_flag(word: str) -> bool:
+    """A word with several flags, or a variable that holds some, would hide their settings."""
+    return word.startswith("-") and not re.search(r"[\s,]--?[a-z]", word)
+
+
+def is_switch(name: str) -> bool:
+    """A switch is on if it has no `=`, and never takes the next word as its value."""
+    return name.endswith(("enabled", "disabled", "expand-env"))
+
+
+def joined(words: list[str]) -> list[str]:
+    """The flags with `-name=value` for `-name value`."""
+    flags: list[str] = []
+    for word in words:
+        if flags and is_value_of(flags[-1], word):
+            flags[-1] += f"={word}"
+        elif word:
+            flags.append(word)
+    return flags
+
+
+def is_value_of(flag: str, word: str) -> bool:
+    if "=" in flag or is_switch(flag):
+        return False
+
+    # A secret may begin with anything, and the report would print it as the name of a flag.
+    return flag.endswith(("key", "password", "secret", "token")) or not word.startswith(("-", "$"))
