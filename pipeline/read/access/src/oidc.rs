@@ -9,6 +9,7 @@ pub(crate) mod http;
 mod metadata;
 pub(crate) mod provider;
 mod revocation;
+mod token_health;
 mod user_info;
 
 use std::future::pending;

@@ -1,11 +1,9 @@
 //! The authorization code flow with PKCE at one provider. Does not own: what its ID tokens permit (`policy`).
 
-use std::io;
 use std::sync::Arc;
 
 use oauth2::basic::{
-    BasicErrorResponse, BasicErrorResponseType, BasicRevocationErrorResponse,
-    BasicTokenIntrospectionResponse, BasicTokenType,
+    BasicErrorResponse, BasicRevocationErrorResponse, BasicTokenIntrospectionResponse, BasicTokenType,
 };
 use oauth2::{
     AccessToken, AuthType, AuthorizationCode, ClientId, ClientSecret, EndpointNotSet, EndpointSet,
@@ -22,6 +20,7 @@ use vivace_runtime::Dependency;
 use super::authorization::{Attempt, Authorization, SignInOptions};
 use super::http::{Http, HttpError, is_secure};
 use super::metadata::Metadata;
+use super::token_health::{TokenError, TokenHealth};
 use super::user_info::{ADDRESS_CLAIMS, UserInfo};
 use super::{google, revocation};
 use crate::Config;
@@ -34,7 +33,6 @@ use crate::policy::{Policy, TokenUse};
 const EXCHANGES_MAX: usize = 64;
 
 type Response = StandardTokenResponse<IdToken, BasicTokenType>;
-type TokenError = RequestTokenError<HttpError, BasicErrorResponse>;
 type Client = oauth2::Client<
     BasicErrorResponse,
     Response,
@@ -59,7 +57,7 @@ pub(crate) struct Provider {
     user_info: Option<UserInfo>,
     multitenancy_enabled: bool,
     exchanges: Semaphore,
-    token_health: Option<Dependency>,
+    token_health: Option<TokenHealth>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -133,7 +131,7 @@ impl Provider {
             policy: Policy::new(config, multitenancy_enabled)?,
             multitenancy_enabled,
             exchanges: Semaphore::new(EXCHANGES_MAX),
-            token_health: health.map(|health| health.kind("token")),
+            token_health: health.map(TokenHealth::new),
         })
     }
 
@@ -146,12 +144,13 @@ impl Provider {
 
         // Nobody may sign in for hours after an outage. Refusing a made-up code shows that the endpoint is back.
         // A refresh token would not do, because the client may lack that grant.
-        if self.token_health.as_ref().is_some_and(Dependency::is_failing) {
+        if let Some(health) = self.token_health.as_ref().filter(|health| health.is_failing()) {
             let code = AuthorizationCode::new("health-check".to_owned());
             // Without a redirect URI, GitLab would refuse the request before it checks the client's secret.
             let redirect_uri = RedirectUrl::from_url(self.metadata.token_endpoint.url().clone());
             let client = self.client.clone().set_redirect_uri(redirect_uri);
-            drop(self.tokens_of(client.exchange_code(code).request_async(&self.http).await));
+            let answer = client.exchange_code(code).request_async(&self.http).await;
+            health.record_probe(answer.err().map(TokenError::from).as_ref());
         }
         if let Some(user_info) = &self.user_info {
             user_info.check(&self.http).await;
@@ -242,16 +241,11 @@ impl Provider {
     /// Reads the answer of the token endpoint, and records whether that endpoint works.
     fn tokens_of(
         &self,
-        answer: Result<Response, TokenError>,
+        answer: Result<Response, RequestTokenError<HttpError, BasicErrorResponse>>,
     ) -> Result<(Identity, Option<RefreshToken>), SignInError> {
-        let answer = answer.map_err(SignInError::from);
+        let answer = answer.map_err(TokenError::from);
         if let Some(health) = &self.token_health {
-            match &answer {
-                Err(error) if error.refusal.reason == Reason::Provider => {
-                    health.failed(&io::Error::other(error.detail.clone()));
-                }
-                _ => health.answered(),
-            }
+            health.record(answer.as_ref().err());
         }
 
         let response = answer?;
@@ -358,23 +352,8 @@ impl From<Refusal> for SignInError {
 impl From<TokenError> for SignInError {
     fn from(error: TokenError) -> Self {
         match error {
-            RequestTokenError::ServerResponse(refusal)
-                if matches!(
-                    refusal.error(),
-                    BasicErrorResponseType::InvalidClient | BasicErrorResponseType::UnauthorizedClient
-                ) =>
-            {
-                Self::unavailable(format!("it refuses VIVACE_ACCESS_OIDC_CLIENT_ID or its secret: {refusal}"))
-            }
-            RequestTokenError::ServerResponse(refusal)
-                if ["temporarily_unavailable", "server_error"].contains(&refusal.error().as_ref()) =>
-            {
-                Self::unavailable(format!("it says {refusal}"))
-            }
-            RequestTokenError::ServerResponse(refusal) => {
-                Self::invalid(&format!("the provider says {refusal}"))
-            }
-            error => Self::unavailable(causes(&error)),
+            TokenError::Client(detail) | TokenError::Outage(detail) => Self::unavailable(detail),
+            TokenError::Grant(detail) => Self::invalid(&detail),
         }
     }
 }
