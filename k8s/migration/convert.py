@@ -38,7 +38,7 @@ def convert_source(source: sources.Source, texts: dict[str, str], notes: list[st
     retention.convert(move, texts)
     table.switched_off(move)
 
-    steps = [history, paths, storage.convert, tenants.convert, generator.convert]
+    steps = [pods.hidden_flags, history, paths, storage.convert, tenants.convert, generator.convert]
     steps += [receivers.convert, tls.kafka, tls.caches]
     if source.kind == sources.SINGLE_BINARY:
         steps.append(standalone.convert)

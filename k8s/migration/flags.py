@@ -2,15 +2,25 @@
 
 import re
 
+SWITCH_VALUES = {
+    **dict.fromkeys(("1", "t", "T", "true", "True", "TRUE"), True),
+    **dict.fromkeys(("0", "f", "F", "false", "False", "FALSE"), False),
+}
+
 
 def is_one_flag(word: str) -> bool:
     """A word with several flags, or a variable that holds some, would hide their settings."""
-    return word.startswith("-") and not re.search(r"[\s,]--?[a-z]", word)
+    return bool(re.match(r"-[^\s=]*(=|$)", word)) and not re.search(r"[\s,]--?[a-z]", word)
 
 
 def is_switch(name: str) -> bool:
     """A switch is on if it has no `=`, and never takes the next word as its value."""
     return name.endswith(("enabled", "disabled", "expand-env"))
+
+
+def value_of(word: str) -> str | bool:
+    name, _, value = word.partition("=")
+    return SWITCH_VALUES.get(value or "true", value) if is_switch(name) else value
 
 
 def joined(words: list[str]) -> list[str]:

@@ -79,7 +79,7 @@ protects:
   - auth|sasl|sigv4|azuread|password|token|credential|secret.?key|access.?key|account.?key|api.?key
   - multitenancy|multi_tenant|enterprise|deny|allow.?list|white.?list|source.?range|internal_server
   - networkPolicy|securityContext|Snippet|nginxConfig\.file|extraContainers|route\..*filters|middlewares
-  - compaction_disabled|override.?config|write_relabel_configs|filter_policies|^config\.storage\..*endpoint
+  - compact(ion_|or\.)disabled|override.?config|write_relabel_configs|filter_policies|^config\.storage\..*endpoint
   - ^ignored\.storage\.trace\.(s3|gcs|azure)\.(bucket|container)
 # Exceptions: these weaken a protection, or go together with all that they protected.
 harmless:

@@ -25,6 +25,10 @@ STAGES = ["distributor", "ingester", "querier", "queryFrontend", "compactor", "m
 COMPONENTS = [*STAGES, "standalone", "memcached", "gateway", "defaults"]
 # The sections whose variables and flags reach all stages.
 COMMON = ["global", "defaults", "standalone"]
+# The sections whose arguments are flags of Tempo.
+PROCESSES = [*COMMON, *STAGES, "backendScheduler", "backendWorker", "blockBuilder", "liveStore"]
+# The sections of Tempo's configuration that only one component reads.
+READERS = {"compactor": "compactor", "backend_worker": "backendWorker"}
 # Ranks: where a setting was written. Tempo takes the highest.
 DEFAULT, VALUE, FILE, STRUCTURED, FLAG = range(-1, 4)
 # Lists whose items have fates of their own.
@@ -131,11 +135,14 @@ class Old:
             leaves = [Leaf(leaf.source + below, key + below, value, leaf.rank) for below, value in inner]
             self.roots += leaves or [Leaf(leaf.source, key, None, leaf.rank)]
         elif len(key) == 2 and key[1] in ITEMS and isinstance(leaf.value, list) and leaf.value:
+            if key[0] in PROCESSES and key[1] == "extraArgs":
+                leaf.value = flags.joined([str(word) for word in leaf.value])
             self.roots += items(leaf)
         elif len(key) == 3 and key[:2] == ("standalone", "extraArgs"):
             # The single-binary chart has its flags as a map, and passes one without a value by its name alone.
             value = "true" if leaf.value is True else leaf.value
-            self.roots.append(Leaf(leaf.source, key, f"-{key[2]}={value}" if value else f"-{key[2]}"))
+            without_value = (*leaf.source[:-1], str(key[2]).partition("=")[0])
+            self.roots.append(Leaf(without_value, key, f"-{key[2]}={value}" if value else f"-{key[2]}"))
         else:
             self.roots.append(leaf)
 
@@ -163,28 +170,15 @@ class Old:
     def choose(self) -> None:
         """Gives each leaf its common key. Of those with one key, that which Tempo uses stays open."""
         candidates = [leaf for leaf in self.roots if leaf.fate is None]
+        spellings: dict[Key, list[Leaf]] = defaultdict(list)
         for leaf in candidates:
             rename(leaf)
-
-        # If the flags of one process repeat a setting, Tempo takes the last.
-        last_flags = {(leaf.source[:-1], leaf.key): leaf for leaf in candidates if leaf.rank == FLAG}
-
-        def is_replaced(leaf: Leaf) -> bool:
-            return last_flags.get((leaf.source[:-1], leaf.key), leaf) is not leaf
-
-        for leaf in sorted(candidates, key=lambda leaf: (leaf.is_empty, -leaf.rank, is_replaced(leaf))):
-            winner = self.by_key.setdefault(leaf.key, leaf)
-            # Between values of the chart, its version decides. So the longest of their retentions must count.
-            is_rival = leaf.key[-1:] == ("block_retention",) and leaf.rank == winner.rank and not leaf.is_empty
-            if winner is leaf or is_rival:
-                continue
-
-            if not is_replaced(leaf) and stages_disagree(winner, leaf):
-                leaf.settle(Fate.MANUAL, f"Tempo's pods disagree, and the new values follow {winner.name()}")
-            else:
-                leaf.settle(Fate.UNUSED, EMPTY if leaf.is_empty else f"Tempo takes {winner.name()} instead")
-        for leaf in candidates:
+            spellings[leaf.key].append(leaf)
             self.by_section[leaf.key[0] if leaf.key else ""].append(leaf)
+
+        has_generator = any(leaf.value is True for leaf in spellings.get(("metricsGenerator", "enabled"), []))
+        stages = {stage for stage in STAGES if has_generator or stage != "metricsGenerator"}
+        self.by_key = {key: choose_among(leaves, stages) for key, leaves in spellings.items()}
 
     def leaves(self) -> list[Leaf]:
         """All but the defaults that had no effect."""
@@ -220,11 +214,39 @@ class Old:
         return [part for part in parts if not part.is_empty]
 
 
-def stages_disagree(winner: Leaf, loser: Leaf) -> bool:
-    """Whether some pods may have had the loser's value. Only the compactor reads its own section."""
-    if loser.is_empty or loser.is_default or loser.key[1:2] == (winner.stage,):
-        return False
-    return winner.stage != loser.stage and str(winner.value) != str(loser.value)
+def choose_among(leaves: list[Leaf], stages: set[str]) -> Leaf:
+    """Returns the leaf that the new values follow, and settles the other spellings of its setting."""
+    winner, *others = in_force(leaves, stages)
+    for leaf in leaves:
+        # Between values of the chart, its version decides. So the longest of their retentions must count.
+        is_rival = leaf.key[-1:] == ("block_retention",) and leaf.rank == winner.rank and not leaf.is_empty
+        if leaf is winner or is_rival:
+            continue
+
+        if leaf in others and not leaf.is_default and str(leaf.value) != str(winner.value):
+            leaf.settle(Fate.MANUAL, f"Tempo's pods disagree, and the new values follow {winner.name()}")
+        else:
+            leaf.settle(Fate.UNUSED, EMPTY if leaf.is_empty else f"Tempo takes {winner.name()} instead")
+    return winner
+
+
+def in_force(leaves: list[Leaf], stages: set[str]) -> list[Leaf]:
+    """The spellings of one setting that some pod may have applied, with the flags first."""
+    # If the flags of one process repeat a setting, Tempo takes the last.
+    last_flags = list({leaf.source[:-1]: leaf for leaf in leaves if leaf.rank == FLAG}.values())
+    written = sorted((leaf for leaf in leaves if leaf.rank < FLAG), key=lambda leaf: (leaf.is_empty, -leaf.rank))
+    if not last_flags:
+        return written[:1]
+
+    reader = reader_of(leaves[0].key)
+    reached = {leaf.stage for leaf in last_flags}
+    have_all_a_flag = None in reached or reached >= ({reader} if reader else stages)
+    return last_flags if have_all_a_flag else last_flags + [leaf for leaf in written[:1] if not leaf.is_empty]
+
+
+def reader_of(key: Key) -> str | None:
+    """The only component that reads a key of Tempo's configuration."""
+    return READERS.get(str(key[1]))
 
 
 def with_parts(leaves: list[Leaf]) -> Iterator[Leaf]:
@@ -258,16 +280,7 @@ def rename(leaf: Leaf) -> None:
     """Gives a leaf the key that all spellings of its setting share."""
     written = leaf.key
     if len(written) == 3 and written[0] in [*STAGES, *COMMON] and written[1] == "extraArgs":
-        flag, _, value = str(leaf.value).lstrip("-").partition("=")
-        value = value or ("true" if flags.is_switch(flag) else "")
-        # The level of one component is not that of all.
-        is_common = flag != "log.level" or written[0] not in STAGES
-        # Only the compactor deletes by its retention.
-        is_used = not flag.startswith("compactor.") or written[0] in ("compactor", *COMMON)
-        if value and flag in TABLE["flags"] and is_common and is_used and flags.is_one_flag(str(leaf.value)):
-            leaf.key, leaf.rank = key_of(TABLE["flags"][flag]), FLAG
-            leaf.stage = str(written[0]) if written[0] in STAGES else None
-            leaf.value = {"true": True, "false": False}.get(value, value)
+        rename_flag(leaf, stage=str(written[0]) if written[0] in STAGES else None)
         return
     for _ in ("into the configuration", "within it"):
         length = next((length for length in range(len(leaf.key), 0, -1) if leaf.key[:length] in ALIASES), 0)
@@ -280,6 +293,20 @@ def rename(leaf: Leaf) -> None:
     # A dimension without a label name is counted under its own name.
     if leaf.key[-3:-1] == DIMENSIONS and leaf.value is None:
         leaf.value = ""
+
+
+def rename_flag(leaf: Leaf, stage: str | None) -> None:
+    """Gives a flag the key of its setting, if its process reads that."""
+    word = str(leaf.value)
+    name, value = word.lstrip("-").partition("=")[0], flags.value_of(word)
+    if name not in TABLE["flags"] or value == "" or not flags.is_one_flag(word):
+        return
+
+    key = key_of(TABLE["flags"][name])
+    # The level of one component is not that of all.
+    if stage and (name == "log.level" or reader_of(key) not in (None, stage)):
+        return
+    leaf.key, leaf.value, leaf.rank, leaf.stage = key, value, FLAG, stage
 
 
 def limit(key: Key, has_tenants: bool) -> Key | None:

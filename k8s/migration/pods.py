@@ -7,7 +7,7 @@ from typing import Any
 from migration import flags
 from migration.files import find
 from migration.move import Move
-from migration.old import COMPONENTS, STAGES, Leaf
+from migration.old import COMPONENTS, PROCESSES, STAGES, Leaf
 
 OWNERS = [*COMPONENTS, "global"]
 OF_GO = re.compile(r"GO(GC|MEMLIMIT|MAXPROCS|DEBUG|TRACEBACK)")
@@ -58,6 +58,13 @@ def memcached(move: Move) -> None:
             move.unused([cache], "queriers find the chart's memcached by themselves")
 
 
+def hidden_flags(move: Move) -> None:
+    """Runs before the steps that settle whole components."""
+    items = move.old.below(*((process, "extraArgs") for process in PROCESSES))
+    hiding = [leaf for leaf in items if not flags.is_one_flag(str(leaf.value))]
+    move.lost(hiding, "this may hide any setting: write each flag as one item, -name=value, and convert again")
+
+
 def arguments(move: Move, owner: str) -> None:
     is_size = False
     for leaf in move.old.below((owner, "extraArgs")):
@@ -72,8 +79,6 @@ def arguments(move: Move, owner: str) -> None:
                 move.unused([leaf], "the chart sets the sizes of memcached, by its memory limit")
         elif owner == "gateway":
             continue
-        elif not flags.is_one_flag(text):
-            move.lost([leaf], "this may hide any setting: write each flag as one item, -name=value, and convert again")
         elif flag == "log.level" and value:
             move.setting(leaf, (owner, "config", "VIVACE_LOG_LEVEL"), value)
         elif flag in ("config.expand-env", "config.file"):

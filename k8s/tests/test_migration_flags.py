@@ -11,11 +11,14 @@ from test_migration_files import run
 from test_migration_server import convert_file
 
 ON, OFF = "-multitenancy.enabled=true", "-multitenancy.enabled=false"
+ON_IN_ALL_STAGES = {
+    stage: {"extraArgs": [ON]} for stage in ("distributor", "ingester", "querier", "queryFrontend", "compactor")
+}
 FILE = "server: {log_level: warn}"
 
 
 @pytest.mark.parametrize("before", ["-config.file=tempo.yaml", "-config.expand-env", "-unknown"])
-@pytest.mark.parametrize("word", [f"-target=all {ON}", f"-target=all,{ON}", "${OPTIONS}", "$OPTIONS"])
+@pytest.mark.parametrize("word", [f"-target=all {ON}", f"-target=all,{ON}", "${OPTIONS}", "$OPTIONS", "-a b"])
 def test_several_flags_in_one_word_are_refused(before: str, word: str, tmp_path: Path) -> None:
     result = convert_file(tmp_path, FILE, "--", before, word, OPTIONS=f"-target=all {ON}")
     assert result.code == 1 and "Flag 2 after `--` is not one flag" in result.report
@@ -32,9 +35,42 @@ def test_the_last_of_a_repeated_flag_counts(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("item", [f"-config.expand-env=true {ON}", f"-log.level=warn {ON}", "$(OPTIONS)"])
-def test_an_item_of_a_chart_that_is_not_one_flag_may_hide_a_protection(item: str) -> None:
-    done = run("-", given=json.dumps({"distributor": {"replicas": 2}, "global": {"extraArgs": [item]}}))
+@pytest.mark.parametrize("owner", ["global", "backendWorker"])
+def test_an_item_of_a_chart_that_is_not_one_flag_may_hide_a_protection(owner: str, item: str) -> None:
+    done = run("-", given=json.dumps({"backendScheduler": {"enabled": True}, owner: {"extraArgs": [item]}}))
     assert done.returncode == 3 and "write each flag as one item" in done.stderr
+
+
+def test_a_flag_and_its_value_may_be_two_items_of_a_chart() -> None:
+    words = ["-mem-ballast-size-mbs", 1024, "-compactor.compaction.block-retention", "2000h"]
+    done = run("-", given=json.dumps({"compactor": {"extraArgs": words}}))
+    assert (done.returncode, yaml.safe_load(done.stdout)["retention"]) == (0, "2000h")
+
+
+@pytest.mark.parametrize(
+    "values",
+    [
+        {"querier": {"extraArgs": ["-storage.trace.s3.secret_key", "-hush"]}},
+        {"tempo": {"retention": "400h", "extraArgs": {"storage.trace.s3.secret_key=hush": ""}}},
+    ],
+)
+def test_the_report_lacks_the_secret_of_a_flag(values: dict[str, Any]) -> None:
+    report = run("-", given=json.dumps(values)).stderr
+    assert "secret_key" in report and "hush" not in report
+
+
+@pytest.mark.parametrize("value", ["1", "True"])
+def test_a_switch_has_all_the_spellings_of_go(value: str) -> None:
+    done = run("-", given=json.dumps({"compactor": {"extraArgs": [f"-compactor.disabled={value}"]}}))
+    assert yaml.safe_load(done.stdout)["retention"] == "0s"
+
+
+def test_only_the_worker_reads_its_retention() -> None:
+    values = {
+        "backendScheduler": {"enabled": True},
+        "querier": {"extraArgs": ["-backend-worker.compaction.block-retention=24h"]},
+    }
+    assert yaml.safe_load(run("-", "--tempo-version=3", given=json.dumps(values)).stdout)["retention"] == "336h"
 
 
 @pytest.mark.parametrize(
@@ -44,6 +80,17 @@ def test_an_item_of_a_chart_that_is_not_one_flag_may_hide_a_protection(item: str
         ({"distributor": {"extraArgs": [OFF, ON]}, "querier": {"extraArgs": [OFF]}}, 3),
         ({"global": {"extraArgs": [OFF]}, "querier": {"extraArgs": [ON]}}, 3),
         ({"multitenancyEnabled": True, "querier": {"extraArgs": [OFF]}}, 3),
+        ({"defaults": {"extraArgs": [OFF]}, "global": {"extraArgs": [ON]}, "querier": {"replicas": 2}}, 3),
+        ({"multitenancyEnabled": False, **ON_IN_ALL_STAGES, "metricsGenerator": {"enabled": True}}, 3),
+        (
+            {
+                "global": {"extraArgs": ["-compactor.disabled=false"]},
+                "compactor": {"extraArgs": ["-compactor.disabled"]},
+            },
+            3,
+        ),
+        ({"multitenancyEnabled": False, **ON_IN_ALL_STAGES}, 0),
+        ({"multitenancyEnabled": False, "querier": {"extraArgs": [ON]}, "global": {"extraArgs": [ON]}}, 0),
         ({"distributor": {"extraArgs": [OFF, ON]}, "querier": {"extraArgs": [OFF, ON]}}, 0),
         ({"multitenancyEnabled": False, "global": {"extraArgs": [ON]}, "querier": {"replicas": 2}}, 0),
     ],

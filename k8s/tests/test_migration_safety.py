@@ -47,7 +47,7 @@ def section(component: str, retention: str) -> str:
         ("{ingest: {kafka: {address: kafka}}, backendWorker: {replicas: 0}}", "0s", False),
         ("{ingest: {kafka: {address: kafka}}, backendScheduler: {enabled: false}}", "0s", False),
         ("backendScheduler: {enabled: false}", "48h", True),
-        ("compactor: {extraArgs: [-compactor.compaction.block-retention, 90d]}", "0s", False),
+        ("compactor: {extraArgs: [-compactor.compaction.block-retention, 90d]}", "90d", True),
     ],
 )
 def test_the_retention_is_the_longest_that_may_have_applied(old: str, expected: str, is_certain: bool) -> None:
