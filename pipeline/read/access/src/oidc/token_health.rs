@@ -1,6 +1,7 @@
 //! The health of a provider's token endpoint: whether it answers, and whether it accepts this client.
 
 use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use oauth2::RequestTokenError;
 use oauth2::basic::{BasicErrorResponse, BasicErrorResponseType};
@@ -39,11 +40,17 @@ impl From<RequestTokenError<HttpError, BasicErrorResponse>> for TokenError {
 pub(super) struct TokenHealth {
     endpoint: Dependency,
     client: Dependency,
+    /// Whether the provider has refused the client in the last probe that it answered.
+    is_probe_refused: AtomicBool,
 }
 
 impl TokenHealth {
     pub(super) fn new(provider: &Dependency) -> Self {
-        Self { endpoint: provider.kind("token"), client: provider.kind("client authentication") }
+        Self {
+            endpoint: provider.kind("token"),
+            client: provider.kind("client authentication"),
+            is_probe_refused: AtomicBool::new(false),
+        }
     }
 
     pub(super) fn is_failing(&self) -> bool {
@@ -65,12 +72,22 @@ impl TokenHealth {
         }
     }
 
-    /// A made-up request cannot prove that the client's secret is wrong, because Authentik also refuses the client for
-    /// a redirect URI that is not registered. It can only confirm what a person's request has found.
+    /// Records the answer to a made-up code, which by itself proves nothing about the client's secret. Authentik also
+    /// refuses the client for an unknown redirect URI, and a provider may refuse the code before it checks the secret.
     pub(super) fn record_probe(&self, error: Option<&TokenError>) {
-        match error {
-            Some(TokenError::Client(_)) if !self.client.is_failing() => self.endpoint.answered(),
-            _ => self.record(error),
+        let is_evidence = match error {
+            Some(TokenError::Outage(_)) => true,
+            Some(TokenError::Client(_)) => {
+                self.is_probe_refused.store(true, Ordering::Relaxed);
+                self.client.is_failing()
+            }
+            None | Some(TokenError::Grant(_)) => self.is_probe_refused.swap(false, Ordering::Relaxed),
+        };
+
+        if is_evidence {
+            self.record(error);
+        } else {
+            self.endpoint.answered();
         }
     }
 }
@@ -114,6 +131,17 @@ mod tests {
         assert!(health.is_failing());
 
         health.record_probe(Some(&refusal("invalid_grant")));
+        assert!(!health.is_failing());
+    }
+
+    #[test]
+    fn a_provider_that_checks_the_code_first_does_not_hide_a_wrong_secret() {
+        let health = healthy();
+        health.record(Some(&refusal("invalid_client")));
+        health.record_probe(Some(&refusal("invalid_grant")));
+        assert!(health.is_failing());
+
+        health.record(None);
         assert!(!health.is_failing());
     }
 }
