@@ -39,4 +39,8 @@ def is_value_of(flag: str, word: str) -> bool:
         return False
 
     # A secret may begin with anything, and the report would print it as the name of a flag.
-    return flag.endswith(("key", "password", "secret", "token")) or not word.startswith(("-", "$"))
+    if flag.endswith(("key", "password", "secret", "token")):
+        return True
+
+    # A shell may have made several words of $NAME, but Kubernetes makes one of $(NAME).
+    return not re.match(r"-|\$(?!\()", word)

@@ -136,7 +136,7 @@ class Old:
             self.roots += leaves or [Leaf(leaf.source, key, None, leaf.rank)]
         elif len(key) == 2 and key[1] in ITEMS and isinstance(leaf.value, list) and leaf.value:
             if key[0] in PROCESSES and key[1] == "extraArgs":
-                leaf.value = flags.joined([str(word) for word in leaf.value])
+                leaf.value = flags.joined([str(word) for word in leaf.value if word is not None])
             self.roots += items(leaf)
         elif len(key) == 3 and key[:2] == ("standalone", "extraArgs"):
             # The single-binary chart has its flags as a map, and passes one without a value by its name alone.

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 import yaml
 
+from converted import convert_file
 from test_migration_files import run
-from test_migration_server import convert_file
 
 ON, OFF = "-multitenancy.enabled=true", "-multitenancy.enabled=false"
 ON_IN_ALL_STAGES = {
@@ -42,7 +42,8 @@ def test_an_item_of_a_chart_that_is_not_one_flag_may_hide_a_protection(owner: st
 
 
 def test_a_flag_and_its_value_may_be_two_items_of_a_chart() -> None:
-    words = ["-mem-ballast-size-mbs", 1024, "-compactor.compaction.block-retention", "2000h"]
+    words = ["-mem-ballast-size-mbs", 1024, None, "-compactor.compaction.block-retention", "2000h"]
+    words += ["-memberlist.advertise-addr", "$(POD_IP)"]
     done = run("-", given=json.dumps({"compactor": {"extraArgs": words}}))
     assert (done.returncode, yaml.safe_load(done.stdout)["retention"]) == (0, "2000h")
 
