@@ -40,8 +40,8 @@ impl From<RequestTokenError<HttpError, BasicErrorResponse>> for TokenError {
 pub(super) struct TokenHealth {
     endpoint: Dependency,
     client: Dependency,
-    /// Whether the provider has refused the client in the last probe that it answered.
-    is_probe_refused: AtomicBool,
+    /// Whether the provider has refused the failing client even for a made-up code.
+    checks_client_first: AtomicBool,
 }
 
 impl TokenHealth {
@@ -49,7 +49,7 @@ impl TokenHealth {
         Self {
             endpoint: provider.kind("token"),
             client: provider.kind("client authentication"),
-            is_probe_refused: AtomicBool::new(false),
+            checks_client_first: AtomicBool::new(false),
         }
     }
 
@@ -60,35 +60,30 @@ impl TokenHealth {
     /// Records how a person's request has ended.
     pub(super) fn record(&self, error: Option<&TokenError>) {
         match error {
+            Some(TokenError::Outage(detail)) => {
+                return self.endpoint.failed(&io::Error::other(detail.clone()));
+            }
+            Some(TokenError::Client(detail)) => self.client.failed(&io::Error::other(detail.clone())),
+            // A provider may refuse a grant before it checks the client's secret.
+            Some(TokenError::Grant(_)) if !self.checks_client_first.load(Ordering::Relaxed) => {}
             None | Some(TokenError::Grant(_)) => {
-                self.endpoint.answered();
+                self.checks_client_first.store(false, Ordering::Relaxed);
                 self.client.answered();
             }
-            Some(TokenError::Client(detail)) => {
-                self.endpoint.answered();
-                self.client.failed(&io::Error::other(detail.clone()));
-            }
-            Some(TokenError::Outage(detail)) => self.endpoint.failed(&io::Error::other(detail.clone())),
         }
+        self.endpoint.answered();
     }
 
-    /// Records the answer to a made-up code, which by itself proves nothing about the client's secret. Authentik also
-    /// refuses the client for an unknown redirect URI, and a provider may refuse the code before it checks the secret.
+    /// A made-up request cannot prove that the client's secret is wrong, because Authentik also refuses the client for
+    /// a redirect URI that is not registered. It can only confirm what a person's request has found.
     pub(super) fn record_probe(&self, error: Option<&TokenError>) {
-        let is_evidence = match error {
-            Some(TokenError::Outage(_)) => true,
-            Some(TokenError::Client(_)) => {
-                self.is_probe_refused.store(true, Ordering::Relaxed);
-                self.client.is_failing()
+        if matches!(error, Some(TokenError::Client(_))) {
+            if !self.client.is_failing() {
+                return self.endpoint.answered();
             }
-            None | Some(TokenError::Grant(_)) => self.is_probe_refused.swap(false, Ordering::Relaxed),
-        };
-
-        if is_evidence {
-            self.record(error);
-        } else {
-            self.endpoint.answered();
+            self.checks_client_first.store(true, Ordering::Relaxed);
         }
+        self.record(error);
     }
 }
 
@@ -139,6 +134,7 @@ mod tests {
         let health = healthy();
         health.record(Some(&refusal("invalid_client")));
         health.record_probe(Some(&refusal("invalid_grant")));
+        health.record(Some(&refusal("invalid_grant")));
         assert!(health.is_failing());
 
         health.record(None);
