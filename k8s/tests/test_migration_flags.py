@@ -103,3 +103,8 @@ def test_a_flag_of_one_stage_does_not_replace_the_setting_of_another(values: dic
         assert "Tempo's pods disagree" in done.stderr
     else:
         assert yaml.safe_load(done.stdout)["multitenancyEnabled"] is True
+
+
+def test_a_flag_of_one_process_does_not_replace_that_of_another() -> None:
+    given = {"distributor": {"extraArgs": [OFF, ON]}, "metricsGenerator": {"enabled": True, "extraArgs": [OFF]}}
+    assert yaml.safe_load(run("-", given=json.dumps(given)).stdout)["multitenancyEnabled"] is True
