@@ -18,9 +18,13 @@ def is_switch(name: str) -> bool:
     return name.endswith(("enabled", "disabled", "expand-env"))
 
 
+def name_of(word: str) -> str:
+    return word.lstrip("-").partition("=")[0]
+
+
 def value_of(word: str) -> str | bool:
-    name, _, value = word.partition("=")
-    return SWITCH_VALUES.get(value or "true", value) if is_switch(name) else value
+    value = word.partition("=")[2]
+    return SWITCH_VALUES.get(value or "true", value) if is_switch(name_of(word)) else value
 
 
 def joined(words: list[str]) -> list[str]:

@@ -298,7 +298,7 @@ def rename(leaf: Leaf) -> None:
 def rename_flag(leaf: Leaf, stage: str | None) -> None:
     """Gives a flag the key of its setting, if its process reads that."""
     word = str(leaf.value)
-    name, value = word.lstrip("-").partition("=")[0], flags.value_of(word)
+    name, value = flags.name_of(word), flags.value_of(word)
     if name not in TABLE["flags"] or value == "" or not flags.is_one_flag(word):
         return
 

@@ -69,7 +69,7 @@ def arguments(move: Move, owner: str) -> None:
     is_size = False
     for leaf in move.old.below((owner, "extraArgs")):
         text = str(leaf.value)
-        flag, _, value = text.lstrip("-").partition("=")
+        flag, value = flags.name_of(text), flags.value_of(text)
         if owner == "memcached":
             # A number may be an argument of its own.
             is_size = bool(re.match(r"-[mcI]|--(memory-limit|conn-limit|max-item-size)", text)) or (

@@ -9,6 +9,7 @@ import math
 import re
 from typing import Any
 
+from migration import flags
 from migration.files import Gap, Key, OverridesGap, find
 from migration.limit_values import is_tenant
 from migration.move import VARIABLE, Move, duration, is_zero, seconds
@@ -68,8 +69,8 @@ def missing_files(move: Move, texts: dict[str, str]) -> list[str]:
 
 def has_other_config(move: Move) -> bool:
     """Whether a flag or a mount replaces the configuration that the chart has made."""
-    flags = [str(flag).lstrip("-").partition("=") for flag in of_pods(move.old, "extraArgs")]
-    is_named = any(name == "config.file" and path != CHART_CONFIG for name, _, path in flags)
+    words = [str(word) for word in of_pods(move.old, "extraArgs")]
+    is_named = any(flags.name_of(word) == "config.file" and flags.value_of(word) != CHART_CONFIG for word in words)
     return not move.is_server and (is_named or is_mounted(move.old, [CHART_CONFIG]))
 
 
