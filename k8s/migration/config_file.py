@@ -66,7 +66,8 @@ def complete(
     variables = Variables(environment)
     # Compose or systemd expands the variables in flags, whether or not Tempo expands those in its files.
     source.flags = flags.joined([variables.filled(word) for word in source.flags])
-    expands = all(flags.value_of(flag) for flag in source.flags if flags.name_of(flag) == "config.expand-env")
+    in_force = {flags.name_of(flag): flags.value_of(flag) for flag in source.flags}
+    expands = in_force.get("config.expand-env", True)
     if expands:
         source.values = variables.expand(source.values)
 

@@ -21,6 +21,7 @@ FOR_EVER = "0s"
 # Tempo 2 deletes by the retention of its compactor, and Tempo 3 by that of its worker.
 OF_COMPACTOR = ("config", "compactor", "compaction", "block_retention")
 OF_WORKER = ("config", "backend_worker", "compaction", "block_retention")
+COMPACTOR_DISABLED = ("config", "compactor", "disabled")
 OF_TENANT = ("compaction", "block_retention")
 # Keys that the chart ignores, although they were meant to set the retention.
 MISPLACED = [("retention",), (IGNORED, "retention"), ("tempo", "retention")]
@@ -49,6 +50,7 @@ def convert(move: Move, texts: dict[str, str]) -> None:
         of_installation(move, texts)
         warn_of_version(move)
     warn_of_shorter_default(move, texts)
+    warn_of_unknown_switch(move)
     of_tenants(move)
 
 
@@ -109,6 +111,14 @@ def warn_of_shorter_default(move: Move, texts: dict[str, str]) -> None:
                 f"Check that Tempo shows {leaf.name()} at /status/config, since its chart may have ignored the value. "
                 f"If it is not there, remove it and convert again: it shortens the retention to {leaf.value}."
             )
+
+
+def warn_of_unknown_switch(move: Move) -> None:
+    """A variable or a template may have switched the compactor off."""
+    leaf = move.old.at(COMPACTOR_DISABLED)
+    if leaf and not isinstance(leaf.value, bool):
+        move.is_protection_in_doubt = True
+        move.first.append(f"Write true or false for {leaf.name()}, and convert again. It was taken as true.")
 
 
 def candidates(move: Move) -> dict[Leaf, Any]:
@@ -203,7 +213,7 @@ def is_compactor_off(old: Old) -> bool:
     return (
         old.value("compactor.replicas") == 0
         or old.value("compactor.enabled") is False
-        or old.value("config.compactor.disabled") is True
+        or old.value(COMPACTOR_DISABLED, False) is not False
     )
 
 

@@ -66,6 +66,25 @@ def test_a_switch_has_all_the_spellings_of_go(value: str) -> None:
     assert yaml.safe_load(done.stdout)["retention"] == "0s"
 
 
+@pytest.mark.parametrize(
+    "values",
+    [
+        {"compactor": {"extraArgs": ["-compactor.disabled=$(OFF)"]}},
+        {"tempo": {"structuredConfig": {"compactor": {"disabled": "${OFF}"}}}},
+    ],
+)
+def test_a_variable_may_have_switched_the_compactor_off(values: dict[str, Any]) -> None:
+    done = run("-", "--from=tempo-distributed", given=json.dumps(values))
+    assert (done.returncode, yaml.safe_load(done.stdout)["retention"]) == (3, "0s")
+    assert "Write true or false for" in done.stderr
+
+
+def test_the_last_flag_decides_whether_variables_are_expanded(tmp_path: Path) -> None:
+    text = "compactor: {compaction: {block_retention: '${KEEP}'}}"
+    result = convert_file(tmp_path, text, "--", "-config.expand-env=false", "-config.expand-env", KEEP="900h")
+    assert (result.code, result.settings["VIVACE_COMPACTOR_RETENTION"]) == (0, "900h")
+
+
 def test_only_the_worker_reads_its_retention() -> None:
     values = {
         "backendScheduler": {"enabled": True},
