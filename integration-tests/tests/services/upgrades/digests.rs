@@ -10,16 +10,19 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use futures::TryStreamExt;
 use serde_json::Value;
+use vivace_counts::{CountsFolder, Coverage};
 use vivace_integration_tests::{
     Acknowledged, Cluster, SHOP_SECONDS, Sender, Stage, Vivace, all_stored_once, bounded, eventually,
     read_ledger,
 };
-use vivace_model::TraceId;
+use vivace_ledger::Chain;
+use vivace_model::{Partition, SystemClock, TenantId, TraceId};
 use vivace_query::PLAIN_ROLES;
 use vivace_sample::{Options, Shop};
 
 use super::{BLOCK_AGE, TEST_LIMIT, knows_layouts, previous_binary, restart};
 
+const SPANS: &str = "vivace.spans";
 const WAIT: Duration = Duration::from_secs(90);
 /// Earlier releases refuse longer ranges.
 const DAY: Range<u64> = SHOP_SECONDS.start..SHOP_SECONDS.start + 24 * 3600;
@@ -116,28 +119,50 @@ impl Bucket {
         .await
     }
 
-    /// Waits until the current compactor has replaced stale digests and counts, and returns the new ones.
+    /// Waits until the current compactor has replaced stale digests and counts, and returns the new digests.
     async fn make_digests(&mut self, stale: &BTreeSet<String>) -> Result<BTreeSet<String>> {
         restart(&mut self.compactor, None).await?;
         let store = self.cluster.store()?;
         eventually(WAIT, || async {
             let files = store.list(Some(&"digests".into())).map_ok(|file| file.location.to_string());
             let mut digests: BTreeSet<_> = files.try_collect().await?;
-            digests.retain(|path| path.ends_with(".digest"));
-            let (counts, digests): (BTreeSet<_>, BTreeSet<_>) =
-                digests.into_iter().partition(|path| path.contains("/counts/"));
+            digests.retain(|path| path.ends_with(".digest") && !path.contains("/counts/"));
             ensure!(!digests.is_subset(stale), "the digest of the block is missing");
-            ensure!(
-                !counts.is_empty() && counts.is_disjoint(stale),
-                "the counts have not settled: {counts:?}"
-            );
+            self.counts_are_complete().await?;
 
             // If a day has ended meanwhile, its block may still have its digest.
             let days: usize = read_ledger(&store).await?.values().map(|chain| chain.live.len()).sum();
             ensure!(digests.is_disjoint(stale) || days > 1, "a stale digest is among {digests:?}");
-            Ok(&digests | &counts)
+            Ok(digests)
         })
         .await
+    }
+
+    /// Checks that all spans are counted, and that no file still has a redacted one. The name of a count file does not
+    /// show that, because each merge gives it a new one.
+    async fn counts_are_complete(&self) -> Result<()> {
+        let (store, tenant) = (self.cluster.store()?, TenantId::default());
+        let folder = CountsFolder::new(&store, SPANS, &tenant);
+        let catalog = folder.catalog().await?;
+        let state = Chain::new(store, SPANS, Partition(0), Arc::new(SystemClock)).load().await?;
+        let coverage =
+            Coverage::new(&catalog, &tenant, &[state]).context("the catalog is ahead of the ledger")?;
+
+        ensure!(coverage.stale.is_empty(), "these windows are stale: {:?}", coverage.stale);
+        for tail in coverage.tails.values() {
+            ensure!(
+                tail.counted.is_empty() && tail.uncounted.is_empty(),
+                "some spans are not counted: {tail:?}"
+            );
+        }
+        for file in coverage.days.values().flat_map(|day| &day.files) {
+            ensure!(file.invalid.is_empty(), "a file has invalid windows: {file:?}");
+        }
+        ensure!(
+            folder.files().await?.iter().eq(catalog.listed().keys()),
+            "a replaced file is not deleted yet"
+        );
+        Ok(())
     }
 
     async fn operate(&mut self, binary: Option<&Path>, arguments: &[&str]) -> Result<()> {
