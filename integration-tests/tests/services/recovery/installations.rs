@@ -74,6 +74,8 @@ async fn installations_stay_apart_until_an_operator_adopts_topics() -> Result<()
         production.wait_ready().await?;
         send(&production, 3).await?;
         counts(&production, 8).await?;
+        // Until these spans are stored, the ledger shows only that the old topic went to another bucket.
+        super::log::stores(&production, 8).await?;
         refuses(options(&kafka, &bucket), &["compactor"], "another installation").await
     };
     bounded(TEST_LIMIT, Box::pin(test)).await
