@@ -141,7 +141,8 @@ impl Bucket {
     /// Checks that all spans are counted, and that no file still has a redacted one. The name of a count file does not
     /// show that, because each merge gives it a new one.
     async fn counts_are_complete(&self) -> Result<()> {
-        let (store, tenant) = (self.cluster.store()?, TenantId::default());
+        let store = self.cluster.store()?;
+        let tenant = TenantId::default();
         let folder = CountsFolder::new(&store, SPANS, &tenant);
         let catalog = folder.catalog().await?;
         let state = Chain::new(store, SPANS, Partition(0), Arc::new(SystemClock)).load().await?;
