@@ -2,6 +2,7 @@
 
 import itertools
 import os
+import re
 from pathlib import Path
 from typing import Any
 
@@ -144,6 +145,7 @@ class Release:
         # If a test replaces it in between, it has proven nothing, and rightly says so with its exit code.
         failure = "prober ended with exit code 1"
         for log in self.cluster.folder.glob(f"pods/{self.namespace}_*/prober.log"):
-            if failure in warnings and "none of 1 traces was acknowledged" in log.read_text():
+            was_too_early = re.search("none of 1 traces was acknowledged: .*Connection refused", log.read_text())
+            if was_too_early and failure in warnings:
                 warnings.remove(failure)
         return warnings
