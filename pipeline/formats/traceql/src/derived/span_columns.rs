@@ -102,18 +102,19 @@ impl<'a> SpanTable<'a> for SpanColumns<'a> {
         self.spans.check()?;
         let attribute = match field {
             Field::Name => Intrinsic::Name.into(),
-            Field::EventName => Intrinsic::EventName.into(),
-            Field::EventCount(names) => {
-                let vectors = self.spans.values(&Intrinsic::EventName.into())?.vectors;
-                let [ColumnVector::Sparse(events)] = vectors.as_slice() else { return Ok(false) };
+            Field::EventName => {
+                let Some(events) = self.spans.event_names()? else { return Ok(false) };
 
-                for of_span in events.chunk_by(|one, next| one.0 == next.0) {
-                    let named = of_span
-                        .iter()
-                        .filter(|(_, name)| matches!(name, Value::Text(name) if names.contains(name)));
-                    let found = &mut rows[of_span[0].0 as usize];
-                    *found = found.or_else(|| read(Scalar::Number(named.count() as i64)));
-                }
+                fill_valid(rows, None, |row| events.of_row(row).find_map(|name| read(Scalar::Text(name))));
+                return Ok(true);
+            }
+            Field::EventCount(names) => {
+                let Some(events) = self.spans.event_names()? else { return Ok(false) };
+
+                fill_valid(rows, None, |row| {
+                    let named = events.of_row(row).filter(|name| names.contains(name));
+                    read(Scalar::Number(named.count() as i64))
+                });
                 return Ok(true);
             }
             Field::Link => {

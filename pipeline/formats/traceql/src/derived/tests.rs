@@ -2,14 +2,17 @@
 
 mod properties;
 
+use std::time::Duration;
+
+use vivace_model::{NoScratch, ScratchMemory, WorkBudget};
 use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::common::{AnyValue, ArrayValue};
 use vivace_testkit::attribute;
 use vivace_trace::outline::{Outline, OutlineBuilder, WaitRows};
 use vivace_trace::roles::of_spans;
 
-use crate::testing::{Event, Link, TestSpan, found, message, search, span};
-use crate::{ScanPlan, VisibleSpans, parse};
+use crate::testing::{Event, Link, TestSpan, found, message, search, select, span, spansets};
+use crate::{EvalError, ScanPlan, VisibleSpans, parse};
 
 const INTERNAL: i32 = 1;
 const SERVER: i32 = 2;
@@ -202,6 +205,25 @@ fn a_failure_counts_although_the_status_omits_it() {
     ];
     assert_eq!(found(r#"{ span:outcome = "failed" }"#, &spans), [1, 2, 3]);
     assert_eq!(found(r#"{ span:outcome = "refused" }"#, &spans), [6]);
+}
+
+#[tokio::test]
+async fn roles_take_no_memory_for_each_event() {
+    let mut events = vec![Event { name: "message".into(), ..Event::default() }; 150_000];
+    events.push(Event { name: "exception".into(), ..Event::default() });
+    let stream = step(1, 0, SERVER, "Watch", "rpc.grpc.status_code=0");
+    let spans = [TestSpan { events, duration: 60 * SECOND, ..stream }];
+
+    let no_memory = ScratchMemory::new(|_| Err(NoScratch::TooLarge));
+    let budget = WorkBudget::with_scratch(Duration::MAX, Some(no_memory));
+    let queries = move || {
+        let (_, roles) = &spansets("{ } | by(span:outcome) | by(span:connection)", &spans)[0];
+        assert_eq!(roles, &[r#"by(span:outcome)="failed""#, "by(span:connection)=true"]);
+
+        // This one does take memory for each.
+        select(&search("{ } | by(event:name)"), &spans)
+    };
+    assert!(matches!(budget.run(0, queries).await, Err(EvalError::TooLarge(_))));
 }
 
 #[test]

@@ -37,6 +37,19 @@ impl<'a> Field<'a> {
     }
 }
 
+/// The names of the events of all rows. They are read in place, so their number takes no memory.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct EventNames<'a> {
+    events: Elements<'a>,
+    names: &'a StringArray,
+}
+
+impl<'a> EventNames<'a> {
+    pub(crate) fn of_row(self, row: usize) -> impl Iterator<Item = &'a str> {
+        self.events.of_row(row).map(|event| self.names.value(event as usize))
+    }
+}
+
 impl<'a> Elements<'a> {
     /// Values of an attribute of some elements, with the number of the element of each, ascending.
     pub(super) fn attribute(
@@ -59,6 +72,15 @@ impl<'a> Elements<'a> {
 }
 
 impl<'a> Spans<'a> {
+    /// None if no row has an event, or the column was not read.
+    pub(crate) fn event_names(&self) -> Result<Option<EventNames<'a>>, EvalError> {
+        let Some(events) = self.list(schema::EVENTS)? else {
+            return Ok(None);
+        };
+        let names = events.field("name", |column| column.as_string_opt::<i32>())?;
+        Ok(names.map(|names| EventNames { events, names }))
+    }
+
     /// `event:name`, `event:timeSinceStart`, `link:traceID` or `link:spanID`; none if the column was not read.
     pub(super) fn element_field(
         &self,
