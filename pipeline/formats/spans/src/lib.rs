@@ -17,6 +17,7 @@ mod extents;
 mod footprint;
 mod ipc;
 mod large_values;
+mod needed_elements;
 mod nested_set;
 mod otlp;
 pub mod slices;
@@ -33,6 +34,7 @@ pub use excerpt::{EventKey, Excerpt, ExcerptEncoder, Slice, service_of};
 pub use extents::trace_extents;
 pub use footprint::Footprint;
 pub use ipc::{BatchStreams, decode_batches, encode_batch, trace_runs};
+pub use needed_elements::{with_element_keys, with_only_exceptions};
 pub use otlp::{decoded_bytes, to_traces_data};
 
 // For writing, reading and merging files.

@@ -1,18 +1,20 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use arrow::array::{AsArray, RecordBatch};
+use arrow::array::{Array, AsArray, RecordBatch};
 use futures::TryStreamExt;
 use tonic::{Code, Request, Status};
-use vivace_model::schema::{SPAN_ID, TRACE_ID};
+use vivace_model::schema::{EVENTS, LINKS, SPAN_ID, TRACE_ID};
 use vivace_proto::internal::recent_server::Recent;
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{
     RecentColumnsRequest, Search, SeriesKind, SummariesKind, TagValuesKind, TracesKind,
 };
 use vivace_proto::otlp::trace::Span;
+use vivace_proto::otlp::trace::span::{Event, Link};
 use vivace_spans::decode_batches;
 use vivace_storage::Faults;
+use vivace_testkit::attribute;
 
 use crate::Config;
 use crate::testing::{P, Rig, config, record_of, span, value};
@@ -133,6 +135,56 @@ async fn only_spans_that_match_go_out() {
     assert_eq!((count(&nothing), nothing.looked_at, nothing.through), (0, 25, 25));
     let values = search("", Kind::TagValues(TagValuesKind { tag: "name".into(), values_max: 100 }));
     assert_eq!(count(&ask(&rig, 0, &values).await.unwrap()), 25);
+}
+
+/// Each event or link of a column, as the keys of its attributes in brackets.
+fn keys_of_elements(batch: &RecordBatch, column: &str) -> String {
+    let Some(lists) = batch.column_by_name(column) else { return String::new() };
+    let attributes = lists.as_list::<i32>().values().as_struct()["attributes"].as_list::<i32>();
+
+    let mut text = String::new();
+    for element in 0..attributes.len() {
+        let own = attributes.value(element);
+        let keys = Vec::from_iter(own.as_struct()["key"].as_string::<i32>().iter().flatten());
+        text += &["[", &keys.join(" "), "]"].concat();
+    }
+    text
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_what_a_search_needs_of_events_and_links_goes_out() {
+    const PROMPT_BYTES: usize = 100_000;
+    let prompt = attribute("prompt", "p".repeat(PROMPT_BYTES).as_str());
+    let tool = attribute("tool.0.id", 1);
+    let events = vec![
+        Event { name: "token".into(), ..Event::default() },
+        Event { name: "exception".into(), attributes: vec![prompt, tool.clone()], ..Event::default() },
+    ];
+    let link = Link { trace_id: vec![9; 16], span_id: vec![9; 8], attributes: vec![tool], ..Link::default() };
+
+    let rig = Rig::start(config()).await;
+    rig.append(vec![record_of(value(vec![Span { events, links: vec![link], ..span(0) }]), None)]).await;
+    rig.consumed(0, 1).await;
+
+    let of_trace = || SummariesKind { trace_ids: vec![span(0).trace_id] };
+    for (request, of_events, of_links) in [
+        (traces("{ }", 1), "[]", ""),
+        (search("", Kind::Summaries(of_trace())), "[]", ""),
+        (traces("{ link:spanID = `0909090909090909` }", 1), "[]", "[tool.0.id]"),
+        (traces("{ } | select(event:name)", 1), "[][]", ""),
+        (traces("{ } | select(span:connection)", 1), "[][]", "[]"),
+        (traces("{ .tool.*.id = 1 }", 1), "[][tool.0.id]", "[tool.0.id]"),
+        (traces("{ } | select(event.prompt)", 1), "[][prompt]", ""),
+        (search("{ }", Kind::Spans(of_trace())), "[][prompt tool.0.id]", "[tool.0.id]"),
+    ] {
+        let mut parts = rig.recent.columns(Request::new(request.clone())).await.unwrap().into_inner();
+        let arrow = parts.try_next().await.unwrap().unwrap().arrow;
+        assert_eq!(arrow.len() > PROMPT_BYTES, of_events.contains("prompt"), "{request:?}");
+
+        let batch = &decode_batches(arrow).unwrap()[0];
+        assert_eq!(keys_of_elements(batch, EVENTS), of_events, "{request:?}");
+        assert_eq!(keys_of_elements(batch, LINKS), of_links, "{request:?}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

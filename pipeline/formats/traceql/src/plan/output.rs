@@ -2,9 +2,9 @@
 //! read for them.
 
 use vivace_model::scan::Projection;
-use vivace_model::schema::{ROOT_SERVICE_NAME, ROOT_SPAN_NAME, START_TIME, TRACE_ID};
+use vivace_model::schema::{EVENTS, ROOT_SERVICE_NAME, ROOT_SPAN_NAME, START_TIME, TRACE_ID};
 
-use super::projection::SUMMARY;
+use super::projection::{self, SUMMARY};
 use super::references::References;
 use super::{PlanKind, ScanPlan};
 use crate::ast::{Attribute, Intrinsic, IntrinsicType, Target};
@@ -23,6 +23,22 @@ impl ScanPlan {
         let mut filter = self.filter_columns_within().clone();
         filter.fixed.insert(START_TIME);
         self.output_columns_besides(&filter)
+    }
+
+    /// Whether the search reads events only for its summaries, in which an exception can mean that a span has failed.
+    #[must_use]
+    pub fn needs_only_exceptions(&self) -> bool {
+        match self.kind() {
+            PlanKind::Traces { attributes, .. } => {
+                let mut of_query = self.filter_columns().clone();
+                for attribute in attributes {
+                    projection::add(attribute, &mut of_query);
+                }
+                !of_query.fixed.contains(EVENTS)
+            }
+            PlanKind::Summaries { .. } => !self.returns_spans(),
+            _ => false,
+        }
     }
 
     fn output_columns_besides(&self, filter: &Projection) -> Option<Projection> {

@@ -21,7 +21,10 @@ use vivace_model::scan::{Projection, TimeRange, TraceRuns, TraceShare};
 use vivace_model::schema::{START_TIME, TRACE_ID};
 use vivace_model::{Offset, TenantId, UnixNanos};
 use vivace_proto::internal::{RecentColumnsPart, RecentColumnsRequest, RecentSharding};
-use vivace_spans::{ASSEMBLE_COLUMNS, BatchStreams, encode_batch, trace_extents, trace_runs};
+use vivace_spans::{
+    ASSEMBLE_COLUMNS, BatchStreams, encode_batch, trace_extents, trace_runs, with_element_keys,
+    with_only_exceptions,
+};
 use vivace_traceql::{PlanKind, Relevant, ScanPlan, Spans, unmark_extended};
 
 use super::error::{RecentError, RecentStream};
@@ -360,9 +363,20 @@ impl Scan {
             };
             let is_all = rows.len() == batch.num_rows();
             let kept = if is_all { batch } else { take_record_batch(&batch, &UInt32Array::from(rows))? };
-            streams.push(encode_batch(&kept, PART_BYTES_MAX)?);
+            streams.push(encode_batch(&self.with_needed_elements(kept)?, PART_BYTES_MAX)?);
         }
         Ok((streams.into_iter().flatten(), spans))
+    }
+
+    /// Segments return their events and links in full, which may take far more bytes than all other columns.
+    fn with_needed_elements(&self, mut batch: RecordBatch) -> Result<RecordBatch, RecentError> {
+        if self.plan.needs_only_exceptions() {
+            batch = with_only_exceptions(&batch)?;
+        }
+        if let Some(keys) = &self.columns.element_keys {
+            batch = with_element_keys(&batch, keys)?;
+        }
+        Ok(batch)
     }
 }
 
