@@ -5,6 +5,7 @@
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
+use std::collections::BTreeSet;
 
 /// The wildcard for any index in a name.
 const ANY: &str = "*";
@@ -34,6 +35,12 @@ pub fn matches(name: &str, key: &str) -> bool {
     let mut named = name.split('.');
     parts(key).all(|(part, is_index)| named.next().is_some_and(|own| own == part || is_index && own == ANY))
         && named.next().is_none()
+}
+
+/// Whether one of the names, which may have wildcards, matches the key.
+#[must_use]
+pub fn is_among(key: &str, names: &BTreeSet<String>) -> bool {
+    names.iter().any(|name| matches(name, key))
 }
 
 /// Whether a key has no index but 0. Of the keys of one name, only that one may get a column.

@@ -7,7 +7,7 @@ use arrow::array::{Array, ArrayRef, AsArray, ListArray, RecordBatch, StructArray
 use arrow::buffer::OffsetBuffer;
 use arrow::compute::take;
 use arrow::error::ArrowError;
-use vivace_model::indexed_keys;
+use vivace_model::indexed_keys::is_among;
 use vivace_model::schema::{EVENTS, LINKS, NAME};
 use vivace_trace::roles::EXCEPTION_EVENT;
 
@@ -51,8 +51,7 @@ fn with_keys(column: &ArrayRef, keys: &BTreeSet<String>) -> Result<ArrayRef, Arr
     let (fields, mut members, nulls) = elements.clone().into_parts();
 
     let (attributes, _) = fields.find("attributes").ok_or_else(|| unexpected(column))?;
-    let is_named = |own: &str| keys.iter().any(|key| indexed_keys::matches(key, own));
-    members[attributes] = retain(&members[attributes], "key", is_named)?;
+    members[attributes] = retain(&members[attributes], "key", |key| is_among(key, keys))?;
 
     let elements = Arc::new(StructArray::try_new(fields, members, nulls)?);
     let (field, offsets, _, nulls) = lists.clone().into_parts();

@@ -6,13 +6,14 @@ use std::sync::{Arc, LazyLock};
 
 use arrow::array::{RecordBatch, RecordBatchOptions, new_null_array};
 use arrow::datatypes::{DataType, FieldRef, Fields, Schema};
+use vivace_model::indexed_keys::is_among;
 use vivace_model::scan::TraceRuns;
 use vivace_model::schema::{AttributeScope, fixed_fields};
 use vivace_parquet::{Column, ColumnDecoder, Decoded, Fetched, LeafCache};
 use vivace_spans::complete_column;
 
 use super::Block;
-use super::elements::{is_among, key_leaves, with_blanks};
+use super::elements::{key_leaves, with_blanks};
 use super::group::Group;
 use crate::reader::trace_runs::trace_runs;
 

@@ -9,7 +9,7 @@ use arrow::array::{
     Array, ArrayRef, AsArray, ListArray, RecordBatch, StructArray, make_array, new_null_array,
 };
 use arrow::datatypes::{DataType, Field, FieldRef, Int8Type};
-use vivace_model::indexed_keys;
+use vivace_model::indexed_keys::is_among;
 use vivace_model::scan::Projection;
 use vivace_model::schema::{EVENTS, FLAGS, LARGE, LINKS, NAME, item, value_type};
 use vivace_parquet::Decoded;
@@ -60,11 +60,6 @@ pub(super) async fn unneeded(group: &Arc<Group>, projection: &Projection) -> Res
 /// The leaves with the attribute keys of events and links.
 pub(super) fn key_leaves(block: &Block) -> Vec<usize> {
     LISTS.iter().filter_map(|(list, _)| block.member(list, KEY)).collect()
-}
-
-/// Whether one of the names, which may have wildcards, matches the key.
-pub(super) fn is_among(key: &str, names: &BTreeSet<String>) -> bool {
-    names.iter().any(|name| indexed_keys::matches(name, key))
 }
 
 /// Whether a value of these keys is large, in a batch that was read without large values.
