@@ -61,7 +61,7 @@ pub use python::run_python;
 pub use s3::S3Server;
 pub use s3_proxy::{Requests, S3Fault, S3Proxy};
 pub use sender::Sender;
-pub use settings::Stage;
+pub use settings::{SPANS_TOPIC, Stage};
 pub use small_disk::SmallDisk;
 pub use stored::all_stored_once;
 pub use tcp_proxy::{Line, TcpProxy};

@@ -121,7 +121,7 @@ pub(crate) const QUERIERS: &str = "VIVACE_QUERY_FRONTEND_QUERIERS";
 pub(crate) const STORAGE_FOLDER: &str = "data/store";
 
 /// Name of the topic that takes the spans.
-pub(crate) const SPANS_TOPIC: &str = "vivace.spans";
+pub const SPANS_TOPIC: &str = "vivace.spans";
 
 /// Where a process fails.
 pub(crate) const FAIL_POINTS: &str = "VIVACE_FAIL_POINTS";

@@ -17,7 +17,6 @@ use vivace_testkit::export_request;
 
 const TEST_LIMIT: Duration = Duration::from_secs(600);
 const STEP_LIMIT: Duration = Duration::from_secs(120);
-const SPANS: &str = "vivace.spans";
 
 /// A request with one new trace of one span.
 fn request() -> ExportTraceServiceRequest {

@@ -7,8 +7,8 @@ use anyhow::{Result, ensure};
 use prost::Message;
 use tempfile::TempDir;
 use vivace_integration_tests::{
-    Acknowledged, Checker, Cluster, Counter, KafkaBroker, Load, LoadOptions, SHOP_SECONDS, Stage, Vivace,
-    VivaceOptions, all_stored_once, bounded, eventually,
+    Acknowledged, Checker, Cluster, Counter, KafkaBroker, Load, LoadOptions, SHOP_SECONDS, SPANS_TOPIC,
+    Stage, Vivace, VivaceOptions, all_stored_once, bounded, eventually,
 };
 use vivace_proto::otlp::trace::Span;
 use vivace_testkit::traces_data;
@@ -17,7 +17,6 @@ use crate::process_pages::{page, shows};
 
 const TEST_LIMIT: Duration = Duration::from_secs(360);
 const LIMIT: Duration = Duration::from_secs(90);
-const SPANS: &str = "vivace.spans";
 /// It runs until it is stopped.
 const LOAD: LoadOptions = LoadOptions { senders: 1, spans: 1_000_000, spans_per_second: 1000, seed: 1 };
 
@@ -67,7 +66,13 @@ async fn counts_stay_exact_while_partitions_are_added() {
             .expect("spans go in");
         drop(new);
 
-        cluster.kafka.admin().expect("a client").add_partitions(SPANS, 5).await.expect("Kafka adds them");
+        cluster
+            .kafka
+            .admin()
+            .expect("a client")
+            .add_partitions(SPANS_TOPIC, 5)
+            .await
+            .expect("Kafka adds them");
         let store = cluster.store().expect("a store");
         let all_written = || async {
             let chains = vivace_integration_tests::read_ledger(&store).await?;
@@ -97,7 +102,7 @@ async fn a_weak_topic_an_outage_and_a_deleted_topic_are_shown() {
         let bucket = TempDir::new().expect("a folder");
         let mut kafka = KafkaBroker::start().await.expect("the broker starts");
         let admin = kafka.admin().expect("a client");
-        admin.create_topic(SPANS, 1, 1, &[("retention.bytes", "1000000")]).await.expect("a topic");
+        admin.create_topic(SPANS_TOPIC, 1, 1, &[("retention.bytes", "1000000")]).await.expect("a topic");
         let mut distributor =
             Vivace::start(on(kafka.brokers(), &bucket, Stage::Distributor)).await.expect("it starts");
         let idle = Vivace::start(on(kafka.brokers(), &bucket, Stage::Querier)).await.expect("it starts");
@@ -119,7 +124,7 @@ async fn a_weak_topic_an_outage_and_a_deleted_topic_are_shown() {
         distributor.wait_ready().await.expect("it recovers");
         takes_spans(&distributor).await;
 
-        kafka.admin().expect("a client").delete_topic(SPANS).await.expect("it was there");
+        kafka.admin().expect("a client").delete_topic(SPANS_TOPIC).await.expect("it was there");
         shows(&distributor, "/ready?detail", "does not exist any more").await;
         shows(&idle, "/metrics", "vivace_log_up 0").await;
     })
@@ -178,7 +183,7 @@ mod nightly {
                 ("unclean.leader.election.enable", "false"),
                 ("segment.ms", "10800000"),
             ] {
-                assert_eq!(admin.setting(SPANS, name).await.expect("a setting"), value);
+                assert_eq!(admin.setting(SPANS_TOPIC, name).await.expect("a setting"), value);
             }
             kafka.broker(0).kill().expect("it ran");
             takes_spans(&vivace).await;
@@ -215,11 +220,11 @@ mod nightly {
                     .expect("each span counts once");
             };
             count(LoadOptions { spans: 1000, ..LOAD }).await;
-            admin.add_partitions(SPANS, 3).await.expect("Kafka adds them");
+            admin.add_partitions(SPANS_TOPIC, 3).await.expect("Kafka adds them");
             count(LoadOptions { spans: 12_000, seed: 2, ..LOAD }).await;
             // The new topic is longer than the old one, and then shorter.
             for (spans, seed) in [(30_000, 3), (1000, 4)] {
-                admin.delete_topic(SPANS).await.expect("it was there");
+                admin.delete_topic(SPANS_TOPIC).await.expect("it was there");
                 shows(&distributor, "/metrics", "vivace_log_up 0").await;
                 assert!(distributor.operate(&["topics", "ensure"]).await.expect("it runs").status.success());
                 count(LoadOptions { spans, seed, spans_per_second: 30_000, ..LOAD }).await;

@@ -8,11 +8,11 @@ use anyhow::{Context, Result, ensure};
 use futures::{StreamExt, TryStreamExt};
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
-use vivace_integration_tests::{Cluster, Stage, Vivace, bounded, eventually};
+use vivace_integration_tests::{Cluster, SPANS_TOPIC, Stage, Vivace, bounded, eventually};
 use vivace_ledger::Chain;
 use vivace_model::{Partition, SystemClock};
 
-use super::{SPANS, STEP_LIMIT, TEST_LIMIT, counts, operate, send, shows};
+use super::{STEP_LIMIT, TEST_LIMIT, counts, operate, send, shows};
 
 struct Site {
     cluster: Cluster,
@@ -57,12 +57,12 @@ async fn the_runbooks_bring_every_span_back() -> Result<()> {
 }
 
 fn entry(sequence: u64) -> Path {
-    format!("ledger/{SPANS}/0/{sequence:020}.json").into()
+    format!("ledger/{SPANS_TOPIC}/0/{sequence:020}.json").into()
 }
 
 impl Site {
     fn chain(&self) -> Chain {
-        Chain::new(Arc::clone(&self.store), SPANS, Partition(0), Arc::new(SystemClock))
+        Chain::new(Arc::clone(&self.store), SPANS_TOPIC, Partition(0), Arc::new(SystemClock))
     }
 
     /// Sends spans until the ledger is longer than ever, then checks counts, health and bucket.

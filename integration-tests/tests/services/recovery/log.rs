@@ -6,11 +6,13 @@ use anyhow::{Context, Result, ensure};
 use prost::Message;
 use rdkafka::ClientConfig;
 use rdkafka::producer::{FutureProducer, FutureRecord, Producer};
-use vivace_integration_tests::{KafkaCluster, S3Server, Vivace, VivaceOptions, bounded, eventually};
+use vivace_integration_tests::{
+    KafkaCluster, S3Server, SPANS_TOPIC, Vivace, VivaceOptions, bounded, eventually,
+};
 use vivace_log::{KafkaConfig, KafkaLog, Log, LogError, Reader, Record};
 use vivace_model::{Offset, Partition};
 
-use super::{SPANS, STEP_LIMIT, TEST_LIMIT, counts, counts_with, operate, request, send, shows};
+use super::{STEP_LIMIT, TEST_LIMIT, counts, counts_with, operate, request, send, shows};
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the binary, Kafka and S3"]
@@ -22,7 +24,7 @@ async fn each_span_is_counted_once_through_elections_and_transactions() -> Resul
             ("min.insync.replicas", "1"),
             ("message.timestamp.type", "LogAppendTime"),
         ];
-        kafka.admin()?.create_topic(SPANS, 1, 3, &weak).await?;
+        kafka.admin()?.create_topic(SPANS_TOPIC, 1, 3, &weak).await?;
         let options = VivaceOptions::embedded()
             .set("VIVACE_KAFKA_BROKERS", kafka.brokers())
             .set("VIVACE_TOPICS_REPLICATION", "3")
@@ -49,7 +51,7 @@ async fn transactions(kafka: &KafkaCluster, vivace: &Vivace) -> Result<()> {
     producer.commit_transaction(STEP_LIMIT)?;
     // Without waiting for the brokers to report the end, which takes as long as a query may.
     let patient = KafkaConfig { fetch_wait_max: Duration::from_secs(30), ..config(kafka) };
-    let mut reader = KafkaLog::connect(patient)?.read(SPANS, Partition(0), Offset(5)).await?;
+    let mut reader = KafkaLog::connect(patient)?.read(SPANS_TOPIC, Partition(0), Offset(5)).await?;
     let records = tokio::time::timeout(Duration::from_secs(25), reader.next(1)).await??;
     ensure!(records.is_empty() && reader.position() == Offset(6), "{reader:?}");
     counts(vivace, 5).await?;
@@ -59,7 +61,8 @@ async fn transactions(kafka: &KafkaCluster, vivace: &Vivace) -> Result<()> {
     producer.abort_transaction(STEP_LIMIT)?;
     let log = KafkaLog::connect(config(kafka))?;
     eventually(STEP_LIMIT, async || {
-        let committed = log.committed(SPANS, &vivace_ingester::Config::default().group, Partition(0)).await?;
+        let committed =
+            log.committed(SPANS_TOPIC, &vivace_ingester::Config::default().group, Partition(0)).await?;
         ensure!(committed == Some(Offset(12)), "a lag stays: {committed:?}");
         Ok(())
     })
@@ -95,8 +98,8 @@ async fn unclean_election(kafka: &mut KafkaCluster, vivace: &mut Vivace) -> Resu
     stores(vivace, 35).await?;
 
     let log = KafkaLog::connect(config(kafka))?;
-    let end = log.watermarks(SPANS, Partition(0)).await?.end;
-    let mut reader = log.read(SPANS, Partition(0), Offset(0)).await?;
+    let end = log.watermarks(SPANS_TOPIC, Partition(0)).await?.end;
+    let mut reader = log.read(SPANS_TOPIC, Partition(0), Offset(0)).await?;
     while reader.position() < end {
         read_patiently(&mut *reader).await?;
     }
@@ -148,7 +151,7 @@ async fn read_patiently(reader: &mut dyn Reader) -> Result<Vec<Record>, LogError
 /// The leader, once this many replicas are in sync.
 async fn leader_with(kafka: &KafkaCluster, in_sync: usize) -> Result<usize> {
     eventually(STEP_LIMIT, async || {
-        let replicas = kafka.admin()?.replicas(SPANS, 0).await?;
+        let replicas = kafka.admin()?.replicas(SPANS_TOPIC, 0).await?;
         replicas.leader.filter(|_| replicas.in_sync.len() == in_sync).with_context(|| format!("{replicas:?}"))
     })
     .await
@@ -165,7 +168,7 @@ fn client(kafka: &KafkaCluster) -> ClientConfig {
 async fn produce(producer: &FutureProducer, spans: u64) -> Result<()> {
     for _ in 0..spans {
         let value = request().encode_to_vec();
-        let record = FutureRecord::<(), _>::to(SPANS).payload(&value);
+        let record = FutureRecord::<(), _>::to(SPANS_TOPIC).payload(&value);
         producer.send(record, STEP_LIMIT).await.map_err(|(error, _)| error)?;
     }
     Ok(())

@@ -12,8 +12,8 @@ use futures::TryStreamExt;
 use serde_json::Value;
 use vivace_counts::{CountsFolder, Coverage};
 use vivace_integration_tests::{
-    Acknowledged, Cluster, SHOP_SECONDS, Sender, Stage, Vivace, all_stored_once, bounded, eventually,
-    read_ledger,
+    Acknowledged, Cluster, SHOP_SECONDS, SPANS_TOPIC, Sender, Stage, Vivace, all_stored_once, bounded,
+    eventually, read_ledger,
 };
 use vivace_ledger::Chain;
 use vivace_model::{Partition, SystemClock, TenantId, TraceId};
@@ -22,7 +22,6 @@ use vivace_sample::{Options, Shop};
 
 use super::{BLOCK_AGE, TEST_LIMIT, knows_layouts, previous_binary, restart};
 
-const SPANS: &str = "vivace.spans";
 const WAIT: Duration = Duration::from_secs(90);
 /// Earlier releases refuse longer ranges.
 const DAY: Range<u64> = SHOP_SECONDS.start..SHOP_SECONDS.start + 24 * 3600;
@@ -143,9 +142,9 @@ impl Bucket {
     async fn counts_are_complete(&self) -> Result<()> {
         let store = self.cluster.store()?;
         let tenant = TenantId::default();
-        let folder = CountsFolder::new(&store, SPANS, &tenant);
+        let folder = CountsFolder::new(&store, SPANS_TOPIC, &tenant);
         let catalog = folder.catalog().await?;
-        let state = Chain::new(store, SPANS, Partition(0), Arc::new(SystemClock)).load().await?;
+        let state = Chain::new(store, SPANS_TOPIC, Partition(0), Arc::new(SystemClock)).load().await?;
         let coverage =
             Coverage::new(&catalog, &tenant, &[state]).context("the catalog is ahead of the ledger")?;
 
