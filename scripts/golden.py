@@ -4,8 +4,9 @@
 Usage: scripts/golden.py BINARY [RELEASE]
 
 Runs the binary with a few traces until its folder has each format in it: records, ledger entries and snapshots, blocks,
-merged and replayed ones too, digests, checkpoints of the metrics-generator, and an open incident in the journal. The newest
-traces are only in the log when it is killed. A backup of all this goes into the archive, too, as does the incident's message.
+merged and replayed ones too, digests, counts, checkpoints of the metrics-generator, an open incident, mutes, a saved view
+and a kept trace. The newest traces are only in the log when it is killed. A backup of all this goes into the archive, too,
+as does the incident's message.
 The tests in stages/vivace/tests/binary/releases then want the same answers and names of the current code.
 
 RELEASE names the files; by default it is the commit. Run it in the checkout of the binary: metrics are those of its docs.
@@ -42,7 +43,8 @@ LATE_SECONDS = 14 * 60 * 60
 HEALTHY_SECONDS = 30 * 60
 OUTAGE_SECONDS = 8 * 60
 WEBHOOK_PATH = "/incidents"
-# The compactor takes the day as settled, and its one block as large enough for rollups.
+KEPT_TRACE = 7
+# The compactor takes the day as settled, and its one block as large enough for a digest.
 SETTLED = {
     "VIVACE_COMPACTOR_SETTLE_AFTER": "1s",
     "VIVACE_COMPACTOR_LOOK_EVERY": "200ms",
@@ -91,12 +93,6 @@ class Vivace:
             "VIVACE_INCIDENTS_PAGE_URL": "https://traces.example.com",
             "VIVACE_LOG_LEVEL": "warn",
         }
-        # Early releases lack some of them.
-        known = defaults(binary)
-        self.settings = {name: value for name, value in self.settings.items() if name in known}
-        self.builds_digests = "VIVACE_COMPACTOR_DIGESTS_ENABLED" in known
-        self.generates_metrics = "VIVACE_METRICS_GENERATOR_REMOTE_WRITE_URL" in known
-        self.sends_incidents = "VIVACE_INCIDENTS_WEBHOOK_URL" in known
 
     def start(self, block_age, log=None, more_settings=None):
         settings = self.settings | {"VIVACE_INGESTER_BLOCK_AGE_MAX": block_age} | (more_settings or {})
@@ -127,10 +123,11 @@ class Vivace:
         with urllib.request.urlopen(f"http://{self.api}{path}") as answer:
             return answer.read()
 
+    def post(self, path: str, body: object) -> dict[str, object]:
+        return json.loads(post_json(f"http://{self.api}{path}", body))
+
     def send(self, request):
-        headers = {"Content-Type": "application/json"}
-        url = f"http://{self.otlp}/v1/traces"
-        urllib.request.urlopen(urllib.request.Request(url, json.dumps(request).encode(), headers)).close()
+        post_json(f"http://{self.otlp}/v1/traces", request)
 
     def files(self, pattern):
         return list(self.folder.glob(pattern))
@@ -142,6 +139,17 @@ class Vivace:
             for pattern in ("store/metrics-generator/**/tick-*.json", "store/metrics-generator/**/snapshot-*.zst")
         ]
         return newest[0] > newest[1] > 0
+
+    def has_counted_all_blocks(self, query_path: str) -> bool:
+        """Whether the plan of a metrics query reads counts, and no block."""
+        plan = json.loads(self.get(query_path.replace("/api/", "/api/plan/", 1)))
+        return {read["path"] for read in plan["reads"]} - {"recent"} == {"rollups"}
+
+
+def post_json(url: str, body: object) -> bytes:
+    request = urllib.request.Request(url, json.dumps(body).encode(), {"Content-Type": "application/json"})
+    with urllib.request.urlopen(request) as answer:
+        return answer.read()
 
 
 def attributes(**values):
@@ -203,21 +211,39 @@ def outage(now: int) -> dict[str, object]:
 
 
 def record_incident(vivace: Vivace) -> None:
-    """Leaves an open incident in the journal, and the message about it in incident.json."""
+    """Leaves an open incident on record, with a mute that was undone, and the message about it in incident.json."""
     vivace.start("50ms")
     vivace.send(outage(int(time.time())))
     vivace.until(lambda: Receiver.messages)
-    # The gauge is set after the delivery is in the journal.
+    # The gauge is set after the delivery is stored.
     vivace.until(lambda: b'urgent="true"} 1' in vivace.get("/metrics"))
+
+    incident = json.loads(Receiver.messages[0])["id"]
+    mute = vivace.post("/api/answer", {"action": "mute", "incident": incident, "duration": "4h", "author": "Ada"})
+    vivace.post("/api/answer/undo", {"id": mute["id"], "author": "Grace"})
     vivace.stop(signal.SIGTERM)
     (vivace.folder / "incident.json").write_bytes(Receiver.messages[0])
+
+
+def save_items(vivace: Vivace) -> None:
+    """Plans maintenance, saves and pins a view, and keeps a trace."""
+    vivace.post("/api/answer", {"action": "mute", "service": "stock", "duration": "90d", "comment": "größer"})
+    vivace.post("/api/save", {"name": "Größte Fehler", "url": "search?view=groups&by=name&last=1h", "pinned": True})
+    vivace.post("/api/keep", {"id": trace_id(KEPT_TRACE), "comment": "ticket 4711"})
+
+
+def count_request(started: int) -> str:
+    """A query that counts can answer: it has whole hours, and groups by a counted attribute."""
+    hour = started // 1_000_000_000 // 3600 * 3600
+    query = urllib.parse.quote("{} | count_over_time() by (resource.service.name)")
+    return f"/api/metrics/query_range?step=3600&q={query}&start={hour}&end={hour + 2 * 3600}"
 
 
 def requests(started):
     """What is asked: one path per kind of answer."""
     first = started // 1_000_000_000
     period = f"&start={first - 60}&end={first + 300}"
-    traces = [1, 7, STORED_TRACES - 1, STORED_TRACES, STORED_TRACES + UNSTORED_TRACES - 1]
+    traces = [1, KEPT_TRACE, STORED_TRACES - 1, STORED_TRACES, STORED_TRACES + UNSTORED_TRACES - 1]
     query = urllib.parse.quote
     return [
         *(f"/api/v2/traces/{trace_id(number)}" for number in traces),
@@ -225,6 +251,10 @@ def requests(started):
         "/api/metrics/query_range?step=60&q=" + query("{} | count_over_time() by (resource.service.name)") + period,
         "/api/search?limit=20&q=" + query("{ span.number >= 70 || span.number = 3 } >> { status = error }") + period,
         "/api/v2/search/tag/span.text/values?" + period[1:],
+        count_request(started),
+        "/api/incidents/answers",
+        "/api/saved/views",
+        "/api/saved/traces",
     ]
 
 
@@ -284,19 +314,18 @@ def write_data(binary: str, archive: pathlib.Path) -> None:
             entries = len(vivace.files("store/ledger/*/0/0*.json"))
             vivace.send(trace(number, started))
             vivace.until(lambda: len(vivace.files("store/ledger/*/0/0*.json")) > entries)
-        vivace.until(lambda: not vivace.generates_metrics or vivace.has_tick_after_snapshot())
+        vivace.until(vivace.has_tick_after_snapshot)
         vivace.stop(signal.SIGTERM)
         vivace.operate("replay", "--partition", "0", "--since", "1h", "--reason", "a golden file")
         vivace.operate("replay", "--partition", "0", "--discard-old")
         vivace.operate("redact", "--trace-id", trace_id(2), "--yes", "--grace", "0s")
-        if vivace.builds_digests:
-            vivace.start("1h", more_settings=SETTLED)
-            # One has indexes and rollups, and one the calls.
-            vivace.until(lambda: len(vivace.files("store/digests/**/*.digest")) >= 2)
-            vivace.stop(signal.SIGTERM)
-        if vivace.sends_incidents:
-            record_incident(vivace)
+        vivace.start("1h", more_settings=SETTLED)
+        vivace.until(lambda: any("counts" not in file.parts for file in vivace.files("store/digests/**/*.digest")))
+        vivace.until(lambda: vivace.has_counted_all_blocks(count_request(started)))
+        vivace.stop(signal.SIGTERM)
+        record_incident(vivace)
         vivace.start("1h")
+        save_items(vivace)
         for number in range(STORED_TRACES, STORED_TRACES + UNSTORED_TRACES):
             vivace.send(trace(number, started))
         answers = {path: json.loads(vivace.get(path)) for path in requests(started)}
@@ -304,10 +333,9 @@ def write_data(binary: str, archive: pathlib.Path) -> None:
             # What the query cost.
             answer.pop("metrics", None)
         vivace.stop(signal.SIGKILL)
-        if "\n  backup " in output(binary, "--help"):
-            backup = pathlib.Path(folder) / "backup"
-            vivace.operate("backup", str(backup))
-            backup.rename(data / "backup")
+        backup = pathlib.Path(folder) / "backup"
+        vivace.operate("backup", str(backup))
+        backup.rename(data / "backup")
         (data / "answers.json").write_text(json.dumps(answers, indent=1, ensure_ascii=False))
         # The name of this folder depends on the receiver's port.
         for checkpoints in vivace.files("store/metrics-generator/*/*"):

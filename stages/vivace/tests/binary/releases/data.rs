@@ -17,6 +17,9 @@ use super::{LIMIT, golden};
 use crate::layout::{ADVICE, layout};
 use crate::running::{self, Running};
 
+/// The start of the path of the query that counts can answer.
+const HOURLY_COUNTS: &str = "/api/metrics/query_range?step=3600&";
+
 #[tokio::test]
 async fn data_of_earlier_releases_is_read() {
     let receiver = tokio::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
@@ -79,6 +82,57 @@ async fn backups_of_earlier_releases_are_restored_and_continued() {
         }
     }
     assert!(backups > 0);
+}
+
+/// Compactors are off, because they would silently replace counts that cannot be read.
+#[tokio::test]
+async fn counts_of_earlier_releases_answer_without_a_scan() {
+    for (archive, data) in releases_with("store/digests/vivace.spans/counts") {
+        let process =
+            Running::start(vivace(data.path()).env("VIVACE_COMPACTOR_DIGESTS_ENABLED", "false")).await;
+        let query = answers(data.path()).into_keys().find(|path| path.starts_with(HOURLY_COUNTS)).unwrap();
+
+        let plan = get(&process, &query.replacen("/api/", "/api/plan/", 1)).await;
+        let reads = plan["reads"].as_array().unwrap().iter();
+        let paths: Vec<_> = reads.map(|read| &read["path"]).filter(|path| *path != "recent").collect();
+        assert_eq!(paths, ["rollups"], "{}: {plan}", archive.display());
+        compare_answers(&archive, data.path(), &process, HOURLY_COUNTS).await;
+    }
+}
+
+/// The process has no spans, so it can neither detect the incident again nor find the kept trace in a block.
+#[tokio::test]
+async fn incidents_mutes_and_saved_items_of_earlier_releases_open() {
+    for (archive, old) in releases_with("store/saved") {
+        let data = tempfile::tempdir().unwrap();
+        Running::start(&mut vivace(data.path())).await.stop().await;
+        for folder in ["store/watch", "store/saved"] {
+            fs::rename(old.path().join(folder), data.path().join(folder)).unwrap();
+        }
+        let process = Running::start(vivace(data.path()).env("VIVACE_INCIDENTS_WATCH", "false")).await;
+
+        let kept = get(&process, "/api/saved/traces").await;
+        let kept_trace = format!("/api/v2/traces/{:0>32}", kept["traces"][0]["id"].as_str().unwrap());
+        for route in ["/api/incidents/answers", "/api/saved/views", "/api/saved/traces", &kept_trace] {
+            compare_answers(&archive, old.path(), &process, route).await;
+        }
+
+        let message: Value =
+            serde_json::from_slice(&fs::read(old.path().join("incident.json")).unwrap()).unwrap();
+        let found = get(&process, &format!("/api/incidents?id={}", message["id"].as_str().unwrap())).await;
+        for field in ["id", "service", "summary"] {
+            assert_eq!(found["incidents"][0][field], message[field], "{}: {found}", archive.display());
+        }
+    }
+}
+
+/// The archives and data folders of the releases that wrote this folder.
+fn releases_with(folder: &str) -> Vec<(PathBuf, tempfile::TempDir)> {
+    let mut releases: Vec<_> =
+        golden("gz").into_iter().map(|archive| (archive.clone(), unpack(&archive))).collect();
+    releases.retain(|(_, data)| data.path().join(folder).exists());
+    assert!(!releases.is_empty(), "no release has {folder}");
+    releases
 }
 
 fn unpack(archive: &Path) -> tempfile::TempDir {
@@ -157,16 +211,27 @@ fn audit(archive: &Path, data: &Path) {
 
 /// Compares the answers of the paths that begin with `route`.
 async fn compare_answers(archive: &Path, data: &Path, process: &Running, route: &str) {
-    let answers = fs::read(data.join("answers.json")).unwrap();
-    let answers: BTreeMap<String, Value> = serde_json::from_slice(&answers).unwrap();
-    for (path, expected) in answers.into_iter().filter(|(path, _)| path.starts_with(route)) {
-        let found: Value = process.get(&path).await.unwrap().json().await.unwrap();
+    let mut answers = answers(data);
+    answers.retain(|path, _| path.starts_with(route));
+    assert!(!answers.is_empty(), "{} has no answer of {route}", archive.display());
+
+    for (path, expected) in answers {
+        let found = get(process, &path).await;
         assert!(
             includes(&found, &expected),
             "{}: {path}\n{found}\ninstead of\n{expected}",
             archive.display()
         );
     }
+}
+
+/// What the release answered, by path.
+fn answers(data: &Path) -> BTreeMap<String, Value> {
+    serde_json::from_slice(&fs::read(data.join("answers.json")).unwrap()).unwrap()
+}
+
+async fn get(process: &Running, path: &str) -> Value {
+    process.get(path).await.unwrap().json().await.unwrap()
 }
 
 /// The binary with a folder of one partition, whose traces never expire.
