@@ -232,7 +232,7 @@ impl QueryTally {
                 let hasty = !world.plan.files_stay() && error.contains("its ledger had moved on meanwhile");
                 let stale = late.iter().any(|late| error.contains(late)) || hasty;
                 let is_of_store = error.contains("faulty error")
-                    || error.contains("the bucket with saved views and kept traces is unavailable")
+                    || error.contains("cannot read or store saved views and kept traces")
                     || error == vivace_query::WITHOUT_BUCKET;
                 if !is_of_store && !stale {
                     world.fail(format_args!("reader {index} has no answer about {what}: {error}"));

@@ -5,13 +5,13 @@ use std::time::Duration;
 use anyhow::Result;
 use clap::{ArgGroup, Args, Subcommand};
 use serde::Serialize;
-use vivace_api::answers::{Action, Answer, AnswerScope, Answers, NewAnswer, Undo};
+use vivace_api::answers::{Action, Answer, AnswerScope, Answers, NewAnswer, StoredAnswer, Undo};
 use vivace_model::{Clock, SystemClock, UnixNanos};
 
 use super::Options;
 use super::api::{Api, QUERY_API, print_indented};
-use super::output::Output;
-use super::terminal::{Line, Style, Terminal};
+use super::output::{Output, print, print_error};
+use super::terminal::{Line, Style, Terminal, printable};
 use crate::times;
 
 /// The commands of `vivace answer`.
@@ -142,27 +142,38 @@ async fn send(
 ) -> Result<Output> {
     let api = Api::new(QUERY_API, options)?;
     let response = api.post(path, message).await?;
+    let StoredAnswer { answer, warnings } = response.json()?;
 
-    let mut out = String::new();
     if api.json {
         print_indented(&response)?;
     } else {
-        write(&response.json()?, terminal, &mut out);
+        let mut out = String::new();
+        write(&answer, terminal, &mut out);
+        print(&out)?;
     }
-    Ok(api.output(out, None))
+
+    // They come last, where the eye rests.
+    for warning in warnings {
+        print_error(&format!("warning: {}", printable(&warning)));
+    }
+    Ok(api.output(String::new(), None))
 }
 
 async fn list(options: &Options, terminal: Terminal) -> Result<Output> {
     let api = Api::new(QUERY_API, options)?;
-    let path = ["api", "incidents", "answers"];
+    let response = api.get(&["api", "incidents", "answers"], &[], "application/json").await?;
+    let Answers { answers, message, .. } = response.json()?;
+    if let Some(message) = message {
+        print_error(&format!("vivace: {}", printable(&message)));
+        api.note_partial();
+    }
 
     let mut out = String::new();
     if api.json {
-        api.print_json(&path, &Vec::new()).await?;
+        print_indented(&response)?;
         return Ok(api.output(out, None));
     }
 
-    let Answers { answers, .. } = api.json(&path, &[]).await?;
     for answer in &answers {
         write(answer, terminal, &mut out);
     }

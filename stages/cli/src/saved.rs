@@ -54,6 +54,12 @@ pub(super) async fn list(options: &Options, terminal: Terminal) -> Result<Output
     let api = Api::new(QUERY_API, options)?;
     let SavedViews { views, .. } = api.json(&["api", "saved", "views"], &[]).await?;
     let KeptTraces { traces, .. } = api.json(&["api", "saved", "traces"], &[]).await?;
+    if views.iter().any(|view| view.damaged) || traces.iter().any(|trace| trace.damaged) {
+        crate::print_error(
+            "vivace: some files are damaged: copy them from a backup, or delete them on the web page",
+        );
+        api.note_partial();
+    }
 
     let mut out = String::new();
     if api.json {

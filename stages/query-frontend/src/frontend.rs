@@ -12,13 +12,13 @@ use vivace_access::Routes;
 use vivace_analysis::changes::Detection;
 use vivace_proto::tempopb::streaming_querier_server::StreamingQuerierServer;
 use vivace_query::{Config, Engine, compute};
-use vivace_runtime::{BuildInfo, WebPages};
+use vivace_runtime::{BuildInfo, ReadinessCheck, WebPages};
 
 use crate::api::Api;
 use crate::error::ApiError;
 use crate::incidents::answer_store::AnswerStore;
 use crate::incidents::record_store::RecordStore;
-use crate::incidents::{IncidentMetrics, IncidentsConfig, SendError, Watcher};
+use crate::incidents::{IncidentMetrics, IncidentsConfig, SendError, Watcher, damage};
 use crate::openapi::{self, Operation};
 use crate::request::tenants::Tenancy;
 use crate::serving::serve;
@@ -125,6 +125,11 @@ impl QueryFrontend {
         metrics: IncidentMetrics,
     ) -> Result<Watcher, SendError> {
         Watcher::new(Arc::clone(&self.0), config, page, metrics)
+    }
+
+    /// Shows the damaged files of answers, records and saved items that it has met. It runs until it is dropped.
+    pub async fn report_damage(&self, check: ReadinessCheck) {
+        Box::pin(damage::report(&self.0, check)).await;
     }
 
     /// Another query-frontend, which shares only the engine.

@@ -11,8 +11,8 @@
 
 pub(crate) mod answer_store;
 mod config;
+pub(crate) mod damage;
 mod destination;
-mod document;
 mod labels;
 mod message;
 mod metrics;

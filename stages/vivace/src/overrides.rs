@@ -248,7 +248,7 @@ pub(crate) fn defaults(settings: &Settings) -> TenantLimits {
 /// As [`LimitSources::open`], and if what users have set cannot be read.
 pub(crate) async fn in_force(settings: &Settings, store: Arc<dyn ObjectStore>) -> Result<Watched<Limits>> {
     let sources = LimitSources::open(settings, store)?;
-    sources.stored.find_newest(true).await?;
+    sources.stored.find_newest().await?;
     sources.combine();
     Ok(sources.limits())
 }

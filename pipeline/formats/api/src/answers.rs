@@ -16,6 +16,20 @@ pub struct Answers {
     pub may_answer: bool,
     /// The name that the caller's answers get; none without access control.
     pub author: Option<String>,
+    /// Why the list may be incomplete.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+}
+
+/// An answer that was just given or undone.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct StoredAnswer {
+    /// The answer, as the list has it.
+    #[serde(flatten)]
+    pub answer: Answer,
+    /// What its author should check, such as a name that matches nothing. The answer is stored all the same.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// An acknowledgement, a mute, or "this is normal now".

@@ -9,10 +9,7 @@ use object_store::path::Path;
 use object_store::{Error, ObjectMeta, ObjectStore, ObjectStoreExt, Result};
 use serde_json::{Map, Value};
 use vivace_model::{TenantId, checked_json};
-use vivace_storage::{NumberedFiles, watch};
-
-/// Maximum number of attempts to create the next version before a watcher does.
-const ATTEMPTS_MAX: usize = 10;
+use vivace_storage::{Document, DocumentError, NumberedFiles, watch};
 
 /// Erases the details of the tenants that `is_affected` selects.
 pub(crate) async fn erase_details(
@@ -22,10 +19,10 @@ pub(crate) async fn erase_details(
     for tenant in watch::tenants(&**store).await?.into_iter().filter(is_affected) {
         // The records come first, because a watcher makes its state from them.
         for document in [watch::RECORDS, watch::STATE] {
-            let folder = Path::from(watch::folder(tenant.as_str(), document));
+            let folder = watch::folder(tenant.as_str(), document);
             let erased = create_erased_version(store, &folder).await?;
 
-            let files: Vec<ObjectMeta> = store.list(Some(&folder)).try_collect().await?;
+            let files: Vec<ObjectMeta> = store.list(Some(&folder.into())).try_collect().await?;
             for file in files.iter().filter(|file| file.location < erased) {
                 match delete_unless_erased(&**store, &file.location).await {
                     Ok(()) | Err(Error::NotFound { .. }) => {}
@@ -44,17 +41,19 @@ pub(crate) fn without_details(content: &[u8]) -> Bytes {
     checked_json::with_checksum(Value::Object(fields).to_string().into()).into()
 }
 
-async fn create_erased_version(store: &Arc<dyn ObjectStore>, folder: &Path) -> Result<Path> {
-    let files = NumberedFiles::new(Arc::clone(store), folder.clone());
-    for _ in 0..ATTEMPTS_MAX {
-        let newest = files.newest_after(0).await?.unwrap_or_default();
-        let content = files.read(newest, usize::MAX).await?.unwrap_or_default();
+/// If the newest version is damaged, the ids and sent messages of its predecessor stay.
+async fn create_erased_version(store: &Arc<dyn ObjectStore>, folder: &str) -> Result<Path> {
+    let erase = |newest: &Document<Map<String, Value>>| {
+        let mut fields = Map::clone(newest.value());
+        fields.remove(watch::DETAILS);
+        Ok::<_, DocumentError>((Some(fields), newest.next_number()))
+    };
 
-        if files.create(newest + 1, without_details(&content).into()).await? {
-            return Ok(files.path(newest + 1));
-        }
+    match Document::new(store, folder).update(erase).await {
+        Ok(number) => Ok(NumberedFiles::new(Arc::clone(store), folder).path(number)),
+        Err(DocumentError::Store(error)) => Err(error),
+        Err(error) => Err(Error::Generic { store: "store", source: format!("{folder}: {error}").into() }),
     }
-    Err(Error::Generic { store: "bucket", source: format!("{folder} keeps changing").into() })
 }
 
 /// The version of an earlier redaction stays, because a watcher that has not seen it yet could create it again.

@@ -3,6 +3,7 @@
 use object_store::path::Path;
 use vivace_memory::MemoryExhausted;
 use vivace_model::ErrorKind;
+use vivace_storage::failure_for_users;
 
 pub(crate) type Result<T> = std::result::Result<T, SavedError>;
 
@@ -10,7 +11,7 @@ pub(crate) type Result<T> = std::result::Result<T, SavedError>;
 #[derive(Debug, thiserror::Error)]
 pub enum SavedError {
     /// The store did not answer, or refused.
-    #[error("the bucket with saved views and kept traces is unavailable")]
+    #[error("cannot read or store saved views and kept traces: {}", failure_for_users(.0))]
     Store(#[from] object_store::Error),
     /// A file cannot be decoded.
     #[error("{path} is damaged: {problem}")]

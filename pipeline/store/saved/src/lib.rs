@@ -3,6 +3,7 @@
 //! Does not own: finding and masking spans (`vivace_query`), redactions and backups (`vivace_operate`).
 //! Guarantee: no file is ever changed, so people who save at once lose nothing, and caches and backups never go stale.
 
+mod damage;
 mod error;
 mod file;
 mod redacted;

@@ -13,6 +13,7 @@ use vivace_memory::{CountedCache, Governor};
 use vivace_model::{TenantId, causes};
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::damage::DamagedFiles;
 use crate::error::Result;
 use crate::file::{SavedFile, answered};
 use crate::redacted::Redacted;
@@ -33,6 +34,7 @@ const TURNS: usize = 64;
 pub struct SavedStore {
     pub(crate) bucket: Arc<dyn ObjectStore>,
     pub(crate) redacted: Redacted,
+    pub(crate) damaged: DamagedFiles,
     pub(crate) view_contents: CountedCache<SavedFile, Arc<[u8]>>,
     pub(crate) descriptions: CountedCache<SavedFile, KeptTrace>,
     listings: CountedCache<TenantId, Listing>,
@@ -52,6 +54,7 @@ impl SavedStore {
         Self {
             bucket,
             redacted: Redacted::new(memory),
+            damaged: DamagedFiles::default(),
             view_contents: CountedCache::new(memory, CACHE_BYTES_MAX, |_, content| {
                 ENTRY_BYTES + content.len()
             }),
@@ -104,6 +107,8 @@ impl SavedStore {
     }
 
     pub(crate) async fn delete(&self, file: &SavedFile) -> Result<()> {
-        answered(file.delete(&*self.bucket)).await
+        answered(file.delete(&*self.bucket)).await?;
+        self.damaged.remove(file).await;
+        Ok(())
     }
 }

@@ -134,6 +134,22 @@ async fn a_copy_that_a_redaction_has_missed_is_deleted_instead_of_read() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_file_that_was_copied_from_a_backup_is_no_longer_reported() {
+    let [store] = replicas();
+    save(&store, 1, false).await.unwrap();
+    let file = files(&store).await.remove(0);
+    let sound = file.read(&*store.bucket).await.unwrap();
+    store.put(&file, "{".into()).await.unwrap();
+    store.views(&Viewer::default()).await.unwrap();
+
+    tokio::time::advance(Duration::from_mins(1)).await;
+    assert_eq!(store.damaged_files().await.len(), 1);
+    store.put(&file, sound).await.unwrap();
+    tokio::time::advance(Duration::from_mins(1)).await;
+    assert_eq!(store.damaged_files().await, []);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_flipped_bit_gives_no_wrong_answer() {
     let [store] = replicas();
     save(&store, 1, false).await.unwrap();
@@ -154,6 +170,7 @@ async fn a_flipped_bit_gives_no_wrong_answer() {
                 assert!(described.damaged || described == kept, "{position}");
                 assert!(matches!(restarted.spans(&file).await, Err(SavedError::Damaged { .. })));
             }
+            assert!(restarted.damaged_files().await.contains(&file));
         }
     }
 }

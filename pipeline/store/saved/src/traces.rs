@@ -65,6 +65,7 @@ impl SavedStore {
             head => head?,
         };
         let Some((description, _)) = trace_file::split(&head) else {
+            self.damaged.insert(copy).await;
             return Ok(copy.trace_id().map(|id| KeptTrace {
                 id: id.to_string(),
                 damaged: true,
@@ -80,7 +81,11 @@ impl SavedStore {
     /// # Errors
     /// As [`SavedFile::read`].
     pub async fn spans(&self, copy: &SavedFile) -> Result<Bytes> {
-        answered(trace_file::read_spans(&*self.bucket, copy)).await
+        let spans = answered(trace_file::read_spans(&*self.bucket, copy)).await;
+        if matches!(spans, Err(SavedError::Damaged { .. })) {
+            self.damaged.insert(copy).await;
+        }
+        spans
     }
 
     /// Stores a copy, and then deletes the `included` ones. `otlp` must have all their spans.

@@ -158,6 +158,9 @@ impl SavedStore {
             Err(error) if error.is_gone() => return Ok(None),
             Err(error) => return Err(error),
         };
+        if content.is_none() {
+            self.damaged.insert(file).await;
+        }
         Ok(Some(Listed::new(file.clone(), content)))
     }
 

@@ -56,6 +56,17 @@ pub fn is_unsupported(error: &Error) -> bool {
     matches!(error, Error::NotImplemented { .. }) || matches!(cause(error), Some(Explanation::Unsupported(_)))
 }
 
+/// Why a request to the store has failed, for people who may not see the error itself, which names the store.
+/// A single server has no bucket, so it speaks of none.
+#[must_use]
+pub fn failure_for_users(error: &(dyn StdError + 'static)) -> &'static str {
+    if vivace_runtime::is_disk_full(error) {
+        "the server's disk is full, so free some space there"
+    } else {
+        "the storage is unavailable, try again later"
+    }
+}
+
 impl Explanation {
     /// `GET http://host/bucket: 503 Service Unavailable`, of the client library's text, which says that several times
     /// and at length. None for errors of folders.

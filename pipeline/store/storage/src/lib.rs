@@ -4,7 +4,7 @@
 //! `RemoteStore`, which coalesces and hedges reads of a bucket;
 //! `StoreRequests`, which counts what providers bill; `TaggedStore`, which gives files a storage class and tags;
 //! `ExplainedStore`, whose errors are short, and `lasting_problem`, which says what to change if one can never work;
-//! [`NumberedFiles`], a document that several processes change, and [`watch`], the layout of those about incidents;
+//! [`Document`], a value that several processes change, and [`watch`], the layout of those about incidents;
 //! [`redactions`], the files of their journal; and [`FaultyStore`], which fails for tests.
 //! Does not own: what is stored, and caches in memory (`vivace_block`).
 
@@ -12,6 +12,7 @@ mod address;
 mod answer;
 mod cache;
 mod conditional_writes;
+mod document;
 mod explained;
 mod faulty;
 mod health;
@@ -19,7 +20,6 @@ mod hedging;
 mod lasting_problem;
 mod listing;
 mod monitored;
-mod numbered_files;
 mod open;
 pub mod redactions;
 mod remote;
@@ -32,11 +32,11 @@ pub mod watch;
 pub use address::is_local;
 pub use cache::{CacheConfig, CacheMetrics, CachedStore, STORE_READ, UNUSED_CACHED_MAX, empty_disk_cache};
 pub use conditional_writes::{CHECK_WRITERS, check_conditional_writes};
-pub use explained::{ExplainedStore, is_unsupported, lasting_problem};
+pub use document::{Damage, Document, DocumentError, NumberedFiles};
+pub use explained::{ExplainedStore, failure_for_users, is_unsupported, lasting_problem};
 pub use faulty::{FaultCounts, Faults, FaultyStore};
 pub use health::{CHECK_FOLDER, StoreHealth};
 pub use monitored::MonitoredStore;
-pub use numbered_files::NumberedFiles;
 pub use open::{StorageError, aws_credentials, base, check_url, open, open_counted, open_existing};
 pub use remote::coalesce;
 pub use requests::StoreRequests;

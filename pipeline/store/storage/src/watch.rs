@@ -1,4 +1,4 @@
-//! Where the bucket has each tenant's documents about incidents. Each consists of [`crate::NumberedFiles`].
+//! Where the bucket has each tenant's documents about incidents. Each is a [`crate::Document`].
 //!
 //! ```text
 //! watch/<tenant>/{state,records,answers}/<version, 20 digits>.json

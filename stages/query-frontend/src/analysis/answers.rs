@@ -12,7 +12,7 @@ use tracing::info;
 use vivace_access::{Need, Verb};
 use vivace_analysis::answers::scope_of;
 use vivace_analysis::changes;
-use vivace_api::answers::{Action, Answer, AnswerScope, Answers, NewAnswer, Undo};
+use vivace_api::answers::{Action, Answer, AnswerScope, Answers, NewAnswer, StoredAnswer, Undo};
 use vivace_api::changes::{Change, IncidentState};
 use vivace_input::read_duration;
 use vivace_model::{ErrorCode, TenantId, UnixNanos};
@@ -20,7 +20,8 @@ use vivace_query::QueryError;
 
 use super::{incidents, invalid};
 use crate::error::{ApiError, not_found};
-use crate::incidents::answer_store::AnswerError;
+use crate::incidents::answer_store::{AnswerError, Stored};
+use crate::incidents::damage;
 use crate::openapi::{Content, Operation};
 use crate::request::writing::{Sender, line, read_body};
 use crate::request::{ApiRequest, params};
@@ -51,7 +52,7 @@ const GIVE: Operation = Operation {
     summary: "Acknowledges or mutes an incident, marks it as normal, or plans maintenance",
     description: "If somebody has given the same answer already, the response is theirs.",
     body: Some(Content::json::<NewAnswer>()),
-    response: Some(Content::json::<Answer>()),
+    response: Some(Content::json::<StoredAnswer>()),
     errors: &[(404, "There is no such incident.")],
     need: NEED,
     ..LIST
@@ -92,7 +93,7 @@ impl IntoResponse for AnswerRefusal {
             Self::Request(error) => error.into_response(),
             Self::NoIncident | Self::Store(AnswerError::Unknown(_)) => not_found(text),
             Self::Store(AnswerError::Full) => ApiError(QueryError::TooLarge(text)).into_response(),
-            Self::Store(AnswerError::Unavailable | AnswerError::Contended) => {
+            Self::Store(AnswerError::Unavailable(_) | AnswerError::Contended) => {
                 (StatusCode::SERVICE_UNAVAILABLE, ErrorCode::Unavailable.header(), text).into_response()
             }
         }
@@ -103,14 +104,16 @@ async fn list(request: ApiRequest, sender: Sender) -> Result<Json<Answers>, Answ
     let Ok(tenant) = answering_tenant(&request) else { return Ok(Json(Answers::default())) };
 
     let answers = request.api.answers.read(tenant).await?;
+    let damage = request.api.answers.damage(tenant).await;
     Ok(Json(Answers {
         answers: answers.iter().rev().cloned().collect(),
         may_answer: sender.as_ref().is_none_or(|account| account.may_answer),
         author: sender.map(|Extension(account)| account.name),
+        message: damage.as_ref().map(damage::message_of_answers),
     }))
 }
 
-async fn give(request: ApiRequest, sender: Sender, body: Body) -> Result<Json<Answer>, AnswerRefusal> {
+async fn give(request: ApiRequest, sender: Sender, body: Body) -> Result<Json<StoredAnswer>, AnswerRefusal> {
     let tenant = answering_tenant(&request)?;
     let new: NewAnswer = read_body(&request, body).await?;
     let now = request.api.now();
@@ -137,19 +140,20 @@ async fn give(request: ApiRequest, sender: Sender, body: Body) -> Result<Json<An
         answer.incident = incident.id;
     }
 
-    let answer = request.api.answers.add(tenant, &answer, now.as_millis()).await?;
+    let Stored { answer, damage } = request.api.answers.add(tenant, &answer, now.as_millis()).await?;
     info!(%tenant, id = answer.id, action = ?answer.action, author = ?answer.author, "an answer was given");
-    Ok(Json(answer))
+    Ok(Json(StoredAnswer { answer, warnings: damage.iter().map(damage::superseded).collect() }))
 }
 
-async fn undo(request: ApiRequest, sender: Sender, body: Body) -> Result<Json<Answer>, AnswerRefusal> {
+async fn undo(request: ApiRequest, sender: Sender, body: Body) -> Result<Json<StoredAnswer>, AnswerRefusal> {
     let tenant = answering_tenant(&request)?;
     let undo: Undo = read_body(&request, body).await?;
     let author = author(sender, undo.author.as_deref())?;
 
-    let answer = request.api.answers.undo(tenant, undo.id, &author, request.api.now().as_millis()).await?;
+    let Stored { answer, damage } =
+        request.api.answers.undo(tenant, undo.id, &author, request.api.now().as_millis()).await?;
     info!(%tenant, id = answer.id, ?author, "an answer was undone");
-    Ok(Json(answer))
+    Ok(Json(StoredAnswer { answer, warnings: damage.iter().map(damage::superseded).collect() }))
 }
 
 /// For an unknown id, a lookup returns a similar incident, with its real id as the last alias. That is good enough for

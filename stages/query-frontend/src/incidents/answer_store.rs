@@ -1,4 +1,4 @@
-//! The answers of each tenant, as one list in numbered files of the bucket.
+//! The answers of each tenant, as one list in a document of the bucket.
 //! Guarantee: of two people who answer at once, the second starts from the list of the first. An answer takes effect
 //! only after it is stored.
 
@@ -12,8 +12,8 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 use tracing::warn;
 use vivace_api::answers::{Action, Answer};
-use vivace_model::{TenantId, causes, checked_json};
-use vivace_storage::{NumberedFiles, watch};
+use vivace_model::{ByteSize, TenantId, causes};
+use vivace_storage::{Damage, Document, DocumentError, failure_for_users, watch};
 
 /// Maximum age of a cached list, and so the time until other replicas know an answer.
 const LIST_AGE_MAX: Duration = Duration::from_secs(5);
@@ -26,9 +26,7 @@ const ANSWERS_MAX: usize = 1000;
 /// Milliseconds for which an answer is listed after it was given, or a mute after it expired.
 const KEPT_MS: u64 = 90 * 24 * 3_600_000;
 /// Maximum size of a file. A full list with the longest texts fits.
-const FILE_BYTES_MAX: usize = 16 << 20;
-/// Maximum number of compare-and-swaps for one change.
-const ATTEMPTS_MAX: usize = 10;
+const FILE_BYTES_MAX: ByteSize = ByteSize::mib(16);
 
 /// The lists of all tenants.
 #[derive(Debug)]
@@ -37,26 +35,33 @@ pub(crate) struct AnswerStore {
     lists: parking_lot::Mutex<BTreeMap<TenantId, Arc<Mutex<List>>>>,
 }
 
-/// The newest version of a tenant's list that this process knows.
+/// This process's copy of a tenant's list.
 #[derive(Debug)]
 struct List {
-    files: NumberedFiles,
-    version: u64,
-    /// None until the bucket has been read.
-    answers: Option<Arc<[Answer]>>,
+    document: Document<File>,
+    /// Why the list is unknown, until it has been read once.
+    unread: Option<AnswerError>,
     next_read: Instant,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 struct File {
     /// Oldest first.
-    answers: Vec<Answer>,
+    answers: Arc<[Answer]>,
 }
 
-#[derive(Debug, thiserror::Error)]
+/// An answer as the list has it now.
+#[derive(Debug)]
+pub(crate) struct Stored {
+    pub(crate) answer: Answer,
+    /// The damaged file that the new list has superseded. Its change may be lost.
+    pub(crate) damage: Option<Damage>,
+}
+
+#[derive(Clone, Copy, Debug, thiserror::Error)]
 pub(crate) enum AnswerError {
-    #[error("the bucket with the answers to incidents is unavailable, try again later")]
-    Unavailable,
+    #[error("cannot read or store the answers to incidents: {0}")]
+    Unavailable(&'static str),
     #[error("too many people answer at once, try again")]
     Contended,
     #[error("the tenant has {ANSWERS_MAX} mutes already: undo some")]
@@ -66,10 +71,13 @@ pub(crate) enum AnswerError {
 }
 
 /// The cause names the bucket, so only the log gets it.
-impl From<object_store::Error> for AnswerError {
-    fn from(error: object_store::Error) -> Self {
+impl From<DocumentError> for AnswerError {
+    fn from(error: DocumentError) -> Self {
+        if matches!(error, DocumentError::Conflict) {
+            return Self::Contended;
+        }
         warn!(error = causes(&error), "cannot read or store the answers to incidents");
-        Self::Unavailable
+        Self::Unavailable(failure_for_users(&error))
     }
 }
 
@@ -82,15 +90,33 @@ impl AnswerStore {
     pub(crate) async fn list(&self, tenant: &TenantId) -> Result<Arc<[Answer]>, AnswerError> {
         let list = self.list_of(tenant);
         let mut list = list.lock().await;
-        if Instant::now() >= list.next_read && list.refresh().await.is_err() {
-            list.next_read = Instant::now() + RETRY_AFTER;
-        }
-        list.answers.clone().ok_or(AnswerError::Unavailable)
+        list.refresh_if_due().await;
+        list.unread.map_or_else(|| Ok(list.answers()), Err)
     }
 
     /// The answers that the bucket has now.
     pub(crate) async fn read(&self, tenant: &TenantId) -> Result<Arc<[Answer]>, AnswerError> {
         self.list_of(tenant).lock().await.refresh().await
+    }
+
+    /// The damage that the last read has met. The list may then lack its newest change.
+    pub(crate) async fn damage(&self, tenant: &TenantId) -> Option<Damage> {
+        self.list_of(tenant).lock().await.document.damage().cloned()
+    }
+
+    /// The same for all tenants. It reads their damaged lists again, which may have been repaired.
+    pub(super) async fn all_damage(&self) -> Vec<Damage> {
+        let lists: Vec<_> = self.lists.lock().values().cloned().collect();
+
+        let mut found = Vec::new();
+        for list in lists {
+            let mut list = list.lock().await;
+            if list.document.damage().is_some() {
+                list.refresh_if_due().await;
+                found.extend(list.document.damage().cloned());
+            }
+        }
+        found
     }
 
     /// Stores an answer, and returns it with its id. If somebody has given it already, it returns theirs.
@@ -99,7 +125,7 @@ impl AnswerStore {
         tenant: &TenantId,
         new: &Answer,
         now_ms: u64,
-    ) -> Result<Answer, AnswerError> {
+    ) -> Result<Stored, AnswerError> {
         self.change(tenant, |answers, version| {
             if let Some(given) = answers.iter().find(|given| repeats(new, given)) {
                 return Ok(given.clone());
@@ -122,7 +148,7 @@ impl AnswerStore {
         id: u64,
         author: &str,
         now_ms: u64,
-    ) -> Result<Answer, AnswerError> {
+    ) -> Result<Stored, AnswerError> {
         self.change(tenant, |answers, _| {
             let answer = answers.iter_mut().find(|answer| answer.id == id).ok_or(AnswerError::Unknown(id))?;
             if answer.undone_ms.is_none() && !answer.is_over(now_ms) {
@@ -138,23 +164,31 @@ impl AnswerStore {
     async fn change(
         &self,
         tenant: &TenantId,
-        change: impl Fn(&mut Vec<Answer>, u64) -> Result<Answer, AnswerError>,
-    ) -> Result<Answer, AnswerError> {
+        change: impl Fn(&mut Vec<Answer>, u64) -> Result<Answer, AnswerError> + Send + Sync,
+    ) -> Result<Stored, AnswerError> {
         let list = self.list_of(tenant);
         let mut list = list.lock().await;
 
-        for _ in 0..ATTEMPTS_MAX {
-            // The files may have been deleted with their tenant, and the cached list must not bring them back.
-            list.read_newest().await?;
-            let before = list.answers.clone().unwrap_or_default();
-
+        let known_number = list.document.next_number();
+        let next_version = |newest: &Document<File>| {
+            let before = &newest.value().answers;
             let mut answers = before.to_vec();
-            let changed = change(&mut answers, list.version + 1)?;
-            if *answers == *before || list.create_next(File { answers }).await? {
-                return Ok(changed);
-            }
+            let changed = change(&mut answers, newest.next_number())?;
+
+            // Even a repeated answer supersedes a damaged file.
+            let is_needed = *answers != **before || newest.damage().is_some();
+            let next = is_needed.then(|| File { answers: answers.into() });
+            Ok::<_, AnswerError>((next, (changed, newest.damage().cloned())))
+        };
+        let (answer, damage) = list.document.update(next_version).await?;
+        list.unread = None;
+
+        if list.document.next_number() > known_number
+            && let Err(error) = list.document.empty_superseded().await
+        {
+            warn!(error = causes(&error), "cannot free the space of an old list of answers");
         }
-        Err(AnswerError::Contended)
+        Ok(Stored { answer, damage })
     }
 
     fn list_of(&self, tenant: &TenantId) -> Arc<Mutex<List>> {
@@ -164,69 +198,36 @@ impl AnswerStore {
         }
 
         let list = lists.entry(tenant.clone()).or_insert_with(|| {
-            let files =
-                NumberedFiles::new(Arc::clone(&self.store), watch::folder(tenant.as_str(), watch::ANSWERS));
-            Arc::new(Mutex::new(List { files, version: 0, answers: None, next_read: Instant::now() }))
+            let document = Document::new(&self.store, &watch::folder(tenant.as_str(), watch::ANSWERS));
+            Arc::new(Mutex::new(List {
+                document: document.limited_to(FILE_BYTES_MAX),
+                unread: Some(AnswerError::Unavailable("they have not been read yet")),
+                next_read: Instant::now(),
+            }))
         });
         Arc::clone(list)
     }
 }
 
 impl List {
+    fn answers(&self) -> Arc<[Answer]> {
+        Arc::clone(&self.document.value().answers)
+    }
+
     async fn refresh(&mut self) -> Result<Arc<[Answer]>, AnswerError> {
-        if self.answers.is_none() || self.files.needs_listing() {
-            self.read_newest().await?;
-        }
-        while self.read_version(self.version + 1).await? {}
-
+        self.document.refresh().await?;
+        self.unread = None;
         self.next_read = Instant::now() + LIST_AGE_MAX;
-        Ok(self.answers.clone().unwrap_or_default())
+        Ok(self.answers())
     }
 
-    async fn read_newest(&mut self) -> Result<(), AnswerError> {
-        let Some(newest) = self.files.newest_after(0).await? else {
-            self.version = 0;
-            self.answers = Some(Arc::default());
-            return Ok(());
-        };
-
-        // Whoever has replaced it since the listing may have deleted it, too.
-        if self.read_version(newest).await? || self.read_version(newest + 1).await? {
-            Ok(())
-        } else {
-            Err(AnswerError::Contended)
+    async fn refresh_if_due(&mut self) {
+        if Instant::now() >= self.next_read
+            && let Err(error) = self.refresh().await
+        {
+            self.unread = self.unread.and(Some(error));
+            self.next_read = Instant::now() + RETRY_AFTER;
         }
-    }
-
-    /// Returns whether the version exists. After a damaged one, the known answers stay.
-    async fn read_version(&mut self, version: u64) -> Result<bool, AnswerError> {
-        let Some(json) = self.files.read(version, FILE_BYTES_MAX).await? else { return Ok(false) };
-        self.version = version;
-
-        match checked_json::from_slice::<File>(&json) {
-            Ok(file) => self.answers = Some(file.answers.into()),
-            Err(error) => {
-                let path = self.files.path(version);
-                warn!(%path, %error, "the answers to incidents are damaged, so muted incidents may be sent");
-                self.answers.get_or_insert_default();
-            }
-        }
-        Ok(true)
-    }
-
-    /// False if the next version exists already.
-    async fn create_next(&mut self, file: File) -> Result<bool, AnswerError> {
-        let json = checked_json::to_vec(&file).expect("answers have only strings and numbers");
-        if !self.files.create(self.version + 1, json).await? {
-            return Ok(false);
-        }
-
-        self.version += 1;
-        self.answers = Some(file.answers.into());
-        if let Err(error) = self.files.clean_up(self.version).await {
-            warn!(%error, "cannot delete old lists of answers, trying again after the next answer");
-        }
-        Ok(true)
     }
 }
 
@@ -254,8 +255,9 @@ fn make_room(answers: &mut Vec<Answer>, now_ms: u64) -> Result<(), AnswerError> 
 
 #[cfg(test)]
 mod tests {
+    use futures::TryStreamExt;
     use futures::future::try_join_all;
-    use object_store::ObjectStoreExt;
+    use object_store::ObjectMeta;
     use object_store::memory::InMemory;
     use object_store::throttle::{ThrottleConfig, ThrottledStore};
 
@@ -285,7 +287,8 @@ mod tests {
         let answers = [mute(10), mute(20), on_call, operator];
 
         let adding = replicas.iter().zip(&answers).map(|(replica, answer)| replica.add(&tenant, answer, 0));
-        let mut added = try_join_all(adding).await.unwrap();
+        let stored = try_join_all(adding).await.unwrap();
+        let mut added: Vec<_> = stored.into_iter().map(|stored| stored.answer).collect();
         assert_eq!(added.pop().unwrap(), added[2]);
 
         added.sort_by_key(|answer| answer.id);
@@ -297,7 +300,7 @@ mod tests {
     async fn other_replicas_learn_who_undid_an_answer_first() {
         let tenant = TenantId::default();
         let [one, other] = replicas();
-        let id = one.add(&tenant, &mute(10), 0).await.unwrap().id;
+        let id = one.add(&tenant, &mute(10), 0).await.unwrap().answer.id;
         assert!(other.list(&tenant).await.unwrap()[0].is_active(5));
 
         one.undo(&tenant, id, "on-call", 5).await.unwrap();
@@ -308,18 +311,24 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_damaged_file_mutes_nothing_and_the_next_answer_replaces_it() {
+    async fn the_files_of_many_answers_take_little_more_space_than_the_last_few() {
         let tenant = TenantId::default();
-        let [one, restarted] = replicas();
-        one.add(&tenant, &mute(10), 0).await.unwrap();
+        let [replica] = replicas();
+        for until_ms in 1..=100 {
+            replica.add(&tenant, &mute(until_ms), 0).await.unwrap();
+        }
 
-        let path = one.list_of(&tenant).lock().await.files.path(1);
-        let sound = one.store.get(&path).await.unwrap().bytes().await.unwrap();
-        one.store.put(&path, String::from_utf8_lossy(&sound).replace("10", "90").into()).await.unwrap();
-        assert!(restarted.read(&tenant).await.unwrap().is_empty());
+        let files: Vec<ObjectMeta> = replica.store.list(None).try_collect().await.unwrap();
+        let bytes: u64 = files.iter().map(|file| file.size).sum();
+        assert!(bytes < 10 * files.last().unwrap().size, "{bytes} bytes");
+    }
 
-        one.add(&tenant, &mute(20), 0).await.unwrap();
-        assert_eq!(restarted.read(&tenant).await.unwrap().len(), 2);
+    #[test]
+    fn a_full_disk_is_named_and_no_bucket() {
+        let full = std::io::Error::from(std::io::ErrorKind::StorageFull);
+        let error = object_store::Error::Generic { store: "LocalFileSystem", source: full.into() };
+        let text = AnswerError::from(DocumentError::Store(error)).to_string();
+        assert!(text.contains("disk is full") && !text.contains("bucket"), "{text}");
     }
 
     #[test]

@@ -5,9 +5,8 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::TryStreamExt;
 use futures::future::BoxFuture;
-use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt};
+use object_store::ObjectStore;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 use tracing::warn;
@@ -15,10 +14,10 @@ use vivace_analysis::changes::{Recorded, Records};
 use vivace_memory::{Governor, Part, Permit};
 use vivace_model::{TenantId, UnixNanos, causes};
 use vivace_query::{QueryError, compute};
-use vivace_storage::watch;
+use vivace_storage::{Damage, Document, DocumentError, watch};
 
 use super::answer_store::AnswerStore;
-use super::document::{Document, DocumentError};
+use super::damage;
 use super::notices::minute;
 use super::records::{Snapshot, State, TenantRecords};
 
@@ -86,22 +85,27 @@ impl RecordStore {
         }
     }
 
-    /// Deletes all versions of a tenant's documents. Its answers stay, as its overrides do.
-    pub(super) async fn delete(&self, tenant: &TenantId) -> Result<(), DocumentError> {
-        for document in [watch::RECORDS, watch::STATE] {
-            let folder = watch::folder(tenant.as_str(), document).into();
-            let mut files: Vec<ObjectMeta> = self.store.list(Some(&folder)).try_collect().await?;
+    /// The damage that reads have met. It reads these documents again, which may have been repaired.
+    pub(super) async fn all_damage(&self) -> Vec<Damage> {
+        let copies: Vec<_> = self
+            .tenants
+            .lock()
+            .iter()
+            .map(|(tenant, (documents, _))| (tenant.clone(), Arc::downgrade(documents)))
+            .collect();
 
-            // After an interruption, no older version may count as the newest.
-            files.sort_by(|first, second| first.location.cmp(&second.location));
-            for file in files {
-                self.store.delete(&file.location).await?;
+        let mut found = Vec::new();
+        for (tenant, copy) in copies {
+            let Some(documents) = copy.upgrade() else { continue };
+            let is_damaged = documents.lock().await.damage().is_some();
+            if is_damaged {
+                found.extend(self.current(&tenant).await.1);
             }
         }
-        Ok(())
+        found
     }
 
-    async fn current(&self, tenant: &TenantId) -> TenantRecords {
+    async fn current(&self, tenant: &TenantId) -> (TenantRecords, Option<Damage>) {
         let shared = self.documents(tenant);
         let mut documents = shared.lock().await;
         if documents.listed.is_none_or(|listed| listed.elapsed() >= AGE_MAX)
@@ -109,7 +113,7 @@ impl RecordStore {
         {
             warn!(%tenant, error = causes(&error), "views replay the time after the last known records");
         }
-        documents.records()
+        (documents.records(), documents.damage().cloned())
     }
 }
 
@@ -120,9 +124,14 @@ impl Records for RecordStore {
         time: Range<UnixNanos>,
     ) -> BoxFuture<'a, Result<Recorded, QueryError>> {
         Box::pin(async move {
-            let (records, answers) = tokio::join!(self.current(tenant), self.answers.list(tenant));
+            let ((records, of_records), answers) =
+                tokio::join!(self.current(tenant), self.answers.list(tenant));
             let answers =
                 answers.map_err(|error| QueryError::Job(tonic::Status::unavailable(causes(&error))))?;
+
+            let of_answers = self.answers.damage(tenant).await;
+            let mut omissions = Vec::from_iter(of_records.as_ref().map(damage::of_records));
+            omissions.extend(of_answers.as_ref().map(damage::of_answers));
 
             compute(move || {
                 let first = minute(time.start.as_millis());
@@ -140,6 +149,7 @@ impl Records for RecordStore {
                     watched: records.watched(&time),
                     sent: records.sent(),
                     answers,
+                    omissions,
                 })
             })
             .await
@@ -157,6 +167,16 @@ impl Documents {
     /// It grows whenever a change by another process is read: a takeover, or a redaction.
     pub(super) const fn versions_read(&self) -> u64 {
         self.state.versions_read() + self.snapshot.versions_read()
+    }
+
+    /// Deletes all their versions. The tenant's answers stay, as its overrides do.
+    pub(super) async fn delete(self) -> Result<(), DocumentError> {
+        self.snapshot.delete().await?;
+        self.state.delete().await
+    }
+
+    fn damage(&self) -> Option<&Damage> {
+        self.state.damage().or(self.snapshot.damage())
     }
 
     /// The state comes first, because it needs a snapshot that is at least as new as the one that it was made for.

@@ -7,8 +7,8 @@ use std::time::Duration;
 use vivace_analysis::changes::Progress;
 use vivace_model::{TenantId, UnixNanos};
 use vivace_query::Engine;
+use vivace_storage::DocumentError;
 
-use super::document::DocumentError;
 use super::record_store::{Documents, RecordStore};
 
 /// Size of a snapshot beyond which the next one loses the oldest part of its time.
@@ -51,7 +51,7 @@ pub(super) async fn sweep(
         return Ok(());
     }
     if first_span(engine, tenant).is_none() {
-        return store.delete(tenant).await;
+        return store.unshared(tenant).delete().await;
     }
 
     documents.snapshot.refresh().await?;

@@ -10,9 +10,9 @@ use vivace_analysis::changes::{Progress, Round};
 use vivace_api::answers::{Action, Answer};
 use vivace_incidents::{Ending, Incident, Minute, Part, SeriesKey, Service, Signal, Symptom, Worsening};
 use vivace_model::{TenantId, UnixNanos};
+use vivace_storage::Document;
 
 use super::config::{Format, IncidentsConfig};
-use super::document::Document;
 use super::message::Status;
 use super::notices::{Notice, millis, minute};
 use super::old_journal::{self, OldJournal};

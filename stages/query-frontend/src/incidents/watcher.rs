@@ -14,11 +14,10 @@ use vivace_analysis::changes::{Progress, Round, Watch, resource_attributes};
 use vivace_api::answers::Answer;
 use vivace_incidents::{Incident, Service};
 use vivace_model::{Random, TenantId, UnixNanos, causes};
-use vivace_storage::watch;
+use vivace_storage::{Document, DocumentError, watch};
 
 use super::config::IncidentsConfig;
 use super::destination::SendError;
-use super::document::{Document, DocumentError};
 use super::metrics::{IncidentMetrics, OpenLabels};
 use super::notices::{Claim, millis};
 use super::old_journal::{self, OldJournal};

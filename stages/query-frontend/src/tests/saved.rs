@@ -13,11 +13,12 @@ use vivace_ledger::{BlockMeta, EntryBody, Proposal};
 use vivace_model::TenantId;
 use vivace_proto::otlp::trace::Span;
 use vivace_proto::otlp::trace::span::Event;
+use vivace_runtime::Readiness;
 use vivace_saved::SavedFile;
 use vivace_traceql::VisibleSpans;
 
 use super::fixture::{Fixture, Options, TRACE_HEX, home, span, traces};
-use crate::Config;
+use crate::{Config, QueryFrontend};
 
 #[derive(Clone, Copy)]
 struct User<'a> {
@@ -151,6 +152,54 @@ async fn keeping_again_adds_spans_but_never_replaces_a_damaged_copy() {
     assert!(status == 500 && message.to_string().contains("copy it from a backup"), "{message}");
     store(&fixture, "last", 3).await;
     assert_eq!(user.keep().await.0, 500);
+}
+
+/// The problem that the status has of damaged files; empty if it has none.
+pub(super) async fn damage_in_status(frontend: &QueryFrontend) -> String {
+    const UNREPORTED: &str = "unreported";
+    let readiness = Readiness::default();
+    let check = readiness.dependency("damaged-files");
+    check.not_ready(UNREPORTED);
+
+    let reported = async {
+        loop {
+            let problem = readiness.report().checks.remove(0).detail.unwrap_or_default();
+            if problem != UNREPORTED {
+                return problem.into_owned();
+            }
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::select! {
+        () = frontend.report_damage(check) => unreachable!("it runs until it is dropped"),
+        problem = reported => problem,
+    }
+}
+
+#[tokio::test]
+async fn a_damaged_view_or_copy_is_a_problem_of_the_status_until_it_is_deleted() {
+    let fixture = started().await;
+    let user = User::of(&fixture);
+    store(&fixture, "root", 1).await;
+    user.keep().await;
+    let (_, view) = user.post("/api/save", json!({"name": "Slow", "url": "search"})).await;
+
+    let files = SavedFile::list(&*fixture.store, None).await.unwrap();
+    assert_eq!(files.len(), 2);
+    for file in &files {
+        let mut content = file.read(&*fixture.store).await.unwrap().to_vec();
+        *content.last_mut().unwrap() ^= 1;
+        fixture.store.put(&file.path(), content.into()).await.unwrap();
+    }
+
+    assert_eq!(user.get("/api/saved/views").await.1["views"][0]["damaged"], true);
+    assert_eq!(user.keep().await.0, 500);
+    let problem = damage_in_status(&fixture.frontend).await;
+    assert!(files.iter().all(|file| problem.contains(file.path().as_ref())), "{problem}");
+
+    user.post("/api/save/undo", json!({"id": view["id"]})).await;
+    user.post("/api/keep/undo", json!({"id": TRACE_HEX})).await;
+    assert_eq!(damage_in_status(&fixture.frontend).await, "");
 }
 
 #[tokio::test]

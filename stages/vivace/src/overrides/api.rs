@@ -132,7 +132,7 @@ async fn show(State(api): State<Api>, uri: Uri, headers: HeaderMap) -> HandlerRe
         Some(own) => Ok(answer(own)),
         // The tenant may be in a version that this process could not read.
         None => {
-            let newest = api.sources.stored.find_newest(true).await.map_err(ChangeError::<Refusal>::Store)?;
+            let newest = api.sources.stored.find_newest().await.map_err(ChangeError::<Refusal>::Store)?;
             newest.tenants.get(&tenant).map(answer).ok_or_else(none_yet)
         }
     }
@@ -172,7 +172,7 @@ impl Api {
         &self,
         headers: &HeaderMap,
         must_match: bool,
-        change: impl Fn(Option<&OfTenant>) -> Result<Option<UserOverrides>, Refusal>,
+        change: impl Fn(Option<&OfTenant>) -> Result<Option<UserOverrides>, Refusal> + Send + Sync,
     ) -> HandlerResult {
         let tenant = self.tenant(headers)?;
         let expected = match headers.get(header::IF_MATCH) {

@@ -1,41 +1,37 @@
-//! What users have set, in numbered files below `overrides/` of the bucket.
-//! Owns: these files. Does not own: what is in them of each tenant (`user_overrides`).
+//! What users have set, in the document below `overrides/` of the bucket.
+//! Owns: this document. Does not own: what is in them of each tenant (`user_overrides`).
 //! Guarantee: a change that was answered is never lost, whoever else changes something at the same time, nor is what
 //! only newer versions know.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use anyhow::{Context, Result, ensure};
-use object_store::{Error, ObjectStore};
+use anyhow::{Context, Result};
+use object_store::ObjectStore;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
-use tracing::warn;
-use vivace_model::{ByteSize, TenantId, TenantOverrides, checked_json};
+use tokio::sync::Mutex;
+use vivace_model::{ByteSize, TenantId, TenantOverrides};
 use vivace_runtime::Watched;
-use vivace_storage::NumberedFiles;
+use vivace_storage::{Document, DocumentError};
 
 use super::user_overrides::UserOverrides;
 
 const FOLDER: &str = "overrides";
+const UNREAD: &str = "cannot read the overrides of users";
 /// Largest file: the overrides of all tenants.
 const FILE_BYTES_MAX: ByteSize = ByteSize::mib(4);
-/// Attempts to be the first with the next version.
-const ATTEMPTS_MAX: usize = 20;
 
 /// The newest version that this process knows, and where others are.
 #[derive(Debug)]
 pub(super) struct StoredOverrides {
-    files: NumberedFiles,
+    document: Mutex<Document<Version>>,
     pub(super) newest: Watched<Version>,
 }
 
 /// A version of the overrides of all tenants.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Version {
-    /// That of the file's name, so that a copy of an older file is a new version.
-    #[serde(skip)]
-    number: u64,
     pub(super) tenants: BTreeMap<TenantId, OfTenant>,
     /// What only newer versions know.
     #[serde(flatten)]
@@ -64,18 +60,28 @@ pub(super) enum ChangeError<R> {
     Busy,
 }
 
+impl<R> From<DocumentError> for ChangeError<R> {
+    fn from(error: DocumentError) -> Self {
+        match error {
+            DocumentError::Conflict => Self::Busy,
+            error => Self::Store(anyhow::Error::new(error).context("cannot change the overrides of users")),
+        }
+    }
+}
+
 impl StoredOverrides {
     /// Knows of no overrides yet.
     pub(super) fn new(store: Arc<dyn ObjectStore>) -> Self {
-        Self { files: NumberedFiles::new(store, FOLDER), newest: Watched::fixed(Version::default()) }
+        let document = Document::new(&store, FOLDER).limited_to(FILE_BYTES_MAX);
+        Self { document: Mutex::new(document), newest: Watched::fixed(Version::default()) }
     }
 
     /// Reads the newest version. If that fails, the last one stays.
     pub(super) async fn look(&self) {
-        match self.find_newest(self.files.needs_listing()).await {
-            Ok(_) => {}
-            Err(problem) if problem.is::<Error>() => self.newest.keep_unanswered(problem.as_ref()),
-            Err(problem) => self.newest.keep(problem.as_ref()),
+        let mut document = self.document.lock().await;
+        match document.refresh().await.context(UNREAD) {
+            Ok(()) => self.publish(&document),
+            Err(problem) => self.newest.keep_unanswered(problem.as_ref()),
         }
     }
 
@@ -87,81 +93,49 @@ impl StoredOverrides {
     pub(super) async fn change<R>(
         &self,
         tenant: &TenantId,
-        change: impl Fn(Option<&OfTenant>) -> Result<Option<UserOverrides>, R>,
+        change: impl Fn(Option<&OfTenant>) -> Result<Option<UserOverrides>, R> + Send + Sync,
     ) -> Result<Option<OfTenant>, ChangeError<R>> {
-        // If this process has slept, the next version may be deleted already, and must not be created again.
-        let mut newest = self.find_newest(true).await.map_err(ChangeError::Store)?;
-        for _ in 0..ATTEMPTS_MAX {
-            let changed = change(newest.tenants.get(tenant)).map_err(ChangeError::Refused)?;
-            let next = newest.with(tenant, changed);
-            let created = self.create(&next).await.map_err(ChangeError::Store)?;
-            if !created {
-                let theirs = self.read(next.number).await.and_then(|found| found.context("it was deleted"));
-                newest = theirs.map_err(ChangeError::Store)?;
+        let next_version = |newest: &Document<Version>| {
+            // The damaged file may have the change of another tenant, who would not learn of its loss.
+            if let Some(damage) = newest.damage() {
+                return Err(ChangeError::Store(damage.clone().into()));
             }
-            // An attempt without a response may have created the file.
-            if created || newest == next {
-                self.advance(next.clone());
-                self.clean_up(next.number).await;
-                return Ok(next.tenants.get(tenant).cloned());
-            }
-        }
-        Err(ChangeError::Busy)
+
+            let changed = change(newest.value().tenants.get(tenant)).map_err(ChangeError::Refused)?;
+            let next = newest.value().with(tenant, changed, newest.next_number());
+            let own = next.tenants.get(tenant).cloned();
+            Ok((Some(next), own))
+        };
+
+        let mut document = self.document.lock().await;
+        let own = document.update(next_version).await?;
+        self.publish(&document);
+        Ok(own)
     }
 
-    fn advance(&self, found: Version) {
-        self.newest.update(|newest| if found.number >= newest.number { found } else { newest.clone() });
-    }
-
-    /// Looks for newer versions than the one that this process knows: among all files, or only for the next one.
+    /// The version that is the newest now.
     ///
     /// # Errors
-    /// If the store does not answer, or a file is invalid.
-    pub(super) async fn find_newest(&self, among_all: bool) -> Result<Version> {
-        let mut newest = Version::clone(&self.newest.current());
-        if among_all {
-            let last =
-                self.files.newest_after(newest.number).await.context("cannot list the overrides of users")?;
-            if let Some(last) = last {
-                newest = self.read(last).await?.unwrap_or(newest);
-            }
+    /// If the store does not answer, or its file is damaged.
+    pub(super) async fn find_newest(&self) -> Result<Arc<Version>> {
+        let mut document = self.document.lock().await;
+        document.refresh_by_listing().await.context(UNREAD)?;
+        self.publish(&document);
+
+        match document.damage() {
+            Some(damage) => Err(damage.clone()).context(UNREAD),
+            None => Ok(Arc::clone(document.value())),
         }
-        while let Some(next) = self.read(newest.number + 1).await? {
-            newest = next;
+    }
+
+    fn publish(&self, document: &Document<Version>) {
+        // An update also reports that all is well, so it must not come with each look at a damaged file.
+        if document.damage().is_none() || self.newest.current() != *document.value() {
+            self.newest.update(|_| Version::clone(document.value()));
         }
-        self.advance(newest.clone());
-        Ok(newest)
-    }
-
-    /// The version with this number, if there is one.
-    async fn read(&self, number: u64) -> Result<Option<Version>> {
-        let path = self.files.path(number);
-        let read = async {
-            let Some(json) = self.files.read(number, FILE_BYTES_MAX.as_usize()).await? else {
-                return Ok(None);
-            };
-            ensure!(json.len() <= FILE_BYTES_MAX.as_usize(), "it is larger than {FILE_BYTES_MAX}");
-            let version: Version = checked_json::from_slice(&json)?;
-            Ok(Some(Version { number, ..version }))
-        };
-        read.await.with_context(|| format!("cannot read {path}"))
-    }
-
-    /// Returns whether this version was created, not one of others.
-    async fn create(&self, next: &Version) -> Result<bool> {
-        let json = checked_json::to_vec(next)?;
-        ensure!(
-            json.len() <= FILE_BYTES_MAX.as_usize(),
-            "the overrides of all users exceed {FILE_BYTES_MAX}"
-        );
-        let created = self.files.create(next.number, json).await;
-        created.with_context(|| format!("cannot create {}", self.files.path(next.number)))
-    }
-
-    /// Deletes versions that were replaced long ago. What fails is done after the next change.
-    async fn clean_up(&self, newest: u64) {
-        if let Err(error) = self.files.clean_up(newest).await {
-            warn!(%error, "cannot delete old overrides of users, trying again after the next change");
+        if let Some(damage) = document.damage() {
+            let problem = anyhow::anyhow!("{damage}: delete it, and repeat the change that wrote it");
+            self.newest.keep(problem.as_ref());
         }
     }
 }
@@ -173,13 +147,13 @@ impl Version {
         self.tenants.iter().map(of).collect()
     }
 
-    /// The next version, in which a tenant has these overrides.
-    fn with(&self, tenant: &TenantId, overrides: Option<UserOverrides>) -> Self {
-        let mut next = Self { number: self.number + 1, ..self.clone() };
+    /// The version with this number, in which a tenant has these overrides.
+    fn with(&self, tenant: &TenantId, overrides: Option<UserOverrides>, number: u64) -> Self {
+        let mut next = self.clone();
         match overrides {
             Some(overrides) => {
                 let others = self.tenants.get(tenant).map(|own| own.others.clone()).unwrap_or_default();
-                next.tenants.insert(tenant.clone(), OfTenant { version: next.number, overrides, others });
+                next.tenants.insert(tenant.clone(), OfTenant { version: number, overrides, others });
             }
             None => {
                 next.tenants.remove(tenant);
@@ -265,7 +239,8 @@ mod tests {
         assert!(stored.change(&tenant, delete).await.unwrap().is_none());
         let other = StoredOverrides::new(Arc::new(store));
         other.look().await;
-        assert!(other.newest.current().tenants.is_empty() && other.newest.current().number == 2);
+        assert!(other.newest.current().tenants.is_empty());
+        assert_eq!(other.document.lock().await.next_number(), 3);
     }
 
     #[tokio::test(start_paused = true)]
@@ -316,13 +291,13 @@ mod tests {
         let stored = StoredOverrides::new(Arc::<InMemory>::clone(&store));
         add(&stored, &TenantId::default(), "a").await.unwrap();
         let sound = store.get(&path(1)).await.unwrap().bytes().await.unwrap();
-        assert!(stored.read(1).await.unwrap().is_some());
 
         for bit in 0..sound.len() * 8 {
             let mut damaged = sound.to_vec();
             damaged[bit / 8] ^= 1 << (bit % 8);
             store.put(&path(1), damaged.into()).await.unwrap();
-            assert!(stored.read(1).await.is_err(), "bit {bit}");
+            let restarted = StoredOverrides::new(Arc::<InMemory>::clone(&store));
+            assert!(restarted.find_newest().await.is_err(), "bit {bit}");
         }
     }
 
@@ -342,7 +317,7 @@ mod tests {
         assert_eq!(dimensions(&stored.newest.current(), &tenant), ["a"]);
         add(&stored, &tenant, "c").await.unwrap();
         assert_eq!(dimensions(&stored.newest.current(), &tenant), ["a", "c"]);
-        assert_eq!(stored.newest.current().number, 4);
+        assert_eq!(stored.newest.current().tenants[&tenant].version, 4);
     }
 
     #[tokio::test(start_paused = true)]

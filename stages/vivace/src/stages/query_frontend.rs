@@ -86,6 +86,14 @@ fn watch_incidents(wiring: &mut Wiring, frontend: &QueryFrontend) -> anyhow::Res
     Ok(())
 }
 
+fn report_damage(wiring: &mut Wiring, frontend: QueryFrontend) {
+    let check = wiring.readiness.dependency("damaged-files");
+    wiring.spawn(&QUERY_FRONTEND, |shutdown| async move {
+        shutdown.run_until_cancelled(frontend.report_damage(check)).await;
+        Ok::<_, Infallible>(())
+    });
+}
+
 /// Lets answers say what the disk limit has deleted.
 async fn follow_deletions(mut reports: watch::Receiver<Option<DiskReport>>, engine: Arc<Engine>) {
     reports.mark_changed();
@@ -158,6 +166,7 @@ fn start(wiring: &mut Wiring) -> anyhow::Result<()> {
     wiring.offers.grpc.add_service(frontend.streaming_server());
     wiring.offers.grpc.add_service(frontend.jaeger_server());
     watch_incidents(wiring, &frontend)?;
+    report_damage(wiring, frontend.clone());
 
     let ready = wiring.readiness.check(QUERY_FRONTEND.name);
     let requests = (!wiring.settings.log().is_kafka()).then(|| FolderRequests::refresh(&wiring.settings));

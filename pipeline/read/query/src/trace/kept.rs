@@ -174,7 +174,7 @@ impl From<SavedError> for QueryError {
             SavedError::Store(cause) => {
                 // The cause names the bucket, so only the log gets it.
                 warn!(error = causes(&cause), "cannot read or write saved views and kept traces");
-                Self::Remote(format!("{text}, try again later"))
+                Self::Remote(text)
             }
             SavedError::Damaged { .. } => Self::Damaged(text),
             SavedError::Limit(_) => Self::TooLarge(text),

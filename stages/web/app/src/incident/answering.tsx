@@ -1,13 +1,14 @@
 // What the views that take answers share: the permission, the author, sending, and the list with its undo buttons.
 
-import { createSignal, Index, type JSX, Show } from "solid-js";
+import { createSignal, For, Index, type JSX, Show } from "solid-js";
 import { param } from "../address";
 import { answers, giveAnswer, undoAnswer } from "../api/answers";
-import type { AnswerScope, IncidentAnswer, IncidentAnswers, NewAnswer } from "../api/types";
+import type { AnswerScope, IncidentAnswer, IncidentAnswers, NewAnswer, StoredAnswer } from "../api/types";
 import { capitalized } from "../format";
 import { Answered } from "../health/Answered";
 import { createLoad, type Load } from "../load";
 import { readStorage, writeStorage } from "../storage";
+import { Partial } from "../ui/states";
 
 /** The server's limit for names and comments, in characters. */
 export const TEXT_MAX = 500;
@@ -18,6 +19,8 @@ export interface Answering {
   /** Why the last attempt failed. */
   problem: () => string | undefined;
   setProblem: (problem: string) => void;
+  /** What to check about the last answer, which was stored. */
+  warnings: () => string[];
   /** Adds the comment of the form, and empties it after a success. */
   give: (answer: NewAnswer, form: HTMLFormElement) => void;
   undo: (id: number) => void;
@@ -36,15 +39,20 @@ export function createAnswering(onChange?: () => void): Answering {
     (_, signal) => answers(signal),
   );
   const [problem, setProblem] = createSignal<string>();
+  const [warnings, setWarnings] = createSignal<string[]>([]);
   let isSending = false;
 
-  const send = async (change: () => Promise<unknown>): Promise<void> => {
+  const send = async (change: () => Promise<StoredAnswer>): Promise<void> => {
     if (isSending) return;
     isSending = true;
     setProblem(undefined);
+    setWarnings([]);
     writeStorage("author", author() || undefined);
 
-    await change().catch((error: Error) => setProblem(error.message));
+    await change().then(
+      (stored) => setWarnings(stored.warnings ?? []),
+      (error: Error) => setProblem(error.message),
+    );
     isSending = false;
     // A colleague's answer may be the reason for a refusal.
     list.reload();
@@ -53,11 +61,12 @@ export function createAnswering(onChange?: () => void): Answering {
 
   const give = (answer: NewAnswer, form: HTMLFormElement): Promise<void> =>
     send(async () => {
-      await giveAnswer({ ...answer, author: author(), comment: typed(form, "comment") });
+      const stored = await giveAnswer({ ...answer, author: author(), comment: typed(form, "comment") });
       (form.elements.namedItem("comment") as HTMLInputElement).value = "";
+      return stored;
     });
   const undo = (id: number): Promise<void> => send(() => undoAnswer({ id, author: author() }));
-  return { list, mayAnswer: () => list.value()?.mayAnswer ?? false, problem, setProblem, give, undo };
+  return { list, mayAnswer: () => list.value()?.mayAnswer ?? false, problem, setProblem, warnings, give, undo };
 }
 
 /** The reason, and the author's name unless the login has one. */
@@ -82,7 +91,7 @@ export function Signature(props: { answering: Answering }): JSX.Element {
   );
 }
 
-/** Why an answer has failed, or cannot be given. */
+/** Why an answer has failed, cannot be given, or may not do what was meant. */
 export function Obstacle(props: { answering: Answering }): JSX.Element {
   return (
     <>
@@ -93,6 +102,14 @@ export function Obstacle(props: { answering: Answering }): JSX.Element {
           </p>
         )}
       </Show>
+      <Partial message={props.answering.list.value()?.message} />
+      <For each={props.answering.warnings()}>
+        {(warning) => (
+          <p role="alert" class="notice warning">
+            <b>Stored, but check it.</b> {capitalized(warning)}
+          </p>
+        )}
+      </For>
       <Show when={props.answering.list.value()?.mayAnswer === false}>
         <p class="soft">To acknowledge or mute, you need the verb “answer”, one tenant, and no mask.</p>
       </Show>

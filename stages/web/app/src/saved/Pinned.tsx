@@ -56,6 +56,9 @@ export function Pinned(): JSX.Element {
             {list.error() ? "Saved views cannot be read" : "All saved views and kept traces"}
           </a>
         </div>
+        <Show when={list.value()?.views.some((view) => view.pinned && view.damaged)}>
+          <p class="error">The file of a pinned view is damaged. Copy it from a backup, or delete the view.</p>
+        </Show>
         <div class="board">
           <For each={pinned()}>
             {(view) => (

@@ -1,5 +1,6 @@
 //! Answers by the API: what they do to an incident, and which are refused.
 
+use object_store::ObjectStoreExt;
 use vivace_access::Account;
 
 use super::*;
@@ -87,6 +88,29 @@ async fn mistakes_and_pages_of_other_sites_mute_nothing() {
     assert_eq!(post(&caller, "/api/answer", &[form], &all).await.0, 400);
     assert_eq!(post(&caller, "/api/answer", &[JSON, ("sec-fetch-site", "same-site")], &all).await.0, 403);
     assert_eq!(listed(&caller).await["answers"], json!([]));
+}
+
+#[tokio::test]
+async fn whoever_lists_or_changes_damaged_answers_is_told() {
+    let mut caller = shop(2, |_, _| Fault::None).await;
+    let mute = |duration| json!({"action": "mute", "all": true, "duration": duration});
+    for duration in ["1h", "2h"] {
+        post(&caller, "/api/answer", &[JSON], &mute(duration)).await;
+    }
+
+    let store = Arc::clone(&caller.fixture.store);
+    let path = format!("watch/single-tenant/answers/{:020}.json", 2);
+    store.put(&path.as_str().into(), "{".into()).await.unwrap();
+    caller.fixture.router = caller.fixture.frontend.replica(store).routes().into();
+
+    let damaged = listed(&caller).await;
+    assert_eq!(list(&damaged, "answers").len(), 1);
+    assert!(damaged["message"].to_string().contains(&path), "{damaged}");
+
+    let (status, text) = post(&caller, "/api/answer", &[JSON], &mute("2h")).await;
+    assert!(status == 200 && text.contains(&path), "{status} {text}");
+    let mended = listed(&caller).await;
+    assert_eq!((list(&mended, "answers").len(), &mended["message"]), (2, &Json::Null));
 }
 
 #[tokio::test]

@@ -15,7 +15,7 @@ fn files(installation: &Installation, document: &str) -> NumberedFiles {
 }
 
 async fn newest(files: &NumberedFiles) -> (u64, Json) {
-    let number = files.newest_after(0).await.unwrap().unwrap();
+    let number = files.numbers().await.unwrap().pop().unwrap();
     let content = files.read(number, usize::MAX).await.unwrap().unwrap();
     (number, checked_json::from_slice(&content).unwrap())
 }
