@@ -58,13 +58,13 @@ pub struct MuteOptions {
     /// Mute this deployment environment, or a service or dependency only in it.
     #[arg(long, value_name = "NAME", group = "subject")]
     environment: Option<String>,
-    /// Mute this service.
+    /// Mute this service, such as orders or shop/api.
     #[arg(long, value_name = "NAME", group = "subject")]
     service: Option<String>,
     /// Its `service.namespace`, to tell it from others of its name.
     #[arg(long, value_name = "NAME", requires = "service")]
     namespace: Option<String>,
-    /// Mute this database or host.
+    /// Mute this database or host, such as pg or "postgresql at pg".
     #[arg(long, value_name = "NAME", group = "subject")]
     dependency: Option<String>,
     /// Mute the whole tenant.
@@ -209,6 +209,7 @@ fn subject(scope: &AnswerScope) -> String {
     let namespace = scope.namespace.as_ref().map(|name| format!("{name}/")).unwrap_or_default();
     let name = match scope.service.as_deref().or(scope.dependency.as_deref()) {
         None => "everything",
+        Some("") if scope.service.is_none() => "the watcher of incidents",
         Some("") => "the loss of all spans",
         Some(name) => name,
     };

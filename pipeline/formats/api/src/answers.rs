@@ -76,7 +76,7 @@ pub enum Action {
     Other,
 }
 
-/// The incidents that a mute covers. Names are exact, and an absent one matches any.
+/// The incidents that a mute covers. An absent name matches any.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 #[schemars(!default)]
@@ -87,7 +87,7 @@ pub struct AnswerScope {
     pub namespace: Option<String>,
     /// The service; empty for the incident that the spans of all services are missing.
     pub service: Option<String>,
-    /// The database or host.
+    /// The database or host; empty for the incident that Vivace does not look for incidents.
     pub dependency: Option<String>,
     /// Whether it leaves out critical incidents: errors and silent services.
     pub only_warnings: bool,
@@ -105,13 +105,13 @@ pub struct NewAnswer {
     /// Without an incident: the environment to mute.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub environment: Option<String>,
-    /// Without an incident: the service to mute.
+    /// Without an incident: the service to mute, such as `orders` or `shop/api`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub service: Option<String>,
     /// The `service.namespace` of that service, to tell it from others of its name.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
-    /// Without an incident: the database or host to mute.
+    /// Without an incident: the database or host to mute, such as `pg`, `postgresql` or `postgresql at pg`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dependency: Option<String>,
     /// Mutes the whole tenant.

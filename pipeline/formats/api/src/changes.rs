@@ -106,6 +106,9 @@ pub struct Change {
     pub environment: Option<String>,
     /// What to look at, the likeliest first. There are several if the spans fit each. Earlier releases send none.
     pub culprits: Vec<Culprit>,
+    /// For each culprit that is a dependency, its product, such as `postgresql`. Only the server knows them.
+    #[serde(skip)]
+    pub culprit_systems: Vec<Option<String>>,
     /// The service in which it began; empty if the spans of all services are missing.
     pub service: String,
     /// Its `service.namespace`, if services of several namespaces have its name.

@@ -2,15 +2,14 @@
 //! Does not own: storing answers (vivace-query-frontend), or what "normal" does to detection (vivace-incidents).
 //! Guarantee: muting a service does not hide what others suffer from a culprit that is not muted.
 
+mod check;
+mod party;
+
 use vivace_api::answers::{Action, Answer, AnswerScope};
 use vivace_api::changes::Change;
 
-/// A service or a dependency that takes part in an incident.
-#[derive(Clone, Copy)]
-enum Party<'a> {
-    Service { name: &'a str, namespace: Option<&'a str> },
-    Dependency(&'a str),
-}
+pub use self::check::{CheckedMute, check};
+use self::party::Party;
 
 /// Sets `answers` and `muted` of an incident, as they were at this time.
 pub fn attach(change: &mut Change, answers: &[Answer], at_ms: u64, is_masked: bool) {
@@ -46,11 +45,12 @@ pub fn scope_of(incident: &Change) -> AnswerScope {
         only_warnings: !incident.kind.is_critical(),
         ..AnswerScope::default()
     };
-    match culprits(incident)[0] {
+    match Party::culprits(incident)[0] {
         Party::Service { name, namespace } => {
             AnswerScope { service: Some(name.to_owned()), namespace: namespace.map(str::to_owned), ..scope }
         }
-        Party::Dependency(name) => AnswerScope { dependency: Some(name.to_owned()), ..scope },
+        Party::Dependency { name, .. } => AnswerScope { dependency: Some(name.to_owned()), ..scope },
+        Party::Watcher => AnswerScope { dependency: Some(String::new()), ..scope },
     }
 }
 
@@ -67,54 +67,13 @@ fn muting<'a>(change: &Change, mutes: impl Iterator<Item = &'a Answer>) -> Vec<u
         mutes.filter(|mute| matches(mute.scope.environment.as_deref(), environment)).collect();
 
     let mut ids: Vec<_> = mutes.iter().filter(|mute| names(mute, change)).map(|mute| mute.id).collect();
-    for parties in [culprits(change), victims(change)] {
-        if parties.iter().all(|party| mutes.iter().any(|mute| party.is_in(&mute.scope))) {
-            let covering = mutes.iter().filter(|mute| parties.iter().any(|party| party.is_in(&mute.scope)));
+    for parties in [Party::culprits(change), Party::victims(change)] {
+        if parties.iter().all(|party| mutes.iter().any(|mute| party.is_named_by(mute))) {
+            let covering = mutes.iter().filter(|mute| parties.iter().any(|party| party.is_named_by(mute)));
             ids.extend(covering.map(|mute| mute.id));
         }
     }
     ids
-}
-
-/// There is at least one.
-fn culprits(change: &Change) -> Vec<Party<'_>> {
-    if change.culprits.is_empty() {
-        return vec![source(change)];
-    }
-
-    let parties = change.culprits.iter().map(|culprit| match (&culprit.dependency, &culprit.service) {
-        (Some(name), _) => Party::Dependency(name),
-        (None, Some(name)) => Party::Service { name, namespace: culprit.namespace.as_deref() },
-        (None, None) => source(change),
-    });
-    parties.collect()
-}
-
-fn victims(change: &Change) -> Vec<Party<'_>> {
-    let mut parties = vec![source(change)];
-    parties.extend(change.affected.iter().map(|name| Party::Service { name, namespace: None }));
-
-    let namesakes = change.affected_namesakes.iter().filter_map(|path| path.split_once('/'));
-    parties.extend(namesakes.map(|(namespace, name)| Party::Service { name, namespace: Some(namespace) }));
-    parties
-}
-
-fn source(change: &Change) -> Party<'_> {
-    Party::Service { name: &change.service, namespace: change.namespace.as_deref() }
-}
-
-impl Party<'_> {
-    fn is_in(self, scope: &AnswerScope) -> bool {
-        match self {
-            // A service has a namespace here only if it shares its name.
-            Self::Service { name, namespace } => {
-                scope.dependency.is_none()
-                    && matches(scope.service.as_deref(), name)
-                    && namespace.is_none_or(|namespace| matches(scope.namespace.as_deref(), namespace))
-            }
-            Self::Dependency(name) => scope.service.is_none() && matches(scope.dependency.as_deref(), name),
-        }
-    }
 }
 
 fn matches(required: Option<&str>, name: &str) -> bool {
@@ -145,6 +104,7 @@ mod tests {
             service: "orders".into(),
             affected: vec!["billing".into()],
             culprits: vec![Culprit { dependency: Some("pg".into()), ..Culprit::default() }],
+            culprit_systems: vec![Some("postgresql".into())],
             ..Change::default()
         }
     }
@@ -210,6 +170,48 @@ mod tests {
         let answers = [mute(scope_of(&shop))];
         assert!(is_muted(shop, &answers, 15));
         assert!(!is_muted(mail, &answers, 15));
+    }
+
+    #[test]
+    fn a_dependency_is_muted_by_each_name_that_views_show() {
+        let by = |name: &str| mute(AnswerScope { dependency: Some(name.into()), ..AnswerScope::default() });
+        for name in ["pg", "pg:5432", "postgresql", "postgresql at pg", "postgresql (database)"] {
+            assert!(is_muted(slow_database(), &[by(name)], 15), "{name}");
+        }
+        for name in ["pg-2", "postgresql at pg-2", "redis at pg", "orders", "pg (replica)"] {
+            assert!(!is_muted(slow_database(), &[by(name)], 15), "{name}");
+        }
+
+        let of_other_host = Answer { incident: Some("other".into()), ..by("postgresql") };
+        assert!(!is_muted(slow_database(), &[of_other_host], 15));
+    }
+
+    #[test]
+    fn muting_all_services_covers_the_loss_of_their_spans() {
+        let no_spans = Change {
+            service: String::new(),
+            culprits: vec![],
+            affected: vec!["api".into(), "orders".into()],
+            affected_namesakes: vec!["mail/api".into(), "shop/api".into()],
+            ..slow_database()
+        };
+        let all = ["orders", "mail/api", "shop/api"].map(mute_service);
+        assert!(is_muted(no_spans.clone(), &all, 15));
+        assert!(!is_muted(no_spans.clone(), &all[..2], 15));
+        assert!(!is_muted(no_spans, &[], 15));
+    }
+
+    #[test]
+    fn only_a_mute_of_everything_or_of_its_own_covers_the_watcher() {
+        let watcher = Change { id: Some("watcher".into()), kind: ChangeKind::Silent, ..Change::default() };
+        let no_spans = Change { id: Some("gap".into()), affected: vec!["orders".into()], ..watcher.clone() };
+        let of = |change: &Change| Answer { incident: change.id.clone(), ..mute(scope_of(change)) };
+        let environment = AnswerScope { environment: Some("production".into()), ..AnswerScope::default() };
+
+        assert!(is_muted(watcher.clone(), &[mute(AnswerScope::default())], 15));
+        assert!(is_muted(watcher.clone(), &[of(&watcher)], 15));
+        assert!(!is_muted(no_spans.clone(), &[of(&watcher)], 15));
+        assert!(!is_muted(watcher, &[of(&no_spans), mute(environment), mute_service("orders")], 15));
     }
 
     #[test]

@@ -334,6 +334,10 @@ impl ServiceRequests {
 }
 
 impl Node {
+    pub(crate) fn is_service(&self) -> bool {
+        self.kind == SERVICE
+    }
+
     const fn new(name: String, kind: &'static str, latency: Latency, query: String) -> Self {
         Self {
             name,

@@ -10,7 +10,7 @@ use axum::routing::{get, post};
 use axum::{Extension, Json};
 use tracing::info;
 use vivace_access::{Need, Verb};
-use vivace_analysis::answers::scope_of;
+use vivace_analysis::answers::{check, scope_of};
 use vivace_analysis::changes;
 use vivace_api::answers::{Action, Answer, AnswerScope, Answers, NewAnswer, StoredAnswer, Undo};
 use vivace_api::changes::{Change, IncidentState};
@@ -35,6 +35,11 @@ const MUTE_DAYS_MAX: u64 = 90;
 
 /// Maximum age of the start of a mute, for clocks and typing. An older one, such as `09:00`, was meant as the next.
 const START_AGE_MAX: Duration = Duration::from_mins(2);
+/// Time whose spans and incidents the names of a mute are compared with. It includes nightly jobs.
+const NAMES_LOOK_BACK: Duration = Duration::from_hours(25);
+/// Maximum time that a mute waits for that. People mute when the system is in trouble.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
+
 const FUTURE_TIMES: &str = r#"write "tomorrow 09:00", "now+2h", or a time with its date"#;
 
 const LIST: Operation = Operation {
@@ -50,7 +55,8 @@ const GIVE: Operation = Operation {
     method: "post",
     path: "/api/answer",
     summary: "Acknowledges or mutes an incident, marks it as normal, or plans maintenance",
-    description: "If somebody has given the same answer already, the response is theirs.",
+    description: "If somebody has given the same answer already, the response is theirs. A mute whose names match \
+                  nothing is stored, with a warning.",
     body: Some(Content::json::<NewAnswer>()),
     response: Some(Content::json::<StoredAnswer>()),
     errors: &[(404, "There is no such incident.")],
@@ -129,6 +135,7 @@ async fn give(request: ApiRequest, sender: Sender, body: Body) -> Result<Json<St
         ..Answer::default()
     };
 
+    let mut warnings = Vec::new();
     if let Some(id) = &new.incident {
         let incident = Box::pin(incidents::find(&request, id)).await?.ok_or(AnswerRefusal::NoIncident)?;
         Box::pin(require_own_id(&request, &incident)).await?;
@@ -138,11 +145,15 @@ async fn give(request: ApiRequest, sender: Sender, body: Body) -> Result<Json<St
         answer.scope = scope_of(&incident);
         check_lengths(&answer.scope)?;
         answer.incident = incident.id;
+    } else if !new.all {
+        warnings = Box::pin(check_names(&request, &mut answer)).await;
     }
 
     let Stored { answer, damage } = request.api.answers.add(tenant, &answer, now.as_millis()).await?;
     info!(%tenant, id = answer.id, action = ?answer.action, author = ?answer.author, "an answer was given");
-    Ok(Json(StoredAnswer { answer, warnings: damage.iter().map(damage::superseded).collect() }))
+
+    warnings.extend(damage.iter().map(damage::superseded));
+    Ok(Json(StoredAnswer { answer, warnings }))
 }
 
 async fn undo(request: ApiRequest, sender: Sender, body: Body) -> Result<Json<StoredAnswer>, AnswerRefusal> {
@@ -154,6 +165,27 @@ async fn undo(request: ApiRequest, sender: Sender, body: Body) -> Result<Json<St
         request.api.answers.undo(tenant, undo.id, &author, request.api.now().as_millis()).await?;
     info!(%tenant, id = answer.id, ?author, "an answer was undone");
     Ok(Json(StoredAnswer { answer, warnings: damage.iter().map(damage::superseded).collect() }))
+}
+
+/// Completes the scope of a mute from the spans, and returns the warnings. A failure of that must not prevent the mute.
+async fn check_names(request: &ApiRequest, mute: &mut Answer) -> Vec<String> {
+    let now = request.api.now();
+    let scope = request.api.scope(&request.caller.without_remote(), now.before(NAMES_LOOK_BACK)..now);
+    let typed = mute.clone();
+    let checking = scope.run("mute", |scope| check(scope, &typed));
+
+    let cause = match tokio::time::timeout(CHECK_TIMEOUT, checking).await {
+        Ok(Ok(checked)) => {
+            mute.scope = checked.value.scope;
+
+            // The name may be in what the query has left out.
+            let gaps = checked.warnings.message().filter(|_| checked.value.warning.is_some());
+            return checked.value.warning.into_iter().chain(gaps).collect();
+        }
+        Ok(Err(error)) => error.to_string(),
+        Err(_) => "that took too long".to_owned(),
+    };
+    vec![format!("the names of this mute were not compared with the spans: {cause}")]
 }
 
 /// For an unknown id, a lookup returns a similar incident, with its real id as the last alias. That is good enough for

@@ -31,13 +31,14 @@ async function expectLooks(page: Page): Promise<void> {
 
 test("maintenance is planned in the user's zone, and called off", async ({ page, start }) => {
   const server = await start([], {});
-  expect(terminal(server, "answer mute --environment staging --for 2h")).toContain("everything in staging");
+  const muted = terminal(server, "answer mute --environment staging --for 2h");
+  expect(muted).toMatch(/everything in staging.*warning: this mute matches nothing/s);
   expect(terminal(server, "answer undo 9")).toContain("there is no answer 9");
 
   const day = new Date(Date.now() + 2 * 86_400_000).toISOString().slice(0, 10);
   await page.goto(`${server.url}/incident`);
   const form = page.getByRole("form", { name: "Plan maintenance" });
-  await form.getByLabel("Exact name").fill("Catalog.API");
+  await form.getByLabel("Name", { exact: true }).fill("Catalog.API");
   await form.getByLabel("Start").fill(`${day}T22:00`);
   await press(page, "Mute");
   await expect(page.getByRole("alert")).toContainText("after its start");
@@ -45,6 +46,7 @@ test("maintenance is planned in the user's zone, and called off", async ({ page,
   await form.getByLabel("End").fill(`${day}T23:00`);
   await press(page, "Mute");
   await expect(items(page, "Muted now or later")).toContainText(["Catalog.API", "Everything in staging"]);
+  await expect(page.getByRole("alert")).toContainText('no recent span or incident has the service "Catalog.API"');
   const { answers } = await server.api<IncidentAnswers>("incidents/answers");
   expect(answers[0]?.sinceMs).toBe(Date.parse(`${day}T22:00+05:30`));
 

@@ -43,6 +43,7 @@ pub fn change_of(incident: &Incident) -> Change {
     let dependency = incident.cause.culprits.first().and_then(|culprit| culprit.dependency());
     let dependency = dependency.filter(|(name, _)| !name.is_empty());
     let culprits = culprits_of(incident);
+    let systems = incident.cause.culprits.iter().map(|culprit| culprit.dependency()?.1.map(str::to_owned));
 
     let mut affected: Vec<_> = incident.affected().iter().map(|service| service.name.clone()).collect();
     affected.dedup();
@@ -91,6 +92,7 @@ pub fn change_of(incident: &Incident) -> Change {
         query: Pipeline::filter([requests_of(incident)]).to_string(),
         explain: about_incident(incident, lead, &culprits),
         culprits,
+        culprit_systems: systems.collect(),
         ..Change::default()
     }
 }

@@ -27,10 +27,14 @@ const local = (millis: number): string => wallClock(millis).toISOString().slice(
 function Plan(props: { answering: Answering }): JSX.Element {
   const [kind, setKind] = createSignal("service");
   // They are only suggestions, so the form works without them.
-  const services = createLoad(
+  const map = createLoad(
     () => ({ tenant: param("tenant") }),
-    (_, signal) => getJson("/api/search/tag/{tag}/values", { tag: "service.name" }, signal),
+    (_, signal) => getJson("/api/metrics/service-map", {}, signal),
   );
+  const names = (): string[] => {
+    const nodes = map.value()?.nodes.filter((node) => (node.type === "service") === (kind() === "service"));
+    return nodes?.map((node) => node.name) ?? [];
+  };
 
   const submit = (form: HTMLFormElement): void => {
     const [start, end] = ["start", "end"].map((name) => readTime(typed(form, name) ?? "", Date.now(), isUtc()));
@@ -70,18 +74,11 @@ function Plan(props: { answering: Answering }): JSX.Element {
         </label>
         <Show when={kind() !== "all"}>
           <label class="long">
-            Exact name{" "}
-            <input
-              name="name"
-              class="field"
-              list={kind() === "service" ? "service-names" : undefined}
-              maxLength={TEXT_MAX}
-              required
-            />
+            Name <input name="name" class="field" list="mute-names" maxLength={TEXT_MAX} required />
           </label>
         </Show>
-        <datalist id="service-names">
-          <For each={services.value()?.tagValues}>{(name) => <option value={name} />}</For>
+        <datalist id="mute-names">
+          <For each={names()}>{(name) => <option value={name} />}</For>
         </datalist>
         <label>
           In environment <input name="environment" class="field" placeholder="any" value={param("environment") ?? ""} />

@@ -122,7 +122,8 @@ export const isOver = ({ undoneMs, untilMs }: IncidentAnswer): boolean =>
 
 /** `Warnings of shop/orders in production`. */
 export function subjectOf({ environment, namespace, service, dependency, onlyWarnings }: AnswerScope): string {
-  const name = service === "" ? "The loss of all spans" : (service ?? dependency ?? "Everything");
+  const unnamed = service === "" ? "The loss of all spans" : "The watcher of incidents";
+  const name = (service ?? dependency ?? "Everything") || unnamed;
   return [onlyWarnings && "Warnings of ", namespace && `${namespace}/`, name, environment && ` in ${environment}`]
     .filter(Boolean)
     .join("");

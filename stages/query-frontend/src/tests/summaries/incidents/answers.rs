@@ -1,6 +1,5 @@
 //! Answers by the API: what they do to an incident, and which are refused.
 
-use object_store::ObjectStoreExt;
 use vivace_access::Account;
 
 use super::*;
@@ -88,6 +87,45 @@ async fn mistakes_and_pages_of_other_sites_mute_nothing() {
     assert_eq!(post(&caller, "/api/answer", &[form], &all).await.0, 400);
     assert_eq!(post(&caller, "/api/answer", &[JSON, ("sec-fetch-site", "same-site")], &all).await.0, 403);
     assert_eq!(listed(&caller).await["answers"], json!([]));
+}
+
+/// Mutes a service, dependency or environment for an hour, and returns the warnings.
+async fn mute(caller: &Caller, kind: &str, name: &str) -> Json {
+    let body = json!({"action": "mute", "duration": "1h", kind: name});
+    let (status, text) = post(caller, "/api/answer", &[JSON], &body).await;
+    assert_eq!(status, 200, "{text}");
+    serde_json::from_str::<Json>(&text).unwrap()["warnings"].take()
+}
+
+#[tokio::test]
+async fn the_names_of_the_map_mute_and_others_get_a_warning() {
+    let caller = shop(90, during(0..20, Fault::SlowDatabase)).await;
+    for (kind, name, advice) in [
+        ("service", "ordres", r#"Did you mean "orders"?"#),
+        ("service", "postgresql", "mute it as a dependency"),
+        ("dependency", "orders", "That is a service"),
+        ("dependency", "pg", r#"Did you mean "pg.example"?"#),
+        ("environment", "prod", r#"has the environment "prod""#),
+    ] {
+        let warnings = mute(&caller, kind, name).await;
+        assert!(warnings[0].as_str().is_some_and(|text| text.contains(advice)), "{name}: {warnings}");
+    }
+    assert_eq!(list(&listed(&caller).await, "answers").len(), 5);
+    assert_eq!(only_change(&caller).await["muted"], false);
+
+    let map = caller.get("/api/metrics/service-map?").await;
+    let database = list(&map, "nodes").iter().find(|node| node["type"] == "database").unwrap();
+    assert_eq!(mute(&caller, "dependency", database["name"].as_str().unwrap()).await, Json::Null);
+    assert_eq!(only_change(&caller).await["muted"], true);
+}
+
+#[tokio::test]
+async fn the_loss_of_all_spans_is_muted_once_all_services_are() {
+    let caller = shop(120, |ago, _| if ago < 10 { Fault::Lost } else { Fault::None }).await;
+    for (service, is_muted) in [("gateway", false), ("orders", true)] {
+        assert_eq!(mute(&caller, "service", service).await, Json::Null);
+        assert_eq!(only_change(&caller).await["muted"], is_muted);
+    }
 }
 
 #[tokio::test]
