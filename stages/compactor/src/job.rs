@@ -141,7 +141,8 @@ impl JobRunner<'_> {
         }
     }
 
-    /// Appends the entry that `body` makes for the newest state. Tries until the jobs should end.
+    /// Appends the entry that `body` makes for the newest state. Tries until the jobs should end. An unsafe store
+    /// fails the jobs instead, so that the partition reports it.
     async fn append(
         &self,
         known: &PartitionState,
@@ -149,16 +150,20 @@ impl JobRunner<'_> {
     ) -> Result<Appended, LedgerError> {
         let (stop, mut backoff) = (self.stop, Backoff::new());
         let retry = |error: &LedgerError| {
-            warn!(partition = %known.partition(), error = causes(error), "cannot append to the ledger, retrying");
+            let is_retried = !matches!(error, LedgerError::ConditionIgnored);
+            if is_retried {
+                warn!(partition = %known.partition(), error = causes(error), "cannot append to the ledger, retrying");
+            }
+
             let wait = sleep(backoff.next(self.shared));
-            async move { stop.run_until_cancelled(wait).await.is_some() }
+            async move { is_retried && stop.run_until_cancelled(wait).await.is_some() }
         };
         self.chain.append_to_newest(known, self.shared.random(), body, retry).boxed().await
     }
 
     /// Ends jobs of which nobody knows whether their entry was appended.
     fn give_up(&self, error: LedgerError, jobs: usize) -> Result<(), JobError> {
-        // Only the end of the jobs ends the retries.
+        // The retries of an outage end only when the jobs should end.
         let LedgerError::Unavailable { .. } = error else { return Err(error.into()) };
         self.count(Outcome::Stopped, jobs);
         Ok(())

@@ -3,7 +3,8 @@
 //! Owns: finding and deleting orphans. Does not own: files of blocks that the ledger knows (`partition`).
 //! Guarantee: a file is deleted only if it is older than an upload may take, by our clock and compared with the newest
 //! file, and if no chain of any topic in the store named it after it was listed. Anything unknown in these folders
-//! stops the search. Files that a lost ledger may have named stay until an operator deletes them.
+//! stops the search, and so does a store that lets writers replace entries. Files that a lost ledger may have named
+//! stay until an operator deletes them.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -108,6 +109,8 @@ impl Orphans {
         if old.is_empty() {
             return Ok(Vec::new());
         }
+        self.shared.chain(Partition(0)).refuse_unsafe_store().await?;
+
         // Read the chains again, so that blocks that were listed meanwhile stay.
         let named = self.named().await?;
         old.retain(|(id, made, _)| named.ids.binary_search(id).is_err() && *made > named.forgotten_until);

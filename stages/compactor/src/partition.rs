@@ -3,6 +3,7 @@
 //! Does not own: planning (`plan`), running jobs (`job`), sending notifications (`notifier`), `digests`, `counts`.
 
 use std::collections::{BTreeMap, HashSet};
+use std::mem::replace;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -45,6 +46,8 @@ pub(crate) struct PartitionWork {
     failed_blocks: FailedBlocks,
     /// The chain is damaged or too new: nothing is done until it can be read.
     refused: bool,
+    /// The store has ignored the condition of a put: nothing is merged or deleted until it passes the check.
+    is_store_unsafe: bool,
     /// Retired blocks whose files are deleted. Known only here; deleting them again is harmless.
     deleted: HashSet<BlockId>,
     /// When the store last refused all deletes. They pause until the next look, so that retention and merges do not
@@ -78,6 +81,7 @@ impl PartitionWork {
             stop,
             failed_blocks,
             refused: false,
+            is_store_unsafe: false,
             deleted,
             readiness,
             failing: None,
@@ -161,12 +165,18 @@ impl PartitionWork {
             if !self.stop.is_cancelled() {
                 self.shared.count_queue.publish(&state);
             }
+
+            // Without this check, each retry would merge in vain.
+            if self.is_store_unsafe {
+                self.refuse_unsafe_store().await?;
+            }
+
             jobs.retain(|job| job.output_bytes() <= self.shared.dependencies.room.left());
             let mut jobs = batch(jobs);
             // Deleting must keep up with the blocks that merges retire.
             let retiring: usize = jobs.iter().map(|job| job.blocks().len()).sum();
             let more_to_delete =
-                self.delete_retired(&state, (2 * retiring).clamp(DELETED_MIN, DELETED_MAX)).await;
+                self.delete_retired(&state, (2 * retiring).clamp(DELETED_MIN, DELETED_MAX)).await?;
             if self.stop.is_cancelled() {
                 return Ok(state);
             }
@@ -243,7 +253,11 @@ impl PartitionWork {
 
     /// Deletes files of blocks whose grace period after retirement is over. Returns whether to continue: more are due,
     /// and the store does delete.
-    async fn delete_retired(&mut self, state: &PartitionState, files_max: usize) -> bool {
+    async fn delete_retired(
+        &mut self,
+        state: &PartitionState,
+        files_max: usize,
+    ) -> Result<bool, Vec<JobFailure>> {
         let now = self.shared.dependencies.clock.now();
         let grace = self.shared.config.grace;
         self.deleted.retain(|id| state.retired().contains(*id));
@@ -258,17 +272,25 @@ impl PartitionWork {
         let paused =
             self.deletes_refused.is_some_and(|refused| refused.elapsed() < self.shared.config.look_every);
         if batch.is_empty() || paused || fail_points::DELETING.pass().await.is_err() {
-            return false;
+            return Ok(false);
         }
+
+        self.refuse_unsafe_store().await?;
         let gone = delete_files(&self.shared.dependencies.store, batch.keys().cloned().collect()).await;
         if gone.is_empty() {
             self.deletes_refused = Some(Instant::now());
-            return false;
+            return Ok(false);
         }
         self.shared.metrics().deleted.inc_by(gone.len() as u64);
         info!(partition = %self.partition, files = gone.len(), "deleted files of replaced and expired blocks");
         self.deleted.extend(gone.iter().filter_map(|path| batch.get(path)));
-        more
+        Ok(more)
+    }
+
+    async fn refuse_unsafe_store(&mut self) -> Result<(), Vec<JobFailure>> {
+        self.chain.refuse_unsafe_store().await.map_err(|error| vec![JobFailure::without_blocks(error)])?;
+        self.is_store_unsafe = false;
+        Ok(())
     }
 
     /// Reports success.
@@ -302,6 +324,13 @@ impl PartitionWork {
     /// Handles a failure. Blocks that fail repeatedly are set aside for a while, so that the rest goes on.
     fn handle_error(&mut self, failed: &JobFailure) {
         let (partition, causes) = (self.partition, causes(&failed.error));
+        if matches!(failed.error, JobError::Ledger(LedgerError::ConditionIgnored)) {
+            self.report_failing(&causes);
+            if !replace(&mut self.is_store_unsafe, true) {
+                warn!(%partition, error = causes, "cannot compact safely, retrying");
+            }
+            return;
+        }
         if failed.error.kind() == ErrorKind::Unavailable {
             if self.report_failing(&causes) {
                 warn!(%partition, error = causes, "compaction failed, retrying");

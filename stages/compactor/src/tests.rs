@@ -5,6 +5,7 @@ mod counts;
 mod digests;
 mod fixture;
 mod holds;
+mod ignored_conditions;
 mod layouts;
 mod memory;
 mod panics;

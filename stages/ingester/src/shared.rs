@@ -99,7 +99,7 @@ impl Shared {
     }
 }
 
-/// Counts failures that will be retried. Only the first in a row is a warning; the status keeps the last one.
+/// Counts failures that will be retried. Only the first of each kind in a row is a warning; the status keeps the last.
 #[derive(Debug)]
 pub(crate) struct Retries {
     pub(crate) status: Arc<Status>,
@@ -110,7 +110,7 @@ impl RetryObserver for Retries {
     fn record_retry(&self, partition: Partition, what: &str, error: &dyn Error) {
         let error = causes(error);
         self.metrics.retries.inc();
-        if self.status.record_retry(partition, format!("{what}: {error}")) {
+        if self.status.record_retry(partition, what, &error) {
             warn!(%partition, error, "{what}, retrying");
         } else {
             debug!(%partition, error, "{what}, retrying");

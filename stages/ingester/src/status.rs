@@ -1,8 +1,9 @@
 //! Health of the ingester, for readiness probes and the status page.
 //! Owns: the state of each partition, and since when work on it fails.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::mem::take;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -43,7 +44,13 @@ enum Condition {
     /// Ingests and serves.
     Serving,
     /// A dependency does not answer; work is retried.
-    Retrying { since: Instant, what: String },
+    Retrying {
+        since: Instant,
+        /// The last failure.
+        what: String,
+        /// The kinds of failures since then.
+        kinds: BTreeSet<String>,
+    },
     /// Needs an operator.
     Refused(String),
 }
@@ -81,7 +88,7 @@ impl State {
         let (state, detail) = match &status.condition {
             Condition::Starting => ("starting", None),
             Condition::Serving => ("serving", None),
-            Condition::Retrying { since, what } => {
+            Condition::Retrying { since, what, .. } => {
                 ("retrying", Some(format!("for {} s: {what}", since.elapsed().as_secs())))
             }
             Condition::Refused(reason) => ("refused", Some(reason.clone())),
@@ -206,19 +213,19 @@ impl Status {
         self.change(partition, |status| status.condition = Condition::Refused(reason));
     }
 
-    /// Records a failure that is retried, and returns whether it is the first in a row. Called at each retry, so that
-    /// readiness needs no timer.
-    pub(crate) fn record_retry(&self, partition: Partition, what: String) -> bool {
+    /// Records a failure that is retried, and returns whether it is the first of its kind in a row. Called at each
+    /// retry, so that readiness needs no timer.
+    pub(crate) fn record_retry(&self, partition: Partition, kind: &str, error: &str) -> bool {
         let mut first = false;
         self.change(partition, |status| {
-            let since = match &status.condition {
-                Condition::Retrying { since, .. } => *since,
+            let (since, mut kinds) = match &mut status.condition {
+                Condition::Retrying { since, kinds, .. } => (*since, take(kinds)),
                 Condition::Starting | Condition::Serving | Condition::Refused(_) => {
-                    first = true;
-                    Instant::now()
+                    (Instant::now(), BTreeSet::new())
                 }
             };
-            status.condition = Condition::Retrying { since, what };
+            first = kinds.insert(kind.to_owned());
+            status.condition = Condition::Retrying { since, what: format!("{kind}: {error}"), kinds };
         });
         first
     }
@@ -305,13 +312,14 @@ mod tests {
         assert!(readiness.state().is_err());
         status.set_joined(true);
         status.starting(Partition(3));
-        assert!(status.record_retry(Partition(3), "bucket does not answer".into()));
+        assert!(status.record_retry(Partition(3), "cannot upload", "no answer"));
         assert_eq!(readiness.state(), Ok(()));
         assert_eq!(readiness.report().checks[0].partitions[0].state, "retrying");
         tokio::time::sleep(STARTING_OVER_MAX + Duration::from_secs(1)).await;
-        assert!(!status.record_retry(Partition(3), "bucket does not answer".into()), "no news");
+        assert!(status.record_retry(Partition(3), "cannot append", "no answer"));
+        assert!(!status.record_retry(Partition(3), "cannot upload", "refused"), "no news");
         let partition = readiness.report().checks[0].partitions[0].clone();
-        assert_eq!(partition.detail.unwrap(), "for 31 s: bucket does not answer");
+        assert_eq!(partition.detail.unwrap(), "for 31 s: cannot upload: refused");
         assert_eq!(readiness.state(), Ok(()));
         status.serving(Partition(3));
         assert_eq!(readiness.state(), Ok(()));

@@ -4,6 +4,7 @@ mod columns;
 mod divergence;
 mod duplicates;
 mod excerpts;
+mod ignored_conditions;
 mod layouts;
 mod limits;
 mod lost_ledger;

@@ -94,7 +94,10 @@ pub(crate) async fn append(
     let fits = |state: &PartitionState| state.end() == start && state.incarnation() == known.incarnation();
     let mut backoff = Backoff::until_success();
     let retry = |error: &LedgerError| {
-        builder.record_retry(chain.partition(), "cannot append to the ledger", error);
+        // Each kind of failure is logged once, and an earlier outage must not hide this one.
+        let is_unsafe = matches!(error, LedgerError::ConditionIgnored);
+        let what = if is_unsafe { "cannot store spans safely" } else { "cannot append to the ledger" };
+        builder.record_retry(chain.partition(), what, error);
         retry_after(Some(backoff.next_with_jitter(builder.random())))
     };
     let body = |state: &PartitionState| body(state).filter(|_| fits(state));

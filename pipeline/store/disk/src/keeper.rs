@@ -189,8 +189,9 @@ impl DiskKeeper {
         let situation = Situation { limit, usage: plan.usage, budget: plan.budget, largest_volume_bytes };
         let (refusal, room_made) = match limit {
             Some(limit) => {
+                let store_checked = self.check_deletes(&mut plan).await;
                 let refusal = self.grant(limit, taken, &plan, &situation).await;
-                match ledger_read {
+                match ledger_read.and(store_checked) {
                     Ok(()) => (refusal, self.make_room(limit, &mut plan).await),
                     Err(error) => (refusal, Err(error.into())),
                 }
@@ -225,6 +226,16 @@ impl DiskKeeper {
             now: self.dependencies.clock.now(),
         };
         Ok((Arc::new(survey), ledger_read))
+    }
+
+    /// Takes the retired files out of the plan if the store is unsafe.
+    async fn check_deletes(&self, plan: &mut Plan) -> Result<(), LedgerError> {
+        match &self.blocks {
+            Some(blocks) if !plan.delete.is_empty() => {
+                blocks.refuse_unsafe_store().await.inspect_err(|_| plan.delete.clear())
+            }
+            Some(_) | None => Ok(()),
+        }
     }
 
     /// Deletes retired files, and gives writers the room that is left. Returns why spans are refused, if they are.

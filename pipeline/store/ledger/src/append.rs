@@ -19,8 +19,8 @@ pub enum Appended {
 
 impl Chain {
     /// Appends an entry to the newest state. `body` makes it for a state, at first for `known`, and returns none if the
-    /// entry makes no sense there. `retry` is asked after each attempt whose outcome is unknown: it waits, and returns
-    /// whether to try again, as [`crate::retry_after`] does.
+    /// entry makes no sense there. `retry` is asked after each attempt whose outcome is unknown, or that an unsafe
+    /// store has stopped: it waits, and returns whether to try again, as [`crate::retry_after`] does.
     ///
     /// # Errors
     /// As [`Self::append`]. The entry is not in the chain.
@@ -46,6 +46,7 @@ impl Chain {
                             return Ok(Appended::Unknown(error));
                         }
                     }
+                    Err(LedgerError::ConditionIgnored) if retry(&LedgerError::ConditionIgnored).await => {}
                     Err(error) if unknown => return Ok(Appended::Unknown(error)),
                     Err(error) => return Err(error),
                 }

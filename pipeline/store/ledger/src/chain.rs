@@ -1,9 +1,11 @@
 //! Appends entries to the chain of a partition, and reads them.
 //! Guarantee: of several writers that append the same sequence number, one succeeds and the others learn of it. What
 //! a process remembers counts only while the store has its last entry, and no chain begins before the rest of another.
+//! An entry is put only if its number was just seen to be free, and the store has just passed `store_check`.
 
 mod copy;
 mod salvage;
+mod store_check;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -273,7 +275,7 @@ impl Chain {
     /// - [`LedgerError::Unavailable`]: the outcome is unknown. Append the same proposal to the same `known`
     ///   again; and until that says more, delete no block that the proposal names.
     /// - [`LedgerError::Invalid`]: it breaks a rule, nothing was written.
-    /// - [`LedgerError::Memory`]: this attempt has not written it.
+    /// - [`LedgerError::Memory`], [`LedgerError::ConditionIgnored`]: this attempt has not written it.
     /// - [`LedgerError::Corrupt`]: what lies under the number cannot be right.
     /// - [`LedgerError::TooNew`]: a newer version took the number. The proposal will never be in the chain.
     pub fn append<'a>(
@@ -288,7 +290,7 @@ impl Chain {
             let content = check_before_writing(known, &entry)
                 .map_err(|source| LedgerError::Invalid { path: path.to_string(), source })?;
             self.check_room(&entry)?;
-            // If the number is taken, the put finds out by whom: it may be an earlier attempt of ours.
+            // If the number is taken, `put` finds out by whom: it may be an earlier attempt of ours.
             if !self.has_head_of(known).await? && self.entry(entry.sequence).await?.is_none() {
                 let current = self.load_instead_of(known).await?;
                 if !current.is_same(known) {
@@ -314,7 +316,18 @@ impl Chain {
         known: &PartitionState,
     ) -> Result<Entry, LedgerError> {
         let mut pauses = Pauses::new();
+        let mut unanswered_put = None;
         loop {
+            // Writers often have an old state. Without this read, only the store's refusal would protect the entry.
+            if let Some(found) = self.entry(entry.sequence).await? {
+                return self.own_or_conflict(path, found, &entry, known).await;
+            }
+
+            if let Err(error) = self.check_store().await {
+                // An earlier put may still arrive, so the caller must not conclude that nothing was written.
+                return Err(unanswered_put.map_or(error, |put| unavailable("append", path, put)));
+            }
+
             let error = match self.files.create(path, content.clone()).await {
                 Create::Done => return Ok(entry),
                 // "Exists" may refer to our own entry: the store client repeats requests whose responses were lost.
@@ -322,13 +335,7 @@ impl Chain {
             };
             match self.files.read_once(path, ENTRY_BYTES_MAX).await {
                 Ok(Some(json)) => {
-                    let found = self.decode(path, &json)?;
-                    if found.writer == entry.writer {
-                        return self.check_same(path, found, &entry);
-                    }
-                    self.files.metrics.conflicts.inc();
-                    let current = self.refresh(known).await?;
-                    return Err(LedgerError::Conflict { path: path.to_string(), current });
+                    return self.own_or_conflict(path, self.decode(path, &json)?, &entry, known).await;
                 }
                 Err(ReadError::Damaged(source)) => {
                     return Err(LedgerError::of_object(path, source));
@@ -341,7 +348,25 @@ impl Chain {
             }
             self.files.metrics.retries.inc();
             warn!(%path, %error, "entry not written yet, retrying");
+            unanswered_put = Some(error);
         }
+    }
+
+    /// Returns the entry that has taken the number if it is the proposed one, and a conflict otherwise.
+    async fn own_or_conflict(
+        &self,
+        path: &Path,
+        found: Entry,
+        proposed: &Entry,
+        known: &PartitionState,
+    ) -> Result<Entry, LedgerError> {
+        if found.writer == proposed.writer {
+            return self.check_same(path, found, proposed);
+        }
+
+        self.files.metrics.conflicts.inc();
+        let current = self.refresh(known).await?;
+        Err(LedgerError::Conflict { path: path.to_string(), current })
     }
 
     fn next_entry(&self, known: &PartitionState, proposal: &Proposal) -> Entry {

@@ -21,6 +21,13 @@ pub enum LedgerError {
         /// The store's error.
         source: Arc<object_store::Error>,
     },
+    /// The store lets a create-only put replace a file. This attempt has written nothing; retry until it is mended.
+    #[error(
+        "the object store ignores `If-None-Match: *`, as Ceph does in a bucket with versioning, so writers could \
+         replace each other's ledger entries. No block is added or deleted, and new spans wait in the log. To do: \
+         suspend versioning (docs/reference/buckets.md)"
+    )]
+    ConditionIgnored,
     /// Another writer's entry took the number, or the store has another chain now. The proposal is not in the chain.
     #[error("{path} was written by another writer, the chain has moved on to entry {}", current.sequence())]
     Conflict {
@@ -84,6 +91,7 @@ impl LedgerError {
                 "`vivace audit` names the entry; restore its file from the bucket's versions or from a backup",
             ),
             Self::Unavailable { .. }
+            | Self::ConditionIgnored
             | Self::Memory(_)
             | Self::Conflict { .. }
             | Self::TooNew { .. }
@@ -105,7 +113,7 @@ impl LedgerError {
     #[must_use]
     pub const fn kind(&self) -> ErrorKind {
         match self {
-            Self::Unavailable { .. } | Self::Memory(_) => ErrorKind::Unavailable,
+            Self::Unavailable { .. } | Self::ConditionIgnored | Self::Memory(_) => ErrorKind::Unavailable,
             Self::Conflict { .. } => ErrorKind::Fenced,
             Self::Corrupt { .. } | Self::TooNew { .. } => ErrorKind::Corrupt,
             Self::Invalid { .. } => ErrorKind::Invalid,

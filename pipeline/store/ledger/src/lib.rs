@@ -7,7 +7,7 @@
 //! data, the topic with notifications.
 //! Guarantee: the chain of a partition has no gap and no overlap, and a proposal is in it at most once, whatever races
 //! happen and whatever responses are lost. The store must support create-only puts and read-after-write; listings may
-//! be stale.
+//! be stale. While the store ignores the condition of such puts, nothing is appended.
 
 mod account;
 mod append;

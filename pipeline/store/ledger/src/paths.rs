@@ -9,6 +9,8 @@ pub const RETENTION_FILE: &str = "compactor/retention.json";
 pub const RETENTION_CONFIRMATION_FILE: &str = "compactor/retention-confirmed.json";
 
 const LEDGER: &str = "ledger";
+/// The folder of all files that only test the store.
+const CHECK_FOLDER: &str = "store-check";
 const SNAPSHOT: &str = "snapshot-";
 const SUFFIX: &str = ".json";
 
@@ -16,6 +18,12 @@ const SUFFIX: &str = ".json";
 #[must_use]
 pub fn ledger_folder() -> Path {
     Path::from(LEDGER)
+}
+
+/// The empty file with which the writers of a partition check the store. Some stores limit the rate of writes to one
+/// name, so each partition has its own.
+pub(crate) fn canary(partition: Partition) -> Path {
+    Path::from_iter([CHECK_FOLDER.to_owned(), format!("partition-{partition}")])
 }
 
 /// Names of the objects of one chain. Twenty digits hold any `u64`, so names sort as their numbers do.
@@ -70,6 +78,7 @@ mod tests {
         let paths = ChainPaths::new("vivace.spans", Partition(3));
         assert_eq!(paths.entry(17).as_ref(), "ledger/vivace.spans/3/00000000000000000017.json");
         assert_eq!(paths.snapshot(64).as_ref(), "ledger/vivace.spans/3/snapshot-00000000000000000064.json");
+        assert_eq!(canary(Partition(3)).as_ref(), format!("{}/partition-3", vivace_storage::CHECK_FOLDER));
         assert!(paths.entry(u64::MAX) < paths.before_snapshots());
         assert!(paths.before_snapshots() < paths.snapshot(0));
     }

@@ -13,19 +13,20 @@ use rand::{Rng, RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use tokio::task::JoinSet;
 use vivace_model::{BlockId, Clock, ErrorKind, ManualClock, Partition, UnixNanos};
-use vivace_storage::{FaultCounts, Faults, FaultyStore};
+use vivace_storage::{CHECK_FOLDER, FaultCounts, Faults, FaultyStore};
 
 use crate::invariants::ChainCheck;
 use crate::testing::{TOPIC, WRITTEN, block, paused, range};
 use crate::{
     BlockMeta, Chain, Entry, EntryBody, LedgerError, Metrics, PartitionState, Proposal, Rejected, ViewKeeper,
+    ledger_folder,
 };
 
 const SEEDS: u64 = 40;
 const INGESTERS: u64 = 3;
 const COMPACTORS: u64 = 2;
 /// Proposals of each writer.
-const ROUNDS: u32 = 60;
+const ROUNDS: u32 = 70;
 
 /// How an append ended, as the writer saw it.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -212,6 +213,8 @@ async fn read(keeper: ViewKeeper, mut random: ChaCha8Rng) -> Vec<PartitionState>
 fn run(seed: u64) -> Run {
     paused(async {
         let store = FaultyStore::new(seed, Faults::ROUGH);
+        // A failed check would keep the puts of entries away from the storms.
+        store.spare(CHECK_FOLDER);
         let world = World {
             store: store.clone(),
             metrics: Metrics::default(),
@@ -240,7 +243,7 @@ fn run(seed: u64) -> Run {
         run.seen = std::mem::take(&mut *world.seen.lock());
         run.seen.extend(seen);
         run.snapshots_failed = world.metrics.snapshots_failed.get();
-        let objects: Vec<_> = store.inner().list(None).try_collect().await.unwrap();
+        let objects: Vec<_> = store.inner().list(Some(&ledger_folder())).try_collect().await.unwrap();
         for object in objects {
             let json = store.inner().get(&object.location).await.unwrap().bytes().await.unwrap();
             let name = object.location.filename().unwrap().trim_end_matches(".json").to_owned();

@@ -33,6 +33,11 @@ impl Bucket {
         Chain::new(Arc::clone(&self.store), &self.topic, partition, Arc::clone(&self.clock))
     }
 
+    /// Refuses a store on which ledger entries could be replaced. All chains share the store, so one is asked.
+    pub(crate) async fn refuse_unsafe_store(&self) -> Result<(), LedgerError> {
+        self.chain(Partition(0)).refuse_unsafe_store().await
+    }
+
     /// The state of a partition; none if its ledger cannot be read although the store answers. The ingester reports
     /// that, and the other partitions go on.
     pub(crate) async fn readable_state(

@@ -239,6 +239,7 @@ impl Redactor {
     /// # Errors
     /// If any may remain.
     pub async fn delete_replaced(&self, done: &Redaction) -> Result<(), OperateError> {
+        self.bucket.refuse_unsafe_store().await?;
         let files = done.replaced.iter().map(|block| block.path()).collect();
         let undeleted = done.replaced.len() - delete_files(&self.bucket.store, files).await.len();
 

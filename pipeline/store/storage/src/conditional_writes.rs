@@ -1,5 +1,5 @@
 //! Checks that of several writers that create one file, exactly one succeeds (`If-None-Match: *`).
-//! The ledger needs that.
+//! The ledger needs that. This is the check of a start; the ledger has a cheaper one before each entry.
 
 use std::time::Duration;
 
@@ -60,7 +60,8 @@ pub async fn check_conditional_writes(store: &dyn ObjectStore, random: &Random) 
         }
         if created > 1 {
             return Err("the object store lets several writers create the same file, although they say \
-                        `If-None-Match: *`: spans would get lost. docs/reference/buckets.md names stores that work"
+                        `If-None-Match: *`: spans would get lost. Ceph does that in a bucket with versioning. To do: \
+                        suspend versioning, or use a store that works (docs/reference/buckets.md)"
                 .into());
         }
         if created == 1 && answered > 1 {

@@ -2,12 +2,12 @@
 //! Owns: the faults of each call. They depend on the seed, the operation, the path and the number of earlier attempts,
 //! but not on the order of unrelated calls. So runs are reproducible under tokio's paused time, and nearly so outside.
 //! Does not own: the objects; tests read them through [`FaultyStore::inner`] without faults. What it never does: damage
-//! or lose an object, or let a create-only put succeed twice. No store that does can hold a ledger.
+//! or lose an object. A create-only put succeeds twice only after [`FaultyStore::ignore_conditions_below`].
 
 mod chances;
 mod listing;
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,6 +37,12 @@ struct Shared {
     inner: Arc<dyn ObjectStore>,
     seed: u64,
     faults: Mutex<Faults>,
+    /// The folder whose calls have none of these faults.
+    spared: Mutex<Option<Path>>,
+    /// The folders in which create-only puts replace files.
+    unconditional: Mutex<Vec<Path>>,
+    /// The files that such puts have replaced.
+    replaced: Mutex<BTreeSet<Path>>,
     tried: Mutex<HashMap<(Operation, Path), u64>>,
     changes: Changes,
     late: Mutex<Vec<LatePut>>,
@@ -58,9 +64,16 @@ enum Operation {
 #[derive(Debug)]
 struct LatePut {
     due: Instant,
+    put: Put,
+}
+
+#[derive(Debug)]
+struct Put {
     path: Path,
     payload: PutPayload,
     options: PutOptions,
+    /// As the store was when the request began.
+    is_condition_ignored: bool,
 }
 
 impl FaultyStore {
@@ -77,6 +90,9 @@ impl FaultyStore {
             inner,
             seed,
             faults: Mutex::new(faults),
+            spared: Mutex::default(),
+            unconditional: Mutex::default(),
+            replaced: Mutex::default(),
             tried: Mutex::default(),
             changes: Changes::default(),
             late: Mutex::default(),
@@ -95,9 +111,27 @@ impl FaultyStore {
         *self.0.faults.lock() = faults;
     }
 
+    /// Exempts later calls below this folder from the [`Faults`].
+    pub fn spare(&self, folder: &str) {
+        *self.0.spared.lock() = Some(folder.into());
+    }
+
+    /// Lets later create-only puts replace the files below these folders, as Ceph does in a bucket with versioning.
+    /// `""` is the whole store, and no folder mends it.
+    pub fn ignore_conditions_below(&self, folders: &[&str]) {
+        *self.0.unconditional.lock() = folders.iter().copied().map(Path::from).collect();
+    }
+
+    /// The files that create-only puts have replaced so far.
+    #[must_use]
+    pub fn replaced_files(&self) -> Vec<Path> {
+        self.0.replaced.lock().iter().cloned().collect()
+    }
+
     /// Ends all faults: pending late puts happen now or never (every other one), and listings are up to date.
     pub async fn heal(&self) {
         self.set_faults(Faults::NONE);
+        self.ignore_conditions_below(&[]);
         let late = std::mem::take(&mut *self.0.late.lock());
         for (put, lands) in late.into_iter().zip([true, false].into_iter().cycle()) {
             if lands {
@@ -125,7 +159,9 @@ impl Shared {
             *tried
         };
         let name = format!("{operation:?} {tried} {path}");
-        let plan = CallFaults::new(*self.faults.lock(), self.seed, &name);
+        let is_spared = self.spared.lock().as_ref().is_some_and(|folder| path.prefix_matches(folder));
+        let faults = if is_spared { Faults::NONE } else { *self.faults.lock() };
+        let plan = CallFaults::new(faults, self.seed, &name);
         wait(plan.before).await;
         self.land_due().await;
         self.count(|fault_counts| fault_counts.calls += 1);
@@ -150,10 +186,20 @@ impl Shared {
         change(&mut self.fault_counts.lock());
     }
 
-    async fn put(&self, path: &Path, payload: PutPayload, options: PutOptions) -> Result<PutResult> {
-        let result = self.inner.put_opts(path, payload, options).await;
+    fn ignores_condition(&self, path: &Path) -> bool {
+        self.unconditional.lock().iter().any(|folder| path.prefix_matches(folder))
+    }
+
+    async fn put(&self, put: Put) -> Result<PutResult> {
+        let Put { path, payload, options, is_condition_ignored } = put;
+        let mut result = self.inner.put_opts(&path, payload.clone(), options).await;
+        if is_condition_ignored && matches!(result, Err(Error::AlreadyExists { .. })) {
+            self.replaced.lock().insert(path.clone());
+            result = self.inner.put(&path, payload).await;
+        }
+
         if result.is_ok() {
-            self.changes.created(path);
+            self.changes.created(&path);
         }
         result
     }
@@ -174,8 +220,8 @@ impl Shared {
     }
 
     /// The result of a late put is not reported.
-    async fn land(&self, put: LatePut) {
-        drop(self.put(&put.path, put.payload, put.options).await);
+    async fn land(&self, late: LatePut) {
+        drop(self.put(late.put).await);
     }
 
     async fn delete(&self, path: &Path) -> Result<()> {
@@ -193,17 +239,19 @@ impl Shared {
 impl ObjectStore for FaultyStore {
     async fn put_opts(&self, path: &Path, payload: PutPayload, options: PutOptions) -> Result<PutResult> {
         let shared = &self.0;
+        let is_condition_ignored = shared.ignores_condition(path);
+        let create = matches!(options.mode, PutMode::Create) && !is_condition_ignored;
+        let put = Put { path: path.clone(), payload, options, is_condition_ignored };
+
         let plan = shared.begin(Operation::Put, path).await?;
         let faults = &plan.faults;
         if plan.draw.hits("late", faults.late) {
             let due = Instant::now() + faults.late_max.mul_f64(plan.draw.share("lateness"));
-            shared.late.lock().push(LatePut { due, path: path.clone(), payload, options });
+            shared.late.lock().push(LatePut { due, put });
             shared.count(|fault_counts| fault_counts.late += 1);
             return Err(failure("nobody knows yet".into()));
         }
-        let create = matches!(options.mode, PutMode::Create);
-        let result = shared.put(path, payload, options).await;
-        let result = match result {
+        let result = match shared.put(put).await {
             Ok(_) if create && plan.draw.hits("repeated", faults.repeated) => {
                 shared.count(|fault_counts| fault_counts.repeated += 1);
                 let source = "the client repeated its own request".into();

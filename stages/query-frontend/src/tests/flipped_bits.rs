@@ -177,7 +177,8 @@ async fn answers_are_right_or_name_the_damage_and_the_audit_finds_it() {
     assert_eq!(expected[0]["series"][0]["value"].as_f64(), Some(BLOCK_SPANS as f64));
     assert_eq!(deep_audit(&store).await, Verdict::Clean);
 
-    let paths: Vec<Path> = store.list(None).map_ok(|file| file.location).try_collect().await.unwrap();
+    let mut paths: Vec<Path> = store.list(None).map_ok(|file| file.location).try_collect().await.unwrap();
+    paths.retain(|path| !path.prefix_matches(&vivace_storage::CHECK_FOLDER.into()));
     for kind in [".parquet", ".digest", "/counts/", "catalog", "snapshot"] {
         assert!(paths.iter().any(|path| path.as_ref().contains(kind)), "{kind}");
     }

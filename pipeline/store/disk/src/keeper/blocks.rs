@@ -39,6 +39,12 @@ impl Blocks {
         Ok(states)
     }
 
+    /// Refuses a store on which ledger entries could be replaced. All chains share the store, so one is asked.
+    pub(super) async fn refuse_unsafe_store(&self) -> Result<(), LedgerError> {
+        let Some((chain, _)) = self.chains.first() else { return Ok(()) };
+        chain.refuse_unsafe_store().await
+    }
+
     /// Takes blocks out of the ledger, and adds them to `expired`, also if a later partition fails. A full volume has
     /// no room for the entries, so there the files go first.
     pub(super) async fn expire(
@@ -50,7 +56,8 @@ impl Blocks {
         if self.expiring.is_empty() {
             self.expiring.extend(chosen.into_iter().take(EXPIRED_MAX));
         }
-        if is_full {
+        if is_full && !self.expiring.is_empty() {
+            self.refuse_unsafe_store().await?;
             delete_files(&self.store, self.expiring.iter().map(|stored| stored.block.path()).collect()).await;
         }
 

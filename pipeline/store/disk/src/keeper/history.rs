@@ -29,6 +29,8 @@ pub(super) async fn trim(store: &dyn ObjectStore, chain: &Chain, topic: &str) ->
     if unneeded < TRIMMED_MIN || chain.snapshot(kept).await?.is_none() {
         return Ok(false);
     }
+    chain.refuse_unsafe_store().await?;
+
     let (count, partition) = ((unneeded / 4).clamp(TRIMMED_MIN, TRIMMED_MAX), chain.partition());
     let file = |name: String| ledger_folder().join(topic).join(partition.to_string()).join(name);
     for sequence in &entries[..count] {

@@ -11,6 +11,7 @@ use vivace_ledger::{BlockMeta, EntryBody, Proposal};
 use vivace_log::MemoryLog;
 use vivace_model::{BlockId, ByteSize, Offset, OffsetRange, UnixNanos};
 use vivace_runtime::Readiness;
+use vivace_storage::{Faults, FaultyStore};
 
 use super::*;
 use crate::testing::{NOW, block};
@@ -395,6 +396,32 @@ async fn nothing_goes_while_a_ledger_is_damaged() {
     fixture.keeper.round().await;
     assert_eq!((fixture.files().len(), fixture.room.left()), (12, 0));
     assert!(fixture.problem().starts_with("the oldest traces cannot be deleted"));
+}
+
+#[tokio::test]
+async fn nothing_is_deleted_while_the_store_ignores_conditions() {
+    for has_retired_files in [false, true] {
+        let mut fixture = Fixture::new(LIMIT).await;
+        let mut dependencies = fixture.keeper.dependencies;
+        let store = FaultyStore::around(dependencies.store.unwrap(), 1, Faults::NONE);
+        dependencies.store = Some(Arc::new(store.clone()));
+        let topics = TopicsConfig { partitions: 2, ..TopicsConfig::default() };
+        fixture.keeper = DiskKeeper::new(LIMIT, &topics, dependencies);
+
+        fixture.confirm(LIMIT).await;
+        if has_retired_files {
+            fixture.keeper.round().await;
+        }
+
+        store.ignore_conditions_below(&[""]);
+        assert_eq!(fixture.settle().await.len(), if has_retired_files { 6 } else { 12 });
+        assert_eq!(fixture.files().len(), 12);
+        assert!(fixture.problem().contains("If-None-Match"), "{}", fixture.problem());
+
+        store.ignore_conditions_below(&[]);
+        assert_eq!(fixture.settle().await, [1, 2, 3, 4, 5, 6]);
+        assert_eq!((fixture.files().len(), fixture.problem()), (7, String::new()));
+    }
 }
 
 #[tokio::test]

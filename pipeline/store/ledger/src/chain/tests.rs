@@ -3,7 +3,7 @@ use std::time::Duration;
 use object_store::memory::InMemory;
 use object_store::{ObjectStoreExt, PutPayload};
 use vivace_model::{ErrorKind, Offset};
-use vivace_storage::{Faults, FaultyStore};
+use vivace_storage::{CHECK_FOLDER, Faults, FaultyStore};
 
 use super::*;
 use crate::invariants::check_chain;
@@ -117,6 +117,7 @@ fn lost_answers_do_not_double_an_entry() {
     ] {
         paused(async {
             let store = FaultyStore::new(1, faults);
+            store.spare(CHECK_FOLDER);
             let shared: Arc<dyn ObjectStore> = Arc::new(store.clone());
             let chain = chain(&shared);
             let once = proposal(ingested(vec![block(1, 0..10)], 0..10), 1);
@@ -144,6 +145,7 @@ fn a_late_put_beats_whoever_comes_after_it() {
     paused(async {
         let late = Faults { late: 1.0, late_max: Duration::from_secs(60), ..Faults::NONE };
         let store = FaultyStore::new(1, late);
+        store.spare(CHECK_FOLDER);
         let shared: Arc<dyn ObjectStore> = Arc::new(store.clone());
         let (zombie, successor) = (chain(&shared), chain(&shared));
         let work = proposal(ingested(vec![block(1, 0..10)], 0..10), 1);

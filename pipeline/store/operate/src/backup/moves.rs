@@ -110,6 +110,8 @@ pub async fn move_store(
     let settings = settings_files(&*from.store).await?;
     refuse_damaged_settings(site, &settings)?;
     let unfinished = claim(site, &from, destination.as_deref()).await?;
+    site.bucket.refuse_unsafe_store().await?;
+
     let states = from.states_of_all_topics().await?;
     let blocks =
         states.iter().flat_map(|state| state.live().iter()).map(|block| SourceFile::of_block(&block));

@@ -48,6 +48,7 @@ pub async fn restore(
         Box::pin(reserve_topics(backup, site, target)).await?;
     }
     let (unfinished, id) = claim(backup, site).await?;
+    site.bucket.refuse_unsafe_store().await?;
 
     // An empty server that ran here has recorded its retention, which would then apply without a hold.
     delete(&*site.bucket.store, [Path::from(RETENTION_FILE)].iter()).await?;
