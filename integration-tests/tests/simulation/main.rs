@@ -1,7 +1,7 @@
 //! The seeded simulation: real ingesters, compactors, querier and query-frontend on the in-memory log and a faulty
 //! store, in paused time. Ingesters crash, stall and lose partitions without noticing, clocks jump, log and store fail.
 //! In some runs the log deletes records before they are stored, and an operator replays blocks and redacts traces.
-//! In some, digests and counts are deleted and damaged.
+//! In some, digests and counts are deleted and damaged, or the store stops honouring conditional writes.
 //!
 //! One invariant: acknowledged spans are queryable exactly once, except for deleted records that the ledger declares
 //! lost, and for redacted traces. It is checked at every query while faults are injected, and at the end on the blocks.
@@ -20,6 +20,7 @@ mod compactors;
 mod counts;
 mod damage;
 mod digests;
+mod ignored_conditions;
 mod journal;
 mod lagging_log;
 mod mistakes;
@@ -117,7 +118,7 @@ fn what_was_digested_has_the_same_answers() {
 fn sabotage_is_noticed() {
     for (sabotage, message) in [
         (Sabotage::LogSkipsRecords, "missing"),
-        (Sabotage::StoreOverwrites, ""),
+        (Sabotage::StoreCheckAlwaysPasses, "was replaced"),
         (Sabotage::IngestersForget, "missing"),
         (Sabotage::IngestersSkipDeleted, "missing"),
         (Sabotage::ReadersSkipDeleted, "missing"),

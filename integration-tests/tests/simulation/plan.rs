@@ -46,6 +46,8 @@ pub(crate) struct Plan {
     pub(crate) redacts: bool,
     /// Whether digests are deleted and damaged.
     pub(crate) damages: bool,
+    /// Whether the store ignores the conditions of puts for a while.
+    pub(crate) ignores_conditions: bool,
     /// Whether the clocks of compactors may be wrong.
     pub(crate) skews: bool,
     /// Whether steps of ingesters panic.
@@ -126,6 +128,7 @@ impl Plan {
             loses,
             panics,
             damages,
+            ignores_conditions: happens("conditions", 0.4),
             skews: true,
             switch: [Some(0.0), Some(0.3), None][seed as usize % 3],
             replays,

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join5;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use vivace_ledger::LayoutFile;
@@ -17,6 +16,7 @@ use crate::chaos::Chaos;
 use crate::compactors::Compactors;
 use crate::counts::watch_counts;
 use crate::damage::damage_digests;
+use crate::ignored_conditions::ignore_conditions;
 use crate::node::Node;
 use crate::operator::Operator;
 use crate::orphans::{self, sleep_well};
@@ -67,6 +67,8 @@ pub(crate) struct Outcome {
     compared: usize,
     /// Digests and catalogs that were deleted or damaged.
     damaged: u64,
+    /// Files that were replaced in spite of a condition, such as those of the writers' checks.
+    ignored_conditions: usize,
     /// Searches in the calm.
     searched: u64,
     answered: u64,
@@ -120,6 +122,7 @@ impl Outcome {
         self.count_reads += other.count_reads;
         self.compared += other.compared;
         self.damaged += other.damaged;
+        self.ignored_conditions += other.ignored_conditions;
         self.searched += other.searched;
         self.answered += other.answered;
         self.failed += other.failed;
@@ -135,6 +138,7 @@ impl Outcome {
         assert!(self.count_reads > 0, "no query ever read counts: {self:?}");
         assert!(self.compared > 0, "no counts were ever compared with blocks: {self:?}");
         assert!(self.damaged > 0, "no digest was ever damaged: {self:?}");
+        assert!(self.ignored_conditions > 0, "the store never ignored a condition: {self:?}");
         assert!(self.retries > 0, "log and store never failed: {self:?}");
         assert!(self.panics > 0, "nothing ever panicked: {self:?}");
         assert!(self.recent > self.answered / 2, "ingesters hardly ever answered: {self:?}");
@@ -190,14 +194,15 @@ async fn simulate(world: &Arc<World>) -> Outcome {
     let mut compacting = JoinSet::new();
     compacting.spawn(Compactors::new(world).run(end));
     let (mut chaos, mut operator) = (Chaos::new(world), Operator::new(world));
-    let (.., damaged, compared) = join5(
+    let (.., damaged, compared, ignored_conditions) = tokio::join!(
+        biased;
         switch(world),
         chaos.run(&mut nodes, end),
         Box::pin(operator.run(end)),
         damage_digests(world, end),
         watch_counts(world, end),
-    )
-    .await;
+        ignore_conditions(world, end),
+    );
     while let Some(ended) = writers.join_next().await {
         ended.expect("writers end well");
     }
@@ -214,6 +219,7 @@ async fn simulate(world: &Arc<World>) -> Outcome {
     let mut outcome = reckon(world, &mut nodes, compactors, operator, &paths).await;
     outcome.merges_lost = world.jobs("lost");
     outcome.damaged = damaged;
+    outcome.ignored_conditions = ignored_conditions;
     outcome.digest_reads = paths.iter().map(|path| path.store.digest_reads()).sum();
     outcome.count_reads = paths.iter().map(|path| path.store.count_reads()).sum();
     outcome.compared = compared + watch_counts(world, Instant::now()).await;

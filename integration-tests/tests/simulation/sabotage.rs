@@ -1,16 +1,8 @@
 //! Deliberate bugs, to check that the simulation detects them.
 
-use std::fmt;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use futures::stream::BoxStream;
-use object_store::memory::InMemory;
-use object_store::path::Path;
-use object_store::{
-    CopyOptions, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, ObjectStore, PutMode,
-    PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
-};
 use vivace_log::{Log, LogError, Reader, Record};
 use vivace_model::{Offset, Partition};
 
@@ -19,8 +11,8 @@ use vivace_model::{Offset, Partition};
 pub(crate) enum Sabotage {
     /// The log sometimes skips a record.
     LogSkipsRecords,
-    /// The store lets a create-only put succeed although the object exists.
-    StoreOverwrites,
+    /// The store ignores the conditions of ledger entries, but the writers' check does not find that out.
+    StoreCheckAlwaysPasses,
     /// Ingesters return no spans.
     IngestersForget,
     /// If the next record of an ingester was deleted from the log, it silently continues with the first existing one.
@@ -60,7 +52,13 @@ impl Sabotage {
 
     /// Whether it only matters if compactors run.
     pub(crate) const fn needs_compactors(self) -> bool {
-        matches!(self, Self::TomorrowIsNow | Self::StoreForgetsAge | Self::CountsSkipSpans)
+        matches!(
+            self,
+            Self::StoreCheckAlwaysPasses
+                | Self::TomorrowIsNow
+                | Self::StoreForgetsAge
+                | Self::CountsSkipSpans
+        )
     }
 
     /// Whether it affects readers with this purpose.
@@ -69,7 +67,7 @@ impl Sabotage {
             Self::LogSkipsRecords | Self::IngestersSkipDeleted => matches!(reader, Reads::Ingester),
             Self::ReadersSkipDeleted => matches!(reader, Reads::Querier),
             Self::ReplaysSkipRecords => matches!(reader, Reads::Replay),
-            Self::StoreOverwrites
+            Self::StoreCheckAlwaysPasses
             | Self::IngestersForget
             | Self::RedactionsMiss
             | Self::RedactionsGoTooFar
@@ -101,7 +99,7 @@ impl Reader for SkippingReader {
         self.0.position()
     }
 
-    async fn next(&mut self, bytes_max: usize) -> std::result::Result<Vec<Record>, LogError> {
+    async fn next(&mut self, bytes_max: usize) -> Result<Vec<Record>, LogError> {
         let mut records = self.0.next(bytes_max).await?;
         records.retain(|record| record.offset.0 % 20 != 19);
         Ok(records)
@@ -123,7 +121,7 @@ impl Reader for ResettingReader {
         self.reader.position()
     }
 
-    async fn next(&mut self, bytes_max: usize) -> std::result::Result<Vec<Record>, LogError> {
+    async fn next(&mut self, bytes_max: usize) -> Result<Vec<Record>, LogError> {
         match self.reader.next(bytes_max).await {
             Err(LogError::OffsetOutOfRange { watermarks, .. }) => {
                 self.reader = self.log.read(&self.topic, self.partition, watermarks.start).await?;
@@ -131,56 +129,5 @@ impl Reader for ResettingReader {
             }
             read => read,
         }
-    }
-}
-
-/// Ignores the conditions of puts.
-#[derive(Debug, Default)]
-pub(crate) struct OverwritingStore(InMemory);
-
-impl OverwritingStore {
-    pub(crate) fn shared() -> Arc<dyn ObjectStore> {
-        Arc::new(Self::default())
-    }
-}
-
-#[async_trait]
-impl ObjectStore for OverwritingStore {
-    async fn put_opts(&self, path: &Path, payload: PutPayload, options: PutOptions) -> Result<PutResult> {
-        self.0.put_opts(path, payload, PutOptions { mode: PutMode::Overwrite, ..options }).await
-    }
-
-    async fn put_multipart_opts(
-        &self,
-        path: &Path,
-        options: PutMultipartOptions,
-    ) -> Result<Box<dyn MultipartUpload>> {
-        self.0.put_multipart_opts(path, options).await
-    }
-
-    async fn get_opts(&self, path: &Path, options: GetOptions) -> Result<GetResult> {
-        self.0.get_opts(path, options).await
-    }
-
-    fn delete_stream(&self, paths: BoxStream<'static, Result<Path>>) -> BoxStream<'static, Result<Path>> {
-        self.0.delete_stream(paths)
-    }
-
-    fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
-        self.0.list(prefix)
-    }
-
-    async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {
-        self.0.list_with_delimiter(prefix).await
-    }
-
-    async fn copy_opts(&self, from: &Path, to: &Path, options: CopyOptions) -> Result<()> {
-        self.0.copy_opts(from, to, options).await
-    }
-}
-
-impl fmt::Display for OverwritingStore {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "OverwritingStore({})", self.0)
     }
 }

@@ -20,7 +20,6 @@ use crate::journal::Journal;
 use crate::model::Model;
 use crate::orphans::Strays;
 use crate::plan::Plan;
-use crate::sabotage::{OverwritingStore, Sabotage};
 
 /// The time of day at the start of every run.
 const EPOCH: UnixNanos = UnixNanos::from_secs(1_780_000_000);
@@ -104,10 +103,7 @@ impl World {
         for spec in topics.specs() {
             log.ensure_topic(&spec).await.expect("topics can be made");
         }
-        let inner = match plan.sabotage {
-            Some(Sabotage::StoreOverwrites) => OverwritingStore::shared(),
-            _ => Arc::new(InMemory::new()),
-        };
+        let inner = Arc::new(InMemory::new());
         let clocked_store = ClockedStore::new(inner, Arc::<SimulatedClock>::clone(&clock), plan.sabotage);
         let strays = Strays::lay(&clocked_store, &plan, &clock).await;
         let mut registry = Registry::default();
