@@ -249,9 +249,12 @@ impl Rig {
 
     /// Waits until the ledger has reached an offset.
     pub(crate) async fn listed(&self, end: u64) -> PartitionState {
+        // A wait has thousands of looks, so each reads only the new entries.
+        let chain = self.chain();
+        let mut state = self.state().await;
         wait_for("the ledger's end", async || {
-            let state = self.state().await;
-            (state.end() == Offset(end)).then_some(state)
+            state = chain.refresh(&state).await.unwrap();
+            (state.end() == Offset(end)).then(|| state.clone())
         })
         .await
     }

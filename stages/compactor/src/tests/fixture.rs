@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures::TryStreamExt;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
+use parking_lot::Mutex;
 use prost::Message;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -68,6 +69,8 @@ pub(super) struct Fixture {
     topics: TopicsConfig,
     shutdown: CancellationToken,
     running: JoinSet<Result<(), CompactorError>>,
+    /// The state at the last write of the fixture.
+    known: Mutex<Option<PartitionState>>,
 }
 
 /// Runs on one thread, under a clock that jumps to the next timer whenever all tasks wait.
@@ -109,6 +112,7 @@ impl Fixture {
             topics,
             shutdown: CancellationToken::new(),
             running: JoinSet::new(),
+            known: Mutex::default(),
         }
     }
 
@@ -180,6 +184,17 @@ impl Fixture {
         self.chain().load().await.unwrap()
     }
 
+    /// The same for a write. Like an ingester, it reads only the new entries, since tests list hundreds of blocks.
+    async fn refreshed_state(&self) -> PartitionState {
+        let known = self.known.lock().take();
+        let state = match known {
+            Some(known) => self.chain().refresh(&known).await.unwrap(),
+            None => self.state().await,
+        };
+        *self.known.lock() = Some(state.clone());
+        state
+    }
+
     /// Stores and lists that many blocks of two spans each; some traces are in several of them.
     pub(super) async fn ingest(&self, blocks: u64) {
         for number in 0..blocks {
@@ -199,7 +214,7 @@ impl Fixture {
         let mut block = OpenBlock::new(self.tenant.clone(), &self.block);
         let appended = block.append(&data.encode_to_vec(), &mut DuplicateFilter::new(1));
         assert_eq!(appended.spans, data.resource_spans[0].scope_spans[0].spans.len());
-        let state = self.state().await;
+        let state = self.refreshed_state().await;
         let offsets = OffsetRange::new(state.end(), Offset(state.end().0 + 1));
         let layout = LayoutKeeper::default().current(self.store.inner()).await;
         let (now, sealed) = (self.now(), block.seal(layout));
@@ -220,7 +235,7 @@ impl Fixture {
 
     /// Appends an entry, also if others append at the same time.
     pub(super) async fn list(&self, body: EntryBody) {
-        let state = self.state().await;
+        let state = self.refreshed_state().await;
         self.chain().append(&state, &Proposal::new(body, self.random.bytes())).await.unwrap();
     }
 

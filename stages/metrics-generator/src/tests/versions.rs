@@ -43,14 +43,17 @@ async fn a_process_that_is_too_old_leaves_its_slots_until_it_knows_the_checkpoin
 /// Adds a field to each kind of object in a checkpoint, but for ranges of offsets, which will never have another. None
 /// may be ignored.
 fn assert_strict<T: serde::de::DeserializeOwned>(checkpoint: &Value) {
-    serde_json::from_value::<T>(checkpoint.clone()).map(drop).unwrap();
+    T::deserialize(checkpoint).map(drop).unwrap();
     let mut kinds = kinds(checkpoint);
     kinds.remove(&["start", "end"].map(str::to_owned).into());
+
+    let mut newer = checkpoint.clone();
     for (keys, place) in kinds {
-        let mut newer = checkpoint.clone();
         newer.pointer_mut(&place).unwrap()["later"] = true.into();
-        assert!(serde_json::from_value::<T>(newer).is_err(), "{place} with {keys:?}");
+        assert!(T::deserialize(&newer).is_err(), "{place} with {keys:?}");
+        newer.pointer_mut(&place).unwrap().as_object_mut().unwrap().remove("later");
     }
+    assert!(newer == *checkpoint, "a field that stays would make the next kinds fail, too");
 }
 
 /// One place of each set of keys.
