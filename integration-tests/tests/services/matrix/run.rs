@@ -36,7 +36,7 @@ const REACHED_LIMIT: Duration = Duration::from_secs(45);
 const SNAPSHOT_LIMIT: Duration = Duration::from_secs(330);
 /// Longest time from the end of a fault until lag and errors are gone.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(60);
-/// Checks in a row without an error after which the cluster has recovered.
+/// The cluster has recovered when each kind of query has succeeded this many times, with no error in between.
 const CALM_LOOKS: u32 = 3;
 const LOOK_EVERY: Duration = Duration::from_millis(700);
 
@@ -369,18 +369,21 @@ impl Run {
         while calm < CALM_LOOKS {
             sleep(LOOK_EVERY).await;
             let now = self.prober.tally();
-            let well = now.errors == last.errors
-                && now.refused == last.refused
-                && now.found_by_id > last.found_by_id
-                && now.found_by_search > last.found_by_search
-                && now.counts > last.counts;
-            calm = if well { calm + 1 } else { 0 };
             ensure!(
                 started.elapsed() < RECOVERY_LIMIT,
                 "no calm after {RECOVERY_LIMIT:?}: {last:?} {now:?}, last error {}",
                 self.prober.last_error()
             );
-            last = now;
+
+            // On a slow machine, a round of queries may take several looks.
+            let has_failed = now.errors > last.errors || now.refused > last.refused;
+            let has_answered = now.found_by_id > last.found_by_id
+                && now.found_by_search > last.found_by_search
+                && now.counts > last.counts;
+            if has_failed || has_answered {
+                calm = if has_failed { 0 } else { calm + 1 };
+                last = now;
+            }
         }
         Ok(started.elapsed().saturating_sub(LOOK_EVERY * CALM_LOOKS))
     }
