@@ -105,11 +105,13 @@ async fn counts_of_earlier_releases_answer_without_a_scan() {
 async fn incidents_mutes_and_saved_items_of_earlier_releases_open() {
     for (archive, old) in releases_with("store/saved") {
         let data = tempfile::tempdir().unwrap();
-        Running::start(&mut vivace(data.path())).await.stop().await;
+        let mut command = vivace(data.path());
+        command.env("VIVACE_INCIDENTS_WATCH", "false");
+        Running::start(&mut command).await.stop().await;
         for folder in ["store/watch", "store/saved"] {
             fs::rename(old.path().join(folder), data.path().join(folder)).unwrap();
         }
-        let process = Running::start(vivace(data.path()).env("VIVACE_INCIDENTS_WATCH", "false")).await;
+        let process = Running::start(&mut command).await;
 
         let kept = get(&process, "/api/saved/traces").await;
         let kept_trace = format!("/api/v2/traces/{:0>32}", kept["traces"][0]["id"].as_str().unwrap());
