@@ -20,10 +20,10 @@ demo: ## the same, with traces of a small shop coming in
 test: ## tests of the Rust code and the page, and the main job on Kafka and S3; needs no root
 	@scripts/test.sh $(or $(LANES),basic)
 
-test-all: ## also browser, chart, cluster, containers, packages and services; uses sudo. LANES="chart browser" runs only these
+test-all: ## also failures of Kafka and S3, browser, chart, cluster, containers and more; uses sudo. LANES="failures views" runs only these
 	@scripts/test.sh $(or $(LANES),basic extended)
 
-nightly: ## the tests that are too long for each change: services, cluster, containers, packages, limits, scaling; as root
+nightly: ## the tests that are too long for each change: browser, services, cluster, containers, packages, limits, scaling; as root
 	scripts/nightly.sh
 
 drill: ## stop each stage and dependency while Prometheus watches, about 20 minutes: the table in bench/reports/drill.md
@@ -51,7 +51,7 @@ limits: ## each stage at the limits of its container under the heaviest loads, a
 check: ## format, spelling, dependencies, lints and documentation
 	@scripts/check.sh
 
-chart: setup ## tests of the Helm chart alone, about a minute
+chart: setup ## tests of the Helm chart and of the migration alone, some minutes
 	scripts/chart-tools.sh
 	cargo build --locked
 	.tools/chart/venv/bin/python -m pytest -q k8s/tests -m "not cluster"

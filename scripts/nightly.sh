@@ -23,5 +23,5 @@ scripts/cluster.sh nightly || status=$?
 PROPTEST_RNG_SEED="$(date +%s)"
 export PROPTEST_RNG_SEED
 echo "== to repeat: PROPTEST_RNG_SEED=$PROPTEST_RNG_SEED make test LANES=rust"
-scripts/test.sh rust services cluster containers packages || status=$?
+scripts/test.sh rust browser chart-matrix migration services cluster containers packages || status=$?
 exit "$status"

@@ -9,7 +9,7 @@ source scripts/steps.sh
 source scripts/lanes.sh
 
 basic=(rust examples page main-job)
-extended=(browser cluster simulation chart containers packages services)
+extended=(failures views browser cluster simulation chart chart-matrix migration containers packages services)
 
 cores="$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)"
 binaries="${CARGO_TARGET_DIR:-target}/debug"
@@ -17,10 +17,14 @@ nextest=(.tools/nextest/bin/cargo-nextest nextest run --workspace --locked --col
 with_services=("${nextest[@]}" --profile services --run-ignored only)
 pytest=(.tools/chart/venv/bin/python -m pytest -q --durations=10 --durations-min=20)
 
+# The tests with services in which Kafka, S3 or a stage fails. They need only the tools of `make test`.
+failure_tests='test(/^(matrix|recovery|topics|kafka_and_s3)::/) + test(/^overload::a_bucket_/) + binary_id(vivace-log::kafka)'
+seeded_tests='binary(simulation) + test(racing_writers_leave) + test(whatever_panics)'
+
 install_tools() {
     case "$1" in
-    rust | main-job | simulation) scripts/test-tools.sh ;;
-    chart) scripts/chart-tools.sh ;;
+    rust | main-job | failures | simulation) scripts/test-tools.sh ;;
+    chart | chart-matrix | migration) scripts/chart-tools.sh ;;
     cluster) scripts/cluster-tools.sh ;;
     containers) scripts/service-tools.sh && scripts/chart-tools.sh && scripts/collector.sh ;;
     services) scripts/service-tools.sh && scripts/senders.sh && scripts/collector.sh && scripts/azurite.sh ;;
@@ -31,22 +35,48 @@ install_tools() {
 run_tests() {
     install_tools "$1"
     case "$1" in
-    # Many tests wait for a process or a timer, so one test for each core would leave the cores idle.
-    rust) "${nextest[@]}" --test-threads "${NEXTEST_TEST_THREADS:-$((cores + 2))}" ;;
+    rust)
+        # The lane `simulation` has the same seeds, and more.
+        local tests='all()'
+        [[ " ${lanes[*]} ${NEXT_LANES:-} " != *" simulation "* ]] || tests="not ($seeded_tests)"
+        # Many tests wait for a process or a timer, so one test for each core would leave the cores idle.
+        "${nextest[@]}" --filterset "$tests" --test-threads "${NEXTEST_TEST_THREADS:-$((cores + 2))}"
+        ;;
     examples) cargo test --workspace --doc --locked --no-fail-fast --quiet | sed -E '/^$|^running 0 |^test result: ok. 0 passed/d' ;;
     page) scripts/web.sh unit ;;
     main-job) "${with_services[@]}" --filterset 'test(/^main_job::/)' ;;
+    failures) "$binaries/with-services" "${with_services[@]}" --filterset "$failure_tests" ;;
     simulation)
         SEEDS=80 "${nextest[@]}" --run-ignored all --filterset 'binary(simulation)'
         SEEDS=200 "${nextest[@]}" --filterset 'test(racing_writers_leave)'
         SEEDS=30 "${nextest[@]}" --filterset 'test(whatever_panics)'
         ;;
-    browser) scripts/web.sh browser ;;
-    chart) VIVACE_BINARY="$binaries/vivace" "${pytest[@]}" k8s/tests -m 'not cluster and not nightly' ;;
+    views) scripts/web.sh browser --grep @views ;;
+    browser) scripts/web.sh browser --grep-invert @views ;;
+    chart) test_chart "not matrix and not migration" ;;
+    chart-matrix) test_chart "matrix and not migration" ;;
+    migration) test_chart migration ;;
     cluster) scripts/cluster.sh test --durations=10 --durations-min=20 ;;
     containers) scripts/image.sh "$binaries/vivace" && "${pytest[@]}" -c k8s/tests/pytest.ini compose/tests ;;
     packages) scripts/test-packages.sh "$binaries/vivace" --durations=10 --durations-min=20 ;;
-    services) "$binaries/with-services" "${with_services[@]}" --filterset 'not test(/^main_job::/) and not binary(simulation)' ;;
+    services)
+        local others="not (test(/^main_job::/) + binary(simulation) + $failure_tests)"
+        "$binaries/with-services" "${with_services[@]}" --filterset "$others"
+        ;;
+    esac
+}
+
+# Usage: test_chart MARKERS
+test_chart() {
+    VIVACE_BINARY="$binaries/vivace" "${pytest[@]}" k8s/tests -m "not cluster and not nightly and $1"
+}
+
+# The lanes that only compute, and so start early beside this one, which mostly waits.
+lanes_beside() {
+    case "$1" in
+    failures) echo simulation ;;
+    views) echo chart ;;
+    cluster) echo simulation chart ;;
     esac
 }
 
@@ -79,14 +109,13 @@ scripts/setup.sh
 step "build and tools" build
 early="$(mktemp -d)"
 trap 'rm -rf "$early"' EXIT
-for name in "${lanes[@]}"; do
-    if [ "$name" = cluster ] && [[ "${lanes[*]}" == *"cluster simulation chart"* ]]; then
-        start_early "$early/simulation" run_tests simulation
-        start_early "$early/chart" run_tests chart
-    elif [ "$name" = chart ] && [[ "${lanes[*]}" == *"chart simulation"* ]]; then
-        # The tests of the chart use only one core.
-        start_early "$early/simulation" run_tests simulation
-    fi
+for position in "${!lanes[@]}"; do
+    name="${lanes[position]}"
+    for later in $(lanes_beside "$name"); do
+        if [[ " ${lanes[*]:position} " == *" $later "* && ! -e "$early/$later" ]]; then
+            start_early "$early/$later" run_tests "$later"
+        fi
+    done
     if [ -e "$early/$name" ]; then
         wait
         step "$name" lane "$name" replay "$early/$name"

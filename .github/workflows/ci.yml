@@ -30,7 +30,12 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        lanes: [basic, browser, cluster simulation chart, containers packages, services]
+        lanes:
+          - basic
+          - views browser
+          - cluster simulation chart
+          - chart-matrix migration containers packages
+          - failures services
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:

@@ -1,11 +1,11 @@
-"""The fixtures of tests on the cluster. All share one cluster, and each has a namespace of its own."""
+"""The markers that choose a test's lane, and the fixtures of tests on the cluster, which each have a namespace in it."""
 
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from chart import VIVACE
+from chart import HELMS, KUBES, VIVACE
 from cluster import Cluster, services
 from cluster.certificates import Authority
 from release import Release
@@ -16,6 +16,15 @@ def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
     for item in items:
         if "cluster" in item.fixturenames:
             item.add_marker("cluster")
+        if item.path.name.startswith("test_migration"):
+            item.add_marker("migration")
+        if is_for_an_older_version(item):
+            item.add_marker("matrix")
+
+
+def is_for_an_older_version(item: pytest.Function) -> bool:
+    parameters = item.callspec.params if hasattr(item, "callspec") else {}
+    return parameters.get("version") in HELMS[:-1] or parameters.get("kube") in KUBES[:-1]
 
 
 @pytest.fixture(scope="session")

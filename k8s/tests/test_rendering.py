@@ -37,6 +37,7 @@ def test_an_unknown_key_would_be_noticed() -> None:
     assert "imagee" in kubernetes_schemas.problems(thing, KUBES[0])[0]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("path", EXAMPLES, ids=lambda path: path.stem)
 def test_helm_3_and_4_agree(path):
     assert render(example(path.stem), version="helm3") == render(example(path.stem))

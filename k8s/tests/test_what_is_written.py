@@ -36,6 +36,7 @@ def resources(name: str, **values: Any) -> Values:
     return container(pods(render(minimal(**values)))["Deployment", name])["resources"]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("key", [key for key in SECTIONS if key not in ("kafka", "storage")])
 def test_an_empty_section_has_its_defaults(key: str) -> None:
     assert render(having(minimal(), {key: None})) == render(minimal())

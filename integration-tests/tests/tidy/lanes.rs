@@ -44,12 +44,26 @@ fn words_after<'a>(script: &'a str, start: &str) -> Vec<&'a str> {
 }
 
 #[test]
-fn ci_runs_the_simulation_and_each_other_lane_runs_there_or_at_night() {
+fn ci_runs_the_lanes_of_the_pipeline_and_each_other_lane_runs_there_or_at_night() {
     let in_ci = words_after(include_str!("../../../.ci/run"), "lanes=");
     let at_night = words_after(include_str!("../../../scripts/nightly.sh"), "scripts/test.sh ");
 
-    assert!(in_ci.contains(&"simulation"));
+    for lane in ["failures", "simulation", "views"] {
+        assert!(in_ci.contains(&lane), "CI must run the lane {lane}");
+    }
     for lane in words_after(include_str!("../../../scripts/test.sh"), "extended=") {
         assert!(in_ci.contains(&lane) || at_night.contains(&lane), "nothing runs the lane {lane}");
+    }
+}
+
+#[test]
+fn the_hosted_ci_runs_each_lane() {
+    let (_, jobs) = include_str!("../../../.github/workflows/ci.yml").split_once("lanes:\n").unwrap();
+    let jobs = jobs.lines().map_while(|line| line.trim_start().strip_prefix("- "));
+    let hosted: Vec<_> = jobs.flat_map(|job| job.split(' ')).collect();
+
+    assert!(hosted.contains(&"basic"));
+    for lane in words_after(include_str!("../../../scripts/test.sh"), "extended=") {
+        assert!(hosted.contains(&lane), "the hosted CI lacks the lane {lane}");
     }
 }

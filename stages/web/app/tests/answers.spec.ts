@@ -29,7 +29,7 @@ async function expectLooks(page: Page): Promise<void> {
   }
 }
 
-test("maintenance is planned in the user's zone, and called off", async ({ page, start }) => {
+test("maintenance is planned in the user's zone, and called off", { tag: "@views" }, async ({ page, start }) => {
   const server = await start([], {});
   const muted = terminal(server, "answer mute --environment staging --for 2h");
   expect(muted).toMatch(/everything in staging.*warning: this mute matches nothing/s);

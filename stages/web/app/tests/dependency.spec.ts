@@ -5,7 +5,10 @@ import { count, duration } from "../src/format";
 import { expect, expectAccessible, reloadWithAnswer, settled, test } from "./fixtures";
 import { keyValues, otlp, type Span, traceId } from "./spans";
 
-test("the map and a service lead to a database, which has the numbers of the API", async ({ page, demo }) => {
+test("the map and a service lead to a database, which has the numbers of the API", { tag: "@views" }, async ({
+  page,
+  demo,
+}) => {
   const { dependencies } = await demo.server.api<Dependencies>("metrics/dependencies", {
     ...demo.range,
     name: "postgresql",

@@ -20,7 +20,7 @@ async function choose(page: Page, button: string, buffer: Buffer): Promise<void>
   await (await chooser).setFiles({ name: "saved.gz", mimeType: "application/gzip", buffer });
 }
 
-test("a dropped file is shown as any trace, and is not stored", async ({ page, plain }, info) => {
+test("a dropped file is shown as any trace, and is not stored", { tag: "@views" }, async ({ page, plain }, info) => {
   await page.goto(plain.url);
   const dataTransfer = await page.evaluateHandle(
     (text) => {

@@ -42,7 +42,7 @@ async function views(page: Page, demo: Demo): Promise<Record<string, string>> {
   };
 }
 
-test("every view is whole and legible: light, dark, and on a phone", async ({ page, demo }) => {
+test("every view is whole and legible: light, dark, and on a phone", { tag: "@views" }, async ({ page, demo }) => {
   test.slow();
   for (const [name, address] of Object.entries(await views(page, demo))) {
     await page.setViewportSize({ width: 1360, height: 760 });

@@ -292,26 +292,26 @@ async function check(server: Server, example: Example): Promise<void> {
   }
 }
 
-test("the document is valid OpenAPI 3.1", async () => {
+test("the document is valid OpenAPI 3.1", { tag: "@views" }, async () => {
   const validator = new Validator();
   expect(await validator.validate(JSON.parse(DOCUMENT))).toEqual({ valid: true });
   expect(validator.version).toBe("3.1");
 });
 
-test("each operation has an example", () => {
+test("each operation has an example", { tag: "@views" }, () => {
   const operations = Object.entries(PATHS).flatMap(([path, methods]) =>
     Object.keys(methods).map((method) => `${method} ${path}`),
   );
   expect(new Set(EXAMPLES.map((example) => example.operation))).toEqual(new Set(operations));
 });
 
-test("each operation has an id of its own", () => {
+test("each operation has an id of its own", { tag: "@views" }, () => {
   const ids = Object.values(PATHS).flatMap((methods) => Object.values(methods).map(({ operationId }) => operationId));
   for (const id of ids) expect(id).toMatch(/^[a-z][A-Za-z0-9]+$/);
   expect([...new Set(ids)]).toEqual(ids);
 });
 
-test("answers are as the document says", async ({ start }) => {
+test("answers are as the document says", { tag: "@views" }, async ({ start }) => {
   const server = await start([], SETTINGS);
   await fill(server);
 

@@ -15,7 +15,10 @@ test("a wrong path says where the page is", async ({ plain }) => {
   expect([response.status, await response.text()]).toEqual([404, expect.stringContaining("the web page is at /,")]);
 });
 
-test("people sign in with a token or a password, and a mask shows what it hides as hidden", async ({ page, start }) => {
+test("people sign in with a token or a password, and a mask shows what it hides as hidden", { tag: "@views" }, async ({
+  page,
+  start,
+}) => {
   mkdirSync(test.info().outputDir, { recursive: true });
   const file = test.info().outputPath("credentials.yaml");
   appendFileSync(file, "");
@@ -106,7 +109,10 @@ test("a prefix that the proxy names needs no slash after it", async ({ page, pla
   }
 });
 
-test("the first load is below 200 KiB, with the editor, for the largest views", async ({ browser, plain }) => {
+test("the first load is below 200 KiB, with the editor, for the largest views", { tag: "@views" }, async ({
+  browser,
+  plain,
+}) => {
   await plain.send(otlp(traceId(9), SPANS));
   for (const view of ["search", `trace/${traceId(9)}`]) {
     const page = await browser.newPage();

@@ -45,7 +45,9 @@ test("job: find out why it is slower", async ({ page }) => {
   await expectAccessible(page);
 });
 
-test("the link of a message opens the explanation, and leaves no trap in the history", async ({ page }) => {
+test("the link of a message opens the explanation, and leaves no trap in the history", { tag: "@views" }, async ({
+  page,
+}) => {
   const { incidents } = await server.api<Incidents>("incidents");
   await page.goto(`${server.url}/status`);
   await page.goto(`${server.url}/incident?id=${incidents[0]?.id}`);

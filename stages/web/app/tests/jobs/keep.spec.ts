@@ -114,7 +114,7 @@ test("job: save a search, and watch it on the board", async ({ page, start }) =>
   await expect(page.getByRole("region", { name: "Views" })).toContainText("There are none");
 });
 
-test("job: keep a trace, and open it when its blocks are gone", async ({ page, start }) => {
+test("job: keep a trace, and open it when its blocks are gone", { tag: "@views" }, async ({ page, start }) => {
   const server = await start();
   await server.send(order(1, "acme"));
   const dialog = page.getByRole("dialog");
