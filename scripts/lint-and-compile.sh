@@ -4,7 +4,4 @@
 # Our crates also get debug assertions and overflow checks, while the others stay those of `make run`.
 set -eu
 
-# With huge pages, the compiler needs a twentieth less CPU time.
-[ ! -e /sys/kernel/mm/transparent_hugepage ] || export MALLOC_CONF=thp:always,metadata_thp:always
-
 exec "$(dirname "$0")/../.cargo/compile-tests.sh" clippy-driver "$@" -D warnings -C debug-assertions=on -C overflow-checks=on

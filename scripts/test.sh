@@ -86,7 +86,10 @@ build() {
     for name in "${lanes[@]}" ${NEXT_LANES:-}; do
         install_tools "$name" || true
     done >/dev/null 2>&1 &
-    cargo build --workspace --bins --tests --locked || status=$?
+    # With huge pages, the compiler needs a twentieth less CPU time.
+    local allocator=""
+    [ ! -e /sys/kernel/mm/transparent_hugepage ] || allocator=thp:always,metadata_thp:always
+    MALLOC_CONF="$allocator" cargo build --workspace --bins --tests --locked || status=$?
     wait
     return "$status"
 }
