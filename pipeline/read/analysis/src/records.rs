@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 use vivace_api::answers::Answer;
 use vivace_incidents::{Identity, Incident};
 use vivace_model::{TenantId, UnixNanos};
-use vivace_query::{Omission, QueryError};
+use vivace_query::QueryError;
 use vivace_traceql::ast::FieldExpr;
 
 pub use self::watched::Watched;
@@ -50,5 +50,5 @@ pub struct Recorded {
     /// What people have said about incidents.
     pub answers: Arc<[Answer]>,
     /// What may be missing, because a file is damaged.
-    pub omissions: Vec<Omission>,
+    pub damage: Vec<String>,
 }

@@ -277,6 +277,11 @@ impl Scope {
         }
     }
 
+    /// Notes what may be missing because a file of incidents or answers is damaged.
+    pub(crate) fn note_damaged_records(&self, warnings: Vec<String>) {
+        self.notes.lock().warnings.damaged_records.extend(warnings);
+    }
+
     /// Notes what is amiss because of what senders have sent, or have not.
     pub(crate) fn note_unsent(&self, reason: String) {
         self.notes.lock().warnings.unsent.insert(reason);

@@ -130,6 +130,8 @@ pub struct Warnings {
     pub split_traces: bool,
     /// Files whose spans are missing.
     pub damaged: BTreeSet<DamagedFile>,
+    /// What may be missing because a file of incidents or answers is damaged. No span is missing.
+    pub damaged_records: BTreeSet<String>,
     /// Why spans of the remote source are missing.
     pub remote: Option<String>,
     /// Some traces without a root were not followed beyond the time range.
@@ -178,6 +180,7 @@ impl Warnings {
         self.oversized_traces |= other.oversized_traces;
         self.split_traces |= other.split_traces;
         self.damaged.extend(other.damaged);
+        self.damaged_records.extend(other.damaged_records);
         self.remote = self.remote.take().or(other.remote);
         self.far_traces |= other.far_traces;
         self.unjoined_trace |= other.unjoined_trace;
@@ -297,6 +300,7 @@ impl Warnings {
         if !self.damaged.is_empty() {
             reasons.push(self.damage_message());
         }
+        reasons.extend(self.damaged_records.iter().cloned());
         if let Some(reason) = &self.remote {
             reasons.push(reason.clone());
         }

@@ -115,7 +115,7 @@ async fn list(request: ApiRequest, sender: Sender) -> Result<Json<Answers>, Answ
         answers: answers.iter().rev().cloned().collect(),
         may_answer: sender.as_ref().is_none_or(|account| account.may_answer),
         author: sender.map(|Extension(account)| account.name),
-        message: damage.as_ref().map(damage::message_of_answers),
+        message: damage.as_ref().map(damage::of_answers),
     }))
 }
 

@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use tokio::time::sleep;
-use vivace_query::Omission;
 use vivace_runtime::ReadinessCheck;
 use vivace_saved::SavedFile;
 use vivace_storage::Damage;
@@ -16,26 +15,18 @@ const REPORT_EVERY: Duration = Duration::from_secs(1);
 /// Maximum number of files that the status names.
 const NAMED_FILES_MAX: usize = 5;
 
-pub(super) fn of_answers(damage: &Damage) -> Omission {
-    Omission {
-        loss: "the last change of mutes and acknowledgements may be missing",
-        cause: format!("{damage}. Repeat that change, or copy the file from a backup, or delete it"),
-    }
+pub(crate) fn of_answers(damage: &Damage) -> String {
+    format!(
+        "the last change of mutes and acknowledgements may be missing: {damage}. Repeat that change, or copy the file \
+         from a backup, or delete the file"
+    )
 }
 
-pub(super) fn of_records(damage: &Damage) -> Omission {
-    Omission {
-        loss: "the newest records of incidents may be missing",
-        cause: format!(
-            "{damage}. Open incidents may be sent again. The watcher replaces the file while the tenant gets spans; \
-             otherwise delete it"
-        ),
-    }
-}
-
-/// The warning of the list of answers.
-pub(crate) fn message_of_answers(damage: &Damage) -> String {
-    sentence(&of_answers(damage))
+pub(super) fn of_records(damage: &Damage) -> String {
+    format!(
+        "the newest records of incidents may be missing, and open ones may be sent again: {damage}. The watcher \
+         replaces the file while the tenant gets spans; otherwise delete it"
+    )
 }
 
 /// The warning for whoever has changed a damaged list. Nobody is told after that.
@@ -56,8 +47,8 @@ pub(crate) async fn report(api: &Api, check: ReadinessCheck) {
 
 /// The damaged files that this process has met, each with its remedy.
 async fn problem(api: &Api) -> Option<String> {
-    let mut problems: Vec<String> = api.answers.all_damage().await.iter().map(message_of_answers).collect();
-    problems.extend(api.records.all_damage().await.iter().map(|damage| sentence(&of_records(damage))));
+    let mut problems: Vec<String> = api.answers.all_damage().await.iter().map(of_answers).collect();
+    problems.extend(api.records.all_damage().await.iter().map(of_records));
     problems.extend(api.engine.saved().damaged_files().await.iter().map(of_saved));
 
     if problems.len() > NAMED_FILES_MAX {
@@ -73,8 +64,4 @@ fn of_saved(file: &SavedFile) -> String {
         "a {item} cannot be opened: {} is damaged. Copy the file from a backup, or delete it",
         file.path()
     )
-}
-
-fn sentence(omission: &Omission) -> String {
-    format!("{}: {}", omission.loss, omission.cause)
 }

@@ -130,8 +130,8 @@ impl Records for RecordStore {
                 answers.map_err(|error| QueryError::Job(tonic::Status::unavailable(causes(&error))))?;
 
             let of_answers = self.answers.damage(tenant).await;
-            let mut omissions = Vec::from_iter(of_records.as_ref().map(damage::of_records));
-            omissions.extend(of_answers.as_ref().map(damage::of_answers));
+            let mut warnings = Vec::from_iter(of_records.as_ref().map(damage::of_records));
+            warnings.extend(of_answers.as_ref().map(damage::of_answers));
 
             compute(move || {
                 let first = minute(time.start.as_millis());
@@ -149,7 +149,7 @@ impl Records for RecordStore {
                     watched: records.watched(&time),
                     sent: records.sent(),
                     answers,
-                    omissions,
+                    damage: warnings,
                 })
             })
             .await

@@ -57,6 +57,7 @@ pub(crate) fn describe_gaps(warnings: &Warnings) -> HeaderMap {
     let loss = warnings.loss_message();
     let Warnings {
         damaged,
+        damaged_records,
         remote,
         far_traces,
         unjoined_trace,
@@ -79,6 +80,7 @@ pub(crate) fn describe_gaps(warnings: &Warnings) -> HeaderMap {
     let mut warnings: Vec<_> =
         warnings.into_iter().filter_map(|(applies, warning)| applies.then_some(warning)).collect();
     warnings.extend(loss.as_deref());
+    warnings.extend(damaged_records.iter().map(String::as_str));
 
     let mut bytes = 0;
     let paths = damaged.iter().map(|file| file.path.as_str()).take_while(|path| {

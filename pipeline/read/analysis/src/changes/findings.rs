@@ -152,9 +152,7 @@ async fn recorded(scope: &Scope, time: Range<UnixNanos>) -> Recorded {
     };
     let read = scope.optional("recorded incidents and mutes are not known", records.read(tenant, time));
     let mut recorded = read.await.unwrap_or_default();
-    for omission in std::mem::take(&mut recorded.omissions) {
-        scope.note_omission(omission.loss, omission.cause);
-    }
+    scope.note_damaged_records(std::mem::take(&mut recorded.damage));
 
     recorded.identities.extend(recorded.incidents.iter().map(Incident::identity));
     if scope.caller.is_masked() {

@@ -38,6 +38,8 @@ async fn a_damaged_document_is_named_and_its_predecessor_is_used() {
 
             let warning = format!("{path} is damaged");
             assert!(answer["message"].to_string().contains(&warning), "{}", answer["message"]);
+            let headers = installation.caller.respond("/api/incidents?").await.into_parts().0.headers;
+            assert!(headers.contains_key("x-vivace-warning") && !headers.contains_key("x-vivace-truncated"));
             assert!(damage_in_status(&restarted).await.contains(&warning));
             assert_eq!(texts(list(&answer, "incidents"), "id"), texts(&intact, "id"));
             assert_eq!(answer["incidents"][0]["muted"], true);
