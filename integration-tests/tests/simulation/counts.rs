@@ -1,8 +1,8 @@
 //! Compares the count files of a store with its blocks, at any moment.
 //!
-//! The invariant: the files have the spans that a query does not scan. Only a duplicate may be left out.
+//! The invariant: the files have the spans that a query does not scan.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,8 +27,8 @@ use crate::world::World;
 
 const CHECK_EVERY: Duration = Duration::from_secs(2);
 
-/// The start and the id of a span.
-type Row = (UnixNanos, Vec<u8>);
+/// The start of a span.
+type Row = UnixNanos;
 
 /// Remembers the blocks that it has read.
 #[derive(Debug, Default)]
@@ -77,10 +77,10 @@ impl CountsCheck {
 
         for tenant in CountsFolder::tenants(&bucket.store, &bucket.topic).await.unwrap_or_default() {
             let Some((counted, rows)) = Box::pin(self.read(bucket, &tenant)).await else { continue };
-            let expected = BTreeSet::from_iter(&rows).len()..=rows.len();
-            if !expected.contains(&counted) {
+            if counted != rows.len() {
                 return Err(format!(
-                    "the count files of {tenant} have {counted} spans, expected {expected:?}"
+                    "the count files of {tenant} have {counted} spans, expected {}",
+                    rows.len()
                 ));
             }
             compared += counted;
@@ -115,7 +115,7 @@ impl CountsCheck {
             let end = if tail.counted.contains(&block) { tail.watermark } else { UnixNanos(u64::MAX) };
             let of_block = Box::pin(self.rows_of(&reader, &block)).await?.into_iter();
             rows.extend(
-                of_block.filter(|(start, _)| *start < end && !coverage.stale.contains(Window::of(*start))),
+                of_block.filter(|start| *start < end && !coverage.stale.contains(Window::of(*start))),
             );
         }
         Some((counted, rows))
@@ -132,7 +132,7 @@ impl CountsCheck {
             let batch = scan.all_columns(group, 0..scan.rows(group)).await.ok()?;
             let resources = to_traces_data(&[batch]).ok()?.resource_spans.into_iter();
             let spans = resources.flat_map(|resource| resource.scope_spans).flat_map(|scope| scope.spans);
-            rows.extend(spans.map(|span| (UnixNanos(span.start_time_unix_nano), span.span_id)));
+            rows.extend(spans.map(|span| UnixNanos(span.start_time_unix_nano)));
         }
 
         self.blocks.lock().insert(block.id, rows.clone());

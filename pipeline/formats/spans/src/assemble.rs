@@ -1,7 +1,7 @@
 //! Joins the rows of several projected batches into full traces.
-//! Owns: order and equality of spans, nested sets and root spans over all fragments.
-//! Does not own: which rows belong together, how columns are read.
-//! Guarantee: each span once, whatever fragments it is in; no value is lost.
+//! Owns: the order of spans, nested sets and root spans over all fragments.
+//! Does not own: which rows belong together, how columns are read, dropping duplicates. Ingesters and merges do that.
+//! Guarantee: every row and value is kept, so a total does not depend on whether its traces were assembled.
 
 pub(crate) mod columns;
 mod fragment;
@@ -23,7 +23,7 @@ use self::fragment::SpanKeys;
 use crate::ColumnError;
 use crate::nested_set::{Node, Numbering, STRUCTURE_COLUMNS};
 
-/// Columns that every batch must have. They also identify duplicates.
+/// Columns that are read of every fragment: they place its spans in their trace, and describe its root.
 pub const ASSEMBLE_COLUMNS: [&str; 7] =
     [TRACE_ID, SPAN_ID, PARENT_SPAN_ID, START_TIME, DURATION_NANOS, KIND, NAME];
 
@@ -40,7 +40,7 @@ struct Structure {
 }
 
 /// Joins rows of batches that have the block's schema, sorted by trace id, start and span id:
-/// - Spans with equal id, parent, kind, name, start and duration are duplicates; one is kept.
+/// - Rows that tie stay in the order of the fragments. Pass each row only once.
 /// - Nested sets and root spans, if a batch has them, are computed over all spans of the trace.
 /// - Columns that a batch lacks are null in its rows.
 /// - If an attribute has several types, the most frequent one gets the column. Other values go to the overflow list.
@@ -54,8 +54,7 @@ pub fn assemble(
     assemble_with(fragments, &[]).map(|(batch, runs, _)| (batch, runs))
 }
 
-/// As [`assemble`], but the result always has nested sets. It also says where each row comes from. Of duplicates, that
-/// of the first fragment is kept.
+/// As [`assemble`], but the result always has nested sets. It also says where each row comes from.
 ///
 /// # Errors
 /// As [`assemble`].
@@ -114,7 +113,7 @@ fn assemble_with(
     Ok((batch.map_err(ColumnError::batch)?, runs, selection))
 }
 
-/// All rows in order, without duplicates.
+/// All rows in order.
 fn order(
     spans: &[SpanKeys<'_>],
     fragments: &[(&RecordBatch, &[Range<usize>])],
@@ -131,18 +130,7 @@ fn order(
         (fragment.traces[row], fragment.starts[row] as u64, fragment.spans[row])
     };
     selection.sort_unstable_by(|a, b| key(a).cmp(&key(b)).then_with(|| a.cmp(b)));
-    let mut kept: Vec<RowRef> = Vec::with_capacity(selection.len());
-    let mut group = 0;
-    for selected in selection {
-        if kept.get(group).is_none_or(|first| key(first) != key(&selected)) {
-            group = kept.len();
-        }
-        let own = spans[selected.0].identity(selected.1);
-        if kept[group..].iter().all(|&(fragment, row)| spans[fragment].identity(row) != own) {
-            kept.push(selected);
-        }
-    }
-    Ok(kept)
+    Ok(selection)
 }
 
 fn structure(spans: &[SpanKeys<'_>], selection: &[RowRef], runs: &TraceRuns) -> Structure {

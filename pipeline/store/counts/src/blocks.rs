@@ -39,7 +39,7 @@ const SAMPLED_TRACES: usize = 64;
 /// The spans of one partition that are counted, and where the rest of their traces is looked for.
 #[derive(Debug, Default)]
 pub struct PartitionSpans<'a> {
-    /// The oldest first. Of duplicates, only the first can count.
+    /// The oldest first.
     pub parts: Vec<Part>,
     /// The row groups of the parts that have starts in these times complete traces, as do those with counted spans.
     pub context: Times,
@@ -78,7 +78,7 @@ impl Counter {
             let ids = [open.long, open.of_consumers, open.others].concat();
             tally = count(tally, &fragments, &ids).await?;
         }
-        Ok(tally.finish(fragments.counted_rows, fragments.stats()))
+        Ok(tally.finish(fragments.stats()))
     }
 }
 

@@ -124,7 +124,7 @@ impl Engine {
     }
 }
 
-/// All fragments as one batch without duplicates; none if there are none.
+/// All fragments as one batch; none if there are none.
 fn assemble_results(
     results: Vec<(Partition, Found)>,
 ) -> Result<Option<(RecordBatch, TraceRuns)>, QueryError> {

@@ -56,19 +56,19 @@ fn related(mut data: TracesData, parents: &[u8]) -> TracesData {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 96, failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// Each span is in one or several of three fragments. Together they equal one block with all spans.
+    /// Each span is in one of three fragments. Together they equal one block with all spans.
     #[test]
     fn fragments_assemble_to_the_full_traces(
         data in any_traces(),
         parents in prop::collection::vec(any::<u8>(), 1..40),
-        places in prop::collection::vec(1_u8..8, 1..40),
+        places in prop::collection::vec(0_u8..3, 1..40),
     ) {
         let data = related(data, &parents);
         let single_block = open(&data).scan(&everything(), None).unwrap();
         let place = |number: usize| places[number % places.len()];
         let fragments: Vec<RecordBatch> = (0..3)
             .filter_map(|fragment| {
-                let part = open(&only(&data, |number| place(number) >> fragment & 1 == 1));
+                let part = open(&only(&data, |number| place(number) == fragment));
                 part.scan(&everything(), None)
             })
             .collect();
@@ -94,6 +94,16 @@ proptest! {
         let (batch, _) = assemble(&fragments).unwrap();
         prop_assert_eq!(rows(&batch, &everything()), rows(&single_block, &everything()));
     }
+}
+
+#[test]
+fn rows_with_the_same_ids_and_times_are_all_kept() {
+    let data = TracesData::decode(&*record(&[(1, 1, 0), (1, 2, 1)])).unwrap();
+    let fragment = open(&data).scan(&everything(), None).unwrap();
+
+    let (batch, runs) = assemble(&[(&fragment, &all(&fragment)), (&fragment, &all(&fragment))]).unwrap();
+
+    assert_eq!((batch.num_rows(), runs.len()), (4, 1));
 }
 
 #[test]

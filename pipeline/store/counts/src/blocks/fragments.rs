@@ -33,8 +33,6 @@ pub(super) struct Fragments {
     /// The row groups whose trace ids were read, by block and number.
     read_groups: BTreeSet<(Path, usize)>,
     scans: Vec<BlockScan>,
-    /// The number of rows whose start is counted.
-    pub(super) counted_rows: u64,
     /// The traces that are in too many row groups to be followed.
     pub(super) endless: BTreeSet<[u8; 16]>,
 }
@@ -144,7 +142,6 @@ impl Fragments {
 
     fn add_traces(&mut self, group: &RowGroup, runs: &TraceRuns, counted_rows: &[usize], is_new: bool) {
         for (&id, &rows) in runs.ids().iter().zip(counted_rows) {
-            self.counted_rows += rows as u64;
             if rows > 0 || is_new {
                 let number = *self.numbers.entry(id).or_insert_with(|| {
                     self.traces.push(Trace { id, ..Trace::default() });

@@ -28,8 +28,6 @@ use crate::windows::{Window, Windows};
 pub struct Report {
     /// The number of spans that were counted.
     pub spans: u64,
-    /// The number of rows that were not counted only because they repeat another.
-    pub duplicates: u64,
     /// The windows in which a counted span lacks its parent.
     pub orphans: Windows,
     /// The windows of spans that are neither new nor counted, and have a new parent or child.
@@ -238,11 +236,9 @@ impl Tally {
         }
     }
 
-    /// `rows` is the number of rows whose start is counted.
-    pub(super) fn finish(self, rows: u64, stats: ReadStats) -> (Counter, Report) {
+    pub(super) fn finish(self, stats: ReadStats) -> (Counter, Report) {
         let report = Report {
             spans: self.spans,
-            duplicates: rows.saturating_sub(self.spans),
             orphans: self.orphans.into_iter().collect(),
             joined: self.joined.into_iter().collect(),
             parents: self.parents.into_iter().collect(),

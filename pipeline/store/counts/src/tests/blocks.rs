@@ -113,7 +113,7 @@ impl TestPartition {
 }
 
 #[tokio::test]
-async fn a_new_span_finds_its_counted_parent_and_a_duplicate_does_not_count() {
+async fn a_new_span_finds_its_counted_parent_and_a_stored_copy_counts_too() {
     let new_spans =
         vec![span(1, 1, BEGIN), span(1, 2, BEGIN), span(2, 2, BEGIN + HOUR), span(3, 1, HOURS.end)];
     let partition = TestPartition::new(vec![span(1, 1, BEGIN)], new_spans).await;
@@ -128,8 +128,8 @@ async fn a_new_span_finds_its_counted_parent_and_a_duplicate_does_not_count() {
         let (counts, report) =
             partition.count(PartitionSpans { parts, context: HOURS.into(), distant: None }).await;
 
-        assert_eq!((report.spans, report.duplicates), (2, 1));
-        assert_eq!((matching(&counts, "").await, matching(&counts, CALLED).await), (2, 1));
+        assert_eq!(report.spans, 3);
+        assert_eq!((matching(&counts, "").await, matching(&counts, CALLED).await), (3, 1));
         assert_eq!(report.joined, window_at(BEGIN));
         assert_eq!(report.orphans, window_at(BEGIN + HOUR));
     }

@@ -261,7 +261,7 @@ impl Update<'_> {
                 .add_partition(&self.dependencies.reader, partition, addition.parts(&windows))
                 .boxed()
                 .await?;
-            rows += report.spans + report.duplicates;
+            rows += report.spans;
 
             // A missing parent may have been counted in a neighbouring window, without this child.
             advance.lagging.add(&report.orphans.widened().union(&report.joined));

@@ -184,7 +184,7 @@ impl Update<'_> {
                     .boxed()
                     .await?;
 
-                rows += report.spans + report.duplicates;
+                rows += report.spans;
                 orphans.add(&report.orphans);
                 parents.add(&report.parents.difference(windows));
             }
