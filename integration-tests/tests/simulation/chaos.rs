@@ -138,7 +138,7 @@ impl Chaos {
             let below = below.max(log.start);
             world.look_at_log();
             world.handle.truncate(&world.topics.spans, partition, below);
-            world.model.truncated(partition, below);
+            world.model.truncated(partition, end, below);
             world
                 .journal
                 .note(format_args!("partition {partition} is deleted below {below}, stored to {end}"));

@@ -48,6 +48,8 @@ struct ChainProgress {
     lost: Vec<OffsetRange>,
     /// Where the log began after each deletion.
     starts: BTreeSet<Offset>,
+    /// Offsets that the log deleted before they were stored. An ingester that has read them may still store them.
+    deleted: Vec<OffsetRange>,
 }
 
 /// Progress of the redactions of a trace: everything before `removed` is gone, some spans before `touched` may be.
@@ -201,9 +203,28 @@ impl Model {
         self.state.lock().log.get(&partition).cloned().unwrap_or_default()
     }
 
-    /// Records the new start of the log.
-    pub(crate) fn truncated(&self, partition: Partition, start: Offset) {
-        self.state.lock().chains.entry(partition).or_default().starts.insert(start);
+    /// Records the new start of the log, and where the chain ended then.
+    pub(crate) fn truncated(&self, partition: Partition, stored_end: Offset, start: Offset) {
+        let mut state = self.state.lock();
+        let chain = state.chains.entry(partition).or_default();
+        chain.starts.insert(start);
+        if stored_end < start {
+            chain.deleted.push(OffsetRange::new(stored_end, start));
+        }
+    }
+
+    /// The spans of the records that the log deleted before they were stored. Queries answer without them, even before
+    /// an ingester has declared them lost.
+    pub(crate) fn deleted(&self) -> BTreeSet<SpanKey> {
+        let state = self.state.lock();
+        let mut spans = BTreeSet::new();
+        for (partition, chain) in &state.chains {
+            let Some(log) = state.log.get(partition) else { continue };
+            let records = chain.deleted.iter().flat_map(|offsets| log.range(offsets.start..offsets.end));
+            let contents = records.filter_map(|(_, known)| known.content.as_ref());
+            spans.extend(contents.flat_map(|(_, numbers)| spans_of(numbers)));
+        }
+        spans
     }
 
     /// Number of the last entry of a chain that was taken in.

@@ -172,8 +172,9 @@ impl QueryPath {
         let through = answer.through.get(&partition).copied().unwrap_or_default();
         // Records that are declared lost may still be returned by processes that have them.
         let (left, _) = world.model.left_in(trace, Offset(u64::MAX));
-        let acked = acked.intersection(&left).copied().collect::<BTreeSet<_>>();
-        let (complete, _) = world.model.left_in(trace, through);
+        let deleted: BTreeSet<u64> = world.model.deleted().into_iter().map(|(_, number)| number).collect();
+        let acked = &(&acked & &left) - &deleted;
+        let complete = &world.model.left_in(trace, through).0 - &deleted;
         let all = world.model.logged(trace);
         let check = |right: bool, what: &str, wrong: Vec<&u64>| {
             if !right {

@@ -108,7 +108,7 @@ impl QueryPath {
         self.world.look().await;
         let left = model.left_of(tenant, Offset(u64::MAX));
         let (least, most) = match mood {
-            Mood::Storm => (left.least.intersection(&acked).copied().collect(), model.logged_of(tenant)),
+            Mood::Storm => (&(&left.least & &acked) - &model.deleted(), model.logged_of(tenant)),
             Mood::Calm => (left.least, left.most),
         };
         let (least, most) = (expected(kind, least), expected(kind, most));

@@ -22,9 +22,10 @@ use crate::cache::ResultCache;
 use crate::memory_budget::MemoryBudget;
 use crate::queriers::{Dispatcher, Queriers};
 use crate::remote::RemoteSource;
+use crate::view::arrivals::Arrivals;
 use crate::view::damage::Damage;
 use crate::view::snapshot::Snapshots;
-use crate::view::{Catalogs, CountCatalogs, Views};
+use crate::view::{Catalogs, CountCatalogs, UnrecordedLosses, Views};
 use crate::{Caller, Config, Metrics};
 
 const MEMO_BYTES_MAX: u64 = 32 << 20;
@@ -41,6 +42,7 @@ pub struct Engine {
     pub(crate) counts: CountCatalogs,
     pub(crate) saved: SavedStore,
     pub(crate) snapshots: Snapshots,
+    pub(crate) arrivals: Arrivals,
     pub(crate) dispatcher: Dispatcher,
     pub(crate) damage: Damage,
     /// Up to which time the disk limit has deleted spans of each tenant.
@@ -98,7 +100,8 @@ impl Engine {
         let catalogs = Catalogs::new(&config, views.store(), &memory, &metrics);
         let counts = CountCatalogs::new(views.store(), &memory, &metrics);
         let saved = SavedStore::new(Arc::clone(views.store()), &memory);
-        let views = Arc::new(Views::new(views, partitions, limits.clone(), metrics.clone()));
+        let losses = UnrecordedLosses::new(Arc::clone(&dependencies.log), Arc::clone(&dependencies.clock));
+        let views = Arc::new(Views::new(views, partitions, limits.clone(), losses, metrics.clone()));
 
         let running_max = config.queries_running_max.min(config.queries_max);
         let queued_max = config.queries_max - running_max;
@@ -112,6 +115,7 @@ impl Engine {
             memo_turns: (0..MEMO_TURNS).map(|_| Mutex::new(())).collect(),
             deletions: parking_lot::Mutex::default(),
             snapshots: Snapshots::new(),
+            arrivals: Arrivals::new(Arc::clone(&dependencies.log), Arc::clone(&dependencies.clock)),
             running: FairSemaphore::new(running_max, queued_max),
             multitenancy: dependencies.multitenancy_enabled,
             clock: dependencies.clock,

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use vivace_ledger::PartitionState;
 use vivace_model::scan::TimeRange;
 use vivace_model::{Partition, Sharding, TenantId, TenantShard, UnixNanos};
 
@@ -56,13 +57,11 @@ impl Engine {
         let Ok(view) = self.views.current() else { return Vec::new() };
         let states = view.partitions().iter().filter(|state| is_read(state.partition()));
         let mut losses: Vec<_> = states
-            .flat_map(|state| state.losses().iter().map(move |loss| (state.partition(), loss)))
+            .flat_map(|state| self.losses_of(state).map(move |arrival| (state.partition(), arrival)))
             .collect();
 
-        // The ledger does not name the tenant of a quarantined record, and the other tenants must not learn of it.
-        losses.retain(|(_, loss)| !(loss.is_quarantine() && self.has_tenants()));
-        losses.retain(|(_, loss)| {
-            loss.arrival.start.before(ARRIVAL_DELAY) < range.end && range.start <= loss.arrival.end
+        losses.retain(|(_, arrival)| {
+            arrival.start.before(ARRIVAL_DELAY) < range.end && range.start <= arrival.end
         });
         if losses.is_empty() {
             return Vec::new();
@@ -73,15 +72,23 @@ impl Engine {
             let retained_since = self.retained_since(tenant);
             let shardings = self.views.shardings(&view, tenant);
 
-            for (partition, loss) in &losses {
-                if loss.arrival.end > retained_since
+            for (partition, arrival) in &losses {
+                if arrival.end > retained_since
                     && shardings.iter().any(|sharding| uses(*sharding, tenant, *partition))
                 {
-                    arrivals.push(loss.arrival.clone());
+                    arrivals.push(arrival.clone());
                 }
             }
         }
         arrivals
+    }
+
+    /// When the lost records of a partition arrived, whether its ledger has the loss yet or not.
+    fn losses_of(&self, state: &PartitionState) -> impl Iterator<Item = TimeRange> {
+        // The ledger does not name the tenant of a quarantined record, and the other tenants must not learn of it.
+        let recorded = state.losses().iter().filter(|loss| !(loss.is_quarantine() && self.has_tenants()));
+        let unrecorded = self.views.unrecorded_losses.after(state);
+        recorded.map(|loss| loss.arrival.clone()).chain(unrecorded.map(|loss| loss.arrival))
     }
 
     /// Nobody expects all spans from before this time.

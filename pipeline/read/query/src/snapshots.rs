@@ -1,5 +1,6 @@
 //! Counts the tail of a busy tenant once, for all callers who accept an older answer.
-//! Owns: who gets a snapshot, and when it is renewed or dropped. Does not own: making one (`counted_tail`).
+//! Owns: who gets a snapshot, and when it is renewed or dropped. Does not own: making one (`counted_tail`), or the time
+//! of the stored counts (`arrivals`).
 //! Guarantee: no query fails because of a snapshot. Without one, it scans the tail.
 
 mod counted_tail;
@@ -12,12 +13,15 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tracing::warn;
 use vivace_compute::TenantContext;
 use vivace_counts::Coverage;
+use vivace_ledger::View;
 use vivace_memory::Part;
 use vivace_model::scan::TimeRange;
 use vivace_model::time_units::{MINUTE, SECOND};
 use vivace_model::{UnixNanos, causes};
 
 use self::counted_tail::TailError;
+use crate::view::TenantCounts;
+use crate::view::arrivals::STORED_LAG_MAX;
 use crate::view::snapshot::{Slot, Snapshot};
 use crate::{Caller, Engine, QueryError};
 
@@ -35,8 +39,6 @@ const WAIT_SHARE: f64 = 0.8;
 const UNCOUNTED_SPANS_MAX: u64 = 5_000_000;
 /// A tail of this many times the size from which it is shared is too costly to count twice a minute.
 const COSTLY_TAIL_FACTOR: u64 = 4;
-/// Maximum time by which stored counts trail the clock while spans flow. They stall if the spans stop.
-const STORED_LAG_MAX: Duration = Duration::from_mins(5);
 
 /// Who gets a snapshot. Both may get the stored counts alone, if the tail is costly.
 #[derive(Clone, Copy)]
@@ -75,16 +77,42 @@ impl Engine {
         Ok(Caller { snapshot, max_age: Duration::ZERO, ..caller.clone() })
     }
 
-    /// The earliest watermark of the partitions that get spans; none if their tails are small, or it has stalled.
-    fn start_of_costly_tail(&self, coverage: &Coverage) -> Option<UnixNanos> {
-        let busy =
-            coverage.tails.values().filter(|tail| !tail.counted.is_empty() || !tail.uncounted.is_empty());
-        let blocks = busy.clone().flat_map(|tail| tail.counted.iter().chain(&tail.uncounted));
-        let spans: u64 = blocks.map(|block| block.rows).sum();
+    /// The time as of which a caller gets the stored counts alone. It then neither starts a count of the tail nor waits
+    /// for one. None if the tail is small, or if any partition trails by more than the caller accepts.
+    async fn stored_as_of(
+        &self,
+        purpose: Purpose,
+        caller: &Caller,
+        range: &TimeRange,
+        view: &View,
+        counts: &TenantCounts,
+    ) -> Option<UnixNanos> {
+        let is_wanted = match purpose {
+            Purpose::Watch => true,
+            Purpose::View => caller.max_age >= STORED_LAG_MAX && !self.snapshots.is_ready(&counts.tenant),
+        };
+        if !is_wanted || !self.has_costly_tail(&counts.coverage) {
+            return None;
+        }
 
-        let start = busy.map(|tail| tail.watermark).min()?.min(self.now());
-        let is_costly = spans / COSTLY_TAIL_FACTOR >= self.config.shared_tail_spans_min;
-        (is_costly && self.now().since(start) <= STORED_LAG_MAX).then_some(start)
+        let counted_until = self.arrivals.counted_until(view, &counts.coverage).await;
+        if self.now().since(counted_until) > STORED_LAG_MAX {
+            return None;
+        }
+
+        match purpose {
+            Purpose::Watch => Some(UnixNanos(counted_until.0 / SECOND * SECOND)),
+            Purpose::View => {
+                let as_of = UnixNanos(counted_until.0 / MINUTE * MINUTE);
+                (counted_until < range.end && self.now().since(as_of) <= caller.max_age).then_some(as_of)
+            }
+        }
+    }
+
+    fn has_costly_tail(&self, coverage: &Coverage) -> bool {
+        let blocks = coverage.tails.values().flat_map(|tail| tail.counted.iter().chain(&tail.uncounted));
+        let spans: u64 = blocks.map(|block| block.rows).sum();
+        spans > 0 && spans / COSTLY_TAIL_FACTOR >= self.config.shared_tail_spans_min
     }
 
     /// The snapshot for a query of this range; none if it scans the tail.
@@ -102,16 +130,8 @@ impl Engine {
         let (view, mut counts) = self.counts.read(&self.views, caller.tenants()).await?;
         let Some(mut counts) = counts.pop() else { return Ok(None) };
 
-        // Whoever accepts the age of the stored counts neither starts a count of the tail nor waits for one.
-        let stored_until = self.start_of_costly_tail(&counts.coverage).and_then(|watermark| match purpose {
-            Purpose::Watch => Some(watermark),
-            Purpose::View => {
-                let as_of = UnixNanos(watermark.0 / MINUTE * MINUTE);
-                let is_accepted = caller.max_age >= STORED_LAG_MAX.max(self.now().since(as_of));
-                (is_accepted && watermark < range.end && !self.snapshots.is_ready(tenant)).then_some(as_of)
-            }
-        });
-        if let Some(as_of) = stored_until.filter(|as_of| range.start < *as_of) {
+        let stored_as_of = self.stored_as_of(purpose, caller, range, &view, &counts).await;
+        if let Some(as_of) = stored_as_of.filter(|as_of| range.start < *as_of) {
             counts.tail = Some(Arc::default());
             return Ok(Some(Arc::new(Snapshot::new(counts, as_of, &view, self.memory.empty(Part::Groups)))));
         }

@@ -2,6 +2,7 @@
 //! Owns: keeping it up to date, planning again when it was too old, what is done about damaged files.
 //! Does not own: reading the ledger (vivace-ledger).
 
+pub(crate) mod arrivals;
 mod catalog_cache;
 mod catalogs;
 mod counts;
@@ -9,9 +10,11 @@ pub(crate) mod damage;
 mod keeper;
 mod replan;
 pub(crate) mod snapshot;
+mod unrecorded_losses;
 
 pub(crate) use self::catalogs::Catalogs;
 pub(crate) use self::counts::{CountCatalogs, TenantCounts};
 pub(crate) use self::keeper::Views;
 pub(crate) use self::replan::PlannedPartition;
 pub(crate) use self::snapshot::Snapshot;
+pub(crate) use self::unrecorded_losses::UnrecordedLosses;

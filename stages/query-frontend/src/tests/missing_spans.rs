@@ -16,7 +16,9 @@ use vivace_model::{
 };
 use vivace_proto::otlp::trace::Span;
 
-use super::fixture::{Answer, Fixture, LEDGER, NOW, Options, PARTITIONS, TRACE_HEX, home, span, traces};
+use super::fixture::{
+    Answer, Fixture, LEDGER, NOW, Options, PARTITIONS, SPANS, TRACE_HEX, home, span, traces,
+};
 
 const WARNING: &str = "x-vivace-warning";
 const DELETED: &str = "x-vivace-deleted-before";
@@ -138,6 +140,63 @@ async fn a_loss_shows_in_the_answers_for_its_time_also_after_a_restart() {
     assert_eq!(site.ask(EXPLAIN, 10, 0).await.header(WARNING), "");
     assert_eq!(site.ask("/api/search?limit=1", 60, 0).await.header(WARNING), "");
     assert_eq!(site.ask("/api/search?limit=1&order=slowest", 60, 0).await.header(WARNING), LOSS);
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_an_ingester_answers_have_the_blocks_and_the_rest_of_the_log_and_warn() {
+    const OPEN_LOSS: &str = "Vivace may have lost some spans that arrived \
+        between 2026-05-28T19:36:40Z and 2026-05-28T20:26:41Z";
+    let trace = format!("/api/traces/{TRACE_HEX}?");
+
+    let site = Site::new(Options::default()).await;
+    site.ingest(2, 90).await;
+    site.ingest(1, 50).await;
+    site.fixture.count_spans().await;
+    let lost = site.next_offsets().await;
+    for name in ["deleted later", "left"] {
+        site.fixture.append(home(), &[traces(vec![span(name, ago(10).as_secs())])]).await;
+    }
+
+    // Any kind of query may be the first to meet the loss. The retention moves on meanwhile.
+    let log_starts = [Offset(lost.start.0 + 1), lost.end, lost.end.next()];
+    for (log_start, route) in log_starts.into_iter().zip([trace.as_str(), ROUTES[0], COUNT]) {
+        site.fixture.handle.truncate(SPANS, home(), log_start);
+        assert_eq!(site.ask(route, 120, 0).await.header(WARNING), OPEN_LOSS, "{route}");
+    }
+
+    let replans = site.fixture.metrics.stale_views.get();
+    for route in ROUTES {
+        assert_eq!(site.ask(route, 120, 0).await.header(WARNING), OPEN_LOSS, "{route}");
+        assert_eq!(site.ask(route, 120, 55).await.header(WARNING), "", "{route}");
+    }
+    assert_eq!(site.ask(COUNT, 120, 0).await.json()["series"][0]["value"], 3.0);
+    assert_eq!(site.fixture.names().await, ["50", "left"]);
+    assert_eq!(
+        site.fixture.metrics.stale_views.get(),
+        replans,
+        "later queries skip the lost offsets at once"
+    );
+
+    // An ingester starts, and its entries take the place of what the queries have found.
+    site.append(EntryBody::Lost { offsets: OffsetRange::new(lost.start, lost.end.next()) }).await;
+    assert_eq!(site.fixture.names().await, ["50", "left"]);
+    site.ingest(3, 30).await;
+    assert_eq!(site.warning().await, LOSS);
+}
+
+#[tokio::test(start_paused = true)]
+async fn records_that_the_log_has_deleted_after_they_were_stored_are_no_loss() {
+    let site = Site::new(Options::default()).await;
+    site.ingest(2, 50).await;
+
+    // No notification tells the query-frontend of this block.
+    let stored = site.next_offsets().await;
+    site.fixture.ingest(home(), stored.len(), &traces(vec![span("stored", ago(10).as_secs())])).await;
+    site.fixture.handle.truncate(SPANS, home(), stored.end);
+
+    let answer = site.ask(COUNT, 120, 0).await;
+    assert_eq!(answer.header(WARNING), "");
+    assert_eq!(answer.json()["series"][0]["value"], 2.0);
 }
 
 #[tokio::test(start_paused = true)]

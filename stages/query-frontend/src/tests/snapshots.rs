@@ -1,5 +1,7 @@
 //! Callers who accept an older answer share one count of the tail.
 
+mod totals;
+
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,9 +12,9 @@ use tokio::net::TcpListener;
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::transport::Server;
 use tonic::{Request, Response};
-use vivace_ledger::{BlockMeta, EntryBody, Proposal};
+use vivace_ledger::{BlockMeta, EntryBody, Fingerprint, Proposal};
 use vivace_model::time_units::SECOND;
-use vivace_model::{ByteSize, Partition};
+use vivace_model::{ByteSize, Offset, OffsetRange, Partition, UnixNanos};
 use vivace_proto::internal::querier_server::Querier;
 use vivace_proto::internal::{PartStream, QuerierService, SearchJob, SearchJobPart, TraceJob, TraceJobPart};
 use vivace_proto::otlp::trace::{Span, Status, TracesData};
@@ -47,6 +49,18 @@ async fn store(fixture: &Fixture, partition: u32, ages: Range<u64>) -> BlockMeta
     fixture.ingest(Partition(partition), 1, &requests(ages)).await
 }
 
+/// Tells the ledger when the last record of a partition arrived. The partition must have no recent data.
+async fn ingest_empty_record(fixture: &Fixture, partition: u32, arrival: UnixNanos) {
+    fixture.append(Partition(partition), &[TracesData::default()]).await;
+    let chain = fixture.chain(Partition(partition));
+    let state = chain.load().await.unwrap();
+
+    let offsets = OffsetRange::new(state.end(), Offset(state.end().0 + 1));
+    let last = Some(Fingerprint { timestamp: arrival, crc: 0 });
+    let body = EntryBody::Ingested { offsets, blocks: vec![], rejected: vec![], last };
+    chain.append(&state, &Proposal::new(body, u128::from(state.sequence()).to_be_bytes())).await.unwrap();
+}
+
 /// Spans in count files, beyond the watermark, in an uncounted block and in recent data, some of them late.
 async fn busy(shared_tail_spans_min: u64) -> Fixture {
     busy_with(shared_tail_spans_min, vivace_querier::Config::default()).await
@@ -60,6 +74,9 @@ async fn busy_with(shared_tail_spans_min: u64, querier: vivace_querier::Config) 
     store(&fixture, 0, 100..600).await;
     fixture.add_counts().await;
     store(&fixture, 0, 50..100).await;
+    for partition in [0, 3] {
+        ingest_empty_record(&fixture, partition, NOW.before(Duration::from_secs(50))).await;
+    }
     fixture.append(Partition(0), &[requests(30..50), requests(600..652)]).await;
     fixture.append(Partition(3), &[requests(2..30)]).await;
 

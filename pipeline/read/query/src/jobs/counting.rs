@@ -57,7 +57,7 @@ impl Engine {
         };
         for partition in &mut partitions {
             if let Some(state) = view.partition(partition.state.partition()) {
-                partition.state = state.clone();
+                *partition = partition.clone().with_state(state.clone(), &self.views);
             }
             partition.count_catalogs = counts.iter().map(|counts| Arc::clone(&counts.catalog)).collect();
         }
@@ -171,7 +171,7 @@ impl Engine {
         let mut partitions = Vec::new();
         for state in view.partitions() {
             match self.views.refused(state.partition()) {
-                None => partitions.push(PlannedPartition::new(state.clone())),
+                None => partitions.push(PlannedPartition::new(state.clone(), &self.views)),
                 Some(error) => {
                     warnings.damaged.insert(self.damage.exclude_partition(state.partition(), error)?);
                 }

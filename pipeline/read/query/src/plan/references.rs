@@ -21,13 +21,14 @@ pub(super) fn whole_blocks(blocks: &[Arc<BlockMeta>]) -> Vec<ScanBlock> {
     blocks.iter().map(|block| ScanBlock { block: Some(block_ref(block)), row_groups: Vec::new() }).collect()
 }
 
-/// The recent data of a partition: all records after its blocks.
+/// The recent data of a partition: all records after its blocks that the log still has.
 pub(crate) fn recent_source(partition: &PlannedPartition) -> RecentSource {
     let state = &partition.state;
     RecentSource {
         partition: state.partition().0,
-        from_offset: state.end().0,
-        log_only: partition.log_only,
+        from_offset: partition.after_loss.unwrap_or(state.end()).0,
+        // An owner answers only from the boundaries of its segments.
+        log_only: partition.log_only || partition.after_loss.is_some(),
         incarnation: Some(state.incarnation()),
     }
 }

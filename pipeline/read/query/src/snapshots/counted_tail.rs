@@ -10,7 +10,6 @@ use futures::future::{BoxFuture, try_join_all};
 use vivace_counts::{CountFile, Coverage, Input, Merge, Tail, Times, Window};
 use vivace_digest::DigestError;
 use vivace_job::{Job, Task};
-use vivace_ledger::{PartitionState, View};
 use vivace_memory::{MemoryExhausted, Part};
 use vivace_model::{TenantId, UnixNanos};
 use vivace_proto::internal::search::Kind;
@@ -97,8 +96,9 @@ impl Engine {
             return Err(TailError::View("the ledger of a partition is refused".into()));
         }
 
-        let jobs =
-            jobs(&view, &counts, as_of, JOBS_PER_QUERIER * self.dispatcher.queriers.reachable().max(1));
+        let planned = view.partitions().iter().map(|state| PlannedPartition::new(state.clone(), &self.views));
+        let jobs_max = JOBS_PER_QUERIER * self.dispatcher.queriers.reachable().max(1);
+        let jobs = jobs(&Vec::from_iter(planned), &counts, as_of, jobs_max);
         let running: Vec<_> = jobs.iter().map(|job| self.dispatcher.run(job, WithoutMemory::Waits)).collect();
         let answers = try_join_all(running).await?;
         let parts = answers.iter().map(counts_of).collect::<Result<Vec<_>, _>>()?;
@@ -128,7 +128,12 @@ impl Engine {
 }
 
 /// Divides the partitions among jobs.
-fn jobs(view: &View, counts: &TenantCounts, as_of: UnixNanos, jobs_max: usize) -> Vec<Job> {
+fn jobs(
+    partitions: &[PlannedPartition],
+    counts: &TenantCounts,
+    as_of: UnixNanos,
+    jobs_max: usize,
+) -> Vec<Job> {
     let kind = Some(Kind::Series(SeriesKind { step: as_of.0, intervals: 1, ..SeriesKind::default() }));
     let search = Search {
         tenant: counts.tenant.as_str().to_owned(),
@@ -139,8 +144,9 @@ fn jobs(view: &View, counts: &TenantCounts, as_of: UnixNanos, jobs_max: usize) -
     };
 
     let mut tails = Vec::new();
-    for state in view.partitions() {
-        tails.push(partition_tail(state, &counts.tenant, &counts.coverage.tails[&state.partition()]));
+    for partition in partitions {
+        let tail = &counts.coverage.tails[&partition.state.partition()];
+        tails.push(partition_tail(partition, &counts.tenant, tail));
     }
 
     let mut jobs = Vec::new();
@@ -152,10 +158,10 @@ fn jobs(view: &View, counts: &TenantCounts, as_of: UnixNanos, jobs_max: usize) -
     jobs
 }
 
-fn partition_tail(state: &PartitionState, tenant: &TenantId, tail: &Tail) -> PartitionTail {
+fn partition_tail(partition: &PlannedPartition, tenant: &TenantId, tail: &Tail) -> PartitionTail {
     let context_start = tail.watermark.before(CONTEXT);
     let in_tail: BTreeSet<_> = tail.counted.iter().chain(&tail.uncounted).map(|block| block.id).collect();
-    let near = state.blocks(tenant, Some(context_start..UnixNanos(u64::MAX)));
+    let near = partition.state.blocks(tenant, Some(context_start..UnixNanos(u64::MAX)));
 
     PartitionTail {
         watermark: tail.watermark.0,
@@ -163,7 +169,7 @@ fn partition_tail(state: &PartitionState, tenant: &TenantId, tail: &Tail) -> Par
         context: near.filter(|block| !in_tail.contains(&block.id)).map(|block| block_ref(&block)).collect(),
         counted: tail.counted.iter().map(|block| block_ref(block)).collect(),
         uncounted: tail.uncounted.iter().map(|block| block_ref(block)).collect(),
-        recent: Some(recent_source(&PlannedPartition::new(state.clone()))),
+        recent: Some(recent_source(partition)),
     }
 }
 

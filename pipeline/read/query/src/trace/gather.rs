@@ -181,13 +181,12 @@ impl Engine {
 
     /// Most partitions have no block that may have the trace, and need no catalog.
     async fn with_catalog(&self, query: &TraceQuery, state: PartitionState) -> PlannedPartition {
-        let blocks = query.blocks(&state, self.config.partition_pruning);
-        let Some(oldest) = blocks.map(|block| block.start_min).min() else {
-            return PlannedPartition::new(state);
-        };
+        let oldest = query.blocks(&state, self.config.partition_pruning).map(|block| block.start_min).min();
+        let planned = PlannedPartition::new(state, &self.views);
+        let Some(oldest) = oldest else { return planned };
 
         let lookback = Some(self.now().since(oldest));
-        self.catalogs.planned(state, std::slice::from_ref(&query.tenant), lookback).await
+        self.catalogs.with_digests(planned, std::slice::from_ref(&query.tenant), lookback).await
     }
 
     /// What each job of a lookup reads.

@@ -41,16 +41,6 @@ impl Catalogs {
     }
 
     /// A partition with the digests of these tenants. `lookback` is how long ago the query's range begins.
-    pub(crate) async fn planned(
-        &self,
-        state: PartitionState,
-        tenants: &[TenantId],
-        lookback: Option<Duration>,
-    ) -> PlannedPartition {
-        self.with_digests(PlannedPartition::new(state), tenants, lookback).await
-    }
-
-    /// The same for a partition that was planned without digests so far.
     pub(crate) async fn with_digests(
         &self,
         partition: PlannedPartition,

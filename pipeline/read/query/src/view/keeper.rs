@@ -25,6 +25,7 @@ use vivace_model::{Backoff, ErrorKind, Limits, Partition, Sharding, TenantId};
 use vivace_runtime::{ReadinessCheck, Watched};
 
 use super::damage::ledger_problem;
+use super::unrecorded_losses::UnrecordedLosses;
 use crate::{Metrics, QueryError};
 
 /// Pauses after failures in a row.
@@ -47,6 +48,7 @@ pub(crate) struct Views {
     partition_counts: Mutex<BTreeSet<u32>>,
     /// Partitions with a chain that cannot be read, and the error.
     refused: watch::Sender<BTreeMap<Partition, LedgerError>>,
+    pub(crate) unrecorded_losses: UnrecordedLosses,
     metrics: Metrics,
 }
 
@@ -55,6 +57,7 @@ impl Views {
         keeper: ViewKeeper,
         partitions: watch::Receiver<u32>,
         limits: Watched<Limits>,
+        unrecorded_losses: UnrecordedLosses,
         metrics: Metrics,
     ) -> Self {
         Self {
@@ -64,6 +67,7 @@ impl Views {
             partitions,
             partition_counts: Mutex::default(),
             refused: watch::Sender::default(),
+            unrecorded_losses,
             metrics,
         }
     }
@@ -117,6 +121,12 @@ impl Views {
     /// Refreshes a partition to its newest ledger entry.
     pub(crate) async fn refresh(&self, partition: Partition) -> Result<PartitionState, QueryError> {
         self.keeper.refresh(partition).await.map_err(|source| QueryError::Ledger { partition, source })
+    }
+
+    /// Finds out whether the log has deleted the records after the blocks of this state.
+    pub(crate) async fn check_for_loss(&self, state: &PartitionState) -> Result<(), QueryError> {
+        let checked = self.unrecorded_losses.check(&self.keeper, state).await;
+        checked.map_err(|source| QueryError::Ledger { partition: state.partition(), source })
     }
 
     /// Waits until the ledger was read once.

@@ -9,7 +9,7 @@ use tracing::debug;
 use vivace_digest::{Catalog, Cover, DigestFolder, DigestMeta, SectionKind};
 use vivace_ledger::{BlockMeta, PartitionState};
 use vivace_model::scan::TimeRange;
-use vivace_model::{BlockId, TenantId};
+use vivace_model::{BlockId, Offset, TenantId};
 use vivace_proto::internal::DigestSection;
 
 use super::damage::Damage;
@@ -31,6 +31,8 @@ pub(crate) struct PlannedPartition {
     pub(crate) state: PartitionState,
     /// Read the log, not the owner.
     pub(crate) log_only: bool,
+    /// Where the log starts, if it has deleted the records that follow the blocks.
+    pub(crate) after_loss: Option<Offset>,
     /// Blocks that cannot be read, so no job includes them.
     pub(crate) damaged: Vec<DamagedFile>,
     /// Catalogs of counts, which know how the spans of long blocks are spread over time.
@@ -62,15 +64,28 @@ impl TenantDigests {
 }
 
 impl PlannedPartition {
-    pub(crate) const fn new(state: PartitionState) -> Self {
+    /// A partition whose recent data begins after any records that are known to be lost.
+    pub(crate) fn new(state: PartitionState, views: &Views) -> Self {
+        Self::without_loss(state.clone()).with_state(state, views)
+    }
+
+    /// The same for a state that belongs to no View.
+    pub(crate) const fn without_loss(state: PartitionState) -> Self {
         Self {
             state,
             log_only: false,
+            after_loss: None,
             damaged: Vec::new(),
             count_catalogs: Vec::new(),
             digests: Vec::new(),
             replans: 0,
         }
+    }
+
+    /// Keeps what earlier attempts have learned about the partition.
+    pub(crate) fn with_state(self, state: PartitionState, views: &Views) -> Self {
+        let after_loss = views.unrecorded_losses.after(&state).map(|loss| loss.offsets.end);
+        Self { state, after_loss, ..self }
     }
 
     pub(super) fn with_digests(self, digests: Vec<TenantDigests>) -> Self {
@@ -134,16 +149,17 @@ impl PlannedPartition {
         self.damaged.iter().all(|damaged| damaged.path != path.as_ref())
     }
 
-    /// Plans with the newest state, after a querier rejected this one as too old.
+    /// Plans with the newest state, after a querier rejected this one as too old. If there is none, the querier may
+    /// have missed records that the log has deleted.
     pub(crate) async fn replan(
         self,
         views: &Views,
         metrics: &Metrics,
         message: String,
     ) -> Result<Self, QueryError> {
-        let Self { state, damaged, count_catalogs, digests, replans, .. } = self;
-        let partition = state.partition();
-        debug!(%partition, sequence = state.sequence(), message, "the View is too old");
+        let replans = self.replans;
+        let partition = self.state.partition();
+        debug!(%partition, sequence = self.state.sequence(), message, "the View is too old");
 
         if replans == REPLANS_MAX {
             return Err(QueryError::Stale { partition, rounds: replans + 1, message });
@@ -151,12 +167,13 @@ impl PlannedPartition {
         metrics.stale_views.inc();
 
         let fresh = views.refresh(partition).await?;
-        if fresh.sequence() == state.sequence() {
+        if fresh.sequence() == self.state.sequence() {
             tokio::time::sleep(REPLAN_PAUSE * (1 << replans)).await;
+            views.check_for_loss(&fresh).await?;
         }
 
         let log_only = replans >= REPLANS_WITH_OWNER;
-        Ok(Self { state: fresh, log_only, damaged, count_catalogs, digests, replans: replans + 1 })
+        Ok(Self { log_only, replans: replans + 1, ..self }.with_state(fresh, views))
     }
 
     /// Excludes a block that a querier could not read. If its file is missing, the View is refreshed first: most likely
@@ -179,6 +196,6 @@ impl PlannedPartition {
         }
 
         damage.exclude(&block, &fresh, &mut self.damaged)?;
-        Ok(Self { state: fresh, ..self })
+        Ok(self.with_state(fresh, views))
     }
 }

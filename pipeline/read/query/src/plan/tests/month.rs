@@ -88,7 +88,8 @@ impl Month {
         };
 
         let folder = DigestFolder::new(&store, TOPIC, Partition(0), &tenant);
-        let partition = PlannedPartition::new(state_of(blocks)).with_catalog(tenant, folder, catalog);
+        let partition =
+            PlannedPartition::without_loss(state_of(blocks)).with_catalog(tenant, folder, catalog);
 
         let config = Config::default();
         let rule = ReachRule::new(config.trace_slack, config.trace_slack_without_root, NOW);
