@@ -1,7 +1,8 @@
 // Data that a view waits for. Owns: asking again when the question changes, ending the old request, progress,
-// the pace of refreshes, and replacing an estimate by the exact answer.
+// the pace of refreshes, their age when they are overdue, and replacing an estimate by the exact answer.
 
 import { batch, createEffect, createMemo, createSignal, on, onCleanup } from "solid-js";
+import { isServerAway, watched } from "./api/connection";
 import { ApiError } from "./api/errors";
 import { previews } from "./api/freshness";
 import type { Estimated } from "./estimate";
@@ -12,6 +13,8 @@ const PAUSES = { counts: 10, traces: 100 };
 /** The part of that time which does not count, since the network and the browser may have taken it. */
 const FREE_MS = 500;
 const PAUSE_MAX_MS = 300_000;
+/** A refresh is overdue when it takes this much longer than the last answer did. */
+const OVERDUE_MS = 15_000;
 
 export type Reads = keyof typeof PAUSES;
 
@@ -30,13 +33,29 @@ const [running, setRunning] = createSignal<{ done: number }[]>([]);
 const [counts, setCounts] = createSignal(0);
 const [lags, setLags] = createSignal<Lag[]>([]);
 
-/** Why an answer on the page is older than it should be: it is a preview up to `asOf`, or its refresh has failed. */
+const [lastAnswerAt, setLastAnswerAt] = createSignal<number>();
+
+/** Why an answer on the page is older than it should be. */
 interface Lag {
+  /** It is a preview up to this time. */
   asOf?: number;
+  /** Its refresh is overdue or has failed. This is when the answer itself came. */
+  answeredAt?: number;
   error?: Error;
 }
 
-export const lag = (): Lag | undefined => lags().find(({ error }) => error) ?? lags()[0];
+/** Up to when the view is counted, if it is only a preview. */
+export const previewTime = (): number | undefined => lags().find(({ asOf }) => asOf)?.asOf;
+
+/** A refresh that has failed or, if there is none, one that is overdue. */
+export const missedRefresh = (): Lag | undefined =>
+  lags().find(({ error }) => error) ?? lags().find(({ answeredAt }) => answeredAt);
+
+/** When the oldest answer came whose refresh is missed. Without one, when the last answer came. */
+export function updatedAt(): number | undefined {
+  const times = lags().flatMap(({ answeredAt }) => answeredAt ?? []);
+  return times.length > 0 ? Math.min(...times) : lastAnswerAt();
+}
 
 /** How much of all that is being loaded is there, from 0 to 1; nothing if nothing is being loaded. */
 export function progress(): number | undefined {
@@ -47,6 +66,11 @@ export function progress(): number | undefined {
 /** A refresh tries again only after a server that was away. A timeout would cost as much again. */
 function isLasting(error: Error | undefined): boolean {
   return error !== undefined && !(error instanceof ApiError && [0, 500, 502, 503].includes(error.status));
+}
+
+/** Calls `retry` when the server is back, if there is an error. Its absence may have caused any. */
+function retryAfterOutage(error: () => Error | undefined, retry: () => void): void {
+  createEffect(on(isServerAway, (isAway) => !isAway && error() && retry(), { defer: true }));
 }
 
 /** Lists a lag until the calling effect runs again. */
@@ -85,8 +109,10 @@ export function createLoad<Q, T>(
   const [round, setRound] = createSignal(0);
   const [ownLag, setLag] = createSignal<Lag>();
   const request = createMemo(question, undefined, { equals: (a, b) => JSON.stringify(a) === JSON.stringify(b) });
+  let answeredAt: number | undefined;
   const finish = (value: T | undefined, error: Error | undefined): void =>
     batch(() => {
+      answeredAt = value === undefined ? undefined : setLastAnswerAt(Date.now());
       setValue(() => value);
       setError(error);
       setLoading(false);
@@ -96,6 +122,7 @@ export function createLoad<Q, T>(
   let control = new AbortController();
   let asked: Q | undefined;
   let due = 0;
+  let lastDuration = 0;
   /** The answer of a refresh that came while the user was reading. */
   let held: T | undefined;
 
@@ -103,14 +130,25 @@ export function createLoad<Q, T>(
     const began = Date.now();
     asked = question;
     due = Infinity;
-    return fetch(question, signal, report).finally(() => {
-      if (!signal.aborted) due = Date.now() + Math.min(PAUSES[reads] * (Date.now() - began - FREE_MS), PAUSE_MAX_MS);
+
+    const noteOverdue = (): unknown => signal.aborted || setLag({ ...ownLag(), answeredAt });
+    const overdue = setTimeout(noteOverdue, lastDuration + OVERDUE_MS);
+
+    return watched(fetch(question, signal, report)).finally(() => {
+      clearTimeout(overdue);
+      if (signal.aborted) return;
+
+      // The wait for a server that is away says nothing about the cost of the question.
+      if (!isServerAway()) lastDuration = Date.now() - began;
+      due = Date.now() + Math.min(PAUSES[reads] * (lastDuration - FREE_MS), PAUSE_MAX_MS);
     });
   };
 
   const ask = (question: Q | undefined): void => {
     control.abort();
     control = new AbortController();
+    // The answer to another question is not overdue: the view shows it as loading.
+    if (question !== asked) answeredAt = undefined;
     asked = question;
     held = undefined;
     if (question === undefined) {
@@ -122,6 +160,8 @@ export function createLoad<Q, T>(
     const { advance, leave } = trackProgress();
     const report: Report<T> = (value, done) => {
       if (signal.aborted) return;
+      // The server is making progress, so nothing is overdue.
+      answeredAt = undefined;
       advance(done);
       setValue(() => value);
       setError(undefined);
@@ -138,7 +178,7 @@ export function createLoad<Q, T>(
       setLag(preview);
       await send(question, signal, report).then(
         (value) => signal.aborted || finish(value, undefined),
-        (error: Error) => signal.aborted || setLag({ ...preview, error }),
+        (error: Error) => signal.aborted || setLag({ ...preview, answeredAt, error }),
       );
     };
     previews.set(signal, preview);
@@ -154,12 +194,16 @@ export function createLoad<Q, T>(
 
     const { signal } = control;
     const show = (value: T): void => {
-      if (isPaused() || isReading()) held = value;
-      else asRefresh(() => finish(value, undefined));
+      if (isPaused() || isReading()) {
+        held = value;
+        setLag((lag) => (lag?.asOf ? { asOf: lag.asOf } : undefined));
+      } else {
+        asRefresh(() => finish(value, undefined));
+      }
     };
     send(question, signal, () => undefined).then(
       (value) => signal.aborted || show(value),
-      (error: Error) => signal.aborted || setLag({ ...ownLag(), error }),
+      (error: Error) => signal.aborted || setLag({ ...ownLag(), answeredAt, error }),
     );
   };
 
@@ -170,7 +214,10 @@ export function createLoad<Q, T>(
   );
   createEffect(() => noteLag(ownLag()));
   onCleanup(() => control.abort());
-  return { value, error, loading, reload: () => setRound((count) => count + 1) };
+
+  const reload = (): unknown => setRound((count) => count + 1);
+  retryAfterOutage(() => error() ?? ownLag()?.error, reload);
+  return { value, error, loading, reload };
 }
 
 /** What has become of the exact answer for an estimate. */

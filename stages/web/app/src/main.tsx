@@ -6,7 +6,6 @@ import {
   createMemo,
   ErrorBoundary,
   type JSX,
-  lazy,
   on,
   onMount,
   Show,
@@ -16,6 +15,7 @@ import { Dynamic, render } from "solid-js/web";
 import "./style.css";
 import "./shell/shell.css";
 import { back, followLinks, href, hrefWith, param, params, path, redirect } from "./address";
+import { isServerAway } from "./api/connection";
 import { challenge } from "./api/http";
 import { followLogin } from "./api/login";
 import { QUERY_VIEWS } from "./box/check";
@@ -23,6 +23,7 @@ import { RefusedWords, Understood } from "./box/SearchBox";
 import { Drop, FILE_PATH } from "./file/Drop";
 import Home from "./home/Home";
 import { moveAmongRows, onKeys } from "./keys";
+import { lazyComponent } from "./lazy";
 import { scopeKey } from "./scope";
 import { Footer } from "./shell/Footer";
 import { followOpenedRows } from "./shell/focus";
@@ -34,21 +35,21 @@ import { Empty, Failure, Waiting } from "./ui/states";
 
 const VIEWS: Record<string, Component> = {
   "": Home,
-  incident: lazy(() => import("./incident/Incident")),
-  service: lazy(() => import("./service/ServicePage")),
-  dependency: lazy(() => import("./dependency/DependencyPage")),
-  explain: lazy(() => import("./explain/Explain")),
-  search: lazy(() => import("./search/Search")),
-  trace: lazy(() => {
+  incident: lazyComponent(() => import("./incident/Incident")),
+  service: lazyComponent(() => import("./service/ServicePage")),
+  dependency: lazyComponent(() => import("./dependency/DependencyPage")),
+  explain: lazyComponent(() => import("./explain/Explain")),
+  search: lazyComponent(() => import("./search/Search")),
+  trace: lazyComponent(() => {
     fetchEarly();
     return import("./trace/Trace");
   }),
-  [FILE_PATH]: lazy(() => import("./file/TraceFile")),
+  [FILE_PATH]: lazyComponent(() => import("./file/TraceFile")),
   compare: Compare,
-  checkup: lazy(() => import("./checkup/Checkup")),
-  services: lazy(() => import("./services/Services")),
-  saved: lazy(() => import("./saved/Saved")),
-  status: lazy(() => import("./status/Status")),
+  checkup: lazyComponent(() => import("./checkup/Checkup")),
+  services: lazyComponent(() => import("./services/Services")),
+  saved: lazyComponent(() => import("./saved/Saved")),
+  status: lazyComponent(() => import("./status/Status")),
 };
 
 /** The address that the attributes of an explanation had up to release 0.5. */
@@ -99,7 +100,7 @@ function Page(): JSX.Element {
           {(_) => (
             // Also catches a view that cannot be fetched, because the server has a newer version of the page.
             <ErrorBoundary fallback={(error: Error, reset) => <Broken error={error} reset={reset} />}>
-              <Suspense fallback={<Waiting doing="Opening" />}>
+              <Suspense fallback={<Waiting doing={isServerAway() ? "Waiting for the server" : "Opening"} />}>
                 <Dynamic component={VIEWS[path()] ?? VIEWS[name()] ?? Unknown} />
               </Suspense>
             </ErrorBoundary>

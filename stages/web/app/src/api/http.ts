@@ -2,7 +2,8 @@
 
 import { createSignal } from "solid-js";
 import { BASE, param, type Range } from "../address";
-import { ApiError, errorOf, FROM_PAGE, NO_ANSWER } from "./errors";
+import { fetchWithDeadline } from "./connection";
+import { ApiError, errorOf, FROM_PAGE } from "./errors";
 import { loginHeaders, renew, sealedLogin } from "./login";
 import type { Routes } from "./types";
 
@@ -78,9 +79,7 @@ export async function request<R extends Route>(
   const send = (): Promise<Response> => {
     const headers = { ...apiHeaders(), Accept: accept ?? "application/json" };
     const method = body ? "POST" : "GET";
-    return fetch(apiUrl(route, params), { method, headers, signal, body }).catch((error: unknown) => {
-      throw signal?.aborted ? error : new ApiError(0, NO_ANSWER);
-    });
+    return fetchWithDeadline(apiUrl(route, params), { method, headers, signal, body });
   };
 
   const used = sealedLogin();

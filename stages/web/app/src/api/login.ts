@@ -4,7 +4,8 @@
 import { createSignal } from "solid-js";
 import { BASE } from "../address";
 import { readStorage, writeStorage } from "../storage";
-import { ApiError, errorOf, FROM_PAGE, NO_ANSWER } from "./errors";
+import { fetchWithDeadline } from "./connection";
+import { ApiError, errorOf, FROM_PAGE } from "./errors";
 
 interface Login {
   login: string;
@@ -68,16 +69,15 @@ export function followLogin(): void {
 async function take<T>(step: string, fields: object = {}): Promise<T> {
   const headers = { ...FROM_PAGE, ...proxyHeaders(), "Content-Type": "application/json" };
   const body = JSON.stringify({ step, ...fields });
-  const response = await fetch(new URL("api/login", BASE), { method: "POST", headers, body }).catch(() => {
-    throw new ApiError(0, NO_ANSWER);
-  });
+  const response = await fetchWithDeadline(new URL("api/login", BASE), { method: "POST", headers, body });
   if (!response.ok) throw await errorOf(response);
   return response.json();
 }
 
 /** The ways to sign in, which the server names when it refuses a request. If it is down, signing in will say so. */
 export async function offeredSchemes(): Promise<string[] | undefined> {
-  const response = await fetch(new URL("api/status/buildinfo", BASE), { headers: FROM_PAGE }).catch(() => undefined);
+  const url = new URL("api/status/buildinfo", BASE);
+  const response = await fetchWithDeadline(url, { headers: FROM_PAGE }).catch(() => undefined);
   return response?.headers.get("X-Vivace-Schemes")?.split(", ");
 }
 

@@ -1,14 +1,15 @@
 // The board of the start page: the pinned views, each with its own query, scope and range.
 
-import { createMemo, ErrorBoundary, For, type JSX, lazy, Show, Suspense } from "solid-js";
+import { createMemo, ErrorBoundary, For, type JSX, Show, Suspense } from "solid-js";
 import { href, MINUTE, range } from "../address";
 import { savedViews } from "../api/saved";
 import type { SavedView } from "../api/types";
+import { lazyComponent } from "../lazy";
 import { createLoad } from "../load";
 import { extentOf, hrefOf, paramsOf, pathOf, subjectOf } from "./urls";
 import "./saved.css";
 
-const Compact = lazy(() => import("../search/Compact"));
+const Compact = lazyComponent(() => import("../search/Compact"));
 
 function Tile(props: { view: SavedView }): JSX.Element {
   const { name, url } = props.view;

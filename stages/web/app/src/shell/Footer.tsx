@@ -5,7 +5,7 @@ import { type JSX, Show } from "solid-js";
 import { hrefWith, param, params, path, setScope } from "../address";
 import { freshness } from "../api/freshness";
 import { counted, time, utc } from "../format";
-import { lag } from "../load";
+import { previewTime } from "../load";
 import { hidesHealthChecks, valuesByKey } from "../query/scope";
 import { surroundings } from "./hidden";
 
@@ -33,7 +33,11 @@ const hasHiddenHealthChecks = (): boolean =>
 
 export function Footer(): JSX.Element {
   const isDated = () =>
-    freshness().asOf || freshness().rolesMayLag || freshness().plainHistory || freshness().deletedBefore || lag();
+    freshness().asOf ||
+    freshness().rolesMayLag ||
+    freshness().plainHistory ||
+    freshness().deletedBefore ||
+    previewTime();
   return (
     <Show when={isDated() || hiddenServices() || hasHiddenHealthChecks()}>
       <footer class="freshness soft">
@@ -52,15 +56,8 @@ export function Footer(): JSX.Element {
             </button>
           </Show>
         </span>
-        <Show when={lag()?.asOf}>
+        <Show when={previewTime()}>
           {(asOf) => <b role="status">Counted up to {time(asOf())}; the newest minutes follow. </b>}
-        </Show>
-        <Show when={lag()?.error}>
-          {(error) => (
-            <span class="error" role="status">
-              The last refresh failed: {error().message}.{" "}
-            </span>
-          )}
         </Show>
         <Show when={freshness().asOf}>{(asOf) => <span title={utc(asOf())}>Counted as of {time(asOf())}. </span>}</Show>
         <Show when={freshness().deletedBefore}>

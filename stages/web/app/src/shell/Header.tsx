@@ -1,4 +1,4 @@
-// The header of every view: navigation, search box, scope, time range and progress bar.
+// The header of every view: navigation, search box, scope, time range, progress bar, and the age of outdated data.
 
 import { For, type JSX, Show } from "solid-js";
 import { homeHref, href, param, untilNow } from "../address";
@@ -13,6 +13,7 @@ import { dark, switchTheme } from "../theme";
 import { SkipToResults } from "./focus";
 import { Help } from "./Help";
 import { Live } from "./Live";
+import { Outdated } from "./Outdated";
 import { RangePicker } from "./RangePicker";
 import { ScopePicker } from "./ScopePicker";
 
@@ -90,6 +91,7 @@ export function Header(props: { view: string; children: JSX.Element }): JSX.Elem
           />
         </Show>
       </div>
+      <Outdated />
       {props.children}
     </header>
   );

@@ -16,11 +16,9 @@ export function gaps({ missing, proberAdvice }: StatusOverview): string[] {
 
 /** Whether all is well. It says so only if nothing is missing. */
 export function verdict(overview: StatusOverview): { text: string; bad: boolean } {
-  const { problems, partitions } = overview;
-  const unowned = partitions.filter(({ owner }) => owner === null).length;
+  const { problems } = overview;
   if (problems.length > 0)
     return { text: `${counted(problems.length, "problem needs", "problems need")} attention`, bad: true };
-  if (unowned > 0) return { text: `${counted(unowned, "partition has", "partitions have")} no known owner`, bad: true };
   if (overview.disk?.warning) return { text: "The disk needs attention", bad: false };
   if (refusesSpans(overview.refusedSenders))
     return { text: "Senders were refused in the last ten minutes", bad: false };

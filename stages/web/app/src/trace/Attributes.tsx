@@ -1,17 +1,18 @@
 // Attributes with their values. Long ones unfold; each has the menu of attributes.
 
-import { createMemo, createSignal, For, type JSX, lazy, Show, Suspense } from "solid-js";
+import { createMemo, createSignal, For, type JSX, Show, Suspense } from "solid-js";
 import { MINUTE, type Range, range } from "../address";
 import type { KeyValue } from "../api/types";
 import { type Keyed, textOf, withKeys } from "../api/values";
 import { bytes } from "../format";
+import { lazyComponent } from "../lazy";
 import { attributeName, literalOf } from "../query/conditions";
 import { AttributeMenu } from "../ui/AttributeMenu";
 import { textToFind } from "./Find";
 import { matcherOf } from "./matches";
 import { languageOf, prettyJson, prettySql } from "./pretty";
 
-const Markdown = lazy(() => import("./Markdown"));
+const Markdown = lazyComponent(() => import("./Markdown"));
 
 /** A longer value gets the whole width. */
 const BESIDE_MAX = 80;

@@ -53,7 +53,7 @@ test("job: watch live", async ({ page, start }) => {
 
   await settled(page);
   await server.stop();
-  await waitFor(page, "The last refresh failed");
+  await waitFor(page, "The server does not answer. Last updated");
   await expect(rows).toHaveCount(8);
 });
 
