@@ -83,7 +83,7 @@ impl Overview {
             self.problems.iter().map(|Problem { name, message }| format!("{name}: {message}")).collect();
 
         let unowned = self.partitions.iter().filter(|partition| partition.owner.is_none()).count();
-        if unowned > 0 {
+        if unowned > 0 && !self.reports_unowned_partitions() {
             concerns.push(format!("No ingester is known for {}.", counted(unowned, "partition")));
         }
         concerns.extend(self.disk.iter().filter_map(|disk| disk.warning.clone()));
@@ -91,6 +91,12 @@ impl Overview {
         let refused = self.refused_senders.iter().filter(|senders| !senders.harmless);
         concerns.extend(refused.map(|senders| format!("{} {}", senders.summary, senders.remedy)));
         concerns
+    }
+
+    /// From release 0.7 on, the server decides whether they are a problem, since it knows that an ingester is starting.
+    fn reports_unowned_partitions(&self) -> bool {
+        let numbers: Vec<u32> = self.version.split('.').map_while(|number| number.parse().ok()).collect();
+        numbers[..] >= [0, 7][..]
     }
 
     fn draw(&self, terminal: Terminal) -> String {
@@ -152,6 +158,14 @@ mod tests {
         for (stored_end, is_mentioned) in [(json!(0), true), (json!(5), false), (Value::Null, false)] {
             let text = drawn(json!({"partitions": [{"owner": "a", "logEnd": 5, "storedEnd": stored_end}]}));
             assert_eq!(text.contains("New spans have arrived"), is_mentioned, "{text}");
+        }
+    }
+
+    #[test]
+    fn only_an_earlier_server_leaves_unowned_partitions_to_the_client() {
+        for (version, is_problem) in [("0.6.0", true), ("0.7.0", false), ("0.10.1", false)] {
+            let text = drawn(json!({"version": version, "partitions": [{}]}));
+            assert_eq!(text.contains("No ingester"), is_problem, "{text}");
         }
     }
 

@@ -23,6 +23,7 @@ use vivace_runtime::{
 
 use self::target::Target;
 use crate::servers;
+use crate::status::monitor;
 use crate::version::BUILD;
 
 /// Where metrics are served without `--listen`.
@@ -94,6 +95,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<()> {
     let readiness = Readiness::new(stop.clone());
     readiness.check("probe").ready();
     let connections = ConnectionMetrics::new(&mut registry.lock());
+    let monitor = monitor::run(Arc::clone(&registry), readiness.clone(), Arc::new(SystemClock));
     let routes = health_router(AdminState { registry, readiness, build: BUILD, settings: Arc::default() });
     let server = Server::new("probe", listener, routes, ServerOptions::default(), connections);
     let end = tokio::select! {
@@ -103,6 +105,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<()> {
         end = time_is_over(arguments.duration, &stop, || probe.tally().all_failed()) => end,
         // Until the process ends.
         () = server.run(CancellationToken::new()) => End::Signal,
+        () = monitor => End::Signal,
     };
     info!("{}", probe.report());
     verdict(&probe.tally(), end, &probe.last_error())?;

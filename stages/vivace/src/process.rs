@@ -1,5 +1,6 @@
 //! Wires one process: its stages, what they share, and the order of start and stop.
 
+use std::convert::Infallible;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::pin::pin;
 use std::sync::Arc;
@@ -31,7 +32,7 @@ use crate::settings::{ProcessConfig, Settings};
 use crate::stages::{Offers, Phase, STAGES, Stages, Wiring, names};
 use crate::start::OpenLog;
 use crate::start_gates::StartGates;
-use crate::status::receivers;
+use crate::status::{monitor, receivers};
 use crate::store_check::open_stores;
 use crate::version::BUILD;
 use crate::wrong_port::WrongPort;
@@ -63,6 +64,7 @@ impl Process {
         let readiness = Readiness::new(supervisor.draining());
         let registry = registry(&memory, &log_writer, &mut supervisor);
         send_own_traces(own_traces, &readiness, &registry, &mut supervisor);
+        monitor_metrics(&readiness, &registry, &mut supervisor);
         // Open the ports first: if one is in use, the start should fail before anything else happens.
         let early = EarlyPorts::open(&settings.process).await?;
         let grpc = listen_grpc(&settings, stages).await?;
@@ -271,6 +273,15 @@ fn registry(memory: &Arc<Governor>, log_writer: &LogWriter, supervisor: &mut Sup
     log_writer.register(&mut registry.lock());
     FreedPages::new(memory, &registry).spawn(supervisor);
     registry
+}
+
+/// Reports the critical conditions that the metrics of this process show.
+fn monitor_metrics(readiness: &Readiness, registry: &SharedRegistry, supervisor: &mut Supervisor) {
+    let monitor = monitor::run(Arc::clone(registry), readiness.clone(), Arc::new(SystemClock));
+    supervisor.spawn_ordered(Phase::Serve as u8, "monitor", |shutdown| async move {
+        shutdown.run_until_cancelled(monitor).await;
+        Ok::<_, Infallible>(())
+    });
 }
 
 /// Sends self-traces, if they are on, until everything else has stopped.

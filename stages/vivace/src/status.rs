@@ -1,11 +1,15 @@
 //! `/api/status/overview`: the state of the whole installation, for operators.
 //! Owns: the route, whether it answers, and how often its inputs are gathered.
-//! Does not own: who may call it (vivace-access), the JSON (`overview`).
+//! Does not own: who may call it (vivace-access), the JSON (`overview`), what is wrong (`problems`).
 //! Guarantee: it answers within seconds whatever is down, and says what it could not find out.
 
 mod counts;
+mod inputs;
 mod log_state;
+pub(crate) mod monitor;
 mod overview;
+mod problems;
+mod process_report;
 pub(crate) mod receivers;
 mod samples;
 pub(crate) mod senders;
@@ -21,7 +25,6 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use object_store::ObjectStore;
-use prometheus_client::encoding::text;
 use tokio::sync::{Mutex, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout_at};
@@ -35,14 +38,19 @@ use vivace_query_frontend::QueryFrontend;
 use vivace_query_frontend::openapi::{Content, Operation};
 use vivace_runtime::{GrpcClient, Readiness, SharedRegistry};
 
-use self::overview::{Inputs, Overview};
+use self::inputs::Inputs;
+use self::overview::Overview;
+use self::process_report::ProcessReport;
 use self::samples::Samples;
 use self::senders::Senders;
-use self::sources::{Sources, TIMEOUT};
+use self::sources::{Answers, Sources, TIMEOUT};
 use crate::settings::Settings;
 
 /// How long an answer is given again, so that many callers cost as much as one.
 const KEEP: Duration = Duration::from_secs(3);
+/// How much longer than the age of a block a record may wait to be stored. By default, the sum is the time of the alert
+/// `VivacePartitionNotStored`.
+const STORING_MAX: Duration = Duration::from_mins(6);
 const SWITCHED_OFF: &str = "the overview tells about all tenants, and is switched off: set \
                             VIVACE_QUERY_FRONTEND_STATUS_ENABLED=true if only operators can reach it\n";
 
@@ -81,6 +89,8 @@ struct Status {
     observed: Observed,
     topics: TopicsConfig,
     sources: Sources,
+    /// How long a record may wait in the log to be stored.
+    wait_max: Duration,
     /// The last answer, and when it was made. Locked while the next one is made.
     last: Mutex<Option<(Instant, Bytes)>>,
 }
@@ -107,7 +117,8 @@ pub(crate) fn routes(settings: &Settings, observed: Observed) -> Routes {
     if !config.status_enabled.unwrap_or(access.is_on() || !process.multitenancy_enabled) {
         return routes.route(&path, OVERVIEW.need, get((StatusCode::FORBIDDEN, SWITCHED_OFF)));
     }
-    let status = Status { observed, topics: topics.clone(), sources, last: Mutex::default() };
+    let wait_max = settings.ingester.block_age_max.saturating_add(STORING_MAX);
+    let status = Status { observed, topics: topics.clone(), sources, wait_max, last: Mutex::default() };
     routes.route(&path, OVERVIEW.need, get(show).with_state(Arc::new(status)))
 }
 
@@ -126,11 +137,12 @@ impl Status {
             return Ok(json.clone());
         }
         let (mut inputs, registry) = (self.gather().await, Arc::clone(&self.observed.registry));
+        let checks = self.observed.readiness.report().into();
         // Goes through all metrics and all blocks.
         let json = spawn_blocking(move || -> Result<Bytes> {
-            let mut page = String::new();
-            text::encode(&mut page, &registry.lock()).context("failed to encode the metrics")?;
-            inputs.samples.merge(Samples::of(&page));
+            let samples = Samples::of_registry(&registry)?;
+            inputs.processes.insert(0, ProcessReport::new(None, checks, &samples, inputs.now));
+            inputs.samples.merge(samples);
             Ok(serde_json::to_vec(&Overview::new(inputs))?.into())
         });
         let json = json.await.context("failed to make the overview")??;
@@ -138,22 +150,39 @@ impl Status {
         Ok(json)
     }
 
-    /// All inputs but the metrics of this process.
+    /// All inputs but the metrics and the checks of this process.
     async fn gather(&self) -> Inputs {
-        let Observed { frontend, stages, partitions, log, readiness, clock, .. } = &self.observed;
+        let Observed { frontend, stages, partitions, log, clock, .. } = &self.observed;
+        let engine = frontend.engine();
+        let queriers = engine.remote_queriers();
         // Read the ledger first, so that the log's end is not before the ledger's.
-        let (states, count) = (frontend.engine().partitions(), *partitions.borrow());
+        let (states, count) = (engine.partitions(), *partitions.borrow());
         let (now, deadline) = (clock.now(), Instant::now() + TIMEOUT);
-        let (log, (samples, mut missing), holds) = tokio::join!(
-            log_state::read(log.as_ref(), &self.topics, count, now, deadline),
-            self.sources.read(deadline),
+
+        let read_log = async {
+            let mut state = log_state::read(log.as_ref(), &self.topics, count, now, deadline).await;
+            state.find_overdue(log.as_ref(), &states, self.wait_max, now, deadline).await;
+            state
+        };
+        let (log, answers, unreachable_queriers, holds, spot_check) = tokio::join!(
+            Box::pin(read_log),
+            Box::pin(self.sources.read(now, deadline)),
+            Box::pin(self.sources.unreachable_queriers(queriers.clone(), deadline)),
             timeout_at(deadline, describe_holds(&*self.observed.store)),
+            timeout_at(deadline, Box::pin(engine.spot_check_blocks())),
         );
+
+        let Answers { samples, processes, unreachable, mut missing } = answers;
         let holds = holds.ok().and_then(Result::ok).unwrap_or_else(|| {
             missing
                 .push("Whether a deletion is held is unknown, because the store does not answer.".to_owned());
             Vec::new()
         });
+        if spot_check.is_err() {
+            missing
+                .push("Whether blocks are missing is unknown, because the store does not answer.".to_owned());
+        }
+
         let disk = self.observed.disk.borrow().clone();
         let mut refusals = senders::tallies_in(&samples);
         refusals.extend(self.observed.refusals.tallies());
@@ -162,7 +191,10 @@ impl Status {
             disk,
             holds,
             stages: stages.clone(),
-            readiness: readiness.report(),
+            processes,
+            unreachable,
+            queriers: queriers.len(),
+            unreachable_queriers,
             states,
             log,
             samples,

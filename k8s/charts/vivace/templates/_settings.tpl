@@ -248,7 +248,9 @@ SSL_CERT_FILE: /etc/vivace/secrets/storage/{{ .tls.caKey }}
 {{- range without (include "vivace.deployed" . | fromYaml).names "standalone" }}
 {{- $component := include "vivace.component" (list $ .) | fromYaml }}
 {{- $host := include "vivace.hostOf" (list $ .) }}
-{{- if eq . "prober" }}
+{{- if not (include "vivace.podsMin" $component | int) }}
+{{- /* A name without pods would be a problem in the status. */}}
+{{- else if eq . "prober" }}
 - http://{{ $host }}:3201
 {{- else if and $component.stage $component.headless }}
 - {{ $host }}:3200

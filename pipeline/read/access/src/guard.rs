@@ -552,12 +552,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn stages_read_metrics_and_no_other_page() {
+    async fn stages_read_metrics_and_checks_and_no_other_page() {
         let (access, _) = access(&[Mode::Tokens]).await;
         drop(access.serve(Routes::default()));
         let with = |path: &str| request(path, &[("authorization", &format!("Bearer {INTERNAL}"))]);
         assert!(admitted(&access, with("/metrics")).await.is_ok());
-        for path in ["/status/config", "/api/search", "/ready?detail"] {
+        assert!(admitted(&access, with("/ready?detail")).await.is_ok());
+        for path in ["/status/config", "/api/search"] {
             assert_eq!(admitted(&access, with(path)).await.unwrap_err().0, 401, "{path}");
         }
     }

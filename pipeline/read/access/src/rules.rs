@@ -42,7 +42,7 @@ pub enum Need {
     Caller(Verb),
     /// An admin of all tenants, as the response has data of all of them.
     Operator,
-    /// An operator, or a stage: a query-frontend adds up the metrics of all stages.
+    /// An operator, or a stage: a query-frontend shows the metrics and the checks of all stages.
     OperatorOrStage,
 }
 
@@ -58,7 +58,7 @@ impl Need {
             // Zipkin's port takes spans at every path, also at those of stages.
             Port::Otlp => Some(Self::Caller(Verb::Write)),
             _ if path.starts_with(STAGES) => Some(Self::Stage),
-            _ if path == "/metrics" => Some(Self::OperatorOrStage),
+            _ if path == "/metrics" || path == "/ready" => Some(Self::OperatorOrStage),
             Port::Http | Port::Grpc if QUERIES.iter().any(|start| path.starts_with(start)) => {
                 Some(Self::READ)
             }
@@ -129,7 +129,7 @@ mod tests {
             (Port::Grpc, "/grpc.health.v1.Health/Check", Need::Nothing),
             (Port::Http, "/live", Need::Nothing),
             (Port::Http, "/ready", Need::Nothing),
-            (Port::Http, "/ready?detail", Need::Operator),
+            (Port::Http, "/ready?detail", Need::OperatorOrStage),
             (Port::Http, "/metrics", Need::OperatorOrStage),
             (Port::Admin, "/metrics", Need::OperatorOrStage),
         ] {

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::fmt;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
@@ -176,6 +177,21 @@ impl Engine {
     pub fn all_partitions(&self) -> Option<Vec<PartitionState>> {
         let usable = self.partitions();
         (usable.len() == self.views.current().ok()?.partitions().len()).then_some(usable)
+    }
+
+    /// The addresses of the queriers in other processes, whether they answer or not.
+    pub fn remote_queriers(&self) -> Vec<SocketAddr> {
+        self.dispatcher.queriers.remote_addresses()
+    }
+
+    /// Reports damaged and missing blocks to a check until they are repaired. It never returns.
+    pub async fn watch_damaged_blocks(&self, report: ReadinessCheck) {
+        self.damage.blocks.watch(&self.views, report).await;
+    }
+
+    /// Asks the store for the files of the oldest and the newest block, and reports them if they are missing.
+    pub async fn spot_check_blocks(&self) {
+        self.damage.blocks.spot_check(&self.views, &self.partitions()).await;
     }
 
     /// Refreshes the View, the list of queriers and snapshots until shutdown. Ready when the ledger was read and a

@@ -143,6 +143,11 @@ impl Queriers {
         self.members.read().iter().filter(|member| !member.is_gone()).count()
     }
 
+    /// The addresses of the known queriers in other processes.
+    pub(crate) fn remote_addresses(&self) -> Vec<SocketAddr> {
+        self.members.read().iter().filter_map(|member| member.address.parse().ok()).collect()
+    }
+
     /// The number of known queriers, with its changes.
     pub(crate) fn known(&self) -> watch::Receiver<usize> {
         self.known.subscribe()

@@ -7,6 +7,7 @@ mod catalog_cache;
 mod catalogs;
 mod counts;
 pub(crate) mod damage;
+mod damaged_blocks;
 mod keeper;
 mod replan;
 pub(crate) mod snapshot;

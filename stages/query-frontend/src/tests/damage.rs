@@ -1,3 +1,4 @@
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
@@ -98,6 +99,52 @@ async fn a_missing_block_loses_only_its_own_spans() {
     lose(&fixture, &bad).await;
     assert_partial(&fixture, &bad).await;
     assert_eq!(fixture.metrics.stale_views.get(), 0);
+}
+
+/// The problem of the check `blocks`, once the engine has had time to look for repairs.
+async fn reported_damage(fixture: &Fixture) -> Option<String> {
+    tokio::time::pause();
+    tokio::time::sleep(Duration::from_secs(6)).await;
+    tokio::time::resume();
+
+    let check = fixture.readiness.report().checks.into_iter().find(|check| check.name == "blocks");
+    check.unwrap().detail.map(String::from)
+}
+
+fn watch_damage(fixture: &mut Fixture) {
+    let engine = Arc::clone(&fixture.engine);
+    let report = fixture.readiness.dependency("blocks");
+    fixture.tasks.spawn(async move { engine.watch_damaged_blocks(report).await });
+}
+
+#[tokio::test]
+async fn a_damaged_block_is_reported_until_its_file_is_restored() {
+    let (mut fixture, bad) = two_blocks(DamagedBlocks::Partial).await;
+    watch_damage(&mut fixture);
+    let intact = fixture.store.get(&bad.path()).await.unwrap().bytes().await.unwrap();
+
+    damage(&fixture, &bad).await;
+    assert_eq!(fixture.names().await, ["a"]);
+    let problem = reported_damage(&fixture).await.unwrap();
+    assert!(problem.contains(bad.path().as_ref()) && problem.contains("vivace replay"), "{problem}");
+
+    lose(&fixture, &bad).await;
+    assert!(reported_damage(&fixture).await.is_some(), "deleting the file repairs nothing");
+
+    fixture.store.put(&bad.path(), intact.into()).await.unwrap();
+    assert_eq!(reported_damage(&fixture).await, None);
+}
+
+#[tokio::test]
+async fn a_spot_check_finds_a_missing_block_without_a_query() {
+    let (mut fixture, bad) = two_blocks(DamagedBlocks::Partial).await;
+    watch_damage(&mut fixture);
+    fixture.engine.spot_check_blocks().await;
+    assert_eq!(reported_damage(&fixture).await, None);
+
+    lose(&fixture, &bad).await;
+    fixture.engine.spot_check_blocks().await;
+    assert!(reported_damage(&fixture).await.unwrap().contains("at least 1 block."));
 }
 
 #[tokio::test]

@@ -94,6 +94,14 @@ fn report_damage(wiring: &mut Wiring, frontend: QueryFrontend) {
     });
 }
 
+fn watch_damaged_blocks(wiring: &mut Wiring, engine: Arc<Engine>) {
+    let report = wiring.readiness.dependency("blocks");
+    wiring.spawn(&QUERY_FRONTEND, |shutdown| async move {
+        shutdown.run_until_cancelled(Box::pin(engine.watch_damaged_blocks(report))).await;
+        Ok::<_, Infallible>(())
+    });
+}
+
 /// Lets answers say what the disk limit has deleted.
 async fn follow_deletions(mut reports: watch::Receiver<Option<DiskReport>>, engine: Arc<Engine>) {
     reports.mark_changed();
@@ -167,6 +175,7 @@ fn start(wiring: &mut Wiring) -> anyhow::Result<()> {
     wiring.offers.grpc.add_service(frontend.jaeger_server());
     watch_incidents(wiring, &frontend)?;
     report_damage(wiring, frontend.clone());
+    watch_damaged_blocks(wiring, frontend.engine());
 
     let ready = wiring.readiness.check(QUERY_FRONTEND.name);
     let requests = (!wiring.settings.log().is_kafka()).then(|| FolderRequests::refresh(&wiring.settings));

@@ -123,7 +123,8 @@ pub(super) fn refusals(samples: &Samples, senders: &[RefusalTally]) -> Vec<Refus
         refusals.push(Refusal { what: "senders", reason: cause.name().to_owned(), count });
     }
     for (status, reason) in REFUSED_QUERIES {
-        let count = samples.get(metrics::QUERIES, status).unwrap_or(0);
+        let series = samples.series(metrics::ROUTE_QUERIES).filter(|(labels, _)| labels.ends_with(status));
+        let count = series.map(|(_, count)| count).sum();
         refusals.push(Refusal { what: "queries", reason: reason.to_owned(), count });
     }
     refusals.retain(|refusal| refusal.count > 0);

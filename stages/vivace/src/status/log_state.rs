@@ -1,10 +1,11 @@
-//! What the log tells about each partition: its offsets and its owner.
+//! What the log tells about each partition: its offsets, its owner, and whether its records wait too long.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
 use tokio::time::{Instant, timeout_at};
+use vivace_ledger::PartitionState;
 use vivace_log::{Log, LogError, TopicsConfig};
 use vivace_model::{Offset, OffsetRange, Partition, UnixNanos, causes};
 use vivace_proto::owners::Owner;
@@ -26,7 +27,60 @@ pub(super) struct LogState {
     pub(super) watermarks: Vec<Option<OffsetRange>>,
     /// Addresses of the owners, by partition; none if the log did not tell.
     pub(super) owners: Option<HashMap<u32, String>>,
+    /// How long the oldest unstored record has waited, by partition, where that is too long.
+    pub(super) overdue: BTreeMap<u32, Duration>,
     pub(super) missing: Vec<String>,
+}
+
+impl LogState {
+    /// Finds the partitions with a record that has waited for longer than `wait_max` to be stored.
+    pub(super) async fn find_overdue(
+        &mut self,
+        log: &dyn Log,
+        states: &[PartitionState],
+        wait_max: Duration,
+        now: UnixNanos,
+        deadline: Instant,
+    ) {
+        let suspects: Vec<_> = states
+            .iter()
+            // Records are in the order of their arrival, so most partitions need no request.
+            .filter(|state| state.last().is_none_or(|stored| now.since(stored.timestamp) > wait_max))
+            .filter_map(|state| Some((state.clone(), self.first_unstored(state)?)))
+            .collect();
+
+        let asked = stream::iter(suspects).map(|(state, offset)| async move {
+            (state.partition().0, within(deadline, arrival(log, &state, offset)).await)
+        });
+        let arrivals: Vec<_> = asked.buffered(REQUESTS_MAX).collect().await;
+
+        let mut failure = None;
+        for (partition, arrival) in arrivals {
+            match arrival {
+                Ok(Some(arrival)) if now.since(arrival) > wait_max => {
+                    self.overdue.insert(partition, now.since(arrival));
+                }
+                Ok(_) => {}
+                Err(error) => failure = Some(error),
+            }
+        }
+        self.missing.extend(failure.map(|error| format!("How long spans wait is unknown ({error}).")));
+    }
+
+    fn first_unstored(&self, state: &PartitionState) -> Option<Offset> {
+        let watermarks = (*self.watermarks.get(state.partition().0 as usize)?)?;
+        Some(state.end().max(watermarks.start)).filter(|offset| *offset < watermarks.end)
+    }
+}
+
+/// When the record at an offset arrived; none if the offset has only the marker of a transaction.
+async fn arrival(
+    log: &dyn Log,
+    state: &PartitionState,
+    offset: Offset,
+) -> Result<Option<UnixNanos>, LogError> {
+    let mut reader = log.read(state.topic(), state.partition(), offset).await?;
+    Ok(reader.next(1).await?.first().map(|record| record.timestamp))
 }
 
 /// Asks the log about `count` partitions.
@@ -53,6 +107,7 @@ pub(super) async fn read(
         missing: problems.into_iter().filter_map(sentence).collect(),
         watermarks: watermarks.into_iter().map(Result::ok).collect(),
         owners: owners.ok(),
+        overdue: BTreeMap::new(),
     }
 }
 
@@ -100,6 +155,33 @@ mod tests {
     use vivace_model::ManualClock;
 
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_partition_is_overdue_when_its_oldest_unstored_record_is() {
+        let topics = TopicsConfig::default();
+        let wait_max = Duration::from_mins(8);
+        let began = UnixNanos::from_secs(1000);
+        let clock = Arc::new(ManualClock::new(began));
+        let log = MemoryLog::with_clock(1, Arc::<ManualClock>::clone(&clock));
+        let name = topics.spans.clone();
+        let spec = TopicSpec { name, partitions: 3, replication: 1, retention: Retention::Compacted };
+        log.ensure_topic(&spec).await.unwrap();
+
+        // Partition 1 was idle until its first record came, and partition 2 still is.
+        for partition in [0, 1].map(Partition) {
+            let record =
+                NewRecord { partition, key: Some("a".into()), headers: Vec::new(), value: "a".into() };
+            log.append(&topics.spans, vec![record]).await.unwrap();
+            clock.advance(wait_max);
+        }
+
+        let now = began.after(2 * wait_max);
+        let deadline = Instant::now() + Duration::from_secs(3);
+        let states = [0, 1, 2].map(|number| PartitionState::empty(&topics.spans, Partition(number)));
+        let mut state = read(log.as_ref(), &topics, 3, now, deadline).await;
+        state.find_overdue(log.as_ref(), &states, wait_max, now, deadline).await;
+        assert_eq!(state.overdue, BTreeMap::from([(0, 2 * wait_max)]));
+    }
 
     #[tokio::test(start_paused = true)]
     async fn an_owner_is_gone_when_it_resigns_or_falls_silent() {

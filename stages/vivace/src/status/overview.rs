@@ -7,13 +7,14 @@ use std::sync::Arc;
 use schemars::JsonSchema;
 use serde::Serialize;
 use vivace_disk::DiskReport;
-use vivace_distributor::RefusalTally;
 use vivace_ledger::{BlockMeta, PartitionState};
 use vivace_model::UnixNanos;
-use vivace_runtime::ReadinessReport;
 
 use super::counts::{self, Backlog, Cache, Quantiles, Refusal, Repair};
+use super::inputs::Inputs;
 use super::log_state::LogState;
+use super::problems::{self, Problem};
+use super::process_report::{Phase, ProcessReport};
 use super::samples::{self as metrics, Samples};
 use super::senders::{self, RefusedSenders};
 use super::sources::SETTING;
@@ -21,25 +22,6 @@ use crate::version::BUILD;
 
 /// The largest block of each size class but the last.
 const CLASS_BYTES_MAX: [u64; 5] = [1 << 20, 4 << 20, 16 << 20, 64 << 20, 256 << 20];
-
-/// What was found out.
-#[derive(Debug)]
-pub(super) struct Inputs {
-    pub(super) now: UnixNanos,
-    pub(super) disk: Option<DiskReport>,
-    /// A message for each tenant whose deletion is held.
-    pub(super) holds: Vec<String>,
-    pub(super) stages: Vec<&'static str>,
-    pub(super) readiness: ReadinessReport,
-    /// Of the partitions whose ledger is known.
-    pub(super) states: Vec<PartitionState>,
-    pub(super) log: LogState,
-    pub(super) samples: Samples,
-    /// Of senders, in all processes.
-    pub(super) refusals: Vec<RefusalTally>,
-    /// Sentences about processes that are not in the samples.
-    pub(super) missing: Vec<String>,
-}
 
 /// The state of an installation. What is unknown is null. Counters restart with their process.
 #[derive(Debug, Serialize, JsonSchema)]
@@ -52,7 +34,7 @@ pub(super) struct Overview {
     at_unix_ms: u64,
     /// The stages of that process.
     stages: Vec<&'static str>,
-    /// What is wrong with that process, and the deletions that are held.
+    /// What needs an operator, in all processes that were asked.
     problems: Vec<Problem>,
     /// The partitions of the spans topic.
     partitions: Vec<PartitionRow>,
@@ -78,15 +60,6 @@ pub(super) struct Overview {
     missing: Vec<String>,
     /// The sentence of `missing` that says how to run a prober. To run none is a choice, not a fault.
     prober_advice: Option<String>,
-}
-
-/// Something that needs an operator.
-#[derive(Debug, Serialize, JsonSchema)]
-struct Problem {
-    /// The stage or dependency, `process` or `retention`.
-    name: String,
-    /// What is wrong.
-    message: String,
 }
 
 /// A partition of the spans topic.
@@ -151,13 +124,14 @@ struct TenantRow {
 
 impl Overview {
     pub(super) fn new(inputs: Inputs) -> Self {
-        let Inputs { now, disk, holds, stages, readiness, states, log, samples, refusals, missing } = inputs;
+        let problems = problems::find(&inputs);
+        let Inputs { now, disk, stages, processes, states, log, samples, refusals, missing, .. } = inputs;
         let blocks = || states.iter().flat_map(|state| state.live().iter());
         let mut overview = Self {
             version: BUILD.version,
             at_unix_ms: now.as_millis(),
             stages,
-            problems: problems(readiness, holds),
+            problems,
             partitions: partitions(&states, &log, &samples),
             queryable_seconds: counts::queryable(&samples),
             blocks: (!states.is_empty()).then(|| size_classes(blocks())),
@@ -168,7 +142,7 @@ impl Overview {
             repairs: counts::repairs(&samples),
             caches: counts::caches(&samples),
             tenants: (!states.is_empty()).then(|| tenants(blocks(), &samples)),
-            missing: [log.missing, missing].concat(),
+            missing: [log.missing, missing, transitions(&processes)].concat(),
             prober_advice: None,
         };
         overview.explain_unknown(&samples);
@@ -179,6 +153,10 @@ impl Overview {
         if self.partitions.iter().any(|row| row.stored_end.is_none()) {
             let sentence = "Blocks of partitions whose ledger is not read are left out: see the problems.";
             self.missing.push(sentence.to_owned());
+        }
+        if self.problems.is_empty() && self.partitions.iter().any(|row| row.owner.is_none()) {
+            self.missing
+                .push("An ingester has just started, and not all partitions have an owner yet.".to_owned());
         }
         let lacks_lag = self.partitions.iter().any(|row| row.owner.is_some() && row.lag.is_none());
         for (is_unknown, what, stage) in [
@@ -213,19 +191,17 @@ impl Stored {
     }
 }
 
-fn problems(report: ReadinessReport, holds: Vec<String>) -> Vec<Problem> {
-    let problem = |name: &str, message: String| Problem { name: name.to_owned(), message };
-    let mut problems: Vec<_> =
-        report.detail.iter().map(|detail| problem("process", (*detail).to_owned())).collect();
-    for check in report.checks {
-        problems.extend(check.detail.map(|detail| problem(&check.name, detail.into_owned())));
-        for part in check.partitions {
-            let message = |detail| format!("partition {} ({}): {detail}", part.partition, part.state);
-            problems.extend(part.detail.as_ref().map(|detail| problem(&check.name, message(detail))));
+/// Sentences about the processes that start or stop.
+fn transitions(processes: &[ProcessReport]) -> Vec<String> {
+    let sentences = processes.iter().filter_map(|process| {
+        let name = process.name.as_deref().unwrap_or("This process");
+        match process.phase {
+            Phase::Starting => Some(format!("{name} is starting: look again soon.")),
+            Phase::Stopping => Some(format!("{name} is shutting down.")),
+            Phase::Running => None,
         }
-    }
-    problems.extend(holds.into_iter().map(|message| problem("retention", message)));
-    problems
+    });
+    sentences.collect()
 }
 
 fn partitions(states: &[PartitionState], log: &LogState, samples: &Samples) -> Vec<PartitionRow> {
@@ -305,21 +281,12 @@ mod tests {
         let log = LogState {
             watermarks: vec![Some(OffsetRange { start: Offset(0), end: Offset(10) }); 2],
             owners: Some(HashMap::from([(0, "a:1".to_owned())])),
-            missing: Vec::new(),
+            ..LogState::default()
         };
-        let (stages, readiness, samples) = (vec!["query-frontend"], readiness.report(), Samples::of(page));
-        json!(Overview::new(Inputs {
-            now: UnixNanos(0),
-            disk: None,
-            holds: Vec::new(),
-            stages,
-            readiness,
-            states,
-            log,
-            samples,
-            refusals: Vec::new(),
-            missing: Vec::new()
-        }))
+        let samples = Samples::of(page);
+        let processes = vec![ProcessReport::new(None, readiness.report().into(), &samples, UnixNanos(0))];
+        let stages = vec!["query-frontend"];
+        json!(Overview::new(Inputs { stages, processes, states, log, samples, ..Inputs::default() }))
     }
 
     #[test]
@@ -328,11 +295,9 @@ mod tests {
         readiness.dependency("store").not_ready("no answer");
         readiness.dependency("ingester").partition(1, "refused", Some("damaged".into()));
         let found = overview(Vec::new(), &readiness, "");
-        let problems = json!([
-            {"name": "store", "message": "no answer"},
-            {"name": "ingester", "message": "partition 1 (refused): damaged"},
-        ]);
-        assert_eq!(found["problems"], problems);
+        let problems = found["problems"].as_array().unwrap();
+        let names: Vec<_> = problems.iter().map(|problem| &problem["name"]).collect();
+        assert_eq!(names, ["store", "ingester", "partitions"]);
         for unknown in ["queryableSeconds", "blocks", "backlog", "repairs", "tenants"] {
             assert_eq!(found.get(unknown), Some(&Value::Null), "{unknown}");
         }

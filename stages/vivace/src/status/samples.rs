@@ -1,7 +1,11 @@
-//! The metrics that the overview needs, read from the text of `/metrics` and added up over processes.
-//! Does not own: what they mean (`counts`).
+//! The metrics that the status needs, read from the text of `/metrics` and added up over processes.
+//! Does not own: what they mean (`counts`, `process_report`, `monitor`).
 
 use std::collections::BTreeMap;
+
+use anyhow::{Context, Result};
+use prometheus_client::encoding::text;
+use vivace_runtime::SharedRegistry;
 
 /// A metric that is read, and the labels by which its series are told apart. Series that differ in others are added.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -18,8 +22,9 @@ macro_rules! metrics {
 }
 
 metrics! {
-    // Every process with that stage has these two.
+    // Every process with that stage has these three.
     DISTRIBUTOR = "vivace_distributor_spans_received_total" [];
+    INGESTER = "vivace_ingester_partitions" [];
     QUERIER = "vivace_querier_jobs_running" [];
     RECEIVED_SPANS = "vivace_distributor_acknowledged_spans_total" ["tenant"];
     RECEIVED_BYTES = "vivace_distributor_acknowledged_bytes_total" ["tenant"];
@@ -31,7 +36,7 @@ metrics! {
     LAG = "vivace_ingester_lag_records" ["partition"];
     BACKLOG_BLOCKS = "vivace_compactor_backlog_blocks" ["partition"];
     BACKLOG_SECONDS = "vivace_compactor_backlog_seconds" ["partition"];
-    QUERIES = "vivace_query_frontend_requests_total" ["status_code"];
+    ROUTE_QUERIES = "vivace_query_frontend_requests_total" ["route", "status_code"];
     ACCESS_REFUSED = "vivace_access_refused_total" ["reason"];
     MEMORY_REFUSED = "vivace_memory_refused_total" ["part"];
     RESULT_HITS = "vivace_query_frontend_result_cache_hits_total" [];
@@ -43,6 +48,25 @@ metrics! {
     TIER_LOOKUPS = "vivace_cache_lookups_total" ["tier", "outcome"];
     DISK_BYTES = "vivace_cache_disk_bytes" [];
     FOUND_SECONDS = "vivace_probe_found_by_search_seconds_bucket" ["le"];
+    START_TIME = "process_start_time_seconds" [];
+    STORE_UP = "vivace_store_up" [];
+    LOG_UP = "vivace_log_up" [];
+    INGESTER_REFUSED = "vivace_ingester_partition_refused" ["partition"];
+    COMPACTOR_REFUSED = "vivace_compactor_partition_refused" ["partition"];
+    CLOCK_SUSPECT = "vivace_compactor_clock_suspect" [];
+    QUERIES_REFUSED = "vivace_query_frontend_partitions_refused" [];
+    REMOTE_WRITE_UP = "vivace_metrics_generator_remote_write_up" ["target"];
+    TICK_TIME = "vivace_metrics_generator_tick_timestamp_seconds" ["slot", "target"];
+    PROBES_ACKNOWLEDGED = "vivace_probe_acknowledged_total" [];
+    PROBES_REFUSED = "vivace_probe_refused_total" [];
+    PROBE_ERRORS = "vivace_probe_errors_total" [];
+    PROBE_COUNTS = "vivace_probe_counts_total" [];
+    PROBES_FOUND_BY_ID = "vivace_probe_found_by_id_total" [];
+    PROBES_FOUND_BY_SEARCH = "vivace_probe_found_by_search_total" [];
+    PROBES_MISSING = "vivace_probe_missing_total" [];
+    PROBES_TWICE = "vivace_probe_twice_total" [];
+    PROBES_STRANGE = "vivace_probe_strange_total" [];
+    PROBE_MISCOUNTS = "vivace_probe_miscounts_total" [];
 }
 
 /// Values by metric and labels. The values of several labels are joined by a space.
@@ -57,6 +81,19 @@ impl Samples {
             samples.add(metric, labels, value);
         }
         samples
+    }
+
+    /// The samples of this process. It blocks, because it goes through all metrics.
+    pub(super) fn of_registry(registry: &SharedRegistry) -> Result<Self> {
+        let mut page = String::new();
+        text::encode(&mut page, &registry.lock()).context("failed to encode the metrics")?;
+        Ok(Self::of(&page))
+    }
+
+    /// Drops all other metrics.
+    pub(super) fn only(mut self, metrics: &[Metric]) -> Self {
+        self.0.retain(|metric, _| metrics.contains(metric));
+        self
     }
 
     /// Adds those of another process.
@@ -119,7 +156,8 @@ vivace_distributor_repairs_total{kind="cut
         let mut samples = Samples::of(page);
         samples.merge(Samples::of(page));
         assert_eq!(samples.get(LAG, "1"), Some(7));
-        assert_eq!(samples.series(QUERIES).collect::<Vec<_>>(), [("429", 10)]);
+        let queries: Vec<_> = samples.series(ROUTE_QUERIES).collect();
+        assert_eq!(queries, [("/api/search 429", 6), ("/api/traces/{id} 429", 4)]);
         assert_eq!(
             (samples.get(TIER_LOOKUPS, "Disk Hit"), samples.get(DISK_BYTES, "")),
             (Some(8), Some(2000))

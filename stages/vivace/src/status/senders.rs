@@ -96,7 +96,7 @@ impl Senders {
             return tallies.clone();
         }
 
-        let (samples, _missing) = self.sources.read(Instant::now() + TIMEOUT).await;
+        let samples = self.sources.samples(Instant::now() + TIMEOUT).await;
         let tallies = tallies_in(&samples);
         *cache = Some((Instant::now(), tallies.clone()));
         tallies

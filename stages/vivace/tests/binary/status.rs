@@ -1,9 +1,10 @@
-//! `/api/status/overview` of a process with all stages, and of one that reads the metrics of others.
+//! `/api/status/overview` of a process with all stages, and of one that asks others.
 
 use std::future::pending;
 use std::time::Duration;
 
 use axum::Router;
+use axum::http::StatusCode;
 use axum::routing::get;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
@@ -33,6 +34,10 @@ vivace_probe_found_by_search_seconds_bucket{le="+Inf"} 100
 # EOF
 "#;
 
+/// Of a process that is not ready.
+const CHECKS: &str =
+    r#"{"ready":false,"checks":[{"name":"store","ready":false,"required":false,"detail":"down"}]}"#;
+
 /// Sends a body as OTLP in JSON, and returns the status.
 async fn send(process: &Running, secret: &str, body: String) -> u16 {
     let url = format!("http://{}/v1/traces", process.ports()["otlp_http"].address);
@@ -51,6 +56,11 @@ fn trace(start: u64) -> String {
 
 fn sum(rows: &Value, field: &str) -> u64 {
     rows.as_array().unwrap().iter().map(|row| row[field].as_u64().unwrap()).sum()
+}
+
+fn problem<'a>(overview: &'a Value, name: &str) -> &'a str {
+    let named = overview["problems"].as_array().unwrap().iter().find(|problem| problem["name"] == name);
+    named.and_then(|problem| problem["message"].as_str()).unwrap_or_default()
 }
 
 fn assert_has(rows: &Value, row: &Value) {
@@ -122,20 +132,31 @@ async fn other_processes_are_added_up_or_named() {
         let other = Running::start(&mut guarded("other")).await;
         assert_eq!(send(&other, &secret, trace(SystemClock.now().0)).await, 200);
         let (mut tasks, page) = (JoinSet::new(), |handler| Router::new().route("/metrics", handler));
-        let stage = mock(&mut tasks, page(get(METRICS))).await;
+        let checks = get((StatusCode::SERVICE_UNAVAILABLE, CHECKS));
+        let stage = mock(&mut tasks, page(get(METRICS)).route("/ready", checks)).await;
+        let earlier_release = page(get("vivace_log_up 0\n")).route("/ready", get(StatusCode::UNAUTHORIZED));
+        let earlier_release = mock(&mut tasks, earlier_release).await;
         let silent = mock(&mut tasks, page(get(pending::<String>))).await;
         let cut = mock(&mut tasks, page(get(&METRICS[..60]))).await;
         let wrong = mock(&mut tasks, Router::new()).await;
-        let sources =
-            format!("{},http://{stage},{stage},{silent},{cut},{wrong}", other.ports()["http"].address);
-        let process = Running::start(guarded("own").env(SOURCES, sources)).await;
+        // Nothing can listen on port 0.
+        let closed = "127.0.0.1:0";
+        let sources = format!(
+            "{},http://{stage},{stage},{earlier_release},{silent},{cut},{wrong}",
+            other.ports()["http"].address
+        );
+        let queriers = format!("{},{closed}", other.ports()["grpc"].address);
+        let mut command = guarded("own");
+        let process =
+            Running::start(command.env(SOURCES, sources).env("VIVACE_QUERY_FRONTEND_QUERIERS", queriers))
+                .await;
 
         let ask = http().get(format!("http://{}{PATH}", process.ports()["http"].address));
         let ask = ask.bearer_auth(&secret);
         // On a busy machine, others than the silent one may be late, too.
         let found = loop {
             let found: Value = ask.try_clone().unwrap().send().await.unwrap().json().await.unwrap();
-            if found["missing"].to_string().matches("no answer in time").count() <= 1 {
+            if found.to_string().matches("no answer in time").count() <= 2 {
                 break found;
             }
             sleep(Duration::from_millis(200)).await;
@@ -151,7 +172,14 @@ async fn other_processes_are_added_up_or_named() {
             [(silent, "no answer in time"), (cut, "it answers with"), (wrong, "it answers 404")]
         {
             assert!(found["missing"].to_string().contains(&format!("{address} ({why}")), "{found}");
+            assert!(problem(&found, "process").contains(&format!("{address} ({why}")), "{found}");
         }
+
+        assert!(problem(&found, "queriers").starts_with("Queries have only 1 of 2 queriers"), "{found}");
+        assert!(problem(&found, "store").ends_with(&format!("{stage}.")), "{found}");
+        assert!(problem(&found, "log").ends_with(&format!("Reported by {earlier_release}.")), "{found}");
+        assert_eq!(found["problems"].as_array().unwrap().len(), 4, "{found}");
+        assert_eq!(found["missing"].to_string().matches("does not show its checks").count(), 1, "{found}");
     };
     timeout(LIMIT, Box::pin(check)).await.expect("it takes some seconds");
 }

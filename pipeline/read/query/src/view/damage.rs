@@ -1,23 +1,19 @@
 //! Blocks that the ledger names but that are damaged or missing, and partitions with a damaged ledger.
-//! Owns: answering without them or failing, as configured; counting and logging each block once.
-//! Does not own: detecting them (queriers, `keeper`), a View that is too old (`replan`).
+//! Owns: answering without them or failing, as configured.
+//! Does not own: detecting them (queriers, `keeper`), remembering them (`damaged_blocks`), a View that is too
+//! old (`replan`).
 //! Guarantee: neither a store that does not answer, nor data of a newer version is taken for damage.
 
-use std::collections::HashSet;
-
-use parking_lot::Mutex;
-use tracing::error;
 use vivace_ledger::{BlockMeta, LedgerError, PartitionState};
 use vivace_model::{OffsetRange, Partition};
 
+use super::damaged_blocks::DamagedBlockSet;
 use crate::config::DamagedBlocks;
 use crate::queriers::UnreadableBlock;
 use crate::{DamagedFile, Metrics, QueryError};
 
 /// A query with more damaged blocks in one partition fails: something larger is broken.
 const DAMAGED_MAX: usize = 64;
-/// Paths that are remembered as logged. Beyond that, all are forgotten.
-const LOGGED_MAX: usize = 10_000;
 
 /// Why a partition cannot be queried, what that means for queries, and what to do.
 pub(crate) fn ledger_problem(error: &LedgerError) -> String {
@@ -31,7 +27,7 @@ pub(crate) fn ledger_problem(error: &LedgerError) -> String {
 }
 
 impl DamagedFile {
-    fn block(block: &BlockMeta, state: &PartitionState) -> Self {
+    pub(super) fn block(block: &BlockMeta, state: &PartitionState) -> Self {
         let OffsetRange { start, end } = block.offsets;
         let replay = format!("vivace replay --partition {}", block.partition);
 
@@ -64,14 +60,12 @@ impl DamagedFile {
 #[derive(Debug)]
 pub(crate) struct Damage {
     policy: DamagedBlocks,
-    metrics: Metrics,
-    /// The paths of the blocks that were logged and counted.
-    logged: Mutex<HashSet<String>>,
+    pub(crate) blocks: DamagedBlockSet,
 }
 
 impl Damage {
     pub(crate) fn new(policy: DamagedBlocks, metrics: Metrics) -> Self {
-        Self { policy, metrics, logged: Mutex::default() }
+        Self { policy, blocks: DamagedBlockSet::new(metrics) }
     }
 
     /// Excludes the block from the query, or fails the query.
@@ -88,7 +82,7 @@ impl Damage {
         };
 
         let block = DamagedFile::block(&meta, state);
-        self.log_once(&block, message);
+        self.blocks.add(&meta, &block, unreadable);
 
         if self.policy == DamagedBlocks::Error {
             return Err(QueryError::Damaged(format!(
@@ -126,17 +120,5 @@ impl Damage {
         }
 
         Ok(DamagedFile::ledger(partition, &source))
-    }
-
-    fn log_once(&self, block: &DamagedFile, message: &str) {
-        let mut logged = self.logged.lock();
-        if logged.len() >= LOGGED_MAX {
-            logged.clear();
-        }
-
-        if logged.insert(block.path.clone()) {
-            self.metrics.damaged_blocks.inc();
-            error!(error = message, "block is damaged: {block}");
-        }
     }
 }

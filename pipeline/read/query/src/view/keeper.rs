@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use futures::future::{join, join_all};
 use futures::stream::{FuturesUnordered, StreamExt};
+use object_store::ObjectStore;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -106,6 +107,11 @@ impl Views {
     /// Name of the spans topic.
     pub(crate) fn topic(&self) -> &str {
         self.keeper.topic()
+    }
+
+    /// The store that has the ledger and the blocks.
+    pub(crate) fn store(&self) -> &dyn ObjectStore {
+        self.keeper.store().as_ref()
     }
 
     /// The newest View.

@@ -27,6 +27,9 @@ pub struct Loss {
     /// Whether the next ingested record may give it an earlier end.
     is_open: bool,
     quarantine: Option<Quarantine>,
+    /// When its entry was written; 0 in a snapshot of release 0.6.
+    #[serde(default)]
+    written: UnixNanos,
 }
 
 /// The records that a replay must store to end a loss.
@@ -42,6 +45,12 @@ impl Loss {
     #[must_use]
     pub const fn is_quarantine(&self) -> bool {
         self.quarantine.is_some()
+    }
+
+    /// When the ledger recorded it, which may be days after the records arrived.
+    #[must_use]
+    pub fn noticed(&self) -> UnixNanos {
+        self.written.max(self.arrival.end)
     }
 
     fn absorb(&mut self, older: &Self) {
@@ -61,7 +70,7 @@ impl Losses {
     pub(super) fn add(&mut self, entry: &Entry, last: Option<Fingerprint>, incarnation: u32) {
         let previous = self.last_record.or_else(|| last.map(|last| last.timestamp));
         let arrival = previous.unwrap_or_default().min(entry.written)..entry.written;
-        let loss = Loss { arrival, is_open: true, quarantine: None };
+        let loss = Loss { arrival, is_open: true, quarantine: None, written: entry.written };
 
         match &entry.body {
             EntryBody::Lost { .. } | EntryBody::Recreated { truncation: Some(_), .. } => self.push(loss),
@@ -177,6 +186,17 @@ mod tests {
     }
 
     #[test]
+    fn a_loss_is_noticed_when_its_entry_is_written() {
+        let state = state_of(&[lost(0..5), record(5, 10)]);
+        assert_eq!(state.losses()[0].noticed(), WRITTEN);
+
+        let mut earlier_release = json!(state.losses()[0]);
+        earlier_release.as_object_mut().unwrap().remove("written").unwrap();
+        let loss: Loss = serde_json::from_value(earlier_release).unwrap();
+        assert_eq!(loss.noticed(), UnixNanos::from_secs(10));
+    }
+
+    #[test]
     fn a_healthy_snapshot_has_no_field_for_losses() {
         assert_eq!(json!(state_of(&[record(0, 10), record(1, 20)]).folded()).get("losses"), None);
     }
@@ -209,6 +229,7 @@ mod tests {
             arrival: UnixNanos::from_secs(second)..UnixNanos::from_secs(second + 1),
             is_open: false,
             quarantine,
+            written: WRITTEN,
         };
         let quarantine = Quarantine { incarnation: 0, first: Offset(1), last: Offset(1) };
         let early = [at(10, None), at(11, Some(quarantine))];
