@@ -33,6 +33,7 @@ metadata:
 spec:
   type: ClusterIP
   clusterIP: None
+  publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: vivace
     app.kubernetes.io/instance: vivace
@@ -100,6 +101,7 @@ metadata:
 spec:
   type: ClusterIP
   clusterIP: None
+  publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: vivace
     app.kubernetes.io/instance: vivace

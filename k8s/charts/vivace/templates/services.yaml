@@ -10,6 +10,10 @@ spec:
   type: {{ .service.type }}
   {{- if and .headless (eq .service.type "ClusterIP") }}
   clusterIP: None
+  {{- /* The status must reach a pod that is unready because of a fault. These Services have no other clients. */}}
+  {{- if has .name (list "ingester" "compactor" "metrics-generator") }}
+  publishNotReadyAddresses: true
+  {{- end }}
   {{- end }}
   {{- /* Kubernetes refuses what belongs to another type, and `defaults` may have it. */}}
   {{- $options := omit .service "type" "annotations" "labels" }}
