@@ -144,7 +144,7 @@ async fn a_spot_check_finds_a_missing_block_without_a_query() {
 
     lose(&fixture, &bad).await;
     fixture.engine.spot_check_blocks().await;
-    assert!(reported_damage(&fixture).await.unwrap().contains("at least 1 block."));
+    assert!(reported_damage(&fixture).await.unwrap().contains("at least 1 block "));
 }
 
 #[tokio::test]

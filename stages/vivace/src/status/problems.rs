@@ -66,7 +66,7 @@ fn unreachable_processes(unreachable: &[Unreachable]) -> Option<Problem> {
 fn unreachable_queriers(unreachable: &[Unreachable], queriers: usize) -> Option<Problem> {
     let names = list(unreachable)?;
     let effect = if unreachable.len() == queriers {
-        "Queries fail, because no querier answers".to_owned()
+        "Queries fail".to_owned()
     } else {
         format!("Queries have only {} of {queriers} queriers", queriers - unreachable.len())
     };
@@ -86,7 +86,9 @@ fn unowned_partitions(log: &LogState, processes: &[ProcessReport]) -> Option<Pro
     let Some(owners) = &log.owners else {
         let message =
             "The log does not say who owns the partitions. Check that it is up, and that ingesters run.";
-        return Some(Problem::new("partitions", message.to_owned()));
+        let is_explained =
+            processes.iter().flat_map(|process| &process.faults).any(|fault| fault.check == "log");
+        return (!is_explained).then(|| Problem::new("partitions", message.to_owned()));
     };
     let unowned = partitions.filter(|partition| !owners.contains_key(partition)).count();
 

@@ -176,8 +176,9 @@ impl DamagedBlockSet {
 
         let DamagedFile { path, advice } = &newest.file;
         report.not_ready(format!(
-            "Queries cannot read the damaged or missing files of at least {}. `vivace audit --deep` lists all. Restore \
-             them from a backup, or rebuild them while the log has their spans. The newest is {path}: {advice}.",
+            "The files of at least {} are damaged or missing. `vivace audit --deep` lists all. Restore them from a \
+             backup, or rebuild them while the log has their spans. The newest is {path}: {advice}. If a restored file \
+             shows here again, a cache has its old bytes: restart the queriers and query-frontends.",
             counted(blocks.len(), "block")
         ));
     }

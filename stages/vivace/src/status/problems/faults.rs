@@ -34,9 +34,14 @@ pub(super) fn describe(processes: &[ProcessReport]) -> impl Iterator<Item = (&st
     groups.into_iter().map(|group| (group.first.check.as_str(), group.into_message()))
 }
 
-/// Reports of one fault differ only in numbers: partitions, addresses, durations.
+/// Reports of one fault differ only in numbers: partitions, addresses, durations. Those of a dependency say how it
+/// fails, and then quote the last error, which differs by chance.
 fn identity(fault: &Fault) -> (&str, String) {
-    (&fault.check, fault.detail.replace(|character: char| character.is_ascii_digit(), ""))
+    let text = match (fault.check.as_str(), fault.detail.split_once(": ")) {
+        ("store" | "log", Some((how, _last_error))) => how,
+        _ => &fault.detail,
+    };
+    (&fault.check, text.replace(|character: char| character.is_ascii_digit(), ""))
 }
 
 impl Group<'_> {

@@ -192,6 +192,17 @@ fn a_fault_of_many_processes_and_partitions_is_one_problem() {
 }
 
 #[test]
+fn a_log_that_is_down_is_one_problem() {
+    let mut inputs = healthy();
+    inputs.log.owners = None;
+    for error in ["timeout", "refused"] {
+        let check = json!({"name": "log", "detail": format!("message log does not answer: {error}")});
+        add_process(&mut inputs, error, 600, json!({"checks": [check]}));
+    }
+    assert_eq!(messages(&inputs).len(), 1, "{:?}", messages(&inputs));
+}
+
+#[test]
 fn starting_and_stopping_are_no_problems_unless_they_last() {
     let checks = json!([{"name": "ingester", "detail": "not a member of the consumer group"}]);
     let problems = |age_seconds: u64, report: Value| {
