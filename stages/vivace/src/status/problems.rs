@@ -117,8 +117,8 @@ fn lost_spans(states: &[PartitionState], now: UnixNanos) -> Option<Problem> {
     let message = format!(
         "Acknowledged spans of {} that arrived {} are lost: the log dropped them before they were stored, or the bucket \
          was emptied. `vivace audit` and the ingester's log say which. If the bucket was emptied, restore a backup. \
-         Otherwise, check the topic's retention and replicas, or the disk. This is shown until {}.",
-        losses.partitions, losses.arrival, losses.shown_until
+         Otherwise, check the topic's retention and replicas, or the disk. A loss is shown for a day.",
+        losses.partitions, losses.arrival
     );
     Some(Problem::new("losses", message))
 }
@@ -137,7 +137,6 @@ fn quarantined_records(states: &[PartitionState], now: UnixNanos) -> Option<Prob
 struct RecentLosses {
     partitions: String,
     arrival: String,
-    shown_until: String,
 }
 
 impl RecentLosses {
@@ -150,7 +149,6 @@ impl RecentLosses {
 
         let start = losses.iter().map(|(_, loss)| loss.arrival.start).min()?;
         let end = losses.iter().map(|(_, loss)| loss.arrival.end).max()?.after(Duration::from_secs(1));
-        let noticed = losses.iter().map(|(_, loss)| loss.noticed()).max()?;
 
         let arrival = match start.as_secs() {
             0 => format!("before {}", whole_seconds(end)),
@@ -159,7 +157,6 @@ impl RecentLosses {
         Some(Self {
             partitions: partition_list(losses.iter().map(|(partition, _)| *partition).collect())?,
             arrival,
-            shown_until: whole_seconds(noticed.after(LOSS_SHOWN_FOR)),
         })
     }
 }
