@@ -12,7 +12,7 @@ use vivace_access::Routes;
 use vivace_analysis::changes::Detection;
 use vivace_proto::tempopb::streaming_querier_server::StreamingQuerierServer;
 use vivace_query::{Config, Engine, compute};
-use vivace_runtime::{BuildInfo, ReadinessCheck, WebPages};
+use vivace_runtime::{BuildInfo, Readiness, ReadinessCheck, WebPages};
 
 use crate::api::Api;
 use crate::error::ApiError;
@@ -123,8 +123,9 @@ impl QueryFrontend {
         config: IncidentsConfig,
         page: Url,
         metrics: IncidentMetrics,
+        readiness: &Readiness,
     ) -> Result<Watcher, SendError> {
-        Watcher::new(Arc::clone(&self.0), config, page, metrics)
+        Watcher::new(Arc::clone(&self.0), config, page, metrics, readiness)
     }
 
     /// Shows the damaged files of answers, records and saved items that it has met. It runs until it is dropped.

@@ -1,9 +1,9 @@
 //! Watches all tenants for incidents, stores them, and tells the operator's destinations when one opens and ends.
 //!
 //! ```text
-//! watcher ─► vivace-analysis: a round ─► step: records and notices ─► record_store: in the bucket ─► views
-//!                                         ▲         └─► sender ─► message ─► destination
-//!                    answer_store: mutes ─┘
+//! watcher ─► tenant_watcher: lease, a round of vivace-analysis ─► reporter ─► sender ─► message ─► destination
+//!                                                                    │
+//!         answer_store: mutes ─► step: records, stalls and notices ◄─┴─► record_store: in the bucket ─► views
 //! ```
 //!
 //! Does not own: what an incident is, and which are urgent (vivace-incidents); routing and paging (Alertmanager).
@@ -14,15 +14,19 @@ mod config;
 pub(crate) mod damage;
 mod destination;
 mod labels;
+mod lease;
 mod message;
 mod metrics;
 mod notices;
 mod old_journal;
+mod problems;
 pub(crate) mod record_store;
 mod records;
+mod reporter;
 mod retention;
 mod sender;
 mod step;
+mod tenant_watcher;
 #[cfg(test)]
 mod tests;
 mod watcher;

@@ -30,6 +30,11 @@ pub struct Overview {
     pub changes: Vec<Change>,
     /// The time by which the compared data had begun; none if there is too little to find a change.
     pub compared_since_ms: Option<u64>,
+    /// The end of the time that was judged for incidents. Nothing is known about changes after it.
+    pub judged_until_ms: Option<u64>,
+    /// Whether that is minutes before the end of the range, because the watcher trails.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub trailing: bool,
     /// The sources of changes, then the services that they affect, then the others by their requests.
     pub services: Vec<Service>,
     /// Why the answer is partial.
@@ -46,9 +51,30 @@ pub struct Incidents {
     pub timeline: Timeline,
     /// Those that are open at the end of the range, the worst first. Then those that ended in it, the last first.
     pub incidents: Vec<Change>,
+    /// The end of the time that was judged for incidents. Nothing is known about changes after it.
+    pub judged_until_ms: Option<u64>,
+    /// Whether that is minutes before the end of the range, because the watcher trails.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub trailing: bool,
     /// Why the answer is partial.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
+}
+
+impl Overview {
+    /// The end of the judged time, if people must be told of it.
+    #[must_use]
+    pub fn trails_since_ms(&self) -> Option<u64> {
+        self.judged_until_ms.filter(|_| self.trailing)
+    }
+}
+
+impl Incidents {
+    /// The end of the judged time, if people must be told of it.
+    #[must_use]
+    pub fn trails_since_ms(&self) -> Option<u64> {
+        self.judged_until_ms.filter(|_| self.trailing)
+    }
 }
 
 /// What has become of an incident.
@@ -219,6 +245,8 @@ pub struct Worsening {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum ChangeKind {
+    /// Vivace itself does not look for incidents, so any outage would go unreported. It has no explanation.
+    Unwatched,
     /// More requests fail.
     Errors,
     /// A service sends no spans.
@@ -244,10 +272,10 @@ pub enum ChangeKind {
 }
 
 impl ChangeKind {
-    /// Whether users get no responses, and not just late ones.
+    /// Whether users get no responses, and not just late ones, or whether nobody would know.
     #[must_use]
     pub const fn is_critical(self) -> bool {
-        matches!(self, Self::Errors | Self::Silent)
+        matches!(self, Self::Unwatched | Self::Errors | Self::Silent)
     }
 
     /// Whether it is found by spans that are missing.

@@ -10,7 +10,7 @@ use vivace_api::changes::{Breakdown, Row};
 use vivace_incidents::Symptom;
 use vivace_model::time_units::{HOUR, MINUTE};
 use vivace_model::{IndirectSort, UnixNanos};
-use vivace_query::{Group, Groups, Measures, QueryError, compute};
+use vivace_query::{CompleteTime, Group, Groups, Measures, QueryError, compute};
 use vivace_traceql::Accuracy;
 use vivace_traceql::ast::{Attribute, Pipeline};
 
@@ -229,9 +229,12 @@ impl Table {
 
     fn finish(&self, scope: &Scope, rows: &Rows, limit: usize) -> Breakdown {
         let frame = Frame::new(scope, Steps::of(&[self.axis]), rows.values());
-        let ranked = rank(rows, &frame);
+        let complete = scope.complete_time(&self.axis.times(&(0..self.axis.len())));
+        let ranked = rank(rows, &frame, &complete);
 
-        let all_rows = Series::sum_of(rows.values());
+        // That a value is absent where traces have expired does not show that it arrived later.
+        let mut all_rows = Series::sum_of(rows.values());
+        all_rows.steps.retain(|step, _| self.axis.time(*step) >= complete.since.0);
 
         let totals = ranked.iter().take(limit).map(|row| (row.series.total.count, row.series.total.variance));
         scope.note_accuracy(|one_in| Accuracy::of_totals(totals, one_in));
@@ -269,9 +272,9 @@ impl Table {
 }
 
 /// The rows that have spans in the range. Those that have changed come first, then those with most spans.
-fn rank<'a>(rows: &'a Rows, frame: &Frame) -> Vec<RankedRow<'a>> {
+fn rank<'a>(rows: &'a Rows, frame: &Frame, complete: &CompleteTime) -> Vec<RankedRow<'a>> {
     let shown = rows.iter().filter(|(_, series)| series.total.count > 0);
-    let symptoms = trends::symptoms(shown.clone().map(|(_, series)| series), frame);
+    let symptoms = trends::symptoms(shown.clone().map(|(_, series)| series), frame, complete);
 
     let mut ranked: Vec<_> =
         shown.zip(symptoms).map(|((key, series), symptoms)| RankedRow { key, series, symptoms }).collect();

@@ -38,11 +38,12 @@ use vivace_query::QueryError;
 
 use self::counting::nanos_of;
 pub use self::details::resource_attributes;
+use self::findings::Findings;
 pub use self::incident_id::IncidentId;
 pub use self::report::change_of;
 pub use self::watch::{Progress, Round, Watch};
 use crate::Scope;
-pub use crate::records::{Detection, Recorded, Records, Watched};
+pub use crate::records::{Detection, Recorded, Records, Stall, StallCause, Watched};
 
 /// The changes and the state of all services, or of one. It also has the incidents that are open at the end of the
 /// range, and those that ended in the day before.
@@ -52,19 +53,25 @@ pub async fn changes(scope: Scope, service: Option<&str>) -> Result<Overview, Qu
 
 /// The incidents that are open at the end of the range, and those that ended in it.
 pub async fn incidents(scope: Scope) -> Result<Incidents, QueryError> {
-    let incidents = Box::pin(findings::incidents_in(&scope, None, 0)).await?;
-    if incidents.is_empty() {
+    let found = Box::pin(findings::findings_in(&scope, None, 0)).await?;
+    if found.incidents.is_empty() {
         Box::pin(findings::check_environment(&scope)).await;
         Box::pin(concern::check_attributes(&scope)).await;
     }
-    Box::pin(report::listed(&scope, incidents)).await
+    Box::pin(report::listed(&scope, found)).await
 }
 
 /// The incident with an id, if it is recorded or its spans are still there. The range of the scope does not matter.
 pub async fn incident(scope: Scope, id: &IncidentId) -> Result<Incidents, QueryError> {
+    if let Some(stall) = findings::find_stall(&scope, id).await {
+        let found = Findings { stalls: vec![stall], ..Findings::default() };
+        return Box::pin(report::listed(&scope.during(id.range_until(scope.now())), found)).await;
+    }
+
     let found = Box::pin(findings::find(&scope, id)).await?;
 
     let closed_at = found.as_ref().and_then(|incident| incident.closed_at);
     let end = closed_at.map_or(scope.now(), |minute| UnixNanos(nanos_of(minute)));
-    Box::pin(report::listed(&scope.during(id.range_until(end)), Vec::from_iter(found))).await
+    let found = Findings { incidents: Vec::from_iter(found), ..Findings::default() };
+    Box::pin(report::listed(&scope.during(id.range_until(end)), found)).await
 }

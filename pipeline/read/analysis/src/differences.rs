@@ -98,8 +98,18 @@ async fn compare(
     *top_n = VALUES_MIN.max(*top_n);
     let selection = selection.clone();
 
-    let request = SeriesRequest { instant: true, ..SeriesRequest::new(query.into(), range) };
-    let answer = engine.series(caller, request, Reports::none()).await?;
+    // Retention may have left only the selected spans, or only some of the others.
+    let complete = range.start.max(engine.complete_time(caller, &range).since)..range.end;
+    let mut answer = Answer::new(());
+    engine.note_expired_time(caller, &range, &mut answer);
+    if complete.is_empty() && !range.is_empty() {
+        let message = answer.warnings.message();
+        return Ok(answer.map(|()| Comparison { message, ..Comparison::default() }));
+    }
+
+    let request = SeriesRequest { instant: true, ..SeriesRequest::new(query.into(), complete) };
+    let series = answer.absorb(engine.series(caller, request, Reports::none()).await?);
+    let answer = answer.map(|()| series);
 
     compute(move || {
         // Only the spans that were read are evidence, so the ranking needs their weights.

@@ -129,6 +129,12 @@ async fn compare(
         let baseline_name = answer.absorb(scope.run("baseline", apply).await?);
         question.validate()?;
 
+        for Selection { range, .. } in question.selections() {
+            engine.note_missing_spans(&caller, &range, &mut answer);
+            engine.note_expired_time(&caller, &range, &mut answer);
+        }
+        question.keep_complete_time(|range| engine.complete_time(&caller, range));
+
         let samples = answer.absorb(samples_of(engine, &caller, &question).await?);
 
         let requests = question.requests.clone();
@@ -168,8 +174,11 @@ async fn samples_of(
     let coverage = if is_overview { Coverage::Rough } else { Coverage::Even };
 
     let mut samples = Answer::new(Vec::new());
-    for Selection { query, range } in question.selections() {
-        engine.note_missing_spans(caller, &range, &mut samples);
+    for (side, Selection { query, range }) in question.selections().into_iter().enumerate() {
+        if question.incomplete_side.is_some_and(|incomplete| incomplete <= side) {
+            samples.value.push(Sample { complete: true, ..Sample::default() });
+            continue;
+        }
 
         let request =
             SampleRequest { query: Query::from(query.spans()).into(), range, spans_max: SPANS_MAX, coverage };

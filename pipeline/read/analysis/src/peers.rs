@@ -59,6 +59,13 @@ pub async fn peers(
     conditions.push(Intrinsic::Duration.op(BinaryOp::Less, Literal::Duration(nanos)));
     let faster_spans = Pipeline::filter(conditions);
 
+    // Retention may have left only the slow and the failed peers.
+    let complete_since = scope.complete_time(&(scope.range.start.0..scope.range.end.0)).since;
+    if complete_since >= scope.range.end {
+        return Ok(Peers { peers: 0, faster: 0, p50: 0, p95: 0, query });
+    }
+    let scope = scope.during(scope.range.start.max(complete_since)..scope.range.end);
+
     let mut aggregate = scope.aggregate();
     let all = aggregate.group(peer_spans, &[], Measures { errors: false, ..Measures::latency() });
     let faster = aggregate.count(faster_spans, &[]);

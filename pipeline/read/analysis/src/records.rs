@@ -1,5 +1,6 @@
 //! What views know of the watcher's work. Does not own: storing it (the query-frontend).
 
+mod stall;
 mod watched;
 
 use std::collections::BTreeSet;
@@ -14,6 +15,7 @@ use vivace_model::{TenantId, UnixNanos};
 use vivace_query::QueryError;
 use vivace_traceql::ast::FieldExpr;
 
+pub use self::stall::{Stall, StallCause};
 pub use self::watched::Watched;
 pub(crate) use self::watched::{GROWTH_ONE_IN, time_of};
 
@@ -43,6 +45,10 @@ pub struct Recorded {
     pub incidents: Vec<Incident>,
     /// The time of which it has all incidents.
     pub watched: Watched,
+    /// Whether the tenant has no new spans, so that the watcher does not record the time that it judges.
+    pub is_idle: bool,
+    /// When the watcher could not judge the spans, oldest first.
+    pub stalls: Vec<Stall>,
     /// What is left of incidents after a redaction, and those of release 0.5. Replayed incidents take their ids.
     pub identities: Vec<Identity>,
     /// The ids that somebody was told of. They stay listed even if a replay does not confirm them.

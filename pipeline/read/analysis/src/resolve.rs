@@ -153,7 +153,7 @@ async fn of_words(
     let range = last.map(|length| now.before(length)..now).or(range);
 
     let latency_range = range.clone().unwrap_or_else(|| now.before(LATENCY_LOOKBACK)..now);
-    let scope = Scope::new(engine, caller, latency_range).within(resources).extrapolating(true);
+    let scope = Scope::new(engine, caller, latency_range).within(resources).extrapolating(true).listing();
     let understand = |scope: Scope| async move {
         let mut values = ValueSearch::new(range.clone(), filter.clone());
         let reading = Box::pin(read_with_names(&scope, range, text, &mut values, &mut words));

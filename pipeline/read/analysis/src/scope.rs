@@ -12,8 +12,8 @@ pub(crate) use vivace_input::ENVIRONMENT_KEYS;
 use vivace_input::ResourceScope;
 use vivace_model::UnixNanos;
 use vivace_query::{
-    Aggregate, Answer, Caller, Coverage, Engine, Groups, Omission, QueryError, Sample, SampleRequest,
-    TOO_MANY_GROUPS, Warnings, compute,
+    Aggregate, Answer, Caller, CompleteTime, Coverage, Engine, Groups, Omission, QueryError, Sample,
+    SampleRequest, TOO_MANY_GROUPS, Warnings, compute,
 };
 use vivace_traceql::Accuracy;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Pipeline, Query};
@@ -39,6 +39,8 @@ pub struct Scope {
     pub(crate) resources: Arc<ResourceScope>,
     extrapolate: bool,
     pub(crate) estimate: bool,
+    /// Whether the answer only lists spans or names, so that expired time distorts nothing.
+    is_listing: bool,
     coverage: Coverage,
     pub(crate) detection: Detection,
     /// What the aggregates so far add to the answer. Its value says whether any was extrapolated.
@@ -55,6 +57,7 @@ impl Scope {
             resources: Arc::default(),
             extrapolate: false,
             estimate: false,
+            is_listing: false,
             coverage: Coverage::Even,
             detection: Detection::default(),
             notes: Arc::default(),
@@ -71,6 +74,12 @@ impl Scope {
     #[must_use]
     pub fn estimating(self, estimate: bool) -> Self {
         Self { estimate, ..self }
+    }
+
+    /// Marks an answer that has no rates or percentiles. It does not warn if retention has left only some traces.
+    #[must_use]
+    pub fn listing(self) -> Self {
+        Self { is_listing: true, ..self }
     }
 
     /// Sets which part of the system it is about.
@@ -127,6 +136,9 @@ impl Scope {
         let empty_notes = Answer::new(self.is_extrapolated());
         let mut notes = std::mem::replace(&mut *self.notes.lock(), empty_notes);
         self.engine.note_missing_spans(&self.caller, &self.range, &mut notes);
+        if !self.is_listing {
+            self.engine.note_expired_time(&self.caller, &self.range, &mut notes);
+        }
         Ok(notes.map(|_| value))
     }
 
@@ -156,6 +168,11 @@ impl Scope {
             }
         }
         spans
+    }
+
+    /// Which part of a time may be judged, or be a baseline.
+    pub(crate) fn complete_time(&self, time: &Range<u64>) -> CompleteTime {
+        self.engine.complete_time(&self.caller, &(UnixNanos(time.start)..UnixNanos(time.end)))
     }
 
     /// The length of the range, in seconds.

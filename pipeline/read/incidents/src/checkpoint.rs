@@ -78,12 +78,8 @@ impl Checkpoint {
         self.groups.iter_mut().filter_map(|group| Some(&mut group.incident.as_mut()?.record))
     }
 
-    /// Passes over minutes that could not be read. They open, split and end nothing.
-    pub fn skip(&mut self, until: Minute) {
-        self.next = self.next.max(until);
-    }
-
-    /// Judges the minutes before `until`, and returns the incidents that closed in them.
+    /// Judges the minutes before `until`, and returns the incidents that closed in them. It skips the gaps of the
+    /// history, so these open, split and end nothing.
     pub fn advance(&mut self, history: &History, until: Minute, normals: &[Normal]) -> Vec<Incident> {
         self.advance_beside(history, &[], until, normals, &|| true)
     }
@@ -105,6 +101,10 @@ impl Checkpoint {
 
         for minute in (self.next..until).take_while(|_| is_wanted()) {
             self.next = minute + 1;
+            if history.gaps.overlap(minute..self.next) {
+                continue;
+            }
+
             let mut ended = detector.step(minute);
             let accepted = self.accepted(normals);
             if !accepted.is_empty() {

@@ -51,11 +51,13 @@ impl<'a> Detector<'a> {
     /// Goes on from a state. The default one starts without symptoms.
     pub fn resume(history: &'a History, state: &DetectorState) -> Self {
         let judged = history.series.iter().filter(|(key, _)| !measures(&key.part).is_empty());
-        let mut monitors: BTreeMap<_, _> =
-            judged.map(|(key, series)| (key, Monitor::new(Cow::Borrowed(key), series))).collect();
+        let mut monitors: BTreeMap<_, _> = judged
+            .map(|(key, series)| (key, Monitor::new(Cow::Borrowed(key), series, &history.gaps)))
+            .collect();
         for (key, memory) in &state.0 {
-            let monitor =
-                monitors.entry(key).or_insert_with(|| Monitor::new(Cow::Owned(key.clone()), &NO_SPANS));
+            let monitor = monitors
+                .entry(key)
+                .or_insert_with(|| Monitor::new(Cow::Owned(key.clone()), &NO_SPANS, &history.gaps));
             monitor.memory = memory.clone();
         }
 

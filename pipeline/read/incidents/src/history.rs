@@ -92,6 +92,19 @@ pub struct History {
     pub series: BTreeMap<SeriesKey, Series>,
     /// For the services whose spans arrive late: the first minute in which missing ones mean nothing yet.
     pub watermarks: BTreeMap<Service, Minute>,
+    /// The times whose spans are incomplete. They are not judged, and no series may have a period that overlaps one.
+    pub gaps: Gaps,
+}
+
+/// Times whose spans are incomplete, after a loss or by retention.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Gaps(pub Vec<Range<Minute>>);
+
+impl Gaps {
+    /// Whether any of them overlaps a time.
+    pub fn overlap(&self, time: Range<Minute>) -> bool {
+        self.0.iter().any(|gap| gap.start.max(time.start) < gap.end.min(time.end))
+    }
 }
 
 impl Track {
@@ -136,6 +149,11 @@ impl Track {
     /// Drops the periods that start outside a time.
     pub fn keep(&mut self, time: Range<Minute>) {
         self.0.retain(|(start, _)| time.contains(start));
+    }
+
+    /// Drops the periods that overlap a gap. Each has this many minutes.
+    pub fn remove(&mut self, gaps: &Gaps, period: Minute) {
+        self.0.retain(|(start, _)| !gaps.overlap(*start..start + period));
     }
 
     /// The memory that it holds.

@@ -21,7 +21,8 @@ pub use culprit::{Cause, Culprit, Evidence};
 pub use detector::{Detector, DetectorState};
 pub use graph::{Graph, Window};
 pub use history::{
-    Callee, DAY, HOUR, HOURS_BEFORE, History, MINUTES_BEFORE, Minute, Part, Series, SeriesKey, Service, Track,
+    Callee, DAY, Gaps, HOUR, HOURS_BEFORE, History, MINUTES_BEFORE, Minute, Part, Series, SeriesKey, Service,
+    Track,
 };
 pub use id::{incident_id, service_hash};
 pub use incident::{Identity, Impact, Incident, Worsening};

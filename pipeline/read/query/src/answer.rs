@@ -148,6 +148,8 @@ pub struct Warnings {
     pub other_topic: bool,
     /// Records that arrived during this time were lost before they were stored.
     pub lost: Option<TimeRange>,
+    /// Rates or percentiles include the time before this one, of which retention has left only some traces.
+    pub expired_before: Option<UnixNanos>,
     /// Tempo or an older querier has answered the nearest query without role fields.
     pub plain_roles: bool,
     /// A search for the newest traces has only looked back to this time, which is a whole second.
@@ -189,6 +191,7 @@ impl Warnings {
         self.without_bucket |= other.without_bucket;
         self.other_topic |= other.other_topic;
         self.plain_roles |= other.plain_roles;
+        self.expired_before = self.expired_before.max(other.expired_before);
         self.searched_since = self.searched_since.max(other.searched_since);
         if let Some(arrival) = other.lost {
             self.add_loss(arrival);
@@ -209,6 +212,15 @@ impl Warnings {
             0 => format!("{LOST_SPANS} before {end}"),
             start => format!("{LOST_SPANS} between {} and {end}", rfc_3339(UnixNanos::from_secs(start))),
         })
+    }
+
+    /// The warning of [`Self::expired_before`], in whole seconds.
+    pub fn expiry_message(&self) -> Option<String> {
+        let edge = rfc_3339(UnixNanos::from_secs(self.expired_before?.as_secs()));
+        Some(format!(
+            "retention has left only some traces from before {edge}, so rates and percentiles of that time are \
+             distorted, and nothing is compared with it"
+        ))
     }
 
     /// Whether the answer is complete and exact.
@@ -323,6 +335,7 @@ impl Warnings {
             reasons.push(OTHER_TOPIC.to_owned());
         }
         reasons.extend(self.loss_message());
+        reasons.extend(self.expiry_message());
         if self.plain_roles {
             reasons.push(PLAIN_ROLES.to_owned());
         }

@@ -25,6 +25,7 @@ mod aggregate;
 mod answer;
 mod cache;
 mod caller;
+mod complete_time;
 mod compute;
 mod config;
 mod engine;
@@ -56,6 +57,7 @@ pub use answer::{
     SHARD_CHANGED, Totals, UNJOINED_TRACE, WITHOUT_BUCKET, WITHOUT_LOG, Warnings, rfc_3339,
 };
 pub use caller::Caller;
+pub use complete_time::CompleteTime;
 pub use compute::{compute, compute_over};
 pub use config::{Config, DamagedBlocks};
 pub use engine::{Dependencies, Engine};

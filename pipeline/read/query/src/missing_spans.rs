@@ -22,15 +22,31 @@ impl Engine {
 
     /// Makes an answer say which spans of its time range are lost or deleted.
     pub fn note_missing_spans<T>(&self, caller: &Caller, range: &TimeRange, answer: &mut Answer<T>) {
-        for arrival in self.lost_arrivals(caller, range, |_| true) {
+        for arrival in self.lost_arrivals(caller, range, |_| true, self.tells_of_quarantines()) {
             answer.warnings.add_loss(arrival);
         }
+        answer.totals.freshness.deleted_before = self.deleted_before(caller, range);
+    }
 
+    /// Up to which time the disk limit has deleted spans of a range before their retention ended.
+    pub(crate) fn deleted_before(&self, caller: &Caller, range: &TimeRange) -> Option<UnixNanos> {
         let deletions = self.deletions.lock();
         let deleted = caller.tenants().iter().filter_map(|tenant| {
             deletions.get(tenant).filter(|until| **until > range.start.max(self.retained_since(tenant)))
         });
-        answer.totals.freshness.deleted_before = deleted.max().copied();
+        deleted.max().copied()
+    }
+
+    /// When the spans of a range's losses may have started. A quarantine is left out: it takes single records, and one
+    /// sender could cause it for every block.
+    pub(crate) fn lost_starts(&self, caller: &Caller, range: &TimeRange) -> Vec<TimeRange> {
+        let arrivals = self.lost_arrivals(caller, range, |_| true, false);
+        arrivals.into_iter().map(|arrival| arrival.start.before(ARRIVAL_DELAY)..arrival.end).collect()
+    }
+
+    /// The ledger does not name the tenant of a quarantined record, and the other tenants must not learn of it.
+    const fn tells_of_quarantines(&self) -> bool {
+        !self.has_tenants()
     }
 
     /// Warns if a partition of a trace has lost records while the trace ran.
@@ -40,9 +56,8 @@ impl Engine {
         time: &TimeRange,
         found: &mut Answer<Trace<T>>,
     ) {
-        let arrivals =
-            self.lost_arrivals(caller, time, |partition| found.value.through.contains_key(&partition));
-        for arrival in arrivals {
+        let is_read = |partition| found.value.through.contains_key(&partition);
+        for arrival in self.lost_arrivals(caller, time, is_read, self.tells_of_quarantines()) {
             found.warnings.add_loss(arrival);
         }
     }
@@ -53,11 +68,14 @@ impl Engine {
         caller: &Caller,
         range: &TimeRange,
         is_read: impl Fn(Partition) -> bool,
+        with_quarantines: bool,
     ) -> Vec<TimeRange> {
         let Ok(view) = self.views.current() else { return Vec::new() };
         let states = view.partitions().iter().filter(|state| is_read(state.partition()));
         let mut losses: Vec<_> = states
-            .flat_map(|state| self.losses_of(state).map(move |arrival| (state.partition(), arrival)))
+            .flat_map(|state| {
+                self.losses_of(state, with_quarantines).map(move |arrival| (state.partition(), arrival))
+            })
             .collect();
 
         losses.retain(|(_, arrival)| {
@@ -84,9 +102,8 @@ impl Engine {
     }
 
     /// When the lost records of a partition arrived, whether its ledger has the loss yet or not.
-    fn losses_of(&self, state: &PartitionState) -> impl Iterator<Item = TimeRange> {
-        // The ledger does not name the tenant of a quarantined record, and the other tenants must not learn of it.
-        let recorded = state.losses().iter().filter(|loss| !(loss.is_quarantine() && self.has_tenants()));
+    fn losses_of(&self, state: &PartitionState, with_quarantines: bool) -> impl Iterator<Item = TimeRange> {
+        let recorded = state.losses().iter().filter(move |loss| with_quarantines || !loss.is_quarantine());
         let unrecorded = self.views.unrecorded_losses.after(state);
         recorded.map(|loss| loss.arrival.clone()).chain(unrecorded.map(|loss| loss.arrival))
     }

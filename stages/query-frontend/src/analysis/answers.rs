@@ -13,7 +13,7 @@ use vivace_access::{Need, Verb};
 use vivace_analysis::answers::{check, scope_of};
 use vivace_analysis::changes;
 use vivace_api::answers::{Action, Answer, AnswerScope, Answers, NewAnswer, StoredAnswer, Undo};
-use vivace_api::changes::{Change, IncidentState};
+use vivace_api::changes::{Change, ChangeKind, IncidentState};
 use vivace_input::read_duration;
 use vivace_model::{ErrorCode, TenantId, UnixNanos};
 use vivace_query::QueryError;
@@ -141,6 +141,11 @@ async fn give(request: ApiRequest, sender: Sender, body: Body) -> Result<Json<St
         Box::pin(require_own_id(&request, &incident)).await?;
         if new.action != Action::Mute && incident.state != Some(IncidentState::Open) {
             return Err(invalid("this incident is no longer open".into()).into());
+        }
+        if new.action == Action::Normal && incident.kind == ChangeKind::Unwatched {
+            return Err(
+                invalid("a watcher that does not look cannot become normal: mute it instead".into()).into()
+            );
         }
         answer.scope = scope_of(&incident);
         check_lengths(&answer.scope)?;

@@ -113,6 +113,7 @@ pub(super) async fn explain(request: ApiRequest) -> Result<Reply<Explanation>, A
         unrelated_release: params.get("unrelatedRelease").map(str::to_owned),
         culprits: culprits(params.get("culprits"))?,
         detection: api.detection.clone(),
+        ..Question::default()
     };
 
     if params.flag("anyOutcome")? {

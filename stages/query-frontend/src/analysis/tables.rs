@@ -148,7 +148,7 @@ async fn table(request: ApiRequest, view: View) -> Result<Response, ApiError> {
             .extrapolating(params.flag("extrapolate")?)
             .estimating(params.flag("sample")? && !is_csv)
     } else {
-        api.scope(caller, range.clone())
+        api.scope(caller, range.clone()).listing()
     };
     let scope = scope.within(params.scope()?);
 

@@ -111,35 +111,68 @@ impl Notices {
         } else {
             return None;
         };
+        self.add(id, &incident.id, change, millis(since), now_ms)
+    }
+
+    /// Makes the notice of an open stall, unless it has one.
+    pub(super) fn announce_stall(&mut self, stall: &Change, now_ms: u64) -> Option<&mut Notice> {
+        let id = stall.id.as_ref().filter(|_| stall.trouble && !stall.muted)?;
+        self.add(id.clone(), id, stall, stall.since_ms, now_ms)
+    }
+
+    fn add(
+        &mut self,
+        id: String,
+        incident: &str,
+        change: &Change,
+        since_ms: u64,
+        now_ms: u64,
+    ) -> Option<&mut Notice> {
         if self.0.iter().any(|notice| notice.id == id) {
             return None;
         }
 
         self.0.push(Notice {
             id,
-            incident: incident.id.clone(),
+            incident: incident.to_owned(),
             environment: change.environment.clone(),
             service: change.service.clone(),
             namespace: change.namespace.clone(),
             kind: change.kind,
-            since_ms: millis(since),
+            since_ms,
             opened_ms: now_ms,
             ..Notice::default()
         });
         self.0.last_mut()
     }
 
-    /// Brings the open notices up to date. `destinations` are those that get a message only once.
-    pub(super) fn follow(&mut self, confirmed: &[Confirmed<'_>], destinations: &[&str], now_ms: u64) {
-        for notice in self.0.iter_mut().filter(|notice| notice.ending.is_none()) {
-            // A destination that is added later gets the open incidents, but not those that have ended.
-            for destination in destinations {
-                notice.deliveries.entry((*destination).to_owned()).or_default();
-            }
-
+    /// Brings the open notices of incidents up to date.
+    pub(super) fn follow(&mut self, confirmed: &[Confirmed<'_>], now_ms: u64) {
+        for notice in self.open().filter(|notice| notice.kind != ChangeKind::Unwatched) {
             let own = confirmed.iter().find(|confirmed| confirmed.incident.has_id(&notice.incident));
             notice.follow(own.map(|own| &own.change), now_ms);
         }
+    }
+
+    /// The same for those of stalls.
+    pub(super) fn follow_stalls(&mut self, stalls: &[Change], now_ms: u64) {
+        for notice in self.open().filter(|notice| notice.kind == ChangeKind::Unwatched) {
+            notice.follow(stalls.iter().rfind(|stall| stall.id.as_ref() == Some(&notice.incident)), now_ms);
+        }
+    }
+
+    /// Gives the open notices the destinations that get a message only once. So one that is added later gets the open
+    /// incidents, but not those that have ended.
+    pub(super) fn address(&mut self, destinations: &[&str]) {
+        for notice in self.open() {
+            for destination in destinations {
+                notice.deliveries.entry((*destination).to_owned()).or_default();
+            }
+        }
+    }
+
+    fn open(&mut self) -> impl Iterator<Item = &mut Notice> {
+        self.0.iter_mut().filter(|notice| notice.ending.is_none())
     }
 
     /// Drops what no destination needs any more.
@@ -163,6 +196,11 @@ impl Notices {
         })
     }
 
+    /// Whether a destination that gets a message only once still lacks one.
+    pub(super) fn are_due_for(&self, destination: &str) -> bool {
+        self.0.iter().any(|notice| notice.deliveries.get(destination).is_some_and(|own| notice.is_due(own)))
+    }
+
     /// Claims messages that are due, and that nobody is sending. Those that were tried least recently come first, so
     /// one that is always refused holds up no other.
     pub(super) fn claim(&mut self, destinations: &[&'static str], now_ms: u64) -> Vec<Claim> {
@@ -183,6 +221,17 @@ impl Notices {
             }
         }
         claims
+    }
+
+    /// Ends the claim on a message that was not taken, so that the next turn tries again.
+    pub(super) fn release(&mut self, claim: &Claim) {
+        let claimed = claim.notice.deliveries.get(claim.destination).copied();
+        let notice = self.0.iter_mut().find(|notice| notice.id == claim.notice.id);
+        let delivery = notice.and_then(|notice| notice.deliveries.get_mut(claim.destination));
+
+        if let Some(delivery) = delivery.filter(|delivery| Some(**delivery) == claimed) {
+            delivery.claimed_ms = delivery.claimed_ms.saturating_sub(CLAIM_MS);
+        }
     }
 
     /// Notes that a destination has taken a message.

@@ -148,7 +148,7 @@ impl OldRecord {
     fn identity(&self, now_ms: u64) -> Identity {
         let signal = match self.kind {
             ChangeKind::Errors | ChangeKind::Version | ChangeKind::Other => Signal::Errors,
-            ChangeKind::Silent => Signal::Silent,
+            ChangeKind::Silent | ChangeKind::Unwatched => Signal::Silent,
             ChangeKind::Refusals => Signal::Refusals,
             ChangeKind::Stopped => Signal::Stopped,
             ChangeKind::Slower => Signal::Slower,

@@ -147,6 +147,8 @@ impl Records for RecordStore {
                     incidents: incidents.cloned().collect(),
                     identities: identities.cloned().collect(),
                     watched: records.watched(&time),
+                    is_idle: records.state.is_idle(),
+                    stalls: records.state.stalls.clone(),
                     sent: records.sent(),
                     answers,
                     damage: warnings,

@@ -7,10 +7,11 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use vivace_analysis::changes::{Progress, Watched};
+use vivace_analysis::changes::{Progress, Stall, Watched};
 use vivace_incidents::{Ending, Identity, Incident, Minute};
 use vivace_model::UnixNanos;
 
+use super::lease::Lease;
 use super::notices::{Notices, minute};
 
 /// The document that each round replaces.
@@ -20,20 +21,18 @@ pub(super) struct State {
     pub(super) lease: Lease,
     /// When the watch last began afresh, as after a back-fill. What had ended by then is not sent.
     pub(super) watched_since_ms: u64,
+    /// From when on spans wait to be judged; none while the tenant is idle.
+    pub(super) unjudged_since_ms: Option<u64>,
+    /// The last stalls of the watcher, oldest first. Only the last may be open.
+    pub(super) stalls: Vec<Stall>,
+    /// The names of the destinations that have not taken their last message.
+    pub(super) failing_destinations: BTreeSet<String>,
     /// For the metrics of all query-frontends.
     pub(super) open: OpenIncidents,
     pub(super) notices: Notices,
     /// Those that have changed since the snapshot.
     pub(super) identities: Identities,
     pub(super) details: Option<Recent>,
-}
-
-/// Who watches the tenant.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Lease {
-    /// A random number of the process.
-    pub(super) holder: u64,
-    pub(super) until_ms: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -75,6 +74,22 @@ struct SnapshotDetails {
 pub(super) struct TenantRecords {
     pub(super) state: Arc<State>,
     pub(super) snapshot: Arc<Snapshot>,
+}
+
+impl State {
+    pub(super) fn open_stall(&self) -> Option<&Stall> {
+        self.stalls.last().filter(|stall| stall.until_ms.is_none())
+    }
+
+    /// Whether an incident is open, or anything is left to send.
+    pub(super) fn has_open_work(&self) -> bool {
+        self.open != OpenIncidents::default() || self.open_stall().is_some() || self.notices.are_pending()
+    }
+
+    /// Whether the tenant has neither that nor new spans.
+    pub(super) fn is_idle(&self) -> bool {
+        self.unjudged_since_ms.is_none() && !self.has_open_work()
+    }
 }
 
 impl TenantRecords {

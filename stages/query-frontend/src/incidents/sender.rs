@@ -1,18 +1,19 @@
 //! Turns notices into messages with their causes, and sends them. Does not own: which are due (`notices`).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use reqwest::Url;
 use tracing::{info, warn};
 use vivace_analysis::answers::attach;
-use vivace_analysis::changes::change_of;
+use vivace_analysis::changes::{Stall, change_of};
 use vivace_analysis::explain::explain_about;
 use vivace_api::changes::Change;
 use vivace_api::explain::Verdict;
 use vivace_incidents::{Cause, Incident};
-use vivace_model::{TenantId, causes};
+use vivace_model::{TenantId, UnixNanos, causes};
 use vivace_query::Caller;
 
 use super::config::{Format, IncidentsConfig};
@@ -28,6 +29,8 @@ use crate::request::params::question_of;
 const EXPLANATION_KEPT_MS: u64 = 5 * MINUTE_MS;
 /// Maximum time that a message waits for its explanation.
 const EXPLANATION_TIMEOUT: Duration = Duration::from_secs(5);
+/// Pause of a destination that has not answered. It ends before the next turn.
+const PAUSE: Duration = Duration::from_secs(15);
 
 pub(super) struct Sender {
     api: Arc<Api>,
@@ -35,9 +38,16 @@ pub(super) struct Sender {
     destinations: Vec<Destination>,
     metrics: IncidentMetrics,
     /// By tenant and the id of a notice.
-    explanations: BTreeMap<(TenantId, String), Explained>,
-    /// The positions of the destinations that have not answered in this round. They hold up no further message.
-    unanswering: BTreeSet<usize>,
+    explanations: Mutex<BTreeMap<(TenantId, String), Explained>>,
+    /// By the position of each destination whose last message has failed.
+    failures: Mutex<BTreeMap<usize, Failure>>,
+}
+
+struct Failure {
+    /// For the status, which must not repeat what the destination has answered.
+    reason: String,
+    /// A destination that has not answered gets no message until then, so that it holds up no further tenant.
+    paused_until: UnixNanos,
 }
 
 struct Explained {
@@ -60,8 +70,8 @@ impl Sender {
             page,
             destinations,
             metrics,
-            explanations: BTreeMap::new(),
-            unanswering: BTreeSet::new(),
+            explanations: Mutex::default(),
+            failures: Mutex::default(),
         })
     }
 
@@ -69,72 +79,105 @@ impl Sender {
         self.destinations.iter().map(|destination| destination.format).collect()
     }
 
-    pub(super) fn begin_round(&mut self) {
-        let now_ms = self.api.now().as_millis();
-        self.explanations.retain(|_, explained| explained.at_ms + EXPLANATION_KEPT_MS > now_ms);
-        self.unanswering.clear();
+    /// What the status says of a destination that does not take messages. Another process may have tried it.
+    pub(super) fn problem(&self, name: &str) -> String {
+        let failures = self.failures.lock();
+        let failure = self.positions(name).find_map(|position| failures.get(&position));
+        let reason = failure.map_or("does not take them", |failure| &failure.reason);
+
+        let setting = format!("VIVACE_INCIDENTS_{}_URL", name.to_uppercase());
+        format!(
+            "messages about incidents do not arrive, because the destination {name} {reason}. They are retried. \
+             Check {setting}, and test it with `vivace notify`"
+        )
     }
 
     /// Returns whether the destination has taken the message.
     pub(super) async fn send_claimed(
-        &mut self,
+        &self,
         tenant: &TenantId,
         records: &TenantRecords,
         claim: &Claim,
     ) -> bool {
-        let Some(&position) = self.answering(claim.destination).first() else { return false };
+        let position = self.positions(claim.destination).find(|position| !self.is_paused(*position));
+        let Some(position) = position else { return false };
 
         let message = self.message(tenant, records, &claim.notice).await;
-        let is_taken = self.send(position, &[message]).await;
+        let is_taken = self.send(tenant, position, &[message]).await;
         if is_taken {
             info!(id = claim.notice.id, state = ?claim.notice.status(), destination = claim.destination, "sent an incident");
         }
         is_taken
     }
 
-    /// As Prometheus does, it repeats all alerts to each Alertmanager, which forgets them at a restart.
-    pub(super) async fn send_alerts(&mut self, tenant: &TenantId, records: &TenantRecords) {
+    /// As Prometheus does, it repeats all alerts to each Alertmanager, which forgets them at a restart. Returns false
+    /// if there are alerts, and none of them has taken these.
+    pub(super) async fn send_alerts(&self, tenant: &TenantId, records: &TenantRecords) -> bool {
         let now_ms = self.api.now().as_millis();
-        let alertmanagers = self.answering(Format::Alertmanager.name());
+        let mut alertmanagers: Vec<_> = self.positions(Format::Alertmanager.name()).collect();
         let alerts: Vec<_> =
             records.state.notices.0.iter().filter(|notice| notice.is_alert(now_ms)).collect();
         if alertmanagers.is_empty() || alerts.is_empty() {
-            return;
+            return true;
+        }
+
+        alertmanagers.retain(|position| !self.is_paused(*position));
+        if alertmanagers.is_empty() {
+            return false;
         }
 
         let mut messages = Vec::new();
         for notice in alerts {
             messages.push(self.message(tenant, records, notice).await);
         }
+
+        let mut is_taken = false;
         for position in alertmanagers {
-            self.send(position, &messages).await;
+            is_taken |= self.send(tenant, position, &messages).await;
         }
+        is_taken
     }
 
-    fn answering(&self, name: &str) -> Vec<usize> {
-        let positions = (0..self.destinations.len()).filter(|position| !self.unanswering.contains(position));
-        positions.filter(|position| self.destinations[*position].format.name() == name).collect()
+    fn positions(&self, name: &str) -> impl Iterator<Item = usize> {
+        (0..self.destinations.len())
+            .filter(move |position| self.destinations[*position].format.name() == name)
+    }
+
+    fn is_paused(&self, position: usize) -> bool {
+        self.failures.lock().get(&position).is_some_and(|failure| self.api.now() < failure.paused_until)
     }
 
     /// Returns whether the destination at this position has taken them.
-    async fn send(&mut self, position: usize, messages: &[Message]) -> bool {
+    async fn send(&self, tenant: &TenantId, position: usize, messages: &[Message]) -> bool {
         let destination = &self.destinations[position];
-        let Err(error) = destination.send(messages, self.api.now().as_millis()).await else { return true };
-        if matches!(error, SendError::Unanswered(_)) {
-            self.unanswering.insert(position);
-        }
+        let Err(error) = destination.send(messages, self.api.now().as_millis()).await else {
+            self.failures.lock().remove(&position);
+            return true;
+        };
+
+        let failure = match &error {
+            SendError::Refused { status, .. } => {
+                Failure { reason: format!("answers {status}"), paused_until: UnixNanos(0) }
+            }
+            SendError::Unanswered(_) | SendError::Settings(_) => {
+                Failure { reason: "does not answer".to_owned(), paused_until: self.api.now().after(PAUSE) }
+            }
+        };
+        self.failures.lock().insert(position, failure);
 
         let destination = destination.format.name();
         self.metrics.send_failures.get_or_create(&DestinationLabels { destination }).inc();
-        warn!(destination, error = causes(&error), "cannot send an incident, trying again");
+        warn!(%tenant, destination, error = causes(&error), "cannot send an incident, trying again");
         false
     }
 
-    async fn message(&mut self, tenant: &TenantId, records: &TenantRecords, notice: &Notice) -> Message {
+    async fn message(&self, tenant: &TenantId, records: &TenantRecords, notice: &Notice) -> Message {
         let record = records.incidents().find(|record| record.has_id(&notice.incident));
         let record = record.filter(|_| notice.missing_since_ms.is_none());
+        let stall = records.state.stalls.iter().rfind(|stall| stall.id() == notice.incident);
 
-        let mut incident = record.map_or_else(|| unconfirmed(notice), change_of);
+        let known = record.map(change_of).or_else(|| stall.map(Stall::change));
+        let mut incident = known.unwrap_or_else(|| unconfirmed(notice));
         let cause = match record {
             Some(record) => self.cause(tenant, notice, record, &incident).await,
             None => String::new(),
@@ -158,25 +201,27 @@ impl Sender {
         }
     }
 
-    async fn cause(
-        &mut self,
-        tenant: &TenantId,
-        notice: &Notice,
-        record: &Incident,
-        change: &Change,
-    ) -> String {
+    async fn cause(&self, tenant: &TenantId, notice: &Notice, record: &Incident, change: &Change) -> String {
         let key = (tenant.clone(), notice.id.clone());
-        if let Some(explained) = self.explanations.get(&key)
-            && explained.cause.culprits == record.cause.culprits
-        {
-            return explained.summary.clone();
+        if let Some(summary) = self.known_explanation(&key, &record.cause) {
+            return summary;
         }
 
         let summary = self.explain(tenant, change).await;
         let at_ms = self.api.now().as_millis();
-        self.explanations
-            .insert(key, Explained { summary: summary.clone(), cause: record.cause.clone(), at_ms });
+        let explained = Explained { summary: summary.clone(), cause: record.cause.clone(), at_ms };
+        self.explanations.lock().insert(key, explained);
         summary
+    }
+
+    fn known_explanation(&self, key: &(TenantId, String), cause: &Cause) -> Option<String> {
+        let now_ms = self.api.now().as_millis();
+        let mut explanations = self.explanations.lock();
+        explanations.retain(|_, explained| explained.at_ms + EXPLANATION_KEPT_MS > now_ms);
+
+        let explained =
+            explanations.get(key).filter(|explained| explained.cause.culprits == cause.culprits)?;
+        Some(explained.summary.clone())
     }
 
     /// The answer of an incident's explanation; empty unless that is clear.

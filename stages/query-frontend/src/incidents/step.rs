@@ -1,16 +1,24 @@
 //! Makes a tenant's next state from what a round has found: `incidents -> published ids -> notices -> claims`. Pure.
 
+use std::collections::BTreeMap;
+
 use vivace_analysis::answers::attach;
-use vivace_analysis::changes::{Round, change_of};
+use vivace_analysis::changes::{Round, Stall, StallCause, change_of};
 use vivace_api::answers::Answer;
 use vivace_incidents::{Identity, Incident};
 use vivace_model::TenantId;
 
 use super::config::{Format, IncidentsConfig};
 use super::labels;
-use super::notices::{Claim, Confirmed, minute};
+use super::notices::{Claim, Confirmed, MINUTE_MS, minute};
 use super::old_journal::OldJournal;
 use super::records::{OpenIncidents, Recent, State, TenantRecords, had_closed};
+use super::reporter::Look;
+
+/// Time by which the watcher must trail before that is an incident.
+const STALL_AFTER_MS: u64 = 10 * MINUTE_MS;
+/// Maximum number of stalls that a state keeps.
+const STALLS_MAX: usize = 20;
 
 /// All that the next state depends on.
 pub(super) struct Step<'a> {
@@ -21,8 +29,8 @@ pub(super) struct Step<'a> {
     pub(super) records: &'a TenantRecords,
     /// Whether the snapshot has all that the state has.
     pub(super) is_compacted: bool,
-    /// None if the spans could not be read. Then no incident changes, but mutes and retries go on.
-    pub(super) round: Option<&'a Round>,
+    /// Unless it has judged the spans, no incident changes, but mutes and retries go on.
+    pub(super) look: &'a Look,
     pub(super) answers: &'a [Answer],
     pub(super) now_ms: u64,
 }
@@ -41,11 +49,14 @@ impl Step<'_> {
             state.identities.extend(adopted.iter().map(|identity| (identity.id.clone(), identity.clone())));
         }
 
-        if let Some(round) = self.round {
+        if let Some(round) = self.round() {
             self.record(round, &adopted, &mut state);
         } else if let Some(recent) = self.records.recent() {
             self.notify(&recent.incidents, &mut state);
         }
+
+        self.record_stall(&mut state);
+        self.notify_of_stalls(&mut state);
 
         state.notices.expire(self.now_ms);
         let claims = state.notices.claim(&self.webhooks(), self.now_ms);
@@ -53,6 +64,53 @@ impl Step<'_> {
             journal.export(self.tenant, &state.notices, self.config, self.now_ms);
         }
         (state, claims)
+    }
+
+    fn round(&self) -> Option<&Round> {
+        match self.look {
+            Look::Judged { round, .. } => Some(round),
+            Look::Failed(_) | Look::Unfinished => None,
+        }
+    }
+
+    /// Opens a stall once spans have waited for too long, and ends it when they no longer do.
+    fn record_stall(&self, state: &mut State) {
+        state.unjudged_since_ms = match self.look {
+            Look::Judged { is_idle: true, .. } => None,
+            Look::Judged { round, .. } => Some(round.judged.end.as_millis()),
+            Look::Failed(_) | Look::Unfinished => state.unjudged_since_ms.or(Some(self.now_ms)),
+        };
+        let stalled_since_ms =
+            state.unjudged_since_ms.filter(|since_ms| since_ms + STALL_AFTER_MS <= self.now_ms);
+
+        if let Some(since_ms) = stalled_since_ms.filter(|_| state.open_stall().is_none()) {
+            state.stalls.push(Stall { since_ms, until_ms: None, cause: StallCause::Behind });
+            state.stalls.drain(..state.stalls.len().saturating_sub(STALLS_MAX));
+        }
+
+        let Some(stall) = state.stalls.last_mut().filter(|stall| stall.until_ms.is_none()) else { return };
+        if stalled_since_ms.is_none() {
+            stall.until_ms = Some(self.now_ms);
+        } else if let Look::Failed(cause) = self.look {
+            stall.cause = *cause;
+        }
+    }
+
+    /// A stall concerns all environments.
+    fn notify_of_stalls(&self, state: &mut State) {
+        let mut stalls: Vec<_> = state.stalls.iter().map(Stall::change).collect();
+        for stall in &mut stalls {
+            attach(stall, self.answers, self.now_ms, false);
+        }
+
+        if let Some(stall) = stalls.last().filter(|_| !self.formats.is_empty())
+            && let Some(notice) = state.notices.announce_stall(stall, self.now_ms)
+        {
+            let tenant = self.has_tenants.then_some(self.tenant);
+            notice.labels = labels::of(self.config, tenant, &notice.id, stall, &BTreeMap::new());
+        }
+        state.notices.address(&self.webhooks());
+        state.notices.follow_stalls(&stalls, self.now_ms);
     }
 
     fn record(&self, round: &Round, adopted: &[Identity], state: &mut State) {
@@ -111,7 +169,8 @@ impl Step<'_> {
                 notice.labels = labels::of(self.config, tenant, &notice.id, change, &incident.attributes);
             }
         }
-        state.notices.follow(&all, &self.webhooks(), self.now_ms);
+        state.notices.address(&self.webhooks());
+        state.notices.follow(&all, self.now_ms);
     }
 
     /// While the past is being uploaded, the spans that are still on their way look like a silence. But its start moves
@@ -120,7 +179,7 @@ impl Step<'_> {
         let mut known = self.records.incidents().filter(|record| record.id == incident.id);
         incident.lead.signal.is_absence()
             && self
-                .round
+                .round()
                 .is_none_or(|round| round.is_rewound && known.all(|record| record.since != incident.since))
     }
 

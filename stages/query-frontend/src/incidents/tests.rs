@@ -2,11 +2,12 @@
 
 use std::process::Command;
 use std::sync::Arc;
+use std::time::Duration;
 
 use object_store::ObjectStore;
 use object_store::local::LocalFileSystem;
 use serde_json::{Value, json};
-use vivace_analysis::changes::{Progress, Round};
+use vivace_analysis::changes::{Progress, Round, StallCause};
 use vivace_api::answers::{Action, Answer};
 use vivace_incidents::{Ending, Incident, Minute, Part, SeriesKey, Service, Signal, Symptom, Worsening};
 use vivace_model::{TenantId, UnixNanos};
@@ -17,11 +18,13 @@ use super::message::Status;
 use super::notices::{Notice, millis, minute};
 use super::old_journal::{self, OldJournal};
 use super::records::TenantRecords;
+use super::reporter::Look;
 use super::step::Step;
 
 /// The minute that the times of these tests count from.
 const BEGIN: Minute = 29_000_000;
 const NONE: [&str; 0] = [];
+const FAILED: Look = Look::Failed(StallCause::Unreadable);
 
 /// An urgent incident that began at this minute.
 fn open(service: &str, signal: Signal, since: Minute) -> Incident {
@@ -93,10 +96,10 @@ impl Tenant {
             is_rewound: self.is_back_filled || self.records.progress().is_none(),
             ..Round::default()
         };
-        self.step(now, Some(&round))
+        self.step(now, &Look::Judged { round: Box::new(round), is_idle: false, lease_length: Duration::ZERO })
     }
 
-    fn step(&mut self, now: Minute, round: Option<&Round>) -> Vec<String> {
+    fn step(&mut self, now: Minute, look: &Look) -> Vec<String> {
         let step = Step {
             config: &self.config,
             formats: &[Format::Webhook],
@@ -104,7 +107,7 @@ impl Tenant {
             has_tenants: false,
             records: &self.records,
             is_compacted: self.is_compacted,
-            round,
+            look,
             answers: &self.answers,
             now_ms: time(now).as_millis(),
         };
@@ -219,10 +222,38 @@ fn rounds_that_cannot_read_spans_end_nothing_and_retry_messages() {
     assert_eq!(tenant.round(2, &[errors(0)]), ["0-orders Open"]);
 
     tenant.is_webhook_down = false;
-    assert_eq!(tenant.step(3, None), NONE, "it is still claimed");
-    assert_eq!(tenant.step(4, None), ["0-orders Open"]);
-    assert_eq!(tenant.step(200, None), NONE);
+    assert_eq!(tenant.step(3, &FAILED), NONE, "it is still claimed");
+    assert_eq!(tenant.step(4, &FAILED), ["0-orders Open"]);
+    assert_eq!(tenant.step(11, &FAILED), NONE);
     assert_eq!(tenant.notices()[0].status(), Status::Open);
+}
+
+#[test]
+fn ten_unjudged_minutes_are_an_incident_in_any_environment_and_end_no_other() {
+    let mut tenant = Tenant::default();
+    tenant.config.environments = vec!["production".into()];
+    assert_eq!(tenant.round(2, &[errors(0)]), ["0-orders Open"]);
+    assert_eq!(tenant.step(11, &Look::Unfinished), NONE);
+
+    let sent = tenant.step(12, &Look::Unfinished);
+    let id = tenant.records.state.stalls[0].id();
+    assert_eq!(sent, [format!("{id} Open")]);
+    assert_eq!(tenant.notices()[1].labels["severity"], "critical");
+    assert_eq!(tenant.records.state.stalls[0].cause, StallCause::Behind);
+
+    assert_eq!(tenant.step(200, &FAILED), NONE);
+    assert_eq!(tenant.records.state.stalls[0].cause, StallCause::Unreadable);
+    assert_eq!(tenant.round(201, &[bad_until(errors(0), 201)]), [format!("{id} Ended")]);
+}
+
+#[test]
+fn a_watcher_that_has_never_succeeded_stalls_too_unless_everything_is_muted() {
+    for (answers, messages) in [(vec![], 1), (vec![mute(0, 60)], 0)] {
+        let mut tenant = Tenant { answers, ..Tenant::default() };
+        assert_eq!(tenant.step(0, &FAILED), NONE);
+        assert_eq!(tenant.step(10, &FAILED).len(), messages);
+        assert!(tenant.records.state.open_stall().is_some());
+    }
 }
 
 #[test]

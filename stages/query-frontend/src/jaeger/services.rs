@@ -46,7 +46,7 @@ pub(super) async fn operations(
     if !kind.is_empty() {
         conditions.push(filter::of_kinds(&[filter::kind(kind)?]));
     }
-    let scope = context.scope(context.look_back(context.api.now()));
+    let scope = context.scope(context.look_back(context.api.now())).listing();
     let found = scope.run("operations", |scope| operation_names(scope, Pipeline::filter(conditions))).await?;
     let operations =
         context.note(found).into_iter().filter(|(name, _)| !name.is_empty()).map(|(name, kind)| {

@@ -55,6 +55,7 @@ pub(crate) fn describe<T>(answer: &Answer<T>) -> HeaderMap {
 /// The spans that an answer lacks for another reason than a limit.
 pub(crate) fn describe_gaps(warnings: &Warnings) -> HeaderMap {
     let loss = warnings.loss_message();
+    let expiry = warnings.expiry_message();
     let Warnings {
         damaged,
         damaged_records,
@@ -81,6 +82,7 @@ pub(crate) fn describe_gaps(warnings: &Warnings) -> HeaderMap {
         warnings.into_iter().filter_map(|(applies, warning)| applies.then_some(warning)).collect();
     warnings.extend(loss.as_deref());
     warnings.extend(damaged_records.iter().map(String::as_str));
+    warnings.extend(expiry.as_deref());
 
     let mut bytes = 0;
     let paths = damaged.iter().map(|file| file.path.as_str()).take_while(|path| {

@@ -142,6 +142,7 @@ async fn the_watcher_records_no_absence_until_a_querier_is_upgraded() {
             IncidentsConfig::default(),
             "http://localhost/".parse().unwrap(),
             IncidentMetrics::new(&mut registry),
+            &fixture.readiness,
         );
         Box::pin(watcher.unwrap().round()).await;
 

@@ -78,7 +78,7 @@ fn watch_incidents(wiring: &mut Wiring, frontend: &QueryFrontend) -> anyhow::Res
     }
 
     let metrics = IncidentMetrics::new(&mut wiring.registry.lock());
-    let watcher = frontend.watcher(config, wiring.settings.page_url()?, metrics)?;
+    let watcher = frontend.watcher(config, wiring.settings.page_url()?, metrics, &wiring.readiness)?;
     wiring.spawn(&QUERY_FRONTEND, |shutdown| async move {
         shutdown.run_until_cancelled(Box::pin(watcher.run())).await;
         Ok::<_, Infallible>(())

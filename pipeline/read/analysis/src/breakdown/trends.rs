@@ -1,21 +1,31 @@
 //! Finds the trends of a table's rows with the detector of incidents. It takes each step for a minute, so a row is
 //! compared with its own earlier steps, and not with earlier days.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use vivace_incidents::{
     DAY, Detector, DetectorState, History, Minute, Part, Point, SeriesKey, Service, Signal, Symptom, Track,
 };
-use vivace_model::IndirectSort;
 use vivace_model::time_units::MINUTE;
+use vivace_model::{IndirectSort, UnixNanos};
+use vivace_query::CompleteTime;
 
 use crate::changes::series::{Frame, Series};
 
 /// The minute that stands for the first step. The detector looks some days back from it.
 const FIRST: Minute = 100 * DAY;
 
-/// The open symptoms of each row, the worst first.
-pub(super) fn symptoms<'a>(rows: impl Iterator<Item = &'a Series>, frame: &Frame) -> Vec<Vec<Symptom>> {
+/// The open symptoms of each row, the worst first. Only complete steps are judged, or are a baseline.
+pub(super) fn symptoms<'a>(
+    rows: impl Iterator<Item = &'a Series>,
+    frame: &Frame,
+    complete: &CompleteTime,
+) -> Vec<Vec<Symptom>> {
+    let is_complete = |step: usize| {
+        complete.contains(&(UnixNanos(frame.steps.time(step))..UnixNanos(frame.steps.time(step + 1))))
+    };
+    let complete_steps: BTreeSet<_> = (0..frame.steps.len()).filter(|step| is_complete(*step)).collect();
+
     let mut history = History::default();
     let mut positions = BTreeMap::new();
     for (position, row) in rows.enumerate() {
@@ -23,7 +33,7 @@ pub(super) fn symptoms<'a>(rows: impl Iterator<Item = &'a Series>, frame: &Frame
             service: Service { name: position.to_string(), namespace: None },
             part: Part::Requests,
         };
-        history.series.entry(key.clone()).or_default().minutes = track_of(row);
+        history.series.entry(key.clone()).or_default().minutes = track_of(row, &complete_steps);
         positions.insert(key, position);
     }
 
@@ -31,7 +41,7 @@ pub(super) fn symptoms<'a>(rows: impl Iterator<Item = &'a Series>, frame: &Frame
     let step = frame.steps.length(0);
     let judges_traffic = step <= MINUTE;
     let mut detector = Detector::resume(&history, &DetectorState::default());
-    for judged in (0..frame.steps.len()).filter(|step| !judges_traffic || frame.is_whole(*step)) {
+    for judged in complete_steps.into_iter().filter(|step| !judges_traffic || frame.is_whole(*step)) {
         detector.step(FIRST + judged as Minute);
     }
 
@@ -50,9 +60,9 @@ const fn is_traffic(signal: Signal) -> bool {
     signal.is_absence() || matches!(signal, Signal::MoreTraffic)
 }
 
-fn track_of(row: &Series) -> Track {
+fn track_of(row: &Series, complete_steps: &BTreeSet<usize>) -> Track {
     let mut track = Track::default();
-    for (step, stats) in &row.steps {
+    for (step, stats) in row.steps.iter().filter(|(step, _)| complete_steps.contains(step)) {
         let mut point = Point {
             count: stats.count as f32,
             stored: row.stored(stats.count) as f32,

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::LazyLock;
 
 use serde::{Deserialize, Serialize};
-use vivace_incidents::{HOUR, Minute, Service};
+use vivace_incidents::{Gaps, HOUR, Minute, Service};
 use vivace_model::time_units::MINUTE;
 use vivace_query::{Aggregate, Group, Groups, MemoryPermit, QueryError};
 use vivace_traceql::LabelKey;
@@ -83,6 +83,15 @@ pub(super) const fn hour_of(minute: Minute) -> Minute {
 /// The end of the last minute of a scope whose spans have arrived.
 pub(super) fn judged_until(scope: &Scope) -> Minute {
     minute_of(scope.range.end.0.min(scope.now().0.saturating_sub(EXPORT_DELAY)))
+}
+
+/// The first minute of a time from which on no trace has expired, and the later gaps that losses have left.
+pub(super) fn complete_minutes(scope: &Scope, time: &Range<Minute>) -> (Minute, Gaps) {
+    let complete = scope.complete_time(&(nanos_of(time.start)..nanos_of(time.end)));
+    let end_of = |end: u64| minute_of(end.saturating_add(MINUTE - 1));
+
+    let losses = complete.losses.iter().map(|loss| minute_of(loss.start.0)..end_of(loss.end.0));
+    (end_of(complete.since.0), Gaps(losses.collect()))
 }
 
 /// An aggregate of a time that starts at a multiple of its step. It is given up rather than scan for long.

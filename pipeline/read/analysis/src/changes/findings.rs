@@ -17,9 +17,10 @@ use super::reader::{Normals, normals};
 use super::replay::Replay;
 use super::survey::{Depth, SharedNames};
 use super::totals::Totals;
-use super::{concern, details};
+use super::{concern, details, report};
 use crate::Scope;
-use crate::records::{Recorded, time_of};
+use crate::records::{Recorded, Stall, time_of};
+use crate::timeline::millis;
 
 /// What an answer says if it does not cover all its time.
 const EARLIER_NOT_READ: &str = "earlier incidents may be missing";
@@ -27,10 +28,24 @@ const EARLIER_NOT_READ: &str = "earlier incidents may be missing";
 const LATER_FIGURES: &str = "the figures of some incidents include the time after the range";
 /// Records stand for the present if they end at most this many minutes before it. Stored counts trail the clock.
 const RECORDS_LAG_MAX: Minute = 8;
+/// The same while the watcher keeps up, which judges each minute within the next. Beyond it, answers say that it trails.
+const USUAL_LAG_MAX: Minute = 1;
 /// Maximum number of minutes in which incidents are looked for.
 const TIME_MAX: Minute = 400 * DAY;
 /// The minutes after the start of an incident in which its id is looked up: first a short time, in which most end.
 const LOOKUP_TIMES: [Minute; 2] = [HOUR, 8 * DAY];
+
+/// What is known about the incidents of a range.
+#[derive(Default)]
+pub(super) struct Findings {
+    pub(super) incidents: Vec<Incident>,
+    /// They concern all services and environments.
+    pub(super) stalls: Vec<Stall>,
+    /// The end of the time that the watcher or a replay has judged.
+    pub(super) judged_until_ms: Option<u64>,
+    /// Whether that is minutes before the end of the range.
+    pub(super) is_trailing: bool,
+}
 
 /// The incidents of a time.
 struct Search<'a> {
@@ -39,6 +54,8 @@ struct Search<'a> {
     time: Range<Minute>,
     recorded: Recorded,
     normals: Normals,
+    /// The end of the time that it has replayed.
+    replayed_until: Option<Minute>,
 }
 
 /// The incidents of the range, as they were known at its end, and those that ended within `lookback` nanoseconds of
@@ -48,29 +65,38 @@ pub(crate) async fn incidents_in(
     service: Option<&str>,
     lookback: u64,
 ) -> Result<Vec<Incident>, QueryError> {
+    Ok(findings_in(scope, service, lookback).await?.incidents)
+}
+
+/// The same, with how far the range was judged.
+pub(super) async fn findings_in(
+    scope: &Scope,
+    service: Option<&str>,
+    lookback: u64,
+) -> Result<Findings, QueryError> {
     let is_wanted = |incident: &Incident| service.is_none_or(|name| involves(incident, name));
-    let mut incidents = Box::pin(search(scope, lookback, &is_wanted)).await?;
-    Box::pin(concern::retain(scope, &mut incidents)).await;
-    Ok(incidents)
+    let mut found = Box::pin(search(scope, lookback, &is_wanted)).await?;
+    Box::pin(concern::retain(scope, &mut found.incidents)).await;
+    Ok(found)
 }
 
 async fn search(
     scope: &Scope,
     lookback: u64,
     is_wanted: &(dyn Fn(&Incident) -> bool + Sync),
-) -> Result<Vec<Incident>, QueryError> {
+) -> Result<Findings, QueryError> {
     let end = judged_until(scope);
     let range_start = minute_of(scope.range.start.0);
     let start =
         range_start.min(end.saturating_sub(minute_of(lookback).max(1))).max(end.saturating_sub(TIME_MAX));
     if end <= DAY {
-        return Ok(Vec::new());
+        return Ok(Findings::default());
     }
 
     let all = scope.part().in_environment(None).estimating(false).extrapolating(true);
     let recorded = recorded(scope, time_of(&(start..end + 1))).await;
     let normals = normals(scope, &recorded.answers, end);
-    let mut search = Search { scope: &all, time: start..end, recorded, normals };
+    let mut search = Search { scope: &all, time: start..end, recorded, normals, replayed_until: None };
     let (mut records, mut replayed) = Box::pin(search.run()).await?;
 
     let is_shown = |incident: &Incident| {
@@ -91,7 +117,14 @@ async fn search(
     scope.note_warnings_of(&all);
 
     replayed.extend(records);
-    Ok(replayed)
+
+    let judged_until = search.judged_until();
+    Ok(Findings {
+        incidents: replayed,
+        stalls: search.stalls(),
+        judged_until_ms: judged_until.map(|minute| millis(nanos_of(minute))),
+        is_trailing: judged_until.is_some_and(|minute| minute + USUAL_LAG_MAX < end),
+    })
 }
 
 /// Makes the answer say if no span of the last days has its environment, which is then probably misspelt.
@@ -107,6 +140,12 @@ pub(super) async fn check_environment(scope: &Scope) {
     }
 }
 
+/// The stall of the watcher with an id.
+pub(super) async fn find_stall(scope: &Scope, id: &IncidentId) -> Option<Stall> {
+    let stalls = recorded(scope, scope.range.end..scope.range.end).await.stalls;
+    stalls.into_iter().rfind(|stall| stall.id() == id.as_str())
+}
+
 /// The incident with an id. The range of the scope does not matter.
 pub(crate) async fn find(scope: &Scope, id: &IncidentId) -> Result<Option<Incident>, QueryError> {
     let now = scope.now();
@@ -119,8 +158,8 @@ pub(crate) async fn find(scope: &Scope, id: &IncidentId) -> Result<Option<Incide
         let end =
             now.min(UnixNanos(id.start.0.saturating_add(nanos_of(length)).max(recorded_end.unwrap_or(0))));
         let is_wanted = |incident: &Incident| record.is_none() || incident.has_id(id.as_str());
-        let incidents = Box::pin(search(&scope.during(id.range_until(end)), 0, &is_wanted)).await?;
-        found = id.select(incidents).or(found);
+        let findings = Box::pin(search(&scope.during(id.range_until(end)), 0, &is_wanted)).await?;
+        found = id.select(findings.incidents).or(found);
 
         let is_over =
             found.as_ref().is_some_and(|incident| incident.ending.is_some() && incident.has_id(id.as_str()));
@@ -158,6 +197,7 @@ async fn recorded(scope: &Scope, time: Range<UnixNanos>) -> Recorded {
     if scope.caller.is_masked() {
         return Recorded {
             identities: recorded.identities,
+            stalls: recorded.stalls,
             answers: recorded.answers,
             ..Recorded::default()
         };
@@ -182,6 +222,7 @@ impl Search<'_> {
         if let Some(unwatched) = unwatched {
             let (time, incidents) = Box::pin(self.replay(unwatched)).await?;
             replayed = incidents;
+            self.replayed_until = (time != (0..0)).then_some(time.end);
             adopt_ids(&mut replayed, &self.recorded.identities);
             self.join(&mut records, &mut replayed, &time);
         }
@@ -189,6 +230,25 @@ impl Search<'_> {
         // The watcher learns of an answer only in its next round.
         accept_normals(&mut records, &self.normals);
         Ok((records, replayed))
+    }
+
+    fn judged_until(&self) -> Option<Minute> {
+        let watched_until = self.recorded.watched.minutes().map(|watched| watched.end);
+        Some(watched_until.max(self.replayed_until)?.min(self.time.end))
+    }
+
+    /// The stalls that are open at the end of the range, and those that ended in its time.
+    fn stalls(&self) -> Vec<Stall> {
+        let start_ms = millis(nanos_of(self.time.start));
+        let end_ms = report::present_ms(self.scope);
+
+        let known = self.recorded.stalls.iter().filter_map(|stall| stall.as_of(end_ms));
+        known.filter(|stall| stall.until_ms.is_none_or(|until_ms| until_ms > start_ms)).collect()
+    }
+
+    /// How far records may end before the range, and still stand for all of it.
+    const fn records_lag_max(&self) -> Minute {
+        if self.recorded.is_idle { USUAL_LAG_MAX } else { RECORDS_LAG_MAX }
     }
 
     /// A record has only its final figures. So those that went on after a past end are taken out, and replayed.
@@ -218,6 +278,7 @@ impl Search<'_> {
     /// From the first to the last hour that the watcher has not judged with the spans that it has now.
     async fn unwatched(&mut self) -> Option<Range<Minute>> {
         let Range { start, end } = self.time;
+        let lag_max = self.records_lag_max();
         let watched = &mut self.recorded.watched;
         let Some(known) =
             watched.minutes().filter(|known| known.start < end && hour_of(start) < known.end + HOUR)
@@ -237,7 +298,7 @@ impl Search<'_> {
             }
         }
 
-        let required_end = if known.end + RECORDS_LAG_MAX >= end { known.end.min(end) } else { end };
+        let required_end = if known.end + lag_max >= end { known.end.min(end) } else { end };
         let hours = (first_hour.min(hour_of(required_end - 1))..required_end).step_by(HOUR as usize);
         let missing: Vec<_> =
             hours.filter(|hour| !watched.contains(required_end.min(hour + HOUR) - 1)).collect();
@@ -251,7 +312,7 @@ impl Search<'_> {
         let scope = self.scope;
         let is_until_end = wanted.end == self.time.end;
         let has_records_of_end =
-            self.recorded.watched.contains(self.time.end.saturating_sub(RECORDS_LAG_MAX));
+            self.recorded.watched.contains(self.time.end.saturating_sub(self.records_lag_max()));
 
         let mut found =
             scope.optional(EARLIER_NOT_READ, Box::pin(self.replay_all(&wanted, has_records_of_end))).await;

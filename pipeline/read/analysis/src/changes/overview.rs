@@ -11,7 +11,7 @@ use vivace_query::{Groups, QueryError, compute};
 use vivace_traceql::ast::{Attribute, Field, Pipeline};
 
 use super::counting::nanos_of;
-use super::findings::incidents_in;
+use super::findings::{Findings, findings_in};
 use super::question::kind_of;
 use super::report;
 use super::series::{self, Frame, Series};
@@ -55,11 +55,13 @@ pub(super) async fn overview(scope: Scope, service: Option<&str>) -> Result<Over
         scope.clone().in_environment(scope.resources.environment())
     };
 
-    let (shown, mut versions, mut incidents) = tokio::try_join!(
+    let (shown, mut versions, found) = tokio::try_join!(
         Box::pin(Shown::of(&scope, service)),
         Box::pin(Versions::of(&of_versions, service)),
-        Box::pin(incidents_in(&scope, service, DAY))
+        Box::pin(findings_in(&scope, service, DAY))
     )?;
+
+    let Findings { mut incidents, stalls, judged_until_ms, is_trailing } = found;
 
     if !is_counted {
         versions.services.retain(|service, _| shown.requests.contains_key(&service.name));
@@ -70,7 +72,7 @@ pub(super) async fn overview(scope: Scope, service: Option<&str>) -> Result<Over
         .retain(|incident| !incident.is_harmless() || nanos_of(incident.opened_at) >= scope.range.start.0);
     report::sort(&mut incidents);
     let deploys = report::deploys(&scope, &versions, &incidents);
-    let changes = report::changes(&scope, shown.axis, &incidents, deploys).await?;
+    let changes = report::changes(&scope, shown.axis, &incidents, &stalls, deploys).await?;
 
     let only = service.map(str::to_owned);
     compute(move || {
@@ -87,6 +89,8 @@ pub(super) async fn overview(scope: Scope, service: Option<&str>) -> Result<Over
             services: shown.services(&scope, &versions, rows, &changes),
             changes,
             compared_since_ms: versions.compared_since.map(millis),
+            judged_until_ms,
+            trailing: is_trailing,
             message: None,
         })
     })

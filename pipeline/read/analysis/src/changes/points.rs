@@ -32,7 +32,7 @@ pub(super) enum Source {
     Spans,
     /// Requests by their operation. They add up to those of their service.
     Operations,
-    /// The requests of the services that are not divided by operation.
+    /// The requests of the services whose operations are too many to read.
     Requests,
     /// Calls by their address and callee.
     Calls,
@@ -89,7 +89,7 @@ impl Source {
 
     /// None if it has no spans.
     fn conditions(self, survey: &Survey) -> Option<Vec<FieldExpr>> {
-        let undivided = survey.undivided.as_ref();
+        let undivided = survey.undivided.as_ref().map(|undivided| &undivided.named);
         Some(match self {
             Self::Spans | Self::SelfTimes => Vec::new(),
             Self::Operations if undivided?.is_empty() => vec![is_request()],
@@ -175,7 +175,9 @@ impl Traits {
 
 impl Pass {
     /// Adds its result to the histories.
-    pub(super) fn add(&self, groups: &Groups, names: &SharedNames, all: &mut BTreeMap<Environment, Counted>) {
+    pub(super) fn add(&self, groups: &Groups, survey: &Survey, all: &mut BTreeMap<Environment, Counted>) {
+        let names = &survey.shared_names;
+
         // No address can be resolved before all are known.
         for &(source, grouping) in &self.groupings {
             for group in groups.of(grouping).filter(|_| matches!(source, Source::Spans | Source::Calls)) {
@@ -189,6 +191,11 @@ impl Pass {
                 let sender = Sender::of(group);
                 let counted = all.entry(sender.environment.clone()).or_default();
                 let points = self.points(source, group, groups.is_extrapolated());
+
+                let is_undivided =
+                    survey.undivided.as_ref().is_some_and(|names| names.all.contains(&sender.service.name));
+                let source =
+                    if source == Source::Operations && is_undivided { Source::Requests } else { source };
 
                 for key in counted.keys(source, group, sender, names) {
                     let series = counted.history.series.entry(key).or_default();

@@ -242,9 +242,15 @@ impl Sampler<'_> {
         time: Range<Minute>,
         coverage: Coverage,
     ) -> Result<Waits, QueryError> {
+        let time = nanos_of(time.start)..nanos_of(time.end);
+        let time = time.start.max(self.scope.complete_time(&time).since.0)..time.end;
+        if time.is_empty() {
+            return Ok(Waits::new());
+        }
+
         let scope = self.scope.sampling(coverage);
         let consumers = FieldExpr::all(condition.into_iter().chain([Intrinsic::Kind.equals(Kind::Consumer)]));
-        let sample = scope.sample(consumers, nanos_of(time.start)..nanos_of(time.end), SPANS_MAX).await?;
+        let sample = scope.sample(consumers, time, SPANS_MAX).await?;
         let sample = scope.note(scope.engine.follow_links(&scope.caller, sample).await?);
 
         let names = self.names.clone();

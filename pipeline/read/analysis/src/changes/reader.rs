@@ -9,14 +9,14 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use vivace_api::answers::{Action, Answer};
 use vivace_incidents::{
-    Checkpoint, HOUR, History, Incident, MINUTES_BEFORE, Minute, Normal, Series, SeriesKey, Service,
+    Checkpoint, Gaps, HOUR, History, Incident, MINUTES_BEFORE, Minute, Normal, Series, SeriesKey, Service,
 };
 use vivace_memory::{Part, Permit};
 use vivace_model::WorkBudget;
 use vivace_model::time_units::MILLISECOND;
 use vivace_query::{QueryError, compute};
 
-use super::counting::{Environment, exact_groups, hour_of, is_too_large, minute_of};
+use super::counting::{Environment, complete_minutes, exact_groups, hour_of, is_too_large, minute_of};
 use super::lateness::Watermarks;
 use super::points::{Counted, Pass, Source};
 use super::survey::{Survey, kept_spans};
@@ -44,6 +44,10 @@ pub(super) struct Reader {
     counted: Arc<Mutex<BTreeMap<Environment, Counted>>>,
     /// The end of the time that it has read.
     until: Minute,
+    /// No earlier minute is read, because traces have expired there. What it read while they were complete stays.
+    complete_since: Minute,
+    /// The times of lost spans.
+    losses: Gaps,
     /// It shrinks if a query proves too large.
     query_points: u64,
     /// The minutes that lack the spans of damaged files.
@@ -91,6 +95,7 @@ impl Checkpoints {
         &mut self,
         all: &BTreeMap<Environment, Counted>,
         until: Minute,
+        gaps: &Gaps,
         normals: &Normals,
         budget: &WorkBudget,
     ) -> Result<Vec<Incident>, QueryError> {
@@ -99,7 +104,7 @@ impl Checkpoints {
             checkpoints.entry(name.clone()).or_insert_with(|| Checkpoint::new(name.clone(), self.next));
         }
 
-        let empty = History::default();
+        let empty = History { gaps: gaps.clone(), ..History::default() };
         let mut closed = Vec::new();
         for (name, mut checkpoint) in checkpoints {
             let history = all.get(&name).map_or(&empty, |counted| &counted.history);
@@ -130,10 +135,17 @@ impl Reader {
             watermarks: Watermarks::new(),
             counted: Arc::default(),
             until: 0,
+            complete_since: 0,
+            losses: Gaps::default(),
             query_points: QUERY_POINTS,
             damaged: None,
             memory: scope.engine.memory().empty(Part::Histories),
         }
+    }
+
+    /// The memory of its histories.
+    pub(super) const fn bytes(&self) -> usize {
+        self.memory.bytes()
     }
 
     /// Makes it read the time from a minute on again. That must not lie before the checkpoint of the last read.
@@ -166,6 +178,7 @@ impl Reader {
         if self.until < first_minute {
             self.until = first_hour.max(hour_of(self.until));
         }
+        (self.complete_since, self.losses) = complete_minutes(scope, &(first_hour..judged.end));
 
         for (step, end) in [(HOUR, first_minute), (1, judged.end)] {
             let points = if self.until < end { totals.points(step) } else { continue };
@@ -174,7 +187,12 @@ impl Reader {
                 self.keep(first_hour, first_minute..time.start).await?;
 
                 let has_spans = points.range(hour_of(time.start)..time.end).next().is_some();
-                let read = if has_spans { Box::pin(self.add(scope, &time, step)).await } else { Ok(()) };
+                let complete = time.start.max(self.complete_since.next_multiple_of(step))..time.end;
+                let read = if has_spans && !complete.is_empty() {
+                    Box::pin(self.add(scope, &complete, step)).await
+                } else {
+                    Ok(())
+                };
                 match read {
                     Ok(()) => self.until = time.end,
                     Err(error)
@@ -208,12 +226,16 @@ impl Reader {
         let normals = normals.clone();
         let mut advanced = checkpoints.clone();
         let mut watermarks = self.watermarks.clone();
+        let mut gaps = self.losses.clone();
+        gaps.0.push(checkpoints.next..self.complete_since);
+
         let (mut closed, advanced) = compute(move || {
             let mut all = counted.lock();
             for (environment, Counted { history, .. }) in &mut *all {
                 history.watermarks = watermarks.remove(environment).unwrap_or_default();
+                history.gaps = gaps.clone();
             }
-            Ok((advanced.advance(&all, until, &normals, &budget)?, advanced))
+            Ok((advanced.advance(&all, until, &gaps, &normals, &budget)?, advanced))
         })
         .await?;
 
@@ -246,14 +268,17 @@ impl Reader {
         time.end
     }
 
-    /// Drops all other time, adds up the hours that its minutes have completed, and reserves the memory.
+    /// Drops all other time and that of losses, adds up the hours that its minutes have completed, and reserves the memory.
     async fn keep(&mut self, first_hour: Minute, minutes: Range<Minute>) -> Result<(), QueryError> {
         let counted = Arc::clone(&self.counted);
+        let losses = self.losses.clone();
         let bytes = compute(move || {
             let mut bytes = 0;
             counted.lock().retain(|_, Counted { history, .. }| {
                 history.series.retain(|_, series| {
                     trim(series, first_hour, &minutes);
+                    series.hours.remove(&losses, HOUR);
+                    series.minutes.remove(&losses, 1);
                     bytes += SERIES_BYTES + series.hours.bytes() + series.minutes.bytes();
                     !series.hours.all().is_empty() || !series.minutes.all().is_empty()
                 });
@@ -308,7 +333,7 @@ impl Reader {
             let counted = Arc::clone(&self.counted);
             let survey = Arc::clone(&self.survey);
             compute(move || {
-                pass.add(&groups, &survey.shared_names, &mut counted.lock());
+                pass.add(&groups, &survey, &mut counted.lock());
                 Ok(())
             })
             .await?;
@@ -341,10 +366,10 @@ mod tests {
         let all = BTreeMap::from([(None, Counted::default())]);
         let budget = WorkBudget::unlimited();
         let mut checkpoints = Checkpoints::at(0);
-        assert_eq!(checkpoints.advance(&all, HOUR, &Normals::new(), &budget).unwrap(), []);
+        assert_eq!(checkpoints.advance(&all, HOUR, &Gaps::default(), &Normals::new(), &budget).unwrap(), []);
 
         budget.cancel();
-        let cancelled = checkpoints.advance(&all, 2 * HOUR, &Normals::new(), &budget);
+        let cancelled = checkpoints.advance(&all, 2 * HOUR, &Gaps::default(), &Normals::new(), &budget);
         assert!(matches!(cancelled, Err(QueryError::Stopped)), "{cancelled:?}");
     }
 }

@@ -9,7 +9,7 @@ use vivace_incidents::{DAY, HOUR, Incident, Minute, NORM_AFTER};
 use vivace_query::QueryError;
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::counting::hour_of;
+use super::counting::{complete_minutes, hour_of};
 use super::reader::{Checkpoints, Normals, Reader};
 use super::survey::{Depth, SharedNames, Survey};
 use super::totals::Totals;
@@ -70,12 +70,15 @@ impl Replay {
         // The requests of one page wait for each other here, and then find the result in the cache.
         let _turn = scope.engine.memo_turn(&scope.caller, &self.origin.to_string()).await?;
         let shared_names = SharedNames::of(scope, &self.totals, end).await?;
-        let survey = Survey::of(scope, self.depth, shared_names, &(first_hour..end)).await?;
+        let survey = Survey::of(scope, self.depth, shared_names, &(first_hour..end), 0).await?;
         survey.note_limits(scope, &self.time);
 
         let repairs = scope.engine.repairs_fingerprint(&scope.caller)?;
-        let replay =
-            format!("{} {repairs} {survey:?} {normals:?} {:?}", self.origin, scope.detection.ignored);
+        let (_, losses) = complete_minutes(scope, &(first_hour..end));
+        let replay = format!(
+            "{} {repairs} {losses:?} {survey:?} {normals:?} {:?}",
+            self.origin, scope.detection.ignored
+        );
         let keys = CacheKeys {
             replay: format!("replay {:x}", xxh3_128(replay.as_bytes())),
             fingerprints: self.totals.fingerprints(),

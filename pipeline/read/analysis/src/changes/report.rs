@@ -12,12 +12,14 @@ use vivace_traceql::ast::{FieldExpr, Pipeline};
 
 use super::counting::nanos_of;
 use super::curves::curves;
+use super::findings::Findings;
 use super::question::{
     BASELINE_MIN, about_incident, about_symptom, in_environment, kind_of, operation_of, question, spans_of,
 };
 use super::versions::{Release, Versions};
 use super::{findings, wording};
 use crate::namesakes::ServiceKey;
+use crate::records::Stall;
 use crate::roles::is_request;
 use crate::timeline::{Axis, millis};
 use crate::{Scope, answers};
@@ -163,28 +165,42 @@ pub(crate) fn sort(incidents: &mut [Incident]) {
 }
 
 /// Those of the incidents that do harm, with their curves over the range.
-pub(super) async fn listed(scope: &Scope, mut incidents: Vec<Incident>) -> Result<Incidents, QueryError> {
+pub(super) async fn listed(scope: &Scope, found: Findings) -> Result<Incidents, QueryError> {
+    let Findings { mut incidents, stalls, judged_until_ms, is_trailing } = found;
     incidents.retain(|incident| !incident.is_harmless());
     sort(&mut incidents);
 
     let axis = Axis::new(&scope.range, 0);
-    let incidents = changes(scope, axis, &incidents, Vec::new()).await?;
-    Ok(Incidents { timeline: axis.timeline(), incidents, message: None })
+    let incidents = changes(scope, axis, &incidents, &stalls, Vec::new()).await?;
+    Ok(Incidents {
+        timeline: axis.timeline(),
+        incidents,
+        judged_until_ms,
+        trailing: is_trailing,
+        message: None,
+    })
 }
 
-/// The changes of sorted incidents, and then the deploys, with their curves and answers.
+/// The time whose answers and stalls a view shows: the end of its range, or the present if it is live.
+pub(super) fn present_ms(scope: &Scope) -> u64 {
+    let now = scope.engine.now();
+    if now.since(scope.range.end) <= LIVE_LAG_MAX { now } else { scope.range.end }.as_millis()
+}
+
+/// The changes of sorted incidents, and then the deploys, with their curves and answers. An open stall comes before all,
+/// since it casts doubt on them.
 pub(super) async fn changes(
     scope: &Scope,
     axis: Axis,
     incidents: &[Incident],
+    stalls: &[Stall],
     deploys: Vec<Draft>,
 ) -> Result<Vec<Change>, QueryError> {
     if incidents.len() + deploys.len() > CHANGES_MAX {
         scope.note_omission("not all changes are listed", format!("there are more than {CHANGES_MAX}"));
     }
     let given = findings::answers(scope).await?;
-    let now = scope.engine.now();
-    let end_ms = if now.since(scope.range.end) <= LIVE_LAG_MAX { now } else { scope.range.end }.as_millis();
+    let end_ms = present_ms(scope);
 
     let mut changes = Vec::new();
     let mut drawn = Vec::new();
@@ -207,6 +223,21 @@ pub(super) async fn changes(
         if change.kind == ChangeKind::Queue {
             change.curve = levels_of(&incident.lead, axis);
         }
+    }
+
+    for stall in stalls {
+        let mut change = stall.change();
+        answers::attach(&mut change, &given, end_ms, scope.caller.is_masked());
+        let position = match stall.until_ms {
+            None => 0,
+            Some(until_ms) => changes
+                .iter()
+                .position(|other| {
+                    !other.trouble && other.until_ms.is_none_or(|other_ms| other_ms <= until_ms)
+                })
+                .unwrap_or(changes.len()),
+        };
+        changes.insert(position, change);
     }
     Ok(changes)
 }

@@ -10,7 +10,9 @@ use vivace_model::IndirectSort;
 use vivace_query::{Aggregate, QueryError, compute};
 use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Literal, Pipeline};
 
-use super::counting::{Environment, Sender, aggregate, exact_groups, hour_of, is_too_large, nanos_of};
+use super::counting::{
+    Environment, Sender, aggregate, complete_minutes, exact_groups, hour_of, is_too_large, nanos_of,
+};
 use super::totals::Totals;
 use crate::Scope;
 use crate::roles::is_request;
@@ -19,10 +21,13 @@ use crate::roles::is_request;
 const SCANNED_SPANS_MAX: u64 = 10_000_000;
 /// Maximum number of operations of a service that is judged by operation. With more, their names contain ids.
 const OPERATIONS_MAX: usize = 500;
-/// The operations of one tenant may take the memory for histories, divided by this.
+/// The operations of one tenant may take the memory that the others have left for histories, divided by this. So some
+/// is always left for the next tenant.
 const MEMORY_DIVISOR: usize = 2;
 /// The bytes of a series that has spans in every period.
 const SERIES_BYTES: usize = size_of::<Point>() * (HOURS_BEFORE / HOUR + MINUTES_BEFORE + HOUR) as usize;
+/// Maximum size of the condition that names undivided services. The text of a query is limited, and repeats it.
+const CONDITION_BYTES_MAX: usize = 8 << 10;
 /// Maximum number of minutes for which a service uses two namespaces, or neither, while it moves between them.
 const MOVE_MAX: Minute = 10;
 
@@ -45,13 +50,22 @@ pub(super) struct Survey {
     pub(super) depth: Depth,
     pub(super) shared_names: SharedNames,
     /// The services that are only judged as a whole; none if all are.
-    pub(super) undivided: Option<BTreeSet<String>>,
+    pub(super) undivided: Option<Undivided>,
     /// The first hour of links and self times. For a masked caller, they take a scan.
     pub(super) graph_since: Minute,
     /// The filter for links. Their counts know no routes, so it is none unless they have its attributes.
     pub(super) graph_filter: Option<FieldExpr>,
     /// A masked caller may not ask for self times, so blame goes by the durations of requests and calls.
     pub(super) has_self_times: bool,
+}
+
+/// The services that are only judged as a whole.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Undivided {
+    pub(super) all: BTreeSet<String>,
+    /// Those with most operations, which queries do not group by operation. Any others are added up afterwards, so
+    /// that no query grows with the number of services.
+    pub(super) named: BTreeSet<String>,
 }
 
 impl Depth {
@@ -74,9 +88,12 @@ impl Depth {
         aggregate
     }
 
-    /// The hours that are read to judge a time.
+    /// The hours that are read to judge a time. Those that have wholly expired are left out.
     pub(super) async fn totals(self, scope: &Scope, judged: &Range<Minute>) -> Result<Totals, QueryError> {
         let time = self.first_hour(judged.start)..judged.end;
+        let (complete_since, _) = complete_minutes(scope, &time);
+        let time = time.start.max(hour_of(complete_since.min(time.end)))..time.end;
+
         if self == Self::Days
             && !may_scan(scope, &time)
             && !is_counted(scope, &time, kept_spans(scope), Intrinsic::Operation).await?
@@ -88,14 +105,15 @@ impl Depth {
 }
 
 impl Survey {
-    /// Surveys a time, which starts at an hour.
+    /// Surveys a time, which starts at an hour. The histories of other tenants hold `others_bytes`.
     pub(super) async fn of(
         scope: &Scope,
         depth: Depth,
         shared_names: SharedNames,
         time: &Range<Minute>,
+        others_bytes: usize,
     ) -> Result<Self, QueryError> {
-        let undivided = match undivided_services(scope, time).await {
+        let undivided = match undivided_services(scope, time, others_bytes).await {
             Err(error) if is_too_large(&error) => None,
             found => Some(found?),
         };
@@ -122,7 +140,11 @@ impl Survey {
 
     /// Makes an answer about a time say what is left out.
     pub(super) fn note_limits(&self, scope: &Scope, judged: &Range<Minute>) {
-        match self.undivided.as_ref().map(|names| (names.first(), names.len())) {
+        match self
+            .undivided
+            .as_ref()
+            .map(|names| (names.named.first().or(names.all.first()), names.all.len()))
+        {
             None => {
                 scope.note_omission("no operations are compared", "they are too many to count".to_owned())
             }
@@ -192,15 +214,19 @@ async fn is_counted(
 }
 
 /// The services with most operations, until those of the others fit into memory.
-async fn undivided_services(scope: &Scope, time: &Range<Minute>) -> Result<BTreeSet<String>, QueryError> {
+async fn undivided_services(
+    scope: &Scope,
+    time: &Range<Minute>,
+    others_bytes: usize,
+) -> Result<Undivided, QueryError> {
     let mut aggregate = aggregate(scope, time, HOUR);
     aggregate.grid = None;
     let requests = Pipeline::filter(kept_spans(scope)).and(is_request());
     let operations = aggregate.count(requests, &Sender::attributes_and([Intrinsic::Operation.into()]));
     let groups = exact_groups(scope, aggregate).await?;
 
-    let series_max =
-        scope.engine.memory().shares().of(Part::Histories).ceiling / MEMORY_DIVISOR / SERIES_BYTES;
+    let bytes_left = scope.engine.memory().shares().of(Part::Histories).ceiling.saturating_sub(others_bytes);
+    let series_max = bytes_left / MEMORY_DIVISOR / SERIES_BYTES;
     compute(move || {
         let mut counts = BTreeMap::<Sender, usize>::new();
         for group in groups.of(operations) {
@@ -210,16 +236,28 @@ async fn undivided_services(scope: &Scope, time: &Range<Minute>) -> Result<BTree
         counts.indirect_sort_by_key(|(_, count)| *count);
 
         let mut series = 0;
-        let mut undivided = BTreeSet::new();
+        let mut names = Vec::new();
         for (sender, count) in counts {
             series += count;
             if count > OPERATIONS_MAX || series > series_max {
-                undivided.insert(sender.service.name);
+                names.push(sender.service.name);
             }
         }
-        Ok(undivided)
+        Ok(Undivided::of(names))
     })
     .await
+}
+
+impl Undivided {
+    /// Of services that are in the order of their numbers of operations.
+    fn of(names: Vec<String>) -> Self {
+        let mut bytes = 0;
+        let named = names.iter().rev().take_while(|name| {
+            bytes += Attribute::service().equals(name.as_str()).to_string().len();
+            bytes <= CONDITION_BYTES_MAX
+        });
+        Self { named: named.cloned().collect(), all: names.into_iter().collect() }
+    }
 }
 
 impl SharedNames {

@@ -56,7 +56,9 @@ impl Versions {
     pub(super) async fn of(scope: &Scope, only: Option<&str>) -> Result<Self, QueryError> {
         let range = &scope.range;
         let end = if range.start < scope.now() { range.end.min(scope.now()) } else { range.end };
-        let tiers = tiers(&(end.0.saturating_sub(WEEK).min(range.start.0)..end.0));
+        let time = end.0.saturating_sub(WEEK).min(range.start.0)..end.0;
+        let complete_since = scope.complete_time(&time).since.0;
+        let tiers = tiers(&time);
 
         let mut rows = Vec::new();
         for (position, axis) in tiers.iter().enumerate().rev() {
@@ -70,7 +72,17 @@ impl Versions {
         }
 
         let only = only.map(str::to_owned);
-        compute(move || Ok(Self::new(rows, &Steps::of(&tiers), only.as_deref()))).await
+        compute(move || {
+            // A version whose traces have expired would seem to arrive where they end.
+            let steps = Steps::of(&tiers);
+            for (.., spans) in &mut rows {
+                spans.steps.retain(|step, _| steps.time(*step) >= complete_since);
+            }
+            rows.retain(|(.., spans)| !spans.steps.is_empty());
+
+            Ok(Self::new(rows, &steps, only.as_deref()))
+        })
+        .await
     }
 
     fn new(rows: Vec<Row>, steps: &Steps, only: Option<&str>) -> Self {

@@ -10,11 +10,12 @@ use serde::{Deserialize, Serialize};
 use tracing::warn;
 use vivace_api::answers::Answer;
 use vivace_incidents::{DAY, HOUR, Incident, Minute};
+use vivace_memory::Part;
 use vivace_model::{TenantId, UnixNanos};
 use vivace_query::{Caller, Engine, Omission, QueryError};
 use vivace_traceql::ast::FieldExpr;
 
-use super::counting::{hour_of, is_too_large, judged_until, minute_of};
+use super::counting::{hour_of, is_too_large, judged_until, minute_of, nanos_of};
 use super::details;
 use super::lateness::Lateness;
 use super::queues::Backlogs;
@@ -23,7 +24,7 @@ use super::replay::Replay;
 use super::survey::{Depth, SharedNames, Survey};
 use super::totals::Totals;
 use crate::Scope;
-use crate::records::{Detection, Watched, time_of};
+use crate::records::{Detection, StallCause, Watched, time_of};
 
 /// The last minutes that each round judges again, because their long and late spans still arrive.
 const UNSETTLED: Minute = 15;
@@ -106,6 +107,22 @@ impl Watch {
         }
     }
 
+    /// How far a round would come that began now, unless it had to wait for the counts.
+    pub fn due_until(&self) -> UnixNanos {
+        let scope = Scope::new(&self.engine, &self.caller, UnixNanos(0)..self.engine.now());
+        UnixNanos(nanos_of(judged_until(&scope)))
+    }
+
+    /// Whether another round would only repeat the last.
+    pub fn is_current(&self) -> bool {
+        self.last.as_ref().is_some_and(|(last, _)| last.has_judged(minute_of(self.due_until().0)))
+    }
+
+    /// Frees the histories. The next round reads them again.
+    pub fn drop_histories(&mut self) {
+        self.reader = None;
+    }
+
     /// Judges the time since the `progress`; without one, as much as a replay of the last day would.
     ///
     /// # Errors
@@ -118,10 +135,10 @@ impl Watch {
         let range = UnixNanos(0)..self.engine.now();
         let last = self.last.as_ref().filter(|(last, _)| progress.as_ref() == Some(&last.progress));
 
-        // A read costs by its series, so the late spans of a busy tenant wait for its next minute. The clock is asked
-        // first, because a snapshot may have to count the tail.
-        if let Some((last, Some(_))) = last
-            && last.has_judged(judged_until(&Scope::new(&self.engine, &self.caller, range.clone())))
+        // A read costs by its series and partitions, so late spans wait for the next minute. The clock is asked first,
+        // because a snapshot may have to count the tail.
+        if let Some((last, _)) = last
+            && last.has_judged(minute_of(self.due_until().0))
         {
             return Ok(last.clone());
         }
@@ -315,8 +332,10 @@ impl Watch {
             return Ok(reader);
         }
 
-        let survey =
-            Survey::of(scope, depth, shared_names, &(depth.first_hour(judged.start)..judged.end)).await?;
+        let time = depth.first_hour(judged.start)..judged.end;
+        let own_bytes = self.reader.as_ref().map_or(0, Reader::bytes);
+        let others_bytes = self.engine.memory().used(Part::Histories).saturating_sub(own_bytes);
+        let survey = Survey::of(scope, depth, shared_names, &time, others_bytes).await?;
         require_complete(scope)?;
         self.surveyed = hour;
         if let Some(reader) = self.reader.take().filter(|reader| *reader.survey == survey) {
@@ -344,6 +363,16 @@ fn require_complete(scope: &Scope) -> Result<(), QueryError> {
         return warnings.require_complete();
     }
     Ok(())
+}
+
+impl From<&QueryError> for StallCause {
+    fn from(error: &QueryError) -> Self {
+        match error {
+            QueryError::Busy(_) | QueryError::Timeout(_) | QueryError::GivenUp => Self::Behind,
+            error if is_too_large(error) => Self::TooManySeries,
+            _ => Self::Unreadable,
+        }
+    }
 }
 
 impl fmt::Debug for Watch {

@@ -29,6 +29,10 @@ pub(super) enum Headline<'a> {
     OnlyInTempo {
         side: usize,
     },
+    /// Spans have expired or are lost in all of this side's time.
+    IncompleteTime {
+        side: usize,
+    },
     /// The window has no requests.
     NoRequests {
         in_baseline: u64,
@@ -140,6 +144,7 @@ impl<'a> Headline<'a> {
         match self {
             Self::Cause { .. } | Self::AllSpansMissing | Self::NoSingleCause { .. } => Verdict::Changed,
             Self::OnlyInTempo { .. }
+            | Self::IncompleteTime { .. }
             | Self::NoRequests { .. }
             | Self::TooFewRequests { .. }
             | Self::LikelyCause(_) => Verdict::TooFew,

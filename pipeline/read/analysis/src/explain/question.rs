@@ -4,10 +4,11 @@ use std::ops::Range;
 
 use vivace_api::changes::Culprit;
 use vivace_model::UnixNanos;
-use vivace_query::QueryError;
+use vivace_query::{CompleteTime, QueryError};
 use vivace_traceql::ast::{BinaryOp, Field, FieldExpr, Intrinsic, Literal};
 
 use super::request_query::RequestQuery;
+use super::statistics::{BASELINE, WINDOW};
 use crate::changes::Detection;
 
 /// What is to be explained. Without other requests, another range or durations, there is no baseline.
@@ -30,6 +31,8 @@ pub struct Question {
     pub culprits: Option<Vec<Culprit>>,
     /// Where to look for an open incident, if the baseline is no different.
     pub detection: Detection,
+    /// The first side whose time has no complete stretch, if there is one. The explanation sets it.
+    pub incomplete_side: Option<usize>,
 }
 
 /// The spans that a side is sampled from.
@@ -67,6 +70,22 @@ impl Question {
             return Err(QueryError::Invalid("the baseline must start before it ends".into()));
         }
         Ok(())
+    }
+
+    /// Cuts both sides of a comparison to their longest complete stretch. A description may be of any traces.
+    pub(super) fn keep_complete_time(&mut self, complete_time: impl Fn(&Range<UnixNanos>) -> CompleteTime) {
+        if self.selections().len() == 1 {
+            return;
+        }
+
+        let sides = [(WINDOW, Some(&mut self.range)), (BASELINE, self.baseline_range.as_mut())];
+        for (side, range) in sides {
+            let Some(range) = range.filter(|range| !range.is_empty()) else { continue };
+            match complete_time(range).longest_within(range) {
+                Some(stretch) => *range = stretch,
+                None => self.incomplete_side = self.incomplete_side.or(Some(side)),
+            }
+        }
     }
 
     /// The window, then the baseline if there is one.

@@ -67,7 +67,7 @@ pub(super) fn report(
 
     let mut candidates = ranking::candidates(question, about, &requests);
     let is_gap = is_gap(question, &window, &candidates);
-    if is_gap {
+    if is_gap || question.incomplete_side.is_some() {
         candidates.clear();
     }
 
@@ -109,7 +109,9 @@ pub(super) fn report(
 
     let who_of_first = attributions.first().and_then(Option::as_ref);
     let circumstances = Circumstances { window: &window, baseline: baseline.as_ref(), samples, about };
-    let headline = if is_gap {
+    let headline = if let Some(side) = question.incomplete_side {
+        Headline::IncompleteTime { side }
+    } else if is_gap {
         Headline::AllSpansMissing
     } else {
         Headline::new(&requests, &circumstances, candidates.first(), who_of_first)

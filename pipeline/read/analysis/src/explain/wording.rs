@@ -76,6 +76,10 @@ fn main_clause(headline: &Headline<'_>, precision: Precision) -> Phrase {
             let time = if side == WINDOW { "this time range" } else { "the baseline" };
             phrase!["Only Tempo has the traces of ", time, ", and explanations cannot read them"]
         }
+        Headline::IncompleteTime { side } => {
+            let time = if side == WINDOW { "this time range" } else { "the baseline" };
+            phrase!["Nothing can be compared, because traces of ", time, " have expired or are lost"]
+        }
         Headline::NoRequests { in_baseline } => {
             let before = (in_baseline > 0).then(|| format!("; the baseline has {in_baseline}"));
             phrase!["There are no such requests in this time range", before]

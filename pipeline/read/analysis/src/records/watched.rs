@@ -83,6 +83,15 @@ impl Watched {
         self.hours.get(&(minute / HOUR * HOUR)).is_some_and(|hour| minute < hour.until)
     }
 
+    /// Whether any of its hours has a span that it lacked `before`.
+    #[must_use]
+    pub fn has_new_spans(&self, before: &Self) -> bool {
+        self.hours.iter().any(|(start, hour)| {
+            let known = before.hours.get(start).map_or([0; SHARDS], |known| known.spans);
+            hour.spans.iter().zip(known).any(|(spans, known)| *spans > known)
+        })
+    }
+
     /// Drops the hours that have clearly more spans `now`, and returns them in order.
     pub(crate) fn remove_grown(&mut self, now: &Self) -> Vec<Minute> {
         let mut grown = Vec::new();

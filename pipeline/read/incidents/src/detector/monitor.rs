@@ -12,7 +12,7 @@ use super::cusum::{Cusum, Observation, evidence};
 use super::expectation::Expectation;
 use super::measure::Measure;
 use super::season::Season;
-use crate::history::{DAY, HOUR, HOURS_BEFORE, MINUTES_BEFORE, Minute, Part, Series, SeriesKey};
+use crate::history::{DAY, Gaps, HOUR, HOURS_BEFORE, MINUTES_BEFORE, Minute, Part, Series, SeriesKey};
 use crate::point::Point;
 use crate::symptom::{Ending, Symptom};
 
@@ -38,6 +38,7 @@ pub(super) struct Memory {
 pub(super) struct Monitor<'a> {
     pub(super) key: Cow<'a, SeriesKey>,
     pub(super) series: &'a Series,
+    gaps: &'a Gaps,
     pub(super) memory: Memory,
     /// The minutes that have not been judged.
     unread: &'a [(Minute, Point)],
@@ -82,10 +83,11 @@ pub(super) enum Coverage {
 }
 
 impl<'a> Monitor<'a> {
-    pub(super) fn new(key: Cow<'a, SeriesKey>, series: &'a Series) -> Self {
+    pub(super) fn new(key: Cow<'a, SeriesKey>, series: &'a Series, gaps: &'a Gaps) -> Self {
         Self {
             key,
             series,
+            gaps,
             memory: Memory::default(),
             unread: series.minutes.all(),
             point: None,
@@ -175,7 +177,9 @@ impl<'a> Monitor<'a> {
         let delay = if measure == Measure::Loss { (2.0 * habits.mean_nanos / 60e9) as Minute } else { 0 };
         let minute = context.minute.saturating_sub(delay.min(MINUTES_BEFORE));
         let is_awaited = measure == Measure::Loss && context.is_late;
-        if is_awaited || (delay > 0 && minute < self.first && self.is_known) {
+        let is_unknown =
+            delay > 0 && ((minute < self.first && self.is_known) || self.gaps.overlap(minute..minute + 1));
+        if is_awaited || is_unknown {
             return None;
         }
         let point = if delay == 0 { self.point } else { self.series.minutes.at(minute) };
@@ -327,7 +331,7 @@ impl<'a> Monitor<'a> {
     }
 
     fn season(&self, known: Range<Minute>, minute: Minute) -> Season {
-        let mut season = Season::of(self.series.hours.all(), &known, minute);
+        let mut season = Season::of(self.series.hours.all(), &known, self.gaps, minute);
         season.knows_traffic &= self.memory.traffic_norm_since.is_none();
         season
     }

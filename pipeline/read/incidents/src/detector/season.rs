@@ -5,7 +5,7 @@ use std::ops::Range;
 use super::baseline::{Baseline, Habits, slow_octave};
 use super::measure::{Measure, Sample};
 use super::robust::{Band, median_of};
-use crate::history::{DAY, HOUR, Minute};
+use crate::history::{DAY, Gaps, HOUR, Minute};
 use crate::point::Point;
 
 /// Factor on the usual variance of durations from which an hour is taken to have had some slow minutes.
@@ -36,18 +36,20 @@ pub(super) struct Seasonal {
 }
 
 impl Season {
-    /// Takes the hours that lie wholly in the `known` time.
-    pub(super) fn of(hours: &[(Minute, Point)], known: &Range<Minute>, minute: Minute) -> Self {
+    /// Takes the hours that lie wholly in the `known` time, and in no gap. Any other hour without spans was idle.
+    pub(super) fn of(hours: &[(Minute, Point)], known: &Range<Minute>, gaps: &Gaps, minute: Minute) -> Self {
         let hour = minute / HOUR * HOUR;
         let days = |hour: Minute| {
             let starts = (1..=7).rev().filter_map(|days| hour.checked_sub(days * DAY));
             let known = starts.filter(|start| known.start <= *start && start + HOUR <= known.end);
-            let found = known.map(|start| hours.binary_search_by_key(&start, |(start, _)| *start));
+            let complete = known.filter(|start| !gaps.overlap(*start..start + HOUR));
+            let found = complete.map(|start| hours.binary_search_by_key(&start, |(start, _)| *start));
             found
                 .map(|position| position.map_or_else(|_| Point::default(), |position| hours[position].1))
                 .collect()
         };
-        let has_weekday = known.start + 7 * DAY + HOUR <= hour;
+        let has_weekday = known.start + 7 * DAY + HOUR <= hour
+            && !gaps.overlap(hour - 7 * DAY - HOUR..hour - 7 * DAY + 2 * HOUR);
         Self {
             hours: [hour.saturating_sub(HOUR), hour, hour + HOUR].map(days),
             has_weekday,

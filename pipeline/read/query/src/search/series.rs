@@ -112,6 +112,7 @@ impl Engine {
             answer.warnings.accuracy = answer.value.accuracy;
             answer.warnings.unweighted = answer.value.sampling.unweighted;
             self.note_missing_spans(&query.search.caller, &range, &mut answer);
+            self.note_expired_time(&query.search.caller, &range, &mut answer);
             Ok(answer.map(|finished| TimeSeries::new(&query, finished)))
         })
     }

@@ -56,18 +56,25 @@ async fn what_changed(call: Call) -> Result<ToolOutput, QueryError> {
     let found = call.scope()?.extrapolating(true).run("changes", |scope| changes(scope, service)).await?;
 
     let (all, period) = (&found.value.changes, during(&range));
+    let trails_since = found.value.trails_since_ms().map(UnixNanos::from_millis);
     let title = match found.value.compared_since_ms {
         _ if !all.is_empty() => format!("{} {period}, the worst first.", counted(all.len(), "change")),
         _ if found.value.services.is_empty() => format!("There are no such spans {period}."),
         None => format!("There is too little data {period} to find a change."),
+        Some(_) if trails_since.is_some() || !found.warnings.is_empty() => {
+            format!("No change was found {period}.")
+        }
         Some(_) => format!("Nothing changed {period}, and no incident is open."),
     };
     let mut answer = ToolOutput::new(&title, found.warnings.message());
     answer.note_freshness(found.totals.freshness);
+    if let Some(until) = trails_since {
+        answer.add(&format!("The watcher trails: it has looked for incidents only until {}.", time(until)));
+    }
     let explained = all.len().min(EXPLAINED_MAX);
     let mut shown = 0;
     while shown < all.len() && answer.add(&change_line(shown + 1, &all[shown])) {
-        if shown < explained {
+        if shown < explained && !all[shown].explain.is_empty() {
             // Each change that follows keeps its share of the room.
             let room = answer.room() / (all.len().min(explained + 1) - shown);
             let question = params::question_of(&all[shown].explain, call.now)?;

@@ -1,5 +1,6 @@
 //! Incidents beside one another, beside the rhythms of a healthy system, and at their end.
 
+mod incomplete_time;
 mod levels;
 mod losses;
 
@@ -41,6 +42,15 @@ async fn system<const N: usize>(
     turns: u64,
     requests: impl Fn(u64, u64) -> [Option<Request>; N],
 ) -> Caller {
+    let caller = Caller::of_block(spans_of_system(minutes, turns, requests)).await;
+    Caller { range: NOW.0 - 3600 * S..NOW.0, ..caller }
+}
+
+fn spans_of_system<const N: usize>(
+    minutes: u64,
+    turns: u64,
+    requests: impl Fn(u64, u64) -> [Option<Request>; N],
+) -> Vec<ResourceSpans> {
     let mut spans = std::collections::BTreeMap::<_, Vec<Span>>::new();
     for number in 0..minutes * turns {
         let start = NOW.0 - (number + 1) * 60 * S / turns;
@@ -61,7 +71,7 @@ async fn system<const N: usize>(
         resource.resource.as_mut().unwrap().attributes.push(attribute("service.version", version));
         resource
     });
-    Caller { range: NOW.0 - 3600 * S..NOW.0, ..Caller::of_block(resources.collect()).await }
+    resources.collect()
 }
 
 async fn urgent_changes(caller: &Caller) -> Vec<Json> {

@@ -142,12 +142,15 @@ fn of_two_incidents_that_prove_to_be_one_the_older_id_stays() {
 
 #[test]
 fn skipped_minutes_split_and_end_nothing() {
-    let history = shop().play(110, &[("geo", Fault::Fails(0.5), 50..110)]);
+    let mut history = shop().play(110, &[("geo", Fault::Fails(0.5), 50..110)]);
+    history.gaps.0.push(START + 60..START + 100);
+    for series in history.series.values_mut() {
+        series.minutes.remove(&history.gaps, 1);
+    }
     let mut checkpoint = Checkpoint::new(None, START);
     checkpoint.advance(&history, START + 60, &[]);
     let before: Vec<_> = checkpoint.open().map(Incident::identity).collect();
 
-    checkpoint.skip(START + 100);
     assert_eq!(checkpoint.advance(&history, START + 110, &[]), []);
     assert_eq!(checkpoint.open().map(Incident::identity).collect::<Vec<_>>(), before);
 }

@@ -1,5 +1,6 @@
 //! The messages of whole outages, from the real watcher with a round twice a minute.
 
+mod blind_spots;
 mod damage;
 mod installation;
 mod late_spans;

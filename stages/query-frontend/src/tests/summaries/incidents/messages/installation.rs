@@ -1,12 +1,16 @@
 //! Query-frontends with a webhook. All spans are stored at first, and a clock reveals them.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use axum::Router;
+use axum::http::StatusCode;
 use axum::routing::post;
 use object_store::ObjectStore;
 use parking_lot::Mutex;
 use prometheus_client::registry::Registry;
 use tokio::net::TcpListener;
 use vivace_model::{ManualClock, UnixNanos};
+use vivace_runtime::Readiness;
 
 use super::*;
 use crate::{IncidentMetrics, IncidentsConfig, Watcher};
@@ -18,18 +22,33 @@ pub(super) struct Installation {
     clock: Arc<ManualClock>,
     config: IncidentsConfig,
     received: Arc<Mutex<Vec<Json>>>,
+    is_refusing: Arc<AtomicBool>,
+    /// Of all its watchers.
+    readiness: Readiness,
 }
 
 impl Installation {
     pub(super) async fn new(resource_spans: Vec<ResourceSpans>, now: u64) -> Self {
+        Self::with(Options::default(), resource_spans, now).await
+    }
+
+    pub(super) async fn with(options: Options, resource_spans: Vec<ResourceSpans>, now: u64) -> Self {
         let clock = Arc::new(ManualClock::new(UnixNanos(now)));
-        let options = Options { clock: Some(Arc::clone(&clock) as _), ..Options::default() };
+        let options = Options { clock: Some(Arc::clone(&clock) as _), ..options };
         let mut caller = Caller::with(options, &[TracesData { resource_spans }], TracesData::default()).await;
         caller.fixture.count_spans().await;
 
         let received = Arc::<Mutex<Vec<Json>>>::default();
         let noted = Arc::clone(&received);
-        let webhook = post(async move |body: String| noted.lock().push(serde_json::from_str(&body).unwrap()));
+        let is_refusing = Arc::<AtomicBool>::default();
+        let refuses = Arc::clone(&is_refusing);
+        let webhook = post(async move |body: String| {
+            if refuses.load(Ordering::Relaxed) {
+                return StatusCode::NOT_FOUND;
+            }
+            noted.lock().push(serde_json::from_str(&body).unwrap());
+            StatusCode::OK
+        });
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let webhook_url = format!("http://{}", listener.local_addr().unwrap()).into();
         caller
@@ -38,14 +57,34 @@ impl Installation {
             .spawn(async { axum::serve(listener, Router::new().route("/", webhook)).await.unwrap() });
 
         let config = IncidentsConfig { webhook_url, ..IncidentsConfig::default() };
-        Self { store: Arc::clone(&caller.fixture.store), caller, clock, config, received }
+        let store = Arc::clone(&caller.fixture.store);
+        Self { store, caller, clock, config, received, is_refusing, readiness: Readiness::default() }
     }
 
     /// That of a process that has just started.
     pub(super) fn watcher(&self) -> Watcher {
+        self.watcher_with(self.config.clone())
+    }
+
+    pub(super) fn watcher_with(&self, config: IncidentsConfig) -> Watcher {
         let frontend = self.caller.fixture.frontend.replica(Arc::clone(&self.store));
         let page = "https://traces.example/".parse().unwrap();
-        frontend.watcher(self.config.clone(), page, IncidentMetrics::new(&mut Registry::default())).unwrap()
+        let metrics = IncidentMetrics::new(&mut Registry::default());
+        frontend.watcher(config, page, metrics, &self.readiness).unwrap()
+    }
+
+    pub(super) fn refuse_messages(&self, is_refusing: bool) {
+        self.is_refusing.store(is_refusing, Ordering::Relaxed);
+    }
+
+    /// What the status would show.
+    pub(super) fn problems(&self) -> Vec<String> {
+        self.readiness
+            .report()
+            .checks
+            .into_iter()
+            .filter_map(|check| Some(check.detail?.into_owned()))
+            .collect()
     }
 
     /// Lets time pass. Then each watcher has a round, all at once.
@@ -74,13 +113,18 @@ impl Installation {
 
     /// The incidents of the last minutes, as a process that has just started lists them.
     pub(super) async fn listed(&mut self, minutes: u64) -> Vec<Json> {
+        let answer = self.ask("/api/incidents?", minutes).await;
+        assert_eq!(answer["message"], json!(null));
+        list(&answer, "incidents").to_vec()
+    }
+
+    /// Asks a process that has just started about the last minutes.
+    pub(super) async fn ask(&mut self, route: &str, minutes: u64) -> Json {
         let fixture = &mut self.caller.fixture;
         fixture.router = fixture.frontend.replica(Arc::clone(&self.store)).routes().into();
         let now = fixture.engine.now().0;
         self.caller.range = now - minutes * MINUTE..now;
 
-        let answer = self.caller.get("/api/incidents?").await;
-        assert_eq!(answer["message"], json!(null));
-        list(&answer, "incidents").to_vec()
+        self.caller.get(route).await
     }
 }

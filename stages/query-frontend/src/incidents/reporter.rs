@@ -1,0 +1,282 @@
+//! Reports what a look at a tenant has found: `store the state -> send -> note what was sent`.
+//! Guarantee: a process whose state another has replaced meanwhile sends nothing, and forgets what it has computed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use tracing::warn;
+use vivace_analysis::changes::{Progress, Round, StallCause, Watched, resource_attributes};
+use vivace_api::answers::Answer;
+use vivace_incidents::{Incident, Service};
+use vivace_model::{TenantId, UnixNanos, causes};
+use vivace_storage::DocumentError;
+
+use super::config::Format;
+use super::notices::{Claim, millis};
+use super::record_store::{Documents, SharedDocuments};
+use super::retention;
+use super::sender::caller_for;
+use super::step::Step;
+use super::watcher::Shared;
+
+/// Interval of snapshots. After a takeover, the time since the last one is judged again.
+const SNAPSHOT_EVERY: Duration = Duration::from_mins(15);
+/// Time before an incident whose spans also give it labels. A silent service has no later ones.
+const ATTRIBUTES_LOOK_BACK: Duration = Duration::from_hours(24);
+
+/// What has become of a look at the spans.
+pub(super) enum Look {
+    Judged {
+        round: Box<Round>,
+        /// Whether it has found neither new spans nor incidents.
+        is_idle: bool,
+        lease_length: Duration,
+    },
+    Failed(StallCause),
+    /// It still runs, or waits for its permit.
+    Unfinished,
+}
+
+pub(super) struct Reporter {
+    shared: Arc<Shared>,
+    tenant: TenantId,
+    documents: SharedDocuments,
+    /// The rest is valid while the documents have the same number.
+    versions_read: u64,
+    progress: Option<Progress>,
+    answers: Arc<[Answer]>,
+    /// The hours that were judged while the tenant was idle. The next state gets them.
+    unrecorded: Watched,
+    next_snapshot: UnixNanos,
+    /// Whether the last report has stored a snapshot.
+    is_compacted: bool,
+    /// The resource attributes of the services with urgent incidents, by environment and service.
+    attributes: BTreeMap<(Option<String>, Service), BTreeMap<String, String>>,
+}
+
+impl Reporter {
+    /// It goes on from the `current` value of the documents.
+    pub(super) fn new(
+        shared: &Arc<Shared>,
+        tenant: &TenantId,
+        documents: &SharedDocuments,
+        current: &mut Documents,
+    ) -> Self {
+        Self {
+            shared: Arc::clone(shared),
+            tenant: tenant.clone(),
+            documents: Arc::clone(documents),
+            versions_read: current.versions_read(),
+            progress: current.records().progress().cloned(),
+            answers: Arc::default(),
+            unrecorded: Watched::default(),
+            next_snapshot: UnixNanos(0),
+            is_compacted: false,
+            attributes: BTreeMap::new(),
+        }
+    }
+
+    /// Whether no other process has changed the documents since it began.
+    pub(super) const fn has_read(&self, documents: &Documents) -> bool {
+        self.versions_read == documents.versions_read()
+    }
+
+    pub(super) async fn read_answers(&mut self) {
+        match self.shared.api.answers.list(&self.tenant).await {
+            Ok(answers) => self.answers = answers,
+            Err(error) => {
+                warn!(tenant = %self.tenant, error = causes(&error), "cannot read the answers, so muted incidents may be sent");
+            }
+        }
+    }
+
+    /// What the next look begins with.
+    pub(super) fn inputs(&self) -> (Option<Progress>, Arc<[Answer]>) {
+        (self.progress.clone(), Arc::clone(&self.answers))
+    }
+
+    /// Whether the records would gain more from a round than its time.
+    pub(super) async fn is_news(&self, round: &Round) -> bool {
+        let records = self.documents.lock().await.records();
+        round.is_rewound
+            || !round.incidents.is_empty()
+            || records.state.has_open_work()
+            || round.watched.has_new_spans(&records.watched(&round.judged))
+    }
+
+    /// Goes on after a round without news, and stores nothing.
+    pub(super) fn pass(&mut self, round: Round) {
+        self.progress = Some(round.progress);
+        self.unrecorded.merge(round.watched);
+    }
+
+    /// Returns false if another process was first.
+    pub(super) async fn report(&mut self, mut look: Look) -> bool {
+        let shared = Arc::clone(&self.shared);
+        let _permit = shared.exchanges.acquire().await;
+
+        if let Look::Judged { round, .. } = &mut look {
+            self.unrecorded.merge(std::mem::take(&mut round.watched));
+            round.watched = std::mem::take(&mut self.unrecorded);
+            if !shared.sender.formats().is_empty() {
+                Box::pin(self.add_attributes(&mut round.incidents)).await;
+            }
+        }
+
+        let Some(claims) = Box::pin(self.record(look)).await else { return false };
+        Box::pin(self.send(claims)).await;
+        true
+    }
+
+    /// Gives the urgent incidents what the labels of their alerts need.
+    async fn add_attributes(&mut self, incidents: &mut [Incident]) {
+        let known = std::mem::take(&mut self.attributes);
+        let keys = self.shared.config.attributes();
+
+        for incident in incidents.iter_mut().filter(|incident| incident.urgent_at.is_some()) {
+            let Some(service) = incident.service().cloned() else { continue };
+            let subject = (incident.environment.clone(), service.clone());
+
+            if let Some(attributes) = known.get(&subject) {
+                incident.attributes.clone_from(attributes);
+            } else {
+                let start = UnixNanos::from_millis(millis(incident.since)).before(ATTRIBUTES_LOOK_BACK);
+                let end = UnixNanos::from_millis(millis(incident.opened_at));
+                let scope = self
+                    .shared
+                    .api
+                    .scope(&caller_for(&self.tenant), start..end)
+                    .in_environment(incident.environment.as_deref());
+                let reading = scope.run("incidents", |scope| {
+                    resource_attributes(scope, &service.name, service.namespace.as_deref(), &keys)
+                });
+                match reading.await {
+                    Ok(answer) => incident.attributes = answer.value,
+                    Err(error) => {
+                        warn!(tenant = %self.tenant, error = causes(&error), "an alert lacks the labels of its service")
+                    }
+                }
+            }
+            self.attributes.insert(subject, incident.attributes.clone());
+        }
+    }
+
+    /// Stores the result of a look, and returns the messages to send; none if another process was first.
+    async fn record(&mut self, look: Look) -> Option<Vec<Claim>> {
+        let shared = &self.shared;
+        let tenant = &self.tenant;
+        let mut documents = self.documents.lock().await;
+        if !self.has_read(&documents) {
+            return None;
+        }
+
+        let now = shared.api.now();
+        let records = documents.records();
+        let step = Step {
+            config: &shared.config,
+            formats: &shared.sender.formats(),
+            tenant,
+            has_tenants: shared.api.engine.has_tenants(),
+            records: &records,
+            is_compacted: self.is_compacted && matches!(look, Look::Judged { .. }),
+            look: &look,
+            answers: &self.answers,
+            now_ms: now.as_millis(),
+        };
+        let (mut state, claims) = if let Some(mut journal) = shared.old_journal().await {
+            let (next, stored) = journal.change(|journal| step.apply(Some(journal))).await;
+            shared.note(stored);
+            next
+        } else {
+            step.apply(None)
+        };
+        if state.notices.is_full() {
+            warn!(%tenant, "there are too many incidents, so new ones are not sent");
+        }
+        if state.open_stall().is_some() && records.state.open_stall().is_none() {
+            warn!(%tenant, "spans have not been judged for ten minutes");
+        }
+
+        // A process that cannot read spans lets its lease run out, so that another one tries.
+        if let Look::Judged { lease_length, .. } = look {
+            let is_running_out = state.lease.until_ms < now.after(lease_length / 2).as_millis();
+            if is_running_out || state != *records.state {
+                state.lease = shared.candidate.lease(now, lease_length);
+            }
+        }
+        match documents.state.replace(state).await {
+            Err(DocumentError::Conflict) => return None,
+            stored => shared.note(stored),
+        }
+
+        let Look::Judged { round, .. } = look else { return Some(claims) };
+        self.progress = Some(round.progress);
+        self.is_compacted = false;
+        if round.is_rewound || self.next_snapshot <= now {
+            shared.note(documents.snapshot.refresh().await);
+            if self.has_read(&documents) {
+                let stored =
+                    retention::compact(&shared.api.engine, tenant, &mut documents, self.progress.clone())
+                        .await;
+                self.is_compacted = stored.is_ok();
+                self.next_snapshot = if stored.is_ok() { now.after(SNAPSHOT_EVERY) } else { now };
+                shared.note(stored);
+            }
+        }
+        Some(claims)
+    }
+
+    async fn send(&self, claims: Vec<Claim>) {
+        let Self { shared, tenant, .. } = self;
+        let records = self.documents.lock().await.records();
+
+        let mut failing = BTreeSet::new();
+        if !Box::pin(shared.sender.send_alerts(tenant, &records)).await {
+            failing.insert(Format::Alertmanager.name().to_owned());
+        }
+
+        let mut refused = Vec::new();
+        for claim in claims {
+            if Box::pin(shared.sender.send_claimed(tenant, &records, &claim)).await {
+                self.note_sent(&claim).await;
+            } else {
+                failing.insert(claim.destination.to_owned());
+                refused.push(claim);
+            }
+        }
+
+        let formats = shared.sender.formats();
+        let mut documents = self.documents.lock().await;
+        let ((), stored) = documents
+            .state
+            .change(|state| {
+                for claim in &refused {
+                    state.notices.release(claim);
+                }
+
+                // A destination whose message was not tried again is not known to have recovered.
+                state.failing_destinations.retain(|name| {
+                    formats.iter().any(|format| format.name() == name) && state.notices.are_due_for(name)
+                });
+                state.failing_destinations.extend(failing.iter().cloned());
+            })
+            .await;
+        shared.note(stored);
+    }
+
+    async fn note_sent(&self, claim: &Claim) {
+        let Self { shared, tenant, .. } = self;
+        let mut documents = self.documents.lock().await;
+        let ((), stored) = documents.state.change(|state| state.notices.note_sent(claim)).await;
+        shared.note(stored);
+
+        if let Some(mut journal) = shared.old_journal().await {
+            let now_ms = shared.api.now().as_millis();
+            let notices = &documents.state.value().notices;
+            let ((), stored) =
+                journal.change(|journal| journal.export(tenant, notices, &shared.config, now_ms)).await;
+            shared.note(stored);
+        }
+    }
+}
