@@ -57,9 +57,23 @@ impl Subject<'_> {
                 format!("There are no spans{place}. --since looks further back.")
             }
             None => format!("There is too little data{place} to find a change."),
+            Some(_) if overview.trailing || overview.message.is_some() => {
+                format!("No change was found{place}.")
+            }
             Some(_) => format!("Nothing changed{place}."),
         }
     }
+}
+
+/// The line that says until when the spans were judged; empty unless the watcher trails.
+pub(super) fn trailing(judged_until_ms: Option<u64>, terminal: Terminal) -> String {
+    let mut out = String::new();
+    if let Some(until) = judged_until_ms.map(UnixNanos::from_millis) {
+        let sentence =
+            format!("The watcher trails: it has looked for incidents only until {}.", clock(until));
+        Line::styled(Style::Yellow, &sentence).wrap(0, terminal, &mut out);
+    }
+    out
 }
 
 /// A change and its time, behind a mark that is filled while it does harm.
@@ -119,7 +133,7 @@ pub(super) fn sentence(text: &str, parts: &[SentencePart], terminal: Terminal) -
 }
 
 pub(super) const fn style(kind: ChangeKind) -> Style {
-    if matches!(kind, ChangeKind::Errors | ChangeKind::Silent) { Style::Red } else { Style::Yellow }
+    if kind.is_critical() { Style::Red } else { Style::Yellow }
 }
 
 #[cfg(test)]
@@ -137,6 +151,24 @@ mod tests {
         headline(&change, Terminal::default()).end(Terminal::default(), &mut line);
         assert!(line.contains("orders is slower in staging since "), "{line}");
         assert_eq!(facts(&change), "Look at pg or orders. About 9 requests failed.");
+    }
+
+    #[test]
+    fn nothing_changed_means_that_all_of_the_range_was_judged() {
+        let subject =
+            Subject { service: None, scope: ResourceScope::default(), range: UnixNanos(0)..UnixNanos(1) };
+        let said = |fields: serde_json::Value| {
+            let mut overview: Overview = crate::response::message(fields);
+            overview.services.push(vivace_api::changes::Service::default());
+            overview.compared_since_ms = Some(0);
+            subject.without_changes(&overview) + &trailing(overview.trails_since_ms(), Terminal::default())
+        };
+
+        let current = said(serde_json::json!({"judgedUntilMs": 60_000}));
+        assert!(current.starts_with("Nothing changed") && !current.contains("trails"), "{current}");
+        let behind = said(serde_json::json!({"judgedUntilMs": 60_000, "trailing": true}));
+        assert!(behind.starts_with("No change was found") && behind.contains("only until"), "{behind}");
+        assert!(said(serde_json::json!({"message": "partial"})).starts_with("No change was found"));
     }
 
     #[test]

@@ -39,9 +39,12 @@ pub(super) async fn run(api: &Api, options: &IncidentsOptions, terminal: Termina
     let mut found = find(api, &range, &options.scope.resolve_for(api).await?).await?;
     found.incidents.retain(|incident| incident.urgent || !options.urgent);
     if api.json {
-        return Ok(response::json(
-            &serde_json::json!({"incidents": found.incidents, "message": found.message}),
-        ));
+        return Ok(response::json(&serde_json::json!({
+            "incidents": found.incidents,
+            "judgedUntilMs": found.judged_until_ms,
+            "trailing": found.trailing,
+            "message": found.message,
+        })));
     }
 
     let mut out = list(&found, terminal);
@@ -50,7 +53,7 @@ pub(super) async fn run(api: &Api, options: &IncidentsOptions, terminal: Termina
         let sentence = format!("No {which} is open, and none has ended {}.", during(&range));
         Line::styled(Style::Bold, &sentence).wrap(0, terminal, &mut out);
     }
-    Ok(out)
+    Ok(out + &changes::trailing(found.trails_since_ms(), terminal))
 }
 
 /// Prints the incidents for which messages would have been sent in the last week, of each environment or of all spans.
@@ -95,7 +98,11 @@ async fn show_week_of(options: &Options, environments: &[String]) -> Result<Exit
     let names = environments.iter().map(|name| Some(name.trim()));
     for environment in names.chain(environments.is_empty().then_some(None)) {
         let found = find(&api, &(now.before(WEEK)..now), &ResourceScope::of_environment(environment)).await?;
-        week.incidents.extend(found.incidents.into_iter().filter(would_be_sent));
+
+        // Each environment lists the stalls of the watcher.
+        let is_new = |incident: &Change| week.incidents.iter().all(|known| known.id != incident.id);
+        let sent: Vec<_> = found.incidents.into_iter().filter(would_be_sent).filter(is_new).collect();
+        week.incidents.extend(sent);
         week.message = week.message.or(found.message);
     }
     if api.json {

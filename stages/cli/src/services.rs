@@ -82,6 +82,7 @@ pub(super) async fn run(
     if overview.changes.is_empty() {
         Line::new(&subject.without_changes(&overview)).wrap(0, terminal, &mut out);
     }
+    out += &changes::trailing(overview.trails_since_ms(), terminal);
     let (more, message) = if service.is_some() {
         let Breakdown { rows, more, hint, message, .. } = api.json(path, &parameters).await?;
         out += &table(&by.join(", "), rows.iter().map(Entry::of_row).collect(), terminal);

@@ -95,7 +95,7 @@ async fn what_changed(api: &Api, subject: &Subject<'_>, limit: usize, layout: La
             Line::new("  ").add(Style::Plain, &changes::facts(change)).wrap(2, terminal, &mut out);
         }
         out.push('\n');
-        if at >= limit {
+        if at >= limit || change.explain.is_empty() {
             continue;
         }
         match explain(api, &pairs(&change.explain)).await {
@@ -122,6 +122,7 @@ async fn what_changed(api: &Api, subject: &Subject<'_>, limit: usize, layout: La
         all if all > limit => out += &terminal.note(&format!("--limit {all} explains all changes.")),
         _ => {}
     }
+    out += &changes::trailing(overview.trails_since_ms(), terminal);
     Ok(out + &partial(&overview.message.unwrap_or_default(), terminal))
 }
 

@@ -85,6 +85,41 @@ test("each number of a service leads to the requests that it is made of", async 
   }
 });
 
+test("it says when the watcher trails, and a stall has a view without an explanation", async ({ page, demo }) => {
+  const judgedUntilMs = Date.now() - 5 * 60_000;
+  const stall = {
+    id: "20260102-1000-1f3a9c",
+    kind: "unwatched",
+    state: "open",
+    trouble: true,
+    summary: "Vivace is not looking for incidents",
+    sinceMs: judgedUntilMs,
+    affected: [],
+    curve: [],
+    explain: {},
+  };
+  let changes: object[] = [];
+  await page.route(
+    (url) => /\/api\/(changes|incidents)$/.test(url.pathname),
+    async (route) => {
+      const json = await (await route.fetch()).json();
+      await route.fulfill({ json: { ...json, changes, incidents: changes, judgedUntilMs, trailing: true } });
+    },
+  );
+
+  await page.goto(`${demo.server.url}/?${demo.times}`);
+  await expect(page.getByText("It has looked for incidents only until")).toBeVisible();
+  await expect(page.getByText("No change was found.")).toBeVisible();
+
+  changes = [stall];
+  await page.reload();
+  await page.getByRole("list", { name: "What changed" }).getByRole("link", { name: "Open" }).click();
+  await expect(page.getByRole("region", { name: "Incident" })).toContainText(stall.summary);
+  await page.getByText("Acknowledge or mute").click();
+  await expect(page.getByRole("button", { name: "This is normal now" })).toHaveCount(0);
+  await settled(page);
+});
+
 test("the longest list of requests still says that it is cut", async ({ page, demo }) => {
   await page.route(
     (url) => url.pathname.endsWith("/api/metrics/breakdown"),

@@ -16,6 +16,11 @@ import { type Tone, toneOf } from "./trouble";
 
 /** More would push the services off the screen. */
 const FIRST = 4;
+const ACTIONS: Partial<Record<Change["kind"], string>> = { version: "Compare", unwatched: "Open" };
+
+/** A stall of the watcher has no explanation, so it has a view of its own. */
+const changeHref = (change: Change): string =>
+  change.kind === "unwatched" ? href("incident", { id: change.id ?? undefined }) : whyHref(change);
 
 /** The server's sentence, with its subject as a link and its figure in bold. */
 function Sentence(props: { change: Change; tone: Tone }): JSX.Element {
@@ -72,6 +77,11 @@ function Facts(props: { change: Change }): JSX.Element {
         <Culprits culprits={props.change.culprits} />
       </Show>
       {props.change.impact} {sentence(props.change.detail, props.change.detailParts)}{" "}
+      <Show when={props.change.kind === "unwatched" && props.change.trouble}>
+        <a class="link onward" href={href("status")}>
+          Status
+        </a>
+      </Show>
       <Show when={path() !== "dependency" && props.change.dependency}>
         {(name) => (
           <a
@@ -126,8 +136,8 @@ export function Changes(props: {
                 marks={[{ at: change().sinceMs }]}
               />
               <Show when={!props.isHeader}>
-                <a data-row class="button" classList={{ main: at === 0 && change().trouble }} href={whyHref(change())}>
-                  {change().kind === "version" ? "Compare" : "Why?"}
+                <a data-row class="button" classList={{ main: at === 0 && change().trouble }} href={changeHref(change())}>
+                  {ACTIONS[change().kind] ?? "Why?"}
                 </a>
               </Show>
             </li>

@@ -12,6 +12,7 @@ import { HealthTable } from "../health/HealthTable";
 import { Meanwhile } from "../health/Meanwhile";
 import { createPacedLoad } from "../health/paced";
 import { Minute, serviceHref, Version } from "../health/parts";
+import { Trailing } from "../health/Trailing";
 import { deploysOf } from "../health/trouble";
 import { noteChanges, openIncidents, today } from "../incident/open";
 import { poll } from "../load";
@@ -184,9 +185,10 @@ export default function Home(): JSX.Element {
                       Mutes<span class="wide"> and maintenance</span>
                     </a>
                   </div>
+                  <Trailing answer={answer()} />
                   <Show
                     when={answer().changes.length}
-                    fallback={<Quiet isPartial={!!answer().message} since={answer().comparedSinceMs ?? undefined} />}
+                    fallback={<Quiet isPartial={!!(answer().message || answer().trailing)} since={answer().comparedSinceMs ?? undefined} />}
                   >
                     <Changes changes={answer().changes} timeline={answer().timeline} />
                   </Show>

@@ -1,6 +1,6 @@
 // An incident and its answers, as the header of its explanation. `/incident?id=`, the link of a message, leads there.
 
-import { createEffect, type JSX, on, Show } from "solid-js";
+import { createEffect, type JSX, Match, on, Show, Switch } from "solid-js";
 import { href, param, redirect } from "../address";
 import { whyHref } from "../api/explain";
 import { getJson } from "../api/http";
@@ -62,15 +62,20 @@ export function IncidentHeader(props: { id: string }): JSX.Element {
 function ToExplanation(): JSX.Element {
   const load = createIncident(() => param("id"));
   const incident = (): Change | undefined => load.value()?.incidents[0];
-  createEffect(on(incident, (found) => found && redirect(whyHref(found))));
+  // A stall of the watcher has no explanation.
+  const isStall = (): boolean => incident()?.kind === "unwatched";
+  createEffect(on(incident, (found) => found && !isStall() && redirect(whyHref(found))));
 
   return (
     <Loaded load={load} doing="Looking for the incident">
       {(answer) => (
-        <Show when={!incident()}>
-          <Partial message={answer().message} />
-          <Missing />
-        </Show>
+        <Switch>
+          <Match when={!incident()}>
+            <Partial message={answer().message} />
+            <Missing />
+          </Match>
+          <Match when={isStall() && param("id")}>{(id) => <IncidentHeader id={id()} />}</Match>
+        </Switch>
       )}
     </Loaded>
   );

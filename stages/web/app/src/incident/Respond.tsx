@@ -70,7 +70,7 @@ export function Respond(props: { incident: Change; onChange: () => void }): JSX.
                 </select>
               </div>
               <span class="soft">Sends nothing about this culprit, unless a warning turns critical.</span>
-              <Show when={isOffered("normal")}>
+              <Show when={isOffered("normal") && props.incident.kind !== "unwatched"}>
                 {button("normal", "This is normal now")}
                 <span class="soft">Ends the incident within minutes. Its level becomes the usual one.</span>
               </Show>

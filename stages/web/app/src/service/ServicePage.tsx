@@ -10,6 +10,7 @@ import { ErrorGroups } from "../health/ErrorGroups";
 import { Meanwhile } from "../health/Meanwhile";
 import { createPacedLoad } from "../health/paced";
 import { Minute, Version } from "../health/parts";
+import { Trailing } from "../health/Trailing";
 import { deploysOf } from "../health/trouble";
 import type { Load } from "../load";
 import { quote } from "../query/conditions";
@@ -90,7 +91,7 @@ function Report(props: {
       param("namespace") && namesakes.length
         ? namesakes.includes(`${param("namespace")}/${name}`)
         : change.affected.includes(name);
-    return isAffected || (change.service === name && isChosen(change));
+    return isAffected || change.kind === "unwatched" || (change.service === name && isChosen(change));
   };
   const withOwnVersions = (): ServiceHealth => ({
     ...props.service,
@@ -115,6 +116,7 @@ function Report(props: {
     <div class="overview service-page" classList={{ stale: props.isStale }}>
       <div>
         <Title service={chosen()?.service ?? withOwnVersions()} namespaces={props.namespaces.value()} />
+        <Trailing answer={props.overview} />
         <Show when={own().length}>
           <Changes changes={own()} timeline={props.overview.timeline} />
         </Show>

@@ -148,10 +148,13 @@ function blamesService(change: Change, name: string, namespace: string | undefin
   return culprits.some((culprit) => culprit.service === name && culprit.namespace === namespace);
 }
 
+/** A stall of the watcher has no place on the map. */
+const isTroubleOnMap = ({ trouble, kind }: Change): boolean => trouble && kind !== "unwatched";
+
 /** The map with what changed. A service that fell silent stays on it. */
 export function annotated(map: ServiceMap, overview?: Overview): Graph {
   const nodes = new Map<string, Node>(map.nodes.map((node) => [node.name, node]));
-  const troubles = overview?.changes.filter(({ trouble }) => trouble) ?? [];
+  const troubles = overview?.changes.filter(isTroubleOnMap) ?? [];
   for (const { name, query, trends, lastSeenMs } of overview?.services ?? []) {
     const isDivided = map.nodes.some(({ service }) => service === name);
 
@@ -216,7 +219,7 @@ export function annotated(map: ServiceMap, overview?: Overview): Graph {
 /** The node that has caused the worst incident. */
 export function sourceOfIncident(map: Graph, overview: Overview | undefined): Node | undefined {
   const sources = map.nodes.filter(({ isSource }) => isSource);
-  const worst = overview?.changes.find(({ trouble }) => trouble);
+  const worst = overview?.changes.find(isTroubleOnMap);
   if (!worst) return undefined;
 
   return (
