@@ -3,7 +3,7 @@
 # Where rustup puts cargo, for shells that have not heard of it yet.
 export PATH := $(PATH):$(HOME)/.cargo/bin
 
-.PHONY: help setup run demo test test-all nightly drill matrix zones scaling upgrades golden limits check chart cluster image package test-package chart-pages pages simulate fairness bench bench-stack bench-company bench-month bench-watch bench-search bench-beside bench-formats bench-merge bench-web web pictures
+.PHONY: help setup run demo test test-all nightly drill matrix zones scaling upgrades golden limits check chart cluster image package test-package chart-pages pages simulate fairness bench bench-stack bench-company bench-month bench-watch bench-tenants bench-search bench-beside bench-formats bench-merge bench-web web pictures
 
 help: ## list these commands
 	@sed -n 's/^\([a-z-]*\):.*## /\1	/p' $(MAKEFILE_LIST) | expand -t 19
@@ -117,6 +117,10 @@ bench-month: setup ## first answers over a whole day and a month, and what diges
 bench-watch: setup ## what watching for incidents costs, about 16 minutes: docs/reference/performance.md
 	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
 	target/dist/vivace-bench watch
+
+bench-tenants: setup ## what watching 200 small tenants costs, about 18 minutes: docs/reference/performance.md
+	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
+	target/dist/vivace-bench watch-tenants $(OPTIONS)
 
 bench-search: setup ## what TraceQL queries take over blocks of three million spans: docs/reference/performance.md
 	cargo build --profile dist --locked --package vivace --package vivace-bench --bins

@@ -15,6 +15,7 @@ mod stack;
 mod stored;
 mod traffic;
 mod watch;
+mod watch_tenants;
 
 pub use beside::Beside;
 pub use fairness::{NOISY, Noise, QUIET, QuietReport};
@@ -28,6 +29,7 @@ pub use send::{LoadOptions, LoadReport, Payload, send};
 pub use stack::{Company, Month, Stack};
 pub use stored::{Stored, stored, wait_stored};
 pub use watch::Watch;
+pub use watch_tenants::WatchTenants;
 
 /// The value at a share (0 to 1) of sorted values; zero if there are none.
 #[must_use]

@@ -13,8 +13,8 @@ use vivace_api::Client;
 use vivace_api::messages::TagsResponse;
 use vivace_bench::{
     Beside, Company, Formats, LoadOptions, LookFor, Lookups, Merges, MetricsReceiver, Month, NOISY, Needles,
-    Noise, Payload, QUIET, SearchCase, SearchReport, Server, Stack, Watch, cases, fresh, freshness, send,
-    settings, stored, wait_stored,
+    Noise, Payload, QUIET, SearchCase, SearchReport, Server, Stack, Watch, WatchTenants, cases, fresh,
+    freshness, send, settings, stored, wait_stored,
 };
 use vivace_model::{Clock, SystemClock};
 
@@ -54,6 +54,8 @@ enum Command {
     Month(Month),
     /// Measures what watching for incidents costs under a steady load; prints the share of a core.
     Watch(Watch),
+    /// Measures what watching many small tenants costs, and how far it trails; prints a table.
+    WatchTenants(WatchTenants),
     /// Merges blocks in a local folder, as a compactor does, in its own process; prints the cost.
     Merge(Merges),
     /// Fills a server with blocks, restarts it and runs a list of TraceQL queries; prints a table.
@@ -134,6 +136,7 @@ async fn main() -> Result<()> {
         Command::Company(arguments) => arguments.run(|text| print!("{text}")).await?,
         Command::Month(arguments) => arguments.run(|text| print!("{text}")).await?,
         Command::Watch(arguments) => print!("{}", arguments.run().await?),
+        Command::WatchTenants(arguments) => print!("{}", arguments.run().await?),
         Command::Merge(arguments) => print!("{}", arguments.run().await?),
         Command::Whole { binary, data, load } => whole(&binary, &data, &load).await?,
         Command::Search { binary, data, keep, rounds, load } => {
