@@ -544,7 +544,7 @@ groups:
           summary: "{{ $labels.instance }} cannot use new overrides of tenants."
           description: The previous ones still hold. The log, and `/ready?detail`, say what is wrong with the file or the bucket.
       - alert: VivaceIncidentsNotSent
-        # A message is retried after 90 seconds.
+        # A message is retried twice a minute.
         expr: |
           increase(vivace_incidents_send_failures_total[5m]) > 0
           or increase(vivace_incidents_look_failures_total[5m]) > 5
