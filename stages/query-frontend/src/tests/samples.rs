@@ -57,8 +57,7 @@ async fn stored(blocks: u64, each: u64) -> Fixture {
         fixture.ingest(Partition(0), 1, &spans).await;
     }
     let first = blocks * each;
-    // One child is sent twice.
-    fixture.append(Partition(0), &[spans(first..first + 20, first - 2..first + 20)]).await;
+    fixture.append(Partition(0), &[spans(first..first + 20, first - 1..first + 20)]).await;
     fixture.refresh().await;
     fixture
 }

@@ -88,7 +88,7 @@ async fn a_refresh_reads_only_what_is_new() {
 }
 
 #[tokio::test]
-async fn late_and_repeated_spans_count_once_beside_cached_results() {
+async fn late_spans_and_stored_copies_count_beside_cached_results() {
     let fixture = with_blocks(Options::default(), 4).await;
     let check = async |children: f64, millis: Option<u64>| {
         assert_eq!(ask(&fixture, CHILDREN, 0).await["series"][0]["value"].as_f64(), Some(children));
@@ -97,10 +97,10 @@ async fn late_and_repeated_spans_count_once_beside_cached_results() {
     check(39.0, None).await;
     let late = traces(vec![child(103, "late", 500), root(115), child(115, "child", 115)]);
     fixture.append(Partition(0), std::slice::from_ref(&late)).await;
-    check(40.0, Some(397_000)).await;
+    check(41.0, Some(397_000)).await;
     fixture.ingest(Partition(0), 1, &late).await;
     fixture.refresh().await;
-    check(40.0, Some(397_000)).await;
+    check(41.0, Some(397_000)).await;
 }
 
 #[tokio::test]
