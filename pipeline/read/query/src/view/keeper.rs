@@ -12,7 +12,7 @@ use std::convert::Infallible;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use futures::future::{join, join_all};
+use futures::future::{join, join_all, try_join_all};
 use futures::stream::{FuturesUnordered, StreamExt};
 use object_store::ObjectStore;
 use parking_lot::Mutex;
@@ -131,6 +131,24 @@ impl Views {
 
     /// Finds out whether the log has deleted the records after the blocks of this state.
     pub(crate) async fn check_for_loss(&self, state: &PartitionState) -> Result<(), QueryError> {
+        self.check_partition_for_loss(state).await?;
+        if self.unrecorded_losses.after(state).is_none() {
+            return Ok(());
+        }
+
+        // Retention passes many partitions at once, and a search would begin again for each of them.
+        let view = self.keeper.current();
+        let mut checks = Vec::new();
+        for other in view.partitions() {
+            if self.refused(other.partition()).is_none() {
+                checks.push(self.check_partition_for_loss(other));
+            }
+        }
+        try_join_all(checks).await?;
+        Ok(())
+    }
+
+    async fn check_partition_for_loss(&self, state: &PartitionState) -> Result<(), QueryError> {
         let checked = self.unrecorded_losses.check(&self.keeper, state).await;
         checked.map_err(|source| QueryError::Ledger { partition: state.partition(), source })
     }
