@@ -18,7 +18,7 @@ use crate::api::Api;
 use crate::error::ApiError;
 use crate::incidents::answer_store::AnswerStore;
 use crate::incidents::record_store::RecordStore;
-use crate::incidents::{IncidentMetrics, IncidentsConfig, SendError, Watcher, damage};
+use crate::incidents::{IncidentMetrics, IncidentsConfig, SendError, Watcher, damage_report};
 use crate::openapi::{self, Operation};
 use crate::request::tenants::Tenancy;
 use crate::serving::serve;
@@ -130,7 +130,7 @@ impl QueryFrontend {
 
     /// Shows the damaged files of answers, records and saved items that it has met. It runs until it is dropped.
     pub async fn report_damage(&self, check: ReadinessCheck) {
-        Box::pin(damage::report(&self.0, check)).await;
+        Box::pin(damage_report::report(&self.0, check)).await;
     }
 
     /// Another query-frontend, which shares only the engine.

@@ -12,6 +12,7 @@
 pub(crate) mod answer_store;
 mod config;
 pub(crate) mod damage;
+pub(crate) mod damage_report;
 mod destination;
 mod labels;
 mod lease;

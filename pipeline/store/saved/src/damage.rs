@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use object_store::ObjectStore;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use crate::file::{SavedFile, answered};
-use crate::store::SavedStore;
 
 /// Maximum number of remembered files. Each is read again and again, and `vivace audit --deep` names all.
 const FILES_MAX: usize = 8;
@@ -29,20 +29,18 @@ impl DamagedFiles {
     pub(crate) async fn remove(&self, file: &SavedFile) {
         self.0.lock().await.remove(file);
     }
-}
 
-impl SavedStore {
-    /// Some of the files that readers have found damaged, and that still were at their last check.
-    pub async fn damaged_files(&self) -> Vec<SavedFile> {
-        let mut due = self.damaged.0.lock().await.clone();
+    /// Reads the files that are due again, and returns those that are not known to be repaired or gone.
+    pub(crate) async fn check(&self, bucket: &dyn ObjectStore) -> Vec<SavedFile> {
+        let mut due = self.0.lock().await.clone();
         due.retain(|_, next_check| *next_check <= Instant::now());
 
         for file in due.into_keys() {
-            match answered(file.read(&*self.bucket)).await {
-                Err(error) if !error.is_gone() => self.damaged.insert(&file).await,
-                _ => self.damaged.remove(&file).await,
+            match answered(file.read(bucket)).await {
+                Err(error) if !error.is_gone() => self.insert(&file).await,
+                _ => self.remove(&file).await,
             }
         }
-        self.damaged.0.lock().await.keys().cloned().collect()
+        self.0.lock().await.keys().cloned().collect()
     }
 }

@@ -68,6 +68,11 @@ impl SavedStore {
         }
     }
 
+    /// Some of the files that readers have found damaged, and that still were at their last check.
+    pub async fn damaged_files(&self) -> Vec<SavedFile> {
+        self.damaged.check(&*self.bucket).await
+    }
+
     /// The files that a tenant has now.
     pub(crate) async fn files(&self, tenant: &TenantId) -> Result<Arc<[SavedFile]>> {
         let files: Arc<[SavedFile]> = answered(SavedFile::list(&*self.bucket, Some(tenant))).await?.into();
