@@ -1,6 +1,6 @@
 //! The problems of an installation, as a pure function of what the status has found out.
 //! Owns: what counts as a problem, and its wording.
-//! Does not own: the faults that a process reports by its checks. Whoever adds a check puts the remedy into its message.
+//! Does not own: the faults that a process reports by its checks. A new check has the remedy in its message.
 //! Guarantee: a problem says what to do, and a fault that many processes or partitions share is one problem.
 
 mod faults;

@@ -15,17 +15,6 @@ use crate::{DamagedFile, Metrics, QueryError};
 /// A query with more damaged blocks in one partition fails: something larger is broken.
 const DAMAGED_MAX: usize = 64;
 
-/// Why a partition cannot be queried, what that means for queries, and what to do.
-pub(crate) fn ledger_problem(error: &LedgerError) -> String {
-    let problem = error.explain();
-    match error {
-        LedgerError::TooNew { .. } | LedgerError::Memory(_) => {
-            format!("queries fail that need the partition: {problem}")
-        }
-        _ => problem,
-    }
-}
-
 impl DamagedFile {
     pub(super) fn block(block: &BlockMeta, state: &PartitionState) -> Self {
         let OffsetRange { start, end } = block.offsets;

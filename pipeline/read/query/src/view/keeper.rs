@@ -25,7 +25,6 @@ use vivace_log::{LogError, Notification, Record, SharedLog};
 use vivace_model::{Backoff, ErrorKind, Limits, Partition, Sharding, TenantId};
 use vivace_runtime::{ReadinessCheck, Watched};
 
-use super::damage::ledger_problem;
 use super::unrecorded_losses::UnrecordedLosses;
 use crate::{Metrics, QueryError};
 
@@ -363,6 +362,17 @@ impl Follower<'_> {
 
         // If following has failed, this reports the error and retries.
         self.catch_up(partition).await;
+    }
+}
+
+/// Why a partition cannot be queried, what that means for queries, and what to do.
+fn ledger_problem(error: &LedgerError) -> String {
+    let problem = error.explain();
+    match error {
+        LedgerError::TooNew { .. } | LedgerError::Memory(_) => {
+            format!("queries fail that need the partition: {problem}")
+        }
+        _ => problem,
     }
 }
 
