@@ -26,6 +26,7 @@ mod records;
 mod reporter;
 mod retention;
 mod sender;
+mod shared;
 mod step;
 mod tenant_watcher;
 #[cfg(test)]

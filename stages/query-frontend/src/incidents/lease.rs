@@ -1,4 +1,4 @@
-//! Which query-frontend watches a tenant: a lease in the tenant's state, which names the recipients of its holder. Pure.
+//! Which query-frontend watches a tenant: a lease in the tenant's state, with the recipients of its holder. Pure.
 //! Guarantee: a process preempts another only if it notifies all of that one's recipients and more, so two never take
 //! turns.
 

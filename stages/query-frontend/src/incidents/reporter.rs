@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tracing::warn;
-use vivace_analysis::changes::{Progress, Round, StallCause, Watched, resource_attributes};
+use vivace_analysis::changes::{Progress, Round, Watched, resource_attributes};
 use vivace_api::answers::Answer;
 use vivace_incidents::{Incident, Service};
 use vivace_model::{TenantId, UnixNanos, causes};
@@ -17,26 +17,13 @@ use super::notices::{Claim, millis};
 use super::record_store::{Documents, SharedDocuments};
 use super::retention;
 use super::sender::caller_for;
-use super::step::Step;
-use super::watcher::Shared;
+use super::shared::Shared;
+use super::step::{Look, Step};
 
 /// Interval of snapshots. After a takeover, the time since the last one is judged again.
 const SNAPSHOT_EVERY: Duration = Duration::from_mins(15);
 /// Time before an incident whose spans also give it labels. A silent service has no later ones.
 const ATTRIBUTES_LOOK_BACK: Duration = Duration::from_hours(24);
-
-/// What has become of a look at the spans.
-pub(super) enum Look {
-    Judged {
-        round: Box<Round>,
-        /// Whether it has found neither new spans nor incidents.
-        is_idle: bool,
-        lease_length: Duration,
-    },
-    Failed(StallCause),
-    /// It still runs, or waits for its permit.
-    Unfinished,
-}
 
 pub(super) struct Reporter {
     shared: Arc<Shared>,

@@ -1,6 +1,7 @@
 //! Makes a tenant's next state from what a round has found: `incidents -> published ids -> notices -> claims`. Pure.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use vivace_analysis::answers::attach;
 use vivace_analysis::changes::{Round, Stall, StallCause, change_of};
@@ -13,12 +14,24 @@ use super::labels;
 use super::notices::{Claim, Confirmed, MINUTE_MS, minute};
 use super::old_journal::OldJournal;
 use super::records::{OpenIncidents, Recent, State, TenantRecords, had_closed};
-use super::reporter::Look;
 
 /// Time by which the watcher must trail before that is an incident.
 const STALL_AFTER_MS: u64 = 10 * MINUTE_MS;
 /// Maximum number of stalls that a state keeps.
 const STALLS_MAX: usize = 20;
+
+/// What has become of a look at the spans.
+pub(super) enum Look {
+    Judged {
+        round: Box<Round>,
+        /// Whether it has found neither new spans nor incidents.
+        is_idle: bool,
+        lease_length: Duration,
+    },
+    Failed(StallCause),
+    /// It still runs, or waits for its permit.
+    Unfinished,
+}
 
 /// All that the next state depends on.
 pub(super) struct Step<'a> {

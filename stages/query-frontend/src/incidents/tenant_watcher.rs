@@ -20,9 +20,10 @@ use vivace_storage::DocumentError;
 use super::lease::Standing;
 use super::record_store::SharedDocuments;
 use super::records::State;
-use super::reporter::{Look, Reporter};
+use super::reporter::Reporter;
 use super::sender::caller_for;
-use super::watcher::{Shared, TURN_EVERY};
+use super::shared::{Shared, TURN_EVERY};
+use super::step::Look;
 
 /// Length of a lease, in intervals of looks.
 const LEASE_LOOKS: u32 = 3;

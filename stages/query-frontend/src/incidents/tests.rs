@@ -18,8 +18,7 @@ use super::message::Status;
 use super::notices::{Notice, millis, minute};
 use super::old_journal::{self, OldJournal};
 use super::records::TenantRecords;
-use super::reporter::Look;
-use super::step::Step;
+use super::step::{Look, Step};
 
 /// The minute that the times of these tests count from.
 const BEGIN: Minute = 29_000_000;

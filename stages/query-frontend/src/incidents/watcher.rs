@@ -1,5 +1,5 @@
 //! The scheduler that every query-frontend runs: twice a minute, it gives a turn to each tenant that is due.
-//! Owns: which tenants are watched, and the limits of concurrency. Does not own: a turn (`tenant_watcher`).
+//! Owns: which tenants are watched. Does not own: a turn (`tenant_watcher`).
 //! Guarantee: no turn waits for the end of another, except for a permit, and those are given in order.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,31 +11,19 @@ use futures::future::{BoxFuture, OptionFuture};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use reqwest::Url;
-use tokio::sync::{MappedMutexGuard, Mutex, MutexGuard, Semaphore};
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
-use tracing::warn;
-use vivace_model::{Random, TenantId, UnixNanos, causes};
+use vivace_model::{TenantId, UnixNanos};
 use vivace_runtime::Readiness;
-use vivace_storage::{Document, DocumentError, watch};
+use vivace_storage::{DocumentError, watch};
 
 use super::config::IncidentsConfig;
 use super::destination::SendError;
-use super::lease::{Candidate, Recipients};
 use super::metrics::IncidentMetrics;
-use super::old_journal::{self, OldJournal};
-use super::problems::Problems;
 use super::retention;
-use super::sender::Sender;
+use super::shared::{Shared, TURN_EVERY};
 use super::tenant_watcher::TenantWatcher;
 use crate::api::Api;
 
-/// Interval of turns.
-pub(super) const TURN_EVERY: Duration = Duration::from_secs(30);
-/// Maximum number of tenants whose spans are judged at once. Each runs one query at a time, so most permits of the
-/// engine stay for people.
-const LOOKS_MAX: usize = 8;
-/// Maximum number of tenants that wait at once for their records or for a destination.
-const EXCHANGES_MAX: usize = 32;
 /// Maximum age of the newest span of a tenant that begins to be watched. An import of older ones is no silence.
 const ACTIVE_WITHIN: Duration = Duration::from_hours(1);
 /// Time after its last span for which a tenant is still watched. A daily job has then missed three runs.
@@ -54,25 +42,6 @@ pub struct Watcher {
     next_sweep: UnixNanos,
 }
 
-/// What the turns of all tenants use.
-pub(super) struct Shared {
-    pub(super) api: Arc<Api>,
-    pub(super) config: IncidentsConfig,
-    pub(super) candidate: Candidate,
-    pub(super) sender: Sender,
-    pub(super) metrics: IncidentMetrics,
-    pub(super) watch_problems: Problems,
-    pub(super) send_problems: Problems,
-    pub(super) looks: Semaphore,
-    pub(super) exchanges: Semaphore,
-    old_journal: Mutex<SharedJournal>,
-}
-
-struct SharedJournal {
-    document: Document<OldJournal>,
-    next_read: UnixNanos,
-}
-
 impl Watcher {
     pub(crate) fn new(
         api: Arc<Api>,
@@ -81,23 +50,7 @@ impl Watcher {
         metrics: IncidentMetrics,
         readiness: &Readiness,
     ) -> Result<Self, SendError> {
-        let has_tenants = api.engine.has_tenants();
-        let document = Document::new(api.records.bucket(), old_journal::FOLDER);
-        let shared = Shared {
-            candidate: Candidate {
-                holder: u64::from_le_bytes(Random::from_system().bytes()),
-                recipients: Recipients::of(&config).map_err(SendError::Settings)?,
-            },
-            sender: Sender::new(Arc::clone(&api), &config, page, metrics.clone())?,
-            watch_problems: Problems::new(readiness.dependency("watcher"), has_tenants),
-            send_problems: Problems::new(readiness.dependency("notifications"), has_tenants),
-            looks: Semaphore::new(LOOKS_MAX),
-            exchanges: Semaphore::new(EXCHANGES_MAX),
-            old_journal: Mutex::new(SharedJournal { document, next_read: UnixNanos(0) }),
-            api,
-            config,
-            metrics,
-        };
+        let shared = Shared::new(api, config, page, metrics, readiness)?;
         Ok(Self { shared: Arc::new(shared), tenants: BTreeMap::new(), next_sweep: UnixNanos(0) })
     }
 
@@ -194,11 +147,11 @@ impl Watcher {
 
         let shared = Arc::clone(&self.shared);
         let last_spans = last_spans.clone();
-        let sweep = async move {
-            let swept = shared.sweep(&last_spans).await;
+        let sweeping = async move {
+            let swept = sweep(&shared, &last_spans).await;
             swept.map_err(|error| shared.note(Err(error))).ok()
         };
-        Some(sweep.boxed())
+        Some(sweeping.boxed())
     }
 
     /// A sweep that has failed is repeated at the next tick.
@@ -212,59 +165,34 @@ impl Watcher {
     }
 }
 
-impl Shared {
-    /// Applies retention to the records of inactive tenants, and returns those that must still be watched.
-    async fn sweep(&self, last_spans: &LastSpans) -> Result<BTreeSet<TenantId>, DocumentError> {
-        let store = &self.api.records;
-        let mut unfinished = BTreeSet::new();
-        if let Some(journal) = self.old_journal().await {
-            unfinished.extend(journal.value().alerted_tenants().cloned());
-        }
-
-        for tenant in watch::tenants(&**store.bucket()).await? {
-            let is_watched = self.config.watches(&tenant);
-            let idle = self.api.now().since(last_spans.get(&tenant).copied().unwrap_or_default());
-            if is_watched && idle <= ACTIVE_WITHIN {
-                continue;
-            }
-
-            let mut documents = store.unshared(&tenant);
-            documents.state.refresh().await?;
-            if is_watched && !documents.state.value().is_idle() {
-                unfinished.insert(tenant);
-                continue;
-            }
-
-            if documents.state.exists() && idle <= IDLE_MAX {
-                unfinished.insert(tenant.clone());
-            }
-            self.note(retention::sweep(&self.api.engine, store, &tenant, documents).await);
-        }
-        Ok(unfinished)
+/// Applies retention to the records of inactive tenants, and returns those that must still be watched.
+async fn sweep(shared: &Shared, last_spans: &LastSpans) -> Result<BTreeSet<TenantId>, DocumentError> {
+    let store = &shared.api.records;
+    let mut unfinished = BTreeSet::new();
+    if let Some(journal) = shared.old_journal().await {
+        unfinished.extend(journal.value().alerted_tenants().cloned());
     }
 
-    /// The journal of release 0.5, if the bucket has one. All turns of a tick share one read of it.
-    pub(super) async fn old_journal(&self) -> Option<MappedMutexGuard<'_, Document<OldJournal>>> {
-        let mut journal = self.old_journal.lock().await;
-        if journal.next_read <= self.api.now() {
-            self.note(journal.document.refresh().await);
-            journal.next_read = self.api.now().after(TURN_EVERY / 2);
+    for tenant in watch::tenants(&**store.bucket()).await? {
+        let is_watched = shared.config.watches(&tenant);
+        let idle = shared.api.now().since(last_spans.get(&tenant).copied().unwrap_or_default());
+        if is_watched && idle <= ACTIVE_WITHIN {
+            continue;
         }
 
-        let exists = journal.document.exists();
-        exists.then(|| MutexGuard::map(journal, |journal| &mut journal.document))
-    }
-
-    /// The watch goes on after a failure of the bucket.
-    pub(super) fn note(&self, result: Result<(), DocumentError>) {
-        if let Err(error) = result {
-            self.metrics.look_failures.inc();
-            warn!(
-                error = causes(&error),
-                "other query-frontends, or this one after a restart, may repeat messages"
-            );
+        let mut documents = store.unshared(&tenant);
+        documents.state.refresh().await?;
+        if is_watched && !documents.state.value().is_idle() {
+            unfinished.insert(tenant);
+            continue;
         }
+
+        if documents.state.exists() && idle <= IDLE_MAX {
+            unfinished.insert(tenant.clone());
+        }
+        shared.note(retention::sweep(&shared.api.engine, store, &tenant, documents).await);
     }
+    Ok(unfinished)
 }
 
 impl fmt::Debug for Watcher {

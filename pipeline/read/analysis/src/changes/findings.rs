@@ -3,6 +3,7 @@
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use vivace_api::answers::Answer;
 use vivace_api::changes::NOTHING_COMPARED;
@@ -17,7 +18,7 @@ use super::reader::{Normals, normals};
 use super::replay::Replay;
 use super::survey::{Depth, SharedNames};
 use super::totals::Totals;
-use super::{concern, details, report};
+use super::{concern, details};
 use crate::Scope;
 use crate::records::{Recorded, Stall, time_of};
 use crate::timeline::millis;
@@ -28,8 +29,10 @@ const EARLIER_NOT_READ: &str = "earlier incidents may be missing";
 const LATER_FIGURES: &str = "the figures of some incidents include the time after the range";
 /// Records stand for the present if they end at most this many minutes before it. Stored counts trail the clock.
 const RECORDS_LAG_MAX: Minute = 8;
-/// The same while the watcher keeps up, which judges each minute within the next. Beyond it, answers say that it trails.
+/// The same while the watcher keeps up, and so judges each minute within the next. Beyond it, the watcher trails.
 const USUAL_LAG_MAX: Minute = 1;
+/// How long before the present a live view's range may end. Such a view shows the mute that was just given.
+const LIVE_LAG_MAX: Duration = Duration::from_mins(2);
 /// Maximum number of minutes in which incidents are looked for.
 const TIME_MAX: Minute = 400 * DAY;
 /// The minutes after the start of an incident in which its id is looked up: first a short time, in which most end.
@@ -179,6 +182,12 @@ pub(crate) async fn find(scope: &Scope, id: &IncidentId) -> Result<Option<Incide
     Ok(found)
 }
 
+/// The time whose answers and stalls a view shows: the end of its range, or the present if it is live.
+pub(super) fn present_ms(scope: &Scope) -> u64 {
+    let now = scope.engine.now();
+    if now.since(scope.range.end) <= LIVE_LAG_MAX { now } else { scope.range.end }.as_millis()
+}
+
 /// What people have said about the incidents of the caller's tenant.
 pub(crate) async fn answers(scope: &Scope) -> Result<Arc<[Answer]>, QueryError> {
     Ok(recorded(scope, scope.range.end..scope.range.end).await.answers)
@@ -240,7 +249,7 @@ impl Search<'_> {
     /// The stalls that are open at the end of the range, and those that ended in its time.
     fn stalls(&self) -> Vec<Stall> {
         let start_ms = millis(nanos_of(self.time.start));
-        let end_ms = report::present_ms(self.scope);
+        let end_ms = present_ms(self.scope);
 
         let known = self.recorded.stalls.iter().filter_map(|stall| stall.as_of(end_ms));
         known.filter(|stall| stall.until_ms.is_none_or(|until_ms| until_ms > start_ms)).collect()

@@ -268,7 +268,8 @@ impl Reader {
         time.end
     }
 
-    /// Drops all other time and that of losses, adds up the hours that its minutes have completed, and reserves the memory.
+    /// Drops all other time and that of losses, adds up the hours that its minutes have completed, and reserves the
+    /// memory.
     async fn keep(&mut self, first_hour: Minute, minutes: Range<Minute>) -> Result<(), QueryError> {
         let counted = Arc::clone(&self.counted);
         let losses = self.losses.clone();

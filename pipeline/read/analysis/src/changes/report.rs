@@ -2,7 +2,6 @@
 //! Guarantee: all of an incident's change but its curve and its answers comes from its record, whoever asks.
 
 use std::cmp::Reverse;
-use std::time::Duration;
 
 use vivace_api::changes::{Change, ChangeKind, Culprit, IncidentState, Incidents, Trend, Worsening};
 use vivace_incidents::{Ending, Incident, Minute, Symptom};
@@ -28,8 +27,6 @@ use crate::{Scope, answers};
 const CHANGES_MAX: usize = 1000;
 /// The most changes that get a curve. Each costs a grouping.
 const CURVES_MAX: usize = 100;
-/// How long before the present a live view's range may end. Such a view shows the mute that was just given.
-const LIVE_LAG_MAX: Duration = Duration::from_mins(2);
 
 /// A change that still lacks its curve.
 pub(super) struct Draft {
@@ -181,14 +178,8 @@ pub(super) async fn listed(scope: &Scope, found: Findings) -> Result<Incidents, 
     })
 }
 
-/// The time whose answers and stalls a view shows: the end of its range, or the present if it is live.
-pub(super) fn present_ms(scope: &Scope) -> u64 {
-    let now = scope.engine.now();
-    if now.since(scope.range.end) <= LIVE_LAG_MAX { now } else { scope.range.end }.as_millis()
-}
-
-/// The changes of sorted incidents, and then the deploys, with their curves and answers. An open stall comes before all,
-/// since it casts doubt on them.
+/// The changes of sorted incidents, and then the deploys, with their curves and answers. An open stall comes
+/// before all, since it casts doubt on them.
 pub(super) async fn changes(
     scope: &Scope,
     axis: Axis,
@@ -200,7 +191,7 @@ pub(super) async fn changes(
         scope.note_omission("not all changes are listed", format!("there are more than {CHANGES_MAX}"));
     }
     let given = findings::answers(scope).await?;
-    let end_ms = present_ms(scope);
+    let end_ms = findings::present_ms(scope);
 
     let mut changes = Vec::new();
     let mut drawn = Vec::new();

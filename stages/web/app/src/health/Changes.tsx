@@ -136,7 +136,12 @@ export function Changes(props: {
                 marks={[{ at: change().sinceMs }]}
               />
               <Show when={!props.isHeader}>
-                <a data-row class="button" classList={{ main: at === 0 && change().trouble }} href={changeHref(change())}>
+                <a
+                  data-row
+                  class="button"
+                  classList={{ main: at === 0 && change().trouble }}
+                  href={changeHref(change())}
+                >
                   {ACTIONS[change().kind] ?? "Why?"}
                 </a>
               </Show>

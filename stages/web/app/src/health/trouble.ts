@@ -14,7 +14,7 @@ export const FAILING = 0.1;
 export const errorShare = ({ errors, requests }: Counts): number => (requests ? errors / requests : 0);
 export const isFailing = (counts: Counts, estimate: Estimate | undefined): boolean =>
   errorShare(counts) >= FAILING && !hasTooFew("errorShare", counts, estimate);
-export const toneOf = ({ kind }: Pick<Trend, "kind">): Tone => 
+export const toneOf = ({ kind }: Pick<Trend, "kind">): Tone =>
   kind === "errors" || kind === "unwatched" ? "failing" : "changed";
 
 /** How a row differs from the others of its table. */

@@ -188,7 +188,12 @@ export default function Home(): JSX.Element {
                   <Trailing answer={answer()} />
                   <Show
                     when={answer().changes.length}
-                    fallback={<Quiet isPartial={!!(answer().message || answer().trailing)} since={answer().comparedSinceMs ?? undefined} />}
+                    fallback={
+                      <Quiet
+                        isPartial={!!(answer().message || answer().trailing)}
+                        since={answer().comparedSinceMs ?? undefined}
+                      />
+                    }
                   >
                     <Changes changes={answer().changes} timeline={answer().timeline} />
                   </Show>

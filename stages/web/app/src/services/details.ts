@@ -27,7 +27,9 @@ async function edgesOf(time: Range, service: string | undefined, signal: AbortSi
 
 /** The end of the baseline of the worst change, and the end of the change. */
 function aroundChange(overview: Overview | undefined): Range[] {
-  const times = overview?.changes.find(({ kind, untilMs }) => !untilMs && kind !== "silent" && kind !== "unwatched")?.explain;
+  const times = overview?.changes.find(
+    ({ kind, untilMs }) => !untilMs && kind !== "silent" && kind !== "unwatched",
+  )?.explain;
   const slice = (start?: string, end?: string): Range =>
     lastMinutesOf({ from: Number(start) * 1000, to: Number(end) * 1000 }, SLICE);
   return times ? [slice(times.baselineStart, times.baselineEnd), slice(times.start, times.end)] : [];
