@@ -26,6 +26,7 @@ use vivace_api::{Estimate, QueryCheck};
 use vivace_query::{Caller, QueryError, Warnings};
 use vivace_traceql::ast::{Attribute, Body, Kind, Pipeline};
 
+use crate::api::Api;
 use crate::error::ApiError;
 use crate::openapi::{Operation, Parameter};
 use crate::request::ApiRequest;
@@ -507,7 +508,15 @@ async fn respond_to<T: Serialize + Send + 'static, F: Future<Output = Result<T, 
     analysis: impl FnOnce(Scope) -> F + Send,
 ) -> Summary<T> {
     let scope = api.scope(caller, params.range_or_last_hour(api.now())?);
-    let scope = scope.within(params.scope()?);
+    respond_in(scope.within(params.scope()?), api, name, analysis).await
+}
+
+async fn respond_in<T: Serialize + Send + 'static, F: Future<Output = Result<T, QueryError>> + Send>(
+    scope: Scope,
+    api: &Api,
+    name: &str,
+    analysis: impl FnOnce(Scope) -> F + Send,
+) -> Summary<T> {
     let answer = scope.run(name, analysis).await?;
 
     let headers = describe(&answer);

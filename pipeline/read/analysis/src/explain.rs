@@ -121,6 +121,7 @@ async fn compare(
 
         let scope = Scope::new(engine, &caller, question.range.clone())
             .extrapolating(true)
+            .listing()
             .with_detection(question.detection.clone());
         let asked = &mut question;
         let apply = |scope: Scope| async move { baseline::apply(&scope, asked, baselines).await };
@@ -131,9 +132,11 @@ async fn compare(
 
         for Selection { range, .. } in question.selections() {
             engine.note_missing_spans(&caller, &range, &mut answer);
-            engine.note_expired_time(&caller, &range, &mut answer);
         }
         question.keep_complete_time(|range| engine.complete_time(&caller, range));
+        for Selection { range, .. } in question.selections() {
+            engine.note_expired_time(&caller, &range, &mut answer);
+        }
 
         let samples = answer.absorb(samples_of(engine, &caller, &question).await?);
 

@@ -12,6 +12,15 @@ use crate::{Answer, Caller, Engine, Trace};
 /// How long before its arrival a lost span is taken to have started. SDKs and collectors batch spans for seconds.
 const ARRIVAL_DELAY: Duration = Duration::from_mins(1);
 
+/// What losses are wanted for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    Warning,
+    /// A gap is not judged, so none may keep growing: that would switch the detector off. So it leaves out
+    /// quarantines, which one sender could cause in every block, and what Kafka deletes after a loss was first found.
+    Gap,
+}
+
 impl Engine {
     /// Remembers that the disk limit has deleted spans of a tenant, up to a time.
     pub fn record_deletion(&self, tenant: &TenantId, until: UnixNanos) {
@@ -22,7 +31,7 @@ impl Engine {
 
     /// Makes an answer say which spans of its time range are lost or deleted.
     pub fn note_missing_spans<T>(&self, caller: &Caller, range: &TimeRange, answer: &mut Answer<T>) {
-        for arrival in self.lost_arrivals(caller, range, |_| true, self.tells_of_quarantines()) {
+        for arrival in self.lost_arrivals(caller, range, |_| true, Purpose::Warning) {
             answer.warnings.add_loss(arrival);
         }
         answer.totals.freshness.deleted_before = self.deleted_before(caller, range);
@@ -37,16 +46,10 @@ impl Engine {
         deleted.max().copied()
     }
 
-    /// When the spans of a range's losses may have started. A quarantine is left out: it takes single records, and one
-    /// sender could cause it for every block.
+    /// When the spans of a range's losses may have started.
     pub(crate) fn lost_starts(&self, caller: &Caller, range: &TimeRange) -> Vec<TimeRange> {
-        let arrivals = self.lost_arrivals(caller, range, |_| true, false);
+        let arrivals = self.lost_arrivals(caller, range, |_| true, Purpose::Gap);
         arrivals.into_iter().map(|arrival| arrival.start.before(ARRIVAL_DELAY)..arrival.end).collect()
-    }
-
-    /// The ledger does not name the tenant of a quarantined record, and the other tenants must not learn of it.
-    const fn tells_of_quarantines(&self) -> bool {
-        !self.has_tenants()
     }
 
     /// Warns if a partition of a trace has lost records while the trace ran.
@@ -57,7 +60,7 @@ impl Engine {
         found: &mut Answer<Trace<T>>,
     ) {
         let is_read = |partition| found.value.through.contains_key(&partition);
-        for arrival in self.lost_arrivals(caller, time, is_read, self.tells_of_quarantines()) {
+        for arrival in self.lost_arrivals(caller, time, is_read, Purpose::Warning) {
             found.warnings.add_loss(arrival);
         }
     }
@@ -68,14 +71,12 @@ impl Engine {
         caller: &Caller,
         range: &TimeRange,
         is_read: impl Fn(Partition) -> bool,
-        with_quarantines: bool,
+        purpose: Purpose,
     ) -> Vec<TimeRange> {
         let Ok(view) = self.views.current() else { return Vec::new() };
         let states = view.partitions().iter().filter(|state| is_read(state.partition()));
         let mut losses: Vec<_> = states
-            .flat_map(|state| {
-                self.losses_of(state, with_quarantines).map(move |arrival| (state.partition(), arrival))
-            })
+            .flat_map(|state| self.losses_of(state, purpose).map(move |arrival| (state.partition(), arrival)))
             .collect();
 
         losses.retain(|(_, arrival)| {
@@ -102,10 +103,16 @@ impl Engine {
     }
 
     /// When the lost records of a partition arrived, whether its ledger has the loss yet or not.
-    fn losses_of(&self, state: &PartitionState, with_quarantines: bool) -> impl Iterator<Item = TimeRange> {
+    fn losses_of(&self, state: &PartitionState, purpose: Purpose) -> impl Iterator<Item = TimeRange> {
+        // The ledger does not name the tenant of a quarantined record, and the other tenants must not learn of it.
+        let with_quarantines = purpose == Purpose::Warning && !self.has_tenants();
         let recorded = state.losses().iter().filter(move |loss| with_quarantines || !loss.is_quarantine());
-        let unrecorded = self.views.unrecorded_losses.after(state);
-        recorded.map(|loss| loss.arrival.clone()).chain(unrecorded.map(|loss| loss.arrival))
+
+        let unrecorded = self.views.unrecorded_losses.after(state).map(|loss| match purpose {
+            Purpose::Warning => loss.arrival,
+            Purpose::Gap => loss.arrival.start..loss.first_found,
+        });
+        recorded.map(|loss| loss.arrival.clone()).chain(unrecorded)
     }
 
     /// Nobody expects all spans from before this time.

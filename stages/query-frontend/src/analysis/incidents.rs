@@ -6,11 +6,11 @@ use vivace_analysis::Scope;
 use vivace_analysis::changes::{self, IncidentId};
 use vivace_api::changes::{Change, Incidents, Overview};
 
-use super::{ENVIRONMENT, EXTRAPOLATE, SCOPE, Summary, invalid, respond_from_counts};
+use super::{ENVIRONMENT, EXTRAPOLATE, SCOPE, Summary, invalid, respond_from_counts, respond_in};
 use crate::error::ApiError;
 use crate::openapi::{Operation, Parameter};
 use crate::request::ApiRequest;
-use crate::request::max_age::MAX_AGE;
+use crate::request::max_age::{MAX_AGE, with_max_age};
 use crate::request::params::{END, SINCE, SINCE_OR_HOUR, START};
 
 /// Without a range, the incidents that ended within this time are listed.
@@ -72,7 +72,9 @@ pub(super) async fn incidents(request: ApiRequest) -> Summary<Incidents> {
             None => Box::pin(changes::incidents(scope)).await,
         }
     };
-    respond_from_counts(&request, "incidents", analysis).await
+    let caller = with_max_age(&request.caller, &request.params)?;
+    let scope = request.api.scope(&caller, request.params.range_or_last_hour(now)?);
+    respond_in(scope.within(request.params.scope()?).listing(), &request.api, "incidents", analysis).await
 }
 
 /// The incident with this id, as the caller sees it now.

@@ -1,6 +1,5 @@
 //! Which query-frontend watches a tenant: a lease in the tenant's state, with the recipients of its holder. Pure.
-//! Guarantee: a process preempts another only if it notifies all of that one's recipients and more, so two never take
-//! turns.
+//! Guarantee: of two processes, at most one finds the other's lease preemptible, so they never take turns.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -95,7 +94,7 @@ impl Recipients {
     }
 
     /// Whether they get every message that the others would.
-    fn include(&self, others: &Self) -> bool {
+    pub(super) fn include(&self, others: &Self) -> bool {
         let has_environments = self.environments.is_empty()
             || (!others.environments.is_empty() && others.environments.is_subset(&self.environments));
         others.destinations.is_empty()

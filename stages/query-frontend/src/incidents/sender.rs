@@ -31,6 +31,8 @@ const EXPLANATION_KEPT_MS: u64 = 5 * MINUTE_MS;
 const EXPLANATION_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause of a destination that has not answered. It ends before the next turn.
 const PAUSE: Duration = Duration::from_secs(15);
+/// Time for which a process does not take over a tenant to try a destination again that has failed for it.
+const FAILURE_KEPT: Duration = Duration::from_mins(10);
 
 pub(super) struct Sender {
     api: Arc<Api>,
@@ -46,6 +48,7 @@ pub(super) struct Sender {
 struct Failure {
     /// For the status, which must not repeat what the destination has answered.
     reason: String,
+    at: UnixNanos,
     /// A destination that has not answered gets no message until then, so that it holds up no further tenant.
     paused_until: UnixNanos,
 }
@@ -90,6 +93,13 @@ impl Sender {
             "messages about incidents do not arrive, because the destination {name} {reason}. They are retried. \
              Check {setting}, and test it with `vivace notify`"
         )
+    }
+
+    /// Whether it has this destination, and has not failed with it lately.
+    pub(super) fn may_reach(&self, name: &str) -> bool {
+        let since = self.api.now().before(FAILURE_KEPT);
+        let failures = self.failures.lock();
+        self.positions(name).any(|position| failures.get(&position).is_none_or(|failure| failure.at < since))
     }
 
     /// Returns whether the destination has taken the message.
@@ -155,12 +165,13 @@ impl Sender {
             return true;
         };
 
+        let at = self.api.now();
         let failure = match &error {
             SendError::Refused { status, .. } => {
-                Failure { reason: format!("answers {status}"), paused_until: UnixNanos(0) }
+                Failure { reason: format!("answers {status}"), at, paused_until: at }
             }
             SendError::Unanswered(_) | SendError::Settings(_) => {
-                Failure { reason: "does not answer".to_owned(), paused_until: self.api.now().after(PAUSE) }
+                Failure { reason: "does not answer".to_owned(), at, paused_until: at.after(PAUSE) }
             }
         };
         self.failures.lock().insert(position, failure);

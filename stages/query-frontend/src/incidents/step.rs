@@ -97,11 +97,12 @@ impl Step<'_> {
             state.unjudged_since_ms.filter(|since_ms| since_ms + STALL_AFTER_MS <= self.now_ms);
 
         if let Some(since_ms) = stalled_since_ms.filter(|_| state.open_stall().is_none()) {
-            state.stalls.push(Stall { since_ms, until_ms: None, cause: StallCause::Behind });
+            state.stalls.push(Stall { since_ms, until_ms: None, cause: StallCause::Behind, confirmed_ms: 0 });
             state.stalls.drain(..state.stalls.len().saturating_sub(STALLS_MAX));
         }
 
         let Some(stall) = state.stalls.last_mut().filter(|stall| stall.until_ms.is_none()) else { return };
+        stall.confirmed_ms = self.now_ms - self.now_ms % Stall::CONFIRM_EVERY_MS;
         if stalled_since_ms.is_none() {
             stall.until_ms = Some(self.now_ms);
         } else if let Look::Failed(cause) = self.look {

@@ -5,6 +5,7 @@
 //! An idle tenant has no new spans and nothing open. It is still judged, since a silence takes time to show. But that
 //! needs no lease and stores nothing, and its looks back off exponentially.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -51,6 +52,8 @@ pub(super) struct TenantWatcher {
     look_interval: Duration,
     /// Why the last look has failed, with the remedy.
     failure: Option<String>,
+    /// The end of the first lease that it has seen of a holder with other recipients.
+    first_conflict_ms: Option<u64>,
 }
 
 /// What this process keeps in memory of a tenant that it watches.
@@ -82,6 +85,7 @@ impl TenantWatcher {
             active_at: UnixNanos(0),
             look_interval: TURN_EVERY,
             failure: None,
+            first_conflict_ms: None,
         }
     }
 
@@ -153,9 +157,8 @@ impl TenantWatcher {
         let mut documents = self.documents.lock().await;
         shared.note(documents.state.refresh().await);
 
-        let standing_in = |state: &State| shared.candidate.standing(&state.lease, shared.api.now());
         let is_unchanged = held.as_ref().is_some_and(|held| held.reporter.has_read(&documents));
-        match standing_in(documents.state.value()) {
+        match standing(&shared, documents.state.value()) {
             Standing::Own if is_unchanged => {}
             Standing::Foreign | Standing::Conflicting => {}
             Standing::Own | Standing::Free | Standing::Preemptible => {
@@ -163,18 +166,19 @@ impl TenantWatcher {
             }
         }
 
-        match standing_in(documents.state.value()) {
+        match standing(&shared, documents.state.value()) {
             Standing::Own | Standing::Free => {}
             Standing::Foreign | Standing::Conflicting => return Hold::Refused,
             // The holder stores a state each minute, so a longer first look would never get the lease.
             Standing::Preemptible => {
                 let lease = shared.candidate.lease(shared.api.now(), LEASE_LOOKS * TURN_EVERY);
-                let state = State { lease, ..State::clone(documents.state.value()) };
+                let failing_destinations = BTreeSet::new();
+                let state = State { lease, failing_destinations, ..State::clone(documents.state.value()) };
                 match documents.state.replace(state).await {
                     Err(DocumentError::Conflict) => return Hold::Refused,
                     stored => shared.note(stored),
                 }
-                info!(tenant = %self.tenant, "taking over from a query-frontend that has fewer destinations");
+                info!(tenant = %self.tenant, "taking over from a query-frontend that cannot notify all destinations");
             }
         }
 
@@ -271,11 +275,27 @@ impl TenantWatcher {
         }
         publish_watch(shared, &self.tenant, state, self.failure.clone());
 
+        // After a restart with other settings, the lease is that of the process before, and is not renewed.
+        let lease_end_ms = (standing == Standing::Conflicting).then_some(state.lease.until_ms);
+        self.first_conflict_ms = lease_end_ms.and(self.first_conflict_ms).or(lease_end_ms);
+        let is_conflicting = lease_end_ms != self.first_conflict_ms;
+
         let problem = match state.failing_destinations.first() {
             Some(destination) => Some(shared.sender.problem(destination)),
-            None => (standing == Standing::Conflicting).then(|| CONFLICTING_RECIPIENTS.to_owned()),
+            None => is_conflicting.then(|| CONFLICTING_RECIPIENTS.to_owned()),
         };
         shared.send_problems.set(&self.tenant, problem);
+    }
+}
+
+/// A destination may fail only for the holder, as with a wrong network policy. Then an equal process tries.
+fn standing(shared: &Shared, state: &State) -> Standing {
+    let may_do_better = shared.candidate.recipients.include(&state.lease.recipients)
+        && state.failing_destinations.iter().any(|name| shared.sender.may_reach(name));
+
+    match shared.candidate.standing(&state.lease, shared.api.now()) {
+        Standing::Foreign if may_do_better => Standing::Preemptible,
+        standing => standing,
     }
 }
 

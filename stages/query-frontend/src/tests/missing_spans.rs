@@ -316,7 +316,8 @@ async fn losses_and_deletions_expire_with_the_retention() {
         site.fixture.engine.record_deletion(&site.tenant, ago(30));
 
         let answer = site.ask(COUNT, 120, 0).await;
-        assert_eq!([WARNING, DELETED].map(|name| answer.headers.contains_key(name)), [is_named; 2]);
+        let names_loss = answer.header(WARNING).contains("may have lost");
+        assert_eq!([names_loss, answer.headers.contains_key(DELETED)], [is_named; 2]);
     }
 }
 

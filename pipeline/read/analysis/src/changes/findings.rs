@@ -25,6 +25,8 @@ use crate::timeline::millis;
 
 /// What an answer says if it does not cover all its time.
 const EARLIER_NOT_READ: &str = "earlier incidents may be missing";
+/// And if it does not reach its end.
+const NEWEST_NOT_READ: &str = "the newest incidents may be missing";
 /// And if it has to show a record in place of what was known at its end.
 const LATER_FIGURES: &str = "the figures of some incidents include the time after the range";
 /// Records stand for the present if they end at most this many minutes before it. Stored counts trail the clock.
@@ -202,6 +204,7 @@ async fn recorded(scope: &Scope, time: Range<UnixNanos>) -> Recorded {
     let mut recorded = read.await.unwrap_or_default();
     scope.note_damaged_records(std::mem::take(&mut recorded.damage));
 
+    recorded.stalls.retain(|stall| !stall.is_abandoned(scope.engine.now().as_millis()));
     recorded.identities.extend(recorded.incidents.iter().map(Incident::identity));
     if scope.caller.is_masked() {
         return Recorded {
@@ -327,8 +330,18 @@ impl Search<'_> {
             scope.optional(EARLIER_NOT_READ, Box::pin(self.replay_all(&wanted, has_records_of_end))).await;
         if found.is_none() && !has_records_of_end {
             let depth = Depth::shortest(wanted.end);
-            let replay = Replay::plan(scope, depth, depth.first_hour(wanted.end)..wanted.end).await?;
-            found = Some((replay.time.clone(), Box::pin(replay.run(scope, &self.normals)).await?));
+            let shortest = Box::pin(async {
+                let replay = Replay::plan(scope, depth, depth.first_hour(wanted.end)..wanted.end).await?;
+                Ok((replay.time.clone(), Box::pin(replay.run(scope, &self.normals)).await?))
+            });
+
+            // What stops the watcher stops a replay, too, and its stall must still be listed.
+            let is_stalled = self.recorded.stalls.last().is_some_and(|stall| stall.until_ms.is_none());
+            found = if is_stalled {
+                scope.optional(NEWEST_NOT_READ, shortest).await
+            } else {
+                Some(shortest.await?)
+            };
         }
 
         let (time, mut incidents) = found.unwrap_or_default();

@@ -33,6 +33,8 @@ pub struct Question {
     pub detection: Detection,
     /// The first side whose time has no complete stretch, if there is one. The explanation sets it.
     pub incomplete_side: Option<usize>,
+    /// Whether a side was cut to such a stretch. The explanation sets this, too.
+    pub is_cut: bool,
 }
 
 /// The spans that a side is sampled from.
@@ -82,7 +84,7 @@ impl Question {
         for (side, range) in sides {
             let Some(range) = range.filter(|range| !range.is_empty()) else { continue };
             match complete_time(range).longest_within(range) {
-                Some(stretch) => *range = stretch,
+                Some(stretch) => self.is_cut |= std::mem::replace(range, stretch) != *range,
                 None => self.incomplete_side = self.incomplete_side.or(Some(side)),
             }
         }

@@ -125,7 +125,8 @@ pub(super) fn report(
     };
 
     let omitted = significant.saturating_sub(FINDINGS_MAX);
-    let notes = wording::notes(samples, requests.is_sampled_by_senders, omitted);
+    let mut notes = wording::notes(samples, requests.is_sampled_by_senders, omitted);
+    notes.extend(question.is_cut.then(|| wording::ONLY_COMPLETE_TIME.to_owned()));
     Explanation {
         summary: summary.text(),
         summary_parts: summary.into_parts(),

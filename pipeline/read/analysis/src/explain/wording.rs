@@ -28,6 +28,10 @@ use super::who::{Attribution, Control};
 use crate::changes::phrase::{Phrase, phrase};
 use crate::changes::wording::ALL_SPANS_MISSING;
 
+/// The note of a comparison whose time was shortened.
+pub(super) const ONLY_COMPLETE_TIME: &str =
+    "The comparison leaves out time whose traces have expired or are lost.";
+
 const VERSION: Key<'_> = Key::Resource("service.version");
 /// The characters of a headline that fit on one line of the page.
 const HEADLINE_CHARS_MAX: usize = 140;

@@ -20,6 +20,8 @@ pub struct Stall {
     pub until_ms: Option<u64>,
     /// Why it could not judge them, when it last tried.
     pub cause: StallCause,
+    /// When a watcher last said that it is open.
+    pub confirmed_ms: u64,
 }
 
 /// Why spans are not judged. All who may read a tenant see it, so only the status has the error itself.
@@ -61,6 +63,14 @@ impl StallCause {
 }
 
 impl Stall {
+    /// Interval in which a watcher confirms an open stall.
+    pub const CONFIRM_EVERY_MS: u64 = 5 * 60_000;
+
+    /// Whether it is open only because watching was switched off meanwhile, so that nobody will end it.
+    pub(crate) const fn is_abandoned(&self, now_ms: u64) -> bool {
+        self.until_ms.is_none() && self.confirmed_ms + 3 * Self::CONFIRM_EVERY_MS < now_ms
+    }
+
     /// Its id, in the form that all incidents have.
     #[must_use]
     pub fn id(&self) -> String {

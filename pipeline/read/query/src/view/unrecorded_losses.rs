@@ -27,6 +27,8 @@ pub(crate) struct UnrecordedLoss {
     pub(crate) offsets: OffsetRange,
     /// From the last stored record until the loss was found, as in the ledger.
     pub(crate) arrival: TimeRange,
+    /// When it was first found. Kafka deletes further records all the time, and each time `arrival` grows.
+    pub(crate) first_found: UnixNanos,
 }
 
 impl UnrecordedLosses {
@@ -66,7 +68,13 @@ impl UnrecordedLosses {
 
         let now = self.clock.now();
         let last_stored = state.last().map_or(UnixNanos(0), |record| record.timestamp.min(now));
-        let loss = UnrecordedLoss { incarnation: state.incarnation(), offsets, arrival: last_stored..now };
+        let first_found = self.after(&state).map_or(now, |earlier| earlier.first_found);
+        let loss = UnrecordedLoss {
+            incarnation: state.incarnation(),
+            offsets,
+            arrival: last_stored..now,
+            first_found,
+        };
         self.found.lock().insert(partition, loss);
         Ok(())
     }

@@ -108,8 +108,10 @@ async fn a_masked_caller_gets_only_the_id_of_a_record() {
 
 #[tokio::test]
 async fn back_filled_spans_disprove_a_silence_at_once_and_rewind_the_watcher() {
-    let caller =
-        Caller::of_block(vec![service("orders", 0..400, 0..0), service("mail", 100..400, 0..0)]).await;
+    let clock = Arc::new(ManualClock::new(NOW));
+    let options = Options { clock: Some(Arc::clone(&clock) as _), ..Options::default() };
+    let resource_spans = vec![service("orders", 0..400, 0..0), service("mail", 100..400, 0..0)];
+    let caller = Caller::with(options, &[TracesData { resource_spans }], TracesData::default()).await;
     let mut watch = watch_of(&caller);
     let first = watch.advance(None, &[]).await.unwrap();
     let second = watch.advance(Some(first.progress.clone()), &[]).await.unwrap();
@@ -127,6 +129,7 @@ async fn back_filled_spans_disprove_a_silence_at_once_and_rewind_the_watcher() {
         assert_eq!(services(&listed(&caller, detection, 0..300).await), ["billing"]);
     }
 
+    clock.advance(Duration::from_mins(1));
     let third = watch.advance(Some(second.progress), &[]).await.unwrap();
     assert!(third.is_rewound);
     assert_eq!(services(&Vec::from_iter(third.incidents.iter().map(changes::change_of))), ["billing"]);

@@ -89,7 +89,7 @@ async fn kept_errors_invent_no_change_and_their_rates_say_so() {
         for route in ["/api/metrics/services?", "/api/changes?", "/api/tables/groups?by=name", &rate] {
             assert_eq!(warns(&caller.get(route).await), is_distorted, "{route}");
         }
-        for route in ["/api/tables/traces?", "/api/search?"] {
+        for route in ["/api/tables/traces?", "/api/search?", "/api/incidents?"] {
             assert!(!caller.respond(route).await.headers().contains_key("x-vivace-warning"), "{route}");
         }
     }
@@ -111,7 +111,8 @@ async fn kept_errors_are_no_side_of_a_comparison() {
     assert!(warns(&expired));
 
     let straddling = caller.get(&against(minutes_ago(3 * DAY, KEEP - 2 * HOUR))).await;
-    assert_eq!(straddling["verdict"], "unchanged");
+    assert_eq!(json!([straddling["verdict"], straddling["message"]]), json!(["unchanged", null]));
+    assert!(straddling["notes"].to_string().contains("leaves out time"), "{straddling}");
     assert_eq!(straddling["baseline"]["startMs"], (NOW.0 - KEEP * MINUTE) / MILLISECOND);
 
     caller.range = minutes_ago(3 * DAY, KEEP - HOUR);

@@ -49,11 +49,28 @@ async fn a_watcher_that_fails_is_a_problem_at_once_and_an_incident_after_ten_min
     let found = installation.caller.get(&format!("/api/incidents?id={id}")).await;
     assert_eq!(json!([found["incidents"][0]["id"], found["incidents"][0]["state"]]), json!([id, "open"]));
 
+    let partial = installation.ask("/api/incidents?", 15).await;
+    assert_eq!(texts(list(&partial, "incidents"), "id"), [id]);
+    assert!(partial["message"].as_str().unwrap().contains("the newest incidents may be missing"));
+
     drop(taken);
     installation.watch(&mut watchers, 1).await;
     assert_eq!(installation.states(), ONCE);
     assert_eq!(installation.problems(), [""; 0]);
     assert_eq!(texts(&installation.listed(15).await, "summary"), ["Vivace was not looking for incidents"]);
+}
+
+#[tokio::test]
+async fn a_stall_is_not_listed_for_ever_after_watching_was_switched_off() {
+    let (options, memory) = histories_within(1 << 20);
+    let mut installation = Installation::with(options, spans_of(&[]), FIRST_ROUND).await;
+    let taken = memory.reserve(Part::Histories, 1 << 20).unwrap();
+    installation.watch(&mut [installation.watcher()], 11).await;
+
+    drop(taken);
+    assert_eq!(texts(&installation.listed(15).await, "kind"), ["unwatched"]);
+    installation.watch(&mut [], 16).await;
+    assert_eq!(installation.listed(15).await.len(), 0);
 }
 
 #[tokio::test]
@@ -92,6 +109,8 @@ async fn a_process_with_a_destination_takes_over_from_one_without() {
 
     let slack_url = "http://127.0.0.1:1/".to_owned().into();
     watchers.push(installation.watcher_with(IncidentsConfig { slack_url, ..IncidentsConfig::default() }));
+    installation.round(&mut watchers, Duration::ZERO).await;
+    assert_eq!(installation.problems(), [""; 0], "that lease may be its own from before a restart");
     installation.watch(&mut watchers, 2).await;
     assert_eq!(installation.states(), ["open"]);
     assert!(installation.problems()[0].contains("other destinations"), "{:?}", installation.problems());
@@ -115,6 +134,20 @@ async fn a_refused_message_is_a_problem_of_every_process_and_is_retried_in_the_n
     assert_eq!(installation.states(), ["open"]);
     installation.round(&mut watchers, Duration::from_secs(30)).await;
     assert_eq!(installation.problems(), [""; 0]);
+}
+
+#[tokio::test]
+async fn a_process_that_reaches_a_destination_takes_over_from_one_that_does_not() {
+    let installation = before(OUTAGE).await;
+    let mut watchers = vec![installation.watcher()];
+    installation.refuse_messages(true);
+    installation.watch(&mut watchers, 6).await;
+
+    // The first process gets no turn, so its lease still runs.
+    installation.refuse_messages(false);
+    watchers[0] = installation.watcher();
+    installation.round(&mut watchers, Duration::from_secs(1)).await;
+    assert_eq!(installation.states(), ["open"]);
 }
 
 #[tokio::test]

@@ -112,7 +112,11 @@ async fn of_back_filled_incidents_only_the_open_one_is_sent() {
 async fn records_are_deleted_with_the_last_spans_of_their_tenant() {
     let installation = before(&[]).await;
     installation.watch(&mut [installation.watcher()], 1).await;
-    installation.round(&mut [installation.watcher()], Duration::from_hours(48)).await;
+
+    // The end of its spans is a silence, which takes a day to become the norm.
+    for hours in [48, 2, 2, 2] {
+        installation.round(&mut [installation.watcher()], Duration::from_hours(hours)).await;
+    }
     assert!(newest(&files(&installation, watch::RECORDS)).await.1[watch::DETAILS].is_object());
 
     let fixture = &installation.caller.fixture;
