@@ -50,7 +50,9 @@ pub struct Mask(pub Arc<VisibleSpans>);
 pub struct Account {
     /// The name of the credential, or the mail address, user name or subject of a token.
     pub name: String,
-    /// Whether its verbs permit answering incidents.
+    /// Whether its verbs permit seeing the names of services.
+    pub may_read: bool,
+    /// Whether they permit answering incidents.
     pub may_answer: bool,
     /// Whether they permit saving views and keeping traces.
     pub may_save: bool,
@@ -60,6 +62,7 @@ impl Account {
     pub(crate) fn of(permissions: &Permissions) -> Self {
         Self {
             name: permissions.account.clone(),
+            may_read: permissions.permits(Verb::Read) || permissions.permits(Verb::Admin),
             may_answer: permissions.permits(Verb::Answer),
             may_save: permissions.permits(Verb::Save),
         }

@@ -130,15 +130,18 @@ async fn compare(
         let baseline_name = answer.absorb(scope.run("baseline", apply).await?);
         question.validate()?;
 
-        for Selection { range, .. } in question.selections() {
-            engine.note_missing_spans(&caller, &range, &mut answer);
-        }
+        let asked = question.selections();
         question.keep_complete_time(|range| engine.complete_time(&caller, range));
         for Selection { range, .. } in question.selections() {
             engine.note_expired_time(&caller, &range, &mut answer);
         }
 
         let samples = answer.absorb(samples_of(engine, &caller, &question).await?);
+
+        // The jobs of the samples may be the first to find a loss.
+        for Selection { range, .. } in asked {
+            engine.note_missing_spans(&caller, &range, &mut answer);
+        }
 
         let requests = question.requests.clone();
         let report = compute(move || {

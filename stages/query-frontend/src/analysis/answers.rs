@@ -39,6 +39,7 @@ const START_AGE_MAX: Duration = Duration::from_mins(2);
 const NAMES_LOOK_BACK: Duration = Duration::from_hours(25);
 /// Maximum time that a mute waits for that. People mute when the system is in trouble.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
+const NAMES_UNCHECKED: &str = "the names of this mute were not compared with the spans";
 
 const FUTURE_TIMES: &str = r#"write "tomorrow 09:00", "now+2h", or a time with its date"#;
 
@@ -124,6 +125,7 @@ async fn give(request: ApiRequest, sender: Sender, body: Body) -> Result<Json<St
     let new: NewAnswer = read_body(&request, body).await?;
     let now = request.api.now();
 
+    let may_read = sender.as_ref().is_none_or(|account| account.may_read);
     let (since_ms, until_ms) = period(&new, now)?;
     let mut answer = Answer {
         action: new.action,
@@ -150,6 +152,9 @@ async fn give(request: ApiRequest, sender: Sender, body: Body) -> Result<Json<St
         answer.scope = scope_of(&incident);
         check_lengths(&answer.scope)?;
         answer.incident = incident.id;
+    } else if !new.all && !may_read {
+        // Suggestions would list the services of the tenant.
+        warnings.push(format!("{NAMES_UNCHECKED}: this credential may not read them"));
     } else if !new.all {
         warnings = Box::pin(check_names(&request, &mut answer)).await;
     }
@@ -190,7 +195,7 @@ async fn check_names(request: &ApiRequest, mute: &mut Answer) -> Vec<String> {
         Ok(Err(error)) => error.to_string(),
         Err(_) => "that took too long".to_owned(),
     };
-    vec![format!("the names of this mute were not compared with the spans: {cause}")]
+    vec![format!("{NAMES_UNCHECKED}: {cause}")]
 }
 
 /// For an unknown id, a lookup returns a similar incident, with its real id as the last alias. That is good enough for

@@ -6,8 +6,8 @@ use vivace_storage::Damage;
 
 pub(crate) fn of_answers(damage: &Damage) -> String {
     format!(
-        "the last change of mutes and acknowledgements may be missing: {damage}. Repeat that change, or copy the file \
-         from a backup, or delete the file"
+        "the last change of mutes and acknowledgements may be missing: {damage}. If it has no sound predecessor, all \
+         of them are. Repeat that change, or copy the file from a backup, or delete the file"
     )
 }
 

@@ -48,6 +48,7 @@ pub(super) fn find(inputs: &Inputs) -> Vec<Problem> {
     problems.extend(faults::describe(&inputs.processes).map(|(check, message)| Problem::new(check, message)));
     problems.extend(unowned_partitions(&inputs.log, &inputs.processes));
     problems.extend(stalled_partitions(&inputs.log));
+    problems.extend(passed_partitions(&inputs.log, &inputs.states));
     problems.extend(lost_spans(&inputs.states, inputs.now));
     problems.extend(quarantined_records(&inputs.states, inputs.now));
     problems.extend(inputs.holds.iter().map(|hold| Problem::new("retention", hold.clone())));
@@ -110,6 +111,23 @@ fn stalled_partitions(log: &LogState) -> Option<Problem> {
         go_duration(Duration::from_secs(longest_wait.as_secs()))
     );
     Some(Problem::new("partitions", message))
+}
+
+/// Losses that no ingester has recorded yet. With an owner, the ledger may only be newer than the one that was read.
+fn passed_partitions(log: &LogState, states: &[PartitionState]) -> Option<Problem> {
+    let owners = log.owners.as_ref()?;
+    let passed = states.iter().filter(|state| {
+        let in_log = log.watermarks.get(state.partition().0 as usize).copied().flatten();
+        !owners.contains_key(&state.partition().0)
+            && in_log.is_some_and(|offsets| offsets.start > state.end())
+    });
+
+    let message = format!(
+        "Acknowledged spans of {} are lost: the log dropped them while no ingester ran. Start an ingester before more \
+         are lost.",
+        partition_list(passed.map(|state| state.partition().0).collect())?
+    );
+    Some(Problem::new("losses", message))
 }
 
 fn lost_spans(states: &[PartitionState], now: UnixNanos) -> Option<Problem> {

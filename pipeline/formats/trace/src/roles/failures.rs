@@ -1,6 +1,8 @@
 //! Finds where failures began. An origin is a failed span to which no child has passed a failure, and which is no echo.
 //! An echo only follows from a failure beside or above it.
 
+use std::collections::HashSet;
+
 use super::facts::Facts;
 use super::role::Role;
 use crate::span_tree::{CLIENT, CLOCK_RESOLUTION, CONSUMER, SERVER};
@@ -44,6 +46,25 @@ impl<'a> Failures<'a> {
         rows().for_each(|row| self.note_child(row));
         rows().for_each(|row| self.pass_down(row, roles));
         rows().rev().for_each(|row| self.pass_up(row, &mut roles[row]));
+        self.clear_copies(trace, roles);
+    }
+
+    /// Of a span that was stored twice, one copy has the children. The other is no origin if a failure came from them.
+    fn clear_copies(&self, trace: &[u32], roles: &mut [Role]) {
+        let rows = || trace.iter().map(|row| *row as usize);
+        let identity = |row: usize| {
+            let span = &self.spans[row];
+            (span.parent, span.start, span.end, span.kind, span.instance, span.operation)
+        };
+        let callers: HashSet<_> =
+            rows().filter(|row| self.surroundings[*row].failed_below).map(identity).collect();
+
+        for row in rows().filter(|row| !self.surroundings[*row].has_children) {
+            if roles[row].is_origin && callers.contains(&identity(row)) {
+                roles[row].is_origin = false;
+                roles[row].is_healed = false;
+            }
+        }
     }
 
     fn note_child(&mut self, row: usize) {

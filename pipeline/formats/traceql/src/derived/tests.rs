@@ -100,6 +100,13 @@ fn work_enters_a_service_once() {
 }
 
 #[test]
+fn the_copy_of_a_failed_caller_is_no_origin() {
+    let caller = || failed("bad gateway", plain(1, 0, SERVER));
+    let cause = of("cart", failed("out of memory", plain(2, 1, SERVER)));
+    assert_eq!(flagged("origin", &[caller(), caller(), cause]), [2]);
+}
+
+#[test]
 fn a_sidecar_and_its_application_count_once() {
     let server = |id: u8, pod: &str| {
         let mut span = plain(id, id - 1, SERVER);

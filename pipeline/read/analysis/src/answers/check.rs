@@ -20,13 +20,14 @@ use crate::suggestions::similar;
 
 /// Maximum number of names that a warning lists if none is near.
 const LISTED_NAMES_MAX: usize = 6;
+const MATCHES_NOTHING: &str = "this mute matches nothing so far";
 
 /// What the spans say about a mute.
 #[derive(Debug)]
 pub struct CheckedMute {
     /// The scope to store.
     pub scope: AnswerScope,
-    /// Set if it matches nothing.
+    /// Set if it matches nothing, or more than its name says.
     pub warning: Option<String>,
 }
 
@@ -49,10 +50,29 @@ pub async fn check(scope: Scope, mute: &Answer) -> Result<CheckedMute, QueryErro
     let mut warning = Box::pin(mismatch(&scope, &mute, &senders)).await?;
 
     // A service that has long been silent has no spans, but an incident.
-    if warning.is_some() && Box::pin(is_in_incident(&scope, &mute)).await? {
+    let matches_nothing = warning.as_ref().is_some_and(|warning| warning.starts_with(MATCHES_NOTHING));
+    if matches_nothing && Box::pin(is_in_incident(&scope, &mute)).await? {
         warning = None;
     }
+
+    let warning = warning
+        .into_iter()
+        .chain(covered_namesake(&mute.scope, &senders))
+        .reduce(|first, second| format!("{first}; {second}"));
     Ok(CheckedMute { scope: mute.scope, warning })
+}
+
+/// Incidents name a namespace only where it tells services apart, so a service without one fits any.
+fn covered_namesake(mute: &AnswerScope, senders: &BTreeSet<Sender>) -> Option<String> {
+    let name = mute.service.as_ref()?;
+    mute.namespace.as_ref().filter(|namespace| !namespace.is_empty())?;
+
+    let is_covered = senders.iter().any(|sender| {
+        sender.name == *name
+            && sender.namespace.is_empty()
+            && matches(mute.environment.as_deref(), &sender.environment)
+    });
+    is_covered.then(|| format!("this mute also covers the service {name:?} that has no namespace"))
 }
 
 async fn senders(scope: &Scope) -> Result<BTreeSet<Sender>, QueryError> {
@@ -119,7 +139,7 @@ async fn mismatch(
     let has_dependency =
         |mute: &Answer| dependencies.iter().any(|node| dependency_of(node).is_named_by(mute));
     if has_dependency(mute) {
-        return Ok(None);
+        return Ok(host_named_like_system(mute, &dependencies));
     }
 
     let AnswerScope { service, dependency, namespace, .. } = mute.scope.clone();
@@ -147,6 +167,18 @@ async fn mismatch(
     Ok(Some(unknown(&format!("the {kind} {path:?}{place}"), advice)))
 }
 
+/// The warning if a name is that of a host, and also stands for the other hosts of a system.
+fn host_named_like_system(mute: &Answer, dependencies: &[&Node]) -> Option<String> {
+    let typed = mute.scope.dependency.as_deref()?;
+    let covered = dependencies.iter().filter(|node| dependency_of(node).is_named_by(mute));
+    let hosts: BTreeSet<_> = covered.filter_map(|node| node.host.as_deref()).collect();
+
+    let other = hosts.iter().find(|host| **host != typed).filter(|_| hosts.contains(typed))?;
+    Some(format!(
+        "this mute covers all hosts of the system {typed:?}, also {other:?}. For one host, write \"{typed} at {typed}\""
+    ))
+}
+
 async fn is_in_incident(scope: &Scope, mute: &Answer) -> Result<bool, QueryError> {
     let scope = scope.apart(scope.range.clone());
     let incidents = findings::incidents_in(&scope, None, 0).await?;
@@ -165,7 +197,7 @@ fn dependency_of(node: &Node) -> Party<'_> {
 
 fn unknown(subject: &str, advice: Option<String>) -> String {
     let advice = advice.map(|advice| format!(". {advice}")).unwrap_or_default();
-    format!("this mute matches nothing so far: no recent span or incident has {subject}{advice}")
+    format!("{MATCHES_NOTHING}: no recent span or incident has {subject}{advice}")
 }
 
 /// The name that `typed` is a typo, a part or an extension of. Otherwise all names, if there are few.
@@ -224,6 +256,23 @@ mod tests {
 
         let with_slash = [["live", "shop", "api"], ["live", "", "shop/api"]];
         assert_eq!(stored("shop/api", &with_slash), ["any", "any", "shop/api"]);
+    }
+
+    #[test]
+    fn a_mute_says_if_it_covers_a_namesake_without_a_namespace() {
+        let sender = |namespace: &str| Sender {
+            environment: "live".into(),
+            namespace: namespace.into(),
+            name: "api".into(),
+        };
+        let mute = AnswerScope {
+            service: Some("api".into()),
+            namespace: Some("shop".into()),
+            ..AnswerScope::default()
+        };
+
+        assert_eq!(covered_namesake(&mute, &["shop", "mail"].map(sender).into()), None);
+        assert!(covered_namesake(&mute, &["shop", ""].map(sender).into()).is_some());
     }
 
     #[test]

@@ -19,7 +19,7 @@ use super::point_writer::{PointWriter, Saved};
 use super::records::LogSource;
 use super::saved_ledger::SavedLedger;
 use super::scrub::Scrubbed;
-use super::target::{check_setting, settings_files};
+use super::target::{check_setting, settings_files, sound_predecessor};
 use crate::redact::journal::{self, RedactedTraces};
 use crate::{Bucket, OperateError};
 
@@ -66,7 +66,10 @@ impl Run<'_> {
         for (path, content) in settings_files(&*self.from.store).await? {
             match check_setting(&path, &content) {
                 Ok(()) => sound_files.push((path, content)),
-                Err(damage) => settings.omissions.push(format!("some settings: {damage}")),
+                Err(damage) => {
+                    settings.omissions.push(format!("some settings: {damage}"));
+                    sound_files.extend(sound_predecessor(&*self.from.store, &path).await?);
+                }
             }
         }
         self.writer.put_bucket_files(sound_files, &mut settings).await?;

@@ -159,6 +159,30 @@ async fn newest_versions(store: &dyn ObjectStore, folder: &str) -> Result<Vec<Pa
     Ok(newest.into_values().collect())
 }
 
+/// The newest sound version before a damaged one of the [`settings_files`], to which a server falls back, too.
+pub(super) async fn sound_predecessor(
+    store: &dyn ObjectStore,
+    damaged: &Path,
+) -> Result<Option<(Path, Bytes)>> {
+    let Some((folder, _)) = damaged.as_ref().rsplit_once('/') else { return Ok(None) };
+    if folder != OVERRIDES && !damaged.prefix_matches(&watch::FOLDER.into()) {
+        return Ok(None);
+    }
+
+    let mut versions: Vec<Path> = sizes(store, folder).await?.into_keys().collect();
+    versions.retain(|path| path < damaged && path.extension() == Some("json"));
+    versions.sort();
+
+    for path in versions.into_iter().rev() {
+        let content = read(store, &path).await?;
+        // Old lists of answers are emptied, and are no object then.
+        if content.starts_with(b"{") && check_setting(&path, &content).is_ok() {
+            return Ok(Some((path, content)));
+        }
+    }
+    Ok(None)
+}
+
 /// Verifies one of the [`settings_files`].
 pub(super) fn check_setting(path: &Path, content: &[u8]) -> Result<()> {
     match vivace_model::checked_json::from_slice::<serde_json::Value>(content) {

@@ -94,7 +94,8 @@ fn remedy(fault: &Fault) -> Option<&'static str> {
         ("start" | "distributor" | "ingester" | "querier" | "query-frontend" | "compactor", _) => {
             "Read the log of the process, which names the cause"
         }
-        ("overrides" | "user-overrides" | "credentials", _) => "Correct the file, which needs no restart",
+        ("overrides" | "credentials", _) => "Correct the file, which needs no restart",
+        ("topics", _) => "`vivace topics ensure` shows how the settings of each topic differ",
         ("own_traces", _) => "Check the receiver at VIVACE_TRACING_ENDPOINT",
         (check, _) if check.starts_with("topic ") => {
             "Check that the topic exists, and that its brokers answer"

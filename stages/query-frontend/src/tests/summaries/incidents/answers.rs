@@ -7,8 +7,12 @@ use super::*;
 const JSON: (&str, &str) = ("content-type", "application/json");
 
 async fn post(caller: &Caller, path: &str, headers: &[(&str, &str)], body: &Json) -> (u16, String) {
-    let mut request =
-        Request::post(path).extension(Account { name: "on-call".into(), may_answer: true, may_save: false });
+    let mut request = Request::post(path).extension(Account {
+        name: "on-call".into(),
+        may_read: true,
+        may_answer: true,
+        may_save: false,
+    });
     for (name, value) in headers {
         request = request.header(*name, *value);
     }
