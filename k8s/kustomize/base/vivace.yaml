@@ -257,7 +257,7 @@ spec:
             app.kubernetes.io/component: compactor
       containers:
       - name: compactor
-        image: vivace:0.6.0
+        image: vivace:0.7.0
         imagePullPolicy: IfNotPresent
         args:
         - compactor
@@ -390,7 +390,7 @@ spec:
             app.kubernetes.io/component: distributor
       containers:
       - name: distributor
-        image: vivace:0.6.0
+        image: vivace:0.7.0
         imagePullPolicy: IfNotPresent
         args:
         - distributor
@@ -535,7 +535,7 @@ spec:
             app.kubernetes.io/component: ingester
       containers:
       - name: ingester
-        image: vivace:0.6.0
+        image: vivace:0.7.0
         imagePullPolicy: IfNotPresent
         args:
         - ingester
@@ -682,7 +682,7 @@ spec:
             app.kubernetes.io/component: prober
       containers:
       - name: prober
-        image: vivace:0.6.0
+        image: vivace:0.7.0
         imagePullPolicy: IfNotPresent
         args:
         - probe
@@ -791,7 +791,7 @@ spec:
             app.kubernetes.io/component: querier
       containers:
       - name: querier
-        image: vivace:0.6.0
+        image: vivace:0.7.0
         imagePullPolicy: IfNotPresent
         args:
         - querier
@@ -926,7 +926,7 @@ spec:
             app.kubernetes.io/component: query-frontend
       containers:
       - name: query-frontend
-        image: vivace:0.6.0
+        image: vivace:0.7.0
         imagePullPolicy: IfNotPresent
         args:
         - query-frontend
