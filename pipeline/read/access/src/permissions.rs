@@ -50,7 +50,7 @@ pub struct Mask(pub Arc<VisibleSpans>);
 pub struct Account {
     /// The name of the credential, or the mail address, user name or subject of a token.
     pub name: String,
-    /// Whether its verbs permit seeing the names of services.
+    /// Whether its verbs permit reading spans.
     pub may_read: bool,
     /// Whether they permit answering incidents.
     pub may_answer: bool,
@@ -62,7 +62,7 @@ impl Account {
     pub(crate) fn of(permissions: &Permissions) -> Self {
         Self {
             name: permissions.account.clone(),
-            may_read: permissions.permits(Verb::Read) || permissions.permits(Verb::Admin),
+            may_read: permissions.permits(Verb::Read),
             may_answer: permissions.permits(Verb::Answer),
             may_save: permissions.permits(Verb::Save),
         }

@@ -40,6 +40,8 @@ const NAMES_LOOK_BACK: Duration = Duration::from_hours(25);
 /// Maximum time that a mute waits for that. People mute when the system is in trouble.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 const NAMES_UNCHECKED: &str = "the names of this mute were not compared with the spans";
+const NAMES_HIDDEN: &str =
+    "this mute may not cover what its names mean: only a credential that may read is told why";
 
 const FUTURE_TIMES: &str = r#"write "tomorrow 09:00", "now+2h", or a time with its date"#;
 
@@ -152,11 +154,12 @@ async fn give(request: ApiRequest, sender: Sender, body: Body) -> Result<Json<St
         answer.scope = scope_of(&incident);
         check_lengths(&answer.scope)?;
         answer.incident = incident.id;
-    } else if !new.all && !may_read {
-        // Suggestions would list the services of the tenant.
-        warnings.push(format!("{NAMES_UNCHECKED}: this credential may not read them"));
     } else if !new.all {
         warnings = Box::pin(check_names(&request, &mut answer)).await;
+        // Suggestions would list the services of the tenant.
+        if !may_read && !warnings.is_empty() {
+            warnings = vec![NAMES_HIDDEN.to_owned()];
+        }
     }
 
     let Stored { answer, damage } = request.api.answers.add(tenant, &answer, now.as_millis()).await?;

@@ -54,6 +54,8 @@ pub(super) struct TenantWatcher {
     failure: Option<String>,
     /// The end of the first lease that it has seen of a holder with other recipients.
     first_conflict_ms: Option<u64>,
+    /// The destinations that fail now have failed for this process, too.
+    has_tried_to_send: bool,
 }
 
 /// What this process keeps in memory of a tenant that it watches.
@@ -86,6 +88,7 @@ impl TenantWatcher {
             look_interval: TURN_EVERY,
             failure: None,
             first_conflict_ms: None,
+            has_tried_to_send: false,
         }
     }
 
@@ -158,7 +161,7 @@ impl TenantWatcher {
         shared.note(documents.state.refresh().await);
 
         let is_unchanged = held.as_ref().is_some_and(|held| held.reporter.has_read(&documents));
-        match standing(&shared, documents.state.value()) {
+        match self.standing(documents.state.value()) {
             Standing::Own if is_unchanged => {}
             Standing::Foreign | Standing::Conflicting => {}
             Standing::Own | Standing::Free | Standing::Preemptible => {
@@ -166,7 +169,7 @@ impl TenantWatcher {
             }
         }
 
-        match standing(&shared, documents.state.value()) {
+        match self.standing(documents.state.value()) {
             Standing::Own | Standing::Free => {}
             Standing::Foreign | Standing::Conflicting => return Hold::Refused,
             // The holder stores a state each minute, so a longer first look would never get the lease.
@@ -194,6 +197,19 @@ impl TenantWatcher {
             has_judged: false,
         });
         Hold::Taken
+    }
+
+    /// A destination may fail only for the holder, as with a wrong network policy. Then each equal process tries once.
+    fn standing(&self, state: &State) -> Standing {
+        let shared = &self.shared;
+        let may_do_better = !self.has_tried_to_send
+            && shared.candidate.recipients.include(&state.lease.recipients)
+            && state.failing_destinations.iter().any(|name| shared.sender.may_reach(name));
+
+        match shared.candidate.standing(&state.lease, shared.api.now()) {
+            Standing::Foreign if may_do_better => Standing::Preemptible,
+            standing => standing,
+        }
     }
 
     /// Judges the new minutes. None if there is nothing to report, because the tenant stays idle.
@@ -275,6 +291,9 @@ impl TenantWatcher {
         }
         publish_watch(shared, &self.tenant, state, self.failure.clone());
 
+        self.has_tried_to_send =
+            !state.failing_destinations.is_empty() && (self.has_tried_to_send || standing == Standing::Own);
+
         // After a restart with other settings, the lease is that of the process before, and is not renewed.
         let lease_end_ms = (standing == Standing::Conflicting).then_some(state.lease.until_ms);
         self.first_conflict_ms = lease_end_ms.and(self.first_conflict_ms).or(lease_end_ms);
@@ -285,17 +304,6 @@ impl TenantWatcher {
             None => is_conflicting.then(|| CONFLICTING_RECIPIENTS.to_owned()),
         };
         shared.send_problems.set(&self.tenant, problem);
-    }
-}
-
-/// A destination may fail only for the holder, as with a wrong network policy. Then an equal process tries.
-fn standing(shared: &Shared, state: &State) -> Standing {
-    let may_do_better = shared.candidate.recipients.include(&state.lease.recipients)
-        && state.failing_destinations.iter().any(|name| shared.sender.may_reach(name));
-
-    match shared.candidate.standing(&state.lease, shared.api.now()) {
-        Standing::Foreign if may_do_better => Standing::Preemptible,
-        standing => standing,
     }
 }
 

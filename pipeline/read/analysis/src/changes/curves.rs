@@ -54,13 +54,18 @@ async fn count(
         groupings.push((aggregate.group(Pipeline::filter([spans.clone()]), &by, measures.clone()), *kind));
     }
 
+    // What retention has left of older steps would look like an outage.
+    let complete_since = scope.complete_time(&time).since.0;
+
     let own_scope = scope.clone();
     let read = move |groups: &Groups| {
         let curves = groupings.into_iter().map(|(grouping, kind)| {
             let (all, bad) = series_of(groups, grouping, kind);
             let frame = Frame::new(&own_scope, Steps::of(&[axis]), [&all].into_iter());
-            let steps = shown.shown().map(|step| frame.steps.step_of(shown.time(step)));
-            steps.map(|step| value(kind, step, &all, &bad, &frame)).collect()
+            let value_at = |time: u64| {
+                value(kind, frame.steps.step_of(time), &all, &bad, &frame).filter(|_| time >= complete_since)
+            };
+            shown.shown().map(|step| value_at(shown.time(step))).collect()
         });
         curves.collect()
     };

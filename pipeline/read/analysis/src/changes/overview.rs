@@ -56,12 +56,21 @@ pub(super) async fn overview(scope: Scope, service: Option<&str>) -> Result<Over
     };
 
     let (shown, mut versions, found) = tokio::try_join!(
-        Box::pin(Shown::of(&scope, service)),
+        async { Ok(Box::pin(Shown::of(&scope, service)).await) },
         Box::pin(Versions::of(&of_versions, service)),
         Box::pin(findings_in(&scope, service, DAY))
     )?;
 
     let Findings { mut incidents, stalls, judged_until_ms, is_trailing } = found;
+
+    // What stops the watcher stops this query, too, and its stall must still be listed.
+    let shown = match shown {
+        Err(error) if stalls.iter().any(|stall| stall.until_ms.is_none()) => {
+            scope.note_omission("the requests of the services are missing", error.to_string());
+            Shown::empty(Axis::new(&scope.range, 0))
+        }
+        shown => shown?,
+    };
 
     if !is_counted {
         versions.services.retain(|service, _| shown.requests.contains_key(&service.name));
@@ -98,6 +107,10 @@ pub(super) async fn overview(scope: Scope, service: Option<&str>) -> Result<Over
 }
 
 impl Shown {
+    const fn empty(axis: Axis) -> Self {
+        Self { axis, requests: BTreeMap::new(), environments: BTreeMap::new() }
+    }
+
     async fn of(scope: &Scope, only: Option<&str>) -> Result<Self, QueryError> {
         // One step before the range tells that its first one is not the first with data.
         let axis = Axis::new(&scope.range, 0);
@@ -109,7 +122,7 @@ impl Shown {
         let by: Vec<_> = [service].into_iter().chain(environment.clone()).chain(latency_flags()).collect();
 
         let count = async |scope: Option<Scope>, measures| {
-            let mut shown = Self { axis, requests: BTreeMap::new(), environments: BTreeMap::new() };
+            let mut shown = Self::empty(axis);
             let Some(scope) = scope else { return Ok(shown) };
             let mut aggregate = scope.aggregate();
             aggregate.grid = Some(axis.grid());

@@ -231,6 +231,17 @@ fn a_loss_is_shown_for_a_day_from_when_it_was_noticed() {
 }
 
 #[test]
+fn a_loss_is_shown_before_an_ingester_has_recorded_it() {
+    for (log_start, is_lost) in [(1, false), (5, true)] {
+        let mut inputs = Inputs { states: vec![state_of(vec![ingested(0, 10)])], ..healthy() };
+        inputs.log.owners = Some(HashMap::new());
+        inputs.log.watermarks = vec![Some(offsets(log_start, 9))];
+
+        assert_eq!(messages(&inputs).iter().any(|message| message.contains("log dropped them")), is_lost);
+    }
+}
+
+#[test]
 fn quarantined_records_that_the_ledger_no_longer_names_are_no_problem() {
     let detail = "2 records quarantined, the last at offset 7";
     let part = json!({"partition": 0, "state": "serving", "detail": detail});

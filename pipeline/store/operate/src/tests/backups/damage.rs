@@ -316,8 +316,10 @@ async fn a_backup_reads_back_the_journal_and_the_blocks_of_earlier_points() {
 }
 
 #[tokio::test]
-async fn damaged_overrides_are_left_out_and_named() {
+async fn damaged_overrides_are_named_and_replaced_by_their_predecessor() {
     let server = Server::empty().await.filled().await;
+    let predecessor = Path::from("overrides/00000000000000000098.json");
+    server.rig.bucket.store.put(&predecessor, "{}".into()).await.unwrap();
     let path = Path::from("overrides/00000000000000000099.json");
     let overrides = vivace_model::checked_json::with_checksum(br#"{"tenants": {}}"#.to_vec());
     server.rig.bucket.store.put(&path, overrides.into()).await.unwrap();
@@ -330,5 +332,5 @@ async fn damaged_overrides_are_left_out_and_named() {
     let new = Server::empty().await;
     new.restore(&to).await.unwrap();
     new.has(&[1, 2, 3]).await;
-    assert!(!files(&new.rig.bucket.store, "overrides").await.contains(&path));
+    assert_eq!(files(&new.rig.bucket.store, "overrides").await, [predecessor]);
 }

@@ -75,6 +75,19 @@ async fn kept_errors_hide_no_outage_whoever_knows_the_retention() {
 }
 
 #[tokio::test]
+async fn the_curve_of_an_incident_leaves_out_kept_errors() {
+    let mut caller =
+        with_retention(KEEP, 30 * DAY, thinned(|ago, request| (ago >= 30).then_some(request))).await;
+    caller.fixture.count_spans().await;
+    caller.range = minutes_ago(2 * KEEP, 0);
+
+    let listed = caller.get("/api/incidents?").await;
+    let curve = listed["incidents"][0]["curve"].as_array().unwrap();
+    let third = curve.len() / 3;
+    assert!(curve[..third].iter().all(Json::is_null) && curve[2 * third].is_number(), "{curve:?}");
+}
+
+#[tokio::test]
 async fn kept_errors_invent_no_change_and_their_rates_say_so() {
     let mut caller = with_retention(KEEP, 30 * DAY, thinned(|_, request| Some(request))).await;
     caller.fixture.count_spans().await;

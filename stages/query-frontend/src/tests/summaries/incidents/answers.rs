@@ -7,12 +7,21 @@ use super::*;
 const JSON: (&str, &str) = ("content-type", "application/json");
 
 async fn post(caller: &Caller, path: &str, headers: &[(&str, &str)], body: &Json) -> (u16, String) {
-    let mut request = Request::post(path).extension(Account {
-        name: "on-call".into(),
-        may_read: true,
-        may_answer: true,
-        may_save: false,
-    });
+    post_as(on_call(), caller, path, headers, body).await
+}
+
+fn on_call() -> Account {
+    Account { name: "on-call".into(), may_read: true, may_answer: true, may_save: false }
+}
+
+async fn post_as(
+    account: Account,
+    caller: &Caller,
+    path: &str,
+    headers: &[(&str, &str)],
+    body: &Json,
+) -> (u16, String) {
+    let mut request = Request::post(path).extension(account);
     for (name, value) in headers {
         request = request.header(*name, *value);
     }
@@ -121,6 +130,19 @@ async fn the_names_of_the_map_mute_and_others_get_a_warning() {
     let database = list(&map, "nodes").iter().find(|node| node["type"] == "database").unwrap();
     assert_eq!(mute(&caller, "dependency", database["name"].as_str().unwrap()).await, Json::Null);
     assert_eq!(only_change(&caller).await["muted"], true);
+}
+
+#[tokio::test]
+async fn a_credential_that_may_not_read_is_warned_without_names() {
+    let caller = shop(90, during(0..20, Fault::Errors)).await;
+    for (service, is_warned) in [("ordres", true), ("orders", false)] {
+        let account = Account { may_read: false, ..on_call() };
+        let body = json!({"action": "mute", "duration": "1h", "service": service});
+        let (_, text) = post_as(account, &caller, "/api/answer", &[JSON], &body).await;
+
+        assert_eq!(text.contains("may not cover"), is_warned, "{text}");
+        assert_eq!(text.contains("orders"), !is_warned, "{text}");
+    }
 }
 
 #[tokio::test]

@@ -8,6 +8,7 @@ use vivace_storage::{Faults, FaultyStore, watch};
 use super::*;
 use crate::IncidentsConfig;
 use crate::tests::fixture::PARTITIONS;
+use crate::tests::scripted::Scripted;
 
 const OUTAGE: Course<'static> = &[(1.0..40.0, Trouble::DatabaseDown)];
 const FIRST_ROUND: u64 = NOW.0 - WATCHED * MINUTE;
@@ -58,6 +59,18 @@ async fn a_watcher_that_fails_is_a_problem_at_once_and_an_incident_after_ten_min
     assert_eq!(installation.states(), ONCE);
     assert_eq!(installation.problems(), [""; 0]);
     assert_eq!(texts(&installation.listed(15).await, "summary"), ["Vivace was not looking for incidents"]);
+}
+
+#[tokio::test]
+async fn the_start_page_lists_a_stall_while_all_queries_fail() {
+    let fake = Some(Scripted::new(|_| Err(tonic::Status::internal("out of order"))) as _);
+    let mut installation =
+        Installation::with(Options { fake, ..Options::default() }, spans_of(&[]), FIRST_ROUND).await;
+    installation.watch(&mut [installation.watcher()], 11).await;
+
+    let overview = installation.ask("/api/changes?", 15).await;
+    assert_eq!(texts(list(&overview, "changes"), "kind"), ["unwatched"]);
+    assert!(overview["message"].as_str().unwrap().contains("the requests of the services are missing"));
 }
 
 #[tokio::test]

@@ -33,6 +33,20 @@ async fn assert_sent_once(mut installation: Installation) {
 }
 
 #[tokio::test]
+async fn replicas_do_not_take_turns_while_a_destination_fails_for_all() {
+    let installation = before(&[(1.0..40.0, Trouble::DatabaseDown)]).await;
+    let mut watchers = [installation.watcher(), installation.watcher()];
+    installation.refuse_messages(true);
+    installation.watch(&mut watchers, 8).await;
+
+    let last_to_try = holder(&installation).await;
+    for _ in 0..14 {
+        installation.watch(&mut watchers, 1).await;
+        assert_eq!(holder(&installation).await, last_to_try);
+    }
+}
+
+#[tokio::test]
 async fn one_replica_watches_and_another_takes_over_without_repeating_a_message() {
     let installation = before(OUTAGE).await;
     let mut watchers = [installation.watcher(), installation.watcher()];
