@@ -146,13 +146,14 @@ impl QueryPath {
             return Err(format!("{}: {}", head.status, String::from_utf8_lossy(&body)));
         }
         let answer = TraceByIdResponse::decode(body).expect("the answer is protobuf");
+        let tells_of_loss = answer.message.contains(vivace_api::messages::LOST_SPANS);
+        assert!(self.world.plan.loses || !tells_of_loss, "nothing is lost: {}", answer.message);
         // Like a failure, this answer claims nothing.
         if answer.message.starts_with(vivace_query::WITHOUT_BUCKET) {
-            return Err(answer.message);
+            return Err(vivace_query::WITHOUT_BUCKET.to_owned());
         }
-        let tells_of_loss =
-            self.world.plan.loses && answer.message.starts_with(vivace_api::messages::LOST_SPANS);
-        assert!(answer.status == 0 || tells_of_loss, "the answer is partial: {}", answer.message);
+        let is_only_loss = answer.message.starts_with(vivace_api::messages::LOST_SPANS);
+        assert!(answer.status == 0 || is_only_loss, "the answer is partial: {}", answer.message);
         let mut numbers = numbers_in(answer.trace.unwrap_or_default().resource_spans);
         let spans = numbers.remove(&trace.id).unwrap_or_default();
         assert!(numbers.is_empty(), "the answer holds other traces: {numbers:?}");
