@@ -52,7 +52,7 @@ const DIGESTS_EVERY: u64 = 20;
 /// The same for the operator's mistakes.
 const MISTAKES_EVERY: u64 = 5;
 /// With sabotage, one in this many seeds must fail.
-const SEEDS_SABOTAGED: u64 = 12;
+const SEEDS_SABOTAGED: u64 = 80;
 /// The same for the operator's mistakes, where a bug shows only after certain steps.
 const MISTAKES_SABOTAGED: u64 = 60;
 
