@@ -127,9 +127,12 @@ fn order(
     }
     let key = |&(fragment, row): &RowRef| {
         let fragment = &spans[fragment];
-        (fragment.traces[row], fragment.starts[row] as u64, fragment.spans[row])
+        let (trace, span) =
+            (u128::from_be_bytes(fragment.traces[row]), u64::from_be_bytes(fragment.spans[row]));
+        (trace, fragment.starts[row] as u64, span)
     };
-    selection.sort_unstable_by(|a, b| key(a).cmp(&key(b)).then_with(|| a.cmp(b)));
+    // Fragments are mostly sorted, and the stable sort merges such runs.
+    selection.sort_by(|a, b| key(a).cmp(&key(b)).then_with(|| a.cmp(b)));
     Ok(selection)
 }
 

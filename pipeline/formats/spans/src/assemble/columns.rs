@@ -2,11 +2,15 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, StringBuilder, new_null_array};
+use arrow::array::{
+    Array, ArrayRef, AsArray, FixedSizeBinaryArray, ListArray, RecordBatch, StringBuilder, new_null_array,
+};
+use arrow::buffer::{Buffer, NullBuffer, OffsetBuffer};
 use arrow::compute::interleave;
 use arrow::datatypes::{DataType, Int32Type};
+use arrow::error::ArrowError;
 use hashbrown::HashMap;
-use vivace_parquet::NULL;
+use vivace_parquet::{NULL, nulls_by};
 
 use super::RowRef;
 use crate::ColumnError;
@@ -41,12 +45,54 @@ pub(crate) fn gather(
         return Ok(new_null_array(data_type, 0));
     }
     let gathered = if arrays.iter().all(Option::is_some) {
-        interleave(&values, selection)
+        match data_type {
+            DataType::FixedSizeBinary(8) => ids::<8>(&values, selection),
+            DataType::FixedSizeBinary(16) => ids::<16>(&values, selection),
+            DataType::List(_) => lists(&values, selection),
+            _ => interleave(&values, selection),
+        }
     } else {
         let place = |&(fragment, row): &RowRef| (fragment, if arrays[fragment].is_some() { row } else { 0 });
         interleave(&values, &selection.iter().map(place).collect::<Vec<_>>())
     };
     gathered.map_err(|error| ColumnError::value(name, error.to_string()))
+}
+
+/// Arrow has no kernel for ids, and copies each through a general path that takes ten times as long.
+fn ids<const N: usize>(arrays: &[&dyn Array], selection: &[RowRef]) -> Result<ArrayRef, ArrowError> {
+    let by_fragment = arrays.iter().map(|ids| ids.as_fixed_size_binary().value_data().as_chunks::<N>().0);
+    let by_fragment = Vec::from_iter(by_fragment);
+
+    let ids = Vec::from_iter(selection.iter().map(|&(fragment, row)| by_fragment[fragment][row]));
+    let buffer = Buffer::from_vec(ids.into_flattened());
+    Ok(Arc::new(FixedSizeBinaryArray::try_new(N as i32, buffer, nulls(arrays, selection))?))
+}
+
+/// Few spans have events or links, so only their items are gathered.
+fn lists(arrays: &[&dyn Array], selection: &[RowRef]) -> Result<ArrayRef, ArrowError> {
+    let by_fragment = Vec::from_iter(arrays.iter().map(|lists| lists.as_list::<i32>()));
+    let DataType::List(field) = by_fragment[0].data_type() else { return interleave(arrays, selection) };
+
+    let mut items = Vec::new();
+    let mut offsets = Vec::with_capacity(selection.len() + 1);
+    offsets.push(0);
+    for &(fragment, row) in selection {
+        let own = by_fragment[fragment].value_offsets();
+        for item in own[row] as usize..own[row + 1] as usize {
+            items.push((fragment, item));
+        }
+        offsets.push(i32::try_from(items.len()).map_err(|_| ArrowError::OffsetOverflowError(items.len()))?);
+    }
+
+    let values =
+        interleave(&Vec::from_iter(by_fragment.iter().map(|lists| lists.values().as_ref())), &items)?;
+    let offsets = OffsetBuffer::new(offsets.into());
+    Ok(Arc::new(ListArray::try_new(Arc::clone(field), offsets, values, nulls(arrays, selection))?))
+}
+
+fn nulls(arrays: &[&dyn Array], selection: &[RowRef]) -> Option<NullBuffer> {
+    let by_fragment = Vec::from_iter(arrays.iter().map(|array| array.nulls()));
+    nulls_by(selection, |(fragment, row)| by_fragment[fragment].is_none_or(|nulls| nulls.is_valid(row)))
 }
 
 /// The strings of the selected rows as a dictionary of distinct values. Each value of a fragment's dictionary is looked

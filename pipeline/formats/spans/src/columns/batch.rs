@@ -15,10 +15,9 @@ use super::dictionaries::numbered;
 use super::encoded_batch::EncodedBatch;
 use super::events_and_links::list;
 use super::items::ItemBuilder;
-use super::origins::Origin;
 use super::promote::{BatchColumns, ColumnType, Promoted};
 use super::selection::Selection;
-use super::used_origins::{UsedOrigins, attribute, text_of};
+use super::used_origins::{UsedOrigins, text_of};
 
 impl Selection<'_> {
     /// The rows with the fixed columns in the order of the schema, then the promoted attributes. A projection leaves
@@ -138,18 +137,20 @@ impl Selection<'_> {
     }
 }
 
-fn origin_column<'a>(origins: &UsedOrigins<'a>, promoted: &Promoted) -> ArrayRef {
-    let value = |origin: &'a Origin| {
-        attribute(origin, &promoted.key).filter(|value| ColumnType::of(value) == Some(promoted.kind))
-    };
-    let int = |origin| if let AnyValue::Int(int) = value(origin)? { Some(int) } else { None };
-    let double = |origin| if let AnyValue::Double(double) = value(origin)? { Some(double) } else { None };
-    let bool = |origin| if let AnyValue::Bool(bool) = value(origin)? { Some(bool) } else { None };
+fn origin_column(origins: &UsedOrigins<'_>, promoted: &Promoted) -> ArrayRef {
+    let values = origins.attribute(&promoted.key).into_iter();
+    let values = values.map(|value| value.filter(|value| ColumnType::of(value) == Some(promoted.kind)));
+
+    let int = |value: Option<AnyValue<'_>>| if let AnyValue::Int(int) = value? { Some(int) } else { None };
+    let double =
+        |value: Option<AnyValue<'_>>| if let AnyValue::Double(double) = value? { Some(double) } else { None };
+    let bool =
+        |value: Option<AnyValue<'_>>| if let AnyValue::Bool(bool) = value? { Some(bool) } else { None };
     match promoted.kind {
-        ColumnType::String => origins.texts(|origin| text_of(value(origin)?)),
-        ColumnType::Int => origins.values(int, Int64Array::new),
-        ColumnType::Double => origins.values(double, Float64Array::new),
-        ColumnType::Bool => origins.values(bool, BooleanArray::new),
+        ColumnType::String => origins.texts(values.map(|value| text_of(value?))),
+        ColumnType::Int => origins.values(values.map(int), Int64Array::new),
+        ColumnType::Double => origins.values(values.map(double), Float64Array::new),
+        ColumnType::Bool => origins.values(values.map(bool), BooleanArray::new),
     }
 }
 
@@ -158,10 +159,11 @@ fn origin_overflow(
     scope: AttributeScope,
     columns: &BatchColumns<'_>,
 ) -> Option<ArrayRef> {
-    let lists: Vec<_> = origins.list.iter().map(|origin| columns.origin_overflow(scope, origin)).collect();
-    if lists.iter().all(|list| list.len() == 0) {
+    if origins.layouts.iter().all(|origin| columns.origin_overflow(scope, origin).len() == 0) {
         return None;
     }
+
+    let lists: Vec<_> = origins.list.iter().map(|origin| columns.origin_overflow(scope, origin)).collect();
     let mut items = ItemBuilder::default();
     origins.positions().for_each(|position| lists[position].append_to(&mut items));
     let lengths = origins.positions().map(|position| lists[position].len());

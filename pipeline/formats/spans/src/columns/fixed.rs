@@ -13,7 +13,7 @@ use vivace_parquet::{NULL, nulls_by};
 use super::OpenBlock;
 use super::origins::Origin;
 use super::selection::{Place, Selection};
-use super::used_origins::{UsedOrigins, attribute, text_of};
+use super::used_origins::{UsedOrigins, text_of};
 
 /// One value per row, except for the rare fields.
 #[derive(Debug, Default)]
@@ -138,8 +138,8 @@ impl Selection<'_> {
 /// `service.name` of these rows; null where there is no row.
 pub(super) fn services(block: &OpenBlock, rows: impl Iterator<Item = Option<u32>>) -> ArrayRef {
     let resources = rows.map(|row| Some(block.spans.resource[row? as usize]));
-    UsedOrigins::new(&block.resources, resources)
-        .texts(|resource| text_of(attribute(resource, "service.name")?))
+    let resources = UsedOrigins::new(&block.resources, resources);
+    resources.texts(resources.attribute("service.name").into_iter().map(|name| text_of(name?)))
 }
 
 fn ids<const N: usize>(ids: impl Iterator<Item = [u8; N]>, nulls: Option<NullBuffer>) -> ArrayRef {
@@ -154,7 +154,9 @@ fn nested_set(places: &[Place], number: impl Fn(&Place) -> i32) -> ArrayRef {
 
 /// Null where the text is empty.
 fn origin_text(origins: &UsedOrigins<'_>, text: impl Fn(&Origin) -> &str) -> ArrayRef {
-    origins.texts(|origin| Some(text(origin)).filter(|text| !text.is_empty()))
+    origins.texts(
+        origins.list.iter().map(|origin| Some(text(origin).as_bytes()).filter(|text| !text.is_empty())),
+    )
 }
 
 fn dropped_attributes(origins: &UsedOrigins<'_>) -> ArrayRef {

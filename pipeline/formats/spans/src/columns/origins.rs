@@ -1,5 +1,6 @@
 //! Resources and scopes of an open block. Each is decoded once, however many spans and open blocks have it.
 
+use std::hash::Hash;
 use std::sync::{Arc, LazyLock, Mutex, PoisonError, Weak};
 
 use arrow::buffer::Buffer;
@@ -8,8 +9,10 @@ use vivace_model::TenantId;
 use vivace_model::schema::LARGE_VALUE_BYTES;
 use vivace_otlp::value::{AnyValue, key_value};
 use vivace_otlp::view::{Resource, Scope};
+use xxhash_rust::xxh3::Xxh3Default;
 
 use super::decode_error::DecodeError;
+use super::promote::ColumnType;
 use crate::duplicates::Context;
 
 /// The origins of all open blocks of the process. Hashing gives each partition of a tenant nearly the same ones.
@@ -87,6 +90,8 @@ pub(crate) struct Origin {
     pub(crate) schema_url: Box<str>,
     pub(crate) attributes: Vec<OwnedAttribute>,
     pub(crate) dropped_attributes_count: u32,
+    /// A hash of the keys and the column types of its attributes, in order. The pods of a service agree in it.
+    pub(super) layout: u128,
     memory_bytes: usize,
 }
 
@@ -117,8 +122,17 @@ impl Origin {
                 scope.dropped_attributes
             }
         };
+        origin.layout = origin.hash_of_layout();
         origin.memory_bytes = origin.estimated_bytes();
         Ok(origin)
+    }
+
+    fn hash_of_layout(&self) -> u128 {
+        let mut hasher = Xxh3Default::new();
+        for OwnedAttribute { key, value, .. } in &self.attributes {
+            (key, ColumnType::of(&value.as_any())).hash(&mut hasher);
+        }
+        hasher.digest128()
     }
 
     fn estimated_bytes(&self) -> usize {

@@ -96,10 +96,8 @@ impl<'a> BatchColumns<'a> {
     }
 
     fn origin_candidates(&self, scope: AttributeScope, origins: &UsedOrigins<'_>) -> Vec<Promoted> {
-        let mut rows_of = vec![0_usize; origins.list.len()];
-        origins.positions().for_each(|position| rows_of[position] += 1);
         let mut counts: HashMap<(&str, ColumnType), usize> = HashMap::new();
-        for (origin, rows) in origins.list.iter().zip(rows_of) {
+        for (origin, rows) in origins.layouts.iter().zip(origins.rows_by_layout()) {
             for attribute in origin.attributes.iter().filter(|own| self.includes(scope, &own.key)) {
                 if let Some(kind) = ColumnType::of_attribute(attribute) {
                     *counts.entry((&attribute.key, kind)).or_default() += rows;

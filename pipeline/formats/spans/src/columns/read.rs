@@ -45,7 +45,7 @@ impl OpenBlock {
         if rows.is_empty() {
             return None;
         }
-        let (rows, places) = if !STRUCTURE_COLUMNS.iter().any(|name| projection.fixed.contains(name)) {
+        let (rows, places) = if !needs_places(projection) {
             (sorted(spans, rows), Vec::new())
         } else if rows.len() == all.len() {
             let rows = sorted(spans, rows);
@@ -64,7 +64,8 @@ impl OpenBlock {
 
     /// The projected columns of sorted rows.
     pub(super) fn batch_of(&self, rows: &[u32], projection: &Projection) -> RecordBatch {
-        self.projected(rows, &places(&self.spans, rows), projection)
+        let places = if needs_places(projection) { places(&self.spans, rows) } else { Vec::new() };
+        self.projected(rows, &places, projection)
     }
 
     fn projected(&self, rows: &[u32], places: &[Place], projection: &Projection) -> RecordBatch {
@@ -139,4 +140,8 @@ impl OpenBlock {
         });
         if may_tell_of_failure { selection.fixed(schema::EVENTS) } else { presence }
     }
+}
+
+fn needs_places(projection: &Projection) -> bool {
+    STRUCTURE_COLUMNS.iter().any(|name| projection.fixed.contains(name))
 }

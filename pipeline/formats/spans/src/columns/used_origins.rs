@@ -1,9 +1,10 @@
 //! Columns from the resources or scopes of some rows. A value is looked up once per origin, and repeated for its rows.
+//! A key is looked up once for all origins of one layout.
 
 use std::cell::RefCell;
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, StringArray};
+use arrow::array::{Array, ArrayRef, AsArray, BinaryArray, StringArray};
 use arrow::buffer::NullBuffer;
 use hashbrown::HashMap;
 use vivace_otlp::value::AnyValue;
@@ -18,6 +19,10 @@ pub(super) struct UsedOrigins<'a> {
     pub(super) list: Vec<&'a Origin>,
     /// Position in `list` of each row's origin; [`NULL`] if it has none.
     of_row: Vec<i32>,
+    /// The first origin of each layout.
+    pub(super) layouts: Vec<&'a Origin>,
+    /// For each origin of `list`, the position of its layout.
+    layout_of: Vec<usize>,
     /// The columns of texts so far, by the number of each origin's text.
     texts: RefCell<HashMap<Vec<i32>, ArrayRef>>,
 }
@@ -28,7 +33,38 @@ impl<'a> UsedOrigins<'a> {
         let mut of_row: Vec<i32> = numbers.map(|number| number.map_or(NULL, u32::cast_signed)).collect();
         let mut list = Vec::new();
         renumber(&mut of_row, origins.list.len(), |number| list.push(&*origins.list[number as usize]));
-        Self { list, of_row, texts: RefCell::default() }
+
+        let mut layouts = Vec::new();
+        let mut known = HashMap::new();
+        let mut layout_of = Vec::with_capacity(list.len());
+        for origin in &list {
+            layout_of.push(*known.entry(origin.layout).or_insert_with(|| {
+                layouts.push(*origin);
+                layouts.len() - 1
+            }));
+        }
+        Self { list, of_row, layouts, layout_of, texts: RefCell::default() }
+    }
+
+    /// The number of rows for each layout. Every row must have an origin.
+    pub(super) fn rows_by_layout(&self) -> Vec<usize> {
+        let mut rows = vec![0; self.layouts.len()];
+        for position in self.positions() {
+            rows[self.layout_of[position]] += 1;
+        }
+        rows
+    }
+
+    /// The first value of a key in each origin.
+    pub(super) fn attribute(&self, key: &str) -> Vec<Option<AnyValue<'a>>> {
+        let by_layout =
+            self.layouts.iter().map(|origin| origin.attributes.iter().position(|own| *own.key == *key));
+        let by_layout = Vec::from_iter(by_layout);
+
+        let origins = self.list.iter().zip(&self.layout_of);
+        origins
+            .map(|(origin, layout)| Some(origin.attributes.get(by_layout[*layout]?)?.value.as_any()))
+            .collect()
     }
 
     /// The position in `list` for each row. Every row must have an origin.
@@ -47,30 +83,32 @@ impl<'a> UsedOrigins<'a> {
         self.of_row.iter().map(|&at| values.get(at as usize).copied().unwrap_or(absent)).collect()
     }
 
-    /// A column of numbers or booleans, made by `new` from values and nulls.
+    /// A column of numbers or booleans from the value of each origin, made by `new` from values and nulls.
     pub(super) fn values<T: Copy + Default, V: From<Vec<T>>, A: Array + 'static>(
         &self,
-        value: impl Fn(&'a Origin) -> Option<T>,
+        values: impl Iterator<Item = Option<T>>,
         new: impl Fn(V, Option<NullBuffer>) -> A,
     ) -> ArrayRef {
-        let values = self.per_row(T::default(), |origin| value(origin).unwrap_or_default());
-        let valid = self.per_row(false, |origin| value(origin).is_some());
-        Arc::new(new(values.into(), nulls_by(&valid, |valid| valid)))
+        let (values, valid): (Vec<T>, Vec<bool>) =
+            values.map(|value| (value.unwrap_or_default(), value.is_some())).unzip();
+        let nulls = nulls_by(&self.repeated(false, &valid), |valid| valid);
+        Arc::new(new(self.repeated(T::default(), &values).into(), nulls))
     }
 
-    /// A dictionary column, in which each text is once. Columns that divide the origins alike share their keys: those
-    /// that are constant, or name the same service or process.
-    pub(super) fn texts(&self, text: impl Fn(&'a Origin) -> Option<&'a str>) -> ArrayRef {
+    /// A dictionary column from the UTF-8 text of each origin, in which each text is once. Columns that divide the
+    /// origins alike share their keys: those that are constant, or name the same service or process.
+    pub(super) fn texts(&self, of_origins: impl Iterator<Item = Option<&'a [u8]>>) -> ArrayRef {
         let (mut texts, mut known) = (Vec::new(), HashMap::new());
-        let numbers = self.list.iter().map(|origin| {
-            let Some(text) = text(origin) else { return NULL };
+        let numbers = of_origins.map(|text| {
+            let Some(text) = text else { return NULL };
             *known.entry(text).or_insert_with(|| {
                 texts.push(text);
                 texts.len() as i32 - 1
             })
         });
         let numbers: Vec<i32> = numbers.collect();
-        let texts: ArrayRef = Arc::new(StringArray::from(texts));
+        let texts = StringArray::try_from_binary(BinaryArray::from_vec(texts));
+        let texts: ArrayRef = Arc::new(texts.expect("checked when they were decoded"));
         let mut columns = self.texts.borrow_mut();
         let alike = columns.entry(numbers).or_insert_with_key(|numbers| {
             dictionary_column(self.repeated(NULL, numbers), Arc::clone(&texts))
@@ -79,16 +117,9 @@ impl<'a> UsedOrigins<'a> {
     }
 }
 
-/// The first value of a key.
-pub(super) fn attribute<'a>(origin: &'a Origin, key: &str) -> Option<AnyValue<'a>> {
-    let found = origin.attributes.iter().find(|attribute| *attribute.key == *key);
-    found.map(|attribute| attribute.value.as_any())
-}
-
-/// The text of a string value.
-pub(super) fn text_of(value: AnyValue<'_>) -> Option<&str> {
-    let AnyValue::String(text) = value else { return None };
-    Some(std::str::from_utf8(text).expect("checked when it was decoded"))
+/// The bytes of a string value.
+pub(super) const fn text_of(value: AnyValue<'_>) -> Option<&[u8]> {
+    if let AnyValue::String(text) = value { Some(text) } else { None }
 }
 
 #[cfg(test)]
@@ -108,9 +139,9 @@ mod tests {
         }
         let used = UsedOrigins::new(&scopes, [Some(1), None, Some(0), Some(1)].into_iter());
         let columns = [
-            used.texts(|it| Some(&it.name)),
-            used.texts(|it| Some(&it.version)),
-            used.texts(|it| Some(&it.schema_url)),
+            used.texts(used.list.iter().map(|scope| Some(scope.name.as_bytes()))),
+            used.texts(used.list.iter().map(|scope| Some(scope.version.as_bytes()))),
+            used.texts(used.list.iter().map(|scope| Some(scope.schema_url.as_bytes()))),
         ];
         let columns = columns.each_ref().map(|column| column.as_dictionary::<Int32Type>());
         let texts = columns.map(|column| {

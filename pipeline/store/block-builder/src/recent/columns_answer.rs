@@ -18,7 +18,7 @@ use futures::{StreamExt, TryStreamExt};
 use vivace_compute::{ANY_SIZE, WorkBudget};
 use vivace_memory::{Governor, Part, Permit};
 use vivace_model::scan::{Projection, TimeRange, TraceRuns, TraceShare};
-use vivace_model::schema::{START_TIME, TRACE_ID};
+use vivace_model::schema::{NESTED_SET_LEFT, NESTED_SET_PARENT, NESTED_SET_RIGHT, START_TIME, TRACE_ID};
 use vivace_model::{Offset, TenantId, UnixNanos};
 use vivace_proto::internal::{RecentColumnsPart, RecentColumnsRequest, RecentSharding};
 use vivace_spans::{
@@ -238,6 +238,12 @@ impl Scan {
         // Queriers that do not know the hint for facets assemble full traces.
         if plan.needs_full_trace() || plan.hints().facets {
             columns.fixed.extend(ASSEMBLE_COLUMNS);
+        }
+        // Stretches divide traces, so the querier numbers their spans.
+        if request.stretches.is_some() {
+            columns
+                .fixed
+                .retain(|name| ![NESTED_SET_LEFT, NESTED_SET_RIGHT, NESTED_SET_PARENT].contains(name));
         }
         let range = if plan.needs_full_trace() {
             time_range(request.read_start, request.read_end)

@@ -39,11 +39,11 @@ struct StretchesAnswer {
 /// Validates a request and fixes the end of its answer. Returns the parts.
 pub(super) async fn answer(
     store: RecentStore,
-    mut request: RecentColumnsRequest,
+    request: RecentColumnsRequest,
     budget: WorkBudget,
 ) -> Result<RecentStream<RecentColumnsPart>, RecentError> {
     let RecentColumnsRequest { partition, from_offset, incarnation, .. } = request;
-    let stretches = stretches_of(request.stretches.take().unwrap_or_default(), Offset(from_offset));
+    let stretches = stretches_of(request.stretches.clone().unwrap_or_default(), Offset(from_offset));
     let scan = Scan::planned(request, &budget).await?;
 
     let (answer, rest) = match store.segments(partition, from_offset, incarnation, None).await? {
