@@ -33,6 +33,7 @@ pub struct SpanTree<T> {
     adopted: Vec<(u32, u32)>,
     /// The sorted rows that only listen while their siblings work.
     listeners: Vec<u32>,
+    has_repeated_id: bool,
 }
 
 /// What places a span in its trace, and what the caller keeps with it.
@@ -72,7 +73,7 @@ impl<T> SpanTree<T> {
         if !spans.is_sorted_by_key(|span| (span.start, span.id)) {
             spans.sort_by_key(|span| (span.start, span.id));
         }
-        let mut above = parents_of(&spans);
+        let (mut above, has_repeated_id) = parents_of(&spans);
         cut_cycles(&mut above);
         let mut rows = pre_order(&above);
         let mut parents = vec![NONE; spans.len()];
@@ -90,7 +91,8 @@ impl<T> SpanTree<T> {
         for (row, &parent) in parents.iter().enumerate().rev().filter(|(_, parent)| **parent != NONE) {
             ends[parent as usize] = ends[parent as usize].max(ends[row]);
         }
-        let mut tree = Self { spans, parents, ends, adopted: Vec::new(), listeners: Vec::new() };
+        let mut tree =
+            Self { spans, parents, ends, adopted: Vec::new(), listeners: Vec::new(), has_repeated_id };
         tree.adopted = tree.adoptions();
         tree
     }
@@ -99,6 +101,11 @@ impl<T> SpanTree<T> {
     #[must_use]
     pub fn into_spans(self) -> Vec<TreeSpan<T>> {
         self.spans
+    }
+
+    /// Whether two spans have the same id.
+    pub(crate) const fn has_repeated_id(&self) -> bool {
+        self.has_repeated_id
     }
 
     /// A row and all its descendants.
@@ -148,8 +155,8 @@ impl<T> SpanTree<T> {
     }
 }
 
-/// The position of each span's parent.
-fn parents_of<T>(spans: &[TreeSpan<T>]) -> Vec<u32> {
+/// The position of each span's parent, and whether any id is repeated.
+fn parents_of<T>(spans: &[TreeSpan<T>]) -> (Vec<u32>, bool) {
     let mut by_id: Vec<(u64, u32)> = spans.iter().map(|span| span.id).zip(0..).collect();
     by_id.sort_unstable();
     let mut parents = vec![NONE; spans.len()];
@@ -174,7 +181,7 @@ fn parents_of<T>(spans: &[TreeSpan<T>]) -> Vec<u32> {
         }
         *parent = last.1;
     }
-    parents
+    (parents, by_id.len() < spans.len())
 }
 
 /// Makes the first span of each cycle a root.

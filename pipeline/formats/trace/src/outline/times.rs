@@ -44,11 +44,16 @@ impl OutlineTimes {
             let data = Labels { service, name, endpoint, is_answered, flags, source, ..Labels::default() };
             Row { id, parent_id, start, end, kind, data }
         });
-        let mut rows: Vec<Row> = rows.collect();
-        sort_by_start(&mut rows);
-        copies::merge(&mut rows, |service| service != 0);
+        let mut tree = SpanTree::new(rows.collect());
+        if tree.has_repeated_id() {
+            let mut rows = tree.into_spans();
+            rows.sort_unstable_by_key(|row| row.data.source);
+            sort_by_start(&mut rows);
+            copies::merge(&mut rows, |service| service != 0);
+            tree = SpanTree::new(rows);
+        }
 
-        let (tree, _) = orphans::join(SpanTree::new(rows));
+        let (tree, _) = orphans::join(tree);
         let (tree, _) = clocks::adjust(tree);
         let (mut tree, _) =
             queues::add_waits(tree, &HashMap::new(), &mut vec![String::new()], WaitRows::Included);

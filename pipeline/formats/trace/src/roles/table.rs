@@ -5,6 +5,8 @@ use std::collections::HashMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::num::NonZeroU64;
 
+use ahash::RandomState;
+
 /// Spans, as columns or as messages. A field that was not read counts as absent.
 pub trait SpanTable<'a> {
     /// Why a field cannot be read.
@@ -91,7 +93,7 @@ pub struct TextColumn<'a> {
 #[derive(Default)]
 pub(super) struct Dictionary<'a> {
     pub(super) texts: Vec<Cow<'a, str>>,
-    numbers: HashMap<Cow<'a, str>, u32>,
+    numbers: HashMap<Cow<'a, str>, u32, RandomState>,
 }
 
 impl<'a> Scalar<'a> {
@@ -162,13 +164,14 @@ impl<'a> Dictionary<'a> {
 pub fn fingerprints<'a, S: SpanTable<'a>>(spans: &S, lists: &[&[Field]]) -> Result<Vec<u64>, S::Error> {
     let mut combined = vec![0; spans.kinds().len()];
     let mut hashes = vec![None; combined.len()];
+    let hasher = RandomState::with_seeds(0, 0, 0, 0);
 
     for (position, fields) in lists.iter().enumerate() {
         let mut is_present = false;
         for field in *fields {
             is_present |= spans.fill(*field, &mut hashes, |value| match value {
                 Scalar::Text("") => None,
-                _ => NonZeroU64::new(fingerprint((position, value))),
+                _ => NonZeroU64::new(hasher.hash_one((position, value))),
             })?;
         }
 

@@ -173,16 +173,19 @@ fn fill_valid<T>(
     nulls: Option<&NullBuffer>,
     mut read: impl FnMut(usize) -> Option<T>,
 ) {
-    let all = 0..rows.len();
-    let fill = |row: usize| {
-        if rows[row].is_none() {
-            rows[row] = read(row);
+    if let Some(nulls) = nulls.filter(|nulls| nulls.null_count() > 0) {
+        for row in nulls.valid_indices() {
+            if rows[row].is_none() {
+                rows[row] = read(row);
+            }
         }
-    };
+        return;
+    }
 
-    match nulls {
-        Some(nulls) => nulls.valid_indices().for_each(fill),
-        None => all.for_each(fill),
+    for (row, value) in rows.iter_mut().enumerate() {
+        if value.is_none() {
+            *value = read(row);
+        }
     }
 }
 
