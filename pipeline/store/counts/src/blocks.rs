@@ -10,7 +10,6 @@ mod tally;
 
 use std::collections::BTreeMap;
 
-use arrow::array::RecordBatch;
 use futures::future::try_join;
 use vivace_block::{BlockReader, merge_ranges};
 use vivace_digest::DigestError;
@@ -22,6 +21,7 @@ use vivace_traceql::joins::{CLOSE_SLACK, PARENT_REACH};
 pub use self::distant::Distant;
 use self::fragments::{FoundRowGroup, Fragment, Fragments, Pass};
 pub use self::held::{Held, Hold};
+use self::parts::ReadRows;
 pub use self::parts::{Part, Rows};
 pub use self::tally::Report;
 use self::tally::{Limit, OpenTraces, Tally};
@@ -55,8 +55,7 @@ pub struct PartitionSpans<'a> {
 
 /// What a row group has of the traces of a pass.
 struct ReadGroup {
-    part: Option<usize>,
-    batch: RecordBatch,
+    rows: ReadRows,
     fragments: Vec<Fragment>,
 }
 
@@ -146,9 +145,8 @@ async fn count(
         let mut groups = fragments.groups.iter();
         let mut next = Box::pin(read_next(fragments, &mut groups, &pass, &projection)).await?;
 
-        while let Some(ReadGroup { part, batch, fragments: own }) = next {
-            let counting =
-                vivace_compute::run(move || tally.add_fragments(part, &batch, &own).map(|()| tally));
+        while let Some(ReadGroup { rows, fragments: own }) = next {
+            let counting = vivace_compute::run(move || tally.add_fragments(&rows, &own).map(|()| tally));
             let reading = Box::pin(read_next(fragments, &mut groups, &pass, &projection));
             (tally, next) = try_join(counting, reading).await?;
         }
@@ -168,8 +166,7 @@ async fn read_next(
         let fragments = fragments.of_pass(group, pass);
         if !fragments.is_empty() {
             let rows = merge_ranges(fragments.iter().map(|fragment| fragment.rows.clone()));
-            let batch = group.rows.read(projection, rows).await?;
-            return Ok(Some(ReadGroup { part: group.part, batch, fragments }));
+            return Ok(Some(ReadGroup { rows: group.rows.read(projection, rows).await?, fragments }));
         }
     }
     Ok(None)

@@ -42,7 +42,7 @@ pub(super) type ReadGroups = BTreeSet<(Path, usize)>;
 #[derive(Debug, Default)]
 struct Trace {
     id: [u8; 16],
-    /// It has a counted span, or is in memory, where leaving it out would copy all others.
+    /// See [`RowGroup::needed_traces`].
     is_needed: bool,
     fragments: usize,
     rows: usize,
@@ -50,8 +50,6 @@ struct Trace {
 
 #[derive(Debug)]
 pub(super) struct FoundRowGroup {
-    /// The index of its part; none if it is distant.
-    pub(super) part: Option<usize>,
     pub(super) rows: RowGroup,
     /// The number and the rows of each trace, in the order of the rows.
     fragments: Vec<(usize, Range<usize>)>,
@@ -79,44 +77,33 @@ impl Fragments {
         context: &Times,
     ) -> Result<Self, DigestError> {
         let mut found = Self::default();
-        let groups = found.open(reader, parts).await?;
-
-        let mut own_groups = Vec::new();
-        let mut context_groups = Vec::new();
-        for (part, group) in groups {
-            if parts[part].is_new || parts[part].counted.overlaps(&group.time()) {
-                own_groups.push((Some(part), group));
-            } else if context.overlaps(&group.time()) {
-                context_groups.push((Some(part), group));
-            }
-        }
+        let groups = found.open(reader, parts, Some).await?;
+        let (own_groups, mut context_groups): (Vec<_>, Vec<_>) =
+            groups.into_iter().partition(|group| group.may_be_needed(parts));
+        context_groups.retain(|group| context.overlaps(&group.time()));
 
         // A row group may complete the traces of a later one, so all traces are known before any fragment is added.
         let mut all_runs = Vec::new();
         for groups in own_groups.chunks(READS_AT_ONCE) {
             let runs = runs_of(groups).await?;
-            let own_parts =
-                Vec::from_iter(groups.iter().map(|(part, _)| &parts[part.expect("it is not distant")]));
+            let reads: Vec<_> =
+                groups.iter().zip(&runs).map(|(group, runs)| group.needed_traces(runs, parts)).collect();
 
-            let mut reads = Vec::new();
-            for (index, (_, group)) in groups.iter().enumerate() {
-                reads.push(group.spans_during(&runs[index], &own_parts[index].counted));
-            }
-            let counted_rows = try_join_all(reads).await?;
-
-            for (index, (_, group)) in groups.iter().enumerate() {
-                found.add_traces(group, &runs[index], &counted_rows[index], own_parts[index].is_new);
+            for (index, needed) in try_join_all(reads).await?.into_iter().enumerate() {
+                let is_new =
+                    matches!(groups[index], RowGroup::Stored { part: Some(part), .. } if parts[part].is_new);
+                found.add_traces(&runs[index], &needed, is_new);
             }
             all_runs.extend(runs);
         }
-        for ((part, group), runs) in own_groups.iter().zip(all_runs) {
-            found.add_fragments(*part, group, &runs);
+        for (group, runs) in own_groups.iter().zip(all_runs) {
+            found.add_fragments(group, &runs);
         }
 
         if !found.traces.is_empty() {
             found.add_completing(&context_groups).await?;
         }
-        found.groups.sort_by_key(|group| group.part);
+        found.groups.sort_by_key(|group| group.rows.part());
         Ok(found)
     }
 
@@ -131,52 +118,66 @@ impl Fragments {
         self.read_groups
     }
 
-    /// The row groups of the parts, each with the index of its part.
+    /// The row groups of the parts. `index_of` gives the index that those of a block get.
     async fn open(
         &mut self,
         reader: &BlockReader,
         parts: &[Part],
-    ) -> Result<Vec<(usize, RowGroup)>, DigestError> {
-        let mut by_part = Vec::new();
-        for parts in parts.chunks(READS_AT_ONCE) {
-            let opening: Vec<_> = parts.iter().map(|part| row_groups_of(reader, &part.rows)).collect();
-            by_part.extend(try_join_all(opening).await?);
+        index_of: fn(usize) -> Option<usize>,
+    ) -> Result<Vec<RowGroup>, DigestError> {
+        let mut blocks = Vec::new();
+        let mut recent = Vec::new();
+        for (index, part) in parts.iter().enumerate() {
+            match &part.rows {
+                Rows::Block { path, bytes } => blocks.push((index_of(index), path, *bytes)),
+                Rows::Batches(batches) => recent.extend(batches.iter().map(|batch| (index, batch.clone()))),
+            }
         }
 
-        let mut all = Vec::new();
-        for (part, groups) in by_part.into_iter().enumerate() {
-            if let Some(RowGroup::Stored(scan, _)) = groups.first() {
-                self.scans.push(scan.clone());
+        let mut groups = Vec::new();
+        for blocks in blocks.chunks(READS_AT_ONCE) {
+            let opening: Vec<_> =
+                blocks.iter().map(|(_, path, bytes)| open_block(reader, path, *bytes)).collect();
+            for (&(part, ..), scan) in blocks.iter().zip(try_join_all(opening).await?) {
+                groups.extend((0..scan.row_groups()).map(|number| RowGroup::Stored {
+                    part,
+                    scan: scan.clone(),
+                    number,
+                }));
+                self.scans.push(scan);
             }
-            all.extend(groups.into_iter().map(|group| (part, group)));
         }
-        Ok(all)
+
+        if !recent.is_empty() {
+            groups.push(vivace_compute::run(move || RowGroup::of_batches(&recent)).await?);
+        }
+        Ok(groups)
     }
 
-    fn add_traces(&mut self, group: &RowGroup, runs: &TraceRuns, counted_rows: &[usize], is_new: bool) {
-        for (&id, &rows) in runs.ids().iter().zip(counted_rows) {
-            if rows > 0 || is_new {
+    fn add_traces(&mut self, runs: &TraceRuns, needed: &[bool], is_new: bool) {
+        for (&id, &is_needed) in runs.ids().iter().zip(needed) {
+            if is_needed || is_new {
                 let number = *self.numbers.entry(id).or_insert_with(|| {
                     self.traces.push(Trace { id, ..Trace::default() });
                     self.traces.len() - 1
                 });
-                self.traces[number].is_needed |= rows > 0 || matches!(group, RowGroup::InMemory(..));
+                self.traces[number].is_needed |= is_needed;
             }
         }
     }
 
     /// Adds what further row groups have of the known traces.
-    async fn add_completing(&mut self, groups: &[(Option<usize>, RowGroup)]) -> Result<(), DigestError> {
+    async fn add_completing(&mut self, groups: &[RowGroup]) -> Result<(), DigestError> {
         for groups in groups.chunks(READS_AT_ONCE) {
-            for ((part, group), runs) in groups.iter().zip(runs_of(groups).await?) {
-                self.add_fragments(*part, group, &runs);
+            for (group, runs) in groups.iter().zip(runs_of(groups).await?) {
+                self.add_fragments(group, &runs);
             }
         }
         Ok(())
     }
 
-    fn add_fragments(&mut self, part: Option<usize>, group: &RowGroup, runs: &TraceRuns) {
-        if let RowGroup::Stored(scan, number) = group {
+    fn add_fragments(&mut self, group: &RowGroup, runs: &TraceRuns) {
+        if let RowGroup::Stored { scan, number, .. } = group {
             self.read_groups.insert((scan.path().clone(), *number));
         }
 
@@ -188,7 +189,7 @@ impl Fragments {
             fragments.push((number, runs.rows_of(position)));
         }
         if !fragments.is_empty() {
-            self.groups.push(FoundRowGroup { part, rows: group.clone(), fragments });
+            self.groups.push(FoundRowGroup { rows: group.clone(), fragments });
         }
     }
 
@@ -198,12 +199,14 @@ impl Fragments {
         reader: &BlockReader,
         blocks: &[Part],
     ) -> Result<(), DigestError> {
-        let mut groups = self.open(reader, blocks).await?;
-        groups.retain(|(_, group)| match group {
-            RowGroup::Stored(scan, number) => !self.read_groups.contains(&(scan.path().clone(), *number)),
-            RowGroup::InMemory(..) => true,
+        let mut groups = self.open(reader, blocks, |_| None).await?;
+        groups.retain(|group| match group {
+            RowGroup::Stored { scan, number, .. } => {
+                !self.read_groups.contains(&(scan.path().clone(), *number))
+            }
+            RowGroup::InMemory { .. } => false,
         });
-        self.add_completing(&Vec::from_iter(groups.into_iter().map(|(_, group)| (None, group)))).await
+        self.add_completing(&groups).await
     }
 
     /// Adds the fragments that these traces have in the blocks of a time. Returns whether they have any distant ones.
@@ -240,13 +243,15 @@ impl Fragments {
 
             let scan = reader.open(&path, block.bytes).await?;
             row_groups.retain(|number| *number < scan.row_groups());
-            let groups: Vec<_> =
-                row_groups.iter().map(|number| (None, RowGroup::Stored(scan.clone(), *number))).collect();
+            let groups: Vec<_> = row_groups
+                .iter()
+                .map(|&number| RowGroup::Stored { part: None, scan: scan.clone(), number })
+                .collect();
             self.add_completing(&groups).await?;
             self.scans.push(scan);
         }
 
-        let distant_groups = self.groups.iter().filter(|group| group.part.is_none());
+        let distant_groups = self.groups.iter().filter(|group| group.rows.part().is_none());
         let mut fragments = distant_groups.flat_map(|group| &group.fragments);
         Ok(fragments.any(|(number, _)| followed.contains(&self.traces[*number].id)))
     }
@@ -303,25 +308,15 @@ impl Fragments {
     }
 }
 
-async fn row_groups_of(reader: &BlockReader, rows: &Rows) -> Result<Vec<RowGroup>, DigestError> {
-    match rows {
-        Rows::Block { path, bytes } => {
-            let scan = if *bytes <= IN_MEMORY_BYTES_MAX {
-                reader.open_in_memory(path, *bytes).await?
-            } else {
-                reader.open(path, *bytes).await?
-            };
-            Ok((0..scan.row_groups()).map(|number| RowGroup::Stored(scan.clone(), number)).collect())
-        }
-        Rows::Batches(batches) if batches.is_empty() => Ok(Vec::new()),
-        Rows::Batches(batches) => {
-            let batches = batches.clone();
-            Ok(vec![vivace_compute::run(move || RowGroup::of_batches(&batches)).await?])
-        }
+async fn open_block(reader: &BlockReader, path: &Path, bytes: u64) -> Result<BlockScan, DigestError> {
+    if bytes <= IN_MEMORY_BYTES_MAX {
+        Ok(reader.open_in_memory(path, bytes).await?)
+    } else {
+        Ok(reader.open(path, bytes).await?)
     }
 }
 
-async fn runs_of(groups: &[(Option<usize>, RowGroup)]) -> Result<Vec<Arc<TraceRuns>>, DigestError> {
-    let reads: Vec<_> = groups.iter().map(|(_, group)| group.runs()).collect();
+async fn runs_of(groups: &[RowGroup]) -> Result<Vec<Arc<TraceRuns>>, DigestError> {
+    let reads: Vec<_> = groups.iter().map(RowGroup::runs).collect();
     try_join_all(reads).await
 }

@@ -9,8 +9,9 @@ use arrow::compute::filter_record_batch;
 use hashbrown::HashSet;
 use vivace_digest::DigestError;
 use vivace_model::schema::{SPAN_ID, TRACE_ID};
+use vivace_spans::assemble;
 
-use super::parts::{select, starts_of};
+use super::parts::starts_of;
 
 /// What a count may hold back.
 #[derive(Clone, Debug)]
@@ -44,7 +45,9 @@ impl Held {
     pub(super) fn add(&mut self, batch: &RecordBatch, rows: &[u32]) -> Result<(), DigestError> {
         if !rows.is_empty() {
             let ranges: Vec<Range<usize>> = rows.iter().map(|row| *row as usize..*row as usize + 1).collect();
-            self.batches.push(select(batch, &vivace_block::merge_ranges(ranges))?.0);
+            let (held, _) =
+                assemble(&[(batch, &vivace_block::merge_ranges(ranges))]).map_err(DigestError::build)?;
+            self.batches.push(held);
         }
         Ok(())
     }

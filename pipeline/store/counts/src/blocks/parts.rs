@@ -11,7 +11,7 @@ use vivace_digest::DigestError;
 use vivace_ledger::BlockMeta;
 use vivace_model::scan::{Projection, TraceRuns};
 use vivace_model::schema::START_TIME;
-use vivace_spans::{assemble_trees, numbers};
+use vivace_spans::{RowRef, assemble_trees, numbers};
 
 use crate::times::Times;
 
@@ -36,15 +36,33 @@ pub enum Rows {
         /// Its size.
         bytes: u64,
     },
-    /// In recent data, in any order.
+    /// In recent data, in any order. All such parts are assembled together, because most traces are in several.
     Batches(Vec<RecordBatch>),
 }
 
 /// Rows in which the spans of each trace are together, and have nested sets.
 #[derive(Clone, Debug)]
 pub(super) enum RowGroup {
-    Stored(BlockScan, usize),
-    InMemory(RecordBatch, Arc<TraceRuns>),
+    Stored {
+        /// The index of its part; none if it is distant.
+        part: Option<usize>,
+        scan: BlockScan,
+        number: usize,
+    },
+    InMemory {
+        /// The index of each row's part.
+        parts: Arc<[usize]>,
+        batch: RecordBatch,
+        runs: Arc<TraceRuns>,
+    },
+}
+
+/// Some rows of a row group.
+#[derive(Debug)]
+pub(super) struct ReadRows {
+    pub(super) batch: RecordBatch,
+    /// The index of each row's part; none if it is distant.
+    pub(super) parts: Vec<Option<usize>>,
 }
 
 impl Rows {
@@ -55,52 +73,84 @@ impl Rows {
     }
 }
 
+impl Part {
+    /// Whether a span with this start makes its trace one to look at.
+    fn has_new_or_counted(&self, start: i64) -> bool {
+        self.is_new || self.counted.contains(start.cast_unsigned())
+    }
+}
+
 impl RowGroup {
-    /// Joins the batches, because most traces of recent data are in several. CPU-bound.
-    pub(super) fn of_batches(batches: &[RecordBatch]) -> Result<Self, DigestError> {
-        let all_rows: Vec<_> = batches.iter().map(|batch| 0..batch.num_rows()).collect();
-        let inputs: Vec<_> = batches.iter().zip(all_rows.chunks(1)).collect();
-        let (batch, runs, _) = assemble_trees(&inputs).map_err(DigestError::build)?;
-        Ok(Self::InMemory(batch, Arc::new(runs)))
+    /// Joins batches, each of which comes with the index of its part. CPU-bound.
+    pub(super) fn of_batches(batches: &[(usize, RecordBatch)]) -> Result<Self, DigestError> {
+        let (batch, runs, sources) = assemble_all(&Vec::from_iter(batches.iter().map(|(_, batch)| batch)))?;
+        let parts = sources.into_iter().map(|(input, _)| batches[input].0).collect();
+        Ok(Self::InMemory { parts, batch, runs: Arc::new(runs) })
+    }
+
+    /// The index of the part of its first row; none if it is distant.
+    pub(super) fn part(&self) -> Option<usize> {
+        match self {
+            Self::Stored { part, .. } => *part,
+            Self::InMemory { parts, .. } => parts.first().copied(),
+        }
     }
 
     /// A range that contains the starts of its spans, by its statistics.
     pub(super) fn time(&self) -> Range<u64> {
         let bounds = match self {
-            Self::Stored(scan, number) => scan.start_bounds(*number),
-            Self::InMemory(..) => None,
+            Self::Stored { scan, number, .. } => scan.start_bounds(*number),
+            Self::InMemory { .. } => None,
         };
         bounds.map_or(0..u64::MAX, |(first, last)| first.0..last.0 + 1)
     }
 
-    pub(super) async fn runs(&self) -> Result<Arc<TraceRuns>, DigestError> {
+    /// Whether it may have a span that is new or counted.
+    pub(super) fn may_be_needed(&self, all: &[Part]) -> bool {
         match self {
-            Self::Stored(scan, number) => Ok(scan.runs(*number).await?),
-            Self::InMemory(_, runs) => Ok(Arc::clone(runs)),
+            Self::Stored { part, .. } => {
+                part.is_some_and(|part| all[part].is_new || all[part].counted.overlaps(&self.time()))
+            }
+            Self::InMemory { .. } => true,
         }
     }
 
-    /// For each of its traces: the number of spans that start in these times.
-    pub(super) async fn spans_during(
+    pub(super) async fn runs(&self) -> Result<Arc<TraceRuns>, DigestError> {
+        match self {
+            Self::Stored { scan, number, .. } => Ok(scan.runs(*number).await?),
+            Self::InMemory { runs, .. } => Ok(Arc::clone(runs)),
+        }
+    }
+
+    /// For each of its traces: whether it has to be read. One in memory has to if it is new, too, because leaving it
+    /// out would copy all others.
+    pub(super) async fn needed_traces(
         &self,
         runs: &TraceRuns,
-        times: &Times,
-    ) -> Result<Vec<usize>, DigestError> {
-        if times.covers(&self.time()) {
-            return Ok((0..runs.len()).map(|trace| runs.rows_of(trace).len()).collect());
+        all: &[Part],
+    ) -> Result<Vec<bool>, DigestError> {
+        let traces = (0..runs.len()).map(|trace| runs.rows_of(trace));
+        match self {
+            Self::Stored { part: None, .. } => Ok(vec![false; runs.len()]),
+            Self::Stored { part: Some(part), .. } if all[*part].counted.covers(&self.time()) => {
+                Ok(vec![true; runs.len()])
+            }
+            Self::Stored { part: Some(part), scan, number } => {
+                let projection = Projection { fixed: [START_TIME].into(), ..Projection::default() };
+                let batch = scan.columns(*number, &projection, None).await?;
+                let starts = starts_of(&batch)?;
+                let counted = &all[*part].counted;
+                Ok(traces
+                    .map(|mut rows| rows.any(|row| counted.contains(starts[row].cast_unsigned())))
+                    .collect())
+            }
+            Self::InMemory { parts, batch, .. } => {
+                let starts = starts_of(batch)?;
+                Ok(traces
+                    .map(|mut rows| rows.any(|row| all[parts[row]].has_new_or_counted(starts[row])))
+                    .collect())
+            }
         }
-
-        let projection = Projection { fixed: [START_TIME].into(), ..Projection::default() };
-        let batch = match self {
-            Self::Stored(scan, number) => scan.columns(*number, &projection, None).await?,
-            Self::InMemory(batch, _) => batch.clone(),
-        };
-
-        let starts = starts_of(&batch)?;
-        let traces = (0..runs.len()).map(|trace| &starts[runs.rows_of(trace)]);
-        Ok(traces
-            .map(|starts| starts.iter().filter(|start| times.contains(start.cast_unsigned())).count())
-            .collect())
     }
 
     /// Reads the rows of some of its traces.
@@ -108,31 +158,43 @@ impl RowGroup {
         &self,
         projection: &Projection,
         rows: Vec<Range<usize>>,
-    ) -> Result<RecordBatch, DigestError> {
+    ) -> Result<ReadRows, DigestError> {
         match self {
-            Self::Stored(scan, number) => {
+            Self::Stored { part, scan, number } => {
                 // The columns are fetched together, and their bytes are kept while the row group is pinned.
                 let pinned = scan.pin(*number).await?;
                 let with_trace_ids = false;
                 pinned.prefetch(&[projection], with_trace_ids, Some(&rows)).await?;
-                Ok(scan.columns(*number, projection, Some(&rows)).await?)
+
+                let batch = scan.columns(*number, projection, Some(&rows)).await?;
+                Ok(ReadRows { parts: vec![*part; batch.num_rows()], batch })
             }
-            Self::InMemory(batch, _) if rows.first() == Some(&(0..batch.num_rows())) => Ok(batch.clone()),
-            Self::InMemory(batch, _) => {
-                let batch = batch.clone();
-                Ok(vivace_compute::run(move || select(&batch, &rows)).await?.0)
+            Self::InMemory { parts, batch, .. } => {
+                let all = ReadRows { batch: batch.clone(), parts: parts.iter().copied().map(Some).collect() };
+                if rows.first() == Some(&(0..batch.num_rows())) {
+                    return Ok(all);
+                }
+                vivace_compute::run(move || all.select(&rows)).await
             }
         }
     }
 }
 
-/// Copies some rows, and sorts them by trace. CPU-bound.
-pub(super) fn select(
-    batch: &RecordBatch,
-    rows: &[Range<usize>],
-) -> Result<(RecordBatch, TraceRuns), DigestError> {
-    let (batch, runs, _) = assemble_trees(&[(batch, rows)]).map_err(DigestError::build)?;
-    Ok((batch, runs))
+impl ReadRows {
+    /// Copies some rows, and sorts them by trace. CPU-bound.
+    pub(super) fn select(&self, rows: &[Range<usize>]) -> Result<Self, DigestError> {
+        let (batch, _, sources) = assemble_trees(&[(&self.batch, rows)]).map_err(DigestError::build)?;
+        Ok(Self { batch, parts: sources.into_iter().map(|(_, row)| self.parts[row]).collect() })
+    }
+}
+
+/// Joins all rows of the batches into traces. Also returns the batch and the row that each comes from. CPU-bound.
+pub(super) fn assemble_all(
+    batches: &[&RecordBatch],
+) -> Result<(RecordBatch, TraceRuns, Vec<RowRef>), DigestError> {
+    let all_rows = Vec::from_iter(batches.iter().map(|batch| 0..batch.num_rows()));
+    let inputs = Vec::from_iter(batches.iter().copied().zip(all_rows.chunks(1)));
+    assemble_trees(&inputs).map_err(DigestError::build)
 }
 
 pub(super) fn starts_of(batch: &RecordBatch) -> Result<&[i64], DigestError> {

@@ -12,14 +12,14 @@ use vivace_digest::DigestError;
 use vivace_model::scan::TraceRuns;
 use vivace_model::schema::{DURATION_NANOS, KIND, NESTED_SET_PARENT, STATUS_CODE};
 use vivace_model::{Partition, UnixNanos, nanos};
-use vivace_spans::{assemble_trees, numbers};
+use vivace_spans::numbers;
 use vivace_traceql::Spans;
 use vivace_traceql::ast::{Kind, Status};
 use vivace_traceql::joins::CLOSE_SLACK;
 
 use super::fragments::{Fragment, Fragments, ReadGroups};
 use super::held::{Held, Hold};
-use super::parts::{Part, select, starts_of};
+use super::parts::{Part, ReadRows, assemble_all, starts_of};
 use crate::counter::Counter;
 use crate::partial_roles::PartialRoles;
 use crate::times::Times;
@@ -88,8 +88,8 @@ pub(super) struct Tally {
     pub(super) unfollowed: BTreeMap<[u8; 16], Limit>,
     /// The windows in which the rows that are counted next have met a limit.
     limited: BTreeSet<(Limit, Window)>,
-    /// The fragments that wait to be assembled, each batch with the index of its part.
-    waiting: Vec<(Option<usize>, RecordBatch)>,
+    /// The fragments that wait to be assembled.
+    waiting: Vec<ReadRows>,
     spans: u64,
     orphans: BTreeSet<Window>,
     orphaned: OpenTraces,
@@ -131,13 +131,13 @@ impl Tally {
         }
     }
 
-    /// Counts the fragments of a row group, or keeps them to be assembled. The batch has only their rows.
+    /// Counts the fragments of a row group, or keeps them to be assembled. Only their rows were read.
     pub(super) fn add_fragments(
         &mut self,
-        part: Option<usize>,
-        batch: &RecordBatch,
+        read: &ReadRows,
         fragments: &[Fragment],
     ) -> Result<(), DigestError> {
+        let ReadRows { batch, parts } = read;
         let runs = TraceRuns::of_runs(fragments.iter().map(|fragment| (&fragment.id, fragment.rows.len())));
         let trees = Trees::of(batch, &runs)?;
 
@@ -150,9 +150,11 @@ impl Tally {
                 continue;
             }
 
+            self.note_joined(&trees, rows.clone(), parts);
+
             let first = counted_rows.len();
             counted_rows
-                .extend(rows.filter(|row| self.counts(part, trees.start(*row))).map(|row| row as u32));
+                .extend(rows.filter(|row| self.counts(parts[*row], trees.start(*row))).map(|row| row as u32));
             // Looking further would not complete a trace that is too large to be assembled.
             if fragment.is_split {
                 self.note_limit(Limit::Size, &trees, &counted_rows[first..]);
@@ -162,24 +164,22 @@ impl Tally {
         }
 
         if !waiting_rows.is_empty() {
-            self.waiting.push((part, select(batch, &merge_ranges(waiting_rows))?.0));
+            self.waiting.push(read.select(&merge_ranges(waiting_rows))?);
         }
         self.count(batch, &runs, &counted_rows)
     }
 
     /// Assembles the fragments that wait, and counts their traces.
     pub(super) fn add_assembled(&mut self) -> Result<(), DigestError> {
-        let (parts, batches): (Vec<_>, Vec<_>) = std::mem::take(&mut self.waiting).into_iter().unzip();
-        if batches.is_empty() {
+        let waiting = std::mem::take(&mut self.waiting);
+        if waiting.is_empty() {
             return Ok(());
         }
 
-        let all_rows: Vec<_> = batches.iter().map(|batch| 0..batch.num_rows()).collect();
-        let inputs: Vec<_> = batches.iter().zip(all_rows.chunks(1)).collect();
-        let (batch, runs, sources) = assemble_trees(&inputs).map_err(DigestError::build)?;
-        drop(batches);
+        let (batch, runs, sources) = assemble_all(&Vec::from_iter(waiting.iter().map(|read| &read.batch)))?;
+        let part_of_row = Vec::from_iter(sources.into_iter().map(|(input, row)| waiting[input].parts[row]));
+        drop(waiting);
 
-        let part_of_row: Vec<Option<usize>> = sources.into_iter().map(|(input, _)| parts[input]).collect();
         let trees = Trees::of(&batch, &runs)?;
 
         let mut counted_rows = Vec::new();
@@ -264,6 +264,10 @@ impl Tally {
     }
 
     fn note_joined(&mut self, trees: &Trees<'_>, rows: Range<usize>, part_of_row: &[Option<usize>]) {
+        if part_of_row[rows.clone()].iter().all(|part| *part == part_of_row[rows.start]) {
+            return;
+        }
+
         // A server behind a withheld span answers a call although that is not its parent.
         if rows.clone().any(|row| trees.is_orphan(row) && self.is_new(part_of_row[row])) {
             let is_earlier = |row: &usize| {
