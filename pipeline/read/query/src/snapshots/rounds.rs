@@ -24,9 +24,12 @@ use crate::queriers::{JobFailure, SearchJobAnswer, WithoutMemory};
 use crate::view::{PlannedPartition, Snapshot};
 use crate::{Engine, QueryError};
 
-/// The time between rounds, and what the rest of a trace gets to arrive. A snapshot is up to twice as old when it is
-/// made. Ingesters keep a block's records for longer than that.
+/// The time between rounds, and what the rest of a trace gets to arrive. Ingesters keep a block's records for more
+/// than twice as long.
 pub(super) const ROUND_EVERY: Duration = Duration::from_secs(10);
+/// SDKs export this often by default. The time of a round stays so far behind its offsets, because otherwise half of
+/// the traces would arrive across them, and be assembled in two rounds.
+const EXPORT_EVERY: Duration = Duration::from_secs(5);
 /// How long a tenant whose running counts have not fitted into memory does without them.
 const WITHOUT_RUNNING_COUNTS: Duration = Duration::from_mins(15);
 /// Without running counts, each job counts minutes of spans. Two halve the wait, and more would only add to the merge.
@@ -124,8 +127,11 @@ impl<'a> Rounds<'a> {
         }
 
         let tick = tick_of(now);
-        let running =
-            Running { split: split(&counts.coverage, now), as_of_min: tick.before(ROUND_EVERY), tick };
+        let running = Running {
+            split: split(&counts.coverage, now),
+            as_of_min: tick.before(ROUND_EVERY + EXPORT_EVERY),
+            tick,
+        };
         let running = is_running.then_some(running);
         let plan =
             RoundPlan { counts: &counts, now: UnixNanos(now.0 / SECOND * SECOND), running, wants_counts };
