@@ -364,11 +364,17 @@ impl ScanPlan {
     /// # Errors
     /// As [`Self::select`].
     pub fn with_derived(&self, spans: &Spans<'_>) -> Result<Option<RecordBatch>, EvalError> {
-        if self.query.derived.fields.is_empty() {
+        if !self.has_derived() {
             return Ok(None);
         }
         let meter = self.budget.meter();
         self.query.derived.add_to(&spans.metered(&meter))
+    }
+
+    /// Whether the query uses a derived field.
+    #[must_use]
+    pub fn has_derived(&self) -> bool {
+        !self.query.derived.fields.is_empty()
     }
 
     /// The spansets of a batch: one selection for each metrics pipeline, or a single one in other searches. Spans

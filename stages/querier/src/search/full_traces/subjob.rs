@@ -3,7 +3,6 @@
 
 use vivace_model::scan::TimeRange;
 use vivace_proto::internal::{ScanBlock, Subjob, TraceSubset};
-use vivace_traceql::PlanKind;
 
 use super::candidates::Candidates;
 use super::indexed_unit::{IndexedUnit, TimesNeeded, index, may_match, sorted, trace_times};
@@ -93,11 +92,11 @@ impl Subset {
         let pruned = units.iter().cloned().zip(may_match).collect();
         let matching = matching(evaluation, pruned, &mut None).await?;
 
-        // Evaluating leaves out the traces outside the range, but the slowest are ranked before that.
+        // Evaluating leaves out the traces outside the range, but only after it has ranked them, or given them roles.
         let plan = evaluation.plan();
         let range = plan.range().clone();
-        let needs_times = matches!(plan.kind(), PlanKind::Traces { .. })
-            && !units.iter().all(|indexed| indexed.unit.lies_in(&range));
+        let mut named = units.iter().filter(|indexed| self.names(&indexed.unit, &units[0].unit));
+        let needs_times = !named.all(|indexed| indexed.unit.lies_in(&range));
         if needs_times {
             let read_times =
                 |indexed: IndexedUnit| indexed.with_times(evaluation, TimesNeeded::InRange(range.clone()));
