@@ -115,16 +115,11 @@ impl Catalog {
         Some(estimate)
     }
 
-    /// Approximate memory use.
+    /// Approximate memory use, without what it shares with cached day files.
     #[must_use]
     pub fn memory_bytes(&self) -> usize {
-        /// A source or a file, without its windows.
-        const ITEM_BYTES: usize = 224;
-
-        let sums =
-            self.sources().map(|source| &source.spans).chain(self.files.iter().map(|file| &file.tokens));
-        let sum_bytes: usize =
-            sums.chain([&self.tokens]).map(|sums| ITEM_BYTES + sums.len() * size_of::<(Window, u32)>()).sum();
+        let sources = self.partitions.values().flat_map(|sources| sources.blocks.unshared());
+        let sum_bytes = memory_bytes(sources, &self.files, &self.tokens);
         sum_bytes + self.lagging.len() * size_of::<(Window, Lag)>() + size_of_val(&self.retired[..])
     }
 
@@ -149,7 +144,7 @@ impl Catalog {
     }
 
     pub(crate) fn source(&self, block: &BlockMeta) -> Option<&Source> {
-        self.partitions.get(&block.partition)?.blocks.get(&block.id)
+        self.partitions.get(&block.partition)?.blocks.get(block)
     }
 
     pub(crate) fn sources(&self) -> impl Iterator<Item = &Source> {
@@ -188,6 +183,19 @@ impl ListedFile {
         self.invalid.add(&self.tokens.within(windows).windows());
         self.tokens.remove(windows);
     }
+}
+
+fn memory_bytes<'a>(
+    sources: impl Iterator<Item = &'a Source>,
+    files: &'a [ListedFile],
+    tokens: &'a WindowSums,
+) -> usize {
+    /// A source or a file, without its windows.
+    const ITEM_BYTES: usize = 224;
+
+    let sums =
+        sources.map(|source| &source.spans).chain(files.iter().map(|file| &file.tokens)).chain([tokens]);
+    sums.map(|sums| ITEM_BYTES + sums.len() * size_of::<(Window, u32)>()).sum()
 }
 
 fn tokens_of<'a>(files: impl IntoIterator<Item = &'a ListedFile>) -> WindowSums {

@@ -23,6 +23,8 @@ pub struct Coverage {
     pub lagging: Windows,
     /// What is not counted yet, for each partition.
     pub tails: BTreeMap<Partition, Tail>,
+    /// The stale windows that each partition causes.
+    stale_by_partition: BTreeMap<Partition, Windows>,
 }
 
 /// The files of a day.
@@ -62,8 +64,19 @@ impl Coverage {
     /// Takes the states of all partitions. None if the catalog is ahead of one, or names another partition.
     #[must_use]
     pub fn new(catalog: &Catalog, tenant: &TenantId, states: &[PartitionState]) -> Option<Self> {
-        let mut stale = catalog.stale().union(&Windows::before_day(catalog.first_day));
-        let mut tails = BTreeMap::new();
+        Self::default().with_changes(catalog, tenant, states)
+    }
+
+    /// The coverage of the same catalog after these states have changed. Only their blocks are compared again.
+    #[must_use]
+    pub fn with_changes(
+        &self,
+        catalog: &Catalog,
+        tenant: &TenantId,
+        states: &[PartitionState],
+    ) -> Option<Self> {
+        let mut tails = self.tails.clone();
+        let mut stale_by_partition = self.stale_by_partition.clone();
 
         for state in states {
             let sources = catalog.sources_of(state.partition());
@@ -75,14 +88,16 @@ impl Coverage {
             let counted = comparison.blocks_of(|source| source.pending.is_some());
             let tail = Tail { watermark: sources.watermark, counted, uncounted: comparison.new.concat() };
             tails.insert(state.partition(), tail);
-            stale.add(&comparison.stale());
+            stale_by_partition.insert(state.partition(), comparison.stale());
         }
         if !catalog.partitions.keys().all(|partition| tails.contains_key(partition)) {
             return None;
         }
 
+        let of_catalog = [catalog.stale(), Windows::before_day(catalog.first_day)];
+        let stale: Windows = stale_by_partition.values().cloned().chain(of_catalog).collect();
         let lagging = catalog.lagging.keys().copied().filter(|window| !stale.contains(*window)).collect();
-        Some(Self { days: usable_files(catalog, &stale), stale, lagging, tails })
+        Some(Self { days: usable_files(catalog, &stale), stale, lagging, tails, stale_by_partition })
     }
 
     /// Leaves out what the files have of this window and of later ones, because other counts answer for these.

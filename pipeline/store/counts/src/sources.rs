@@ -1,14 +1,16 @@
 //! What is counted of one partition, and how that differs from its live blocks.
 //! Guarantee: the comparison needs only a state of the ledger, so it also finds what an earlier release has changed.
 
-use std::collections::BTreeMap;
+mod by_day;
+
 use std::ops::Range;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use vivace_ledger::{BlockMeta, PartitionState};
-use vivace_model::{BlockId, Offset, TenantId, UnixNanos};
+use vivace_model::{Offset, TenantId, UnixNanos};
 
+pub(crate) use self::by_day::{DaySources, SourcesByDay};
 use crate::windows::{Window, WindowSums, Windows};
 
 /// The counted blocks of a tenant in a partition.
@@ -20,8 +22,9 @@ pub(crate) struct Sources {
     pub(crate) end: Position,
     /// Only spans that start earlier are counted.
     pub(crate) watermark: UnixNanos,
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) blocks: BTreeMap<BlockId, Source>,
+    /// They are stored with their days.
+    #[serde(default, skip_serializing)]
+    pub(crate) blocks: SourcesByDay,
 }
 
 /// An incarnation of the topic, and an offset in it.
@@ -120,7 +123,7 @@ impl Sources {
         let mut groups = Vec::new();
 
         for block in state.blocks(tenant, None) {
-            match self.blocks.get(&block.id) {
+            match self.blocks.get(&block) {
                 Some(source) => comparison.kept.push((source, block)),
                 None => groups.push(Group {
                     positions: positions_of(&block),

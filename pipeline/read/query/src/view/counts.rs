@@ -147,8 +147,14 @@ impl Version {
         if latest.positions != positions {
             let catalog = Arc::clone(&self.catalog);
             let tenant = tenant.clone();
-            let states = states.to_vec();
-            let coverage = compute(move || Ok(Coverage::new(&catalog, &tenant, &states))).await?;
+            let earlier = latest.coverage.clone().filter(|_| latest.positions.len() == positions.len());
+            let has_changed =
+                |index: &usize| earlier.is_none() || latest.positions[*index] != positions[*index];
+            let changed =
+                Vec::from_iter((0..states.len()).filter(has_changed).map(|index| states[index].clone()));
+
+            let compare = move || Ok(earlier.unwrap_or_default().with_changes(&catalog, &tenant, &changed));
+            let coverage = compute(compare).await?;
             *latest = Comparison { positions, coverage: coverage.map(Arc::new) };
         }
         Ok(latest.coverage.clone())

@@ -11,9 +11,9 @@ use serde::{Deserialize, Serialize};
 use vivace_digest::{DigestId, RetiredDigest};
 use vivace_model::{BlockId, Partition, TenantId};
 
-use super::{Catalog, DayFile, Lag, ListedFile, Summary};
+use super::{Catalog, DayFile, Lag, ListedFile, Summary, memory_bytes};
 use crate::FORMAT;
-use crate::sources::{Source, Sources};
+use crate::sources::{DaySources, Source, Sources, SourcesByDay};
 use crate::windows::{Window, WindowSums, Windows};
 
 /// The first bytes of a day file. They tell it from a count file, which has values of spans.
@@ -33,17 +33,20 @@ pub(crate) struct Head {
     /// Without their blocks.
     partitions: BTreeMap<Partition, Sources>,
     pub(crate) day_files: BTreeMap<u32, DayFile>,
-    deltas: BTreeMap<u32, Day>,
+    deltas: BTreeMap<u32, Delta>,
     lagging: BTreeMap<Window, Lag>,
     orphans: Windows,
     retired: Vec<RetiredDigest>,
 }
 
-/// The part of a catalog that belongs to one day, or what differs from an earlier version of that.
+/// What differs from an earlier version of a day. None removes a source of that.
+type Delta = Day<BTreeMap<BlockId, Option<Source>>>;
+
+/// The part of a catalog that belongs to one day.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Day {
-    /// In a delta, none removes a source of the base.
-    sources: BTreeMap<Partition, BTreeMap<BlockId, Option<Source>>>,
+pub(crate) struct Day<S = Arc<DaySources>> {
+    /// Only the partitions that have any.
+    sources: BTreeMap<Partition, S>,
     tokens: WindowSums,
     files: Vec<ListedFile>,
     summary: Option<Summary>,
@@ -52,19 +55,20 @@ pub(crate) struct Day {
 impl Head {
     /// `bases` must have the day files of the catalog.
     pub(crate) fn of(catalog: &Catalog, bases: &Bases) -> io::Result<Self> {
-        let mut deltas = catalog.by_day();
+        let mut days = catalog.by_day();
+        let mut deltas = BTreeMap::new();
         for (number, file) in &catalog.day_files {
-            let day = deltas.remove(number).unwrap_or_default();
+            let day = days.remove(number).unwrap_or_default();
             let base = base_of(file, bases)?;
             if day != *base {
                 deltas.insert(*number, day.delta_from(base));
             }
         }
+        deltas.extend(days.into_iter().map(|(number, day)| (number, day.delta_from(&Day::default()))));
 
-        let partitions = catalog
-            .partitions
-            .iter()
-            .map(|(partition, sources)| (*partition, Sources { blocks: BTreeMap::new(), ..**sources }));
+        let partitions = catalog.partitions.iter().map(|(partition, sources)| {
+            (*partition, Sources { blocks: SourcesByDay::default(), ..**sources })
+        });
         Ok(Self {
             attributes: catalog.attributes.clone(),
             first_day: catalog.first_day,
@@ -106,7 +110,7 @@ impl Head {
 
     /// The day that takes most of it; none if all days equal their files.
     pub(crate) fn largest_delta(&self) -> Option<u32> {
-        let json_bytes = |delta: &Day| serde_json::to_vec(delta).map_or(0, |json| json.len());
+        let json_bytes = |delta: &Delta| serde_json::to_vec(delta).map_or(0, |json| json.len());
         self.deltas.iter().max_by_key(|(_, delta)| json_bytes(delta)).map(|(number, _)| *number)
     }
 
@@ -121,28 +125,38 @@ impl Head {
 }
 
 impl Day {
-    fn delta_from(mut self, base: &Self) -> Self {
-        for (partition, known) in &base.sources {
-            let sources = self.sources.entry(*partition).or_default();
-            for (id, source) in known {
-                if sources.get(id) == Some(source) {
-                    sources.remove(id);
-                } else {
-                    sources.entry(*id).or_insert(None);
-                }
+    fn delta_from(self, base: &Self) -> Delta {
+        let mut sources = BTreeMap::<Partition, BTreeMap<_, _>>::new();
+        let none = Arc::default();
+        for partition in BTreeSet::from_iter(self.sources.keys().chain(base.sources.keys())) {
+            let own = self.sources.get(partition).unwrap_or(&none);
+            let known = base.sources.get(partition).unwrap_or(&none);
+
+            for id in own.keys().chain(known.keys()).filter(|id| own.get(id) != known.get(id)) {
+                sources.entry(*partition).or_default().insert(*id, own.get(id).cloned());
+            }
+        }
+        Delta { sources, tokens: self.tokens, files: self.files, summary: self.summary }
+    }
+
+    fn apply(&mut self, delta: Delta) {
+        for (partition, changes) in delta.sources {
+            let sources = Arc::make_mut(self.sources.entry(partition).or_default());
+            for (id, source) in changes {
+                match source {
+                    Some(source) => sources.insert(id, source),
+                    None => sources.remove(&id),
+                };
             }
         }
         self.sources.retain(|_, sources| !sources.is_empty());
-        self
-    }
-
-    fn apply(&mut self, delta: Self) {
-        for (partition, sources) in delta.sources {
-            self.sources.entry(partition).or_default().extend(sources);
-        }
         self.tokens = delta.tokens;
         self.files = delta.files;
         self.summary = delta.summary;
+    }
+
+    pub(crate) fn memory_bytes(&self) -> usize {
+        memory_bytes(self.sources.values().flat_map(|sources| sources.values()), &self.files, &self.tokens)
     }
 
     pub(crate) fn encode(&self, tenant: &TenantId) -> io::Result<Vec<u8>> {
@@ -158,15 +172,15 @@ impl Day {
 impl Catalog {
     /// The days with a source or a token.
     pub(super) fn days(&self) -> BTreeSet<u32> {
-        self.sources().map(Source::day).chain(self.tokens.windows().days()).collect()
+        let of_sources = self.partitions.values().flat_map(|sources| sources.blocks.0.keys().copied());
+        of_sources.chain(self.tokens.windows().days()).collect()
     }
 
     pub(crate) fn by_day(&self) -> BTreeMap<u32, Day> {
         let mut days = BTreeMap::<u32, Day>::new();
         for (partition, sources) in &self.partitions {
-            for (id, source) in &sources.blocks {
-                let day = days.entry(source.day()).or_default();
-                day.sources.entry(*partition).or_default().insert(*id, Some(source.clone()));
+            for (number, of_day) in &sources.blocks.0 {
+                days.entry(*number).or_default().sources.insert(*partition, Arc::clone(of_day));
             }
         }
 
@@ -188,12 +202,9 @@ impl Catalog {
     /// Takes all of a day but its tokens.
     fn insert_day(&mut self, number: u32, day: Day) -> io::Result<()> {
         for (partition, sources) in day.sources {
-            for (id, source) in sources {
-                let Some(source) = source else { continue };
-                let known = self.partitions.get_mut(&partition);
-                let known = known.ok_or_else(|| io::Error::other("a source has no watermark"))?;
-                Arc::make_mut(known).blocks.insert(id, source);
-            }
+            let known = self.partitions.get_mut(&partition);
+            let known = known.ok_or_else(|| io::Error::other("a source has no watermark"))?;
+            Arc::make_mut(known).blocks.0.insert(number, sources);
         }
 
         self.files.extend(day.files);

@@ -15,20 +15,20 @@ use super::CountsFolder;
 use crate::catalog::{Bases, DAY_MAGIC, Day, DayFile};
 use crate::file::FileMeta;
 
-/// Enough for a month of 512 partitions. The governor shrinks the cache if memory is short.
-const CACHE_BYTES: u64 = 256 << 20;
+/// Enough for two million blocks. The governor shrinks the cache if memory is short.
+const CACHE_BYTES: u64 = 512 << 20;
 /// Day files of one catalog that are read at the same time.
 const READS_MAX: usize = 16;
 
-/// The day files of all tenants. They never change, so a process need read each only once.
+/// The day files of all tenants. They never change, so a process need read and decode each only once.
 #[derive(Clone, Debug)]
-pub struct DayCache(Arc<CountedCache<Path, Bytes>>);
+pub struct DayCache(Arc<CountedCache<Path, Arc<Day>>>);
 
 impl DayCache {
     /// An empty cache.
     #[must_use]
     pub fn new(memory: &Arc<Governor>) -> Self {
-        Self(Arc::new(CountedCache::new(memory, CACHE_BYTES, |_, file: &Bytes| file.len())))
+        Self(Arc::new(CountedCache::new(memory, CACHE_BYTES, |_, day: &Arc<Day>| day.memory_bytes())))
     }
 }
 
@@ -55,29 +55,31 @@ impl CountsFolder {
             if xxh3_64(&bytes) != file.meta.checksum {
                 return Err(DigestError::damaged(&path, "wrong checksum"));
             }
-            Ok(bytes)
+
+            let tenant = self.tenant.clone();
+            let day = vivace_compute::run_over(bytes.len(), move || Day::decode(&bytes, &tenant)).await;
+            day.map(Arc::new).map_err(|error| DigestError::damaged(&path, error))
         };
-        let bytes = match &self.cache {
+        let day = match &self.cache {
             Some(DayCache(cache)) => cache.load(&path, download).await?,
             None => download.await?,
         };
-
-        let tenant = self.tenant.clone();
-        let day = vivace_compute::run_over(bytes.len(), move || Day::decode(&bytes, &tenant)).await;
-        Ok((file.id, Arc::new(day.map_err(|error| DigestError::damaged(&path, error))?)))
+        Ok((file.id, day))
     }
 
-    /// Uploads an encoded day.
-    pub(crate) async fn write_day(&self, id: DigestId, bytes: Bytes) -> Result<DayFile, DigestError> {
+    /// Uploads the bytes of a day.
+    pub(crate) async fn write_day(
+        &self,
+        id: DigestId,
+        day: &Arc<Day>,
+        bytes: Bytes,
+    ) -> Result<DayFile, DigestError> {
         let path = self.path(id);
         let meta = FileMeta { bytes: bytes.len() as u64, checksum: xxh3_64(&bytes), ..FileMeta::default() };
-        self.store
-            .put(&path, bytes.clone().into())
-            .await
-            .map_err(|error| DigestError::store(&path, error))?;
+        self.store.put(&path, bytes.into()).await.map_err(|error| DigestError::store(&path, error))?;
 
         if let Some(DayCache(cache)) = &self.cache {
-            cache.insert(path, bytes).await;
+            cache.insert(path, Arc::clone(day)).await;
         }
         Ok(DayFile { id, meta })
     }

@@ -171,7 +171,7 @@ impl Update<'_> {
         let soon = now.after(self.policy.quiet_after).after(WATERMARK_DELAY);
 
         for block in blocks {
-            let Some(source) = sources.blocks.get_mut(&block.id) else { continue };
+            let Some(source) = sources.blocks.get_mut(&block) else { continue };
             let is_new = addition.new.contains(&block.id);
 
             if is_new || source.pending.is_some_and(|first| first < step.end) {
@@ -368,7 +368,7 @@ fn next_watermark(sources: &Sources, blocks: &[Arc<BlockMeta>], is_idle: bool, n
     let mut watermark = sources.watermark;
 
     for block in blocks {
-        let Some(source) = sources.blocks.get(&block.id) else { continue };
+        let Some(source) = sources.blocks.get(block) else { continue };
         let is_due = !source.is_read || source.pending.is_some_and(|first| first < now);
 
         let target = if is_idle && is_due {

@@ -38,15 +38,15 @@ impl Update<'_> {
         let largest = vivace_compute::run(move || {
             let Some(number) = Head::of(&catalog, &bases)?.largest_delta() else { return Ok(None) };
             let day = catalog.by_day().remove(&number).unwrap_or_default();
-            day.encode(&tenant).map(|bytes| Some((number, day, bytes)))
+            day.encode(&tenant).map(|bytes| Some((number, Arc::new(day), bytes)))
         });
         let Some((number, day, bytes)) = largest.await.map_err(DigestError::build)? else { return Ok(false) };
         if !self.policy.room.take(bytes.len() as u64) {
             return Ok(false);
         }
 
-        let file = self.folder.write_day(self.new_id(), bytes.into()).await?;
-        self.stored.bases.insert(file.id, Arc::new(day));
+        let file = self.folder.write_day(self.new_id(), &day, bytes.into()).await?;
+        self.stored.bases.insert(file.id, day);
         self.commit(Change::StoreDay { day: number, file }).await?;
         Ok(true)
     }

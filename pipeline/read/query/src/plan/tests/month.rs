@@ -194,7 +194,8 @@ fn coverage_of(blocks: &[BlockMeta]) -> Coverage {
         counted: vec![Arc::new(previous.clone())],
         uncounted: vec![Arc::new(newest.clone())],
     };
-    let mut coverage = Coverage { tails: [(Partition(0), tail)].into(), ..Coverage::default() };
+    let mut coverage = Coverage::default();
+    coverage.tails.insert(Partition(0), tail);
 
     for day in NOW.0 / DAY - DAYS..NOW.0 / DAY {
         let valid = Windows::of_day(day as u32);

@@ -84,7 +84,8 @@ async fn a_redaction_spares_a_day_file_that_is_about_to_be_listed() {
     let (_, day) = catalog.by_day().pop_first().unwrap();
 
     let id = DigestId::new(NOW, [1; 10]);
-    bucket.folder().write_day(id, day.encode(&bucket.tenant).unwrap().into()).await.unwrap();
+    let bytes = day.encode(&bucket.tenant).unwrap().into();
+    bucket.folder().write_day(id, &Arc::new(day), bytes).await.unwrap();
     bucket.folder().purge(&bucket.states(), NOW).await.unwrap();
     assert!(bucket.folder().files().await.unwrap().contains(&id));
 }
@@ -124,5 +125,10 @@ async fn the_head_of_512_partitions_and_30_days_has_only_what_has_changed() {
 
     let file = Head::of(&catalog, &bases).unwrap().encode(&bucket.tenant).unwrap();
     assert!(file.len() < 64 << 10, "{} bytes", file.len());
-    assert!(Head::decode(&file, &bucket.tenant).unwrap().into_catalog(&bases).unwrap() == catalog);
+    let read = Head::decode(&file, &bucket.tenant).unwrap().into_catalog(&bases).unwrap();
+    assert!(read == catalog);
+
+    // A reader copies the sources of the day that has changed, and no others.
+    let copied: usize = read.partitions.values().map(|sources| sources.blocks.unshared().count()).sum();
+    assert_eq!(copied, 2 * 512);
 }
