@@ -29,7 +29,7 @@ use super::tokens::Tokens;
 use crate::{Assignment, KafkaConfig, LogError, Membership};
 
 /// How soon the thread notices its shutdown.
-const POLL: Duration = Duration::from_millis(50);
+const POLL: Duration = Duration::from_millis(250);
 /// Delay before another attempt to rejoin.
 const JOIN_PAUSE: Duration = Duration::from_secs(1);
 

@@ -37,6 +37,8 @@ const END_CHECK: Duration = Duration::from_secs(1);
 /// The client passes markers of transactions without a word, and reports the end only after a fetch has waited in vain.
 /// So a reader without records asks it for its position after this time, and again whenever the time has doubled.
 const POSITION_CHECK: Duration = Duration::from_millis(100);
+/// The same until it has met a marker. Each check wakes two threads, and only other programs write transactions.
+const RARE_POSITION_CHECK: Duration = Duration::from_secs(2);
 
 /// A reader that has left its follower returns after this time.
 const LEADER_TIME: Duration = Duration::from_mins(5);
@@ -65,6 +67,7 @@ pub(super) struct KafkaReader {
     /// An error that came after records that were returned first.
     pending: Option<KafkaError>,
     pub(super) silence: Duration,
+    position_check: Duration,
     /// When to check whether the log has records that do not arrive.
     look_at: Instant,
     /// The last check found records from this offset on.
@@ -166,6 +169,7 @@ impl KafkaReader {
             stopped: false,
             pending: None,
             silence: source.silence(),
+            position_check: RARE_POSITION_CHECK,
             look_at: Instant::now() + source.silence(),
             missing: None,
             source,
@@ -267,7 +271,9 @@ impl KafkaReader {
         // Negative before the first record or marker.
         let position = positions.elements().first().and_then(|only| only.offset().to_raw());
         let position = Offset(position.and_then(|raw| u64::try_from(raw).ok()).unwrap_or_default());
-        self.next = self.next.max(position);
+        if position > self.next {
+            (self.next, self.position_check) = (position, POSITION_CHECK);
+        }
         Ok(())
     }
 
@@ -353,7 +359,7 @@ impl Reader for KafkaReader {
         }
 
         while self.next == from {
-            let deadline = self.look_at.min(Instant::now() + began.elapsed().max(POSITION_CHECK));
+            let deadline = self.look_at.min(Instant::now() + began.elapsed().max(self.position_check));
             if self.truncated {
                 return Err(LogError::Truncated {
                     topic: self.topic.clone(),
