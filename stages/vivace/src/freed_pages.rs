@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use prometheus_client::metrics::counter::Counter;
 use tikv_jemalloc_ctl::{Access, AsName, Mib, arenas};
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 use vivace_memory::{AllocatorStats, Governor};
@@ -19,8 +19,10 @@ use vivace_runtime::{SharedRegistry, Supervisor, resident_bytes};
 use crate::memory::allocator_stats;
 use crate::stages::Phase;
 
-/// Interval of checks. A process can use some tens of megabytes of new pages in that time.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+/// The bytes of new pages that a process can use in a second. The next check comes before they can reach the mark.
+const GROWTH_MAX: f64 = (1_u64 << 30) as f64;
+const PAUSE_MIN: Duration = Duration::from_millis(50);
+const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// Pages are returned when memory use exceeds this percentage of the limit.
 const RESIDENT_MAX_PERCENT: u64 = 70;
 /// Fewest freed bytes that are worth returning.
@@ -51,12 +53,13 @@ impl FreedPages {
     }
 
     async fn run(self, shutdown: CancellationToken) -> Result<(), Infallible> {
-        let mut looks = interval(LOOK_EVERY);
-        looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        while shutdown.run_until_cancelled(looks.tick()).await.is_some() {
+        let mut pause = PAUSE_MIN;
+        while shutdown.run_until_cancelled(sleep(pause)).await.is_some() {
             // The allocator takes far longer than the kernel to tell, which would be much of an idle process's work.
-            let may_be_near = resident_bytes().is_none_or(|bytes| bytes > self.resident_max());
-            if may_be_near && allocator_stats().is_some_and(|stats| self.is_near(stats)) {
+            let room = resident_bytes().map_or(0, |bytes| self.resident_max().saturating_sub(bytes));
+            pause = Duration::from_secs_f64(room as f64 / GROWTH_MAX).clamp(PAUSE_MIN, PAUSE_MAX);
+
+            if room == 0 && allocator_stats().is_some_and(|stats| self.is_near(stats)) {
                 // Returning many pages takes milliseconds.
                 match tokio::task::spawn_blocking(return_pages).await {
                     Ok(Ok(())) => {}
