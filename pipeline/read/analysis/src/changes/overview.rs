@@ -127,12 +127,12 @@ impl Shown {
         let environment = ENVIRONMENT_KEYS.map(Attribute::resource);
         let by: Vec<_> = [service].into_iter().chain(environment.clone()).chain(latency_flags()).collect();
 
-        let count = async |scope: Option<Scope>, measures| {
+        let count = async |scope: Option<Scope>| {
             let mut shown = Self::empty(axis);
             let Some(scope) = scope else { return Ok(shown) };
             let mut aggregate = scope.aggregate();
             aggregate.grid = Some(axis.grid());
-            let by_service = aggregate.group(requests.clone(), &by, measures);
+            let by_service = aggregate.group(requests.clone(), &by, series::quantiles());
 
             let environment = environment.clone();
             let read = move |groups: &Groups| {
@@ -146,16 +146,17 @@ impl Shown {
             scope.read(aggregate, read).await
         };
 
-        // The range starts within a step, whose rate needs the rest of it.
-        let before_range = axis.time(axis.earlier)..scope.range.start.0;
-        let before_range = (!before_range.is_empty())
-            .then(|| scope.during(UnixNanos(before_range.start)..scope.range.start));
-        let (mut shown, earlier) = tokio::try_join!(
-            count(Some(scope.clone()), series::quantiles()),
-            count(before_range, series::means())
-        )?;
+        // The range starts within a step, whose rate needs all of it. Counts have the step, but not its other part.
+        let step = axis.times(&(axis.earlier..axis.earlier + 1));
+        let cut_step = (step.start < scope.range.start.0)
+            .then(|| scope.during(UnixNanos(step.start)..UnixNanos(step.end)));
+        let is_cut = cut_step.is_some();
+        let (mut shown, whole_step) = tokio::try_join!(count(Some(scope.clone())), count(cut_step))?;
 
-        Series::join(&mut shown.requests, earlier.requests);
+        for series in shown.requests.values_mut().filter(|_| is_cut) {
+            series.remove_step(axis.earlier);
+        }
+        Series::join(&mut shown.requests, whole_step.requests);
         Ok(shown)
     }
 

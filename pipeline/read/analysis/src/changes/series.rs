@@ -72,13 +72,7 @@ pub(crate) struct Frame {
     pub(crate) range: Range<u64>,
 }
 
-/// What rates and means need.
-pub(crate) fn means() -> Measures {
-    let duration = Some(Intrinsic::Duration.into());
-    Measures { errors: true, sum: duration.clone(), max: duration, ..Measures::COUNT }
-}
-
-/// What curves need, too.
+/// What rates, means and curves need.
 pub(crate) fn quantiles() -> Measures {
     Measures { sum: Some(Intrinsic::Duration.into()), ..Measures::latency() }
 }
@@ -167,6 +161,14 @@ impl Series {
             }
         }
         sum
+    }
+
+    /// Forgets the spans of a step. Its total keeps them.
+    pub(crate) fn remove_step(&mut self, step: usize) {
+        self.steps.remove(&step);
+        if let Some(timed) = &mut self.timed {
+            timed.remove_step(step);
+        }
     }
 
     /// Adds a series of the same history.
