@@ -101,6 +101,11 @@ impl RunningTails {
         }
     }
 
+    /// The memory that the other groups leave.
+    fn room_of(&self, group: &Group) -> usize {
+        (self.bytes_max + group.bytes).saturating_sub(self.memory.lock().bytes())
+    }
+
     /// Returns whether the group fits. If not, it has no memory.
     fn resize(&self, group: &mut Group, bytes: usize) -> bool {
         let mut memory = self.memory.lock();
@@ -124,6 +129,7 @@ impl LockedGroup<'_> {
         wants_counts: bool,
     ) -> Result<(FoundCounts, Vec<(Partition, Held)>), JobError> {
         let present = UnixNanos(now).after(self.asked.elapsed());
+        let room = self.tails.room_of(&self.group);
         let counts = &mut self.group.counts;
         let mut doubt = counts.as_ref().and_then(|counts| counts.doubt(round, present));
         if let Some(counts) = counts.as_mut().filter(|_| doubt.is_none())
@@ -147,6 +153,11 @@ impl LockedGroup<'_> {
                 counts
             }
         };
+
+        // Open tables take over ten times the memory of their file.
+        if counts.bytes() > room {
+            counts.close_tables(counting).await?;
+        }
 
         let mut answer = (FoundCounts::default(), Vec::new());
         if wants_counts {

@@ -69,6 +69,8 @@ pub(crate) struct Search<'a> {
     pub(crate) near: Option<TimeRange>,
     pub(crate) out_of_range: Option<OutOfRangeBlocks>,
     pub(crate) traces: TraceChoice,
+    /// Whether the job fills a gap between counted times.
+    pub(crate) is_gap: bool,
     /// Whether the job may leave full traces to subjobs.
     pub(crate) may_split: bool,
     /// The subjobs that it has left traces to.
@@ -101,6 +103,11 @@ impl Search<'_> {
         let near = self.near.clone()?;
         if let TraceChoice::Named(named) = &self.traces {
             return Some(named.time_within(&near));
+        }
+
+        // The counts around a gap have not seen recent data either.
+        if self.is_gap {
+            return Some(near.start.before(PARENT_REACH)..near.end);
         }
 
         // Recent data cannot be asked for single traces later. A scan that stands in for counts has to see the

@@ -62,6 +62,8 @@ pub struct FullTraceScan {
     pub out_of_range: Option<OutOfRangeBlocks>,
     /// Where it finds its traces.
     pub seeds: TraceSeeds,
+    /// Whether it fills a gap between counted times, so that it needs no recent data from after the near time.
+    pub is_gap: bool,
     /// Whether it may leave traces to subjobs.
     pub may_split: bool,
 }

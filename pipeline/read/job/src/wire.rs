@@ -104,7 +104,7 @@ fn scan_message(search: Search, sources: Sources) -> SearchJob {
 }
 
 fn full_traces_message(search: Search, scan: FullTraceScan) -> SearchJob {
-    let FullTraceScan { sources, near, out_of_range, seeds, may_split } = scan;
+    let FullTraceScan { sources, near, out_of_range, seeds, is_gap, may_split } = scan;
 
     let message = match seeds {
         TraceSeeds::All => scan_message(search, sources),
@@ -124,7 +124,7 @@ fn full_traces_message(search: Search, scan: FullTraceScan) -> SearchJob {
     };
 
     let (read_start, read_end) = bounds(near);
-    SearchJob { read_start, read_end, out_of_range, may_split, ..message }
+    SearchJob { read_start, read_end, out_of_range, may_split, is_gap, ..message }
 }
 
 const fn gap_of(time: &TimeRange) -> Gap {
@@ -142,7 +142,7 @@ fn bounds(time: Option<TimeRange>) -> (u64, u64) {
 
 /// A message does not name its kind of task, but each kind has fields that no other sets.
 fn task_of(message: SearchJob, kind: &Kind, joint_tenants: Vec<String>) -> Task {
-    let SearchJob { blocks, recent, out_of_range, may_split, .. } = message;
+    let SearchJob { blocks, recent, out_of_range, may_split, is_gap, .. } = message;
 
     if let Some(counts) = message.counts {
         return Task::Counts(counts);
@@ -190,7 +190,7 @@ fn task_of(message: SearchJob, kind: &Kind, joint_tenants: Vec<String>) -> Task 
         return Task::Spans(sources);
     }
 
-    Task::FullTraces(FullTraceScan { sources, near, out_of_range, seeds, may_split })
+    Task::FullTraces(FullTraceScan { sources, near, out_of_range, seeds, is_gap, may_split })
 }
 
 impl Outcome {

@@ -120,6 +120,7 @@ impl SearchJobRunner {
             near: None,
             out_of_range: None,
             traces: TraceChoice::All,
+            is_gap: false,
             may_split: false,
             subjobs: Default::default(),
             memory: JobMemory::new(&self.memory, &self.groups),
@@ -129,7 +130,8 @@ impl SearchJobRunner {
         match task {
             // The plan decides whether this needs full traces: samples and older query-frontends send such queries.
             Task::Spans(sources) => Box::pin(self.scan(search, recent, request, sources)).await,
-            Task::FullTraces(FullTraceScan { mut sources, near, out_of_range, seeds, may_split }) => {
+            Task::FullTraces(FullTraceScan { mut sources, near, out_of_range, seeds, is_gap, may_split }) => {
+                search.is_gap = is_gap;
                 search.near = near;
                 search.out_of_range = self.out_of_range_blocks(out_of_range, &config);
                 search.traces = self.trace_choice(seeds, &mut sources.blocks, &config)?;

@@ -118,7 +118,10 @@ impl Position {
         let mut next =
             Self { offset: self.offset.max(due_end.1), time: target.as_of, log_end, ..self.clone() };
         let boundary = source_of(in_view.recent)?;
-        if (self.boundary.offset..=next.offset).contains(&boundary.offset) {
+        // A block that was sealed just now has spans after the new time. The owner keeps them for one more round.
+        let is_too_new =
+            boundary.offset > self.offset && in_view.blocks.iter().any(|block| block.end_max >= next.time);
+        if (self.boundary.offset..=next.offset).contains(&boundary.offset) && !is_too_new {
             next.boundary = boundary;
             next.blocks.clone_from(&in_view.blocks);
         }

@@ -15,7 +15,7 @@ use super::position::{Position, Target};
 use crate::JobError;
 
 /// Counts are kept this long before the split, for a query-frontend whose catalog is older.
-const BEFORE_SPLIT: Duration = Duration::from_mins(10);
+const BEFORE_SPLIT: Duration = Duration::from_mins(5);
 /// How far the clock of one query-frontend may be ahead of another's.
 const CLOCK_SKEW_MAX: Duration = Duration::from_secs(10);
 /// The spans of a group that may wait for a parent. Each answer counts them again.
@@ -115,7 +115,7 @@ impl RunningCounts {
         }
 
         if self.as_of / MINUTE > self.counter_minute {
-            self.close_minute(counting).await?;
+            self.close_tables(counting).await?;
         }
         Ok(Advance::Done)
     }
@@ -126,7 +126,8 @@ impl RunningCounts {
         self.lagging.retain(|window| *window >= first);
     }
 
-    async fn close_minute(&mut self, counting: &Counting<'_>) -> Result<(), JobError> {
+    /// Makes a file of the open tables.
+    pub(super) async fn close_tables(&mut self, counting: &Counting<'_>) -> Result<(), JobError> {
         let counter = self.counter.take().ok_or(JobError::Stopped)?;
         let file = tail_file(counter.finish().await.map_err(JobError::Counting)?).await?;
 

@@ -78,6 +78,8 @@ pub(crate) struct UnitTask {
     /// Read only the rows of these traces. If false, read all rows and filter by trace afterwards: cheaper unless there
     /// are few traces.
     pub(crate) sparse: bool,
+    /// The rows of these traces, if they were counted.
+    pub(crate) trace_rows: Option<usize>,
     /// Skip the unit, or its pages, if none of their spans can match the filter condition.
     pub(crate) prune: bool,
     /// Only these rows of a row group, in a search for single spans; none: all.
@@ -254,7 +256,15 @@ impl State {
 
 impl UnitTask {
     pub(crate) const fn all_of(unit: ScanUnit) -> Self {
-        Self { unit, traces: None, sparse: false, prune: false, rows: None, traces_one_in: None }
+        Self {
+            unit,
+            traces: None,
+            sparse: false,
+            trace_rows: None,
+            prune: false,
+            rows: None,
+            traces_one_in: None,
+        }
     }
 }
 

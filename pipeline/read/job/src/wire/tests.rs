@@ -28,7 +28,14 @@ fn sources(joint_tenants: &[&str]) -> Sources {
 
 fn full_traces(sources: Sources, seeds: TraceSeeds) -> Task {
     let out_of_range = Some(OutOfRangeBlocks::default());
-    Task::FullTraces(FullTraceScan { sources, near: None, out_of_range, seeds, may_split: false })
+    Task::FullTraces(FullTraceScan {
+        sources,
+        near: None,
+        out_of_range,
+        seeds,
+        is_gap: true,
+        may_split: false,
+    })
 }
 
 fn named_trace(joint_tenants: &[&str]) -> Task {

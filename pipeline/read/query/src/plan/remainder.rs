@@ -66,6 +66,13 @@ impl Planner<'_> {
         counts.coverage.tails.get(&self.partition.state.partition()).filter(|_| counts.tail.is_none())
     }
 
+    /// Whether counts answer the query, and those of the partition have passed a time.
+    pub(super) fn is_before_watermark(&self, time: &TimeRange) -> bool {
+        let Ok(remainder) = self.counts else { return false };
+        let tail = remainder.counts.coverage.tails.get(&self.partition.state.partition());
+        self.query.limits_joins() && tail.is_some_and(|tail| time.end <= tail.watermark)
+    }
+
     /// Scans the late spans of full traces, if `found` is a time of such. They are not joined with counted spans.
     pub(crate) fn late_scans(&self, found: &TimeRange) -> Plan {
         let Ok(remainder) = self.counts else { return Plan::default() };

@@ -300,12 +300,18 @@ impl Scan {
         Ok((sources, returned, through))
     }
 
-    /// The end of the answer, if the search is for spans of a time in which no span of the segments ran.
+    /// The end of the answer, if no span of the segments ran in the time whose spans the search needs.
     fn without_match(&self, segments: &[Arc<Segment>]) -> Result<Option<Offset>, RecentError> {
+        let needed = match &self.range {
+            _ if self.traces_max().is_some() || self.plan.returns_spans() => self.plan.range(),
+            Some(range) if self.plan.needs_full_trace() && self.plan.limits_joins() => range,
+            _ => return Ok(None),
+        };
+
         let mut through = None;
-        for segment in segments.iter().filter(|_| self.traces_max().is_some() || self.plan.returns_spans()) {
+        for segment in segments {
             let all = SegmentRange::all(Arc::clone(segment));
-            match all.may_run_during(&self.tenant, self.plan.range())? {
+            match all.may_run_during(&self.tenant, needed)? {
                 (true, _) => return Ok(None),
                 (false, end) => through = Some(end),
             }

@@ -225,7 +225,7 @@ impl Evaluation {
         if task.unit.is_recent() {
             return Ok(Arc::new(self.memory.without_read()));
         }
-        let rows = task.sparse.then(|| task.unit.rows() / SPARSE_ONE_IN);
+        let rows = task.sparse.then(|| task.trace_rows.unwrap_or(task.unit.rows() / SPARSE_ONE_IN));
 
         // Output columns that are not read again are copied from the filter columns.
         let mut output_bytes = task.unit.read_bytes(self.plan.output_columns(), rows).await?;

@@ -67,11 +67,10 @@ pub(super) fn evaluate(
             return Ok(EvaluatedCandidates { collector, row_groups: 0 });
         }
 
-        // Roles cost more than picking rows does.
-        let sparse_one_in = if evaluation.plan().has_derived() { 1 } else { SPARSE_ONE_IN };
+        let has_roles = evaluation.plan().has_derived();
         let make_plan = move || {
             let plan = AssemblyPlan::new(candidates);
-            let tasks = plan.tasks(sparse_one_in);
+            let tasks = plan.tasks(has_roles);
             Ok((plan, tasks))
         };
         let (plan, tasks) = compute(evaluation.plan().budget(), make_plan).await?;
@@ -156,8 +155,8 @@ impl AssemblyPlan {
         Self { candidates, fragmented, rows, row_groups, chunks: Vec::new() }
     }
 
-    /// The tasks for traces that lie in one unit. They read only the rows of these, if less than one in so many.
-    fn tasks(&self, sparse_one_in: usize) -> Vec<UnitTask> {
+    /// The tasks for traces that lie in one unit.
+    fn tasks(&self, has_roles: bool) -> Vec<UnitTask> {
         let mut tasks = Vec::new();
 
         for indexed in &self.candidates.units {
@@ -173,10 +172,19 @@ impl AssemblyPlan {
                 continue;
             }
 
-            let sparse = rows * sparse_one_in < indexed.unit.rows();
+            // A role costs more than picking a row, so there it pays to leave out even a third.
+            let left_out = indexed.unit.rows().saturating_sub(rows);
+            let sparse = rows * SPARSE_ONE_IN < indexed.unit.rows()
+                || (has_roles && left_out * SPARSE_ONE_IN > indexed.unit.rows());
             let traces = (traces.len() < indexed.runs.len()).then_some(traces);
             // These traces lie entirely in the unit, so they can be pruned with it.
-            tasks.push(UnitTask { traces, sparse, prune: true, ..UnitTask::all_of(indexed.unit.clone()) });
+            tasks.push(UnitTask {
+                traces,
+                sparse,
+                trace_rows: Some(rows),
+                prune: true,
+                ..UnitTask::all_of(indexed.unit.clone())
+            });
         }
         tasks
     }

@@ -4,18 +4,19 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use futures::{StreamExt, TryStreamExt};
 use vivace_memory::{Governor, Part, Shares};
-use vivace_model::{Clock, ManualClock};
+use vivace_model::{Clock, ManualClock, Random};
 
 use super::site::{BEGIN, Site};
 use super::*;
 
 const ALL: &str = "name = `reserve`";
 
-/// The jobs of the tail that a querier has run, and the spans that they have counted.
+/// The jobs of the tail that a querier has run, the spans that they have counted, and their reads of blocks.
 #[derive(Default)]
 struct Meter {
     jobs: AtomicU64,
     spans: AtomicU64,
+    block_bytes: AtomicU64,
 }
 
 struct Metered(QuerierService, Arc<Meter>);
@@ -31,6 +32,9 @@ impl Querier for Metered {
             if let Some((counted, metrics)) = counted.as_ref().zip(part.metrics) {
                 counted.jobs.fetch_add(1, Ordering::Relaxed);
                 counted.spans.fetch_add(metrics.spans_inspected, Ordering::Relaxed);
+
+                let costs = metrics.costs.unwrap_or_default();
+                counted.block_bytes.fetch_add(costs.store_bytes + costs.memory_bytes, Ordering::Relaxed);
             }
         });
         Ok(Response::new(parts.boxed()))
@@ -203,7 +207,50 @@ async fn rounds_end_when_nobody_asks() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_tenant_that_does_not_fit_is_counted_for_each_snapshot_and_its_plan_says_so() {
+async fn rounds_read_no_block_whenever_it_is_sealed() {
+    let mut site = watched_site(Options::default()).await;
+    let counted = Arc::new(Meter::default());
+    let frontend = metered_frontend(&site, &counted).await;
+    frontend.get("/api/metrics/query?q={}|count_over_time()&since=1h&maxAge=30s", &[]).await;
+    counted.block_bytes.store(0, Ordering::Relaxed);
+
+    for partition in 0..10 {
+        site.send_trace(partition % 4, 1).await;
+        site.store(partition % 4).await;
+        frontend.refresh().await;
+        site.advance(11).await;
+    }
+    site.advance(30).await;
+    assert_eq!([&counted.spans, &counted.block_bytes].map(|sum| sum.load(Ordering::Relaxed)), [20, 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_scan_of_a_cut_period_reads_recent_data_only_if_that_has_late_spans() {
+    let mut site = Site::new(Options::default()).await;
+    site.send_trace(0, 500).await;
+    site.send_trace(0, 499).await;
+    site.store(0).await;
+    site.fixture.count_spans().await;
+    for _ in 0..10 {
+        site.send_trace(0, 1).await;
+    }
+    site.fixture.refresh().await;
+
+    let range = format!("start={}&end={}", BEGIN.as_secs(), site.clock.now().as_secs() - 499);
+    let path = format!("/api/metrics/query?q={{span:request}}|count_over_time()&{range}&maxAge=30s");
+    let answer = site.fixture.get(&path, &[]).await.json();
+    assert_eq!(
+        (&answer["series"][0]["value"], &answer["metrics"]["inspectedSpans"]),
+        (&1.0.into(), &"2".into())
+    );
+
+    site.send_trace(0, 500).await;
+    site.advance(40).await;
+    assert_eq!(site.fixture.get(&path, &[]).await.json()["series"][0]["value"], 2.0);
+}
+
+/// What a plan says after 3,000 operations with these names, in a querier with 8 MiB for running counts.
+async fn obstacle_after(mut name_of: impl FnMut(usize) -> String) -> serde_json::Value {
     let mut parts = Part::ALL.map(|part| (part, 1 << 30, 1 << 30));
     parts[Part::Tail as usize] = (Part::Tail, 24 << 20, 24 << 20);
     let memory = Governor::new(Shares::exact(16 << 30, &parts));
@@ -211,18 +258,28 @@ async fn a_tenant_that_does_not_fit_is_counted_for_each_snapshot_and_its_plan_sa
 
     let mut spans = Vec::new();
     for number in 0..3000 {
-        let name = format!("{number} {}", "long ".repeat(400));
-        spans.push(Span { name, ..site.trace(1, 1).remove(0) });
+        spans.push(Span { name: name_of(number), ..site.trace(1, 1).remove(0) });
     }
-    for spans in spans.chunks(100) {
+    for spans in spans.chunks(50) {
         site.send(1, "first", spans.to_vec()).await;
         site.store(1).await;
         site.advance(1).await;
     }
     site.advance(40).await;
 
-    assert_eq!(site.total("span:request", "30s").await, (3001, Some(site.clock.now())));
+    assert_eq!(site.total("span:request", "30s").await.0, 3001);
     let plan = "/api/plan/metrics/query?q={}|count_over_time()&since=600s&maxAge=30s";
-    let plan = site.fixture.get(plan, &[]).await;
-    assert_eq!(plan.json()["obstacles"][0]["reason"], "tail_memory", "{}", plan.text());
+    site.fixture.get(plan, &[]).await.json()["obstacles"][0]["reason"].clone()
+}
+
+#[tokio::test(start_paused = true)]
+async fn open_tables_that_do_not_fit_become_a_file() {
+    assert_ne!(obstacle_after(|number| format!("{number} {}", "long ".repeat(780))).await, "tail_memory");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_tenant_that_does_not_fit_is_counted_for_each_snapshot_and_its_plan_says_so() {
+    let random = Random::seeded(1);
+    let noise = |_| random.bytes::<3900>().iter().map(|byte| char::from(b'0' + byte % 64)).collect();
+    assert_eq!(obstacle_after(noise).await, "tail_memory");
 }
