@@ -21,6 +21,7 @@ use std::time::Duration;
 use vivace_memory::{Governor, Part, Permit};
 use vivace_model::scan::TraceShare;
 use vivace_model::{Offset, TenantId};
+use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{self, RecentSharding, ScanBlock, SearchJobMetrics};
 use vivace_traceql::{PlanKind, ScanPlan};
@@ -255,6 +256,10 @@ impl RecentRows<'_> {
     ) -> Result<S::Rows, JobError> {
         let mut search =
             internal::Search { tenant: tenant.as_str().to_owned(), ..self.request.search.clone() };
+        // So the source returns nothing unless it has a span of the time that is asked for.
+        if let Some(Kind::Series(kind)) = &mut search.kind {
+            kind.limits_joins |= self.search.is_gap;
+        }
         vivace_traceql::mark_extrapolated(&mut search);
         vivace_traceql::mark_extended(&mut search);
 

@@ -252,6 +252,21 @@ async fn full_traces_are_left_out_only_if_they_began_after_the_time() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_scan_of_a_gap_looks_at_no_span_unless_one_ran_in_its_time() {
+    let rig = Rig::start(config()).await;
+    rig.append_spans(0..10).await;
+    rig.consumed(0, 10).await;
+
+    let kind = SeriesKind { step: 1_000_000, intervals: 1, limits_joins: true, ..SeriesKind::default() };
+    let gap = search("{ parent.span.a = 1 } | count_over_time()", Kind::Series(kind));
+    for (read_end, spans) in [(START, 0), (START + 1, 10)] {
+        let request = RecentColumnsRequest { read_start: 1, read_end, ..gap.clone() };
+        let answered = ask(&rig, 0, &request).await.unwrap();
+        assert_eq!((answered.looked_at, answered.through), (spans, 10));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn tenants_are_apart_and_queries_are_checked() {
     let rig = Rig::start(config()).await;
     rig.append(vec![record_of(value(vec![span(0)]), Some("a")), record_of(value(vec![span(1)]), None)]).await;

@@ -42,10 +42,12 @@ pub(super) struct Target {
 
 #[derive(Clone, Debug)]
 pub(super) struct Position {
-    /// The end of the ledger in the newest View that is not beyond `offset`. A block does not tell its records apart.
+    /// The end of the ledger in the newest View that `offset` has passed. A block does not tell its records apart.
     boundary: RecentStart,
     /// Those of that View.
     blocks: Vec<RunningBlock>,
+    /// The later ends of the ledger that Views have shown, ascending, each with their blocks. Three rounds pass one.
+    later_boundaries: Vec<(RecentStart, Vec<RunningBlock>)>,
     /// The first boundary. Earlier segments of the owner may have spans that are redacted.
     first_boundary: Offset,
     offset: Offset,
@@ -71,6 +73,7 @@ impl Position {
         Ok(Self {
             boundary,
             blocks: in_view.blocks.clone(),
+            later_boundaries: Vec::new(),
             first_boundary: boundary.offset,
             offset: boundary.offset,
             time: origin,
@@ -117,14 +120,7 @@ impl Position {
 
         let mut next =
             Self { offset: self.offset.max(due_end.1), time: target.as_of, log_end, ..self.clone() };
-        let boundary = source_of(in_view.recent)?;
-        // A block that was sealed just now has spans after the new time. The owner keeps them for one more round.
-        let is_too_new =
-            boundary.offset > self.offset && in_view.blocks.iter().any(|block| block.end_max >= next.time);
-        if (self.boundary.offset..=next.offset).contains(&boundary.offset) && !is_too_new {
-            next.boundary = boundary;
-            next.blocks.clone_from(&in_view.blocks);
-        }
+        next.move_boundary(in_view, self.offset)?;
 
         let mut ends =
             [self.boundary.offset, self.offset, next.boundary.offset, next.offset, Offset(u64::MAX)];
@@ -132,6 +128,25 @@ impl Position {
         let offsets: Vec<_> = ends.array_windows().map(|[start, end]| *start..*end).collect();
         let rows = self.read(counting, &next, &offsets, target).await?;
         Ok(Some(Step { next, offsets, rows }))
+    }
+
+    /// Takes the newest boundary that it has passed, after its offset and its time have moved on.
+    fn move_boundary(&mut self, in_view: &RunningPartition, old_offset: Offset) -> Result<(), JobError> {
+        let newest = source_of(in_view.recent)?;
+        if newest.offset >= self.boundary.offset {
+            self.later_boundaries.retain(|(boundary, _)| boundary.offset < newest.offset);
+            self.later_boundaries.push((newest, in_view.blocks.clone()));
+        }
+
+        // A block that was sealed just now has spans after the time. The owner keeps them for one more round.
+        let passed = self.later_boundaries.iter().rposition(|(boundary, blocks)| {
+            boundary.offset <= old_offset
+                || (boundary.offset <= self.offset && blocks.iter().all(|block| block.end_max < self.time))
+        });
+        if let Some(last) = passed.and_then(|index| self.later_boundaries.drain(..=index).next_back()) {
+            (self.boundary, self.blocks) = last;
+        }
+        Ok(())
     }
 
     async fn read(

@@ -1,6 +1,7 @@
 //! Resources and scopes of an open block. Each is decoded once, however many spans and open blocks have it.
 
 use std::hash::Hash;
+use std::mem::discriminant;
 use std::sync::{Arc, LazyLock, Mutex, PoisonError, Weak};
 
 use arrow::buffer::Buffer;
@@ -12,7 +13,6 @@ use vivace_otlp::view::{Resource, Scope};
 use xxhash_rust::xxh3::Xxh3Default;
 
 use super::decode_error::DecodeError;
-use super::promote::ColumnType;
 use crate::duplicates::Context;
 
 /// The origins of all open blocks of the process. Hashing gives each partition of a tenant nearly the same ones.
@@ -90,7 +90,7 @@ pub(crate) struct Origin {
     pub(crate) schema_url: Box<str>,
     pub(crate) attributes: Vec<OwnedAttribute>,
     pub(crate) dropped_attributes_count: u32,
-    /// A hash of the keys and the column types of its attributes, in order. The pods of a service agree in it.
+    /// A hash of the keys and types of its attributes, in order, and of which are large. Most pods agree in it.
     pub(super) layout: u128,
     memory_bytes: usize,
 }
@@ -130,7 +130,7 @@ impl Origin {
     fn hash_of_layout(&self) -> u128 {
         let mut hasher = Xxh3Default::new();
         for OwnedAttribute { key, value, .. } in &self.attributes {
-            (key, ColumnType::of(&value.as_any())).hash(&mut hasher);
+            (key, discriminant(value), value.large().is_some()).hash(&mut hasher);
         }
         hasher.digest128()
     }

@@ -121,7 +121,7 @@ impl Planner<'_> {
             near,
             out_of_range: Some(self.far_blocks(scan, other_blocks)),
             seeds: self.seeds(scan),
-            is_gap: matches!(&scan.part, TracePart::During(time) if self.is_before_watermark(time)),
+            is_gap: matches!(&scan.part, TracePart::During(time) if self.is_gap(time)),
             // Subjobs would have all traces of the blocks.
             may_split: self.may_split && !is_for_a_time && !is_named,
         }

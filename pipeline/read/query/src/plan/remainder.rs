@@ -66,11 +66,14 @@ impl Planner<'_> {
         counts.coverage.tails.get(&self.partition.state.partition()).filter(|_| counts.tail.is_none())
     }
 
-    /// Whether counts answer the query, and those of the partition have passed a time.
-    pub(super) fn is_before_watermark(&self, time: &TimeRange) -> bool {
+    /// Whether a time is a gap of the counts, and those of the partition have passed it.
+    pub(super) fn is_gap(&self, time: &TimeRange) -> bool {
         let Ok(remainder) = self.counts else { return false };
         let tail = remainder.counts.coverage.tails.get(&self.partition.state.partition());
-        self.query.limits_joins() && tail.is_some_and(|tail| time.end <= tail.watermark)
+
+        matches!(self.query.search.kind, Some(Kind::Series(_)))
+            && remainder.gaps.iter().any(|gap| gap.start <= time.start && time.end <= gap.end)
+            && tail.is_some_and(|tail| time.end <= tail.watermark)
     }
 
     /// Scans the late spans of full traces, if `found` is a time of such. They are not joined with counted spans.

@@ -11,12 +11,13 @@ use super::*;
 
 const ALL: &str = "name = `reserve`";
 
-/// The jobs of the tail that a querier has run, the spans that they have counted, and their reads of blocks.
+/// The jobs of the tail that a querier has run, the spans that they have counted, and what they have read.
 #[derive(Default)]
 struct Meter {
     jobs: AtomicU64,
     spans: AtomicU64,
     block_bytes: AtomicU64,
+    all_bytes: AtomicU64,
 }
 
 struct Metered(QuerierService, Arc<Meter>);
@@ -32,6 +33,7 @@ impl Querier for Metered {
             if let Some((counted, metrics)) = counted.as_ref().zip(part.metrics) {
                 counted.jobs.fetch_add(1, Ordering::Relaxed);
                 counted.spans.fetch_add(metrics.spans_inspected, Ordering::Relaxed);
+                counted.all_bytes.fetch_add(metrics.bytes_read, Ordering::Relaxed);
 
                 let costs = metrics.costs.unwrap_or_default();
                 counted.block_bytes.fetch_add(costs.store_bytes + costs.memory_bytes, Ordering::Relaxed);
@@ -225,7 +227,25 @@ async fn rounds_read_no_block_whenever_it_is_sealed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_scan_of_a_cut_period_reads_recent_data_only_if_that_has_late_spans() {
+async fn a_round_reads_no_more_of_the_log_after_many_blocks_in_quick_succession() {
+    let mut site = watched_site(Options::default()).await;
+    let counted = Arc::new(Meter::default());
+    let frontend = metered_frontend(&site, &counted).await;
+    frontend.get("/api/metrics/query?q={}|count_over_time()&since=1h&maxAge=30s", &[]).await;
+
+    let mut bytes_by_round = Vec::new();
+    for _ in 0..16 {
+        site.send_trace(0, 1).await;
+        site.store(0).await;
+        frontend.refresh().await;
+        site.advance(10).await;
+        bytes_by_round.push(counted.all_bytes.swap(0, Ordering::Relaxed));
+    }
+    assert!(bytes_by_round[15] <= bytes_by_round[5], "{bytes_by_round:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_scan_of_a_cut_period_finds_late_spans_in_recent_data() {
     let mut site = Site::new(Options::default()).await;
     site.send_trace(0, 500).await;
     site.send_trace(0, 499).await;
@@ -238,11 +258,7 @@ async fn the_scan_of_a_cut_period_reads_recent_data_only_if_that_has_late_spans(
 
     let range = format!("start={}&end={}", BEGIN.as_secs(), site.clock.now().as_secs() - 499);
     let path = format!("/api/metrics/query?q={{span:request}}|count_over_time()&{range}&maxAge=30s");
-    let answer = site.fixture.get(&path, &[]).await.json();
-    assert_eq!(
-        (&answer["series"][0]["value"], &answer["metrics"]["inspectedSpans"]),
-        (&1.0.into(), &"2".into())
-    );
+    assert_eq!(site.fixture.get(&path, &[]).await.json()["series"][0]["value"], 1.0);
 
     site.send_trace(0, 500).await;
     site.advance(40).await;

@@ -17,10 +17,15 @@ async fn count_as_release_0_6(bucket: &Bucket) -> (DigestFolder, Catalog) {
         .await
         .unwrap();
 
+    let mut partitions = json!(catalog.partitions);
+    for (partition, sources) in &catalog.partitions {
+        partitions[partition.to_string()]["blocks"] = json!(BTreeMap::from_iter(sources.blocks.iter()));
+    }
+
     let fields = json!({
         "attributes": [],
         "first_day": 0,
-        "partitions": catalog.partitions,
+        "partitions": partitions,
         "tokens": catalog.tokens,
         "files": catalog.files,
         "summaries": {},

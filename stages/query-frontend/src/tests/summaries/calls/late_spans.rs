@@ -47,7 +47,7 @@ async fn a_wrong_clock_makes_no_other_hour_stale() {
     let of_1970 = Span { start_time_unix_nano: S, end_time_unix_nano: 2 * S, ..span(1, 0, SERVER, vec![]) };
     pair.add_block(vec![of_service("web", vec![of_1970]), at(800, 101, "web", span(1, 0, SERVER, vec![]))])
         .await;
-    assert_eq!(pair.compare().await.1, 2, "only the uncounted block is read");
+    assert_eq!(pair.compare().await.1, 0, "the uncounted block has no trace of the range");
 }
 
 fn changed(mut spans: ResourceSpans, change: impl FnOnce(&mut Span)) -> ResourceSpans {
