@@ -45,6 +45,10 @@ pub(super) fn all(step: u64) -> Vec<Query> {
         accepting_age(name, &format!("/api/metrics/query_range?step={step}s"), Some(traceql))
     };
     let p95 = "quantile_over_time(duration, .95)";
+    // No service calls a higher tier.
+    let [deep, high] =
+        [&service, &service_name(TEAMS)].map(|name| format!(r#"{{ resource.service.name = "{name}" }}"#));
+    let upwards = format!("{deep} >> {high}");
 
     let others = [
         of_service("breakdown?by=resource.service.namespace"),
@@ -57,6 +61,7 @@ pub(super) fn all(step: u64) -> Vec<Query> {
         // Without extrapolation, it shares no cached result with the start page.
         accepting_age("error groups", "/api/metrics/errors?limit=100", None),
         accepting_age("slowest traces", "/api/search?order=slowest&limit=20", Some("{ }")),
+        accepting_age("structural search without a match", "/api/search?limit=20", Some(&upwards)),
         series("rate by service", "{ } | rate() by (resource.service.name)"),
         series("p95 by operation", &format!("{{ kind = server }} | {p95} by (resource.service.name, name)")),
         series(

@@ -51,6 +51,7 @@ pub struct ScanPlan {
     /// The filter columns without starts; none if the query itself needs them.
     without_starts: Option<Projection>,
     condition: Condition,
+    operands: Vec<Condition>,
     may_have_patterns: bool,
     budget: WorkBudget,
 }
@@ -215,6 +216,7 @@ impl ScanPlan {
             columns
         });
         let condition = query.condition();
+        let operands = condition::of_operands(&query.selectors, query.needs_full_trace);
         Self {
             // Only the text of a query tells.
             may_have_patterns: !query.selectors.is_empty(),
@@ -223,6 +225,7 @@ impl ScanPlan {
             with_durations,
             without_starts,
             condition: condition::within(condition, budget),
+            operands: operands.into_iter().map(|operand| condition::within(operand, budget)).collect(),
             budget: budget.clone(),
         }
     }
@@ -311,6 +314,13 @@ impl ScanPlan {
     #[must_use]
     pub const fn condition(&self) -> &Condition {
         &self.condition
+    }
+
+    /// The conditions of a query with several operands, such as `{ a } >> { b }`. A matching trace has a row for each.
+    /// [`Self::condition`] is one of them.
+    #[must_use]
+    pub fn operands(&self) -> &[Condition] {
+        &self.operands
     }
 
     /// Columns that [`Self::select`] reads.

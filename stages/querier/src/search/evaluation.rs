@@ -38,7 +38,7 @@ use crate::read_budget::ReadBudget;
 use crate::{Config, JobError};
 
 /// If more than one in N rows of a unit are needed, all of them are read.
-pub(crate) const SPARSE_ONE_IN: usize = 3;
+const SPARSE_ONE_IN: usize = 3;
 
 /// The evaluation of one search.
 pub(crate) struct Evaluation {
@@ -75,11 +75,9 @@ pub(crate) struct UnitTask {
     pub(crate) unit: ScanUnit,
     /// Only these traces, by their numbers in the unit, ascending; none: all.
     pub(crate) traces: Option<Vec<u32>>,
-    /// Read only the rows of these traces. If false, read all rows and filter by trace afterwards: cheaper unless there
-    /// are few traces.
-    pub(crate) sparse: bool,
-    /// The rows of these traces, if they were counted.
-    pub(crate) trace_rows: Option<usize>,
+    /// About how many rows these traces have, if only those are read. None: all rows are read, and filtered by trace
+    /// afterwards, which is cheaper unless there are few traces.
+    pub(crate) sparse_rows: Option<usize>,
     /// Skip the unit, or its pages, if none of their spans can match the filter condition.
     pub(crate) prune: bool,
     /// Only these rows of a row group, in a search for single spans; none: all.
@@ -256,15 +254,24 @@ impl State {
 
 impl UnitTask {
     pub(crate) const fn all_of(unit: ScanUnit) -> Self {
-        Self {
-            unit,
-            traces: None,
-            sparse: false,
-            trace_rows: None,
-            prune: false,
-            rows: None,
-            traces_one_in: None,
-        }
+        Self { unit, traces: None, sparse_rows: None, prune: false, rows: None, traces_one_in: None }
+    }
+
+    /// The same for a few traces of the unit.
+    pub(crate) fn of_few(self, traces: Vec<u32>) -> Self {
+        Self { traces: Some(traces), sparse_rows: Some(self.unit.rows() / SPARSE_ONE_IN), ..self }
+    }
+
+    /// The same for any number of its traces, which `runs` describe.
+    pub(crate) fn of_traces(self, traces: Vec<u32>, runs: &TraceRuns, plan: &ScanPlan) -> Self {
+        let rows: usize = traces.iter().map(|trace| runs.rows_of(*trace as usize).len()).sum();
+        let left_out = self.unit.rows().saturating_sub(rows);
+
+        // A role costs more than picking a row, so there it pays to leave out even a third.
+        let is_sparse = rows * SPARSE_ONE_IN < self.unit.rows()
+            || (plan.has_derived() && left_out * SPARSE_ONE_IN > self.unit.rows());
+        let traces = (traces.len() < runs.len()).then_some(traces);
+        Self { traces, sparse_rows: is_sparse.then_some(rows), ..self }
     }
 }
 

@@ -73,5 +73,5 @@ async fn task_for(searched: SearchedUnit, ids: &TraceIds) -> Result<Option<UnitT
     }
 
     missing.sort_unstable();
-    Ok(Some(UnitTask { traces: Some(missing), sparse: true, ..UnitTask::all_of(unit) }))
+    Ok(Some(UnitTask::all_of(unit).of_few(missing)))
 }

@@ -169,6 +169,43 @@ async fn a_search_of_any_age_inspects_few_slices() {
 }
 
 #[tokio::test]
+async fn a_structural_search_inspects_only_traces_with_both_operands() {
+    // Every trace has `a`, and half have `b` below it. One in ten has `c`, but never beside `b`.
+    let mut spans = steady();
+    for child in spans.iter_mut().filter(|span| span.parent != 0 && span.trace % 2 == 0) {
+        child.name = if child.trace % 10 == 0 { "c" } else { "d" };
+    }
+    let fixture = Fixture::new(Config::default(), &[]).await;
+    let blocks = [sliced(&fixture, "block", &spans, 20).await];
+
+    for (query, matches, inspected) in [
+        ("{ name = `c` } >> { name = `b` }", 0, 0),
+        ("{ name = `c` } >> { name = `a` }", 0, 24),
+        ("{ name = `c` } << { name = `a` }", 24, 24),
+    ] {
+        let job = ranged(traces(query, 1000), &(0..3000), &blocks);
+        let (Found::Traces(found), metrics, _) = run(&fixture, job).await else { panic!("{query}") };
+        assert_eq!((found.traces.len(), metrics.traces_inspected), (matches, inspected), "{query}");
+    }
+}
+
+#[tokio::test]
+async fn a_trace_is_followed_if_only_its_slices_together_are_long() {
+    let fixture = Fixture::new(Config::default(), &[]).await;
+    let far = sliced(&fixture, "far", &[test_span(100, 9, 2, 90_000, "far")], 1).await.block;
+    let blocks = [
+        sliced(&fixture, "steady", &steady(), 20).await,
+        sliced(&fixture, "second root", &[test_span(100, 7, 0, 2000, "other")], 1).await,
+    ];
+
+    let mut job = ranged(traces("{ name = `far` } << { name = `b` }", 9), &(0..3000), &blocks);
+    let time = START + 90_000 * SECOND;
+    let far = OutOfRangeBlock { block: far, start_min: time, end_max: time + SECOND };
+    job.out_of_range.as_mut().unwrap().blocks.push(far);
+    assert_eq!(ids(&found(&fixture, job).await), [100]);
+}
+
+#[tokio::test]
 async fn trace_ids_are_read_only_for_results_that_name_traces() {
     let inspected = async |search| {
         let (_, metrics) = first_answer(search, 0..3000, BlockLayout::ByTime).await;

@@ -30,6 +30,33 @@ impl ScanPlan {
         let traces = (0..runs.len()).filter(|trace| met[runs.rows_of(*trace)].contains(&true));
         Ok(traces.map(|trace| runs.ids()[trace]).collect())
     }
+
+    /// The columns that [`Self::retain_with_operands`] reads. None unless that can spare the nested sets of a
+    /// structural query: for others, the filter reads about the same columns.
+    #[must_use]
+    pub fn operand_columns(&self) -> Option<Projection> {
+        if self.operands().is_empty() || !self.filter_columns().fixed.contains(schema::NESTED_SET_RIGHT) {
+            return None;
+        }
+
+        let mut columns = Projection::default();
+        for operand in self.operands() {
+            add_columns(operand, &mut columns);
+        }
+        Some(columns)
+    }
+
+    /// Keeps those of the batch's full traces, by their numbers, that may have a row for each operand.
+    ///
+    /// # Errors
+    /// As [`Self::candidates`].
+    pub fn retain_with_operands(&self, spans: &Spans<'_>, traces: &mut Vec<u32>) -> Result<(), EvalError> {
+        for operand in self.operands() {
+            let met = met(operand, spans)?;
+            traces.retain(|trace| met[spans.runs().rows_of(*trace as usize)].contains(&true));
+        }
+        Ok(())
+    }
 }
 
 /// False if the condition excludes nothing.
@@ -247,5 +274,32 @@ mod tests {
             assert_eq!(plan.candidates(&Spans::new(&read, &runs(&stored))).unwrap(), [1, 3].map(trace_id));
         }
         assert_eq!(ScanPlan::new(&search("{ } | count() > 1")).unwrap().condition_columns(), None);
+    }
+
+    #[test]
+    fn a_structural_query_keeps_the_traces_with_a_span_for_each_operand() {
+        let span =
+            |trace, id, key: &str| TestSpan { trace, attributes: vec![attribute(key, 1)], ..span(id, 0) };
+        let spans = [span(1, 1, "a"), span(2, 2, "b"), span(3, 3, "a"), span(3, 4, "b"), span(4, 5, "c")];
+        let stored = batch(&spans, true);
+
+        for (query, expected) in [
+            ("{ span.a = 1 } >> { span.b = 1 }", Some(vec![2])),
+            ("({ span.a = 1 } || { span.c = 1 }) &< { span.b = 1 }", Some(vec![2])),
+            ("{ span.a = 1 } >> { span.b = 1 } ~ { span.c = 1 }", Some(vec![])),
+            ("{ span.a = 1 } !>> { span.b = 1 }", None),
+            ("({ span.a = 1 } >> { span.b = 1 }) || { span.c = 1 }", None),
+            ("{ } >> { span.b = 1 }", None),
+            ("{ span.a = 1 } && { span.b = 1 }", None),
+        ] {
+            let plan = ScanPlan::new(&search(query)).unwrap();
+            let kept = plan.operand_columns().map(|columns| {
+                let read = projected(&stored, &columns);
+                let mut traces = vec![0, 1, 2, 3];
+                plan.retain_with_operands(&Spans::new(&read, &runs(&stored)), &mut traces).unwrap();
+                traces
+            });
+            assert_eq!(kept, expected, "{query}");
+        }
     }
 }

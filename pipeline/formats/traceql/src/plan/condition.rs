@@ -33,7 +33,18 @@ pub(super) fn of_selectors(selectors: &[Selector], needs_full_trace: bool) -> Co
         return Condition::Always;
     }
     let widest = selectors.iter().filter(|found| !found.is_subset);
-    any(widest.map(|found| selector(found, needs_full_trace)).collect())
+    any(widest.map(|found| joined(selector(found, needs_full_trace), needs_full_trace)).collect())
+}
+
+/// The conditions of operands, as in `{ a } >> { b }`: a matching trace has a row for each. Empty if there is only one.
+pub(super) fn of_operands(selectors: &[Selector], needs_full_trace: bool) -> Vec<Condition> {
+    let mut operands = match selectors {
+        [only] if needs_full_trace => selector(only, needs_full_trace),
+        _ => Vec::new(),
+    };
+
+    operands.retain(|condition| !matches!(condition, Condition::Always));
+    if operands.len() > 1 { operands } else { Vec::new() }
 }
 
 /// Charges patterns in the condition to the budget. Once that is used up, every row passes, and the next step reports
@@ -52,11 +63,17 @@ pub(super) fn within(condition: Condition, budget: &WorkBudget) -> Condition {
     }
 }
 
-fn selector(selector: &Selector, needs_full_trace: bool) -> Condition {
+/// One condition for those of several operands or stages. In a full trace, different rows may meet them.
+fn joined(conditions: Vec<Condition>, needs_full_trace: bool) -> Condition {
+    if needs_full_trace { best(conditions) } else { all(conditions) }
+}
+
+/// Conditions that all have to be met.
+fn selector(selector: &Selector, needs_full_trace: bool) -> Vec<Condition> {
     let mut conditions = Vec::new();
     for step in selector.stages() {
         match step {
-            SelectorStage::Spansets(found) => conditions.push(spansets(found, needs_full_trace)),
+            SelectorStage::Spansets(found) => conditions.extend(spansets(found, needs_full_trace)),
             // The spans are selected by the pipelines within the numbers.
             SelectorStage::Scalars { left, right, first: true, .. } => {
                 let mut sides = Vec::new();
@@ -67,7 +84,7 @@ fn selector(selector: &Selector, needs_full_trace: bool) -> Condition {
             SelectorStage::Scalars { .. } | SelectorStage::By(..) | SelectorStage::Coalesce => {}
         }
     }
-    if needs_full_trace { best(conditions) } else { all(conditions) }
+    conditions
 }
 
 fn scalar(found: &Scalar, needs_full_trace: bool, conditions: &mut Vec<Condition>) {
@@ -77,18 +94,22 @@ fn scalar(found: &Scalar, needs_full_trace: bool, conditions: &mut Vec<Condition
             scalar(left, needs_full_trace, conditions);
             scalar(right, needs_full_trace, conditions);
         }
-        Scalar::Pipeline(inner, _) => conditions.push(selector(inner, needs_full_trace)),
+        Scalar::Pipeline(inner, _) => {
+            conditions.push(joined(selector(inner, needs_full_trace), needs_full_trace));
+        }
     }
 }
 
-fn spansets(found: &Spansets, needs_full_trace: bool) -> Condition {
+/// Conditions that all have to be met.
+fn spansets(found: &Spansets, needs_full_trace: bool) -> Vec<Condition> {
     match found {
-        Spansets::Filter(filter) => node(filter).0,
+        Spansets::Filter(filter) => vec![node(filter).0],
         Spansets::Or(left, right) => {
-            any(vec![spansets(left, needs_full_trace), spansets(right, needs_full_trace)])
+            let sides = [left, right].map(|side| joined(spansets(side, needs_full_trace), needs_full_trace));
+            vec![any(sides.into())]
         }
         Spansets::And(left, right) | Spansets::Structural { negated: false, left, right, .. } => {
-            best(vec![spansets(right, needs_full_trace), spansets(left, needs_full_trace)])
+            [spansets(right, needs_full_trace), spansets(left, needs_full_trace)].concat()
         }
         Spansets::Structural { right, .. } => spansets(right, needs_full_trace),
         Spansets::Pipeline(inner) => selector(inner, needs_full_trace),

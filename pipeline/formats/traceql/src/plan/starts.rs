@@ -68,7 +68,10 @@ pub(super) fn are_optional(query: &CompiledQuery) -> bool {
         }
         _ => return false,
     }
-    !query.needs_full_trace && !columns.fixed.contains(START_TIME)
+
+    // Metrics and tags of full traces may join spans by their times.
+    let is_search = matches!(query.kind, PlanKind::Traces { .. });
+    (is_search || !query.needs_full_trace) && !columns.fixed.contains(START_TIME)
 }
 
 /// Other functions leave out the spans that lack their attribute.

@@ -14,7 +14,7 @@ use vivace_traceql::{Collector, PlanKind, TraceOrder};
 
 use super::read_ahead::ReadAhead;
 use super::select::Selection;
-use super::{Evaluation, SPARSE_ONE_IN, SearchedUnit, UnitTask};
+use super::{Evaluation, SearchedUnit, UnitTask};
 use crate::JobError;
 use crate::job_memory::ScanPermit;
 use crate::panics::catch_panics;
@@ -217,6 +217,12 @@ impl Evaluation {
         if pages.as_ref().is_some_and(Vec::is_empty) {
             return Ok(None);
         }
+
+        for operand in self.plan.operands() {
+            if !task.unit.may_match(operand).await? {
+                return Ok(None);
+            }
+        }
         Ok(Some(PrunedUnit { pinned, pages }))
     }
 
@@ -225,7 +231,7 @@ impl Evaluation {
         if task.unit.is_recent() {
             return Ok(Arc::new(self.memory.without_read()));
         }
-        let rows = task.sparse.then(|| task.trace_rows.unwrap_or(task.unit.rows() / SPARSE_ONE_IN));
+        let rows = task.sparse_rows;
 
         // Output columns that are not read again are copied from the filter columns.
         let mut output_bytes = task.unit.read_bytes(self.plan.output_columns(), rows).await?;

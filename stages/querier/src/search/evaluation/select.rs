@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use vivace_block::merge_ranges;
 use vivace_model::scan::Projection;
-use vivace_traceql::{PlanKind, Selected};
+use vivace_traceql::{PlanKind, Selected, Spans};
 
 use super::drawn_traces::drawn_traces;
 use super::filter_batch::{FilterBatch, runs_of_traces};
@@ -52,8 +52,14 @@ impl Evaluation {
                 self.record_skipped(task.unit);
                 return Ok(None);
             }
-            task = UnitTask { traces: Some(drawn), sparse: true, ..task };
+            task = task.of_few(drawn);
         }
+
+        let unit = task.unit.clone();
+        let Some(task) = self.with_all_operands(task, &permit).await? else {
+            self.record_skipped(unit);
+            return Ok(None);
+        };
 
         // A draw reports the size of each trace, and some pages would show only a part of a large one.
         if pages.is_some() && !self.goes_by_trace(&task) && !matches!(self.plan.kind(), PlanKind::Draw) {
@@ -64,6 +70,31 @@ impl Evaluation {
         }
 
         self.select_in(task, None, pinned, permit).await
+    }
+
+    /// Leaves out the traces that lack a span for an operand of a structural query, so that their nested sets are not
+    /// read. None if no trace remains.
+    async fn with_all_operands(
+        &self,
+        mut task: UnitTask,
+        permit: &Arc<ScanPermit>,
+    ) -> Result<Option<UnitTask>, JobError> {
+        let columns = self.plan.operand_columns().filter(|_| task.prune && !task.unit.is_recent());
+        let Some(columns) = columns else { return Ok(Some(task)) };
+
+        let runs = task.unit.runs().await?;
+        let batch = task.unit.read(&columns, None, permit).await?;
+        let bytes = self.bytes_of(&batch);
+        let plan = Arc::clone(&self.plan);
+        let permits = self.step_permits(permit);
+
+        let narrow = move || {
+            let _permits = permits;
+            let mut traces = task.traces.take().unwrap_or_else(|| (0..runs.len() as u32).collect());
+            plan.retain_with_operands(&Spans::new(&batch, &runs), &mut traces)?;
+            Ok((!traces.is_empty()).then(|| task.of_traces(traces, &runs, &plan)))
+        };
+        compute_over(self.plan.budget(), bytes, narrow).await
     }
 
     /// Whether selecting needs trace ids and all rows of each trace. A search for single spans needs neither.
@@ -116,18 +147,19 @@ impl Evaluation {
     ) -> Result<FilterBatch, JobError> {
         let unit = &task.unit;
         let by_trace = self.goes_by_trace(task);
-        if !task.sparse {
+        let is_sparse = task.sparse_rows.is_some();
+        if !is_sparse {
             self.prefetch_filter(unit, pinned, by_trace, pages.as_deref()).await?;
         }
 
         let runs = if by_trace { Some(unit.runs().await?) } else { None };
         let rows = match (&runs, &task.traces) {
-            (Some(runs), Some(traces)) if task.sparse => {
+            (Some(runs), Some(traces)) if is_sparse => {
                 Some(merge_ranges(traces.iter().map(|trace| runs.rows_of(*trace as usize))))
             }
             _ => pages,
         };
-        if task.sparse {
+        if is_sparse {
             self.prefetch_traces(unit, pinned, rows.as_deref()).await?;
         }
 
@@ -153,7 +185,8 @@ impl Evaluation {
         mut filter: FilterBatch,
         permit: &Arc<ScanPermit>,
     ) -> Result<(FilterBatch, Vec<Selected>), JobError> {
-        let UnitTask { traces, sparse, .. } = task;
+        let UnitTask { traces, sparse_rows, .. } = task;
+        let sparse = sparse_rows.is_some();
         let plan = Arc::clone(&self.plan);
         let permits = self.step_permits(permit);
         let bytes = self.bytes_of(&filter.columns);

@@ -20,13 +20,13 @@ use vivace_model::UnixNanos;
 use vivace_model::scan::{Projection, TimeRange, TraceRuns};
 use vivace_model::schema::START_TIME;
 use vivace_spans::{ASSEMBLE_COLUMNS, assemble, numbers};
-use vivace_traceql::{Collector, EvalError};
+use vivace_traceql::{Collector, EvalError, ScanPlan};
 
 use super::candidates::Candidates;
 use crate::JobError;
 use crate::compute::compute;
 use crate::job_memory::{ReadBytes, ScanPermit};
-use crate::search::evaluation::{Evaluation, SPARSE_ONE_IN, UnitTask, concurrently};
+use crate::search::evaluation::{Evaluation, UnitTask, concurrently};
 use crate::search::scan_units::ScanUnit;
 
 /// What evaluating candidates ends with.
@@ -67,10 +67,10 @@ pub(super) fn evaluate(
             return Ok(EvaluatedCandidates { collector, row_groups: 0 });
         }
 
-        let has_roles = evaluation.plan().has_derived();
+        let scan_plan = Arc::clone(evaluation.plan());
         let make_plan = move || {
             let plan = AssemblyPlan::new(candidates);
-            let tasks = plan.tasks(has_roles);
+            let tasks = plan.tasks(&scan_plan);
             Ok((plan, tasks))
         };
         let (plan, tasks) = compute(evaluation.plan().budget(), make_plan).await?;
@@ -156,35 +156,20 @@ impl AssemblyPlan {
     }
 
     /// The tasks for traces that lie in one unit.
-    fn tasks(&self, has_roles: bool) -> Vec<UnitTask> {
+    fn tasks(&self, plan: &ScanPlan) -> Vec<UnitTask> {
         let mut tasks = Vec::new();
 
         for indexed in &self.candidates.units {
-            let mut traces = Vec::new();
-            let mut rows = 0;
-            for member in indexed.members(&self.candidates.ids) {
-                if !self.fragmented[member.position] {
-                    traces.push(member.trace as u32);
-                    rows += self.rows[member.position];
-                }
-            }
+            let members = indexed.members(&self.candidates.ids);
+            let whole = members.filter(|member| !self.fragmented[member.position]);
+            let traces: Vec<u32> = whole.map(|member| member.trace as u32).collect();
             if traces.is_empty() {
                 continue;
             }
 
-            // A role costs more than picking a row, so there it pays to leave out even a third.
-            let left_out = indexed.unit.rows().saturating_sub(rows);
-            let sparse = rows * SPARSE_ONE_IN < indexed.unit.rows()
-                || (has_roles && left_out * SPARSE_ONE_IN > indexed.unit.rows());
-            let traces = (traces.len() < indexed.runs.len()).then_some(traces);
             // These traces lie entirely in the unit, so they can be pruned with it.
-            tasks.push(UnitTask {
-                traces,
-                sparse,
-                trace_rows: Some(rows),
-                prune: true,
-                ..UnitTask::all_of(indexed.unit.clone())
-            });
+            let task = UnitTask { prune: true, ..UnitTask::all_of(indexed.unit.clone()) };
+            tasks.push(task.of_traces(traces, &indexed.runs, plan));
         }
         tasks
     }

@@ -67,6 +67,22 @@ pub(super) struct Candidates {
     pub(super) units: Vec<IndexedUnit>,
 }
 
+/// Whether the caller orders the fragments within a unit.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Order {
+    Any,
+    ByStart,
+}
+
+/// A unit that its metadata and dictionaries do not rule out.
+struct NeededUnit {
+    number: usize,
+    /// Whether a row may meet the filter condition.
+    may_match: bool,
+    /// Whether a fragment may be incomplete, or lie outside the time range.
+    needs_extents: bool,
+}
+
 /// Traces that ran during the time range, by where their other fragments may be.
 #[derive(Default)]
 struct ByReach {
@@ -86,7 +102,7 @@ pub(super) fn find<'a>(
 
         let in_range = finder.units_in_range();
         let has_slack_units = in_range.len() < finder.units().len();
-        let units = finder.classify(in_range).await?;
+        let units = finder.classify(in_range, Order::Any).await?;
 
         let gather = move || Ok(potential_in_range(&units, &range, has_slack_units));
         let mut potential = compute(evaluation.plan().budget(), gather).await?;
@@ -221,9 +237,6 @@ impl<'a> CandidateFinder<'a> {
         let out_of_range =
             out_of_range.map(|blocks| OutOfRangeUnits { blocks, outside, evaluation }).zip(far_rule);
 
-        // Only its extent tells whether a trace reaches far.
-        let needed = if out_of_range.is_some() { TimesNeeded::Extents } else { needed };
-
         Self {
             evaluation,
             near: NearUnits::new(evaluation, units, needed),
@@ -275,15 +288,26 @@ impl<'a> CandidateFinder<'a> {
 
     /// Reads these units, and classifies their fragments. It skips those whose metadata and dictionaries show that
     /// they have neither a matching nor an incomplete fragment.
-    pub(super) async fn classify(&mut self, numbers: Vec<usize>) -> Result<Vec<ClassifiedUnit>, JobError> {
-        let (numbers, may_match): (Vec<_>, Vec<_>) = self.prune(numbers).await?.into_iter().unzip();
+    pub(super) async fn classify(
+        &mut self,
+        numbers: Vec<usize>,
+        order: Order,
+    ) -> Result<Vec<ClassifiedUnit>, JobError> {
+        let needed = self.prune(numbers).await?;
+        let numbers: Vec<_> = needed.iter().map(|unit| unit.number).collect();
+        let may_match = needed.iter().map(|unit| unit.may_match);
         let indexed = self.near.with_ids(numbers.clone()).await?.into_iter().zip(may_match).collect();
 
+        // Starts are the largest column of a search, so they are read only where the metadata leave a question.
+        let with_extents = needed.iter().filter(|unit| unit.needs_extents || order == Order::ByStart);
+        let with_extents = with_extents.map(|unit| unit.number).collect();
+
         // The columns of the condition and those of the times are read at the same time.
-        let (matching, timed) = try_join!(
+        let (matching, ()) = try_join!(
             matching(self.evaluation, indexed, &mut self.is_selective),
-            self.near.with_times(numbers)
+            self.near.read_extents(with_extents)
         )?;
+        let timed = self.near.with_times(numbers).await?;
 
         let plan = self.evaluation.plan();
         let classifier = Classifier {
@@ -303,24 +327,27 @@ impl<'a> CandidateFinder<'a> {
         Ok(units)
     }
 
-    /// The units that have to be read, each with whether a row may meet the filter condition.
-    async fn prune(&mut self, numbers: Vec<usize>) -> Result<Vec<(usize, bool)>, JobError> {
+    /// The units that have to be read.
+    async fn prune(&mut self, numbers: Vec<usize>) -> Result<Vec<NeededUnit>, JobError> {
         let evaluation = self.evaluation;
         let units = self.units();
         let far_rule = &self.far_rule();
 
         let prune = |number: usize| async move {
-            let may_match = may_match(evaluation, &units[number]).await?;
+            let unit = &units[number];
+            let may_match = may_match(evaluation, unit).await?;
             // The trace of an incomplete fragment may match by a row in an out-of-range block.
-            let is_needed = match far_rule {
-                Some(rule) if !may_match => !rule.is_complete(&units[number]).await?,
-                _ => may_match,
+            let may_be_incomplete = match far_rule {
+                Some(rule) => !rule.is_complete(unit).await?,
+                None => false,
             };
-            Ok(is_needed.then_some((number, may_match)))
+
+            let needs_extents = may_be_incomplete || !unit.lies_in(evaluation.plan().range());
+            Ok((may_match || may_be_incomplete).then_some(NeededUnit { number, may_match, needs_extents }))
         };
         let pruned = concurrently(evaluation, numbers, prune).await?;
 
-        self.has_skipped |= pruned.contains(&None);
+        self.has_skipped |= pruned.iter().any(Option::is_none);
         Ok(pruned.into_iter().flatten().collect())
     }
 
@@ -330,7 +357,7 @@ impl<'a> CandidateFinder<'a> {
         if !self.has_skipped {
             return Ok(());
         }
-        let units = self.classify(self.slack_units()).await?;
+        let units = self.classify(self.slack_units(), Order::Any).await?;
 
         let plan = self.evaluation.plan();
         let range = plan.range().clone();
@@ -368,6 +395,10 @@ impl<'a> CandidateFinder<'a> {
         let (new_ids, chosen) = compute(plan.budget(), gather).await?;
 
         self.near.locate(&new_ids, &|_| true).await?;
+        // Fragments that are short each may belong to a long trace.
+        if self.out_of_range.is_some() {
+            self.near.read_extents_of_fragmented(Arc::clone(&new_ids)).await?;
+        }
         let units = self.near.having(Arc::clone(&new_ids)).await?;
 
         let range = plan.range().clone();

@@ -138,13 +138,14 @@ impl IndexedUnit {
         Ok(Self { runs, unit, times: Times::Unknown, _memory: Arc::new(memory) })
     }
 
-    /// Reads its times, unless they were read.
+    /// Reads its times, unless enough is known of them.
     pub(super) async fn with_times(
         mut self,
         evaluation: &Evaluation,
         needed: TimesNeeded,
     ) -> Result<Self, JobError> {
-        if !matches!(self.times, Times::Unknown) {
+        if matches!((&self.times, &needed), (Times::Known(_), _) | (Times::InRange, TimesNeeded::InRange(_)))
+        {
             return Ok(self);
         }
 

@@ -81,10 +81,22 @@ impl<'a> NearUnits<'a> {
 
     /// These units with their ids and times.
     pub(super) async fn with_times(&mut self, numbers: Vec<usize>) -> Result<Vec<IndexedUnit>, JobError> {
+        self.read_times(numbers, self.needed.clone()).await
+    }
+
+    /// Reads the extents of the traces of these units, whatever the search needs of others.
+    pub(super) async fn read_extents(&mut self, numbers: Vec<usize>) -> Result<(), JobError> {
+        self.read_times(numbers, TimesNeeded::Extents).await.map(drop)
+    }
+
+    async fn read_times(
+        &mut self,
+        numbers: Vec<usize>,
+        needed: TimesNeeded,
+    ) -> Result<Vec<IndexedUnit>, JobError> {
         let untimed = self.with_ids(numbers.clone()).await?;
 
         let evaluation = self.evaluation;
-        let needed = &self.needed;
         let read_times = |indexed: IndexedUnit| indexed.with_times(evaluation, needed.clone());
         let timed = concurrently(evaluation, untimed, read_times).await?;
 
@@ -142,15 +154,25 @@ impl<'a> NearUnits<'a> {
 
     /// The units that have spans of these traces, as far as they were located, with their times.
     pub(super) async fn having(&mut self, ids: Ids) -> Result<Vec<IndexedUnit>, JobError> {
+        let numbers = self.numbers_having(ids).await?;
+        self.with_times(numbers).await
+    }
+
+    /// Reads the extents of those of the traces that are in several units, as far as they were located.
+    pub(super) async fn read_extents_of_fragmented(&mut self, ids: Ids) -> Result<(), JobError> {
+        let fragmented = self.fragmented(ids).await?.into_iter().map(|trace| trace.id).collect();
+        let numbers = self.numbers_having(Arc::new(fragmented)).await?;
+        self.read_extents(numbers).await
+    }
+
+    async fn numbers_having(&self, ids: Ids) -> Result<Vec<usize>, JobError> {
         let known = self.indexed.clone();
         let having = move || {
             let has_any =
                 |number: &usize| known[*number].as_ref().is_some_and(|indexed| indexed.has_any(&ids));
             Ok((0..known.len()).filter(has_any).collect())
         };
-
-        let numbers = compute(self.evaluation.plan().budget(), having).await?;
-        self.with_times(numbers).await
+        compute(self.evaluation.plan().budget(), having).await
     }
 
     async fn read_ids(&mut self, mut numbers: Vec<usize>) -> Result<(), JobError> {

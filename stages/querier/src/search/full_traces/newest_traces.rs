@@ -19,7 +19,7 @@ use vivace_model::scan::TimeRange;
 use vivace_traceql::Collector;
 
 use super::assembly;
-use super::candidates::{CandidateFinder, CandidateSources};
+use super::candidates::{CandidateFinder, CandidateSources, Order};
 use super::fragment_classes::{ClassifiedUnit, FragmentClass, PotentialCandidates};
 use super::indexed_unit::{TimesNeeded, latest_start};
 use crate::JobError;
@@ -90,7 +90,8 @@ pub(super) async fn search(
 
 impl<'a> NewestSearch<'a> {
     fn new(evaluation: &'a Arc<Evaluation>, sources: CandidateSources<'a>, limit: usize) -> Self {
-        let finder = CandidateFinder::new(evaluation, sources, TimesNeeded::Extents);
+        let needed = TimesNeeded::InRange(evaluation.plan().range().clone());
+        let finder = CandidateFinder::new(evaluation, sources, needed);
         Self {
             evaluation,
             unread: VecDeque::from(finder.units_in_range()),
@@ -155,14 +156,18 @@ impl<'a> NewestSearch<'a> {
     /// Reads all recent data, or else the next row groups, and adds their fragments to the pending ones.
     async fn read_units(&mut self) -> Result<(), JobError> {
         let units = self.finder.units();
+        let is_first = self.row_groups_read == 0;
         let mut count = self.unread.iter().take_while(|number| units[**number].is_recent()).count();
         if count == 0 {
             count = self.row_groups_to_read();
             self.row_groups_read += count;
         }
 
-        let numbers = self.unread.drain(..count).collect();
-        let units = Box::pin(self.finder.classify(numbers)).await?;
+        // If the first slice of time was not enough, a search takes most candidates of each further one.
+        let numbers: Vec<_> = self.unread.drain(..count).collect();
+        let are_slices = numbers.iter().all(|number| units[*number].is_slice_of_time());
+        let order = if are_slices && !is_first { Order::Any } else { Order::ByStart };
+        let units = Box::pin(self.finder.classify(numbers, order)).await?;
 
         let plan = self.evaluation.plan();
         let range = plan.range().clone();
@@ -217,7 +222,7 @@ fn with_fragments(
         let indexed = &unit.indexed;
         for (trace, class) in unit.fragments() {
             if !indexed.starts_after(trace, range) {
-                let start = indexed.extent(trace).map_or(UnixNanos(u64::MAX), latest_start);
+                let start = indexed.extent(trace).map_or(indexed.unit.latest_start(), latest_start);
                 pending.push(PendingFragment { id: indexed.id(trace), start, class });
             }
         }

@@ -174,5 +174,5 @@ async fn task_for_drawn(
     }
 
     // Single spans are selected without their traces, so the others cannot be filtered out afterwards.
-    Ok(Some(UnitTask { traces: Some(traces), sparse: true, prune: true, ..UnitTask::all_of(unit) }))
+    Ok(Some(UnitTask { prune: true, ..UnitTask::all_of(unit) }.of_few(traces)))
 }

@@ -13,6 +13,7 @@ use arrow::compute::take_record_batch;
 use futures::{StreamExt, TryStreamExt, stream};
 use vivace_block::{BlockError, BlockReader, BlockScan, PinnedGroup};
 use vivace_memory::Governor;
+use vivace_model::block::BlockLayout;
 use vivace_model::reach::Extent;
 use vivace_model::scan::{Condition, Projection, TimeRange, TraceRuns};
 use vivace_model::{IndirectSort, UnixNanos, WorkBudget};
@@ -230,6 +231,11 @@ impl ScanUnit {
         let (first, last) = block.scan.start_bounds(*group)?;
         let longest_span = block.scan.longest(*group)?;
         Some((first.0, last.after(longest_span).0))
+    }
+
+    /// Whether it is a row group of a block that is divided by time, and not by trace id.
+    pub(crate) fn is_slice_of_time(&self) -> bool {
+        matches!(self, Self::RowGroup(block, _) if block.scan.layout() == BlockLayout::ByTime)
     }
 
     pub(crate) const fn is_recent(&self) -> bool {
