@@ -171,8 +171,7 @@ impl Fetcher {
     async fn next_step(&mut self) -> Step {
         let cause = self.seal_cause();
         // A segment that is due by age may grow while it waits for a slot; a full one may not.
-        let fetching =
-            self.memory.pressure() < Pressure::Hard && cause.is_none_or(|cause| cause == SealCause::Age);
+        let fetching = !self.memory.is_full() && cause.is_none_or(|cause| cause == SealCause::Age);
         let deadline = self.deadline(cause);
         let slots = Arc::clone(&self.slots);
         let bytes_max = self.shared.config.fetch_bytes_max.as_usize();
@@ -308,11 +307,11 @@ impl Fetcher {
         }
     }
 
-    /// Evicts listed segments after their retention, or earlier while memory is short, and reports the memory in use.
+    /// Evicts listed segments after their retention, or earlier while the budget is used up, and reports the memory in use.
     fn make_room(&mut self) {
         while self.buffer.evict(self.shared.config.recent_retention) {}
         let mut memory = self.report();
-        while self.memory.pressure() > Pressure::None && self.buffer.evict(Duration::ZERO) {
+        while self.memory.is_full() && self.buffer.evict(Duration::ZERO) {
             memory = self.report();
         }
         self.shared.metrics().set_memory(self.partition, memory.total - memory.listed, memory.listed);
@@ -321,7 +320,7 @@ impl Fetcher {
     fn report(&mut self) -> BufferMemory {
         let memory = self.buffer.memory_bytes();
         let seen = self.duplicates.fit(&mut self.memory);
-        self.memory.set(memory.total + seen);
+        self.memory.set(memory.total + seen, memory.listed);
         memory
     }
 }

@@ -15,7 +15,7 @@ use tracing::warn;
 use vivace_memory::{Governor, Part, Permit};
 use vivace_model::causes;
 
-/// Above this part of the maximum, segments are sealed early and listed ones are evicted.
+/// If what cannot be evicted exceeds this part of the maximum, segments are sealed early.
 const SOFT_PERCENT: usize = 70;
 
 /// The fingerprints of closed blocks may take one part in so many of the maximum.
@@ -25,15 +25,24 @@ const DECODED_TIMES: usize = 3;
 /// A wait for memory is logged after this time.
 const WAIT: Duration = Duration::from_secs(10);
 
-/// Memory pressure.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+/// Memory pressure, by what cannot be evicted. Listed segments do not count: they are a cache, which may fill the budget.
+/// Without them, the running counts of queriers have to decode the log again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Pressure {
     /// There is room.
     None,
-    /// Seal early and evict listed segments.
+    /// Seal early.
     Soft,
-    /// Fetch nothing until there is room.
+    /// Seal at once.
     Hard,
+}
+
+/// What partitions react to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Level {
+    pressure: Pressure,
+    /// Whether there is no room for the next fetch.
+    is_full: bool,
 }
 
 /// The memory budget of all partitions.
@@ -44,7 +53,7 @@ pub(crate) struct MemoryBudget {
     /// Memory that the next fetch may need; it must be free before fetching.
     fetch: usize,
     state: Mutex<State>,
-    /// Notified when the pressure changes. Not a watch channel: that wakes its receivers in random order, and
+    /// Notified when the level changes. Not a watch channel: that wakes its receivers in random order, and
     /// simulations must be reproducible.
     changed: Notify,
 }
@@ -54,7 +63,9 @@ struct State {
     holders: usize,
     /// The memory of all partitions' fingerprints of closed blocks.
     fingerprints: usize,
-    pressure: Pressure,
+    /// The memory of all listed segments.
+    listed: usize,
+    level: Level,
 }
 
 impl MemoryBudget {
@@ -63,7 +74,8 @@ impl MemoryBudget {
     pub(crate) fn new(governor: Arc<Governor>, max: usize, fetch_bytes: usize) -> Arc<Self> {
         let max = max.min(governor.shares().of(Part::Recent).ceiling);
         let fetch = fetch_bytes.saturating_mul(DECODED_TIMES).min(max / 4);
-        let state = State { holders: 0, fingerprints: 0, pressure: Pressure::None };
+        let level = Level { pressure: Pressure::None, is_full: false };
+        let state = State { holders: 0, fingerprints: 0, listed: 0, level };
         Arc::new(Self { governor, max, fetch, state: Mutex::new(state), changed: Notify::new() })
     }
 
@@ -93,24 +105,30 @@ impl MemoryBudget {
             budget: Arc::clone(self),
             permit: self.governor.empty(Part::Recent),
             fingerprints: 0,
-            seen: self.pressure(),
+            listed: 0,
+            seen: self.level(),
         }
     }
 
-    fn pressure(&self) -> Pressure {
-        self.state.lock().pressure
+    fn level(&self) -> Level {
+        self.state.lock().level
     }
 
     fn update(&self, change: impl FnOnce(&mut State)) {
         let mut state = self.state.lock();
-        let before = state.pressure;
+        let before = state.level;
         change(&mut state);
-        state.pressure = match self.governor.used(Part::Recent) {
-            used if used.saturating_add(self.fetch) > self.max => Pressure::Hard,
-            used if used >= self.max / 100 * SOFT_PERCENT => Pressure::Soft,
+
+        let used = self.governor.used(Part::Recent);
+        let is_full = |bytes: usize| bytes.saturating_add(self.fetch) > self.max;
+        let pressure = match used.saturating_sub(state.listed) {
+            needed if is_full(needed) => Pressure::Hard,
+            needed if needed >= self.max / 100 * SOFT_PERCENT => Pressure::Soft,
             _ => Pressure::None,
         };
-        let news = state.pressure != before;
+        state.level = Level { pressure, is_full: is_full(used) };
+
+        let news = state.level != before;
         drop(state);
         if news {
             self.changed.notify_waiters();
@@ -125,20 +143,26 @@ pub(crate) struct PartitionMemory {
     permit: Permit,
     /// The part of it that is for the fingerprints of closed blocks.
     fingerprints: usize,
-    /// The pressure that [`Self::changed`] returned last.
-    seen: Pressure,
+    /// The part of it that is for listed segments.
+    listed: usize,
+    /// The level at which [`Self::changed`] returned last.
+    seen: Level,
 }
 
 impl PartitionMemory {
-    /// Reports the memory in use.
-    pub(crate) fn set(&mut self, bytes: usize) {
-        self.permit.force_resize(bytes);
-        self.budget.update(|_| {});
+    /// Reports the memory in use, and the part of it that listed segments have.
+    pub(crate) fn set(&mut self, bytes: usize, listed: usize) {
+        // Both change under the lock, so that no other partition sees only one of them.
+        self.budget.update(|state| {
+            self.permit.force_resize(bytes);
+            state.listed = state.listed - self.listed + listed;
+        });
+        self.listed = listed;
     }
 
     /// Reports fetched records of `bytes` bytes, until the next call of [`Self::set`].
     pub(crate) fn add_fetched(&mut self, bytes: usize) {
-        self.set(self.permit.bytes().saturating_add(bytes.saturating_mul(DECODED_TIMES)));
+        self.set(self.permit.bytes().saturating_add(bytes.saturating_mul(DECODED_TIMES)), self.listed);
     }
 
     /// Claims so many bytes for the fingerprints of closed blocks. A partition gets more than its equal share of their
@@ -158,17 +182,22 @@ impl PartitionMemory {
 
     /// The current pressure.
     pub(crate) fn pressure(&self) -> Pressure {
-        self.budget.pressure()
+        self.budget.level().pressure
     }
 
-    /// Waits until the pressure differs from the last time that this returned. Cancel-safe.
+    /// Whether listed segments have to be evicted, and nothing may be fetched.
+    pub(crate) fn is_full(&self) -> bool {
+        self.budget.level().is_full
+    }
+
+    /// Waits until the pressure or [`Self::is_full`] differs from the last time that this returned. Cancel-safe.
     pub(crate) async fn changed(&mut self) {
         loop {
             let mut changed = pin!(self.budget.changed.notified());
             changed.as_mut().enable();
-            let pressure = self.budget.pressure();
-            if pressure != self.seen {
-                self.seen = pressure;
+            let level = self.budget.level();
+            if level != self.seen {
+                self.seen = level;
                 return;
             }
             changed.await;
@@ -183,7 +212,7 @@ impl PartitionMemory {
 
 impl Drop for PartitionMemory {
     fn drop(&mut self) {
-        self.permit.shrink_to(0);
+        self.set(0, 0);
         self.budget.update(|state| {
             state.holders -= 1;
             state.fingerprints -= self.fingerprints;
@@ -201,14 +230,30 @@ mod tests {
         let mut one = budget.add_partition();
         let mut two = budget.add_partition();
         assert_eq!((one.share(), one.pressure()), (500, Pressure::None));
-        one.set(700);
+        one.set(700, 0);
         assert_eq!(two.pressure(), Pressure::Soft);
-        two.set(301);
+        two.set(301, 0);
         assert_eq!(one.pressure(), Pressure::Hard);
-        two.set(300);
+        two.set(300, 0);
         assert_eq!(one.pressure(), Pressure::Soft);
         drop(one);
         assert_eq!((two.share(), two.pressure()), (1000, Pressure::None));
+    }
+
+    #[tokio::test]
+    async fn listed_segments_fill_the_budget_without_any_pressure() {
+        let budget = MemoryBudget::new(Governor::unlimited(), 1000, 0);
+        let mut one = budget.add_partition();
+        let mut two = budget.add_partition();
+        one.set(700, 400);
+        two.set(300, 0);
+        assert_eq!((two.pressure(), two.is_full()), (Pressure::None, false));
+
+        two.set(301, 0);
+        assert_eq!((two.pressure(), two.is_full()), (Pressure::None, true));
+        drop(one);
+        two.set(700, 0);
+        assert_eq!((two.pressure(), two.is_full()), (Pressure::Soft, false));
     }
 
     #[tokio::test]
@@ -218,9 +263,9 @@ mod tests {
         let mut two = budget.add_partition();
         let mut waiting = Box::pin(two.changed());
         assert!(futures::poll!(&mut waiting).is_pending());
-        one.set(10);
+        one.set(10, 0);
         assert!(futures::poll!(&mut waiting).is_pending(), "room enough is no news");
-        one.set(1001);
+        one.set(1001, 0);
         assert!(futures::poll!(&mut waiting).is_ready());
     }
 
@@ -229,11 +274,11 @@ mod tests {
         let governor = Governor::unlimited();
         let budget = MemoryBudget::new(Arc::clone(&governor), 1000, 50);
         let mut one = budget.add_partition();
-        one.set(850);
+        one.set(850, 0);
         assert_eq!(one.pressure(), Pressure::Soft);
         one.add_fetched(50);
         assert_eq!((governor.used(Part::Recent), one.pressure()), (1000, Pressure::Hard));
-        one.set(840);
+        one.set(840, 0);
         assert_eq!(one.pressure(), Pressure::Soft);
         drop(one);
         assert_eq!(governor.total(), 0);

@@ -75,7 +75,7 @@ metrics! {
         /// Memory of spans that are not stored yet.
         open_bytes: Family<PartitionLabel, Gauge>,
         /// Memory of spans that are already stored.
-        recent_bytes: Family<PartitionLabel, Gauge>,
+        pub(crate) recent_bytes: Family<PartitionLabel, Gauge>,
         /// Spans whose fingerprints did not fit into memory for ten minutes. If resent, they count twice until a merge.
         pub(crate) forgotten_spans: Counter,
         /// Partitions assigned to this ingester.

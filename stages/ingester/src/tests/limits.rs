@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use vivace_log::NewRecord;
-use vivace_model::ByteSize;
+use vivace_model::{ByteSize, PartitionLabel};
 use vivace_proto::otlp::trace::Span;
 use vivace_storage::Faults;
 
@@ -68,6 +68,28 @@ async fn listed_spans_go_before_the_retention_when_memory_is_short() {
     })
     .await;
     assert!(oldest > 600, "everything from {oldest} on is still held");
+}
+
+#[tokio::test(start_paused = true)]
+async fn listed_spans_stay_while_the_next_fetch_has_room() {
+    let small = Config {
+        rows_max: 1_000_000,
+        memory_bytes_max: ByteSize::mib(8),
+        fetch_bytes_max: ByteSize::kib(16),
+        recent_retention: Duration::from_secs(100_000),
+        ..config()
+    };
+    let bytes_max = small.memory_bytes_max.as_usize();
+    let rig = Rig::start(small).await;
+
+    let mut listed_max = 0;
+    for batch in 0..100 {
+        rig.append((batch * 10..(batch + 1) * 10).map(fat).collect()).await;
+        rig.listed((batch + 1) * 10).await;
+        let listed = rig.metrics.recent_bytes.get_or_create(&PartitionLabel { partition: 0 }).get();
+        listed_max = listed_max.max(listed as usize);
+    }
+    assert!((bytes_max * 4 / 5..bytes_max).contains(&listed_max), "{listed_max} bytes");
 }
 
 #[tokio::test(start_paused = true)]
