@@ -67,8 +67,29 @@ async fn upgrade_and_roll_back() -> Result<()> {
 
 /// Release 0.6 draws no named queues, so it has other edges for messages.
 fn is_edge_of_messages(item: &Value, map: &Value) -> bool {
+    item["queued"] == true || is_queue(&item["to"], map)
+}
+
+fn is_queue(name: &Value, map: &Value) -> bool {
     let mut nodes = map["nodes"].as_array().into_iter().flatten();
-    item["queued"] == true || nodes.any(|node| node["type"] == "queue" && node["name"] == item["to"])
+    nodes.any(|node| node["type"] == "queue" && node["name"] == *name)
+}
+
+/// Release 0.6 has one edge for the calls and the messages between two services. So this adds to an edge of calls what
+/// its target has consumed from the queues to which its source sends. In the shop, each queue has one sender.
+fn add_messages_to_calls(map: &mut Value) {
+    let drawn = map.clone();
+    let edges = drawn["edges"].as_array().map_or(&[][..], Vec::as_slice);
+    let requests = |from: &Value, to: &Value| {
+        let edge = edges.iter().find(|edge| edge["from"] == *from && edge["to"] == *to);
+        edge.and_then(|edge| edge["requests"].as_u64()).unwrap_or(0)
+    };
+
+    for edge in map["edges"].as_array_mut().into_iter().flatten() {
+        let sends = edges.iter().filter(|send| send["from"] == edge["from"] && is_queue(&send["to"], &drawn));
+        let messages: u64 = sends.map(|send| requests(&send["to"], &edge["to"])).sum();
+        edge["requests"] = (requests(&edge["from"], &edge["to"]) + messages).into();
+    }
 }
 
 /// The compared fields of the items of an answer.
@@ -234,12 +255,21 @@ impl Bucket {
         let rare = values["tagValues"][0].as_str().context("no span has a request id")?;
         let mut answers = Vec::new();
         for (path, list, fields) in QUERIES {
-            let answer: Value = api.get(&path.replace("$RARE", rare)).during(&DAY).send().await?.json()?;
+            let mut answer: Value =
+                api.get(&path.replace("$RARE", rare)).during(&DAY).send().await?.json()?;
+            if list == "edges" {
+                add_messages_to_calls(&mut answer);
+            }
+
             let items = answer[list].as_array().filter(|items| !items.is_empty());
             let items = items.with_context(|| format!("{path} found nothing"))?.iter();
             let items = items.filter(|item| !is_edge_of_messages(item, &answer));
-            let items: Vec<Vec<_>> =
+            let mut items: Vec<Vec<_>> =
                 items.map(|item| fields.iter().map(|field| item[field].clone()).collect()).collect();
+            if list == "edges" {
+                items.sort_by_key(|edge| Value::from(edge.clone()).to_string());
+            }
+
             let has_plain_roles =
                 answer["message"].as_str().is_some_and(|message| message.contains(PLAIN_ROLES));
             answers.push(Answer { items, lacks_dependencies: list == "edges" && has_plain_roles });
