@@ -64,6 +64,15 @@ pub fn assemble_trees(
     assemble_with(fragments, &[NESTED_SET_LEFT, NESTED_SET_RIGHT, NESTED_SET_PARENT])
 }
 
+/// Passes all rows of the batches to [`assemble`] or [`assemble_trees`].
+pub fn with_all_rows<'a, T>(
+    batches: impl IntoIterator<Item = &'a RecordBatch>,
+    assemble: impl FnOnce(&[(&RecordBatch, &[Range<usize>])]) -> T,
+) -> T {
+    let all_rows = Vec::from_iter(batches.into_iter().map(|batch| (batch, 0..batch.num_rows())));
+    assemble(&Vec::from_iter(all_rows.iter().map(|(batch, rows)| (*batch, std::slice::from_ref(rows)))))
+}
+
 /// The result has the `computed` columns even if no fragment has them.
 fn assemble_with(
     fragments: &[(&RecordBatch, &[Range<usize>])],

@@ -45,6 +45,7 @@ pub use self::dictionaries::dictionary_column;
 pub(crate) use self::dictionaries::renumber;
 pub use self::encoded_batch::EncodedBatch;
 pub(crate) use self::events_and_links::list;
+pub(crate) use self::fixed::id_column;
 pub use self::folded_attributes::{any_folded, unfolded};
 pub use self::interner::Interner;
 pub(crate) use self::items::ItemBuilder;

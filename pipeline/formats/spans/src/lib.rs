@@ -24,7 +24,7 @@ pub mod slices;
 mod span_groups;
 
 pub use arrow::array::RecordBatch;
-pub use assemble::{ASSEMBLE_COLUMNS, assemble, assemble_trees};
+pub use assemble::{ASSEMBLE_COLUMNS, assemble, assemble_trees, with_all_rows};
 pub use columns::{Appended, Arrived, OpenBlock, RejectedSpans, SealedBlock, TraceSet, unfolded};
 pub use combine::{Combined, TraceCombiner};
 pub use config::BlockConfig;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use object_store::path::Path;
 use object_store::{ObjectStoreExt, PutPayload};
+use parking_lot::Mutex;
 use tonic::Code;
 use vivace_job::{FollowUp, Job, Outcome, Task};
 use vivace_memory::{Governor, Part};
@@ -150,6 +151,27 @@ async fn each_span_counts_once_wherever_it_is() {
     let mut log_only = with_recent(job(&counting, &[block]));
     log_only.recent.as_mut().unwrap().log_only = true;
     assert_eq!(counted(&fixture, log_only).await, 31);
+}
+
+#[tokio::test]
+async fn the_scan_of_a_gap_asks_the_owner_only_for_spans_of_its_time() {
+    let asked = Arc::new(Mutex::new(Vec::new()));
+    let requests = Arc::clone(&asked);
+    let ingester = FakeIngester::of_columns(move |request| {
+        let kind = request.search.clone().unwrap().kind;
+        let limits_joins = matches!(kind, Some(Kind::Series(kind)) if kind.limits_joins);
+        requests.lock().push((limits_joins, request.read_end));
+        Ok(columns(&[test_span(1, 1, 0, 1, "a")], 1))
+    });
+    let fixture = Fixture::new(Config::default(), &[("local", &ingester)]).await;
+    fixture.announce(Some("local")).await;
+
+    let read_end = START + 60 * SECOND;
+    let job = with_recent(job(&series("{ } >> { } | count_over_time()"), &[]));
+    for is_gap in [true, false] {
+        counted(&fixture, SearchJob { read_start: START, read_end, is_gap, ..job.clone() }).await;
+    }
+    assert_eq!(*asked.lock(), [(true, read_end), (false, read_end)]);
 }
 
 #[tokio::test]

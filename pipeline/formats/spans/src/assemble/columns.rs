@@ -2,10 +2,8 @@
 
 use std::sync::Arc;
 
-use arrow::array::{
-    Array, ArrayRef, AsArray, FixedSizeBinaryArray, ListArray, RecordBatch, StringBuilder, new_null_array,
-};
-use arrow::buffer::{Buffer, NullBuffer, OffsetBuffer};
+use arrow::array::{Array, ArrayRef, AsArray, ListArray, RecordBatch, StringBuilder, new_null_array};
+use arrow::buffer::{NullBuffer, OffsetBuffer};
 use arrow::compute::interleave;
 use arrow::datatypes::{DataType, Int32Type};
 use arrow::error::ArrowError;
@@ -15,6 +13,7 @@ use vivace_parquet::{NULL, nulls_by};
 use super::RowRef;
 use crate::ColumnError;
 use crate::columns::dictionary_column;
+use crate::columns::id_column;
 use crate::complete::complete;
 
 /// The column of each fragment, cast to one type; none where it is missing.
@@ -46,8 +45,8 @@ pub(crate) fn gather(
     }
     let gathered = if arrays.iter().all(Option::is_some) {
         match data_type {
-            DataType::FixedSizeBinary(8) => ids::<8>(&values, selection),
-            DataType::FixedSizeBinary(16) => ids::<16>(&values, selection),
+            DataType::FixedSizeBinary(8) => Ok(ids::<8>(&values, selection)),
+            DataType::FixedSizeBinary(16) => Ok(ids::<16>(&values, selection)),
             DataType::List(_) => lists(&values, selection),
             _ => interleave(&values, selection),
         }
@@ -58,14 +57,13 @@ pub(crate) fn gather(
     gathered.map_err(|error| ColumnError::value(name, error.to_string()))
 }
 
-/// Arrow has no kernel for ids, and copies each through a general path that takes ten times as long.
-fn ids<const N: usize>(arrays: &[&dyn Array], selection: &[RowRef]) -> Result<ArrayRef, ArrowError> {
+/// Arrow's `interleave` has no kernel for ids, and copies each through its general path.
+fn ids<const N: usize>(arrays: &[&dyn Array], selection: &[RowRef]) -> ArrayRef {
     let by_fragment = arrays.iter().map(|ids| ids.as_fixed_size_binary().value_data().as_chunks::<N>().0);
     let by_fragment = Vec::from_iter(by_fragment);
 
-    let ids = Vec::from_iter(selection.iter().map(|&(fragment, row)| by_fragment[fragment][row]));
-    let buffer = Buffer::from_vec(ids.into_flattened());
-    Ok(Arc::new(FixedSizeBinaryArray::try_new(N as i32, buffer, nulls(arrays, selection))?))
+    let ids = selection.iter().map(|&(fragment, row)| by_fragment[fragment][row]);
+    id_column(ids, nulls(arrays, selection))
 }
 
 /// Few spans have events or links, so only their items are gathered.

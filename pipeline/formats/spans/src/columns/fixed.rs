@@ -79,12 +79,12 @@ impl Selection<'_> {
         };
         let name_of = |row: u32| spans.name[row as usize] as i32;
         match name {
-            schema::TRACE_ID => ids(self.gather(&spans.trace_id), None),
-            schema::SPAN_ID => ids(self.gather(&spans.span_id), None),
+            schema::TRACE_ID => id_column(self.gather(&spans.trace_id), None),
+            schema::SPAN_ID => id_column(self.gather(&spans.span_id), None),
             schema::PARENT_SPAN_ID => {
                 let parents: Vec<_> = self.gather(&spans.parent_span_id).collect();
                 let nulls = nulls_by(&parents, |parent| parent.is_some());
-                ids(parents.into_iter().map(Option::unwrap_or_default), nulls)
+                id_column(parents.into_iter().map(Option::unwrap_or_default), nulls)
             }
             schema::START_TIME => {
                 let starts = self.gather(&spans.start).map(u64::cast_signed);
@@ -142,7 +142,10 @@ pub(super) fn services(block: &OpenBlock, rows: impl Iterator<Item = Option<u32>
     resources.texts(resources.attribute("service.name").into_iter().map(|name| text_of(name?)))
 }
 
-fn ids<const N: usize>(ids: impl Iterator<Item = [u8; N]>, nulls: Option<NullBuffer>) -> ArrayRef {
+pub(crate) fn id_column<const N: usize>(
+    ids: impl Iterator<Item = [u8; N]>,
+    nulls: Option<NullBuffer>,
+) -> ArrayRef {
     let buffer = Buffer::from_vec(ids.collect::<Vec<_>>().into_flattened());
     let array = FixedSizeBinaryArray::try_new(N as i32, buffer, nulls);
     Arc::new(array.expect("as many bytes as rows times the size"))

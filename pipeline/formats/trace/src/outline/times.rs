@@ -47,7 +47,6 @@ impl OutlineTimes {
         let mut tree = SpanTree::new(rows.collect());
         if tree.has_repeated_id() {
             let mut rows = tree.into_spans();
-            rows.sort_unstable_by_key(|row| row.data.source);
             sort_by_start(&mut rows);
             copies::merge(&mut rows, |service| service != 0);
             tree = SpanTree::new(rows);

@@ -28,14 +28,8 @@ fn sources(joint_tenants: &[&str]) -> Sources {
 
 fn full_traces(sources: Sources, seeds: TraceSeeds) -> Task {
     let out_of_range = Some(OutOfRangeBlocks::default());
-    Task::FullTraces(FullTraceScan {
-        sources,
-        near: None,
-        out_of_range,
-        seeds,
-        is_gap: true,
-        may_split: false,
-    })
+    let is_gap = matches!(seeds, TraceSeeds::During(_));
+    Task::FullTraces(FullTraceScan { sources, near: None, out_of_range, seeds, is_gap, may_split: false })
 }
 
 fn named_trace(joint_tenants: &[&str]) -> Task {

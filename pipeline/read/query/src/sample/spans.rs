@@ -12,7 +12,7 @@ use vivace_otlp::decoded;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{DrawnTrace, Search};
 use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, TracesData};
-use vivace_spans::{RecordBatch, assemble, decode_batches, decoded_bytes, to_traces_data};
+use vivace_spans::{RecordBatch, assemble, decode_batches, decoded_bytes, to_traces_data, with_all_rows};
 use vivace_trace::shared_ids::id_number;
 use vivace_traceql::ast::Intrinsic;
 use vivace_traceql::{GroupLimit, ScanPlan, Spans, Value};
@@ -144,10 +144,7 @@ fn assemble_results(
         return Ok(None);
     }
 
-    // Each batch has a single range of rows: all of them.
-    let all_rows: Vec<_> = batches.iter().map(|batch| 0..batch.num_rows()).collect();
-    let fragments: Vec<_> = batches.iter().zip(all_rows.iter().map(std::slice::from_ref)).collect();
-    assemble(&fragments).map(Some).map_err(unreadable)
+    with_all_rows(&batches, assemble).map(Some).map_err(unreadable)
 }
 
 impl Converter {

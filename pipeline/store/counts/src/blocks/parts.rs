@@ -11,7 +11,7 @@ use vivace_digest::DigestError;
 use vivace_ledger::BlockMeta;
 use vivace_model::scan::{Projection, TraceRuns};
 use vivace_model::schema::START_TIME;
-use vivace_spans::{RowRef, assemble_trees, numbers};
+use vivace_spans::{assemble_trees, numbers, with_all_rows};
 
 use crate::times::Times;
 
@@ -83,7 +83,8 @@ impl Part {
 impl RowGroup {
     /// Joins batches, each of which comes with the index of its part. CPU-bound.
     pub(super) fn of_batches(batches: &[(usize, RecordBatch)]) -> Result<Self, DigestError> {
-        let (batch, runs, sources) = assemble_all(&Vec::from_iter(batches.iter().map(|(_, batch)| batch)))?;
+        let assembled = with_all_rows(batches.iter().map(|(_, batch)| batch), assemble_trees);
+        let (batch, runs, sources) = assembled.map_err(DigestError::build)?;
         let parts = sources.into_iter().map(|(input, _)| batches[input].0).collect();
         Ok(Self::InMemory { parts, batch, runs: Arc::new(runs) })
     }
@@ -186,15 +187,6 @@ impl ReadRows {
         let (batch, _, sources) = assemble_trees(&[(&self.batch, rows)]).map_err(DigestError::build)?;
         Ok(Self { batch, parts: sources.into_iter().map(|(_, row)| self.parts[row]).collect() })
     }
-}
-
-/// Joins all rows of the batches into traces. Also returns the batch and the row that each comes from. CPU-bound.
-pub(super) fn assemble_all(
-    batches: &[&RecordBatch],
-) -> Result<(RecordBatch, TraceRuns, Vec<RowRef>), DigestError> {
-    let all_rows = Vec::from_iter(batches.iter().map(|batch| 0..batch.num_rows()));
-    let inputs = Vec::from_iter(batches.iter().copied().zip(all_rows.chunks(1)));
-    assemble_trees(&inputs).map_err(DigestError::build)
 }
 
 pub(super) fn starts_of(batch: &RecordBatch) -> Result<&[i64], DigestError> {

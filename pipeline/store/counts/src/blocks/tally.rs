@@ -12,14 +12,14 @@ use vivace_digest::DigestError;
 use vivace_model::scan::TraceRuns;
 use vivace_model::schema::{DURATION_NANOS, KIND, NESTED_SET_PARENT, STATUS_CODE};
 use vivace_model::{Partition, UnixNanos, nanos};
-use vivace_spans::numbers;
+use vivace_spans::{assemble_trees, numbers, with_all_rows};
 use vivace_traceql::Spans;
 use vivace_traceql::ast::{Kind, Status};
 use vivace_traceql::joins::CLOSE_SLACK;
 
 use super::fragments::{Fragment, Fragments, ReadGroups};
 use super::held::{Held, Hold};
-use super::parts::{Part, ReadRows, assemble_all, starts_of};
+use super::parts::{Part, ReadRows, starts_of};
 use crate::counter::Counter;
 use crate::partial_roles::PartialRoles;
 use crate::times::Times;
@@ -176,7 +176,8 @@ impl Tally {
             return Ok(());
         }
 
-        let (batch, runs, sources) = assemble_all(&Vec::from_iter(waiting.iter().map(|read| &read.batch)))?;
+        let assembled = with_all_rows(waiting.iter().map(|read| &read.batch), assemble_trees);
+        let (batch, runs, sources) = assembled.map_err(DigestError::build)?;
         let part_of_row = Vec::from_iter(sources.into_iter().map(|(input, row)| waiting[input].parts[row]));
         drop(waiting);
 

@@ -13,7 +13,7 @@ use vivace_ledger::BlockMeta;
 use vivace_model::TraceId;
 use vivace_model::scan::{Projection, TraceRuns};
 use vivace_model::schema::START_TIME;
-use vivace_spans::{ASSEMBLE_COLUMNS, RecordBatch, assemble, trace_runs};
+use vivace_spans::{ASSEMBLE_COLUMNS, RecordBatch, assemble, trace_runs, with_all_rows};
 use vivace_traceql::{ScanPlan, Spans};
 
 use super::Redactor;
@@ -190,7 +190,5 @@ fn batches<'a>(
 }
 
 fn assembled(batches: &[RecordBatch]) -> Result<(RecordBatch, TraceRuns), BlockError> {
-    let all_rows: Vec<Range<usize>> = batches.iter().map(|batch| 0..batch.num_rows()).collect();
-    let fragments: Vec<_> = batches.iter().zip(all_rows.iter().map(std::slice::from_ref)).collect();
-    Ok(assemble(&fragments)?)
+    Ok(with_all_rows(batches, assemble)?)
 }

@@ -265,8 +265,9 @@ async fn the_scan_of_a_cut_period_finds_late_spans_in_recent_data() {
     assert_eq!(site.fixture.get(&path, &[]).await.json()["series"][0]["value"], 2.0);
 }
 
-/// What a plan says after 3,000 operations with these names, in a querier with 8 MiB for running counts.
-async fn obstacle_after(mut name_of: impl FnMut(usize) -> String) -> serde_json::Value {
+/// What a plan says after 3,000 operations with these names, in a querier with 8 MiB for running counts, and how old
+/// an answer is.
+async fn obstacle_after(mut name_of: impl FnMut(usize) -> String) -> (serde_json::Value, Duration) {
     let mut parts = Part::ALL.map(|part| (part, 1 << 30, 1 << 30));
     parts[Part::Tail as usize] = (Part::Tail, 24 << 20, 24 << 20);
     let memory = Governor::new(Shares::exact(16 << 30, &parts));
@@ -283,19 +284,22 @@ async fn obstacle_after(mut name_of: impl FnMut(usize) -> String) -> serde_json:
     }
     site.advance(40).await;
 
-    assert_eq!(site.total("span:request", "30s").await.0, 3001);
+    let (total, as_of) = site.total("span:request", "30s").await;
+    assert_eq!(total, 3001);
+    let age = site.clock.now().since(as_of.unwrap());
+
     let plan = "/api/plan/metrics/query?q={}|count_over_time()&since=600s&maxAge=30s";
-    site.fixture.get(plan, &[]).await.json()["obstacles"][0]["reason"].clone()
+    (site.fixture.get(plan, &[]).await.json()["obstacles"][0]["reason"].clone(), age)
 }
 
 #[tokio::test(start_paused = true)]
 async fn open_tables_that_do_not_fit_become_a_file() {
-    assert_ne!(obstacle_after(|number| format!("{number} {}", "long ".repeat(780))).await, "tail_memory");
+    assert_ne!(obstacle_after(|number| format!("{number} {}", "long ".repeat(780))).await.0, "tail_memory");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_tenant_that_does_not_fit_is_counted_for_each_snapshot_and_its_plan_says_so() {
     let random = Random::seeded(1);
     let noise = |_| random.bytes::<3900>().iter().map(|byte| char::from(b'0' + byte % 64)).collect();
-    assert_eq!(obstacle_after(noise).await, "tail_memory");
+    assert_eq!(obstacle_after(noise).await, ("tail_memory".into(), Duration::ZERO));
 }
