@@ -22,7 +22,7 @@ use vivace_model::{Backoff, ErrorKind, Partition};
 
 use crate::duplicates::Duplicates;
 use crate::fail_points;
-use crate::memory_budget::{PartitionMemory, Pressure};
+use crate::memory_budget::{Level, PartitionMemory, Pressure};
 use crate::metrics::SealCause;
 use crate::quarantine::SetLimit;
 use crate::shared::Shared;
@@ -129,8 +129,8 @@ impl Fetcher {
 
         loop {
             self.pass_holes().await;
-            self.make_room();
-            match self.next_step().await {
+            let level = self.make_room();
+            match self.next_step(level).await {
                 Step::Drain => {
                     self.seal_open(SealCause::Shutdown).await;
                     return Ok(FetchEnd::Drained);
@@ -168,10 +168,10 @@ impl Fetcher {
         }
     }
 
-    async fn next_step(&mut self) -> Step {
-        let cause = self.seal_cause();
+    async fn next_step(&mut self, level: Level) -> Step {
+        let cause = self.seal_cause(level.pressure);
         // A segment that is due by age may grow while it waits for a slot; a full one may not.
-        let fetching = !self.memory.is_full() && cause.is_none_or(|cause| cause == SealCause::Age);
+        let fetching = !level.is_full && cause.is_none_or(|cause| cause == SealCause::Age);
         let deadline = self.deadline(cause);
         let slots = Arc::clone(&self.slots);
         let bytes_max = self.shared.config.fetch_bytes_max.as_usize();
@@ -204,12 +204,12 @@ impl Fetcher {
     }
 
     /// Why the open segment is due to be sealed, if it is.
-    fn seal_cause(&self) -> Option<SealCause> {
+    fn seal_cause(&self, pressure: Pressure) -> Option<SealCause> {
         let open = self.buffer.open();
         let content = open.content.read();
         let opened = content.opened?;
         let (share, bytes) = (self.memory.share(), open.memory_bytes());
-        let memory_max = match self.memory.pressure() {
+        let memory_max = match pressure {
             Pressure::None => share / OPEN_SHARE,
             Pressure::Soft => share / OPEN_SHARE_SHORT,
             Pressure::Hard => 0,
@@ -308,13 +308,17 @@ impl Fetcher {
     }
 
     /// Evicts listed segments after their retention, or earlier while the budget is used up, and reports the memory in use.
-    fn make_room(&mut self) {
+    fn make_room(&mut self) -> Level {
         while self.buffer.evict(self.shared.config.recent_retention) {}
-        let mut memory = self.report();
-        while self.memory.is_full() && self.buffer.evict(Duration::ZERO) {
-            memory = self.report();
+
+        loop {
+            let memory = self.report();
+            let level = self.memory.level();
+            if !(level.is_full && self.buffer.evict(Duration::ZERO)) {
+                self.shared.metrics().set_memory(self.partition, memory.total - memory.listed, memory.listed);
+                return level;
+            }
         }
-        self.shared.metrics().set_memory(self.partition, memory.total - memory.listed, memory.listed);
     }
 
     fn report(&mut self) -> BufferMemory {

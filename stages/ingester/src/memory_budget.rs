@@ -39,10 +39,10 @@ pub(crate) enum Pressure {
 
 /// What partitions react to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Level {
-    pressure: Pressure,
-    /// Whether there is no room for the next fetch.
-    is_full: bool,
+pub(crate) struct Level {
+    pub(crate) pressure: Pressure,
+    /// Whether there is no room for the next fetch. Listed segments are then evicted, and nothing is fetched.
+    pub(crate) is_full: bool,
 }
 
 /// The memory budget of all partitions.
@@ -145,7 +145,7 @@ pub(crate) struct PartitionMemory {
     fingerprints: usize,
     /// The part of it that is for listed segments.
     listed: usize,
-    /// The level at which [`Self::changed`] returned last.
+    /// What [`Self::level`] returned last.
     seen: Level,
 }
 
@@ -180,24 +180,18 @@ impl PartitionMemory {
         is_granted
     }
 
-    /// The current pressure.
-    pub(crate) fn pressure(&self) -> Pressure {
-        self.budget.level().pressure
+    /// The current level.
+    pub(crate) fn level(&mut self) -> Level {
+        self.seen = self.budget.level();
+        self.seen
     }
 
-    /// Whether listed segments have to be evicted, and nothing may be fetched.
-    pub(crate) fn is_full(&self) -> bool {
-        self.budget.level().is_full
-    }
-
-    /// Waits until the pressure or [`Self::is_full`] differs from the last time that this returned. Cancel-safe.
-    pub(crate) async fn changed(&mut self) {
+    /// Waits until the level differs from what [`Self::level`] returned last. Cancel-safe.
+    pub(crate) async fn changed(&self) {
         loop {
             let mut changed = pin!(self.budget.changed.notified());
             changed.as_mut().enable();
-            let level = self.budget.level();
-            if level != self.seen {
-                self.seen = level;
+            if self.budget.level() != self.seen {
                 return;
             }
             changed.await;
@@ -229,15 +223,15 @@ mod tests {
         let budget = MemoryBudget::new(Governor::unlimited(), 1000, 0);
         let mut one = budget.add_partition();
         let mut two = budget.add_partition();
-        assert_eq!((one.share(), one.pressure()), (500, Pressure::None));
+        assert_eq!((one.share(), one.level().pressure), (500, Pressure::None));
         one.set(700, 0);
-        assert_eq!(two.pressure(), Pressure::Soft);
+        assert_eq!(two.level().pressure, Pressure::Soft);
         two.set(301, 0);
-        assert_eq!(one.pressure(), Pressure::Hard);
+        assert_eq!(one.level().pressure, Pressure::Hard);
         two.set(300, 0);
-        assert_eq!(one.pressure(), Pressure::Soft);
+        assert_eq!(one.level().pressure, Pressure::Soft);
         drop(one);
-        assert_eq!((two.share(), two.pressure()), (1000, Pressure::None));
+        assert_eq!((two.share(), two.level().pressure), (1000, Pressure::None));
     }
 
     #[tokio::test]
@@ -247,20 +241,20 @@ mod tests {
         let mut two = budget.add_partition();
         one.set(700, 400);
         two.set(300, 0);
-        assert_eq!((two.pressure(), two.is_full()), (Pressure::None, false));
+        assert_eq!(two.level(), Level { pressure: Pressure::None, is_full: false });
 
         two.set(301, 0);
-        assert_eq!((two.pressure(), two.is_full()), (Pressure::None, true));
+        assert_eq!(two.level(), Level { pressure: Pressure::None, is_full: true });
         drop(one);
         two.set(700, 0);
-        assert_eq!((two.pressure(), two.is_full()), (Pressure::Soft, false));
+        assert_eq!(two.level(), Level { pressure: Pressure::Soft, is_full: false });
     }
 
     #[tokio::test]
     async fn a_change_wakes_the_others() {
         let budget = MemoryBudget::new(Governor::unlimited(), 1000, 0);
         let mut one = budget.add_partition();
-        let mut two = budget.add_partition();
+        let two = budget.add_partition();
         let mut waiting = Box::pin(two.changed());
         assert!(futures::poll!(&mut waiting).is_pending());
         one.set(10, 0);
@@ -270,16 +264,28 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_partition_that_has_seen_a_full_budget_notices_room() {
+        let budget = MemoryBudget::new(Governor::unlimited(), 1000, 0);
+        let mut one = budget.add_partition();
+        let mut two = budget.add_partition();
+        one.set(1001, 1001);
+        assert!(two.level().is_full);
+
+        one.set(0, 0);
+        assert!(futures::poll!(Box::pin(two.changed())).is_ready());
+    }
+
+    #[tokio::test]
     async fn room_for_the_next_fetch_is_kept_and_fetched_records_count() {
         let governor = Governor::unlimited();
         let budget = MemoryBudget::new(Arc::clone(&governor), 1000, 50);
         let mut one = budget.add_partition();
         one.set(850, 0);
-        assert_eq!(one.pressure(), Pressure::Soft);
+        assert_eq!(one.level().pressure, Pressure::Soft);
         one.add_fetched(50);
-        assert_eq!((governor.used(Part::Recent), one.pressure()), (1000, Pressure::Hard));
+        assert_eq!((governor.used(Part::Recent), one.level().pressure), (1000, Pressure::Hard));
         one.set(840, 0);
-        assert_eq!(one.pressure(), Pressure::Soft);
+        assert_eq!(one.level().pressure, Pressure::Soft);
         drop(one);
         assert_eq!(governor.total(), 0);
     }
