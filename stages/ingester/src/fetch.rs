@@ -307,7 +307,7 @@ impl Fetcher {
         }
     }
 
-    /// Evicts listed segments after their retention, or earlier while the budget is full, and reports the memory in use.
+    /// Evicts listed segments after their retention, or earlier if the budget is full. It reports the memory in use.
     fn make_room(&mut self) -> Level {
         while self.buffer.evict(self.shared.config.recent_retention) {}
 

@@ -15,7 +15,7 @@ use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
 use tracing::info;
 use vivace_compute::{FairPermit, FairSemaphore};
-use vivace_counts::Held;
+use vivace_counts::{Held, Window};
 use vivace_memory::{Governor, Part, Permit};
 use vivace_model::{Partition, TenantId, UnixNanos};
 use vivace_proto::internal::{FoundCounts, Round};
@@ -154,6 +154,10 @@ impl LockedGroup<'_> {
             }
         };
 
+        // Only a query-frontend with an older catalog needs the counts before the split.
+        if counts.bytes() > room {
+            counts.forget_before(Window::of(UnixNanos(round.split)));
+        }
         // Open tables take over ten times the memory of their file.
         if counts.bytes() > room {
             counts.close_tables(counting).await?;

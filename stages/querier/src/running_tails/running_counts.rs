@@ -120,7 +120,8 @@ impl RunningCounts {
         Ok(Advance::Done)
     }
 
-    fn forget_before(&mut self, first: Window) {
+    /// Drops the counts of earlier windows.
+    pub(super) fn forget_before(&mut self, first: Window) {
         self.origin = self.origin.max(first.range().start.0);
         self.closed.retain(|(_, end)| *end > self.origin);
         self.lagging.retain(|window| *window >= first);
