@@ -154,13 +154,13 @@ impl LockedGroup<'_> {
             }
         };
 
-        // Only a query-frontend with an older catalog needs the counts before the split.
-        if counts.bytes() > room {
-            counts.forget_before(Window::of(UnixNanos(round.split)));
-        }
         // Open tables take over ten times the memory of their file.
         if counts.bytes() > room {
             counts.close_tables(counting).await?;
+        }
+        // Only a query-frontend with an older catalog needs the counts before the split.
+        if counts.bytes() > room {
+            counts.forget_before(Window::of(UnixNanos(round.split)));
         }
 
         let mut answer = (FoundCounts::default(), Vec::new());
