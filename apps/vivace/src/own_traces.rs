@@ -5,11 +5,11 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use axum::http::{HeaderMap, HeaderName, HeaderValue, Uri};
+use axum::http::{HeaderMap, Uri};
 use tonic::transport::{Channel, Endpoint};
 use vivace_cli::Certificates;
 use vivace_model::{Secret, SettingError, has_credentials, settings};
-use vivace_runtime::{ConnectReceiver, OwnTraces, OwnTracesOptions};
+use vivace_runtime::{ConnectReceiver, OwnTraces, OwnTracesOptions, configured_header};
 
 use crate::tls::TlsConfig;
 use crate::version::BUILD;
@@ -87,9 +87,7 @@ impl OwnTracesConfig {
         let given = self.headers.iter().map(Secret::reveal).filter(|header| !header.is_empty());
         let headers = given.map(|header| {
             let (name, value) = header.split_once('=')?;
-            let mut value = HeaderValue::from_bytes(value.trim().as_bytes()).ok()?;
-            value.set_sensitive(true);
-            Some((name.trim().parse::<HeaderName>().ok()?, value))
+            configured_header(name.trim(), value.trim())
         });
         headers.collect()
     }

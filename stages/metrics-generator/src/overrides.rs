@@ -5,9 +5,9 @@
 use std::time::Duration;
 
 use vivace_model::{GeneratorOverrides, SettingError};
+use vivace_runtime::configured_header;
 
 use crate::labels::is_metric_name;
-use crate::remote_write::parse_header;
 use crate::ticks::INTERVAL;
 use crate::{filter_policies, recording_rules};
 
@@ -33,7 +33,7 @@ pub fn check_overrides(overrides: &GeneratorOverrides) -> Result<(), SettingErro
         );
     }
     let mut headers = overrides.remote_write_headers.iter().flatten();
-    if let Some((name, _)) = headers.find(|(name, value)| parse_header(name, value).is_none()) {
+    if let Some((name, _)) = headers.find(|(name, value)| configured_header(name, value.reveal()).is_none()) {
         return Err(format!("remote_write_headers: {name:?} cannot be sent as a header").into());
     }
     let (spans, graph) = (&overrides.processor.span_metrics, &overrides.processor.service_graphs);

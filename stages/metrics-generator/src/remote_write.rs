@@ -37,7 +37,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{debug, info};
 use vivace_api::generator::Failures;
 use vivace_model::{Backoff, Secret, TenantId, causes};
-use vivace_runtime::RefusalLog;
+use vivace_runtime::{RefusalLog, configured_header};
 
 use crate::tick::Tick;
 
@@ -204,7 +204,7 @@ impl RemoteWrite {
             headers.insert(TenantId::HEADER, id);
         }
         for (name, value) in origin.headers {
-            let Some((name, value)) = parse_header(name, value) else {
+            let Some((name, value)) = configured_header(name, value.reveal()) else {
                 return Err(format!("the header {name:?} of the tenant cannot be sent"));
             };
             headers.insert(name, value);
@@ -314,12 +314,6 @@ impl RemoteWrite {
         self.refusals.note(refusal.status.as_u16(), &reason);
         *self.last_refusal.lock() = Some(reason);
     }
-}
-
-/// A header as it is sent; none if it cannot be.
-pub(crate) fn parse_header(name: &str, value: &Secret) -> Option<(HeaderName, HeaderValue)> {
-    let name = HeaderName::from_bytes(name.as_bytes()).ok();
-    name.zip(HeaderValue::from_bytes(value.reveal().as_bytes()).ok())
 }
 
 #[cfg(test)]

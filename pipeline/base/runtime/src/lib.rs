@@ -9,6 +9,7 @@ mod config;
 mod dependency;
 mod fail_point;
 mod grpc_client;
+mod header;
 mod log_throttle;
 mod other_runtime;
 mod own_traces;
@@ -30,6 +31,7 @@ pub use config::{ConfigError, Environment, Setting, nearest, render};
 pub use dependency::{Dependency, is_disk_full};
 pub use fail_point::{FailPoint, FailPointError, FailPointHook, Injected, arm_fail_points, hook_fail_points};
 pub use grpc_client::{GrpcClient, StageChannel, StageHeaders};
+pub use header::configured_header;
 pub use log_throttle::LogThrottle;
 pub use other_runtime::serve_on_runtime;
 pub use own_traces::{

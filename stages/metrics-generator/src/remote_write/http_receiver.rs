@@ -10,13 +10,13 @@ use async_trait::async_trait;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
-use http::{HeaderMap, HeaderName, HeaderValue, header};
+use http::{HeaderMap, header};
 use parking_lot::Mutex;
 use reqwest::redirect::Policy;
 use reqwest::{Certificate, Client, Identity, Url};
 use tokio::time::Instant;
 use vivace_model::{Secret, causes};
-use vivace_runtime::{Watched, WatchedError, read_file};
+use vivace_runtime::{Watched, WatchedError, configured_header, read_file};
 
 use super::Receiver;
 use super::answer::WriteResponse;
@@ -183,11 +183,8 @@ fn default_headers(target: &TargetConfig) -> Result<HeaderMap, String> {
     let own = target.headers.iter().map(|(name, value)| (name.as_str(), value.reveal()));
     let authorization = authorization.iter().map(|value| (header::AUTHORIZATION.as_str(), value.as_str()));
     for (name, value) in authorization.chain(own) {
-        let parsed =
-            HeaderName::from_bytes(name.as_bytes()).ok().zip(HeaderValue::from_bytes(value.as_bytes()).ok());
-        let (name, mut value) =
-            parsed.ok_or_else(|| format!("the header {name:?} of remote write cannot be sent"))?;
-        value.set_sensitive(true);
+        let (name, value) = configured_header(name, value)
+            .ok_or_else(|| format!("the header {name:?} of remote write cannot be sent"))?;
         headers.insert(name, value);
     }
     Ok(headers)

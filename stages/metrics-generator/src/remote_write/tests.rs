@@ -266,9 +266,3 @@ async fn requests_reach_a_server() {
     assert!(requests[0][header::USER_AGENT].to_str().unwrap().starts_with("vivace/"));
     tasks.shutdown().await;
 }
-
-#[test]
-fn the_value_of_a_header_need_not_be_ascii() {
-    let (_, value) = parse_header("x-team", &"Zürich".to_owned().into()).unwrap();
-    assert_eq!(value.as_bytes(), "Zürich".as_bytes());
-}

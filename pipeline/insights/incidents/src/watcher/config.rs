@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use reqwest::Url;
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 use vivace_model::{Secret, SettingError, TenantId, settings};
+use vivace_runtime::configured_header;
 use vivace_traceql::VisibleSpans;
 use vivace_traceql::ast::FieldExpr;
 
@@ -201,9 +202,7 @@ fn pair(text: &str) -> Option<(&str, &str)> {
 
 fn header(text: &str) -> Option<(HeaderName, HeaderValue)> {
     let (name, value) = pair(text)?;
-    let mut value = HeaderValue::from_bytes(value.as_bytes()).ok()?;
-    value.set_sensitive(true);
-    Some((name.parse().ok()?, value))
+    configured_header(name, value)
 }
 
 /// Alertmanager would refuse every alert for one invalid name.
