@@ -146,7 +146,8 @@ async fn answers(history: &History, digests: &Files, queries: &[Query]) -> (Vec<
         store.put(&path, file.into()).await.expect("memory takes it");
     }
     let path = QueryPath::start(world, Arc::new(store), std::slice::from_ref(&history.node));
-    until(world, Duration::from_secs(60), "the query path", async || path.readiness.state()).await;
+    let ready = async || path.readiness.state().map_err(|error| error.to_string());
+    until(world, Duration::from_secs(60), "the query path", ready).await;
     let mut answers = Vec::new();
     for query in queries {
         let answer = query.ask(&path).await;

@@ -17,7 +17,7 @@ use vivace_proto::internal::recent_server::Recent;
 use vivace_proto::internal::{
     PartStream, RecentColumnsPart, RecentColumnsRequest, RecentService, RecentTracePart, RecentTraceRequest,
 };
-use vivace_runtime::Readiness;
+use vivace_runtime::{NotReady, Readiness};
 
 use crate::lagging_log::LaggingLog;
 use crate::plan::dice;
@@ -143,7 +143,7 @@ impl Node {
         }
     }
 
-    pub(crate) fn readiness(&self) -> Result<(), String> {
+    pub(crate) fn readiness(&self) -> Result<(), NotReady> {
         self.running.as_ref().map_or(Ok(()), |running| running.readiness.state())
     }
 

@@ -183,7 +183,8 @@ async fn simulate(world: &Arc<World>) -> Outcome {
     // One for each reader: their Views differ in age.
     let paths: Vec<_> =
         (0..plan.readers).map(|_| QueryPath::start(world, world.shared_store(), &nodes)).collect();
-    let ready = async || paths.iter().try_for_each(|path| path.readiness.state());
+    let ready =
+        async || paths.iter().try_for_each(|path| path.readiness.state()).map_err(|error| error.to_string());
     until(world, START_MAX, "the query path", ready).await;
     world.store.set_faults(plan.store);
     world.handle.set_faults(plan.log);
@@ -324,7 +325,7 @@ pub(crate) async fn stored(world: &World, nodes: &mut [Node]) {
                 return Err(format!("partition {partition}: ledger {end}, log {log_end}"));
             }
         }
-        nodes.iter().try_for_each(Node::readiness)
+        nodes.iter().try_for_each(Node::readiness).map_err(|error| error.to_string())
     })
     .await;
 }

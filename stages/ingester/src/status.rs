@@ -278,7 +278,10 @@ mod tests {
         }
         status.quarantined(Partition(3), Offset(6));
         status.quarantined(Partition(3), Offset(7));
-        assert_eq!(readiness.state(), Err("ingester: partition 3, for 40 s: panicked: no\n".into()));
+        assert_eq!(
+            readiness.state().unwrap_err().to_string(),
+            "ingester: partition 3, for 40 s: panicked: no"
+        );
         let line =
             "serving; starting over for 40 s: panicked: no; 2 records quarantined, the last at offset 7";
         assert_eq!(status.partitions(), [(Partition(3), line.to_owned())]);
@@ -295,14 +298,14 @@ mod tests {
         status.starting(Partition(0));
         status.starting(Partition(1));
         status.refused(Partition(1), "damaged".into());
-        assert_eq!(readiness.state(), Err("ingester: partition 1: damaged\n".into()));
+        assert_eq!(readiness.state().unwrap_err().to_string(), "ingester: partition 1: damaged");
 
         status.share_process();
         assert_eq!(readiness.state(), Ok(()));
         assert_eq!(readiness.report().checks[0].partitions[1].state, "refused");
 
         status.refused(Partition(0), "damaged".into());
-        assert_eq!(readiness.state(), Err("ingester: partition 0: damaged\n".into()));
+        assert_eq!(readiness.state().unwrap_err().to_string(), "ingester: partition 0: damaged");
     }
 
     #[tokio::test(start_paused = true)]

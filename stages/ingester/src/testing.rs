@@ -212,10 +212,10 @@ impl Rig {
         self.replayer().replay(&request).await.unwrap();
     }
 
-    /// Waits until the ingester is not ready, for this reason.
-    pub(crate) async fn refuses(&self, reason: &str) {
-        wait_for(reason, async || self.readiness.state().err().filter(|problem| problem.contains(reason)))
-            .await;
+    /// Waits until the ingester is not ready, for this reason. Returns all problems.
+    pub(crate) async fn refuses(&self, reason: &str) -> String {
+        let problems = || self.readiness.state().err().as_ref().map(ToString::to_string);
+        wait_for(reason, async || problems().filter(|problems| problems.contains(reason))).await
     }
 
     pub(crate) fn chain(&self) -> Chain {

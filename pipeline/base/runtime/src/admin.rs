@@ -109,7 +109,7 @@ async fn ready(
         Err(_) if anonymous.is_some() => {
             (StatusCode::SERVICE_UNAVAILABLE, "not ready; /ready?detail tells operators why\n".to_owned())
         }
-        Err(problems) => (StatusCode::SERVICE_UNAVAILABLE, format!("not ready\n{problems}")),
+        Err(problems) => (StatusCode::SERVICE_UNAVAILABLE, format!("not ready\n{problems}\n")),
     };
     (status, text).into_response()
 }

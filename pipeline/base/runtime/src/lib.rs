@@ -39,7 +39,7 @@ pub use own_traces::{
 };
 pub use panics::{Panicked, caught, caught_here, is_grpc};
 pub use process_metrics::resident_bytes;
-pub use readiness::{CheckReport, PartitionReport, Readiness, ReadinessCheck, ReadinessReport};
+pub use readiness::{CheckReport, NotReady, PartitionReport, Readiness, ReadinessCheck, ReadinessReport};
 pub use refusal_log::RefusalLog;
 pub use server::{
     AllowedHosts, Anonymous, BufferMemory, ClientCertificate, ConnectionMetrics, ConnectionRefusal, Guard,

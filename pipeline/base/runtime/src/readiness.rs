@@ -17,6 +17,17 @@ pub struct Readiness {
     draining: CancellationToken,
 }
 
+/// Why a process is not ready.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NotReady {
+    /// The process is shutting down.
+    #[error("shutting down")]
+    Draining,
+    /// Required checks fail. Each line has the name and the problem of one.
+    #[error("{}", .0.join("\n"))]
+    ChecksFail(Vec<String>),
+}
+
 #[derive(Debug)]
 struct Check {
     name: Cow<'static, str>,
@@ -103,18 +114,18 @@ impl Readiness {
     /// Whether the process is ready.
     ///
     /// # Errors
-    /// The problems, one line each.
-    pub fn state(&self) -> Result<(), String> {
+    /// When the process is shutting down, or a required check fails.
+    pub fn state(&self) -> Result<(), NotReady> {
         if self.draining.is_cancelled() {
-            return Err("shutting down\n".to_owned());
+            return Err(NotReady::Draining);
         }
         let checks = self.checks.lock();
-        let problems: String = checks
+        let problems: Vec<String> = checks
             .iter()
             .filter(|check| check.required)
-            .filter_map(|check| check.problem.as_ref().map(|problem| format!("{}: {problem}\n", check.name)))
+            .filter_map(|check| check.problem.as_ref().map(|problem| format!("{}: {problem}", check.name)))
             .collect();
-        if problems.is_empty() { Ok(()) } else { Err(problems) }
+        if problems.is_empty() { Ok(()) } else { Err(NotReady::ChecksFail(problems)) }
     }
 
     /// The report of all checks.
@@ -181,10 +192,10 @@ mod tests {
         let readiness = Readiness::default();
         assert_eq!(readiness.state(), Ok(()));
         let (log, storage) = (readiness.check("log"), readiness.check("storage"));
-        assert_eq!(readiness.state(), Err("log: starting\nstorage: starting\n".to_owned()));
+        assert_eq!(readiness.state().unwrap_err().to_string(), "log: starting\nstorage: starting");
         log.ready();
         storage.not_ready("no such bucket");
-        assert_eq!(readiness.state(), Err("storage: no such bucket\n".to_owned()));
+        assert_eq!(readiness.state().unwrap_err().to_string(), "storage: no such bucket");
         storage.ready();
         assert_eq!(readiness.state(), Ok(()));
     }
@@ -195,7 +206,7 @@ mod tests {
         let readiness = Readiness::new(draining.clone());
         readiness.check("log").ready();
         draining.cancel();
-        assert_eq!(readiness.state(), Err("shutting down\n".to_owned()));
+        assert_eq!(readiness.state(), Err(NotReady::Draining));
         let report = readiness.report();
         assert_eq!((report.ready, report.detail), (false, Some("shutting down")));
     }

@@ -204,7 +204,7 @@ async fn a_panic_that_has_nothing_to_do_with_records_is_reported_and_tried_again
     rig.append_spans(0..10).await;
     tokio::time::sleep(Duration::from_secs(120)).await;
     assert_eq!(rig.state().await.end(), Offset(0));
-    let problem = rig.readiness.state().unwrap_err();
+    let problem = rig.readiness.state().unwrap_err().to_string();
     assert!(problem.contains("panicked: fail point ingester.listing"), "{problem}");
     let panics = rig.metrics.panics.get();
     assert!((10..100).contains(&panics), "{panics} panics: it waits between attempts");

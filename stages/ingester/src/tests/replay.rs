@@ -197,9 +197,7 @@ async fn a_recreated_topic_is_refused_until_it_is_named() {
     rig.log = log;
     rig.append_spans(100..135).await;
     rig.run();
-    let refused =
-        wait_for("refusal", async || rig.readiness.state().err().filter(|e| e.contains("--new-topic")));
-    assert!(refused.await.contains("not the one that was ingested"));
+    assert!(rig.refuses("--new-topic").await.contains("not the one that was ingested"));
     assert_eq!(rig.state().await.sequence(), 3, "nothing of it is taken for what was stored long ago");
     let announced = || {
         let record = rig.handle.records(&rig.topics.owners, Partition(0)).pop()?;

@@ -30,7 +30,7 @@ async fn a_process_that_is_too_old_leaves_its_slots_until_it_knows_the_checkpoin
     let _process = world.start();
     world.pass(200).await;
     assert_eq!(world.metrics.partitions.get(), 0, "newer processes would have them");
-    let problem = world.readiness.state().unwrap_err();
+    let problem = world.readiness.state().unwrap_err().to_string();
     assert!(problem.contains("`later`") && problem.contains("Upgrade this metrics-generator"), "{problem}");
     store.put(&path, known.into()).await.unwrap();
     world.pass(100).await;

@@ -270,7 +270,7 @@ async fn without_any_partition_it_is_not_ready() {
         look_again(&fixture, i64::from(partition) + 1).await;
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
-    assert!(fixture.readiness.state().unwrap_err().contains("all partitions are refused"));
+    assert!(fixture.readiness.state().unwrap_err().to_string().contains("all partitions are refused"));
     fixture.store.delete(&paths[0]).await.unwrap();
     tokio::time::sleep(Duration::from_secs(30)).await;
     assert_eq!(fixture.readiness.state(), Ok(()));
