@@ -3,7 +3,7 @@
 import { expect, test } from "vitest";
 import type { SentencePart } from "./api/types";
 import { time } from "./format";
-import { sentence, suggestionsOf } from "./sentence";
+import { sentence } from "./sentence";
 
 const joined = (parts: SentencePart[]): string => parts.map((part) => part.text).join("");
 
@@ -32,11 +32,4 @@ test("a sentence without parts is shown as it is", () => {
   const text = "shop.v1.Cart/Get has sent no spans since 08:01:00 UTC";
   expect(sentence(text, undefined)).toBe(text);
   expect(sentence(text, [])).toBe(text);
-});
-
-test("the hints of the previous release are plain suggestions", () => {
-  const hints = ["No such name. Did you mean `{ }`?"];
-  const suggestions = [{ text: "No such name.", query: "{ }" }];
-  expect(suggestionsOf({ hints, suggestions })).toEqual(suggestions);
-  expect(suggestionsOf({ hints })).toEqual([{ text: hints[0] }]);
 });

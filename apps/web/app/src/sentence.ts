@@ -1,16 +1,11 @@
 // Writes the server's sentences from their parts: operations without their packages, times in the chosen zone.
 
-import type { SentencePart, Suggestion } from "./api/types";
+import type { SentencePart } from "./api/types";
 import { time, withShortNames } from "./format";
 
-/** The previous release, which may answer during a rolling update, sends no parts. Its sentence is then one part. */
+/** Some sentences have no parts, such as the detail of a stall or of an alert. Such a sentence is one part. */
 export function partsOf(text: string, parts: SentencePart[] | undefined): SentencePart[] {
   return parts?.length ? parts : [{ kind: "text", text }];
-}
-
-/** The suggestions of an answer. The previous release sends only `hints`, which are plain sentences. */
-export function suggestionsOf(answer: { hints?: string[]; suggestions?: Suggestion[] }): Suggestion[] {
-  return answer.suggestions ?? answer.hints?.map((text) => ({ text })) ?? [];
 }
 
 /** The words of a part as the page shows them. Reactive. */

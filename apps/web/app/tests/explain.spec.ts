@@ -159,17 +159,6 @@ test("after a drag over a chart of errors, the filters have the query that is an
   await expect(page.locator(".sides a")).toHaveText(["200"]);
 });
 
-test("an answer of the previous release is not taken for that of a box around traces", async ({ page }) => {
-  await page.route("**/api/explain?*", async (route) => {
-    const answer: Explanation = await (await route.fetch()).json();
-    await route.fulfill({ json: { ...answer, baselineName: undefined } });
-  });
-  await page.goto(`${server.url}/explain?${WHOLE}&minTraceDuration=100ms`);
-
-  await expect(page.getByRole("alert")).toContainText("needs a server of version 0.5");
-  await expect(page.locator(".sides a")).toHaveCount(0);
-});
-
 test("the environment holds in all views, and can be changed after any link", async ({ page }) => {
   await page.goto(`${server.url}/explain?${AFTER}&environment=production`);
   await page.locator(".sides a").last().click();

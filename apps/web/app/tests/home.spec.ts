@@ -122,6 +122,8 @@ test("it says when the watcher trails, and a stall has a view without an explana
     summary: "Vivace is not looking for incidents",
     sinceMs: judgedUntilMs,
     affected: [],
+    culprits: [],
+    answers: [],
     curve: [],
     explain: {},
   };

@@ -76,17 +76,6 @@ const against = (): string | undefined => param("against") ?? linkedBaseline(lin
 const labelsOf = ({ against, baselineName }: Answered): Sides<string> =>
   LABELS[against ?? baselineName] ?? { baseline: "Baseline", window: "These" };
 
-async function answer(asked: Asked, signal: AbortSignal): Promise<Answered> {
-  const explanation = await explain(asked.range, asked.question, signal);
-
-  // The previous release, which names no baseline, ignores this box and would explain all requests.
-  const { minTraceDuration, maxTraceDuration } = asked.question;
-  if (!explanation.baselineName && (minTraceDuration || maxTraceDuration))
-    throw new Error("a box around traces needs a server of version 0.5 or later");
-
-  return { ...asked, ...explanation };
-}
-
 /** The answer to the URL. After a drag, the URL and the filters get the query that the server has answered. */
 function createAnswer(): Load<Answered> {
   // The new URL asks the same in other words, so it needs no second request.
@@ -100,13 +89,12 @@ function createAnswer(): Load<Answered> {
     async (asked, signal) => {
       const known = restated;
       restated = undefined;
-      return known ?? answer(asked, signal);
+      return known ?? { ...asked, ...(await explain(asked.range, asked.question, signal)) };
     },
   );
 
   const restate = (answered: Answered | undefined): void => {
-    // The previous release answers the query as it is.
-    if (!param("anyOutcome") || !answered?.baselineName) return;
+    if (!param("anyOutcome") || !answered) return;
 
     restated = answered;
     amend({ q: withoutScope(answered.query), anyOutcome: undefined });
@@ -229,7 +217,7 @@ function Answer(props: { answer: Answered }): JSX.Element {
               </a>
             </p>
           </Show>
-          <Show when={answer.verdict === "changed" && answer.culprits?.length}>
+          <Show when={answer.verdict === "changed" && answer.culprits.length}>
             <p class="look-at">
               <Culprits culprits={answer.culprits} range={withBaseline(answer)} />
             </p>

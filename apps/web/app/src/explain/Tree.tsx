@@ -28,7 +28,7 @@ function Times(props: {
   estimate: Estimate | undefined;
 }): JSX.Element {
   const values = (): Call["own"] => (props.isTotal ? props.call.total : props.call.own);
-  const hasChanged = (): boolean | undefined => props.call.node.changed?.[props.isTotal ? "totalMs" : "ms"];
+  const hasChanged = (): boolean => props.call.node.changed[props.isTotal ? "totalMs" : "ms"];
   return (
     <>
       <For each={props.sides}>
@@ -100,7 +100,7 @@ function Row(props: {
         </div>
       </td>
       <td class="number">
-        <Show when={node.changed?.calls && calls(first) !== calls(last)} fallback={calls(last)}>
+        <Show when={node.changed.calls && calls(first) !== calls(last)} fallback={calls(last)}>
           {calls(first)} → <b>{calls(last)}</b>
         </Show>
       </td>
@@ -115,7 +115,7 @@ function Row(props: {
 }
 
 const hasChange = ({ rank, node, children }: Call): boolean =>
-  rank < Infinity || Object.values(node.changed ?? {}).includes(true) || children.some(hasChange);
+  rank < Infinity || Object.values(node.changed).includes(true) || children.some(hasChange);
 
 /** One row for the calls that are left out, so that the table still adds up. */
 function Unchanged(props: { calls: Call[]; estimate: Estimate | undefined; show: () => void }): JSX.Element {

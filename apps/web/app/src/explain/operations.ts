@@ -61,12 +61,12 @@ export function ofAll({ tree }: Pick<Explanation, "tree">): string {
 /** Nothing if all requests of the side were read. */
 export function estimateOf(side: Side | undefined): Estimate | undefined {
   if (!side || side.sampled >= side.requests) return undefined;
-  return { oneIn: side.requests / side.sampled, margin: side.margin ?? 0 };
+  return { oneIn: side.requests / side.sampled, margin: side.margin };
 }
 
 /** How far chance moves the difference of the two means, in milliseconds. */
 export function noiseOf({ window, baseline }: Pick<Explanation, "window" | "baseline">): number {
-  const margins = [window, baseline].map((side) => (side ? side.meanMs * (side.margin ?? 0) : 0));
+  const margins = [window, baseline].map((side) => (side ? side.meanMs * side.margin : 0));
   return Math.hypot(...margins);
 }
 

@@ -92,7 +92,7 @@ function Facts(props: { change: Change }): JSX.Element {
   return (
     <p class="soft">
       {/* The sentence names the service, so that alone is not repeated. */}
-      <Show when={props.change.culprits?.some(({ kind }, position) => kind !== "service" || position > 0)}>
+      <Show when={props.change.culprits.some(({ kind }, position) => kind !== "service" || position > 0)}>
         <Culprits culprits={props.change.culprits} />
       </Show>
       {props.change.impact}{" "}

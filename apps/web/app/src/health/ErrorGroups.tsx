@@ -106,7 +106,7 @@ function Group(props: { group: ErrorGroup; found: Found; ignoring: Ignoring }): 
       </td>
       <td class="wide">
         <Sparkline
-          values={withoutPartialCounts(props.group.series ?? [], props.found)}
+          values={withoutPartialCounts(props.group.series, props.found)}
           timeline={props.found.timeline}
           isSampled={props.found.estimate !== undefined}
           floor={4}

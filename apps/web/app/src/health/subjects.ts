@@ -7,7 +7,7 @@ export type Subject = { service: string; namespace?: string } | { dependency: st
 
 /** A subject is the name of a culprit, or begins with that of a service, as `shop/api GET /cart` does. */
 export function subjectOf(text: string, change: Change): Subject {
-  const culprit = change.culprits?.find(({ name }) => name === text);
+  const culprit = change.culprits.find(({ name }) => name === text);
   const dependency = culprit?.dependency ?? (text === change.dependency ? text : undefined);
   if (dependency) {
     const system = dependency === change.dependency ? change.dependencySystem : undefined;

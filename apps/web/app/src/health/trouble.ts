@@ -55,5 +55,5 @@ export function blames(change: Change, target: { host?: string | null; system?: 
     !!dependency && (dependency === name || (name.startsWith(`${dependency}.`) && name.split(".")[2] === "svc"));
 
   if (isTarget(change.dependency)) return !change.dependencySystem || change.dependencySystem === target?.system;
-  return !!change.culprits?.some(({ dependency }) => isTarget(dependency));
+  return change.culprits.some(({ dependency }) => isTarget(dependency));
 }

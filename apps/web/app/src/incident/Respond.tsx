@@ -22,7 +22,7 @@ export function Respond(props: { incident: Change; onChange: () => void }): JSX.
 
   // The list is never stale, but the incident may come from a replica that lacks the newest answer.
   const given = (): IncidentAnswer[] => {
-    const applying = props.incident.answers ?? [];
+    const applying = props.incident.answers;
     const all = answering.list.value()?.answers ?? [];
     const isOwn = ({ id, incident }: IncidentAnswer): boolean =>
       incident === props.incident.id || applying.some((answer) => answer.id === id);
@@ -30,7 +30,7 @@ export function Respond(props: { incident: Change; onChange: () => void }): JSX.
   };
   const isOffered = (action: AnswerAction): boolean =>
     props.incident.state === "open" &&
-    !props.incident.answers?.some((answer) => answer.action === action && !isOver(answer));
+    !props.incident.answers.some((answer) => answer.action === action && !isOver(answer));
 
   const button = (action: AnswerAction, label: string): JSX.Element => {
     const give = (form: HTMLFormElement): void => {

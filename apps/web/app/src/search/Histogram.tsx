@@ -152,8 +152,7 @@ function Chart(props: { answer: Bars; query: string }): JSX.Element {
 function titleOf(facets: Facets | undefined): string {
   if (!facets) return "Matching spans";
 
-  // The previous release sends no total.
-  const { spans, exact } = facets.total ?? { spans: facets.spans, exact: !facets.onlySampled };
+  const { spans, exact } = facets.total;
   if (!exact && !spans) return "Matching spans";
   return aboutCounted(spans, exact ? undefined : (facets.estimate ?? OF_UNKNOWN_SAMPLE), "matching span");
 }

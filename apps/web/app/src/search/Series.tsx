@@ -16,7 +16,6 @@ import { countedBy, hasSamplingHint } from "../query/conditions";
 import { countsOf, functionOf } from "../query/metrics";
 import { AlertMe } from "../saved/AlertMe";
 import { SaveView } from "../saved/SaveView";
-import { suggestionsOf } from "../sentence";
 import { EstimateNote } from "../ui/EstimateNote";
 import { Suggestions } from "../ui/Suggestions";
 import { Empty, Loaded, Partial } from "../ui/states";
@@ -116,8 +115,8 @@ function Nothing(props: { answer: Answered }): JSX.Element {
   return (
     <Show when={!props.answer.estimate} fallback={<NotInSample />}>
       <Empty title="No span matches in this time">
-        <WhyEmpty suggestions={suggestionsOf(props.answer)}>
-          <Show when={!suggestionsOf(props.answer).length}>Choose a longer time, or leave out a condition.</Show>
+        <WhyEmpty suggestions={props.answer.suggestions ?? []}>
+          <Show when={!props.answer.suggestions?.length}>Choose a longer time, or leave out a condition.</Show>
         </WhyEmpty>
       </Empty>
     </Show>
@@ -126,7 +125,7 @@ function Nothing(props: { answer: Answered }): JSX.Element {
 
 /** Without `by`, a count of nothing is a line at zero, so the reason stands above that line. */
 function Remarks(props: { answer: Answered }): JSX.Element {
-  const suggestions = () => suggestionsOf(props.answer);
+  const suggestions = () => props.answer.suggestions ?? [];
   const isZero = (): boolean =>
     props.answer.series.every(({ samples }) => !samples?.some(({ value }) => Number(value)));
   return (

@@ -10,7 +10,6 @@ import { count, counted } from "../format";
 import { conditionsOf, isFailure, withStage } from "../query/conditions";
 import { SERVICE } from "../query/known";
 import { hidesHealthChecks, withoutHousekeeping } from "../query/scope";
-import { suggestionsOf } from "../sentence";
 import { Suggestions } from "../ui/Suggestions";
 import { Empty, Loaded, Partial } from "../ui/states";
 import { chosen } from "./choices";
@@ -41,7 +40,7 @@ function searchFor(query: string): string {
 }
 
 /** The user has not asked for these columns, so a suggested query does not have them. */
-function withoutColumns(suggestions: Suggestion[]): Suggestion[] {
+function withoutColumns(suggestions: Suggestion[] = []): Suggestion[] {
   return suggestions.map(({ query, ...rest }) => ({ ...rest, query: query?.replace(/ \| select\([^)]*\)$/, "") }));
 }
 
@@ -63,7 +62,7 @@ function NoTraces(props: { found: Found; load: SearchLoad }): JSX.Element {
     <>
       <Reach load={props.load} />
       <Show when={!isUnfinished(props.found)} fallback={<Empty title="No trace matches so far" />}>
-        <Nothing suggestions={withoutColumns(suggestionsOf(props.found))} />
+        <Nothing suggestions={withoutColumns(props.found.suggestions)} />
       </Show>
     </>
   );
@@ -77,7 +76,7 @@ export function Streamed(props: { load: SearchLoad }): JSX.Element {
           <>
             <Partial message={found().message} />
             <Show when={found().traces.length} fallback={<NoTraces found={found()} load={props.load} />}>
-              <Suggestions suggestions={withoutColumns(suggestionsOf(found()))} notice />
+              <Suggestions suggestions={withoutColumns(found().suggestions)} notice />
               <Listing title={titleOf(found())} hasMore={found().traces.length >= chosen().limit}>
                 <Reach load={props.load} />
                 <div class={{ stale: props.load.loading() && !props.load.unfinished() }}>

@@ -34,10 +34,9 @@ test("the rest adds its traces once, and keeps other warnings", () => {
   expect(all).toMatchObject({ searchedSince: undefined, message: "damage" });
 });
 
-test("each warning stays whole and comes once, also from an earlier release", () => {
+test("each warning stays whole and comes once", () => {
   const next = answer([], { done: true, searchedSince: "400", warnings: ["too many; ask for less", "damage"] });
   expect(joined(first, next, newest(20)).message).toBe("damage; too many; ask for less");
-  expect(joined(first, answer([], { done: true, message: "a; b" }), newest(20)).warnings).toEqual(["damage", "a; b"]);
 });
 
 test("a search is complete when its newest traces are certain", () => {

@@ -24,11 +24,6 @@ const durationOf = (trace: FoundTrace): bigint => BigInt(trace.durationNanos ?? 
 
 export const isUnfinished = (found: Found | undefined): boolean => !!(found?.searchedSince || found?.continuation);
 
-/** Earlier releases have only a message, and never say how far they have looked. */
-function warningsOf({ warnings, message, searchedSince }: SearchProgress): string[] {
-  return warnings ?? (message && !searchedSince ? [message] : []);
-}
-
 /** The first of some traces, each once. */
 function firstOf(traces: FoundTrace[], { order, limit }: Selection): FoundTrace[] {
   // A trace that runs across the end of a request comes twice. The shorter one lacks some of its spans.
@@ -53,7 +48,7 @@ export function joined(earlier: Found | undefined, next: SearchProgress, selecti
   const hasNewest = selection.order === "newest" && finalTraces.length >= selection.limit;
   const isComplete = next.done && (since === undefined || hasNewest);
 
-  const warnings = [...new Set([...(earlier?.warnings ?? []), ...warningsOf(next)])];
+  const warnings = [...new Set([...(earlier?.warnings ?? []), ...(next.warnings ?? [])])];
   const message = warnings.join("; ") || undefined;
   const searchedSince = isComplete ? undefined : since;
   const continuation = isComplete ? undefined : earlier?.continuation;

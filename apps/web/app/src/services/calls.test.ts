@@ -37,7 +37,15 @@ test("a dependency that causes trouble is marked as its source, with the edges o
     ...["a", "b"].map((host) => ({ ...numbers, name: `redis at ${host}`, type: "database", system: "redis", host })),
   ];
   const edges = nodes.slice(1).map(({ name }) => ({ ...numbers, from: "shop", to: name }));
-  const change = { kind: "slower", trouble: true, service: "shop", dependency: "b", affected: [], figure: "slower" };
+  const change = {
+    kind: "slower",
+    trouble: true,
+    service: "shop",
+    dependency: "b",
+    affected: [],
+    figure: "slower",
+    culprits: [{ kind: "dependency", dependency: "b" }],
+  };
   const overview = { services: [], changes: [change] } as unknown as Overview;
 
   const map = annotated({ ...MAP, nodes, edges, unjoined: 0 }, overview);
@@ -102,12 +110,20 @@ test("trouble spreads through a queue, and the surroundings of a worker have its
   };
   const sources = (map: Graph) => map.nodes.filter(({ isSource }) => isSource).map(({ name }) => name);
 
-  const slowWorker = during({ service: "worker", affected: ["shop"] });
+  const slowWorker = during({
+    service: "worker",
+    affected: ["shop"],
+    culprits: [{ kind: "service", service: "worker" }],
+  });
   expect(sources(slowWorker)).toEqual(["worker"]);
   expect(slowWorker.edges.map(({ tone }) => tone)).toEqual(["changed", "changed", undefined]);
   expect(around(slowWorker, "worker").nodes.map(({ name }) => name)).toEqual(["shop", "worker", "jobs"]);
 
-  const slowBroker = during({ service: "shop", dependency: "broker" });
+  const slowBroker = during({
+    service: "shop",
+    dependency: "broker",
+    culprits: [{ kind: "dependency", dependency: "broker" }],
+  });
   expect(sources(slowBroker)).toEqual(["jobs"]);
   expect(slowBroker.edges.map(({ tone }) => tone)).toEqual(["changed", undefined, undefined]);
 });

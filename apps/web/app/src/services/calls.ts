@@ -175,9 +175,9 @@ export function nodeNamed(nodes: Node[], name: string | undefined): Node | undef
   return nodes.find((node) => node.name === name) ?? nodes.find(({ host, system }) => (host ?? system) === name);
 }
 
-/** Whether a service, or one of its instances, is a culprit. Release 0.5 sends no list of them. */
+/** Whether a service, or one of its instances, is a culprit. */
 function blamesService(change: Change, name: string, namespace: string | undefined): boolean {
-  const culprits = change.culprits?.filter(({ kind }) => kind !== "link") ?? (change.dependency ? [] : [change]);
+  const culprits = change.culprits.filter(({ kind }) => kind !== "link");
   return culprits.some((culprit) => culprit.service === name && culprit.namespace === namespace);
 }
 
@@ -229,7 +229,7 @@ export function annotated(map: ServiceMap, overview?: Overview): Graph {
     const isCulprit = (change: Change): boolean =>
       node.type === "service"
         ? blamesService(change, node.service ?? node.name, node.namespace)
-        : blames(change, node) && change.culprits?.[0]?.kind !== "link";
+        : blames(change, node) && change.culprits[0]?.kind !== "link";
     const trouble = troubles.find(isCulprit);
     if (!trouble || nodes.get(node.name)?.change) continue;
 
@@ -257,7 +257,7 @@ export function annotated(map: ServiceMap, overview?: Overview): Graph {
       if (blames(change, nodes.get(edge.to))) return services.includes(edge.from);
 
       const hasSpread = (from: string, to: string): boolean =>
-        change.culprits?.some((link) => link.caller === from && link.service === to) ||
+        change.culprits.some((link) => link.caller === from && link.service === to) ||
         (affected.includes(from) && services.includes(to));
       return (producers ?? [edge.from]).some((from) => (consumers ?? [edge.to]).some((to) => hasSpread(from, to)));
     });

@@ -7,7 +7,13 @@ import { ofIncident } from "./incident";
 import { sliceOf, withChangedCalls } from "./slices";
 
 const CALLS = ["web > account", "account > ledger", "ads > ledger", "chat > ledger", "ledger > pg", "ledger > redis"];
-const INCIDENT = { kind: "slower", trouble: true, service: "ledger", affected: ["account", "web"] };
+const INCIDENT = {
+  kind: "slower",
+  trouble: true,
+  service: "ledger",
+  affected: ["account", "web"],
+  culprits: [{ kind: "service", service: "ledger" }],
+};
 const OVERVIEW = { services: [], changes: [INCIDENT] } as unknown as Overview;
 
 /** Nodes, and the calls to them, take 10 ms unless `millis` names them. */

@@ -12,7 +12,7 @@ function touchedNames(map: Graph, source: Node, overview: Overview | undefined):
   const incidents = changes.filter((change) => isBlamed(source, change) || servicesOf(change)[0] === source.name);
 
   const culprits = map.nodes.filter((node) => incidents.some((incident) => isBlamed(node, incident)));
-  const links = incidents.flatMap(({ culprits }) => culprits ?? []).filter(({ kind }) => kind === "link");
+  const links = incidents.flatMap(({ culprits }) => culprits).filter(({ kind }) => kind === "link");
   const troubled = around(map, source.name).edges.filter(({ tone }) => tone);
   const names = new Set([
     source.name,

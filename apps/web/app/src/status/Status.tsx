@@ -118,10 +118,10 @@ function Report(props: { overview: StatusOverview }): JSX.Element {
         )}
       </For>
       <Partial message={gaps(props.overview).join(" ")} />
-      <Refused senders={props.overview.refusedSenders?.filter(({ harmless }) => !harmless)} />
+      <Refused senders={props.overview.refusedSenders.filter(({ harmless }) => !harmless)} />
       <Facts overview={props.overview} />
       <Table title="Tenants" rows={props.overview.tenants} columns={TENANTS} none="None has sent spans yet." />
-      <Show when={props.overview.disk?.deleted?.length}>
+      <Show when={props.overview.disk?.deleted.length}>
         <Table
           title="Deleted for the disk limit"
           rows={props.overview.disk?.deleted ?? []}
@@ -129,7 +129,7 @@ function Report(props: { overview: StatusOverview }): JSX.Element {
           none=""
         />
       </Show>
-      <Refused senders={props.overview.refusedSenders?.filter(({ harmless }) => harmless)} />
+      <Refused senders={props.overview.refusedSenders.filter(({ harmless }) => harmless)} />
       <Counts overview={props.overview} />
       <details open={lacksOwner()}>
         <summary>Blocks, caches and partitions</summary>
