@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use serde::Deserialize;
+use vivace_api::environments::Environments;
 use vivace_api::messages::InstantResponse;
 use vivace_api::resolve::Resolution;
 use vivace_input::ResourceScope;
@@ -18,16 +18,6 @@ use crate::times::during;
 
 /// Maximum wait for the number of spans that only a role finds. Counts answer at once, but a scan may not.
 const ROLE_TIMEOUT: Duration = Duration::from_secs(5);
-
-#[derive(Deserialize)]
-struct Environments {
-    environments: Vec<Environment>,
-}
-
-#[derive(Deserialize)]
-struct Environment {
-    name: String,
-}
 
 /// The condition of a query that is one span filter.
 pub(super) fn single(query: &str) -> Result<FieldExpr> {
@@ -46,7 +36,7 @@ pub(super) async fn scope(
     range: &Range<UnixNanos>,
 ) -> Result<Vec<FieldExpr>> {
     let Some(name) = scope.environment() else { return Ok(scope.conditions()) };
-    let Environments { environments } =
+    let Environments { environments, .. } =
         api.json(&["api", "metrics", "environments"], &parameters(Some(range))).await?;
     environments.iter().find(|it| it.name == name).with_context(|| {
         let names: Vec<_> = environments.iter().map(|it| format!("{:?}", it.name)).collect();

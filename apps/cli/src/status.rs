@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use anyhow::Result;
-use serde::Deserialize;
+use vivace_api::status::{PartitionStatus, Problem, StatusOverview};
 use vivace_model::counted;
 
 use crate::api::{Api, JSON, Parameters, print_indented};
@@ -12,126 +12,77 @@ use crate::terminal::{Line, Style, Terminal};
 /// The exit code if something needs attention. A server that does not answer gives 1.
 const CODE_PROBLEMS: u8 = 4;
 
-/// What the terminal shows of `/api/status/overview`.
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct Overview {
-    version: String,
-    problems: Vec<Problem>,
-    partitions: Vec<Partition>,
-    disk: Option<Disk>,
-    refused_senders: Vec<RefusedSenders>,
-    blocks: Option<Vec<SizeClass>>,
-    missing: Vec<String>,
-    prober_advice: Option<String>,
-}
-
-#[derive(Deserialize)]
-struct Problem {
-    name: String,
-    message: String,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Partition {
-    owner: Option<String>,
-    log_end: Option<u64>,
-    stored_end: Option<u64>,
-}
-
-impl Partition {
-    fn has_unstored_records(&self) -> bool {
-        self.log_end.zip(self.stored_end).is_some_and(|(log_end, stored_end)| log_end > stored_end)
-    }
-}
-
-#[derive(Deserialize)]
-struct Disk {
-    warning: Option<String>,
-}
-
-#[derive(Deserialize)]
-struct RefusedSenders {
-    summary: String,
-    remedy: String,
-    harmless: bool,
-}
-
-#[derive(Deserialize)]
-struct SizeClass {
-    blocks: u64,
-    spans: u64,
-}
-
 pub(super) async fn run(api: &Api, terminal: Terminal) -> Result<ExitCode> {
     let response = api.get(&["api", "status", "overview"], &[], JSON).await?;
-    let overview: Overview = response.json()?;
+    let overview: StatusOverview = response.json()?;
 
     let printed = if api.json {
         print_indented(&response)?;
         ExitCode::SUCCESS
     } else {
-        api.output(overview.draw(terminal), api.page(&["status"], &Parameters::new())).print()?
+        api.output(draw(&overview, terminal), api.page(&["status"], &Parameters::new())).print()?
     };
-    Ok(if overview.concerns().is_empty() { printed } else { CODE_PROBLEMS.into() })
+    Ok(if concerns(&overview).is_empty() { printed } else { CODE_PROBLEMS.into() })
 }
 
-impl Overview {
-    /// What needs attention, the worst first.
-    fn concerns(&self) -> Vec<String> {
-        let mut concerns: Vec<_> =
-            self.problems.iter().map(|Problem { name, message }| format!("{name}: {message}")).collect();
+/// What needs attention, the worst first.
+fn concerns(overview: &StatusOverview) -> Vec<String> {
+    let mut concerns: Vec<_> =
+        overview.problems.iter().map(|Problem { name, message }| format!("{name}: {message}")).collect();
 
-        let unowned = self.partitions.iter().filter(|partition| partition.owner.is_none()).count();
-        if unowned > 0 && !self.reports_unowned_partitions() {
-            concerns.push(format!("No ingester is known for {}.", counted(unowned, "partition")));
-        }
-        concerns.extend(self.disk.iter().filter_map(|disk| disk.warning.clone()));
+    let unowned = overview.partitions.iter().filter(|partition| partition.owner.is_none()).count();
+    if unowned > 0 && !reports_unowned_partitions(overview) {
+        concerns.push(format!("No ingester is known for {}.", counted(unowned, "partition")));
+    }
+    concerns.extend(overview.disk.iter().filter_map(|disk| disk.warning.clone()));
 
-        let refused = self.refused_senders.iter().filter(|senders| !senders.harmless);
-        concerns.extend(refused.map(|senders| format!("{} {}", senders.summary, senders.remedy)));
-        concerns
+    let refused = overview.refused_senders.iter().filter(|senders| !senders.harmless);
+    concerns.extend(refused.map(|senders| format!("{} {}", senders.summary, senders.remedy)));
+    concerns
+}
+
+/// From release 0.7 on, the server decides whether they are a problem, since it knows that an ingester is starting.
+fn reports_unowned_partitions(overview: &StatusOverview) -> bool {
+    let numbers: Vec<u32> = overview.version.split('.').map_while(|number| number.parse().ok()).collect();
+    numbers[..] >= [0, 7][..]
+}
+
+fn draw(overview: &StatusOverview, terminal: Terminal) -> String {
+    let concerns = concerns(overview);
+    let gaps: Vec<_> =
+        overview.missing.iter().filter(|gap| overview.prober_advice.as_ref() != Some(*gap)).collect();
+    let verdict = match concerns.len() {
+        0 if gaps.is_empty() => "All is well.".to_owned(),
+        0 => "No problem is known, but some facts are missing.".to_owned(),
+        count => format!("{}:", counted(count, "problem")),
+    };
+
+    let mut out = String::new();
+    Line::styled(Style::Bold, &verdict).wrap(0, terminal, &mut out);
+    for concern in &concerns {
+        Line::styled(Style::Red, "● ").add(Style::Plain, concern).wrap(2, terminal, &mut out);
+    }
+    for gap in gaps {
+        Line::styled(Style::Dim, "○ ").add(Style::Plain, gap).wrap(2, terminal, &mut out);
     }
 
-    /// From release 0.7 on, the server decides whether they are a problem, since it knows that an ingester is starting.
-    fn reports_unowned_partitions(&self) -> bool {
-        let numbers: Vec<u32> = self.version.split('.').map_while(|number| number.parse().ok()).collect();
-        numbers[..] >= [0, 7][..]
+    let mut facts =
+        format!("Vivace {}, {}", overview.version, counted(overview.partitions.len(), "partition"));
+    if let Some(classes) = &overview.blocks {
+        let spans: u64 = classes.iter().map(|class| class.stored.spans).sum();
+        let blocks: u64 = classes.iter().map(|class| class.stored.blocks).sum();
+        facts += &format!(", {} in {}", counted(spans, "span"), counted(blocks, "block"));
     }
+    out += &terminal.note(&facts);
 
-    fn draw(&self, terminal: Terminal) -> String {
-        let concerns = self.concerns();
-        let gaps: Vec<_> =
-            self.missing.iter().filter(|gap| self.prober_advice.as_ref() != Some(*gap)).collect();
-        let verdict = match concerns.len() {
-            0 if gaps.is_empty() => "All is well.".to_owned(),
-            0 => "No problem is known, but some facts are missing.".to_owned(),
-            count => format!("{}:", counted(count, "problem")),
-        };
-
-        let mut out = String::new();
-        Line::styled(Style::Bold, &verdict).wrap(0, terminal, &mut out);
-        for concern in &concerns {
-            Line::styled(Style::Red, "● ").add(Style::Plain, concern).wrap(2, terminal, &mut out);
-        }
-        for gap in gaps {
-            Line::styled(Style::Dim, "○ ").add(Style::Plain, gap).wrap(2, terminal, &mut out);
-        }
-
-        let mut facts = format!("Vivace {}, {}", self.version, counted(self.partitions.len(), "partition"));
-        if let Some(classes) = &self.blocks {
-            let spans: u64 = classes.iter().map(|class| class.spans).sum();
-            let blocks: u64 = classes.iter().map(|class| class.blocks).sum();
-            facts += &format!(", {} in {}", counted(spans, "span"), counted(blocks, "block"));
-        }
-        out += &terminal.note(&facts);
-
-        if self.partitions.iter().any(Partition::has_unstored_records) {
-            out += &terminal.note("New spans have arrived, and count here once they are in a block.");
-        }
-        out
+    if overview.partitions.iter().any(has_unstored_records) {
+        out += &terminal.note("New spans have arrived, and count here once they are in a block.");
     }
+    out
+}
+
+fn has_unstored_records(partition: &PartitionStatus) -> bool {
+    partition.log_end.zip(partition.stored_end).is_some_and(|(log_end, stored_end)| log_end > stored_end)
 }
 
 #[cfg(test)]
@@ -141,7 +92,7 @@ mod tests {
     use super::*;
 
     fn drawn(answer: Value) -> String {
-        Overview::deserialize(answer).unwrap().draw(Terminal::default())
+        draw(&serde_json::from_value(answer).unwrap(), Terminal::default())
     }
 
     #[test]

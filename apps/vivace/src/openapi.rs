@@ -1,10 +1,10 @@
 //! The operations of the OpenAPI document: those of the query-frontend, and those that the binary adds.
 //! Owns: the descriptions of the document's own route, and of the routes that every process has (vivace-runtime).
 
-use schemars::JsonSchema;
 use serde_json::{Map, Value};
 use vivace_access::Need;
-use vivace_query_frontend::openapi::{self, Content, Operation, Parameter, omit_none};
+use vivace_query_frontend::openapi::{self, Content, Operation, Parameter};
+use vivace_runtime::ReadinessReport;
 
 use crate::{overrides, status};
 
@@ -33,7 +33,7 @@ const READY: Operation = Operation {
     summary: "Whether the process is ready",
     description: "With `detail`, or if `Accept` names JSON, it reports each check. That needs an admin of all tenants.",
     parameters: &[Parameter::text("detail", "Asks for the report, whatever its value is.")],
-    alternatives: &[Content::json::<Readiness>()],
+    alternatives: &[Content::json::<ReadinessReport>()],
     errors: &[(503, "The process is not ready. A requested report comes in JSON, as for 200.")],
     need: Need::Nothing,
     ..OF_PROCESS
@@ -55,49 +55,6 @@ const VERSION: Operation = Operation {
     need: Need::Operator,
     ..OF_PROCESS
 };
-
-/// Whether a process is ready, and why not.
-#[derive(JsonSchema)]
-#[schemars(transform = omit_none)]
-#[allow(dead_code, reason = "it describes the report of vivace-runtime")]
-struct Readiness {
-    /// Whether it is ready.
-    ready: bool,
-    /// The reason, if it is none of the checks.
-    detail: Option<String>,
-    /// The checks, in the order of the start.
-    checks: Vec<ReadinessCheck>,
-}
-
-/// The state of a stage or a dependency.
-#[derive(JsonSchema)]
-#[schemars(transform = omit_none)]
-#[allow(dead_code, reason = "it describes the report of vivace-runtime")]
-struct ReadinessCheck {
-    /// Its name.
-    name: String,
-    /// Whether it passes.
-    ready: bool,
-    /// Whether the process is not ready while it fails.
-    required: bool,
-    /// Why it does not pass.
-    detail: Option<String>,
-    /// The partitions of a stage.
-    partitions: Option<Vec<PartitionReadiness>>,
-}
-
-/// The state of one partition of a stage.
-#[derive(JsonSchema)]
-#[schemars(transform = omit_none)]
-#[allow(dead_code, reason = "it describes the report of vivace-runtime")]
-struct PartitionReadiness {
-    /// Its number.
-    partition: u32,
-    /// The state, in one word.
-    state: String,
-    /// Its problem.
-    detail: Option<String>,
-}
 
 /// All operations of the HTTP port that are not the contract of another project.
 pub(crate) fn operations() -> Vec<Operation> {

@@ -29,8 +29,9 @@ use tokio::sync::{Mutex, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout_at};
 use vivace_access::{Need, Routes};
+use vivace_api::status::StatusOverview;
 use vivace_compactor::describe_holds;
-use vivace_disk::DiskReport;
+use vivace_disk::DiskState;
 use vivace_distributor::SenderRefusals;
 use vivace_log::{SharedLog, TopicsConfig};
 use vivace_model::Clock;
@@ -39,7 +40,7 @@ use vivace_query_frontend::openapi::{Content, Operation};
 use vivace_runtime::{GrpcClient, Readiness, SharedRegistry};
 
 use self::inputs::Inputs;
-use self::overview::Overview;
+use self::overview::overview;
 use self::process_report::ProcessReport;
 use self::samples::Samples;
 use self::senders::Senders;
@@ -60,7 +61,7 @@ pub(crate) const OVERVIEW: Operation = Operation {
     path: "/api/status/overview",
     summary: "The state of the whole installation",
     description: "It needs an admin of all tenants. An answer is cached for three seconds.",
-    response: Some(Content::json::<Overview>()),
+    response: Some(Content::json::<StatusOverview>()),
     errors: &[(403, "The caller is no admin of all tenants, or the overview is switched off.")],
     need: Need::Operator,
     has_tenant: false,
@@ -71,7 +72,7 @@ pub(crate) const OVERVIEW: Operation = Operation {
 /// What the overview looks at.
 pub(crate) struct Observed {
     pub(crate) frontend: QueryFrontend,
-    pub(crate) disk: watch::Receiver<Option<DiskReport>>,
+    pub(crate) disk: watch::Receiver<Option<DiskState>>,
     /// Has the holds of retention, which compactors in other processes may have begun.
     pub(crate) store: Arc<dyn ObjectStore>,
     /// The names of the stages of this process.
@@ -145,7 +146,7 @@ impl Status {
             let samples = Samples::of_registry(&registry)?;
             inputs.processes.insert(0, ProcessReport::new(None, checks, &samples, inputs.now));
             inputs.samples.merge(samples);
-            Ok(serde_json::to_vec(&Overview::new(inputs))?.into())
+            Ok(serde_json::to_vec(&overview(inputs))?.into())
         });
         let json = json.await.context("failed to make the overview")??;
         *last = Some((Instant::now(), json.clone()));
@@ -187,7 +188,7 @@ impl Status {
                 .push("Whether blocks are missing is unknown, because the store does not answer.".to_owned());
         }
 
-        let disk = self.observed.disk.borrow().clone();
+        let disk = self.observed.disk.borrow().as_ref().map(|disk| disk.report.clone());
         let mut refusals = senders::tallies_in(&samples);
         refusals.extend(self.observed.refusals.tallies());
         Inputs {

@@ -1,8 +1,8 @@
 //! `vivace trace --find` in a trace that is too large to fetch: the server searches, and the first matches are listed.
 
 use anyhow::Result;
-use serde::Deserialize;
 use vivace_api::PROTOBUF;
+use vivace_api::messages::{OutlineSummary, TraceMatches};
 use vivace_model::quantity::duration;
 use vivace_model::{TraceId, counted};
 use vivace_proto::otlp::trace::ResourceSpans;
@@ -19,27 +19,9 @@ use crate::series::partial;
 use crate::terminal::{Line, Style};
 
 /// A trace with more spans is near the limits of a lookup.
-const FETCHED_SPANS_MAX: usize = 100_000;
+const FETCHED_SPANS_MAX: u64 = 100_000;
 /// Each listed span takes a lookup of its own.
 const LISTED_MAX: usize = 20;
-
-#[derive(Deserialize)]
-struct OutlineSummary {
-    spans: usize,
-}
-
-#[derive(Deserialize)]
-struct Matches {
-    spans: Vec<MatchingSpan>,
-    total: usize,
-    #[serde(default)]
-    message: String,
-}
-
-#[derive(Deserialize)]
-struct MatchingSpan {
-    id: String,
-}
 
 /// Tempo has no outlines, so its traces are always fetched.
 pub(super) async fn is_large(api: &Api, id: TraceId) -> bool {
@@ -52,7 +34,8 @@ pub(super) async fn is_large(api: &Api, id: TraceId) -> bool {
 pub(super) async fn find(api: &Api, id: TraceId, needle: Needle, view: View) -> Result<Output> {
     let id = id.to_string();
     let text = needle.as_str().to_owned();
-    let matches: Matches = api.json(&["api", "traces", &id, "matches"], &[("text", text.clone())]).await?;
+    let matches: TraceMatches =
+        api.json(&["api", "traces", &id, "matches"], &[("text", text.clone())]).await?;
 
     // One lookup returns a client and its server, if they have the same id.
     let mut span_ids: Vec<&str> =
@@ -65,11 +48,11 @@ pub(super) async fn find(api: &Api, id: TraceId, needle: Needle, view: View) -> 
         resources.extend(memory::decode_trace(&response)?.trace.unwrap_or_default().resource_spans);
     }
 
-    if !matches.message.is_empty() {
+    let message = matches.message.unwrap_or_default();
+    if !message.is_empty() {
         api.note_partial();
     }
-    let shown =
-        list(&resources, matches.total, &needle, view) + &partial(&matches.message, view.terminal.uncut());
+    let shown = list(&resources, matches.total, &needle, view) + &partial(&message, view.terminal.uncut());
     Ok(api.output(shown, api.page(&["trace", &id], &vec![("find", text)])))
 }
 

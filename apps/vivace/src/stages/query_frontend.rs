@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use tokio::sync::watch;
-use vivace_disk::DiskReport;
+use vivace_disk::DiskState;
 use vivace_ledger::ViewKeeper;
 use vivace_memory::{Claim, Demand, Part};
 use vivace_operate::FolderRequests;
@@ -103,10 +103,10 @@ fn watch_damaged_blocks(wiring: &mut Wiring, engine: Arc<Engine>) {
 }
 
 /// Lets answers say what the disk limit has deleted.
-async fn follow_deletions(mut reports: watch::Receiver<Option<DiskReport>>, engine: Arc<Engine>) {
+async fn follow_deletions(mut reports: watch::Receiver<Option<DiskState>>, engine: Arc<Engine>) {
     reports.mark_changed();
     while reports.changed().await.is_ok() {
-        for (tenant, until) in reports.borrow().iter().flat_map(DiskReport::deletions) {
+        for (tenant, until) in reports.borrow().iter().flat_map(DiskState::deletions) {
             engine.record_deletion(tenant, until);
         }
     }

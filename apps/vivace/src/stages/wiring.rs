@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::service::RoutesBuilder;
 use vivace_access::Routes;
-use vivace_disk::{DiskReport, Room};
+use vivace_disk::{DiskState, Room};
 use vivace_distributor::Receiver;
 use vivace_ledger::{LayoutKeeper, LedgerMemory};
 use vivace_log::SharedLog;
@@ -69,7 +69,7 @@ pub(crate) struct Wiring {
 #[derive(Default)]
 pub(crate) struct Offers {
     /// The last measurement of the data folder.
-    pub(crate) disk: watch::Sender<Option<DiskReport>>,
+    pub(crate) disk: watch::Sender<Option<DiskState>>,
     /// The recent data of the ingester.
     pub(crate) recent: Option<RecentService>,
     /// The querier.

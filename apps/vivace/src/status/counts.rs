@@ -2,8 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use schemars::JsonSchema;
-use serde::Serialize;
+use vivace_api::status::{Backlog, Cache, Quantiles, Refusal, Repair};
 use vivace_distributor::{RefusalCause, RefusalTally};
 
 use super::samples::{self as metrics, Samples};
@@ -13,57 +12,6 @@ const NOT_REFUSED: [&str; 3] = ["accepted", "partial", "cancelled"];
 /// Statuses of queries that a limit or an outage has ended.
 const REFUSED_QUERIES: [(&str, &str); 4] =
     [("422", "too_large"), ("429", "busy"), ("503", "unavailable"), ("504", "timeout")];
-
-/// Quantiles of a time, in seconds.
-#[derive(Debug, PartialEq, Serialize, JsonSchema)]
-pub(super) struct Quantiles {
-    /// The median.
-    p50: f64,
-    /// The 99th percentile.
-    p99: f64,
-}
-
-/// The blocks that await compaction.
-#[derive(Debug, Serialize, JsonSchema)]
-pub(super) struct Backlog {
-    /// Their number.
-    blocks: u64,
-    /// The age of the oldest.
-    seconds: u64,
-}
-
-/// How often something was refused for one reason.
-#[derive(Debug, Serialize, JsonSchema)]
-pub(super) struct Refusal {
-    /// `spans`, `senders`, `queries`, `access` or `memory`.
-    what: &'static str,
-    /// The reason. One that ends in `(whole requests)` counts requests, not spans.
-    reason: String,
-    /// The number of refusals.
-    count: u64,
-}
-
-/// How often spans were repaired in one way.
-#[derive(Debug, Serialize, JsonSchema)]
-pub(super) struct Repair {
-    /// What was wrong.
-    reason: String,
-    /// The number of repairs.
-    count: u64,
-}
-
-/// The use of a cache.
-#[derive(Debug, Serialize, JsonSchema)]
-pub(super) struct Cache {
-    /// What it holds, or where it is.
-    name: String,
-    /// The lookups that it has answered.
-    hits: u64,
-    /// The other lookups.
-    misses: u64,
-    /// The size of what it holds.
-    bytes: Option<u64>,
-}
 
 /// The time from the acknowledgement until a search finds a trace, as probers have measured it.
 pub(super) fn queryable(samples: &Samples) -> Option<Quantiles> {
@@ -109,26 +57,34 @@ pub(super) fn refusals(samples: &Samples, senders: &[RefusalTally]) -> Vec<Refus
         ("access", metrics::ACCESS_REFUSED),
         ("memory", metrics::MEMORY_REFUSED),
     ] {
-        let refusal = |(reason, count): (&str, u64)| Refusal { what, reason: reason.to_owned(), count };
+        let refusal = |(reason, count): (&str, u64)| Refusal {
+            what: what.to_owned(),
+            reason: reason.to_owned(),
+            count,
+        };
         refusals.extend(samples.series(metric).map(refusal));
     }
     // A request that was refused unread has no span count.
     for (outcome, count) in samples.series(metrics::SPAN_REQUESTS) {
         if !NOT_REFUSED.contains(&outcome) {
-            refusals.push(Refusal { what: "spans", reason: format!("{outcome} (whole requests)"), count });
+            refusals.push(Refusal {
+                what: "spans".to_owned(),
+                reason: format!("{outcome} (whole requests)"),
+                count,
+            });
         }
     }
     for cause in UNCOUNTED_CAUSES {
         let count = senders.iter().filter(|tally| tally.cause == cause).map(|tally| tally.count).sum();
-        refusals.push(Refusal { what: "senders", reason: cause.name().to_owned(), count });
+        refusals.push(Refusal { what: "senders".to_owned(), reason: cause.name().to_owned(), count });
     }
     for (status, reason) in REFUSED_QUERIES {
         let series = samples.series(metrics::ROUTE_QUERIES).filter(|(labels, _)| labels.ends_with(status));
         let count = series.map(|(_, count)| count).sum();
-        refusals.push(Refusal { what: "queries", reason: reason.to_owned(), count });
+        refusals.push(Refusal { what: "queries".to_owned(), reason: reason.to_owned(), count });
     }
     refusals.retain(|refusal| refusal.count > 0);
-    refusals.sort_by_key(|refusal| refusal.what);
+    refusals.sort_by(|left, right| left.what.cmp(&right.what));
     refusals
 }
 

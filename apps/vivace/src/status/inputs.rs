@@ -1,6 +1,6 @@
 //! What the status has found out. The overview and its problems are pure functions of it.
 
-use vivace_disk::DiskReport;
+use vivace_api::status::DiskReport;
 use vivace_distributor::RefusalTally;
 use vivace_ledger::PartitionState;
 use vivace_model::UnixNanos;

@@ -4,191 +4,86 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use schemars::JsonSchema;
-use serde::Serialize;
-use vivace_disk::DiskReport;
+use vivace_api::status::{PartitionStatus, SizeClass, StatusOverview, Stored, TenantStatus};
 use vivace_ledger::{BlockMeta, PartitionState};
 use vivace_model::UnixNanos;
 
-use super::counts::{self, Backlog, Cache, Quantiles, Refusal, Repair};
 use super::inputs::Inputs;
 use super::log_state::LogState;
-use super::problems::{self, Problem};
 use super::process_report::{Phase, ProcessReport};
 use super::samples::{self as metrics, Samples};
-use super::senders::{self, RefusedSenders};
 use super::sources::SETTING;
+use super::{counts, problems, senders};
 use crate::version::BUILD;
 
 /// The largest block of each size class but the last.
 const CLASS_BYTES_MAX: [u64; 5] = [1 << 20, 4 << 20, 16 << 20, 64 << 20, 256 << 20];
 
-/// The state of an installation. What is unknown is null. Counters restart with their process.
-#[derive(Debug, Serialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-#[schemars(rename = "StatusOverview")]
-pub(super) struct Overview {
-    /// The version of the process that answers.
-    version: &'static str,
-    /// When the answer was made.
-    at_unix_ms: u64,
-    /// The stages of that process.
-    stages: Vec<&'static str>,
-    /// What needs an operator, in all processes that were asked.
-    problems: Vec<Problem>,
-    /// The partitions of the spans topic.
-    partitions: Vec<PartitionRow>,
-    /// The time from the acknowledgement until a search finds a trace. It needs the prober.
-    queryable_seconds: Option<Quantiles>,
-    /// The blocks by size class.
-    blocks: Option<Vec<SizeClass>>,
-    /// The blocks that await compaction.
-    backlog: Option<Backlog>,
-    /// The data folder; none on Kafka.
-    disk: Option<DiskReport>,
-    /// What was refused, by reason.
-    refusals: Vec<Refusal>,
-    /// Why senders were refused in the last ten minutes.
-    refused_senders: Vec<RefusedSenders>,
-    /// What was repaired in spans, by reason.
-    repairs: Option<Vec<Repair>>,
-    /// The caches of results and of blocks.
-    caches: Vec<Cache>,
-    /// The tenants that have blocks or have sent spans.
-    tenants: Option<Vec<TenantRow>>,
-    /// Sentences that say why values are unknown.
-    missing: Vec<String>,
-    /// The sentence of `missing` that says how to run a prober. To run none is a choice, not a fault.
-    prober_advice: Option<String>,
+pub(super) fn overview(inputs: Inputs) -> StatusOverview {
+    let problems = problems::find(&inputs);
+    let Inputs { now, disk, stages, processes, states, log, samples, refusals, missing, .. } = inputs;
+    let blocks = || states.iter().flat_map(|state| state.live().iter());
+    let mut overview = StatusOverview {
+        version: BUILD.version.to_owned(),
+        at_unix_ms: now.as_millis(),
+        stages: stages.into_iter().map(str::to_owned).collect(),
+        problems,
+        partitions: partitions(&states, &log, &samples),
+        queryable_seconds: counts::queryable(&samples),
+        blocks: (!states.is_empty()).then(|| size_classes(blocks())),
+        backlog: counts::backlog(&samples),
+        disk,
+        refusals: counts::refusals(&samples, &refusals),
+        refused_senders: senders::recent(&refusals, now),
+        repairs: counts::repairs(&samples),
+        caches: counts::caches(&samples),
+        tenants: (!states.is_empty()).then(|| tenants(blocks(), &samples)),
+        missing: [log.missing, missing, transitions(&processes)].concat(),
+        prober_advice: None,
+    };
+    explain_unknown(&mut overview, &samples);
+    overview
 }
 
-/// A partition of the spans topic.
-#[derive(Debug, Serialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-#[schemars(rename = "PartitionStatus")]
-struct PartitionRow {
-    /// Its number.
-    partition: u32,
-    /// Its ingester. One that has crashed shows for two more minutes.
-    owner: Option<String>,
-    /// The offset at which its log ends.
-    log_end: Option<u64>,
-    /// The offset at which its blocks end.
-    stored_end: Option<u64>,
-    /// The records that its ingester has not read, measured twice a minute.
-    lag: Option<u64>,
-    /// The number of its blocks.
-    blocks: Option<usize>,
-    /// The size of its blocks.
-    bytes: Option<u64>,
-    /// When its newest block was written.
-    newest_block_unix_ms: Option<u64>,
-}
-
-#[derive(Debug, Default, Serialize, JsonSchema)]
-struct Stored {
-    /// The number of blocks.
-    blocks: u64,
-    /// The size of these blocks.
-    bytes: u64,
-    /// The spans in these blocks.
-    spans: u64,
-}
-
-/// The blocks that are larger than those of the previous class.
-#[derive(Debug, Serialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-struct SizeClass {
-    /// The size of the largest block that it may have; none for the last class.
-    bytes_max: Option<u64>,
-    #[serde(flatten)]
-    stored: Stored,
-}
-
-/// What a tenant has stored and sent.
-#[derive(Debug, Serialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-#[schemars(rename = "TenantStatus")]
-struct TenantRow {
-    /// Its name.
-    tenant: String,
-    #[serde(flatten)]
-    stored: Stored,
-    /// The start of its oldest stored span.
-    oldest_unix_ms: Option<u64>,
-    /// The spans that distributors have received.
-    received_spans: Option<u64>,
-    /// The size of these spans.
-    received_bytes: Option<u64>,
-}
-
-impl Overview {
-    pub(super) fn new(inputs: Inputs) -> Self {
-        let problems = problems::find(&inputs);
-        let Inputs { now, disk, stages, processes, states, log, samples, refusals, missing, .. } = inputs;
-        let blocks = || states.iter().flat_map(|state| state.live().iter());
-        let mut overview = Self {
-            version: BUILD.version,
-            at_unix_ms: now.as_millis(),
-            stages,
-            problems,
-            partitions: partitions(&states, &log, &samples),
-            queryable_seconds: counts::queryable(&samples),
-            blocks: (!states.is_empty()).then(|| size_classes(blocks())),
-            backlog: counts::backlog(&samples),
-            disk,
-            refusals: counts::refusals(&samples, &refusals),
-            refused_senders: senders::recent(&refusals, now),
-            repairs: counts::repairs(&samples),
-            caches: counts::caches(&samples),
-            tenants: (!states.is_empty()).then(|| tenants(blocks(), &samples)),
-            missing: [log.missing, missing, transitions(&processes)].concat(),
-            prober_advice: None,
-        };
-        overview.explain_unknown(&samples);
+fn explain_unknown(overview: &mut StatusOverview, samples: &Samples) {
+    if overview.partitions.iter().any(|row| row.stored_end.is_none()) {
+        let sentence = "Blocks of partitions whose ledger is not read are left out: see the problems.";
+        overview.missing.push(sentence.to_owned());
+    }
+    if overview.problems.is_empty() && overview.partitions.iter().any(|row| row.owner.is_none()) {
         overview
+            .missing
+            .push("An ingester has just started, and not all partitions have an owner yet.".to_owned());
     }
-
-    fn explain_unknown(&mut self, samples: &Samples) {
-        if self.partitions.iter().any(|row| row.stored_end.is_none()) {
-            let sentence = "Blocks of partitions whose ledger is not read are left out: see the problems.";
-            self.missing.push(sentence.to_owned());
+    let lacks_lag = overview.partitions.iter().any(|row| row.owner.is_some() && row.lag.is_none());
+    for (is_unknown, what, stage) in [
+        (overview.repairs.is_none(), "Received, refused and repaired spans are", "distributor"),
+        (lacks_lag, "The lag of partitions is", "ingester"),
+        (!samples.has(metrics::QUERIER), "The caches of blocks are", "querier"),
+        (overview.backlog.is_none(), "The backlog is", "compactor"),
+    ] {
+        if is_unknown && overview.stages.iter().any(|own| own == stage) {
+            overview.missing.push(format!("{what} unknown until the {stage} has started: look again soon."));
+        } else if is_unknown {
+            overview
+                .missing
+                .push(format!("{what} unknown: check that {stage}s run, and that {SETTING} names them."));
         }
-        if self.problems.is_empty() && self.partitions.iter().any(|row| row.owner.is_none()) {
-            self.missing
-                .push("An ingester has just started, and not all partitions have an owner yet.".to_owned());
-        }
-        let lacks_lag = self.partitions.iter().any(|row| row.owner.is_some() && row.lag.is_none());
-        for (is_unknown, what, stage) in [
-            (self.repairs.is_none(), "Received, refused and repaired spans are", "distributor"),
-            (lacks_lag, "The lag of partitions is", "ingester"),
-            (!samples.has(metrics::QUERIER), "The caches of blocks are", "querier"),
-            (self.backlog.is_none(), "The backlog is", "compactor"),
-        ] {
-            if is_unknown && self.stages.contains(&stage) {
-                self.missing.push(format!("{what} unknown until the {stage} has started: look again soon."));
-            } else if is_unknown {
-                self.missing
-                    .push(format!("{what} unknown: check that {stage}s run, and that {SETTING} names them."));
-            }
-        }
-        if self.queryable_seconds.is_none() {
-            let advice = format!(
-                "No prober has measured the time until spans are queryable: run `vivace probe`, and add its port to \
+    }
+    if overview.queryable_seconds.is_none() {
+        let advice = format!(
+            "No prober has measured the time until spans are queryable: run `vivace probe`, and add its port to \
                  {SETTING}, such as http://127.0.0.1:3201."
-            );
-            self.missing.push(advice.clone());
-            self.prober_advice = Some(advice);
-        }
+        );
+        overview.missing.push(advice.clone());
+        overview.prober_advice = Some(advice);
     }
 }
 
-impl Stored {
-    fn add(&mut self, block: &BlockMeta) {
-        self.blocks += 1;
-        self.bytes += block.bytes;
-        self.spans += block.rows;
-    }
+fn add_block(stored: &mut Stored, block: &BlockMeta) {
+    stored.blocks += 1;
+    stored.bytes += block.bytes;
+    stored.spans += block.rows;
 }
 
 /// Sentences about the processes that start or stop.
@@ -204,7 +99,7 @@ fn transitions(processes: &[ProcessReport]) -> Vec<String> {
     sentences.collect()
 }
 
-fn partitions(states: &[PartitionState], log: &LogState, samples: &Samples) -> Vec<PartitionRow> {
+fn partitions(states: &[PartitionState], log: &LogState, samples: &Samples) -> Vec<PartitionStatus> {
     let states: HashMap<_, _> = states.iter().map(|state| (state.partition().0, state)).collect();
     let rows = (0..).zip(&log.watermarks).map(|(partition, there)| {
         let state = states.get(&partition);
@@ -219,7 +114,7 @@ fn partitions(states: &[PartitionState], log: &LogState, samples: &Samples) -> V
             (Some(measured), Some(unstored)) => Some(measured.min(unstored)),
             _ => measured,
         };
-        PartitionRow {
+        PartitionStatus {
             partition,
             owner,
             log_end: there.map(|there| there.end.0),
@@ -239,26 +134,27 @@ fn size_classes(blocks: impl Iterator<Item = Arc<BlockMeta>>) -> Vec<SizeClass> 
     let mut classes: Vec<_> =
         bounds.map(|bytes_max| SizeClass { bytes_max, stored: Stored::default() }).collect();
     for block in blocks {
-        classes[CLASS_BYTES_MAX.partition_point(|bytes_max| *bytes_max < block.bytes)].stored.add(&block);
+        let class = CLASS_BYTES_MAX.partition_point(|bytes_max| *bytes_max < block.bytes);
+        add_block(&mut classes[class].stored, &block);
     }
     classes
 }
 
 /// The tenants that have blocks or have sent spans, by name.
-fn tenants(blocks: impl Iterator<Item = Arc<BlockMeta>>, samples: &Samples) -> Vec<TenantRow> {
+fn tenants(blocks: impl Iterator<Item = Arc<BlockMeta>>, samples: &Samples) -> Vec<TenantStatus> {
     let senders = samples.series(metrics::RECEIVED_SPANS).filter(|(tenant, _)| !tenant.is_empty());
     let mut tenants: BTreeMap<String, (Stored, Option<UnixNanos>)> =
         senders.map(|(tenant, _)| (tenant.to_owned(), Default::default())).collect();
     for block in blocks {
         let (stored, oldest) = tenants.entry(block.tenant.as_str().to_owned()).or_default();
-        stored.add(&block);
+        add_block(stored, &block);
         *oldest = Some(oldest.map_or(block.start_min, |oldest| oldest.min(block.start_min)));
     }
     // Metrics name a limited number of tenants, and the others share the empty name.
     let all_are_named =
         samples.has(metrics::DISTRIBUTOR) && samples.get(metrics::RECEIVED_SPANS, "").is_none();
     let received = |metric, tenant: &str| samples.get(metric, tenant).or(all_are_named.then_some(0));
-    let rows = tenants.into_iter().map(|(tenant, (stored, oldest))| TenantRow {
+    let rows = tenants.into_iter().map(|(tenant, (stored, oldest))| TenantStatus {
         stored,
         oldest_unix_ms: oldest.map(UnixNanos::as_millis),
         received_spans: received(metrics::RECEIVED_SPANS, &tenant),
@@ -286,7 +182,7 @@ mod tests {
         let samples = Samples::of(page);
         let processes = vec![ProcessReport::new(None, readiness.report().into(), &samples, UnixNanos(0))];
         let stages = vec!["query-frontend"];
-        json!(Overview::new(Inputs { stages, processes, states, log, samples, ..Inputs::default() }))
+        json!(super::overview(Inputs { stages, processes, states, log, samples, ..Inputs::default() }))
     }
 
     #[test]

@@ -10,8 +10,7 @@ mod tests;
 
 use std::time::Duration;
 
-use schemars::JsonSchema;
-use serde::Serialize;
+use vivace_api::status::Problem;
 use vivace_ledger::{Loss, PartitionState};
 use vivace_model::{UnixNanos, counted, go_duration};
 use vivace_query::rfc_3339;
@@ -22,21 +21,6 @@ use super::inputs::Inputs;
 use super::log_state::LogState;
 use super::process_report::ProcessReport;
 use super::sources::{SETTING, Unreachable};
-
-/// Something that needs an operator.
-#[derive(Debug, Serialize, JsonSchema)]
-pub(super) struct Problem {
-    /// What it concerns, such as a stage, a dependency, `process`, `blocks`, `losses` or `retention`.
-    name: String,
-    /// What is wrong, and what to do.
-    message: String,
-}
-
-impl Problem {
-    fn new(name: &str, message: String) -> Self {
-        Self { name: name.to_owned(), message }
-    }
-}
 
 /// All problems. Likely causes come before their effects.
 pub(super) fn find(inputs: &Inputs) -> Vec<Problem> {

@@ -17,6 +17,7 @@ use serde::Serialize;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 use vivace_access::{Mask, Routes};
+use vivace_api::status::RefusedSenders;
 use vivace_distributor::{RefusalCause, RefusalExample, RefusalTally, SenderRefusals};
 use vivace_model::{Clock, TenantId, UnixNanos};
 use vivace_query_frontend::openapi::{Content, Operation};
@@ -45,32 +46,6 @@ struct RecentRefusals {
     refused_senders: Vec<RefusedSenders>,
     /// Whether there are tenants. Then an entry without `tenant` may be about the senders of another.
     multitenant: bool,
-}
-
-/// The senders that were refused for one cause. Only the process that refused a sender can describe it.
-#[derive(Debug, Serialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct RefusedSenders {
-    /// The cause, as the metric `vivace_distributor_refusals_total` names it.
-    cause: &'static str,
-    /// What happened.
-    summary: &'static str,
-    /// What to do. Code stands in backticks.
-    remedy: &'static str,
-    /// Whether no spans were refused, but metrics, logs or profiles.
-    harmless: bool,
-    /// The refusals since the start of the processes, of the tenants that were refused recently.
-    count: u64,
-    /// The time of the last refusal.
-    last_unix_ms: u64,
-    /// The tenant of the last sender.
-    tenant: Option<String>,
-    /// What was wrong with its request, such as the path or the origin.
-    detail: Option<String>,
-    /// Its IP address, or that of its proxy.
-    address: Option<String>,
-    /// Its header `User-Agent`.
-    user_agent: Option<String>,
 }
 
 /// The state of the route.
@@ -154,9 +129,9 @@ pub(super) fn recent(tallies: &[RefusalTally], now: UnixNanos) -> Vec<RefusedSen
         let Some(latest) = of_cause.clone().max_by_key(|tally| tally.last) else { continue };
 
         entries.push(RefusedSenders {
-            cause: cause.name(),
-            summary: cause.summary(),
-            remedy: cause.remedy(),
+            cause: cause.name().to_owned(),
+            summary: cause.summary().to_owned(),
+            remedy: cause.remedy().to_owned(),
             harmless: cause == RefusalCause::OtherSignal,
             count: of_cause.map(|tally| tally.count).sum(),
             last_unix_ms: latest.last.as_millis(),
@@ -183,7 +158,10 @@ vivace_distributor_last_refusal_timestamp_seconds{tenant="",cause="origin"} 1000
         let tallies = tallies_in(&samples);
 
         let entries = recent(&tallies, UnixNanos::from_secs(1600));
-        assert_eq!((entries[0].cause, entries[0].count, entries[0].last_unix_ms), ("origin", 4, 1_000_000));
+        assert_eq!(
+            (entries[0].cause.as_str(), entries[0].count, entries[0].last_unix_ms),
+            ("origin", 4, 1_000_000)
+        );
         assert!(recent(&tallies, UnixNanos::from_secs(1601)).is_empty());
     }
 }

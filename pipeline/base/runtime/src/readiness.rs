@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use schemars::JsonSchema;
 use serde::Serialize;
 use tokio_util::sync::CancellationToken;
 
@@ -38,8 +39,9 @@ struct Check {
     partitions: BTreeMap<u32, PartitionReport>,
 }
 
-/// The detailed report, for people and machines.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+/// Whether a process is ready, and why not.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(rename = "Readiness")]
 pub struct ReadinessReport {
     /// Whether the process is ready.
     pub ready: bool,
@@ -50,8 +52,9 @@ pub struct ReadinessReport {
     pub checks: Vec<CheckReport>,
 }
 
-/// The report of a check.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+/// The state of a stage or a dependency.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(rename = "ReadinessCheck")]
 pub struct CheckReport {
     /// The stage or dependency.
     pub name: Cow<'static, str>,
@@ -69,7 +72,8 @@ pub struct CheckReport {
 }
 
 /// The state of one partition of a stage.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(rename = "PartitionReadiness")]
 pub struct PartitionReport {
     /// Its number.
     pub partition: u32,

@@ -78,6 +78,31 @@ pub struct Advice {
     pub only_sampled: bool,
 }
 
+/// The spans of a trace that have a text.
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+#[schemars(!default)]
+pub struct TraceMatches {
+    /// The 10,000 that started first.
+    pub spans: Vec<MatchingSpan>,
+    /// The number of all matches.
+    pub total: usize,
+    /// Why the answer is partial.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+}
+
+/// A span that has the text.
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+#[schemars(!default)]
+pub struct MatchingSpan {
+    /// Its id, in hex.
+    pub id: String,
+    /// OTLP's number of its kind. A client and its server may have the same id.
+    pub kind: u8,
+}
+
 /// What an outline says about the whole trace.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]

@@ -3,8 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use schemars::JsonSchema;
-use serde::Serialize;
+use vivace_api::environments::{Environment, Environments, HiddenByScope};
 use vivace_input::ENVIRONMENT_KEYS;
 use vivace_model::IndirectSort;
 use vivace_query::{Group, Groups, QueryError};
@@ -15,40 +14,6 @@ use crate::Scope;
 use crate::roles::is_request;
 use crate::scope::is_in_environment;
 use crate::services::service_of;
-
-/// The environments of a time range.
-#[derive(Debug, Serialize, JsonSchema)]
-pub struct Environments {
-    /// Those with most spans come first.
-    environments: Vec<Environment>,
-    /// What `environment` and `scope` leave out, if one of them is given.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    hidden: Option<Hidden>,
-}
-
-/// What a scope leaves out.
-#[derive(Debug, Serialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-#[schemars(rename = "HiddenByScope")]
-struct Hidden {
-    /// The number of services that have spans only outside it.
-    services: usize,
-    /// Those of them that are left out only because they lack one of its attributes.
-    unlabelled: Vec<String>,
-    /// The number of health checks of its own services that it leaves out.
-    health_checks: u64,
-}
-
-/// A value of `deployment.environment.name` or `deployment.environment`.
-#[derive(Debug, Serialize, JsonSchema)]
-struct Environment {
-    /// The value.
-    name: String,
-    /// The number of its spans.
-    spans: u64,
-    /// Its condition in TraceQL. It has parentheses, so that clients can join it with other conditions.
-    condition: String,
-}
 
 /// Lists all environments, also those outside the scope.
 pub async fn environments(scope: Scope) -> Result<Environments, QueryError> {
@@ -75,7 +40,7 @@ pub async fn environments(scope: Scope) -> Result<Environments, QueryError> {
     scope.read(aggregate, read).await
 }
 
-async fn hidden_by(scope: &Scope) -> Result<Hidden, QueryError> {
+async fn hidden_by(scope: &Scope) -> Result<HiddenByScope, QueryError> {
     let inside = scope.clone().with_health_checks().narrow(Pipeline::filter([]));
     let everything = scope.clone().in_environment(None).estimating(true);
 
@@ -88,7 +53,7 @@ async fn hidden_by(scope: &Scope) -> Result<Hidden, QueryError> {
     let read = move |groups: &Groups| {
         let [all, candidates, shown] =
             by_service.map(|grouping| groups.of(grouping).map(service_of).collect::<BTreeSet<_>>());
-        Hidden {
+        HiddenByScope {
             services: all.difference(&shown).count(),
             unlabelled: candidates.difference(&shown).map(|name| name.text.clone()).collect(),
             health_checks: health_checks.map_or(0, |grouping| groups.total(grouping).count),

@@ -12,6 +12,7 @@ use serde::Serialize;
 use vivace_api::Estimate;
 use vivace_api::changes::Heatmap;
 use vivace_api::differences::Comparison;
+use vivace_api::environments::Environments;
 use vivace_endpoint::api::Api;
 use vivace_endpoint::error::ApiError;
 use vivace_endpoint::openapi::{Operation, Parameter};
@@ -333,7 +334,7 @@ const ENVIRONMENTS: Operation = Operation {
     ..Operation::GET
 };
 
-async fn environments(request: ApiRequest, window: RollupWindow) -> Summary<environments::Environments> {
+async fn environments(request: ApiRequest, window: RollupWindow) -> Summary<Environments> {
     respond(window.scope(&request)?, &request.api, "environments", environments::environments).await
 }
 

@@ -17,6 +17,7 @@ use object_store::ObjectStore;
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tracing::{info, warn};
+use vivace_api::status::{Deletions, DiskReport};
 use vivace_ledger::{Chain, LedgerError, LedgerMemory, PartitionState, delete_files};
 use vivace_log::{SharedLog, TopicsConfig};
 use vivace_model::{Clock, Limits, Partition, Random, causes};
@@ -24,14 +25,14 @@ use vivace_runtime::{LogThrottle, ReadinessCheck, Watched, caught};
 
 use self::blocks::Blocks;
 use self::history::{TrimError, trim};
-use crate::deletions::Deletions;
+use crate::deletions;
 use crate::eviction::end_of;
 use crate::forecast::seconds_of_days;
 use crate::limit::DiskLimit;
 use crate::limit_guard::LimitGuard;
 use crate::meter::Meter;
 use crate::metrics::Metrics;
-use crate::report::{DiskReport, Situation, held};
+use crate::report::{DiskState, Situation, held};
 use crate::room::{Grant, Room};
 use crate::survey::{Plan, Survey};
 
@@ -68,7 +69,7 @@ pub struct Dependencies {
     /// Where writers take their room.
     pub room: Room,
     /// Where each measurement is published.
-    pub reports: watch::Sender<Option<DiskReport>>,
+    pub reports: watch::Sender<Option<DiskState>>,
     /// Where problems are shown.
     pub readiness: ReadinessCheck,
     /// The metrics.
@@ -201,7 +202,7 @@ impl DiskKeeper {
         };
 
         let report = situation.report(plan.forecast, self.deletions.clone(), refusal.is_some());
-        self.publish(DiskReport { deleted_until: self.guard.record.deleted_until.clone(), ..report });
+        self.publish(report);
         room_made?;
         Ok(refusal.or_else(|| self.guard.record.hold.map(|hold| ("hold", held(&hold)))))
     }
@@ -302,7 +303,7 @@ impl DiskKeeper {
                 .metrics
                 .deleted_spans
                 .inc_by(expired.iter().map(|stored| stored.block.rows).sum());
-            self.deletions.add(&expired, self.dependencies.clock.now());
+            deletions::add(&mut self.deletions, &expired, self.dependencies.clock.now());
             for stored in &expired {
                 let until = self.guard.record.deleted_until.entry(stored.block.tenant.clone()).or_default();
                 *until = end_of(&stored.block).max(*until);
@@ -341,6 +342,7 @@ impl DiskKeeper {
         metrics.available_bytes.set(report.available_bytes.cast_signed());
         metrics.fits_seconds.set(seconds_of_days(report.estimated_days.unwrap_or(0.0)) as i64);
         metrics.held_spans.set(self.guard.record.hold.map_or(0, |hold| hold.spans).cast_signed());
-        reports.send_replace(Some(report));
+        reports
+            .send_replace(Some(DiskState { report, deleted_until: self.guard.record.deleted_until.clone() }));
     }
 }

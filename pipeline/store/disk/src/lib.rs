@@ -31,7 +31,7 @@ pub use meter::{FolderMeter, Meter};
 pub use metrics::Metrics;
 pub use preview::{LimitPreview, preview_limit};
 pub use record::{HOLD_TIME, confirm_limit, forget_limit, held_limit, largest_volume};
-pub use report::DiskReport;
+pub use report::DiskState;
 pub use room::{BlockRoom, Room};
 pub use seal_requests::SealRequests;
 pub use usage::{Measurement, Volume};

@@ -2,43 +2,25 @@
 
 use std::collections::BTreeMap;
 
-use schemars::JsonSchema;
-use serde::Serialize;
+use vivace_api::status::{Deletions, DiskReport};
 use vivace_model::quantity::bytes;
 use vivace_model::{ByteSize, TenantId, UnixNanos, counted};
 
 use crate::budget::Budget;
-use crate::deletions::Deletions;
 use crate::forecast::{Forecast, seconds_of_days};
 use crate::limit::DiskLimit;
 use crate::record::Hold;
 use crate::usage::Usage;
 
-/// The state of the data folder of a single server.
-#[derive(Clone, Debug, Serialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct DiskReport {
-    /// The size of Vivace's files in it.
-    pub(crate) used_bytes: u64,
-    /// The size of the other files in it.
-    pub(crate) foreign_bytes: u64,
-    /// The limit of the folder; none if it has none.
-    pub(crate) limit_bytes: Option<u64>,
-    /// The free space of its volume.
-    pub(crate) available_bytes: u64,
-    /// The days of traces that fit, at the current rate.
-    pub(crate) estimated_days: Option<f64>,
-    /// The estimate as a sentence.
-    pub(crate) estimate: Option<String>,
-    /// What an operator should do before spans are refused.
-    pub(crate) warning: Option<String>,
-    /// The last tenants that have lost traces to the limit, the most recent first.
-    pub(crate) deleted: Deletions,
-    #[serde(skip)]
+/// What the keeper publishes after each round.
+#[derive(Clone, Debug)]
+pub struct DiskState {
+    /// What the status shows.
+    pub report: DiskReport,
     pub(crate) deleted_until: BTreeMap<TenantId, UnixNanos>,
 }
 
-impl DiskReport {
+impl DiskState {
     /// The tenants that have ever lost traces to the limit, each with the end of its newest deleted span.
     pub fn deletions(&self) -> impl Iterator<Item = (&TenantId, UnixNanos)> {
         self.deleted_until.iter().map(|(tenant, until)| (tenant, *until))
@@ -78,7 +60,6 @@ impl Situation {
             estimate: forecast.map(estimate),
             warning,
             deleted,
-            deleted_until: BTreeMap::new(),
         }
     }
 

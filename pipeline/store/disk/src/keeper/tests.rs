@@ -142,8 +142,12 @@ impl Fixture {
         (metrics.refusing.get(), metrics.volume_full.get())
     }
 
-    fn report(&self) -> DiskReport {
+    fn published(&self) -> DiskState {
         self.keeper.dependencies.reports.borrow().clone().unwrap()
+    }
+
+    fn report(&self) -> DiskReport {
+        self.published().report
     }
 
     fn write(&self, path: &str, bytes: u64) {
@@ -204,7 +208,7 @@ async fn deletions_are_reported_after_a_restart_without_the_limit() {
     fixture.keeper.round().await;
 
     let newest = block(7, BLOCK_BYTES);
-    assert!(fixture.report().deletions().any(|deletion| deletion == (&newest.tenant, end_of(&newest))));
+    assert!(fixture.published().deletions().any(|deletion| deletion == (&newest.tenant, end_of(&newest))));
 }
 
 #[tokio::test]
@@ -212,7 +216,7 @@ async fn without_a_limit_nothing_goes() {
     let mut fixture = Fixture::new(None).await;
     assert_eq!(fixture.settle().await.len(), 12);
     assert!(fixture.room.take_for_spans(1 << 50));
-    assert!(fixture.keeper.dependencies.reports.borrow().as_ref().unwrap().estimate.is_some());
+    assert!(fixture.report().estimate.is_some());
     assert!(!fixture.room.is_needed());
 
     fixture.write("core", 2 << 30);

@@ -7,8 +7,7 @@ mod outline_json;
 use axum::extract::Path;
 use axum::http::{HeaderValue, header};
 use axum::response::{IntoResponse, Response};
-use schemars::JsonSchema;
-use serde::Serialize;
+use vivace_api::messages::{MatchingSpan, TraceMatches};
 use vivace_api::{KeyValue, Number};
 use vivace_endpoint::api::Api;
 use vivace_endpoint::error::ApiError;
@@ -202,27 +201,6 @@ parameters! {
         ).required(),
         lookup: UncroppedLookup,
     }
-}
-
-/// The spans of a trace that have a text.
-#[derive(Serialize, JsonSchema)]
-struct TraceMatches {
-    /// The 10,000 that started first.
-    spans: Vec<MatchingSpan>,
-    /// The number of all matches.
-    total: usize,
-    /// Why the answer is partial.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    message: Option<String>,
-}
-
-/// A span that has the text.
-#[derive(Serialize, JsonSchema)]
-struct MatchingSpan {
-    /// Its id, in hex.
-    id: String,
-    /// OTLP's number of its kind. A client and its server may have the same id.
-    kind: u8,
 }
 
 async fn matches(
