@@ -27,7 +27,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 use vivace_compactor::Retention;
 use vivace_model::{Limits, Overrides, QueryLimits, RetentionLimits, TenantLimits, TenantOverrides, counted};
-use vivace_runtime::{Environment, Readiness, Watched, from_yaml};
+use vivace_runtime::{Environment, Readiness, Watched, WatchedError, from_yaml, read_file};
 
 pub(crate) use self::api::{OPERATIONS, routes};
 pub(crate) use self::config::LimitsConfig;
@@ -73,7 +73,7 @@ impl LimitSources {
         let file = if path.as_os_str().is_empty() {
             Watched::fixed(OverridesFile::default())
         } else {
-            Watched::open_text(path.clone(), OverridesFile::parse).context("VIVACE_OVERRIDES_FILE")?
+            OverridesFile::watch(path).context("VIVACE_OVERRIDES_FILE")?
         };
         let has_tenants = settings.process.multitenancy_enabled;
         let settings = defaults(settings);
@@ -148,6 +148,14 @@ impl LimitSources {
 }
 
 impl OverridesFile {
+    fn watch(path: &Path) -> Result<Watched<Self>, WatchedError> {
+        let file = path.to_owned();
+        Watched::load(path.to_owned(), move || {
+            let parsed = Self::parse(&read_file(&file)?);
+            parsed.map_err(|problem| WatchedError::Content { path: file.clone(), problem })
+        })
+    }
+
     fn read(path: &Path) -> Result<Self> {
         let text =
             std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;

@@ -13,7 +13,8 @@ use vivace_model::quantity::bytes;
 use vivace_model::{OffsetRange, Partition, causes};
 use vivace_operate::commands::pairing;
 use vivace_operate::{
-    AuditOptions, Auditor, Bucket, FilesReport, Findings, Orphans, PartitionReport, Quarantined, Verdict,
+    AuditOptions, Auditor, Bucket, FilesReport, Findings, LogUnavailable, Orphans, PartitionReport,
+    Quarantined, Verdict,
 };
 
 use crate::host::LocalHost;
@@ -100,14 +101,8 @@ async fn look(arguments: &Arguments, settings: &CommandSettings) -> Result<Verdi
     let grace = arguments.grace.unwrap_or(promised.min(GRACE));
     let auditor =
         Auditor::new(bucket, AuditOptions { deep: arguments.deep, grace }).with_records_of(log.clone());
-    let looks = stream::iter(partitions).map(|partition| {
-        let (auditor, log, topic) = (&auditor, log.as_ref(), topic.as_str());
-        let held = async move {
-            let held = watermarks(log, topic, partition).await;
-            held.map_err(|error| format!("the log does not answer: {error:#}"))
-        };
-        auditor.partition(partition, held)
-    });
+    let looks = stream::iter(partitions)
+        .map(|partition| auditor.partition(partition, watermarks(log.as_ref(), &topic, partition)));
     let reports: Vec<PartitionReport> = looks.buffered(PARTITIONS_AT_ONCE).collect().await;
     let verdicts = reports.iter().map(PartitionReport::verdict).chain(files.iter().map(FilesReport::verdict));
     let mut verdict = verdicts.max().unwrap_or(Verdict::Clean);
@@ -155,7 +150,7 @@ async fn watermarks(
     log: Option<&SharedLog>,
     topic: &str,
     partition: Partition,
-) -> Result<Option<OffsetRange>> {
+) -> Result<Option<OffsetRange>, LogUnavailable> {
     let Some(log) = log else { return Ok(None) };
     Ok(Some(tokio::time::timeout(LOG_WAIT, log.watermarks(topic, partition)).await??))
 }

@@ -25,6 +25,7 @@ use vivace_model::{BlockId, ErrorKind, OffsetRange, Partition, causes};
 pub use self::files::FilesReport;
 pub use self::orphans::Orphans;
 pub use self::report::{Findings, PartitionReport, Quarantined, Verdict};
+use crate::error::LogUnavailable;
 use crate::{Bucket, OperateError, digests};
 
 /// Entries read concurrently.
@@ -70,7 +71,7 @@ impl Auditor {
     pub async fn partition(
         &self,
         partition: Partition,
-        log: impl Future<Output = Result<Option<OffsetRange>, String>>,
+        log: impl Future<Output = Result<Option<OffsetRange>, LogUnavailable>>,
     ) -> PartitionReport {
         let mut report = PartitionReport::new(partition);
         if let Err(error) = self.look(&mut report, log).await {
@@ -95,7 +96,7 @@ impl Auditor {
     async fn look(
         &self,
         report: &mut PartitionReport,
-        log: impl Future<Output = Result<Option<OffsetRange>, String>>,
+        log: impl Future<Output = Result<Option<OffsetRange>, LogUnavailable>>,
     ) -> Result<(), OperateError> {
         let chain = self.bucket.chain(report.partition);
         let (entries, snapshots) = chain.listed().await?;

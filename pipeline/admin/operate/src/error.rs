@@ -1,8 +1,10 @@
 //! Errors of the operator's commands.
 
+use tokio::time::error::Elapsed;
 use vivace_block::BlockError;
 use vivace_digest::DigestError;
 use vivace_ledger::LedgerError;
+use vivace_log::LogError;
 use vivace_model::ErrorKind;
 use vivace_saved::SavedError;
 use vivace_traceql::EvalError;
@@ -65,4 +67,14 @@ impl OperateError {
             Self::Refused(_) => ErrorKind::Invalid,
         }
     }
+}
+
+/// Why an audit cannot compare a chain with the log.
+#[derive(Debug, thiserror::Error)]
+#[error("the log does not answer")]
+pub enum LogUnavailable {
+    /// The request has failed.
+    Failed(#[from] LogError),
+    /// The request has timed out.
+    TimedOut(#[from] Elapsed),
 }

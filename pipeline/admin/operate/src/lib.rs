@@ -34,7 +34,7 @@ pub use audit::{
 };
 pub use bucket::Bucket;
 pub use discard::{DiscardOptions, Discarded, discard};
-pub use error::OperateError;
+pub use error::{LogUnavailable, OperateError};
 pub use folder_requests::{FolderRequestError, FolderRequests};
 pub use layouts::{LayoutCounts, count_layouts};
 pub use listing::{BlockFilter, duckdb, files, live_blocks};

@@ -245,7 +245,7 @@ async fn whatever_is_damaged_is_named() {
     assert_eq!(auditor.partition(P, log(0, 20)).await.verdict(), Verdict::Clean);
     assert_eq!(auditor.partition(P, log(0, 19)).await.verdict(), Verdict::Violated);
     assert!(!auditor.partition(P, log(25, 30)).await.warnings.is_empty());
-    let silent = ready(Err("the log does not answer".to_owned()));
+    let silent = async { Ok(tokio::time::timeout(Duration::ZERO, std::future::pending()).await?) };
     assert_eq!(auditor.partition(P, silent).await.verdict(), Verdict::Unknown);
     // An entry is gone, and one after it is there.
     let entry = vivace_ledger::ledger_folder().join("vivace.spans").join("0");

@@ -142,20 +142,6 @@ impl<T> Watched<T> {
 }
 
 impl<T: PartialEq> Watched<T> {
-    /// Reads the file, and makes the value from its text.
-    ///
-    /// # Errors
-    /// [`WatchedError`] if it cannot be read, is larger than 4 MiB, or `parse` refuses it.
-    pub fn open_text(
-        path: PathBuf,
-        parse: impl Fn(&str) -> Result<T, String> + Send + Sync + 'static,
-    ) -> Result<Self, WatchedError> {
-        let file = path.clone();
-        Self::load(path, move || {
-            parse(&read_file(&file)?).map_err(|problem| WatchedError::Content { path: file.clone(), problem })
-        })
-    }
-
     /// Makes the value by `load`, which reads its files with [`read_file`]; log lines name `path`.
     ///
     /// # Errors
@@ -367,12 +353,19 @@ mod tests {
         if value.size < 100 { Ok(value) } else { Err("size must be below 100".into()) }
     }
 
+    fn open(path: &Path) -> Result<Watched<Value>, WatchedError> {
+        let file = path.to_owned();
+        Watched::load(path.to_owned(), move || {
+            check(&read_file(&file)?).map_err(|problem| WatchedError::Content { path: file.clone(), problem })
+        })
+    }
+
     #[tokio::test(start_paused = true)]
     async fn a_changed_file_comes_into_force_and_a_wrong_one_does_not() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("values.yaml");
         std::fs::write(&path, "size: 1").unwrap();
-        let watched = Watched::open_text(path.clone(), check).unwrap();
+        let watched = open(&path).unwrap();
         let readiness = Readiness::default();
         watched.report_to(readiness.dependency("values"));
         std::fs::write(&path, "size: 2").unwrap();
@@ -383,7 +376,7 @@ mod tests {
             watched.look();
             assert_eq!((watched.current().size, watched.0.wrong.get()), (2, 1), "{wrong}");
             assert!(readiness.report().checks[0].detail.is_some());
-            assert!(Watched::open_text(path.clone(), check).is_err());
+            assert!(open(&path).is_err());
         }
         std::fs::remove_file(&path).unwrap();
         watched.look();
@@ -429,7 +422,7 @@ mod tests {
         let path = folder.path().join("values.yaml");
         let write = |size: u32| std::fs::write(&path, format!("size: {size}")).unwrap();
         write(1);
-        let watched = Watched::open_text(path.clone(), check).unwrap();
+        let watched = open(&path).unwrap();
         let recent = || watched.recent_versions().iter().map(|value| value.size).collect::<Vec<_>>();
         tokio::time::sleep(Duration::from_secs(100)).await;
         write(2);

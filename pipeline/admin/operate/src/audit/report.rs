@@ -8,6 +8,8 @@ use vivace_digest::DigestError;
 use vivace_ledger::{Entry, EntryBody, PartitionState};
 use vivace_model::{Offset, OffsetRange, Partition, UnixNanos, causes};
 
+use crate::LogUnavailable;
+
 /// Most findings of a kind that are listed; others are counted.
 const LISTED_MAX: usize = 50;
 
@@ -218,12 +220,16 @@ impl PartitionReport {
 
     /// Compares the chain with the topic: it cannot be ahead, and offsets that the topic lost before they were ingested
     /// are lost. The watermarks must be read after the chain.
-    pub(crate) fn compare_log(&mut self, state: &PartitionState, log: Result<Option<OffsetRange>, String>) {
+    pub(crate) fn compare_log(
+        &mut self,
+        state: &PartitionState,
+        log: Result<Option<OffsetRange>, LogUnavailable>,
+    ) {
         let end = state.end();
         let log = match log {
             Ok(Some(log)) => log,
             Ok(None) => return,
-            Err(reason) => return self.unknown.add(reason),
+            Err(error) => return self.unknown.add(causes(&error)),
         };
         if end > log.end {
             self.violations
