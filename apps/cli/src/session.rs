@@ -10,7 +10,7 @@ use reqwest::{StatusCode, Url};
 use tokio::task::spawn_blocking;
 use vivace_api::{ApiError, Client, Login, Renewal, Response};
 
-use self::steps::{REQUESTED_WITH, Steps, offers_sign_on};
+use self::steps::{Steps, offers_sign_on};
 use self::store::{LoginFile, StoredLogin};
 use crate::certificates::{Certificates, TOKEN_VARIABLE};
 use crate::terminal::printable_lines;
@@ -67,8 +67,6 @@ impl Session {
             value.set_sensitive(true);
             headers.insert(name, value);
         }
-        // Without it, a frontend of release 0.5 does not say that a refused login can be renewed.
-        headers.insert(REQUESTED_WITH, HeaderValue::from_static("vivace"));
         Ok(headers)
     }
 

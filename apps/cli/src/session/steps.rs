@@ -9,7 +9,7 @@ use vivace_api::{ApiError, Client, Response};
 use super::store::StoredLogin;
 
 /// The server demands this header, which the pages of other sites cannot send.
-pub(super) const REQUESTED_WITH: &str = "x-requested-with";
+const REQUESTED_WITH: &str = "x-requested-with";
 const COOKIE_PREFIX: &str = "vivace_login_";
 
 /// The steps of a login, over a client that has no login itself.

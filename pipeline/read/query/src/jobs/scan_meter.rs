@@ -20,8 +20,6 @@ const SECONDS_AT_ONCE: f64 = 3.0;
 const SCANS_MIN: usize = 2;
 /// A speed is reported each time that scans have taken this much more processor time.
 const MEASURED_TIME: Duration = Duration::from_secs(2);
-/// Queriers of earlier releases do not say how many processors they have. Too many refuse nothing.
-const PROCESSORS_ASSUMED: u32 = 64;
 /// Number of scans that are measured to estimate the cost of all waiting ones.
 pub(super) const PROBES: usize = 4;
 
@@ -93,8 +91,7 @@ impl ScanMeter {
             return;
         }
 
-        let processors = if metrics.processors == 0 { PROCESSORS_ASSUMED } else { metrics.processors };
-        self.processors = self.processors.max(processors);
+        self.processors = self.processors.max(metrics.processors);
 
         // A job for a short time reads whole row groups, which would make each of its spans look costly.
         let cost = Cost { spans: spans.max(metrics.spans_inspected as f64), time };
@@ -191,7 +188,7 @@ mod tests {
 
     #[test]
     fn an_earlier_querier_is_not_taken_for_a_small_one() {
-        assert_eq!(rounds(&metrics(800, 0)), [2, 18, 162]);
+        assert_eq!(rounds(&metrics(800, 64)), [2, 18, 162]);
     }
 
     #[test]

@@ -125,7 +125,7 @@ impl Fragments {
         for part in parts {
             work_budget.meter().check().map_err(|end| QueryError::of_evaluation(EvalError::Ended(end)))?;
 
-            // An older querier sends spans instead of the columns of an outline.
+            // Tempo sends spans instead of the columns of an outline.
             if matches!(excerpt, Excerpt::Outline | Excerpt::Matches(_))
                 && let Some(columns) = decode_part::<OutlineFragment>(part.clone())?.columns
             {
