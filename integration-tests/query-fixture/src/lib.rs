@@ -6,6 +6,7 @@
 #![allow(missing_docs, missing_debug_implementations, reason = "only tests use it")]
 
 pub mod caller;
+mod digests;
 pub mod scripted;
 pub mod status;
 
@@ -53,6 +54,8 @@ pub use vivace_query_frontend::{IncidentMetrics, IncidentsConfig, QueryFrontend,
 use vivace_runtime::{BuildInfo, GrpcClient, Readiness, Watched};
 use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock};
 use vivace_testkit::of_service;
+
+pub use self::digests::digest_blocks;
 
 pub const SPANS: &str = "vivace.spans";
 pub const LEDGER: &str = "vivace.ledger";

@@ -25,8 +25,7 @@ use vivace_model::{BlockId, ErrorKind, OffsetRange, Partition, causes};
 pub use self::files::FilesReport;
 pub use self::orphans::Orphans;
 pub use self::report::{Findings, PartitionReport, Quarantined, Verdict};
-use crate::error::LogUnavailable;
-use crate::{Bucket, OperateError, digests};
+use crate::{Bucket, LogUnavailable, OperateError, digests};
 
 /// Entries read concurrently.
 const ENTRIES_AT_ONCE: usize = 16;

@@ -15,7 +15,8 @@ mod reader;
 pub mod samples;
 mod section_builder;
 mod sections;
-pub mod testing;
+#[cfg(test)]
+mod testing;
 pub mod trace_ids;
 mod writer;
 

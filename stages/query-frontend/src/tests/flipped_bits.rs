@@ -10,11 +10,11 @@ use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
 use serde_json::Value;
 use vivace_block::Region::{ColumnIndex, Directory, TraceFilter, ValueFilter};
-use vivace_digest::testing::digest_blocks;
 use vivace_ledger::{EntryBody, Proposal};
 use vivace_model::{ManualClock, OffsetRange, Random, TraceId, partition_of};
 use vivace_operate::{AuditOptions, Auditor, Bucket, FilesReport, Verdict};
 use vivace_proto::otlp::trace::{Span, TracesData};
+use vivace_query_fixture::digest_blocks;
 use vivace_testkit::attribute;
 
 use super::fixture::{Fixture, HttpResponse, NOW, Options, PARTITIONS, SPANS, home, span, traces};

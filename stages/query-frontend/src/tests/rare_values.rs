@@ -87,7 +87,7 @@ impl Shop {
             fixture.ingest(Partition(0), 1, data).await;
         }
         let state = fixture.chain(Partition(0)).load().await.unwrap();
-        vivace_digest::testing::digest_blocks(&fixture.store, &state, 4).await.unwrap();
+        vivace_query_fixture::digest_blocks(&fixture.store, &state, 4).await.unwrap();
         shop
     }
 

@@ -2,7 +2,7 @@
 
 use futures::TryStreamExt;
 use object_store::ObjectStoreExt;
-use vivace_digest::testing::digest_blocks;
+use vivace_query_fixture::digest_blocks;
 
 use super::long_traces::{BEGIN, Case, HOUR, id, stored};
 

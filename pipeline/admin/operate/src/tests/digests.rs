@@ -1,7 +1,7 @@
 //! Redaction and audit of a bucket with digests.
 
 use vivace_digest::DigestFolder;
-use vivace_digest::testing::digest_blocks;
+use vivace_query_fixture::digest_blocks;
 use vivace_rollups::{Dependencies, RollupFolder, count_all};
 
 use super::*;

@@ -5,13 +5,13 @@ mod records;
 mod scopes;
 
 use serde_json::json;
-use vivace_digest::testing::digest_blocks;
 use vivace_model::ByteSize;
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{FoundSeries, Label, PartialSeries, SearchJob};
 use vivace_proto::otlp::trace::span::Link;
 use vivace_proto::otlp::trace::{ResourceSpans, Status};
+use vivace_query_fixture::digest_blocks;
 use vivace_query_fixture::scripted::Scripted;
 use vivace_testkit::{attribute, of_resource, of_service};
 use vivace_traceql::LabelKey;

@@ -4,9 +4,9 @@
 mod late_spans;
 
 use serde_json::json;
-use vivace_digest::testing::digest_blocks;
 use vivace_proto::otlp::common::{AnyValue, ArrayValue};
 use vivace_proto::otlp::trace::Status;
+use vivace_query_fixture::digest_blocks;
 use vivace_testkit::{attribute, of_service};
 
 use super::*;

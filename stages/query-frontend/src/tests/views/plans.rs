@@ -1,9 +1,9 @@
 //! A plan says what its query then reads, scans nothing itself, and tells a caller with a mask nothing of the data.
 
 use vivace_api::plan::{AccessPath, Plan};
-use vivace_digest::testing::digest_blocks;
 use vivace_model::UnixNanos;
 use vivace_query::PathLabels;
+use vivace_query_fixture::digest_blocks;
 use vivace_summaries::Scope;
 use vivace_summaries::service_map::{Unjoined, service_map};
 use vivace_testkit::{attribute, of_service};

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use vivace_digest::DigestFolder;
 use vivace_digest::samples::is_drawn;
-use vivace_digest::testing::digest_blocks;
 use vivace_model::time_units::HOUR;
 use vivace_model::{ByteSize, TenantId};
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{FoundSeries, SearchJob};
 use vivace_proto::otlp::trace::Status;
+use vivace_query_fixture::digest_blocks;
 
 use super::*;
 use crate::tests::fixture::PARTITIONS;
