@@ -140,7 +140,7 @@ pub struct Change {
     /// Its `deployment.environment.name`, if its spans have one. Each environment has incidents of its own.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub environment: Option<String>,
-    /// What to look at, the likeliest first. There are several if the spans fit each. Earlier releases send none.
+    /// What to look at, the likeliest first. There are several if the spans fit each.
     pub culprits: Vec<Culprit>,
     /// For each culprit that is a dependency, its product, such as `postgresql`. Only the server knows them.
     #[serde(skip)]
@@ -161,13 +161,13 @@ pub struct Change {
     pub dependency_system: Option<String>,
     /// Such as "orders GET /orders is 5.2 times slower". It begins with the service and the operation.
     pub summary: String,
-    /// The summary in parts. Earlier releases send none.
+    /// The summary in parts.
     pub summary_parts: Vec<SentencePart>,
     /// The part of the summary that says how much, such as "5.2 times slower".
     pub figure: String,
     /// Whole sentences with the numbers, the version and the affected services.
     pub detail: String,
-    /// The detail in parts. Earlier releases send none.
+    /// The detail in parts.
     pub detail_parts: Vec<SentencePart>,
     /// Such as "About 1,200 requests failed."; empty if that is not known.
     pub impact: String,

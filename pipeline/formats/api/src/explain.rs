@@ -23,11 +23,11 @@ use crate::differences::Comparison;
 pub struct Explanation {
     /// The answer in one sentence, without a full stop.
     pub summary: String,
-    /// The same sentence in parts. Earlier releases send none.
+    /// The same sentence in parts.
     pub summary_parts: Vec<SentencePart>,
     /// What kind of answer it is.
     pub verdict: Verdict,
-    /// What to look at, the likeliest first: for an incident, its culprits. Earlier releases send none.
+    /// What to look at, the likeliest first: for an incident, its culprits.
     pub culprits: Vec<Culprit>,
     /// TraceQL for the spans that were asked about, before a named baseline divides them. None for all roots.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -41,7 +41,7 @@ pub struct Explanation {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub baseline: Option<Side>,
     /// The name of the baseline that was used, never `auto`. Without a name, it is `box` for durations, `others` for
-    /// `baselineQuery`, and `time` for `baselineStart`. Earlier releases send none.
+    /// `baselineQuery`, and `time` for `baselineStart`.
     pub baseline_name: String,
     /// The requests of the window take at least this long, if a box or the baseline `usual` has chosen them.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -96,7 +96,7 @@ pub struct Side {
     pub sampled: u64,
     /// Their mean duration.
     pub mean_ms: f64,
-    /// How far chance moves that mean, as a share of it: its 95 % margin. Earlier releases send none.
+    /// How far chance moves that mean, as a share of it: its 95 % margin.
     pub margin: f64,
     /// The share that failed, from 0 to 1.
     pub error_share: f64,
@@ -146,7 +146,7 @@ pub struct Finding {
     pub dependency: Option<String>,
     /// One sentence with numbers. It has neither `detail` nor `who`.
     pub summary: String,
-    /// The same sentence in parts. Earlier releases send none.
+    /// The same sentence in parts.
     pub summary_parts: Vec<SentencePart>,
     /// The statement or the error message that the sentence is about.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -271,7 +271,7 @@ pub struct Node {
     /// The same in the baseline, if there is one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub baseline: Option<NodeValues>,
-    /// Which differences from the baseline are more than chance. Earlier releases send none.
+    /// Which differences from the baseline are more than chance.
     pub changed: NodeChanges,
 }
 
@@ -317,7 +317,7 @@ pub struct NodeValues {
     pub ms: f64,
     /// Errors per request that began here.
     pub errors: f64,
-    /// Failed calls per request, wherever their errors began. None if no call has failed, and in earlier releases.
+    /// Failed calls per request, wherever their errors began. None if no call has failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failures: Option<f64>,
 }

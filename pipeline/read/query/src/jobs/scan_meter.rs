@@ -187,11 +187,6 @@ mod tests {
     }
 
     #[test]
-    fn an_earlier_querier_is_not_taken_for_a_small_one() {
-        assert_eq!(rounds(&metrics(800, 64)), [2, 18, 162]);
-    }
-
-    #[test]
     fn the_speed_needs_enough_processor_time_and_ignores_cached_jobs() {
         let mut meter = ScanMeter::new(3);
         let mut speed_after = |metrics: SearchJobMetrics| {
