@@ -220,6 +220,10 @@ mod tests {
         };
         assert_eq!(tenants("all"), Tenants::All);
         assert_eq!(tenants("[all]"), Tenants::Named([all].into()));
+
+        for name in ["12345", "007", "0x4bf92f3577b34da6a3ce929d0e0e4736"] {
+            assert_eq!(tenants(&format!("[{name}]")), Tenants::Named([name.parse().unwrap()].into()));
+        }
     }
 
     #[test]

@@ -2,8 +2,11 @@
 //! Owns: reading the entries that are well-formed, also if others are not. Does not own: what they permit.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
-use serde::Deserialize;
+use serde::de::value::SeqAccessDeserializer;
+use serde::de::{SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer};
 use vivace_runtime::from_yaml;
 
 use crate::permissions::Verb;
@@ -51,13 +54,37 @@ pub struct Entry {
 }
 
 /// `all`, or a list.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-#[serde(untagged)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WrittenTenants {
     /// Valid only as `all`.
     Word(String),
     /// Names of tenants.
     Names(Vec<String>),
+}
+
+/// An untagged enum would guess the type of each name, and so refuse one that looks like a number.
+impl<'de> Deserialize<'de> for WrittenTenants {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(TenantsVisitor)
+    }
+}
+
+struct TenantsVisitor;
+
+impl<'de> Visitor<'de> for TenantsVisitor {
+    type Value = WrittenTenants;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("a list of tenants, or all")
+    }
+
+    fn visit_str<E>(self, word: &str) -> Result<WrittenTenants, E> {
+        Ok(WrittenTenants::Word(word.to_owned()))
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, names: A) -> Result<WrittenTenants, A::Error> {
+        Vec::deserialize(SeqAccessDeserializer::new(names)).map(WrittenTenants::Names)
+    }
 }
 
 /// The well-formed entries, and the mistakes of all others.

@@ -10,7 +10,7 @@ use object_store::memory::InMemory;
 use serde_json::Value;
 use serde_json::json;
 use tower::ServiceExt;
-use vivace_model::{ByteSize, Key, Processor, TenantId};
+use vivace_model::{ByteSize, Key, PolicyValue, Processor, TenantId};
 
 use super::*;
 
@@ -108,6 +108,19 @@ fn a_long_number_may_stand_for_a_string() {
     let limits = limits_of(file);
     let shop = limits.of(&"shop".parse().unwrap());
     assert_eq!(shop.remote_write_headers["X-Id"].reveal(), "123456789012345678901234");
+}
+
+#[test]
+fn a_long_number_in_a_filter_policy_is_a_string() {
+    let attribute = "{ key: span.id, value: 123456789012345678901234 }";
+    let policy = format!("{{ exclude: {{ match_type: strict, attributes: [{attribute}] }} }}");
+    let processor = format!("{{ span_metrics: {{ filter_policies: [{policy}] }} }}");
+    let limits =
+        limits_of(&format!("overrides: {{ shop: {{ metrics_generator: {{ processor: {processor} }} }} }}"));
+
+    let shop = limits.of(&"shop".parse().unwrap());
+    let excluded = shop.metrics_generator.processor.span_metrics.filter_policies[0].exclude.as_ref().unwrap();
+    assert_eq!(excluded.attributes[0].value, PolicyValue::Text("123456789012345678901234".into()));
 }
 
 #[test]

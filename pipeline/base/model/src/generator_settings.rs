@@ -6,9 +6,11 @@
 //! nothing changes, and `skip_serializing_if` for that value (`packaging/README.md`).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serde::de::Visitor;
+use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::Secret;
 use crate::overridable::overridable;
@@ -293,7 +295,7 @@ pub struct PolicyAttribute {
 }
 
 /// The value of an attribute.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(untagged)]
 pub enum PolicyValue {
     /// `true` or `false`.
@@ -304,6 +306,51 @@ pub enum PolicyValue {
     Double(f64),
     /// Text, or a pattern.
     Text(String),
+}
+
+/// The derived implementation would refuse an integer beyond 64 bits, which is an id without quotes.
+impl<'de> Deserialize<'de> for PolicyValue {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(PolicyValueVisitor)
+    }
+}
+
+struct PolicyValueVisitor;
+
+impl Visitor<'_> for PolicyValueVisitor {
+    type Value = PolicyValue;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("a string, a number, true or false")
+    }
+
+    fn visit_bool<E>(self, value: bool) -> Result<PolicyValue, E> {
+        Ok(PolicyValue::Bool(value))
+    }
+
+    fn visit_i64<E>(self, value: i64) -> Result<PolicyValue, E> {
+        Ok(PolicyValue::Int(value))
+    }
+
+    fn visit_u64<E>(self, value: u64) -> Result<PolicyValue, E> {
+        Ok(i64::try_from(value).map_or(PolicyValue::Double(value as f64), PolicyValue::Int))
+    }
+
+    fn visit_i128<E>(self, value: i128) -> Result<PolicyValue, E> {
+        Ok(PolicyValue::Text(value.to_string()))
+    }
+
+    fn visit_u128<E>(self, value: u128) -> Result<PolicyValue, E> {
+        Ok(PolicyValue::Text(value.to_string()))
+    }
+
+    fn visit_f64<E>(self, value: f64) -> Result<PolicyValue, E> {
+        Ok(PolicyValue::Double(value))
+    }
+
+    fn visit_str<E>(self, value: &str) -> Result<PolicyValue, E> {
+        Ok(PolicyValue::Text(value.to_owned()))
+    }
 }
 
 impl GeneratorSettings {
