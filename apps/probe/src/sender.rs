@@ -64,7 +64,7 @@ impl Sender {
         let tenant =
             tenant.as_deref().map(str::parse).transpose().map_err(|_| SetupError::Header("tenant"))?;
         let token = Some(&config.otlp_token).filter(|token| !token.is_empty());
-        let authorization = token.map(|token| format!("Bearer {}", token.reveal()).parse());
+        let authorization = token.map(|token| format!("Bearer {}", token.reveal()).as_bytes().try_into());
         let authorization = authorization.transpose().map_err(|_| SetupError::Header("token"))?;
         let client = TraceServiceClient::new(endpoint.connect_lazy());
         Ok(Self { address: address.clone(), client, tenant, authorization })
