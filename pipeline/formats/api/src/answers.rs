@@ -120,8 +120,8 @@ pub struct ErrorLevel {
     pub service_ppm: u32,
     /// The failures that it may have caused in a million requests of the operation that suffers most.
     pub operation_ppm: u32,
-    /// The number of operations of which it fails far more requests than of their service.
-    pub broken_operations: u32,
+    /// Its errors in a million requests of each operation that suffers far more than its service, the worst first.
+    pub broken_ppm: Vec<u32>,
 }
 
 /// An answer to an incident, a mute for a scope, or an error to ignore. Unknown fields are refused, since a typo would

@@ -2,7 +2,10 @@
 //!
 //! The share of its service shows an error that spreads to further operations. That of the worst operation shows the
 //! outage of a small one. Counts do not know which request an error has failed, so the second is an upper bound.
-//! The level also counts the broken operations, so that one broken route does not excuse the next.
+//! The operations that it breaks are compared by rank (order statistics), so that one broken route does not excuse the
+//! next. Ranks are far less noisy than the shares of single small operations.
+
+use std::cmp::Reverse;
 
 use vivace_api::answers::ErrorLevel;
 use vivace_detector::Service;
@@ -18,6 +21,8 @@ pub(super) const STRAY_ERRORS: f64 = 2.0;
 const GROWTH_MAX: f64 = 3.0;
 /// Minimum level of an operation that the error has spread to. Three times this share of failures is an outage.
 const SPREAD_PPM_MIN: u32 = 100_000;
+/// Maximum number of broken operations in a level, so that a full list of answers fits into its file.
+const BROKEN_MAX: usize = 50;
 const MILLION: f64 = 1e6;
 
 /// The errors of a kind among some requests.
@@ -30,9 +35,8 @@ struct Share {
 /// The level of a kind, without its environment.
 pub(super) fn level_of(failures: &Failures, service: &Service, kind: &str) -> ErrorLevel {
     let service_ppm = Share::of_service(failures, service, kind).ppm();
+    let ranked = ranked_operations(failures, service, kind).into_iter().map(Share::ppm);
 
-    // This bound is far below that of an outage, so that noise alone adds no broken operation later.
-    let is_broken = |share: Share| share.ppm() > service_ppm.max(SPREAD_PPM_MIN);
     ErrorLevel {
         environment: None,
         service_ppm,
@@ -40,41 +44,41 @@ pub(super) fn level_of(failures: &Failures, service: &Service, kind: &str) -> Er
             .map(Share::ppm)
             .max()
             .unwrap_or_default(),
-        broken_operations: broken_operations(failures, service, kind, is_broken),
+        broken_ppm: ranked.filter(|ppm| *ppm > service_ppm.max(SPREAD_PPM_MIN)).take(BROKEN_MAX).collect(),
     }
 }
 
 /// Whether a kind is far more frequent than its level. Without requests that cannot be ruled out.
 pub(super) fn has_outgrown(level: &ErrorLevel, failures: &Failures, service: &Service, kind: &str) -> bool {
     let of_service = Share::of_service(failures, service, kind);
-    let has_outage = |share: Share| share.exceeds(level.service_ppm.max(SPREAD_PPM_MIN));
+
+    // If the list is full, its last level bounds those that it lacks.
+    let others_ppm =
+        level.broken_ppm.get(BROKEN_MAX - 1).copied().unwrap_or(level.service_ppm.max(SPREAD_PPM_MIN));
+    let levels = level.broken_ppm.iter().copied().chain(std::iter::repeat(others_ppm));
+    let mut ranked = ranked_operations(failures, service, kind).into_iter().zip(levels);
 
     of_service.requests == 0.0
         || of_service.exceeds(level.service_ppm)
         || Share::of_operations(failures, service, kind).any(|share| share.exceeds(level.operation_ppm))
-        || broken_operations(failures, service, kind, has_outage) > level.broken_operations
+        || ranked.any(|(share, level_ppm)| share.exceeds(level_ppm))
 }
 
-/// The number of operations that the errors of a kind suffice to break.
-fn broken_operations(
-    failures: &Failures,
-    service: &Service,
-    kind: &str,
-    is_broken: impl Fn(Share) -> bool,
-) -> u32 {
-    let mut shares: Vec<_> =
-        Share::of_operations(failures, service, kind).filter(|share| is_broken(*share)).collect();
-    shares.indirect_sort_by(|left, right| right.errors.total_cmp(&left.errors));
+/// Divides the errors of a kind among the operations, and returns their shares, the worst first.
+fn ranked_operations(failures: &Failures, service: &Service, kind: &str) -> Vec<Share> {
+    let worst_first = |share: &Share| Reverse(share.ppm());
+    let mut shares: Vec<_> = Share::of_operations(failures, service, kind).collect();
+    shares.indirect_sort_by_key(worst_first);
 
     let mut unassigned = failures.errors_of(kind, false);
-    let mut broken = 0;
-    for share in shares {
+    for share in &mut shares {
         // Failures beyond the errors of this kind have another cause.
-        let errors = share.errors.min(unassigned);
-        unassigned -= errors;
-        broken += u32::from(is_broken(Share { errors, ..share }));
+        share.errors = share.errors.min(unassigned);
+        unassigned -= share.errors;
     }
-    broken
+
+    shares.indirect_sort_by_key(worst_first);
+    shares
 }
 
 impl Share {
@@ -174,6 +178,29 @@ mod tests {
         assert!(outgrows(&broken_route, &timeouts(&[(400, 400), (50, 50), (0, 600), (0, 9000)], 0)));
         assert!(outgrows(&broken_route, &timeouts(&[(400, 400), (0, 50), (600, 600), (0, 9000)], 0)));
         assert!(!outgrows(&broken_route, &timeouts(&[(800, 800), (1, 50), (6, 600), (0, 9000)], 0)));
+    }
+
+    #[test]
+    fn a_route_that_fails_a_little_excuses_no_outage() {
+        let when_ignored = timeouts(&[(400, 400), (12, 100), (0, 600), (0, 9000)], 0);
+        assert!(!outgrows(&when_ignored, &timeouts(&[(400, 400), (25, 100), (0, 600), (0, 9000)], 0)));
+        assert!(outgrows(&when_ignored, &timeouts(&[(400, 400), (12, 100), (600, 600), (0, 9000)], 0)));
+        assert!(outgrows(&when_ignored, &timeouts(&[(400, 400), (100, 100), (0, 600), (0, 9000)], 0)));
+    }
+
+    #[test]
+    fn chance_may_move_the_errors_among_small_routes() {
+        let when_ignored = timeouts(&[(1, 15), (5, 15), (9, 15), (0, 9000)], 0);
+        assert!(!outgrows(&when_ignored, &timeouts(&[(10, 15), (1, 15), (4, 15), (0, 9000)], 0)));
+    }
+
+    #[test]
+    fn more_broken_routes_than_a_level_lists_stay_excused() {
+        let mut operations = vec![(10, 10); BROKEN_MAX + 1];
+        operations.push((0, 20_000));
+
+        let failures = timeouts(&operations, 0);
+        assert!(!outgrows(&failures, &failures));
     }
 
     #[test]
