@@ -136,7 +136,7 @@ test("a search that waits, is partial or fails says so", async ({ page, demo }) 
   await expect(page.locator("[data-state=loading]")).toHaveText("Searching…");
   release();
   await expect(page.locator("[data-row]")).toHaveCount(50);
-  await reloadWithAnswer(page, "search", 200, '{"traces":[],"done":true,"message":"1 block is damaged"}\n');
+  await reloadWithAnswer(page, "search", 200, '{"traces":[],"done":true,"warnings":["1 block is damaged"]}\n');
   await expect(page.locator("[data-state=partial]")).toContainText("1 block is damaged");
   await reloadWithAnswer(page, "search", 200, '{"traces":[]}\n');
   await expect(page.getByRole("alert")).toContainText("The answer broke off");
