@@ -73,7 +73,7 @@ fn explain_unknown(overview: &mut StatusOverview, samples: &Samples) {
     if overview.queryable_seconds.is_none() {
         let advice = format!(
             "No prober has measured the time until spans are queryable: run `vivace probe`, and add its port to \
-                 {SETTING}, such as http://127.0.0.1:3201."
+             {SETTING}, such as http://127.0.0.1:3201."
         );
         overview.missing.push(advice.clone());
         overview.prober_advice = Some(advice);

@@ -79,7 +79,7 @@ pub struct Advice {
 }
 
 /// The spans of a trace that have a text.
-#[derive(Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(!default)]
 pub struct TraceMatches {
@@ -93,7 +93,7 @@ pub struct TraceMatches {
 }
 
 /// A span that has the text.
-#[derive(Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(!default)]
 pub struct MatchingSpan {
