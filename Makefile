@@ -131,7 +131,7 @@ bench-search: setup ## what TraceQL queries take over blocks of three million sp
 
 bench-beside: setup ## Vivace beside those of Tempo 3, VictoriaTraces and Jaeger 2 that are on the PATH: docs/reference/performance.md
 	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
-	target/dist/vivace-bench beside
+	target/dist/vivace-bench beside $(OPTIONS)
 
 bench-formats: setup ## what a server costs for the same spans in OTLP and in each format of Zipkin and Jaeger: docs/reference/performance.md
 	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
