@@ -117,11 +117,11 @@ bench-month: setup ## first answers over a whole day and a month, and what diges
 	scripts/service-tools.sh
 	target/dist/vivace-bench month $(if $(BASELINE),--baseline $(BASELINE)) $(OPTIONS)
 
-bench-watch: setup ## what watching for incidents costs, about 16 minutes: docs/reference/performance.md
+bench-watch: setup ## what watching for incidents costs, about 16 minutes
 	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
 	target/dist/vivace-bench watch
 
-bench-tenants: setup ## what watching 200 small tenants costs, about 50 minutes: docs/reference/performance.md
+bench-tenants: setup ## what watching 200 small tenants costs, about 50 minutes: bench/reports/components.md
 	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
 	target/dist/vivace-bench watch-tenants $(OPTIONS)
 
@@ -137,7 +137,7 @@ bench-formats: setup ## what a server costs for the same spans in OTLP and in ea
 	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
 	target/dist/vivace-bench formats $(OPTIONS)
 
-bench-codecs: setup ## what our Parquet encoders and decoders save against the library's: docs/reference/performance.md
+bench-codecs: setup ## what our Parquet encoders and decoders save against the library's: bench/reports/components.md
 	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
 	target/dist/vivace-bench merge --blocks 1 --rounds 1 >/dev/null
 	target/dist/vivace-bench codecs target/bench-merge/in/000000
