@@ -234,7 +234,7 @@ fn remove_drop_in(path: &str) -> Result<()> {
 
 /// Runs the unit, prints its output, and returns its exit code if there is a backup.
 fn back_up_now() -> Result<ExitCode> {
-    print_error("Making the first backup. `journalctl -fu vivace-backup` shows its progress.");
+    print_error("Making a backup now. `journalctl -fu vivace-backup` shows its progress.");
     let start = SystemClock.now();
 
     // `start` would only wait for a backup that still runs to the previous destination.

@@ -268,8 +268,9 @@ impl<'a> Setup<'a> {
             lines.push(format!("  Clients must trust: {CA}"));
         }
 
+        let options = if served.is_of_private_ca() { "" } else { " with --certificate and --key" };
         lines.push(format!(
-            "\nThe certificate expires on {}. Run setup again to replace it.",
+            "\nThe certificate expires on {}. Run setup again{options} to replace it.",
             served.expiry()
         ));
         let mut dropped: Vec<_> = self.current.iter().flat_map(Chain::hosts).collect();
