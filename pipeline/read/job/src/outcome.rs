@@ -26,6 +26,8 @@ pub enum FollowUp {
     Split(Vec<Subjob>),
     /// The querier could not use the digest, or is too old to know it. All its blocks have to be scanned.
     Declined,
+    /// The results of rollups exceed the limit of a job. Those of fewer pipelines, or of a scan's jobs, may fit.
+    TooLarge,
 }
 
 impl JobOutcome {
@@ -39,5 +41,11 @@ impl JobOutcome {
     #[must_use]
     pub const fn declined() -> Self {
         Self { results: Vec::new(), follow_up: Some(FollowUp::Declined) }
+    }
+
+    /// The outcome of a job whose rollups give more results than it may return.
+    #[must_use]
+    pub const fn too_large() -> Self {
+        Self { results: Vec::new(), follow_up: Some(FollowUp::TooLarge) }
     }
 }

@@ -192,6 +192,10 @@ impl JobOutcome {
             Some(FollowUp::RowGroups(digests)) => parts.push(Found::LookedUp(LookedUp { digests })),
             Some(FollowUp::DurationBounds(bounds)) => parts.push(Found::DurationBounds(bounds)),
             Some(FollowUp::Split(jobs)) => parts.push(Found::Subjobs(Subjobs { jobs })),
+            // Release 0.6 sees no follow-up, and so scans.
+            Some(FollowUp::TooLarge) => {
+                parts.push(Found::Series(FoundSeries { truncated: true, ..FoundSeries::default() }));
+            }
             Some(FollowUp::Declined) | None => {}
         }
 
@@ -210,7 +214,14 @@ impl JobOutcome {
         }
 
         let reads_digests = matches!(task, Task::Lookup(_) | Task::Samples(_) | Task::Rollups(_));
-        if reads_digests && outcome.follow_up.is_none() { Self::declined() } else { outcome }
+        if !reads_digests || outcome.follow_up.is_some() {
+            return outcome;
+        }
+
+        match (task, outcome.results.as_slice()) {
+            (Task::Rollups(_), [Found::Series(FoundSeries { truncated: true, .. })]) => Self::too_large(),
+            _ => Self::declined(),
+        }
     }
 
     fn add_part(&mut self, part: Found) {

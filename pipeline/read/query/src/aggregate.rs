@@ -91,33 +91,73 @@ impl Engine {
     }
 
     /// Runs an aggregate whose time range is checked, for a caller whose query is admitted.
+    ///
+    /// One job adds up all rollups of a day. Where its results are too large, the groupings are halved, which costs far
+    /// less than a scan. Those that are too large even alone share one scan.
     fn groups_of<'a>(&'a self, caller: &'a Caller, aggregate: Aggregate) -> Reply<'a, Groups> {
         Box::pin(async move {
-            match self.run_passes(caller, aggregate.clone(), PassPlanner::passes).await {
-                Err(error) if aggregate.ranks_groups && is_too_large(&error) => {}
-                groups => return groups,
+            let mut answer = QueryResult::new(());
+            let mut groups = Groups::new(&aggregate, &self.memory);
+
+            let all = Vec::from_iter(0..aggregate.groupings.len());
+            // Each pass of error groups would return the same counted errors.
+            let may_be_divided = all.len() > 1 && !aggregate.origins;
+            let (mut pending, mut undivided) =
+                if may_be_divided { (vec![all], vec![]) } else { (vec![], all) };
+
+            while let Some(chosen) = pending.pop() {
+                match self.chosen_groups(caller, &aggregate, &chosen, true).await {
+                    Err(QueryError::RollupsTooLarge) if chosen.len() == 1 => undivided.extend(chosen),
+                    Err(QueryError::RollupsTooLarge) => {
+                        pending.extend(chosen.chunks(chosen.len().div_ceil(2)).map(Vec::from));
+                    }
+                    found => groups.append(answer.absorb(found?)),
+                }
             }
-            self.run_passes(caller, aggregate, PassPlanner::separate_passes).await
+            if !undivided.is_empty() {
+                groups
+                    .append(answer.absorb(self.chosen_groups(caller, &aggregate, &undivided, false).await?));
+            }
+
+            answer.warnings.unweighted = groups.has_unweighted_spans();
+            Ok(answer.map(|()| groups))
         })
     }
 
-    fn run_passes<'a>(
-        &'a self,
-        caller: &'a Caller,
-        aggregate: Aggregate,
+    /// The groups of the groupings with these indexes.
+    async fn chosen_groups(
+        &self,
+        caller: &Caller,
+        aggregate: &Aggregate,
+        chosen: &[usize],
+        may_be_divided: bool,
+    ) -> Result<QueryResult<Groups>, QueryError> {
+        let planner = || PassPlanner {
+            chosen: chosen.to_vec(),
+            may_be_divided,
+            ..self.pass_planner(caller, aggregate.clone())
+        };
+
+        match self.run_passes(planner(), PassPlanner::passes).await {
+            Err(error) if aggregate.ranks_groups && is_too_large(&error) => {}
+            groups => return groups,
+        }
+        self.run_passes(planner(), PassPlanner::separate_passes).await
+    }
+
+    fn run_passes(
+        &self,
+        planner: PassPlanner,
         plan: fn(&PassPlanner) -> Result<Vec<Pass>, QueryError>,
-    ) -> Reply<'a, Groups> {
+    ) -> Reply<'_, Groups> {
         Box::pin(async move {
-            let mut groups = Groups::new(&aggregate, &self.memory);
-            let planner = self.pass_planner(caller, aggregate);
+            let mut groups = Groups::new(&planner.aggregate, &self.memory);
             let passes = compute(move || plan(&planner)).await?;
 
             let mut answer = QueryResult::new(());
             for pass in passes {
                 groups = answer.absorb(self.add_pass(groups, pass).await?);
             }
-
-            answer.warnings.unweighted = groups.has_unweighted_spans();
             Ok(answer.map(|()| groups))
         })
     }
@@ -148,6 +188,8 @@ impl Engine {
     fn pass_planner(&self, caller: &Caller, aggregate: Aggregate) -> PassPlanner {
         PassPlanner {
             caller: caller.clone(),
+            chosen: Vec::from_iter(0..aggregate.groupings.len()),
+            may_be_divided: false,
             series_max: self.settings_for(caller).series_max,
             extrapolation: aggregate.extrapolate.then(|| self.extrapolation(caller)),
             aggregate,

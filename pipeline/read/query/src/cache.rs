@@ -114,7 +114,7 @@ impl ResultCache {
         let SearchJobAnswer { outcome, metrics, .. } = answer;
 
         // A failure to read counts must not outlast its cause.
-        if outcome.follow_up == Some(FollowUp::Declined) {
+        if matches!(outcome.follow_up, Some(FollowUp::Declined | FollowUp::TooLarge)) {
             return;
         }
 

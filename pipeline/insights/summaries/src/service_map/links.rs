@@ -123,6 +123,9 @@ impl LinkGroupings {
         let by_address =
             [&Of::Span.attributes()[..], &call_attributes(), &[Intrinsic::Queue.into()]].concat();
 
+        // A large map is read in halves. So the groupings of callees come first, and then those of callers.
+        let services = aggregate.count(Pipeline::filter([]), &Of::Span.attributes());
+
         // The queries of a caller with a mask may not use `parent.`.
         let is_near = around
             .filter(|_| !is_masked)
@@ -163,7 +166,7 @@ impl LinkGroupings {
 
         Self {
             around: around.map(str::to_owned),
-            services: aggregate.count(Pipeline::filter([]), &Of::Span.attributes()),
+            services,
             children,
             consumers,
             deliveries,

@@ -119,6 +119,7 @@ fn every_follow_up_arrives_apart_from_the_results() {
         (&counts, series(), Some(FollowUp::DurationBounds(Default::default()))),
         (&counts, series(), Some(FollowUp::Gaps(vec![UnixNanos(1)..UnixNanos(2); 2]))),
         (&counts, Vec::new(), Some(FollowUp::Declined)),
+        (&counts, Vec::new(), Some(FollowUp::TooLarge)),
         (&lookup, Vec::new(), Some(FollowUp::RowGroups(vec![RemainingRowGroups::default()]))),
         (&subjob(), traces(), Some(FollowUp::Split(vec![internal::Subjob::default()]))),
         (&subjob(), traces(), None),

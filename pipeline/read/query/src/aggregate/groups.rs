@@ -113,6 +113,22 @@ impl Groups {
         self.sampling.sampled && self.sampling.unweighted
     }
 
+    /// Takes over the groups of other groupings of the same aggregate.
+    pub(super) fn append(&mut self, other: Self) {
+        for (table, found) in self.tables.iter_mut().zip(other.tables) {
+            if !found.rows.is_empty() {
+                *table = found;
+            }
+        }
+
+        self.error_tables.extend(other.error_tables);
+        self.sampling.sampled |= other.sampling.sampled;
+        self.sampling.unweighted |= other.sampling.unweighted;
+        self.series_bytes += other.series_bytes;
+        self.bytes += other.bytes;
+        self.memory.merge(other.memory);
+    }
+
     /// Adds the series of a pass.
     pub(super) fn add_series(&mut self, merger: &SeriesMerger, columns: &[Column]) -> Result<(), QueryError> {
         self.sampling.sampled |= merger.sampling().sampled;

@@ -32,6 +32,10 @@ const ANY_TOP_N: usize = 10;
 pub(super) struct PassPlanner {
     pub(super) caller: Caller,
     pub(super) aggregate: Aggregate,
+    /// The indexes of the groupings that it plans.
+    pub(super) chosen: Vec<usize>,
+    /// Whether a pass fails if its rollups are too large for a job. Otherwise it scans.
+    pub(super) may_be_divided: bool,
     pub(super) series_max: usize,
     pub(super) extrapolation: Option<Extrapolation>,
 }
@@ -63,10 +67,8 @@ struct Operand {
 impl PassPlanner {
     /// Usually one pass. The length and the patterns of a query are limited, and each pipeline repeats the mask.
     pub(super) fn passes(&self) -> Result<Vec<Pass>, QueryError> {
-        let mut groupings = Vec::new();
-        for (index, grouping) in self.aggregate.groupings.iter().enumerate() {
-            groupings.push(self.operands(index, grouping)?);
-        }
+        let groupings =
+            self.chosen.iter().map(|index| self.operands(*index)).collect::<Result<Vec<_>, _>>()?;
 
         // The groupings of a pass are halved until its query is valid.
         let mut groupings_per_pass = groupings.len().max(1);
@@ -84,8 +86,7 @@ impl PassPlanner {
 
     /// A pass for each grouping. Only the series of one pass are in memory at a time.
     pub(super) fn separate_passes(&self) -> Result<Vec<Pass>, QueryError> {
-        let groupings = self.aggregate.groupings.iter().enumerate();
-        groupings.map(|(index, grouping)| self.pass(self.operands(index, grouping)?)).collect()
+        self.chosen.iter().map(|index| self.pass(self.operands(*index)?)).collect()
     }
 
     /// `compare()` counts all values, and the hint `facets` makes it leave out those of the trace.
@@ -98,7 +99,8 @@ impl PassPlanner {
     }
 
     /// One operand for each function that the grouping needs.
-    fn operands(&self, index: usize, grouping: &Grouping) -> Result<Vec<Operand>, QueryError> {
+    fn operands(&self, index: usize) -> Result<Vec<Operand>, QueryError> {
+        let grouping = &self.aggregate.groupings[index];
         let functions = functions_for(&grouping.measures);
         let spans = self.visible_spans(grouping, &functions)?;
 
@@ -189,6 +191,7 @@ impl PassPlanner {
         let time = self.aggregate.time();
         let range = UnixNanos(time.start)..UnixNanos(time.end);
         let mut search = SearchQuery::new(&self.caller, &restricted, Some(range), Kind::Series(kind))?;
+        search.may_be_divided = self.may_be_divided;
 
         if self.aggregate.accepts_calls {
             search.accept_calls();

@@ -111,7 +111,7 @@ impl RollupPlanner<'_> {
                 remainder.add_gaps(&times, Reason::Gaps);
                 return Ok(false);
             }
-            FollowUp::Declined => {
+            FollowUp::Declined | FollowUp::TooLarge => {
                 remainder.add_gaps(&times, Reason::Declined);
                 return Ok(false);
             }

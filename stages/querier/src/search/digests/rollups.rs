@@ -15,7 +15,7 @@ use vivace_rollups::errors::ErrorCollector;
 use vivace_rollups::slowest::SlowestCollector;
 use vivace_rollups::{Input, Metrics, PageCollector, ReadError, Reading, RollupFile, Times};
 use vivace_traceql::ast::Reach;
-use vivace_traceql::{PlanKind, RollupNeeds};
+use vivace_traceql::{EvalError, PlanKind, RollupNeeds};
 
 use crate::compute::compute;
 use crate::search::Search;
@@ -35,6 +35,7 @@ struct Day<'a> {
 /// Why a job of rollups has no results.
 enum Failure {
     Declined,
+    TooLarge,
     Job(JobError),
 }
 
@@ -61,6 +62,7 @@ impl Search<'_> {
         match day.outcome(job).await {
             Ok(outcome) => Ok((outcome, day.metrics)),
             Err(Failure::Declined) => Ok((JobOutcome::declined(), day.metrics)),
+            Err(Failure::TooLarge) => Ok((JobOutcome::too_large(), day.metrics)),
             Err(Failure::Job(error)) => Err(error),
         }
     }
@@ -166,7 +168,11 @@ impl Day<'_> {
 impl From<JobError> for Failure {
     fn from(error: JobError) -> Self {
         match error {
-            // A day has more spans than a job of blocks, so only a scan shows whether the query is too large.
+            // A day has more spans than a job of blocks, so this does not show that the query is too large.
+            JobError::Search(error @ EvalError::TooLarge(_)) => {
+                debug!(%error, "the results of rollups are too large for one job");
+                Self::TooLarge
+            }
             JobError::Search(error) => {
                 debug!(%error, "counts do not answer a query; its blocks are read instead");
                 Self::Declined

@@ -4,6 +4,7 @@
 mod late_spans;
 
 use serde_json::json;
+use vivace_model::ByteSize;
 use vivace_proto::otlp::common::{AnyValue, ArrayValue};
 use vivace_proto::otlp::trace::Status;
 use vivace_query_fixture::digest_blocks;
@@ -98,8 +99,7 @@ impl Pair {
         blocks[0].resource_spans.extend(spans);
         // Beside such small jobs, the blocks are worth the bounds of durations for any filter. All traces are in one
         // partition, whatever their ids hash to.
-        let config =
-            || Config { result_cache_bytes: vivace_model::ByteSize(0), job_rows_max: 30, ..config.clone() };
+        let config = || Config { result_cache_bytes: ByteSize(0), job_rows_max: 30, ..config.clone() };
         let caller = |config| Box::pin(Caller::new(config, &blocks, TracesData::default()));
         let pair = Self(
             [caller(config()).await, caller(config()).await]
@@ -400,4 +400,44 @@ async fn many_services_with_many_operations_are_counted() {
     let (map, inspected) = pair.same_answer(MAP).await;
     assert!(list(&map, "nodes").len() > 300);
     assert_eq!(inspected, 0);
+}
+
+#[tokio::test]
+async fn a_map_that_is_too_large_for_one_job_is_still_read_from_rollups() {
+    let mut blocks = vec![TracesData::default(); 4];
+    for edge in 0..200 {
+        let (minute, caller, callee) = (edge, format!("web-{}", edge % 20), format!("api-{}", edge / 20));
+        blocks[minute as usize / 60].resource_spans.extend([
+            at(minute, edge, &caller, span(1, 0, SERVER, vec![])),
+            at(minute, edge, &caller, span(2, 1, CLIENT, vec![attribute("server.address", callee.as_str())])),
+            at(minute, edge, &callee, span(3, 2, SERVER, vec![])),
+        ]);
+    }
+    // The rollups cover a partition up to its newest block.
+    blocks.push(TracesData { resource_spans: vec![at(900, 900, "late", span(1, 0, SERVER, vec![]))] });
+
+    let map_within = async |kib: u64| {
+        let querier =
+            vivace_querier::Config { search_group_bytes_max: ByteSize::kib(kib), ..Default::default() };
+        let config = Config { job_rows_max: 30, ..Config::default() };
+        let options = Options { config, querier, ..Options::default() };
+        let caller = Box::pin(Caller::with(options, &blocks, TracesData::default())).await;
+        let caller = Caller { range: FIRST..FIRST + 11 * HOUR, ..caller };
+
+        let fixture = &caller.fixture;
+        digest_blocks(&fixture.store, &fixture.chain(home()).load().await.unwrap(), 16).await.unwrap();
+        fixture.count_spans().await;
+        expire_catalogs().await;
+        (without_examples(caller.get(MAP).await), fixture.metrics.spans_inspected.get())
+    };
+
+    let (map, inspected) = map_within(64 << 10).await;
+    assert_eq!((list(&map, "edges").len(), inspected), (200, 0));
+
+    // All groupings take about 2 MiB, and the largest takes 0.9.
+    assert_eq!(map_within(1200).await, (map.clone(), 0));
+
+    let (scanned_map, inspected) = map_within(800).await;
+    assert_eq!(scanned_map, map);
+    assert!(inspected > 0);
 }
