@@ -22,6 +22,7 @@ use crate::answer::STATUS;
 use crate::listing;
 
 const LIST: &str = "list";
+const DELETE: &str = "delete";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct OperationLabel {
@@ -70,7 +71,13 @@ impl HttpService for CountingClient {
     async fn call(&self, request: HttpRequest) -> std::result::Result<HttpResponse, HttpError> {
         let operation = operation(request.method(), request.uri().query().unwrap_or_default());
         self.requests.count(operation);
-        let answer = self.client.execute(request).await?;
+        let answer = match self.client.execute(request).await {
+            // The library repeats a deletion only if it was never sent, although a second one does no harm.
+            Err(error) if operation == DELETE && error.kind() == HttpErrorKind::Interrupted => {
+                return Err(HttpError::new(HttpErrorKind::Request, error));
+            }
+            answer => answer?,
+        };
 
         // The library repeats a request after any 5xx, in a backup for minutes. This answer never changes.
         let status = answer.status();
@@ -90,9 +97,9 @@ fn operation(method: &Method, parameters: &str) -> &'static str {
         Method::GET if any(["list-type=2", "comp=list"]) => LIST,
         Method::GET => "get",
         Method::HEAD => "head",
-        Method::DELETE => "delete",
+        Method::DELETE => DELETE,
         // Many files at once.
-        Method::POST if any(["delete", "comp=batch"]) => "delete",
+        Method::POST if any(["delete", "comp=batch"]) => DELETE,
         // Uploads in parts begin and end with a POST, which costs as much as a PUT.
         _ => "put",
     }
@@ -100,7 +107,9 @@ fn operation(method: &Method, parameters: &str) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    use object_store::aws::AmazonS3Builder;
+    use std::future::pending;
+
+    use object_store::aws::{AmazonS3, AmazonS3Builder};
     use object_store::path::Path;
     use object_store::{Error, ObjectStoreExt};
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -127,18 +136,51 @@ mod tests {
         }
     }
 
-    #[tokio::test]
-    async fn requests_are_counted_where_they_are_sent() {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let requests = StoreRequests::default();
-        let store = AmazonS3Builder::new()
+    fn store_at(listener: &TcpListener, requests: &StoreRequests) -> AmazonS3 {
+        AmazonS3Builder::new()
             .with_http_connector(CountingConnector(requests.clone()))
             .with_endpoint(format!("http://{}", listener.local_addr().unwrap()))
             .with_allow_http(true)
             .with_skip_signature(true)
             .with_bucket_name("bucket")
             .build()
-            .unwrap();
+            .unwrap()
+    }
+
+    #[tokio::test]
+    async fn a_deletion_is_repeated_if_its_connection_is_reset() {
+        const DELETED: &str = "<DeleteResult><Deleted><Key>a</Key></Deleted></DeleteResult>";
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let requests = StoreRequests::default();
+        let store = store_at(&listener, &requests);
+
+        let server = async {
+            // Closing a socket that has unread data resets the connection.
+            let (mut first, _) = listener.accept().await.unwrap();
+            first.read_u8().await.unwrap();
+            drop(first);
+
+            let (mut second, _) = listener.accept().await.unwrap();
+            second.read_u8().await.unwrap();
+            let answer = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{DELETED}", DELETED.len());
+            second.write_all(answer.as_bytes()).await.unwrap();
+            // The deletion ends the test.
+            pending::<()>().await;
+        };
+
+        let path = Path::from("a");
+        tokio::select! {
+            deleted = store.delete(&path) => deleted.unwrap(),
+            () = server => unreachable!("it never ends"),
+        }
+        assert_eq!(requests.requests.get_or_create(&OperationLabel { operation: DELETE }).get(), 2);
+    }
+
+    #[tokio::test]
+    async fn requests_are_counted_where_they_are_sent() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let requests = StoreRequests::default();
+        let store = store_at(&listener, &requests);
         let answer = async {
             let (mut connection, _) = listener.accept().await.unwrap();
             let mut request = [0; 4096];
