@@ -63,6 +63,8 @@ pub(crate) enum Reason {
     CommonValue,
     /// The querier could not use the digest.
     Declined,
+    /// The results of rollups exceed the limits of a job.
+    TooLarge,
 }
 
 impl Rejection {
@@ -97,7 +99,7 @@ impl Reason {
             Self::TailMemory => "tail_memory",
             Self::FewSlowMatches => "few_slow_matches",
             Self::CommonValue => "common_value",
-            Self::Declined => "declined",
+            Self::Declined | Self::TooLarge => "declined",
         }
     }
 }

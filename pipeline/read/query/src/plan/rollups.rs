@@ -111,8 +111,12 @@ impl RollupPlanner<'_> {
                 remainder.add_gaps(&times, Reason::Gaps);
                 return Ok(false);
             }
-            FollowUp::Declined | FollowUp::TooLarge => {
+            FollowUp::Declined => {
                 remainder.add_gaps(&times, Reason::Declined);
+                return Ok(false);
+            }
+            FollowUp::TooLarge => {
+                remainder.add_gaps(&times, Reason::TooLarge);
                 return Ok(false);
             }
             _ => return Err(QueryError::unexpected_answer()),

@@ -156,6 +156,7 @@ fn reason(Rejection { path, reason }: &Rejection) -> String {
             "some lists of names lack values, or cannot tell what occurs in just this time range".into()
         }
         Reason::Declined => format!("a querier could not use some {source}"),
+        Reason::TooLarge => format!("{source} give more groups than one job may return"),
         Reason::OtherKind => format!("{source} serve other queries"),
     }
 }
@@ -182,6 +183,9 @@ pub(super) fn advice(Rejection { path, reason }: &Rejection, sample_helps: bool)
         }
         (_, Reason::TailMemory) => {
             "Add queriers, or raise `VIVACE_QUERIER_SEARCH_RECENT_BYTES_MAX` and their memory."
+        }
+        (_, Reason::TooLarge) => {
+            "Group by fewer values, or raise `VIVACE_QUERIER_SEARCH_GROUP_BYTES_MAX` and `VIVACE_QUERY_FRONTEND_SERIES_MAX`."
         }
         (_, Reason::Filter) => "Look the values up without a filter.",
         (_, Reason::NoCondition) => "Add a condition on an id, or on another rare value.",

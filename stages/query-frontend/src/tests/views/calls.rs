@@ -428,7 +428,14 @@ async fn a_map_that_is_too_large_for_one_job_is_still_read_from_rollups() {
         digest_blocks(&fixture.store, &fixture.chain(home()).load().await.unwrap(), 16).await.unwrap();
         fixture.count_spans().await;
         expire_catalogs().await;
-        (without_examples(caller.get(MAP).await), fixture.metrics.spans_inspected.get())
+        let Range { start, end } = caller.range;
+        let plan = fixture.get(&format!("/api/plan/metrics/service-map?start={start}&end={end}"), &[]).await;
+        let plan = plan.text();
+        let map = without_examples(caller.get(MAP).await);
+
+        let inspected = fixture.metrics.spans_inspected.get();
+        assert_eq!(plan.contains("SEARCH_GROUP_BYTES_MAX"), inspected > 0, "{plan}");
+        (map, inspected)
     };
 
     let (map, inspected) = map_within(64 << 10).await;
