@@ -72,7 +72,7 @@ impl HttpService for CountingClient {
         let operation = operation(request.method(), request.uri().query().unwrap_or_default());
         self.requests.count(operation);
         let answer = match self.client.execute(request).await {
-            // The library repeats a deletion only if it was never sent, although a second one does no harm.
+            // The library repeats a deletion after a 5xx or a closed connection, but not after a reset.
             Err(error) if operation == DELETE && error.kind() == HttpErrorKind::Interrupted => {
                 return Err(HttpError::new(HttpErrorKind::Request, error));
             }

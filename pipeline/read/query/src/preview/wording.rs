@@ -185,7 +185,8 @@ pub(super) fn advice(Rejection { path, reason }: &Rejection, sample_helps: bool)
             "Add queriers, or raise `VIVACE_QUERIER_SEARCH_RECENT_BYTES_MAX` and their memory."
         }
         (_, Reason::TooLarge) => {
-            "Group by fewer values, or raise `VIVACE_QUERIER_SEARCH_GROUP_BYTES_MAX` and `VIVACE_QUERY_FRONTEND_SERIES_MAX`."
+            "Narrow the query, or raise `VIVACE_QUERIER_SEARCH_GROUP_BYTES_MAX`. A job also returns at most twice \
+             `VIVACE_QUERY_FRONTEND_SERIES_MAX` series."
         }
         (_, Reason::Filter) => "Look the values up without a filter.",
         (_, Reason::NoCondition) => "Add a condition on an id, or on another rare value.",
