@@ -22,7 +22,8 @@ echo "vivace:x:10001:" >"$folder/etc/group"
 # Otherwise /etc/hosts would be ignored.
 echo "hosts: files dns" >"$folder/etc/nsswitch.conf"
 
-libraries=$(ldd "$binary" | sed -nE 's/.*(=> |^[[:space:]]*)(\/[^ ]+) .*/\2/p')
+# The distribution's libraries come before those of a compiler in /opt or /usr/local: the image would not find these.
+libraries=$(LD_LIBRARY_PATH="/lib/$(uname -m)-linux-gnu" ldd "$binary" | sed -nE 's/.*(=> |^[[:space:]]*)(\/[^ ]+) .*/\2/p')
 for library in $libraries; do
     mkdir -p "$folder$(dirname "$library")"
     cp -L "$library" "$folder$library"
