@@ -10,6 +10,7 @@ use vivace_proto::otlp::trace::Status;
 use vivace_query_fixture::digest_blocks;
 use vivace_testkit::{attribute, of_service};
 
+use super::plans::Plans;
 use super::*;
 
 const MINUTE: u64 = 60 * S;
@@ -81,6 +82,13 @@ fn blocks() -> Vec<TracesData> {
     blocks
 }
 
+/// Does what the compactor does.
+async fn build_rollups(fixture: &Fixture) {
+    digest_blocks(&fixture.store, &fixture.chain(home()).load().await.unwrap(), 16).await.unwrap();
+    fixture.count_spans().await;
+    expire_catalogs().await;
+}
+
 /// The same spans without digests and with them.
 struct Pair([Caller; 2]);
 
@@ -109,12 +117,8 @@ impl Pair {
         pair
     }
 
-    /// Does what the compactor does.
     async fn count_calls(&self) {
-        let fixture = &self.0[1].fixture;
-        digest_blocks(&fixture.store, &fixture.chain(home()).load().await.unwrap(), 16).await.unwrap();
-        fixture.count_spans().await;
-        expire_catalogs().await;
+        build_rollups(&self.0[1].fixture).await;
     }
 
     /// Compares the answers. Returns the map, and how many spans were read for it in spite of digests.
@@ -406,7 +410,9 @@ async fn many_services_with_many_operations_are_counted() {
 async fn a_map_that_is_too_large_for_one_job_is_still_read_from_rollups() {
     let mut blocks = vec![TracesData::default(); 4];
     for edge in 0..200 {
-        let (minute, caller, callee) = (edge, format!("web-{}", edge % 20), format!("api-{}", edge / 20));
+        let minute = edge;
+        let caller = format!("web-{}", edge % 20);
+        let callee = format!("api-{}", edge / 20);
         blocks[minute as usize / 60].resource_spans.extend([
             at(minute, edge, &caller, span(1, 0, SERVER, vec![])),
             at(minute, edge, &caller, span(2, 1, CLIENT, vec![attribute("server.address", callee.as_str())])),
@@ -424,16 +430,11 @@ async fn a_map_that_is_too_large_for_one_job_is_still_read_from_rollups() {
         let caller = Box::pin(Caller::with(options, &blocks, TracesData::default())).await;
         let caller = Caller { range: FIRST..FIRST + 11 * HOUR, ..caller };
 
-        let fixture = &caller.fixture;
-        digest_blocks(&fixture.store, &fixture.chain(home()).load().await.unwrap(), 16).await.unwrap();
-        fixture.count_spans().await;
-        expire_catalogs().await;
-        let Range { start, end } = caller.range;
-        let plan = fixture.get(&format!("/api/plan/metrics/service-map?start={start}&end={end}"), &[]).await;
-        let plan = plan.text();
+        build_rollups(&caller.fixture).await;
+        let plan = format!("{:?}", caller.plan("metrics/service-map?").await);
         let map = without_examples(caller.get(MAP).await);
 
-        let inspected = fixture.metrics.spans_inspected.get();
+        let inspected = caller.fixture.metrics.spans_inspected.get();
         assert_eq!(plan.contains("SEARCH_GROUP_BYTES_MAX"), inspected > 0, "{plan}");
         (map, inspected)
     };

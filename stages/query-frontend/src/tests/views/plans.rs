@@ -45,7 +45,7 @@ fn series(query: &str) -> String {
     format!("metrics/query_range?step=1h&q={}", encoded(query))
 }
 
-trait Plans {
+pub(super) trait Plans {
     async fn plan_or_error(&self, route: &str) -> Result<Plan, String>;
     async fn plan(&self, route: &str) -> Plan;
     fn planned_spans(&self, path: &'static str, reason: &'static str) -> u64;
