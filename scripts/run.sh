@@ -13,7 +13,7 @@ if [ ! -e "$target/debug/vivace" ]; then
     echo "The first build takes $minutes to $((2 * minutes)) minutes on this $cores-core machine. Later starts take seconds." >&2
 fi
 scripts/setup.sh
-cargo build --locked
+scripts/build.sh
 
 # The build is optimised, but Cargo names its folder `debug`. People's scripts have this path.
 mkdir -p "$target/release"

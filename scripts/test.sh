@@ -86,10 +86,7 @@ build() {
     for name in "${lanes[@]}" ${NEXT_LANES:-}; do
         install_tools "$name" || true
     done >/dev/null 2>&1 &
-    # With huge pages, the compiler needs a twentieth less CPU time.
-    local allocator=""
-    [ ! -e /sys/kernel/mm/transparent_hugepage ] || allocator=thp:always,metadata_thp:always
-    MALLOC_CONF="$allocator" cargo build --workspace --bins --tests --locked || status=$?
+    scripts/build.sh --workspace --bins --tests || status=$?
     wait
     return "$status"
 }
