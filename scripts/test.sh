@@ -40,7 +40,8 @@ run_tests() {
         local tests='all()'
         [[ " ${lanes[*]} ${NEXT_LANES:-} " != *" simulation "* ]] || tests="not ($seeded_tests)"
         # Many tests wait for a process or a timer, so one test for each core would leave the cores idle.
-        "${nextest[@]}" --filterset "$tests" --test-threads "${NEXTEST_TEST_THREADS:-$((cores + 2))}"
+        # They need no public CA, and reading all of them for each HTTP client would take a twentieth of the lane.
+        SSL_CERT_FILE=/dev/null "${nextest[@]}" --filterset "$tests" --test-threads "${NEXTEST_TEST_THREADS:-$((cores + 2))}"
         ;;
     examples) cargo test --workspace --doc --locked --no-fail-fast --quiet | sed -E '/^$|^running 0 |^test result: ok. 0 passed/d' ;;
     page) scripts/web.sh unit ;;

@@ -79,12 +79,13 @@ async fn listed_spans_stay_while_the_next_fetch_has_room() {
         recent_retention: Duration::from_secs(100_000),
         ..config()
     };
-    let bytes_max = small.memory_bytes_max.as_usize();
+    let (bytes_max, block_age_max) = (small.memory_bytes_max.as_usize(), small.block_age_max);
     let rig = Rig::start(small).await;
 
     let mut listed_max = 0;
     for batch in 0..100 {
         rig.append((batch * 10..(batch + 1) * 10).map(fat).collect()).await;
+        tokio::time::sleep(block_age_max).await;
         rig.listed((batch + 1) * 10).await;
         let listed = rig.metrics.recent_bytes.get_or_create(&PartitionLabel { partition: 0 }).get();
         listed_max = listed_max.max(listed as usize);
