@@ -15,6 +15,8 @@ cores="$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)"
 binaries="${CARGO_TARGET_DIR:-target}/debug"
 nextest=(.tools/nextest/bin/cargo-nextest nextest run --workspace --locked --color never)
 with_services=("${nextest[@]}" --profile services --run-ignored only)
+# Reading them for each HTTP client would take a twentieth of the lane `rust`. Cargo keeps them for its downloads.
+without_public_cas=(--config 'env.SSL_CERT_FILE.value="/dev/null"' --config env.SSL_CERT_FILE.force=true)
 pytest=(.tools/chart/venv/bin/python -m pytest -q --durations=10 --durations-min=20)
 
 # The tests with services in which Kafka, S3 or a stage fails. They need only the tools of `make test`.
@@ -40,8 +42,7 @@ run_tests() {
         local tests='all()'
         [[ " ${lanes[*]} ${NEXT_LANES:-} " != *" simulation "* ]] || tests="not ($seeded_tests)"
         # Many tests wait for a process or a timer, so one test for each core would leave the cores idle.
-        # They need no public CA, and reading all of them for each HTTP client would take a twentieth of the lane.
-        SSL_CERT_FILE=/dev/null "${nextest[@]}" --filterset "$tests" --test-threads "${NEXTEST_TEST_THREADS:-$((cores + 2))}"
+        "${nextest[@]}" "${without_public_cas[@]}" --filterset "$tests" --test-threads "${NEXTEST_TEST_THREADS:-$((cores + 2))}"
         ;;
     examples) cargo test --workspace --doc --locked --no-fail-fast --quiet | sed -E '/^$|^running 0 |^test result: ok. 0 passed/d' ;;
     page) scripts/web.sh unit ;;
