@@ -16,7 +16,7 @@ binaries="${CARGO_TARGET_DIR:-target}/debug"
 nextest=(.tools/nextest/bin/cargo-nextest nextest run --workspace --locked --color never)
 with_services=("${nextest[@]}" --profile services --run-ignored only)
 # Reading them for each HTTP client would take a twentieth of the lane `rust`. Cargo keeps them for its downloads.
-without_public_cas=(--config 'env.SSL_CERT_FILE.value="/dev/null"' --config env.SSL_CERT_FILE.force=true)
+without_public_cas=(--config "target.'cfg(all())'.runner='env SSL_CERT_FILE=/dev/null'")
 pytest=(.tools/chart/venv/bin/python -m pytest -q --durations=10 --durations-min=20)
 
 # The tests with services in which Kafka, S3 or a stage fails. They need only the tools of `make test`.
