@@ -15,8 +15,9 @@ cores="$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)"
 binaries="${CARGO_TARGET_DIR:-target}/debug"
 nextest=(.tools/nextest/bin/cargo-nextest nextest run --workspace --locked --color never)
 with_services=("${nextest[@]}" --profile services --run-ignored only)
-# Reading them for each HTTP client would take a twentieth of the lane `rust`. Cargo keeps them for its downloads.
-without_public_cas=(--config "target.'cfg(all())'.runner='env SSL_CERT_FILE=/dev/null'")
+# Reading the bundle of public CAs for each HTTP client would take a twentieth of the lane `rust`.
+# A runner hides it from the tests alone, because Cargo needs it for downloads.
+without_ca_bundle=(--config "target.'cfg(all())'.runner='env SSL_CERT_FILE=/dev/null'")
 pytest=(.tools/chart/venv/bin/python -m pytest -q --durations=10 --durations-min=20)
 
 # The tests with services in which Kafka, S3 or a stage fails. They need only the tools of `make test`.
@@ -42,7 +43,7 @@ run_tests() {
         local tests='all()'
         [[ " ${lanes[*]} ${NEXT_LANES:-} " != *" simulation "* ]] || tests="not ($seeded_tests)"
         # Many tests wait for a process or a timer, so one test for each core would leave the cores idle.
-        "${nextest[@]}" "${without_public_cas[@]}" --filterset "$tests" --test-threads "${NEXTEST_TEST_THREADS:-$((cores + 2))}"
+        "${nextest[@]}" "${without_ca_bundle[@]}" --filterset "$tests" --test-threads "${NEXTEST_TEST_THREADS:-$((cores + 2))}"
         ;;
     examples) cargo test --workspace --doc --locked --no-fail-fast --quiet | sed -E '/^$|^running 0 |^test result: ok. 0 passed/d' ;;
     page) scripts/web.sh unit ;;
