@@ -4,9 +4,9 @@
 Usage: scripts/golden.py BINARY [RELEASE]
 
 Runs the binary with a few traces until its folder has each format in it: records, ledger entries and snapshots, blocks,
-merged and replayed ones too, digests, counts, checkpoints of the metrics-generator, an open incident, mutes, a saved view
-and a kept trace. The newest traces are only in the log when it is killed. A backup of all this goes into the archive, too,
-as does the incident's message.
+merged and replayed ones too, digests, counts, checkpoints of the metrics-generator, an open incident, mutes, a saved view,
+a kept trace, an alert rule that fires and an ignored error. The newest traces are only in the log when it is killed. A backup
+of all this goes into the archive, too, as do the messages of the incident and the alert.
 The tests in apps/vivace/tests/binary/releases then want the same answers and names of the current code.
 
 RELEASE names the files; by default it is the commit. Run it in the checkout of the binary: metrics are those of its docs.
@@ -44,6 +44,7 @@ HEALTHY_SECONDS = 30 * 60
 OUTAGE_SECONDS = 8 * 60
 WEBHOOK_PATH = "/incidents"
 KEPT_TRACE = 7
+ALERT_NAME = "Payments fail"
 # The compactor takes the day as settled, and its one block as large enough for a digest.
 SETTLED = {
     "VIVACE_COMPACTOR_SETTLE_AFTER": "1s",
@@ -221,8 +222,31 @@ def record_incident(vivace: Vivace) -> None:
     incident = json.loads(Receiver.messages[0])["id"]
     mute = vivace.post("/api/answer", {"action": "mute", "incident": incident, "duration": "4h", "author": "Ada"})
     vivace.post("/api/answer/undo", {"id": mute["id"], "author": "Grace"})
-    vivace.stop(signal.SIGTERM)
     (vivace.folder / "incident.json").write_bytes(Receiver.messages[0])
+
+    record_alert(vivace)
+    vivace.stop(signal.SIGTERM)
+
+
+def record_alert(vivace: Vivace) -> None:
+    """Saves an alert rule that the outage breaches, and leaves the message about its incident in alert.json."""
+    rule = {"name": ALERT_NAME, "query": '{ resource.service.name = "checkout" }', "by": ["operation"]}
+    vivace.post("/api/save/alerts", {"alerts": [rule | {"measure": "errorRate", "above": "5%", "duration": "5m"}]})
+
+    def messages() -> list[bytes]:
+        return [message for message in Receiver.messages if ALERT_NAME.encode() in message]
+
+    vivace.until(messages)
+    (vivace.folder / "alert.json").write_bytes(messages()[0])
+
+
+def ignore_error(vivace: Vivace, started: int) -> None:
+    """Ignores the error of the stored traces, and leaves the request that lists it in errors.txt."""
+    first = started // 1_000_000_000
+    path = f"/api/metrics/errors?start={first - 60}&end={first + 300}"
+    [group] = json.loads(vivace.get(path))["groups"]
+    vivace.post("/api/answer", {"action": "ignore", "service": "stock", "errorKind": group["kind"], "author": "Ada"})
+    (vivace.folder / "errors.txt").write_text(path)
 
 
 def save_items(vivace: Vivace) -> None:
@@ -326,12 +350,16 @@ def write_data(binary: str, archive: pathlib.Path) -> None:
         record_incident(vivace)
         vivace.start("1h")
         save_items(vivace)
+        ignore_error(vivace, started)
         for number in range(STORED_TRACES, STORED_TRACES + UNSTORED_TRACES):
             vivace.send(trace(number, started))
         answers = {path: json.loads(vivace.get(path)) for path in requests(started)}
         for answer in answers.values():
             # What the query cost.
             answer.pop("metrics", None)
+        for view in answers["/api/saved/views"]["views"]:
+            # It depends on the time of the request.
+            view.pop("alertHealth", None)
         vivace.stop(signal.SIGKILL)
         backup = pathlib.Path(folder) / "backup"
         vivace.operate("backup", str(backup))

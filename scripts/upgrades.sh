@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # Runs the previous version beside the current one. The previous one is the newest tag before this commit, or the release
-# e88d55d2 if there is no tag; PREVIOUS names another, and VIVACE_PREVIOUS_BINARY one that is built already.
+# 0187fce1 if there is no tag; PREVIOUS names another, and VIVACE_PREVIOUS_BINARY one that is built already.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 scripts/setup.sh
 scripts/service-tools.sh
 if [ -z "${VIVACE_PREVIOUS_BINARY:-}" ]; then
-    previous="${PREVIOUS:-$(git describe --tags --abbrev=0 HEAD^ 2>/dev/null || echo e88d55d2)}"
+    previous="${PREVIOUS:-$(git describe --tags --abbrev=0 HEAD^ 2>/dev/null || echo 0187fce1)}"
     source="$PWD/target/previous/source"
     echo "== the previous version is $previous"
     git worktree prune
