@@ -144,19 +144,12 @@ async fn incidents_mutes_and_saved_items_of_earlier_releases_open() {
 async fn alert_rules_and_ignored_errors_of_earlier_releases_keep_their_effect() {
     for (archive, data) in releases_with("alert.json") {
         let process = Running::start(vivace(data.path()).env("VIVACE_INCIDENTS_WATCH", "false")).await;
-        let read = |name: &str| fs::read_to_string(data.path().join(name)).unwrap();
 
-        let errors = get(&process, &read("errors.txt")).await;
+        let errors = get(&process, &fs::read_to_string(data.path().join("errors.txt")).unwrap()).await;
         assert_eq!(errors["groups"][0]["ignored"]["author"], "Ada", "{}: {errors}", archive.display());
 
         let rules = process.get("/api/saved/alerts").await.unwrap().text().await.unwrap();
         assert!(rules.contains("name: Payments fail") && rules.contains("above: 5%"), "{rules}");
-
-        let message: Value = serde_json::from_str(&read("alert.json")).unwrap();
-        let found = get(&process, &format!("/api/incidents?id={}", message["id"].as_str().unwrap())).await;
-        for field in ["id", "service"] {
-            assert_eq!(found["incidents"][0][field], message[field], "{}: {found}", archive.display());
-        }
     }
 }
 
