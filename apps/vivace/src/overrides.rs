@@ -157,9 +157,7 @@ impl OverridesFile {
     }
 
     fn read(path: &Path) -> Result<Self> {
-        let text =
-            std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
-        Self::parse(&text).map_err(|problem| anyhow!("{}: {problem}", path.display()))
+        Self::parse(&read_file(path)?).map_err(|problem| anyhow!("{}: {problem}", path.display()))
     }
 
     fn parse(text: &str) -> Result<Self, String> {

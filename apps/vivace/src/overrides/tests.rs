@@ -467,3 +467,14 @@ async fn status_pages_show_the_limits_in_force_but_no_secret() {
         assert!(head.status == status && text.contains(part) && !text.contains("hush"), "{page}: {text}");
     }
 }
+
+#[test]
+fn ten_thousand_tenants_may_share_an_anchor() {
+    for processors in ["span-metrics", "span-metrics, local-blocks"] {
+        let first = format!("t0: &base {{shard_size: 2, metrics_generator: {{processors: [{processors}]}}}}");
+        let others = (1..=10_001).map(|number| format!("  t{number}: {{<<: *base, shard_size: 3}}\n"));
+        let file = format!("overrides:\n  {first}\n{}", others.collect::<String>());
+
+        assert_eq!(OverridesFile::parse(&file).unwrap().overrides.tenants.len(), 10_002);
+    }
+}

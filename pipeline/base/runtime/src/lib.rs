@@ -22,6 +22,7 @@ mod supervisor;
 mod telemetry;
 mod tls;
 mod watched;
+mod yaml;
 
 pub use admin::{
     AdminState, SharedRegistry, admin_router, health_router, is_health_probe, metrics_page, new_registry,
@@ -49,4 +50,5 @@ pub use server::{
 pub use supervisor::{BoxError, Supervisor, SupervisorError, shutdown_signal};
 pub use telemetry::{LogFormat, LogWriter, TelemetryConfig, TelemetryError, has_colors, init_telemetry};
 pub use tls::{ClientCertificates, Tls, TlsOptions};
-pub use watched::{Watched, WatchedError, YamlError, from_yaml, read_file};
+pub use watched::{Watched, WatchedError, read_file};
+pub use yaml::{YamlError, from_yaml};

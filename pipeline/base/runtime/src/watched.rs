@@ -16,7 +16,6 @@ use parking_lot::{Mutex, RwLock};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
-use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info};
@@ -271,76 +270,15 @@ pub fn read_file(path: &Path) -> Result<String, WatchedError> {
     std::fs::read_to_string(path).map_err(failed)
 }
 
-/// YAML cannot be read. The text says what is wrong and where, for the author of the file.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct YamlError(String);
-
-/// Reads YAML that people write: overrides, credentials. Errors have no excerpt of the file, which may have secrets.
-///
-/// # Errors
-/// If the text is no YAML, or does not fit the type.
-pub fn from_yaml<T: DeserializeOwned>(text: &str) -> Result<T, YamlError> {
-    // Templates put numbers in quotes.
-    let options = serde_saphyr::options! {
-        with_snippet: false,
-        coerce_quoted_scalars: true,
-        reject_tagged_field_names: false,
-    };
-    serde_saphyr::from_str_with_options(text, options).map_err(|error| YamlError(in_plain_words(&error)))
-}
-
-fn in_plain_words(error: &serde_saphyr::Error) -> String {
-    match error {
-        // The library's message would name its own options.
-        serde_saphyr::Error::DuplicateMappingKey { key, location } => {
-            let key = key.as_ref().map(|key| format!(" `{key}`")).unwrap_or_default();
-            format!("duplicate key{key}, again in line {}: remove one", location.line())
-        }
-        // The library's message would name Rust's types.
-        serde_saphyr::Error::InvalidScalar { ty, location } => {
-            let expected = match ty.as_bytes().first() {
-                Some(b'u') => "a whole number from 0 on",
-                Some(b'i') => "a whole number",
-                Some(b'f') => "a number",
-                Some(b'b') => "true or false",
-                _ => return error.to_string(),
-            };
-            format!("expected {expected} at line {}, column {}", location.line(), location.column())
-        }
-        serde_saphyr::Error::NullIntoString { location } => {
-            format!(
-                "a value is missing at line {}, column {}: write one, or remove its entry",
-                location.line(),
-                location.column()
-            )
-        }
-        _ => error.to_string(),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used, reason = "a test ends by it")]
 
-    use std::collections::BTreeMap;
     use std::sync::atomic::AtomicU32;
     use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 
     use super::*;
-    use crate::Readiness;
-
-    #[test]
-    fn a_wrong_scalar_is_named_in_plain_words() {
-        let error = from_yaml::<BTreeMap<String, u32>>("a: 1\nb: many\n").unwrap_err().to_string();
-        assert_eq!(error, "expected a whole number from 0 on at line 2, column 4");
-    }
-
-    #[test]
-    fn numbers_and_booleans_may_be_in_quotes() {
-        let values: (u32, f64, bool) = from_yaml(r#"["16", '0.5', "true"]"#).unwrap();
-        assert_eq!(values, (16, 0.5, true));
-    }
+    use crate::{Readiness, from_yaml};
 
     #[derive(Debug, PartialEq, serde::Deserialize)]
     #[serde(deny_unknown_fields)]
@@ -433,13 +371,5 @@ mod tests {
         write(3);
         watched.look();
         assert_eq!(recent(), [2, 3]);
-    }
-
-    #[test]
-    fn errors_say_where_and_show_no_secrets() {
-        let problem = |text| from_yaml::<BTreeMap<String, u8>>(text).unwrap_err().to_string();
-        assert_eq!(problem("a: 1\nb: 2\na: 3"), "duplicate key `a`, again in line 3: remove one");
-        let problem = problem("a: 1\nb: hunter2 # hunter3");
-        assert!(problem.contains("line 2") && !problem.contains("hunter3"), "{problem}");
     }
 }
