@@ -16,6 +16,8 @@ HELMS = ["helm3", "helm4"]
 KUBES = ["1.25.0", "1.31.0", "1.37.0"]
 EXAMPLES = sorted(CHART.glob("ci/*.yaml"))
 MINIMAL = yaml.safe_load((CHART / "ci/minimal.yaml").read_text())
+# Lets the chart publish Vivace without a login.
+BEHIND_A_PROXY = {"access": {"checkedByProxy": True}}
 # For programs in Go that end at once.
 LESS_GARBAGE_COLLECTION = {"GOGC": "400"}
 # The binary under test. Absolute, since some tests start it in a folder of their own.

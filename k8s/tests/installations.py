@@ -15,7 +15,7 @@ import yaml
 import credentials
 import previous
 import stores
-from chart import CHART, ROOT
+from chart import BEHIND_A_PROXY, CHART, ROOT
 from cluster import services
 from cluster.certificates import Authority
 from cluster.tools import run
@@ -73,7 +73,7 @@ def _file(name: str) -> Values:
 
 
 def _migrated(name: str) -> Values:
-    return yaml.safe_load(run(sys.executable, ROOT / "k8s/migrate.py", HERE / name))
+    return merged(yaml.safe_load(run(sys.executable, ROOT / "k8s/migrate.py", HERE / name)), BEHIND_A_PROXY)
 
 
 def _secure_kafka(release: Release, authority: Authority) -> Values:

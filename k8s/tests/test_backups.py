@@ -97,9 +97,7 @@ def test_notes_say_whether_there_are_backups() -> None:
     assert "pod/x-vivace-standalone-0 -c backup -- vivace restore --list /backup/vivace" in scheduled
     assert "only copy" not in scheduled and "NOTE" not in scheduled
 
-    forgotten = notes(ONE | {"backup": {"url": "s3://backups"}, "persistence": {"restorePoint": 2}})
-    assert "only copy" in forgotten and "without backup.enabled" in forgotten
-    assert "persistence.restorePoint changes nothing" in forgotten
+    assert "only copy" in notes(ONE | {"backup": TO_CLAIM | {"enabled": False}})
 
 
 @pytest.mark.parametrize(

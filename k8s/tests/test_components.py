@@ -224,6 +224,7 @@ def test_memcached_uses_the_memory_that_it_has():
 def test_otlp_over_grpc_is_reachable_from_outside():
     values = example("production")
     values["gateway"], values["basicAuth"] = {"enabled": False}, {}
+    values["access"]["checkedByProxy"] = True
     objects = render(values)
     rules = objects["GRPCRoute", ""]["spec"]["rules"]
     assert rules[0]["backendRefs"] == [{"name": "x-vivace-distributor", "port": 4317}]

@@ -33,6 +33,7 @@ def installed(new: Values) -> dict[tuple[str, str], Values]:
     values = json.loads(json.dumps(new))
     values["kafka"]["brokers"] = "kafka:9092"
     values["storage"]["url"] = values["storage"]["url"] or "s3://traces/vivace"
+    values.setdefault("access", {})["checkedByProxy"] = True
     return render(values)
 
 

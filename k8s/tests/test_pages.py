@@ -53,4 +53,6 @@ def test_manifests_without_helm(version):
         assert container(pod)["envFrom"][0]["configMapRef"]["name"].startswith("vivace-settings-")
         done = run("config", environment=tuple({**settings, **environment_of(pod)}.items()))
         assert done.returncode == 0, f"{name}: {done.stderr}"
+        assert (settings | environment_of(pod))["VIVACE_ALLOWED_HOSTS"] == "*"
+        assert name == "vivace-prober" or "VIVACE_LISTEN_IP=0.0.0.0" in done.stdout.splitlines()
         assert "VIVACE_KAFKA_BROKERS=kafka-0:9092,kafka-1:9092" in done.stdout.splitlines()

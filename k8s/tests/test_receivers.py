@@ -5,7 +5,7 @@ import re
 import pytest
 import yaml
 
-from chart import container, example, minimal, pods, refusal, render, variables
+from chart import BEHIND_A_PROXY, container, example, minimal, pods, refusal, render, variables
 from trees import notes
 
 ON = {"enabled": True}
@@ -274,6 +274,6 @@ def test_notes_say_where_to_send_and_what_has_no_effect() -> None:
     assert "are skipped" in notes({**example("receivers"), "traces": {"kafka": {"topic": "spans"}}})
 
     traces = {**zipkin(parse_string_tags=True), "jaeger": {"thriftBinary": ON}, "kafka": {"client_id": "a"}}
-    said = notes(minimal(traces=traces, distributor={"service": {"type": "LoadBalancer"}}))
+    said = notes(BEHIND_A_PROXY | minimal(traces=traces, distributor={"service": {"type": "LoadBalancer"}}))
     for text in ("receiverConfig.parse_string_tags has no effect", "kafka.client_id has no effect", "TCP and UDP ports"):
         assert text in said

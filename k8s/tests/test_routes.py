@@ -2,10 +2,10 @@
 
 import pytest
 
-from chart import minimal, refusal, render
+from chart import BEHIND_A_PROXY, minimal, refusal, render
 from trees import Values, having
 
-ROUTE = minimal(route={"enabled": True, "parentRefs": [{"name": "public"}], "hostnames": ["traces.example.com"]})
+ROUTE = BEHIND_A_PROXY | minimal(route={"enabled": True, "parentRefs": [{"name": "public"}], "hostnames": ["traces.example.com"]})
 
 
 def routes(values: Values) -> dict[tuple[str, str], Values]:
@@ -41,7 +41,7 @@ def test_nothing_leads_to_what_is_not_deployed() -> None:
 
 
 def test_ingress_nginx_takes_the_largest_batch() -> None:
-    objects = render(minimal(ingress={"enabled": True, "annotations": {"a": "b"}, "grpc": {"enabled": True}}))
+    objects = render(BEHIND_A_PROXY | minimal(ingress={"enabled": True, "annotations": {"a": "b"}, "grpc": {"enabled": True}}))
     for name in ("", "grpc"):
         annotations = objects["Ingress", name]["metadata"]["annotations"]
         assert annotations["nginx.ingress.kubernetes.io/proxy-body-size"] == "64m" and annotations["a"] == "b"

@@ -62,6 +62,7 @@ def test_settings_of_stages_apply_and_their_pod_values_get_a_note() -> None:
         "ingester": {"config": {"VIVACE_B": 2, "VIVACE_C": 2}, "replicas": 2},
         "standalone.config": {"VIVACE_C": 3, "VIVACE_INGESTER_ROWS_MAX": 1000},
         "queryFrontend.service.type": "LoadBalancer",
+        "access.checkedByProxy": True,
         "topics.partitions": 8,
     }
     found = variables(pod_of(having(ONE, changes)))

@@ -23,6 +23,8 @@ APART = {"standalone": {"enabled": False}}
 
 def steps(release: Release, **more: object) -> tuple[Values, Values, Values]:
     """The values of one pod: on its volume, with a bucket, and with Kafka, which has more partitions."""
+    # Backups by hand use the keys of `storage`, also while the traces are on the volume.
+    more.setdefault("backup", {"enabled": False, "url": f"s3://{services.BUCKET}/{release.namespace}-backup"})
     on_kafka = release.values(
         standalone={"enabled": True, "readinessProbe": {"periodSeconds": 1}},
         persistence={"size": "2Gi"},
@@ -131,6 +133,7 @@ def test_scheduled_backups_to_a_claim_fill_a_new_volume_and_go_on(release: Relea
     claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "backups"}, "spec": spec}
     release.cluster.apply(release.namespace, claim)
     values = steps(release, backup={"enabled": True, "existingClaim": "backups", "every": "2s"})[0]
+    del values["storage"]
 
     release.install(values)
     with Load(release) as load:

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from chart import CHART, example, helm, minimal, pods, render, variables
+from chart import BEHIND_A_PROXY, CHART, example, helm, minimal, pods, render, variables
 
 VIEWS = ["/", "/incident", "/service", "/dependency", "/explain", "/search", "/trace/5b8e", "/compare", "/services"]
 VIEWS += ["/checkup", "/saved", "/status", "/login"]
@@ -12,6 +12,10 @@ PAGE = [*VIEWS, "/assets/a.js", "/api/search"]
 OPERATORS = ["/metrics", "/ready", "/status/config", "/status/version", "/usage_metrics"]
 ENABLED = "VIVACE_QUERY_FRONTEND_STATUS_ENABLED"
 INGRESS = {"enabled": True, "hosts": ["traces.example.com"]}
+
+
+def proxied(**values):
+    return minimal(**values) | BEHIND_A_PROXY
 
 
 def ingress(objects):
@@ -48,6 +52,7 @@ def test_one_rule_leads_to_each_view_and_none_to_operators(way):
     values = example("production")
     if way is not gateway:
         values["gateway"], values["basicAuth"] = {"enabled": False}, {}
+        values["access"]["checkedByProxy"] = True
     rules = way(render(values))
     assert {path: reached(rules, path) for path in PAGE} == dict.fromkeys(PAGE, ["x-vivace-query-frontend"])
     assert reached(rules, "/v1/traces") == ["x-vivace-distributor"]
@@ -55,11 +60,11 @@ def test_one_rule_leads_to_each_view_and_none_to_operators(way):
 
 
 def test_the_page_moves_with_the_api_or_is_left_out():
-    moved = ingress(render(minimal(ingress={**INGRESS, "paths": {"query-frontend": [{"path": "/tempo/api"}]}})))
+    moved = ingress(render(proxied(ingress={**INGRESS, "paths": {"query-frontend": [{"path": "/tempo/api"}]}})))
     assert all(reached(moved, f"/tempo{path}") and not reached(moved, path) for path in PAGE)
-    without = ingress(render(minimal(ingress={**INGRESS, "page": False})))
+    without = ingress(render(proxied(ingress={**INGRESS, "page": False})))
     assert [path for path in PAGE if reached(without, path)] == ["/api/search"]
-    without = route(render(minimal(route={"enabled": True, "parentRefs": [{"name": "edge"}], "page": False})))
+    without = route(render(proxied(route={"enabled": True, "parentRefs": [{"name": "edge"}], "page": False})))
     assert [path for path in PAGE if reached(without, path)] == ["/api/search"]
 
 
@@ -74,7 +79,7 @@ def test_the_page_moves_with_the_api_or_is_left_out():
     ],
 )
 def test_the_status_is_not_open_to_the_outside(values, enabled):
-    assert frontend(render(minimal(**values))).get(ENABLED) == enabled
+    assert frontend(render(proxied(**values))).get(ENABLED) == enabled
 
 
 def test_the_status_reads_all_pods_of_all_stages_and_the_prober():
@@ -100,12 +105,12 @@ def test_the_status_reads_all_pods_of_all_stages_and_the_prober():
     ],
 )
 def test_messages_about_incidents_link_to_the_ingress(config: dict[str, str], url: str | None) -> None:
-    assert frontend(render(minimal(ingress=INGRESS, config=config))).get("VIVACE_INCIDENTS_PAGE_URL") == url
+    assert frontend(render(proxied(ingress=INGRESS, config=config))).get("VIVACE_INCIDENTS_PAGE_URL") == url
 
 
 def test_notes_say_how_to_open_the_page():
     def notes(**values):
-        return helm("install", "x", CHART, "--dry-run=client", values=minimal(**values)).stdout.split("NOTES:")[1]
+        return helm("install", "x", CHART, "--dry-run=client", values=proxied(**values)).stdout.split("NOTES:")[1]
 
     inside, outside = notes(), notes(ingress=INGRESS)
     assert "service/x-vivace-query-frontend 3200\nGrafana" in inside and ENABLED not in inside

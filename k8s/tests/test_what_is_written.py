@@ -28,6 +28,7 @@ SECTIONS = [
 SWITCHES = {key: True for key, value in walk(DEFAULTS) if key.endswith(".enabled") and value is False}
 # It replaces the pods of the stages.
 del SWITCHES["standalone.enabled"]
+SWITCHES |= {"backup.enabled": True, "access.checkedByProxy": True}
 REQUIRED = {"remoteWrite.url": "http://prometheus", "route.parentRefs": [{"name": "a"}], "backup.url": "s3://backups"}
 EVERYTHING = having(minimal(), SWITCHES | REQUIRED)
 
@@ -121,7 +122,6 @@ def test_what_kubernetes_would_refuse_is_refused_at_once() -> None:
 
 IDLE = {
     "kafka.sasl": {"mechanism": "PLAIN"},
-    "kafka.tls": {"existingSecret": "kafka"},
     "topics.strimzi": {"cluster": "main"},
     "storage.accountName": "traces",
     "retention": "7d",
@@ -140,7 +140,8 @@ IDLE = {
     "defaults.resources": {"limits": {"cpu": 2}},
 }
 BESIDE = {
-    "config.VIVACE_COMPACTOR_RETENTION": "1d",
+    "config.VIVACE_COMPACTOR_RETENTION": "7d",
+    "access.checkedByProxy": True,
     "externalRuntimeConfigName": "own",
     "serviceAccount.create": False,
     "route.enabled": True,
@@ -193,7 +194,7 @@ OTHER_VALUES = {
     "timeouts": {"request": "1m"},
     "modes": ["tokens"],
     "allow": ["@example.com"],
-    "restorePoint": 7,
+    **dict.fromkeys(["restorePoint", "replication"], 7),
     "ipFamilies": ["IPv6"],
 }
 
@@ -250,7 +251,7 @@ def test_values_of_the_previous_release_work(name: str) -> None:
 
 def test_so_does_a_copy_of_all_its_values() -> None:
     given = {key: value for key, value in walk(example("minimal")) if "." in key}
-    assert render(having(previous.values_in("values.yaml"), given)) == render(minimal())
+    assert render(having(previous.values_in("values.yaml"), given)) == render(minimal(topics={"replication": 3}))
 
 
 def test_partitions_are_added_by_whoever_creates_topics() -> None:

@@ -50,7 +50,7 @@ persistence:
   # Existing PersistentVolumeClaim, in place of the three above.
   existingClaim: ""
   # Backup that fills a new volume: `s3://backups/vivace`, or `/backup/vivace` for `backup.existingClaim`. It is read
-  # with the keys of `backup`.
+  # with the keys of `backup`. It needs `standalone.enabled`.
   restoreFrom: ""
   # Number of its restore point, as `vivace restore --list` prints it. Default: the newest.
   restorePoint: ""
@@ -108,8 +108,9 @@ topics:
   partitions: 16
   # With `start` or `job`: add partitions to topics that have fewer.
   grow: true
-  # Replicas of each partition. With one, acknowledged spans are lost with their broker.
-  replication: 3
+  # Replicas of each partition. With one, acknowledged spans are lost with their broker. Default: three, or one for
+  # each broker if there are fewer; with `strimzi`, three.
+  replication: null
   # How long Kafka keeps spans, which limits how far back a replay can go: `24h` or `2d`. A day of 1,000 spans a
   # second takes about 8 GB for each replica, and up to 20 GB if batches are small.
   retention: 24h
@@ -152,8 +153,9 @@ storage:
 # -- Backups --
 
 backup:
-  # Back up regularly: in a second container of the one pod, or else in the Deployment `backup`.
-  enabled: false
+  # Back up regularly: in a second container of the one pod, or else in the Deployment `backup`. Required with any
+  # other value of `backup`: `true`, or `false` for no backups.
+  enabled: null
   # Destination in a bucket: `s3://backups/vivace`.
   url: ""
   # Existing PersistentVolumeClaim, in place of `url`. The destination is `/backup/vivace`.
@@ -293,6 +295,9 @@ access:
   proberToken: {name: "", key: prober-token}
   # The same for the secret with which the monitors scrape: a credential for all tenants, with `admin`.
   monitorToken: {name: "", key: monitor-token}
+  # Whether a proxy checks all callers from outside the cluster. Without this, `modes` or the gateway's `basicAuth`, the
+  # chart refuses an Ingress, a route, and a Service of the type `LoadBalancer` or `NodePort`.
+  checkedByProxy: false
   # Without `modes`: trust `X-Scope-OrgID`, because a proxy checks callers and sets it.
   tenantHeaderTrusted: false
   jwt:

@@ -272,6 +272,8 @@ spec:
               fieldPath: metadata.labels['topology.kubernetes.io/zone']
         - name: VIVACE_KAFKA_TOPICS_CREATE
           value: 'true'
+        - name: VIVACE_LISTEN_IP
+          value: 0.0.0.0
         - name: VIVACE_LOG_FORMAT
           value: json
         - name: VIVACE_OVERRIDES_FILE
@@ -409,6 +411,8 @@ spec:
               fieldPath: metadata.labels['topology.kubernetes.io/zone']
         - name: VIVACE_KAFKA_TOPICS_CREATE
           value: 'true'
+        - name: VIVACE_LISTEN_IP
+          value: 0.0.0.0
         - name: VIVACE_LOG_FORMAT
           value: json
         - name: VIVACE_OVERRIDES_FILE
@@ -562,6 +566,8 @@ spec:
               fieldPath: metadata.labels['topology.kubernetes.io/zone']
         - name: VIVACE_KAFKA_TOPICS_CREATE
           value: 'true'
+        - name: VIVACE_LISTEN_IP
+          value: 0.0.0.0
         - name: VIVACE_LOG_FORMAT
           value: json
         - name: VIVACE_OVERRIDES_FILE
@@ -806,6 +812,8 @@ spec:
               fieldPath: metadata.labels['topology.kubernetes.io/zone']
         - name: VIVACE_KAFKA_TOPICS_CREATE
           value: 'true'
+        - name: VIVACE_LISTEN_IP
+          value: 0.0.0.0
         - name: VIVACE_LOG_FORMAT
           value: json
         - name: VIVACE_OVERRIDES_FILE
@@ -941,6 +949,8 @@ spec:
               fieldPath: metadata.labels['topology.kubernetes.io/zone']
         - name: VIVACE_KAFKA_TOPICS_CREATE
           value: 'true'
+        - name: VIVACE_LISTEN_IP
+          value: 0.0.0.0
         - name: VIVACE_LOG_FORMAT
           value: json
         - name: VIVACE_OVERRIDES_FILE

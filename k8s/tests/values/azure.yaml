@@ -25,6 +25,8 @@ memcached:
   enabled: true
   replicas: 2
 
+# An application gateway checks callers.
+access: {checkedByProxy: true}
 ingress:
   enabled: true
   ingressClassName: webapprouting.kubernetes.azure.com

@@ -27,6 +27,8 @@ ingester:
 querier:
   replicas: 2
 
+# The Gateway checks callers.
+access: {checkedByProxy: true}
 route:
   enabled: true
   parentRefs: [{name: internal, namespace: gateways}]

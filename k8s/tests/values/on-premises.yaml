@@ -40,6 +40,8 @@ ingester:
             topologyKey: kubernetes.io/hostname
             labelSelector:
               matchLabels: {app.kubernetes.io/component: ingester}
+# The company's proxy checks callers.
+access: {checkedByProxy: true}
 gateway:
   enabled: true
   service: {type: NodePort}

@@ -37,6 +37,8 @@ ingester:
     requests: {cpu: 1, memory: 2Gi}
     limits: {cpu: 2, memory: 2Gi}
 
+# The ALB checks callers.
+access: {checkedByProxy: true}
 ingress:
   enabled: true
   ingressClassName: alb

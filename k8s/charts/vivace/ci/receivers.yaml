@@ -4,6 +4,8 @@ kafka:
 storage:
   url: s3://traces/vivace
 multitenancyEnabled: true
+# The Ingress and the Gateway check callers.
+access: {checkedByProxy: true}
 config:
   VIVACE_ACCESS_TENANT_HEADER_TRUSTED: true
 traces:

@@ -6,9 +6,9 @@ image: {"registry": "", "repository": "vivace", "tag": "", "digest": "", "pullPo
 standalone: {"enabled": false, "replicas": 1, "podSecurityContext": {"fsGroupChangePolicy": "OnRootMismatch"}, "resources": {}}
 persistence: {"size": "20Gi", "storageClass": "", "annotations": {}, "existingClaim": "", "restoreFrom": "", "restorePoint": "", "restoreSkipDamaged": false}
 kafka: {"brokers": "", "readWithinZone": true, "racks": {}, "securityProtocol": "", "sasl": {"mechanism": "", "username": "", "existingSecret": "", "usernameKey": "username", "passwordKey": "password", "tokenUrl": "", "scope": "", "tokenFile": ""}, "tls": {"existingSecret": "", "caKey": "ca.crt", "certificateKey": "", "privateKeyKey": ""}}
-topics: {"prefix": "", "create": "start", "partitions": 16, "grow": true, "replication": 3, "retention": "24h", "strimzi": {"cluster": "", "namespace": ""}}
+topics: {"prefix": "", "create": "start", "partitions": 16, "grow": true, "replication": null, "retention": "24h", "strimzi": {"cluster": "", "namespace": ""}}
 storage: {"url": "", "region": "", "endpoint": "", "existingSecret": "", "virtualHostedStyle": false, "sse": {"type": "", "kmsKeyId": ""}, "accountName": "", "tls": {"existingSecret": "", "caKey": "ca.crt", "insecureSkipVerify": false}}
-backup: {"enabled": false, "url": "", "existingClaim": "", "every": "24h", "keep": "7d", "existingSecret": "", "region": "", "endpoint": "", "virtualHostedStyle": false, "sse": {"type": "", "kmsKeyId": ""}, "accountName": "", "tls": {"existingSecret": "", "caKey": "ca.crt", "insecureSkipVerify": false}, "extraEnv": [], "resources": {}}
+backup: {"enabled": null, "url": "", "existingClaim": "", "every": "24h", "keep": "7d", "existingSecret": "", "region": "", "endpoint": "", "virtualHostedStyle": false, "sse": {"type": "", "kmsKeyId": ""}, "accountName": "", "tls": {"existingSecret": "", "caKey": "ca.crt", "insecureSkipVerify": false}, "extraEnv": [], "resources": {}}
 retention: ""
 queries: {"timeout": "", "searchRangeMax": "", "metricsRangeMax": "", "multiTenant": false}
 history: {"url": "", "until": "", "tenants": [], "username": "", "existingSecret": "", "tls": {"existingSecret": "", "caKey": "ca.crt", "certificateKey": "", "privateKeyKey": ""}}
@@ -18,7 +18,7 @@ config: {}
 secretConfig: {}
 secretFiles: {}
 tls: {"existingSecret": "", "issuerRef": {}, "dnsNames": [], "caKey": "ca.crt", "stageName": "vivace", "clientCertificate": "none", "existingClientSecret": ""}
-access: {"modes": [], "credentials": {}, "existingSecret": "", "internalToken": {"name": "", "key": "internal-token"}, "proberToken": {"name": "", "key": "prober-token"}, "monitorToken": {"name": "", "key": "monitor-token"}, "tenantHeaderTrusted": false, "jwt": {"keys": "", "issuer": "", "audience": "", "algorithms": [], "tenantsClaim": "", "verbsClaim": "", "maskClaim": ""}, "oidc": {"issuer": "", "clientId": "", "clientSecret": {"name": "", "key": "client-secret"}, "allow": [], "scopes": []}}
+access: {"modes": [], "credentials": {}, "existingSecret": "", "internalToken": {"name": "", "key": "internal-token"}, "proberToken": {"name": "", "key": "prober-token"}, "monitorToken": {"name": "", "key": "monitor-token"}, "checkedByProxy": false, "tenantHeaderTrusted": false, "jwt": {"keys": "", "issuer": "", "audience": "", "algorithms": [], "tenantsClaim": "", "verbsClaim": "", "maskClaim": ""}, "oidc": {"issuer": "", "clientId": "", "clientSecret": {"name": "", "key": "client-secret"}, "allow": [], "scopes": []}}
 traces: {"zipkin": {"enabled": false, "receiverConfig": {}}, "jaeger": {"grpc": {"enabled": false}, "thriftHttp": {"enabled": false}, "thriftCompact": {"enabled": false}, "thriftBinary": {"enabled": false}, "sampling": {"enabled": false}, "udpTenant": ""}, "kafka": {}}
 llm: {"file": null, "existingConfigMap": ""}
 multitenancyEnabled: false

@@ -49,6 +49,9 @@ refused:
   gateway.basicAuth.username: basicAuth.existingSecret, a Secret with the file `.htpasswd`
   gateway.nginxConfig.httpSnippet: a proxy of your own
   gateway.nginxConfig.serverSnippet: a proxy of your own
+  global_overrides.block_retention: retention
+  global_overrides.compaction: overrides.defaults.compaction
+  global_overrides.overrides: per_tenant_overrides
   ingest.kafka.address: kafka.brokers
   ingester.persistence.inMemory: nothing; ingesters have no volumes and lose no data
   memcached.host: config.VIVACE_CACHE_MEMCACHED_SERVERS
@@ -61,8 +64,15 @@ refused:
   storage.trace.backend: storage.url
   storage.trace.gcs: storage.url and storage.existingSecret
   storage.trace.s3: storage.url, storage.endpoint and storage.existingSecret
+  tempo.backendScheduler: retention
+  tempo.backendWorker: retention
+  tempo.global_overrides: overrides.defaults
   tempo.image.repository: image.repository
   tempo.image.tag: image.tag
+  tempo.multitenancyEnabled: multitenancyEnabled
+  tempo.overrides: overrides.defaults and per_tenant_overrides
+  tempo.per_tenant_overrides: per_tenant_overrides
+  tempo.storage: storage.url
   tempo.structuredConfig: config
   traces.kafka.auth: kafka.securityProtocol, kafka.sasl and kafka.tls, which hold for these brokers, too
   traces.kafka.tls: kafka.securityProtocol and kafka.tls, which hold for these brokers, too

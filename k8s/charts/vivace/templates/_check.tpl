@@ -5,7 +5,7 @@
 {{- fail (printf "\n\n- %s\n\nk8s/migrate.py turns values of tempo-distributed into values of this chart.\n" (join "\n- " .)) }}
 {{- end }}
 {{- $problems := list }}
-{{- range list "moveProblems" "missingSettings" "standaloneProblems" "backupProblems" "securityProblems" "receiverProblems" "routeProblems" }}
+{{- range list "moveProblems" "missingSettings" "standaloneProblems" "backupProblems" "securityProblems" "receiverProblems" "routeProblems" "exposureProblems" "ignoredDataProblems" }}
 {{- $problems = concat $problems (include (print "vivace." .) $ | fromYamlArray) }}
 {{- end }}
 {{- range (include "vivace.deployed" . | fromYaml).names }}
@@ -14,8 +14,8 @@
 {{- $problems = concat $problems (include "vivace.scalingProblems" (list $ $component) | fromYamlArray) }}
 {{- end }}
 {{- /*
-Others are notes, and in an upgrade all are: a file that installed once must not hold up Helm. Argo CD renders every sync
-as an installation, so a new refusal here needs a step in docs/guides/upgrading.md.
+Harmless values: others are notes, and in an upgrade all are, since a file that installed once must not hold up Helm.
+Argo CD renders every sync as an installation, so a new refusal here needs a step in docs/guides/upgrading.md.
 */}}
 {{- range include "vivace.idleValues" . | fromYamlArray }}
 {{- if and (not $.Release.IsUpgrade) (regexMatch "^(defaults|tls|access|history|keda)[. ]" .) }}

@@ -1,6 +1,6 @@
 {{- /*
 Values that are set and change nothing, as a YAML list of sentences. What is in a section with `enabled: false` does
-not count: that is how one switches it off.
+not count: that is how one switches it off. _ignored.tpl refuses those that would cost data.
 */}}
 {{- define "vivace.idleValues" -}}
 {{- range $key, $why := include "vivace.idleKeys" . | fromYaml }}
@@ -46,9 +46,6 @@ not count: that is how one switches it off.
 {{- if and (kindIs "string" $protocol) (not (hasPrefix "sasl" $protocol)) }}
 kafka.sasl: it needs kafka.securityProtocol sasl_ssl or sasl_plaintext
 {{- end }}
-{{- if and (kindIs "string" $protocol) (not (hasSuffix "ssl" $protocol)) }}
-kafka.tls: it needs kafka.securityProtocol ssl or sasl_ssl
-{{- end }}
 {{- end }}
 {{- if not .kafka.readWithinZone }}
 kafka.racks: it needs kafka.readWithinZone
@@ -77,7 +74,7 @@ history: it needs history.url
 topics.strimzi: it needs topics.create strimzi
 {{- end }}
 {{- if and .storage.url (not (hasPrefix "s3" .storage.url)) }}
-{{- range list "region" "endpoint" "sse" "virtualHostedStyle" }}
+{{- range list "region" "virtualHostedStyle" }}
 storage.{{ . }}: it is for buckets with s3://
 {{- end }}
 {{- end }}
@@ -136,6 +133,7 @@ history.url: VIVACE_QUERY_FRONTEND_HISTORY_URL
 kafka.brokers: VIVACE_KAFKA_BROKERS
 kafka.securityProtocol: VIVACE_KAFKA_SECURITY_PROTOCOL
 log.level: VIVACE_LOG_LEVEL
+multitenancyEnabled: VIVACE_MULTITENANCY_ENABLED
 queries.metricsRangeMax: VIVACE_QUERY_FRONTEND_METRICS_RANGE_MAX
 queries.searchRangeMax: VIVACE_QUERY_FRONTEND_SEARCH_RANGE_MAX
 queries.timeout: VIVACE_QUERY_FRONTEND_QUERY_TIMEOUT

@@ -126,16 +126,11 @@ NOTE: {{ . }}
 
 {{- define "vivace.otherNotes" -}}
 {{- with .Values }}
-{{- if and (le (int .topics.replication) 1) (not (include "vivace.embedded" $)) }}
+{{- if and (eq (int .topics.replication) 1) (not (include "vivace.embedded" $)) }}
 - "topics.replication is {{ .topics.replication }}: spans that were acknowledged are lost if their broker is."
 {{- end }}
 {{- if and (not .multitenancyEnabled) (without (keys .per_tenant_overrides) "single-tenant") }}
 - per_tenant_overrides have no effect without multitenancyEnabled, but for the tenant single-tenant.
-{{- end }}
-{{- if and .backup.url (not (or .backup.enabled .persistence.restoreFrom)) }}
-- no backups are made to backup.url without backup.enabled.
-{{- else if and .backup.existingClaim (not (or .backup.enabled .persistence.restoreFrom)) }}
-- no backups are made to backup.existingClaim without backup.enabled.
 {{- end }}
 {{- if and .metaMonitoring.serviceMonitor.enabled .metaMonitoring.podMonitor.enabled }}
 - with both a serviceMonitor and a podMonitor, every pod is scraped twice, and sums are twice as high.

@@ -50,6 +50,19 @@ Usage: include "vivace.settings" (list $ COMPONENT) | fromYaml
 {{- include "vivace.settings" (list (index . 0) (include "vivace.component" $host | fromYaml)) }}
 {{- end }}
 
+{{- /*
+The same with `extraEnv`, which wins: all variables that the chart can see.
+Usage: include "vivace.variablesOf" (list $ "ingester") | fromYaml
+*/}}
+{{- define "vivace.variablesOf" -}}
+{{- $host := list (index . 0) (include "vivace.component" . | fromYaml).runsIn }}
+{{- $variables := dict }}
+{{- range include "vivace.env" (list (index . 0) (include "vivace.component" $host | fromYaml)) | fromYamlArray }}
+{{- $_ := set $variables .name (.valueFrom | default .value) }}
+{{- end }}
+{{- toJson $variables }}
+{{- end }}
+
 {{- /* The URL of the web page behind the Ingress; empty without one. */}}
 {{- define "vivace.pageUrl" -}}
 {{- with .Values.ingress }}
@@ -77,6 +90,9 @@ Usage: include "vivace.settings" (list $ COMPONENT) | fromYaml
 {{- $component := index . 1 }}
 {{- $any := include "vivace.anyAddress" $component }}
 {{- with $root.Values }}
+VIVACE_LISTEN_IP: "{{ trimAll "[]" $any }}"
+{{- /* Services, Ingresses and proxies have names that the chart cannot know. */}}
+VIVACE_ALLOWED_HOSTS: "*"
 VIVACE_HTTP_LISTEN: "{{ $any }}:3200"
 VIVACE_GRPC_LISTEN: "{{ $any }}:9095"
 {{- $grace := div (mul $component.terminationGracePeriodSeconds 3) 4 }}
@@ -104,7 +120,7 @@ VIVACE_TOPICS_GROW: true
 {{- end }}
 VIVACE_TOPICS_PREFIX: {{ toJson .topics.prefix }}
 VIVACE_TOPICS_PARTITIONS: {{ int .topics.partitions }}
-VIVACE_TOPICS_REPLICATION: {{ .topics.replication }}
+VIVACE_TOPICS_REPLICATION: {{ toJson .topics.replication }}
 VIVACE_TOPICS_RETENTION: {{ toJson .topics.retention }}
 VIVACE_KAFKA_TOPICS_CREATE: {{ or (eq .topics.create "start") (eq $component.name "topics") }}
 VIVACE_KAFKA_BROKERS: {{ toJson .kafka.brokers }}

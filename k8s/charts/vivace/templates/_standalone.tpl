@@ -181,10 +181,6 @@ Usage: include "vivace.commandContainer" (list $ COMPONENT KEYS) | fromYaml
 {{- range and .Values.persistence.existingClaim (list "size" "storageClass" "annotations") | default list }}
 persistence.{{ . }}: persistence.existingClaim replaces it
 {{- end }}
-{{- if not .Values.persistence.restoreFrom }}
-persistence.restorePoint: it needs persistence.restoreFrom
-persistence.restoreSkipDamaged: it needs persistence.restoreFrom
-{{- end }}
 {{- else }}
 persistence: it needs standalone.enabled
 {{- end }}

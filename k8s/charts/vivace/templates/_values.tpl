@@ -17,6 +17,7 @@ values that the older chart did not have.
 {{- $later = append $later .values }}
 {{- end }}
 {{- include "vivace.prune" (list .Values $later) }}
+{{- include "vivace.prune" (list (get . "vivace.builtIn") $later) }}
 {{- include "vivace.keepOldRetention" . }}
 {{- include "vivace.leaveUserToOpenShift" . }}
 {{- include "vivace.check" . }}

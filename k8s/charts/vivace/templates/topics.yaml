@@ -20,7 +20,7 @@ spec:
 {{- $settings := include "vivace.settingsOf" (list . "ingester") | fromYaml }}
 {{- $many := dict "partitions" $settings.VIVACE_TOPICS_PARTITIONS "retention" $settings.VIVACE_TOPICS_RETENTION }}
 {{- $rejected := $settings.VIVACE_TOPICS_REJECTED_RETENTION | default "7d" }}
-{{- $replicas := int $settings.VIVACE_TOPICS_REPLICATION }}
+{{- $replicas := $settings.VIVACE_TOPICS_REPLICATION | default 3 | int }}
 {{- range $topic, $of := dict
   "SPANS" $many
   "LEDGER" $many
