@@ -72,7 +72,8 @@ def complete(
         source.values = variables.expand(source.values)
 
     path = find(source.values, ["overrides", "per_tenant_override_config"])
-    if path and "overrides" not in texts:
+    # A flag takes precedence, so the file of the configuration may not be the one in force.
+    if path and "overrides" not in texts and in_force.get(flags.OVERRIDES_FILE, path) == path:
         # The path is often that in a container, to which the file beside tempo.yaml is mounted.
         places = [folder / str(path), folder / Path(str(path)).name]
         if file := next(filter(Path.is_file, places), None):

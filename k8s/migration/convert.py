@@ -7,8 +7,10 @@ from migration import (
     generator,
     ingress,
     pods,
+    profiles,
     protections,
     receivers,
+    refusals,
     retention,
     sources,
     standalone,
@@ -35,7 +37,9 @@ def convert(values: Values) -> Move:
 def convert_source(source: sources.Source, texts: dict[str, str], notes: list[str]) -> Move:
     """Each leaf of the input has a fate afterwards."""
     move = Move(Old(source, texts, notes), notes)
+    profiles.convert(move)
     retention.convert(move, texts)
+    other_retentions = protections.possible_retentions(move)
     table.switched_off(move)
 
     steps = [pods.hidden_flags, history, paths, storage.convert, tenants.convert, generator.convert]
@@ -46,9 +50,10 @@ def convert_source(source: sources.Source, texts: dict[str, str], notes: list[st
         steps += [one_server, table.convert]
     else:
         steps += [minio, storage.account, ingress.convert, pods.convert, table.convert, pods.complete]
-        steps += [storage.credentials, required]
+        steps += [storage.credentials, refusals.explain, required]
     for step in (*steps, default_limits.convert, timings, labels, protections.mark):
         step(move)
+    protections.mark_retentions(move, other_retentions)
     return move
 
 

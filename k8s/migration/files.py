@@ -12,8 +12,8 @@ import yaml
 Values = dict[str, Any]
 Key = tuple[str | int, ...]
 
-# Aliases can make a small file into any number of values.
-VALUES_MAX = 1_000_000
+# Aliases can make a small file into any number of values. This is about as many as Vivace reads.
+VALUES_MAX = 2_000_000
 # Numbers that Helm reads and writes, but PyYAML takes for text: 2e+07.
 EXPONENT = re.compile(r"^[-+]?\d+(\.\d*)?[eE][-+]?\d+$")
 # The keys of credentials. Tempo reads them as they are written, so 0123456 is no octal number.
@@ -95,6 +95,12 @@ class Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):
                         self.repeated.append((key.start_mark.line + 1, key.value))
                     seen.add(key.value)
         super().flatten_mapping(node)
+        # PyYAML keeps the repeated keys of merges, so merges of merges would grow exponentially.
+        node.value = list({name_of(key): (key, value) for key, value in node.value}.values())
+
+
+def name_of(key: yaml.Node) -> object:
+    return key.value if isinstance(key, yaml.ScalarNode) else id(key)
 
 
 Loader.add_implicit_resolver("tag:yaml.org,2002:float", EXPONENT, list("-+0123456789"))

@@ -2,6 +2,7 @@
 
 import re
 
+OVERRIDES_FILE = "config.per-user-override-config"
 SWITCH_VALUES = {
     **dict.fromkeys(("1", "t", "T", "true", "True", "TRUE"), True),
     **dict.fromkeys(("0", "f", "F", "false", "False", "FALSE"), False),

@@ -87,6 +87,14 @@ harmless:
   - ^(minio|memcached|queryFrontend\.query|metaMonitoring\.grafanaAgent|config\.cache)\b
   - ^config\.storage\.trace\.(memcached|redis)
 
+# The same for keys that may say how long traces are kept, in any section.
+retains:
+  - reten|retain|(?<![a-z])ttl|expir|(?<![a-z])keep(?!.?alive)|max.?age|delete.?after|^profile\b
+# Exceptions: these are about other things, or say how the retention is enforced.
+retainsNoTraces:
+  - compacted.block.retention|retention.concurrency|provider\.retention\.interval|RetentionPolicy
+  - cache|redis|cors|memberlist|(?<![a-z])ring\b|annotations|labels|Probe|^gateway|^metaMonitoring|ttlSeconds
+
 # Sections that count only with `enabled: true`, and what else depends on that.
 offByDefault:
   "*.autoscaling": []
@@ -139,7 +147,7 @@ patterns:
 
 # What to do instead: keys. They are not carried over, and somebody must decide. If they are false or 0, nobody must.
 manual:
-  "Tempo's chart is not known to pass these on, so they probably had no effect": [ignored]
+  "Tempo's chart is not known to pass these on, so they probably had no effect": [backup, ignored, persistence]
   "queries see the newest spans, whose traces may be incomplete: end the range of an alert 30 seconds earlier":
     - config.query_frontend.query_end_cutoff
   "Tempo's release owns these objects: move those that Vivace needs before you remove it": [extraObjects]

@@ -40,6 +40,13 @@ Dumper.add_representer(str, Dumper.represent_str)
 Dumper.add_representer(list, Dumper.represent_list)
 
 
+class AliasDumper(Dumper):
+    """Writes a map that occurs again as an alias."""
+
+    def ignore_aliases(self, data: Any) -> bool:
+        return not isinstance(data, dict)
+
+
 class New:
     def __init__(self) -> None:
         self.values: Values = {}

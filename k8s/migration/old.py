@@ -3,6 +3,7 @@
 A setting of Tempo can be written in several places: its file, a value of a chart or its default, the text in `config`,
 `tempo.structuredConfig`, an argument. All get one key here, below `config`, so that each step knows one spelling.
 Limits of tenants are below `limits.TENANT`, and their defaults below the tenant with an empty name.
+Those of profiles are below `profiles.NAME`.
 Guarantee: no leaf of the input leaves the list, except for its parts, and no fate is changed.
 """
 
@@ -34,6 +35,7 @@ DEFAULT, VALUE, FILE, STRUCTURED, FLAG = range(-1, 4)
 # Lists whose items have fates of their own.
 ITEMS = {"extraArgs", "extraEnv", "extraVolumes", "extraVolumeMounts", "initContainers", "extraContainers"}
 EMPTY = "they are empty"
+PROFILES = "profiles"
 # Maps in which a name has an effect even with an empty string, such as the label node-role.kubernetes.io/infra.
 NAME_MAPS = re.compile(r"nodeSelector|labels|\w+Labels|dimensions")
 DIMENSIONS = ("cost_attribution", "dimensions")
@@ -313,7 +315,10 @@ def limit(key: Key, has_tenants: bool) -> Key | None:
     """The common key of something in `overrides`. In early charts, the value of that name had the tenants."""
     if key[0] in TABLE["noLimits"]:
         return None
-    if key[0] == "overrides":
+    section = "limits"
+    if key[0] == PROFILES and len(key) > 2:
+        section, tenant, rest = PROFILES, key[1], key[2:]
+    elif key[0] == "overrides":
         tenant, rest = (key[1], key[2:]) if len(key) > 1 else ("", ())
     elif key[0] == "defaults":
         tenant, rest = "", key[1:]
@@ -321,4 +326,4 @@ def limit(key: Key, has_tenants: bool) -> Key | None:
         tenant, rest = key[0], key[1:]
     else:
         tenant, rest = "", key
-    return ("limits", tenant, *(FLAT.get(rest[0], rest[:1]) if rest else ()), *rest[1:])
+    return (section, tenant, *(FLAT.get(rest[0], rest[:1]) if rest else ()), *rest[1:])

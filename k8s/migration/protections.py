@@ -3,13 +3,17 @@
 import re
 
 from migration.files import find
-from migration.move import Move
-from migration.old import TABLE, Fate, Leaf
+from migration.move import Move, seconds
+from migration.old import PROFILES, TABLE, Fate, Leaf, with_parts
 from migration.sources import DISTRIBUTED, IGNORED, SINGLE_BINARY_STORAGE
 
 CODE_UNPROTECTED = 3
 PROTECTS = re.compile("|".join(TABLE["protects"]), re.IGNORECASE)
 HARMLESS = re.compile("|".join(TABLE["harmless"]))
+RETENTION = re.compile("|".join(TABLE["retains"]), re.IGNORECASE)
+NO_RETENTION = re.compile("|".join(TABLE["retainsNoTraces"]), re.IGNORECASE)
+# In a list, or in a text such as a ConfigMap of extraObjects.
+INNER_RETENTION = re.compile(r"(?<!compacted.)block.retention")
 
 
 def mark(move: Move) -> None:
@@ -19,6 +23,29 @@ def mark(move: Move) -> None:
         if leaf.fate is Fate.MANUAL and was_in_force and not leaf.is_default:
             leaf.protects |= is_protection(words(leaf))
     warn_of_unread_bucket(move)
+
+
+def possible_retentions(move: Move) -> list[Leaf]:
+    """The leaves that may say how long traces are kept, except for those that are carried over or had no effect."""
+    leaves = [leaf for leaf in move.old.leaves() if not (leaf.is_default or leaf.is_empty)]
+    return [leaf for leaf in leaves if leaf.fate in (None, Fate.MANUAL) and may_be_retention(leaf)]
+
+
+def may_be_retention(leaf: Leaf) -> bool:
+    key = words(leaf)
+    is_named = RETENTION.search(key) and not NO_RETENTION.search(key)
+    is_misspelled = key.startswith("compaction.") and "window" not in key and seconds(leaf.value)
+    return bool(is_named or is_misspelled or INNER_RETENTION.search(str(leaf.value)))
+
+
+def mark_retentions(move: Move, leaves: list[Leaf]) -> None:
+    """Runs when each leaf has its fate. A section that is not needed as a whole may still hide a retention."""
+    for leaf in with_parts(leaves):
+        if leaf.fate is Fate.MANUAL:
+            leaf.protects = True
+        elif leaf.fate is Fate.UNUSED and may_be_retention(leaf):
+            move.is_protection_in_doubt = True
+            move.first.append(f"Check {leaf.name()}. It may set a retention, and is not carried over.")
 
 
 def warn_of_unread_bucket(move: Move) -> None:
@@ -36,7 +63,7 @@ def is_protection(key: str) -> bool:
 
 def words(leaf: Leaf) -> str:
     """The key without the name of a tenant, but with that of a flag, and with the kinds of Kubernetes objects."""
-    key = leaf.key[2:] if leaf.key[0] == "limits" else leaf.key
+    key = leaf.key[2:] if leaf.key[0] in ("limits", PROFILES) else leaf.key
     items = leaf.value if isinstance(leaf.value, list) else []
     kinds = [find(item, ["kind"]) or re.findall(r"^kind: *(\w+)", str(item), re.MULTILINE) for item in items]
     flags = leaf.labels.values() if "extraArgs" in key else []

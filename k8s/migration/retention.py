@@ -3,6 +3,7 @@
 Guarantee: no tenant gets a shorter retention than it had in Tempo. Of several that Tempo may have applied, the longest
 counts. One that the input does not show becomes "for ever", and the report says so first.
 If a written retention applied only in some versions of a chart, it is kept, and the exit code is 3.
+So it is for each one that is written and not carried over, also below an unknown key: protections.py finds these.
 """
 
 import math
@@ -56,7 +57,10 @@ def convert(move: Move, texts: dict[str, str]) -> None:
 
 def missing_files(move: Move, texts: dict[str, str]) -> list[str]:
     is_external = move.old.value("useExternalConfig") is True or has_other_config(move)
-    path = move.old.value("config.overrides.per_tenant_override_config")
+    # The flags of Tempo 3's own components have no common key.
+    words = [str(word) for word in of_pods(move.old, "extraArgs")]
+    named = [flags.value_of(word) for word in words if flags.name_of(word) == flags.OVERRIDES_FILE]
+    path = next(iter(named), move.old.value("config.overrides.per_tenant_override_config"))
     missing = ["config=tempo.yaml"] if is_external and "config" not in texts else []
 
     has_tenants = bool(move.old.tenants())
@@ -239,6 +243,11 @@ def of_tenants(move: Move) -> None:
         else:
             by = "per_tenant_overrides" if tenant else "overrides.defaults"
             move.put(leaf, target(tenant, longest), longest, why=by)
+
+    for tenant in kept:
+        if "*" in tenant and tenant != "*":
+            move.is_protection_in_doubt = True
+            move.first.append(f"List the tenants that need the retention of {tenant}: a name is no pattern in Vivace.")
 
     # In Tempo, an entry without a retention has that of the installation. Here it would inherit a shorter one.
     common = move.new.get("retention")

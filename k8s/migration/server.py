@@ -13,10 +13,12 @@ import yaml
 
 from migration.files import Unreadable, find
 from migration.move import Move
-from migration.new import Dumper, New
+from migration.new import AliasDumper, Dumper, New
 
 SETTINGS_FILE = "vivace.env"
 OVERRIDES_FILE = "overrides.yaml"
+# The largest file that Vivace reads.
+OVERRIDES_BYTES_MAX = 4 << 20
 VARIABLES = {
     "access.tenantHeaderTrusted": "VIVACE_ACCESS_TENANT_HEADER_TRUSTED",
     "history.until": "VIVACE_QUERY_FRONTEND_HISTORY_UNTIL",
@@ -99,6 +101,17 @@ def quoted(text: str) -> str:
     return '"' + re.sub(r'[\\"$`]', r"\\\g<0>", text) + '"'
 
 
+def overrides_text(new: New) -> str:
+    """Each tenant has an entry of its own. Only if Vivace would refuse that much text do equal ones become aliases."""
+    defaults, tenants = new.get("overrides.defaults") or {}, new.get("per_tenant_overrides") or {}
+    if len(json.dumps(tenants, indent=2)) < OVERRIDES_BYTES_MAX:
+        return yaml.dump({"defaults": defaults, "tenants": tenants}, Dumper=Dumper, sort_keys=False)
+
+    entries: dict[str, Any] = {}
+    shared = {tenant: entries.setdefault(json.dumps(limits), limits) for tenant, limits in tenants.items()}
+    return yaml.dump({"defaults": defaults, "tenants": shared}, Dumper=AliasDumper, sort_keys=False)
+
+
 def write(move: Move, folder: Path) -> None:
     """Writes both files or neither, and replaces none."""
     settings = variables(move.new) | {"VIVACE_OVERRIDES_FILE": str(folder.resolve() / OVERRIDES_FILE)}
@@ -106,8 +119,7 @@ def write(move: Move, folder: Path) -> None:
     if any(quoted(value) != value for value in settings.values()):
         move.notes.append(f"{SETTINGS_FILE} has values in quotes. Remove the quotes for `docker run --env-file`.")
 
-    limits = {"defaults": move.new.get("overrides.defaults"), "tenants": move.new.get("per_tenant_overrides")}
-    overrides = yaml.dump({name: part or {} for name, part in limits.items()}, Dumper=Dumper, sort_keys=False)
+    overrides = overrides_text(move.new)
     is_private = "remote_write_headers" in overrides
     if is_private:
         move.before.append(f"Let Vivace's user (10001 in the image) read {OVERRIDES_FILE}. Its headers may be secret.")

@@ -253,7 +253,7 @@ def test_a_configuration_with_templates() -> None:
         ("- a", "has no values"),
         ("a: b\n\tpassword: hush", "cannot be read: line 2"),
         ("a: &a [*a]", "a value contains itself"),
-        ("a0: &a0 [x]\n" + "".join(f"a{n + 1}: &a{n + 1} [{f'*a{n}, ' * 9}]\n" for n in range(9)), "more than 1000000"),
+        ("a0: &a0 [x]\n" + "".join(f"a{n + 1}: &a{n + 1} [{f'*a{n}, ' * 9}]\n" for n in range(9)), "more than 2000000"),
         ("overrides: 'a: [hush'", "the text in `overrides` cannot be read"),
     ],
     ids=["empty", "list", "tab", "circle", "aliases", "text"],

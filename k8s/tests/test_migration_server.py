@@ -109,13 +109,17 @@ def test_tls_and_tenants_stay_on(tmp_path: Path) -> None:
         ("compactor: {compaction: {block_retention: 1h}}", "1h"),
         ("compactor: {disabled: true}", "0s"),
         ("backend_worker: {compaction: {block_retention: 2h}}\ningest: {kafka: {address: a, tls_enabled: true}}", "2h"),
-        ("backend_scheduler: {provider: {compaction: {compaction: {block_retention: 1h}}}}", "336h"),
     ],
 )
 def test_the_retention_is_that_in_force(text: str, expected: str, tmp_path: Path) -> None:
     result = convert_file(tmp_path, text)
     assert (result.code, result.settings["VIVACE_COMPACTOR_RETENTION"]) == (0, expected)
     assert "KAFKA" not in str(result.settings)
+
+
+def test_the_scheduler_does_not_shorten_the_retention(tmp_path: Path) -> None:
+    result = convert_file(tmp_path, "backend_scheduler: {provider: {compaction: {compaction: {block_retention: 1h}}}}")
+    assert (result.code, result.settings["VIVACE_COMPACTOR_RETENTION"]) == (3, "336h")
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from chart import ROOT, pods, render, variables
+from chart import BEHIND_A_PROXY, ROOT, pods, render, variables
 from converted import started
 from test_migration import converted
 from test_migration_files import run
@@ -15,12 +15,13 @@ TEXT = (ROOT / "k8s/tests/old-single-binary.yaml").read_text()
 POD = ("StatefulSet", "standalone")
 
 
-def test_the_result_installs_unchanged_and_starts(tmp_path: Path) -> None:
+def test_the_result_installs_behind_a_proxy_and_starts(tmp_path: Path) -> None:
     done = run("-", given=TEXT)
     assert done.returncode == 0 and "To check" not in done.stderr, done.stderr
     assert "kafka.brokers" not in done.stderr and "history.url (http://tempo:3100)" in done.stderr
+    assert "The chart refuses standalone.service.type" in " ".join(done.stderr.split())
 
-    objects = render(yaml.safe_load(done.stdout))
+    objects = render(yaml.safe_load(done.stdout) | BEHIND_A_PROXY)
     claim = objects["PersistentVolumeClaim", "data"]["spec"]
     assert (claim["resources"]["requests"]["storage"], claim["storageClassName"]) == ("30Gi", "fast")
     assert objects["Service", "standalone"]["spec"]["loadBalancerSourceRanges"] == ["10.0.0.0/8"]
@@ -90,7 +91,7 @@ def test_few_or_misplaced_keys_are_still_those_of_a_cluster(old: str) -> None:
     [
         ("tempo: {retention: 72h}", "", "72h", 3),
         ("tempo: {retention: 72h}", "--tempo-version 2", "72h", 0),
-        ("tempo: {retention: 72h}", "--tempo-version 3", "336h", 0),
+        ("tempo: {retention: 72h}", "--tempo-version 3", "336h", 3),
         ("tempo: {retention: 72h, tag: 2.9.0}", "", "72h", 0),
         ("tempo: {retention: 72h, ingester: {max_block_duration: 5m}}", "", "72h", 3),
         ("tempo: {retention: 720h}", "", "720h", 0),
@@ -100,7 +101,7 @@ def test_few_or_misplaced_keys_are_still_those_of_a_cluster(old: str) -> None:
 def test_a_retention_that_depends_on_the_version_asks_for_it(old: str, flags: str, expected: str, code: int) -> None:
     done = run("-", *flags.split(), given=old)
     assert (yaml.safe_load(done.stdout)["retention"], done.returncode) == (expected, code)
-    assert ("--tempo-version" in done.stderr.partition("Before you install")[0]) == (code == 3)
+    assert ("--tempo-version" in done.stderr.partition("Before you install")[0]) == (code == 3 and not flags)
 
 
 def test_a_bucket_keeps_its_credentials_and_needs_no_kafka() -> None:
