@@ -2,7 +2,7 @@
 //! Guarantee: a file may have any number of anchors, aliases and merge keys. Only its expanded size is limited, which
 //! is the defence against a "billion laughs" file.
 
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_saphyr::budget::BudgetBreach;
 
 /// Most parser events (scalars, and the starts and ends of lists and maps) of a text with its aliases expanded.
@@ -20,6 +20,15 @@ pub struct YamlError(String);
 /// # Errors
 /// If the text is no YAML, does not fit the type, or is too large with its aliases expanded.
 pub fn from_yaml<T: DeserializeOwned>(text: &str) -> Result<T, YamlError> {
+    // A first pass keeps no values, so a text that is too large takes little memory.
+    let parsed = match parse::<IgnoredAny>(text) {
+        Err(error) if is_too_large(&error) => Err(error),
+        _ => parse(text),
+    };
+    parsed.map_err(|error| YamlError(in_plain_words(&error)))
+}
+
+fn parse<T: DeserializeOwned>(text: &str) -> Result<T, Box<serde_saphyr::Error>> {
     // Templates put numbers in quotes.
     let options = serde_saphyr::options! {
         with_snippet: false,
@@ -35,7 +44,7 @@ pub fn from_yaml<T: DeserializeOwned>(text: &str) -> Result<T, YamlError> {
         },
         alias_limits: serde_saphyr::alias_limits! { max_total_replayed_events: EVENTS_MAX },
     };
-    serde_saphyr::from_str_with_options(text, options).map_err(|error| YamlError(in_plain_words(&error)))
+    serde_saphyr::from_str_with_options(text, options).map_err(Box::new)
 }
 
 fn in_plain_words(error: &serde_saphyr::Error) -> String {
@@ -89,8 +98,6 @@ fn is_too_large(error: &serde_saphyr::Error) -> bool {
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
-
-    use serde::de::IgnoredAny;
 
     use super::*;
 
