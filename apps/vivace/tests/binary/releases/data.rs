@@ -149,7 +149,7 @@ async fn alert_rules_and_ignored_errors_of_earlier_releases_keep_their_effect() 
         assert_eq!(errors["groups"][0]["ignored"]["author"], "Ada", "{}: {errors}", archive.display());
 
         let rules = process.get("/api/saved/alerts").await.unwrap().text().await.unwrap();
-        assert!(rules.contains("name: Payments fail") && rules.contains("above: 5%"), "{rules}");
+        assert!(rules.contains("'Payments fail'") && rules.contains("above: '5%'"), "{rules}");
     }
 }
 
