@@ -1,12 +1,12 @@
 //! Checks the machine's clock: a clock that is far ahead would expire and delete everything.
 //! Owns: the comparison with other sources of time, and the alert. Does not own: what is suspended meanwhile.
 //! Guarantee: while the clock is suspect or could not be checked yet, nothing is compacted, expired or deleted.
+//! Time alone never clears the suspicion, because a clock that is a year ahead also runs steadily.
 //!
 //! A remote store has its own clock: an object is written, and its timestamp compared. A local folder uses our clock;
 //! there, the content of the object has the time of the last successful check. A long gap may just mean that the
 //! process was stopped, so an operator can override the result. Between two checks, the monotonic clock reveals jumps.
 
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use object_store::path::Path;
@@ -34,10 +34,6 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(30);
 /// How much the clock may run ahead of the monotonic clock between two checks.
 const DRIFT_MAX: Duration = Duration::from_secs(60);
 
-/// The alert.
-pub(crate) const SUSPECT: &str = "the machine's clock is far ahead of the store's: nothing is merged, expired or deleted \
-    until they agree. If the clock is right, start once with VIVACE_COMPACTOR_CLOCK_TRUSTED=true";
-
 /// Content of the object.
 #[derive(Serialize, Deserialize)]
 struct TrustedTime {
@@ -51,8 +47,16 @@ struct TrustedTime {
 pub(crate) struct ClockGuard {
     trusted: bool,
     last: Mutex<Option<ClockCheck>>,
+    doubt: parking_lot::Mutex<Option<ClockDoubt>>,
+}
+
+/// Why the clock is not trusted, in words for the operator.
+#[derive(Clone, Debug)]
+pub(crate) enum ClockDoubt {
+    /// The clock is far ahead.
+    Ahead(String),
     /// The last check failed.
-    failing: AtomicBool,
+    Unchecked(String),
 }
 
 /// Result of a check, with its time by both clocks.
@@ -74,7 +78,12 @@ impl ClockCheck {
 
 impl ClockGuard {
     pub(crate) fn new(config: &Config) -> Self {
-        Self { trusted: config.clock_trusted, last: Mutex::default(), failing: AtomicBool::new(false) }
+        Self { trusted: config.clock_trusted, last: Mutex::default(), doubt: parking_lot::Mutex::default() }
+    }
+
+    /// Why the last check did not trust the clock.
+    pub(crate) fn doubt(&self) -> Option<ClockDoubt> {
+        self.doubt.lock().clone()
     }
 
     /// Whether the clock can be trusted. `state` tells when blocks were created.
@@ -84,16 +93,13 @@ impl ClockGuard {
         if let Some(check) = last.filter(|check| check.is_valid(now)) {
             return check.agrees;
         }
-        let known = latest_known_time(dependencies, state, now).await;
-        let logged = self.failing.swap(known.is_err(), Ordering::Relaxed);
-        let known = match known {
+        let known = match latest_known_time(dependencies, state, now).await {
             Ok(known) => known,
-            Err(_) if logged => return false,
             Err(error) => {
-                warn!(
-                    error = crate::error::causes(&error),
-                    "cannot compare the clock with the store's, retrying"
-                );
+                self.report(Some(ClockDoubt::Unchecked(format!(
+                    "the clock cannot be compared with the store's, so nothing is merged, expired or deleted: {}",
+                    crate::error::causes(&error)
+                ))));
                 return false;
             }
         };
@@ -107,21 +113,38 @@ impl ClockGuard {
             // The next check finds the older object.
             warn!(%error, "cannot store the time of the clock check");
         }
-        let before = last.is_none_or(|check| check.agrees);
         *last = Some(ClockCheck { at: Instant::now(), time: now, agrees });
-        report(dependencies, before, agrees, ahead);
+        dependencies.metrics.clock_suspect.set(i64::from(!agrees));
+        self.report((!agrees).then(|| ClockDoubt::Ahead(describe(dependencies.store_clock, ahead))));
         agrees
+    }
+
+    /// Keeps the result of a check, and logs it if it is of another kind than the last.
+    fn report(&self, doubt: Option<ClockDoubt>) {
+        let mut last = self.doubt.lock();
+        match (&*last, &doubt) {
+            (None, None)
+            | (Some(ClockDoubt::Ahead(_)), Some(ClockDoubt::Ahead(_)))
+            | (Some(ClockDoubt::Unchecked(_)), Some(ClockDoubt::Unchecked(_))) => {}
+            (_, Some(ClockDoubt::Ahead(problem))) => error!("{problem}"),
+            (_, Some(ClockDoubt::Unchecked(problem))) => warn!("{problem}"),
+            (Some(_), None) => info!("the machine's clock agrees with the store again"),
+        }
+        *last = doubt;
     }
 }
 
-fn report(dependencies: &Dependencies, before: bool, agrees: bool, ahead: Duration) {
-    dependencies.metrics.clock_suspect.set(i64::from(!agrees));
-    if before && !agrees {
-        let ahead = format_duration(Duration::from_secs(ahead.as_secs()));
-        error!(%ahead, "{SUSPECT}");
-    } else if !before && agrees {
-        info!("the machine's clock agrees with the store again");
-    }
+/// Says that the clock is far ahead of a known time, and what to do if it is right.
+fn describe(store_clock: StoreClock, ahead: Duration) -> String {
+    let (source, example) = match store_clock {
+        StoreClock::Own => ("the bucket's", ""),
+        StoreClock::Ours => ("the compactor's last run", ", as after a long pause"),
+    };
+    format!(
+        "the machine's clock is far ahead of {source}, by {}, so nothing is merged, expired or deleted. If the clock is \
+         right{example}, start once with VIVACE_COMPACTOR_CLOCK_TRUSTED=true",
+        format_duration(Duration::from_hours(ahead.as_secs() / 3600))
+    )
 }
 
 const fn ahead_max(store_clock: StoreClock) -> Duration {

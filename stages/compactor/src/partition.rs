@@ -17,8 +17,10 @@ use vivace_log::LogError;
 use vivace_model::{BlockId, ErrorKind, Offset, Partition, TenantId};
 use vivace_runtime::{ReadinessCheck, caught};
 
+use crate::clock_guard::ClockDoubt;
 use crate::digests::{DigestWork, PlannedState};
 use crate::error::{JobError, JobFailure, causes};
+use crate::fail_points;
 use crate::failed_blocks::{FailedBlocks, FailureAction};
 use crate::hold::Reviewed;
 use crate::job::JobRunner;
@@ -26,7 +28,6 @@ use crate::notifier::send_notifications;
 use crate::plan::{Job, backlog, batch, plan};
 use crate::rollup_queue::SPANS_MIN;
 use crate::shared::{Backoff, Shared};
-use crate::{clock_guard, fail_points};
 
 /// Bytes of notifications to read at once.
 const NOTIFICATION_BYTES: usize = 64 << 10;
@@ -302,12 +303,12 @@ impl PartitionWork {
         if self.stop.is_cancelled() {
             return;
         }
-        if self.shared.metrics().clock_suspect.get() == 0 {
-            let aside = self.shared.set_aside.describe(self.partition);
-            self.readiness.partition(self.partition.0, "working", aside);
-        } else {
-            self.readiness.partition(self.partition.0, "waiting", Some(clock_guard::SUSPECT.to_owned()));
-        }
+        let (state, detail) = match self.shared.clock_guard.doubt() {
+            None => ("working", self.shared.set_aside.describe(self.partition)),
+            Some(ClockDoubt::Ahead(problem)) => ("waiting", Some(problem)),
+            Some(ClockDoubt::Unchecked(problem)) => ("retrying", Some(problem)),
+        };
+        self.readiness.partition(self.partition.0, state, detail);
     }
 
     /// Reports a failure in the detail of `/ready`, and returns whether it is the first in a row.

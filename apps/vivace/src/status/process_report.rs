@@ -14,6 +14,11 @@ const START_MAX: Duration = Duration::from_mins(1);
 /// What checks say during every start.
 const STARTING: [&str; 2] = ["starting", "not a member of the consumer group"];
 
+/// The name of the fault that stops retention until an operator acts, or the clock is corrected.
+pub(super) const CLOCK: &str = "clock";
+const CLOCK_SUSPECT: &str = "the machine's clock may be far ahead, so nothing is merged, expired or deleted. If the \
+    clock is right, start once with VIVACE_COMPACTOR_CLOCK_TRUSTED=true";
+
 /// A gauge that stands for a fault: the name of its check, its value during the fault, and what that means.
 type FaultGauge = (Metric, &'static str, u64, &'static str);
 
@@ -23,7 +28,7 @@ const FAULT_GAUGES: [FaultGauge; 7] = [
     (metrics::LOG_UP, "log", 0, "requests to the message log fail"),
     (metrics::INGESTER_REFUSED, "ingester", 1, "a partition is refused until it is repaired"),
     (metrics::COMPACTOR_REFUSED, "compactor", 1, "a partition is refused until it is repaired"),
-    (metrics::CLOCK_SUSPECT, "compactor", 1, "the clock may be wrong, so nothing is merged or deleted"),
+    (metrics::CLOCK_SUSPECT, CLOCK, 1, CLOCK_SUSPECT),
     (metrics::QUERIES_REFUSED, "query-frontend", 1, "queries leave out partitions whose ledger is unusable"),
     (metrics::REMOTE_WRITE_UP, "metrics-generator", 0, "a receiver of remote write takes no samples"),
 ];
@@ -125,8 +130,12 @@ impl Check {
 
         let mut faults = Vec::new();
         for part in partitions.into_iter().filter(|part| !part.has_only_quarantines()) {
-            let partition = Some((part.partition, part.state));
-            faults.extend(part.detail.map(|detail| Fault { check: name.clone(), partition, detail }));
+            // A compactor waits only for its clock, which is no fault of a partition.
+            let (check, partition) = match (name.as_str(), part.state.as_str()) {
+                ("compactor", "waiting") => (CLOCK.to_owned(), None),
+                _ => (name.clone(), Some((part.partition, part.state))),
+            };
+            faults.extend(part.detail.map(|detail| Fault { check, partition, detail }));
         }
 
         // A stage that is unready because of a partition repeats the reason of that partition.

@@ -162,7 +162,7 @@ groups:
         annotations:
           runbook_url: docs/reference/alerts.md#vivacetopicweak
           summary: "`{{ $labels.setting }}` of the topic {{ $labels.topic }} is weaker than Vivace needs it."
-          description: "`/ready?detail` of any process says what is at risk, and which value to set."
+          description: "`vivace status` says what is at risk, and how to change the topic."
       - alert: VivaceLogTruncated
         # A process often finds this before its first scrape, which `increase` would miss.
         expr: |
@@ -415,7 +415,9 @@ groups:
         annotations:
           runbook_url: docs/reference/alerts.md#vivaceclocksuspect
           summary: The clock of {{ $labels.instance }} may be wrong, so nothing is merged or deleted.
-          description: Check the time synchronisation of the machine. Work goes on by itself when the clock is right.
+          description: >-
+            Retention has stopped, and waiting does not end that. Fix the time synchronisation of the machine. If the clock is
+            right, start once with VIVACE_COMPACTOR_CLOCK_TRUSTED=true.
 
   - name: vivace.data
     rules:
@@ -509,7 +511,7 @@ groups:
           runbook_url: docs/reference/alerts.md#vivacemetricsgeneratorsampleslost
           summary: Span metrics lack spans or samples.
           description: >-
-            Kafka deleted records before they were counted, or the receiver refused samples for good. The log of the
+            Kafka deleted or damaged records before they were counted, or the receiver refused samples for good. The log of the
             metrics-generator says why; see docs/reference/span-metrics.md.
       - alert: VivaceMetricsGeneratorTenantsBehind
         expr: vivace_metrics_generator_tenants_behind > 0

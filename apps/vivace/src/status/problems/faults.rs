@@ -4,7 +4,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use super::lists::{list, partition_list};
-use crate::status::process_report::{Fault, ProcessReport};
+use crate::status::process_report::{CLOCK, Fault, ProcessReport};
 
 /// One fault, with all that report it.
 struct Group<'a> {
@@ -74,7 +74,9 @@ fn remedy(fault: &Fault) -> Option<&'static str> {
     let state = fault.partition.as_ref().map(|(_, state)| state.as_str());
 
     Some(match (fault.check.as_str(), state) {
-        (_, Some("waiting")) => "Otherwise, fix the machine's time synchronisation",
+        (CLOCK, _) => {
+            "Otherwise, fix the machine's time synchronisation. Until then, the stored data only grows"
+        }
         (_, Some("refused")) => "`vivace audit` shows the state of the ledger",
         ("compactor", Some("working")) => "`vivace audit --deep` says what is wrong with the blocks",
         ("ingester" | "compactor" | "metrics-generator", Some(_)) => {
@@ -95,7 +97,11 @@ fn remedy(fault: &Fault) -> Option<&'static str> {
             "Read the log of the process, which names the cause"
         }
         ("overrides" | "credentials", _) => "Correct the file, which needs no restart",
-        ("topics", _) => "`vivace topics ensure` shows how the settings of each topic differ",
+        ("topics", _) if fault.detail.contains(" replicas=") => {
+            "Add replicas with Kafka's `kafka-reassign-partitions.sh`. Then set `min.insync.replicas` to one less, and \
+             any other named setting, with `kafka-configs.sh`"
+        }
+        ("topics", _) => "Change the settings of a topic with Kafka's `kafka-configs.sh`",
         ("own_traces", _) => "Check the receiver at VIVACE_TRACING_ENDPOINT",
         (check, _) if check.starts_with("topic ") => {
             "Check that the topic exists, and that its brokers answer"

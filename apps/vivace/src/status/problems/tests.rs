@@ -54,7 +54,7 @@ const FOUND_BY_THE_STATUS: [Finding; 10] = [
     ("VivaceQueriesLackPartitions", "query-frontend", "Read the log", |inputs| {
         add_gauge(inputs, "vivace_query_frontend_partitions_refused 3");
     }),
-    ("VivaceClockSuspect", "compactor", "Read the log", |inputs| {
+    ("VivaceClockSuspect", "clock", "VIVACE_COMPACTOR_CLOCK_TRUSTED=true", |inputs| {
         add_gauge(inputs, "vivace_compactor_clock_suspect 1");
     }),
     ("VivaceRetentionHeld", "retention", "--confirm", |inputs| {
@@ -189,6 +189,28 @@ fn a_fault_of_many_processes_and_partitions_is_one_problem() {
                     Fix the cause of that error, and the work goes on by itself. Reported by a:0, a:1, a:2, a:3 and 2 \
                     more.";
     assert_eq!(messages(&inputs), [expected]);
+}
+
+#[test]
+fn a_suspect_clock_is_one_problem_that_no_other_fault_of_the_compactor_hides() {
+    let part = |number: u32, state: &str| json!({"partition": number, "state": state, "detail": "Bad."});
+    for parts in
+        [vec![part(0, "retrying")], vec![part(0, "retrying"), part(1, "waiting"), part(2, "waiting")]]
+    {
+        let checks = json!({"checks": [{"name": "compactor", "partitions": parts}]});
+        let samples = Samples::of("vivace_compactor_clock_suspect 1");
+        let mut inputs = healthy();
+        inputs.processes.push(ProcessReport::new(
+            None,
+            serde_json::from_value(checks).unwrap(),
+            &samples,
+            NOW,
+        ));
+
+        let problems = find(&inputs);
+        assert_eq!(Vec::from_iter(problems.iter().map(|problem| &problem.name)), ["compactor", "clock"]);
+        assert!(problems[1].message.contains("time synchronisation"), "{problems:?}");
+    }
 }
 
 #[test]
